@@ -67,6 +67,11 @@ struct node {
     bool granted;          /* it was opened for reading since its owner, mode or ACL changed */
     uint64_t presence;     /* of the content that was, alx_file_presence() */
     uint64_t kept_version; /* mount.kernel_opens: page_version when pages were last dropped */
+    /* cuts.h: operations that make the file shorter now; when the last one answered (0: the kernel has taken that),
+     * and whom. */
+    unsigned cuts;
+    pid_t cutter;
+    _Atomic uint64_t cut_ns;
     _Atomic uint64_t told_bytes; /* the length and the time that the kernel heard last */
     _Atomic int64_t told_modified_ns;
     _Atomic bool unlinked;

@@ -14,6 +14,7 @@
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/cond.h"
+#include "common/base/map.h"
 #include "fuse/session.h"
 
 #define KEEPER_MS 100
@@ -26,6 +27,8 @@
 #define AGAIN_MAX 65536u /* what was read again in a second; the worker is not told of more */
 /* An open that lasts for longer gets its content, though the kernel has all of it. */
 #define BRIEF_NS 1000000000ull
+#define AWAITED_MAX 64u
+#define AWAITED_NS 1000000000ull
 
 struct open_files {
     struct alx_fs *fs;
@@ -43,6 +46,10 @@ struct open_files {
     _Atomic bool
         crowded; /* the worker had no room for a file, since the idle ones were looked at */
     struct list_node all; /* all there are */
+    struct awaited {      /* open_files_await_writer() */
+        _Atomic int64_t origin_id;
+        _Atomic uint64_t until_ns;
+    } awaited[AWAITED_MAX];
     bool stopping;
     bool holding;              /* the holder runs */
     pthread_t keeper;          /* closes files */
@@ -172,13 +179,48 @@ void open_mode_end(struct node *node, enum open_mode mode)
     }
 }
 
-/* Under node_lock(). */
-static enum open_mode count_open(struct node *node, struct open_file *file, bool direct_io)
+static struct awaited *awaited_of(struct open_files *files, int64_t origin_id)
 {
+    return &files->awaited[hash_u64((uint64_t)origin_id) % AWAITED_MAX];
+}
+
+void open_files_await_writer(struct open_files *files, struct node *node, bool awaits)
+{
+    node_lock(files->nodes, node);
+    if (node->status != NULL) {
+        struct awaited *awaited = awaited_of(files, node->status->origin_id);
+
+        if (awaits || awaited->origin_id == node->status->origin_id) {
+            awaited->origin_id = node->status->origin_id;
+            awaited->until_ns = awaits ? clock_mono_ns(clock_real()) + AWAITED_NS : 0;
+        }
+    }
+    node_unlock(files->nodes, node);
+}
+
+/* Under node_lock(). */
+static bool awaits_writer(struct open_files *files, const struct node *node)
+{
+    const struct awaited *awaited;
+
+    if (node->status == NULL || node->passthrough_opens > 0) {
+        return false;
+    }
+    awaited = awaited_of(files, node->status->origin_id);
+    return awaited->origin_id == node->status->origin_id &&
+           clock_mono_ns(clock_real()) < awaited->until_ns;
+}
+
+/* Under node_lock(). */
+static enum open_mode count_open(struct open_files *files, struct open_file *file, bool direct_io)
+{
+    struct node *node = file->node;
+
     file->opens++;
     atomic_fetch_add(&file->references, 1);
     node->reader = file;
-    return open_mode_begin(node, file, file->backing_id, direct_io);
+    return open_mode_begin(node, file, awaits_writer(files, node) ? 0 : file->backing_id,
+                           direct_io);
 }
 
 /* 0: it is read through this process, and the kernel's page cache. */
@@ -211,7 +253,7 @@ struct open_file *open_files_reuse(struct open_files *files, struct node *node, 
         leave_idle(files, file);
         (void)pthread_mutex_unlock(&files->lock);
     }
-    *out_mode = count_open(node, file, direct_io);
+    *out_mode = count_open(files, file, direct_io);
     return file;
 }
 
@@ -260,7 +302,7 @@ struct open_file *open_files_add(struct open_files *files, struct node *node, st
     if (current == NULL) {
         make_current(node, added);
         current = added;
-        *out_mode = count_open(node, added, direct_io);
+        *out_mode = count_open(files, added, direct_io);
     } else {
         open_files_unref(files, added);
     }
@@ -296,7 +338,7 @@ struct open_file *open_files_add_paged(struct open_files *files, struct node *no
         if (current == NULL) {
             expect_content(files, node, added);
             current = added;
-            *out_mode = count_open(node, added, false);
+            *out_mode = count_open(files, added, false);
         }
     }
     if (current != added) {
@@ -332,7 +374,7 @@ struct open_file *open_files_join(struct open_files *files, struct node *node, b
     }
     file = file != NULL && file->file != NULL && file->opens > 0 ? file : NULL;
     if (file != NULL) {
-        *out_mode = count_open(node, file, direct_io);
+        *out_mode = count_open(files, file, direct_io);
     }
     node_unlock(files->nodes, node);
     return file;

@@ -67,6 +67,10 @@ enum open_mode open_mode_begin(struct node *node, const void *owner, int32_t bac
                                bool direct_io);
 void open_mode_end(struct node *node, enum open_mode mode);
 
+/* @awaits: a writer was refused (OPEN_REFUSED), and the kernel tries once more, with another inode. Until he has come,
+ * for a second at most, nobody begins to read that file in passthrough: he would be refused again. */
+void open_files_await_writer(struct open_files *files, struct node *node, bool awaits);
+
 /* Make @file the node's current one, in place of an older one, with one open counted for the caller
  * (*out_mode). Takes @file, and closes it when memory runs out (NULL). */
 struct open_file *open_files_add(struct open_files *files, struct node *node, struct alx_file *file,

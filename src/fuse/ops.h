@@ -189,7 +189,8 @@ ALX_MUST_USE enum alx_code op_hold(fuse_req_t request, struct node *node, struct
 /* Before somebody reads the node through the kernel's page cache: that shall have pages of its newest content alone. */
 void op_claim_pages(fuse_req_t request, struct node *node);
 /* A writer has gone. Who else has the file open goes on with what it is by now, also when that writer's data were
- * thrown away, or joined with those of others. */
-void op_settle_pages(fuse_req_t request, struct node *node);
+ * thrown away, or joined with those of others. @cut: he has only set the length. Then the kernel drops its pages by
+ * itself, and they must not be waited for (cuts.h). */
+void op_settle_pages(fuse_req_t request, struct node *node, bool cut);
 
 #endif

@@ -13,6 +13,7 @@
 
 #include "common/base/clock.h"
 #include "fuse/ahead.h"
+#include "fuse/cuts.h"
 #include "fuse/ops.h"
 
 #define HANDLE_MODE 3u
@@ -143,6 +144,9 @@ static void reply_writer(fuse_req_t request, struct node *node, struct writer_ha
 {
     bool reading = (flags & O_ACCMODE) == O_RDONLY && (flags & O_TRUNC) == 0;
 
+    if (!reading) {
+        open_files_await_writer(mount_of(request)->opens, node, mode == OPEN_REFUSED);
+    }
     if (mode == OPEN_REFUSED) {
         writer_handle_release(handle, mode, reading);
         reply_elsewhere(request, OP_open, node);
@@ -503,15 +507,34 @@ static enum alx_code take_set_ids(fuse_req_t request, struct node *node, struct 
     return op_set_attributes(mount, node, &change, err);
 }
 
+/* op_open_writer() with O_TRUNC. */
+static enum alx_code open_emptied(fuse_req_t request, struct node *node, int flags,
+                                  struct writer_handle **out_handle, enum open_mode *out_mode,
+                                  struct alx_error *err)
+{
+    struct node_table *nodes = mount_of(request)->nodes;
+    pid_t thread = fuse_req_ctx(request)->pid;
+    enum alx_code code = take_set_ids(request, node, err);
+
+    if (code == ALX_OK) {
+        cuts_begin(nodes, node);
+        code = op_open_writer(request, node, flags, out_handle, out_mode, err);
+        cuts_end(nodes, node, thread);
+    }
+    return code;
+}
+
 static void open_for_writing(fuse_req_t request, struct node *node, int flags)
 {
     struct writer_handle *handle = NULL;
     enum open_mode mode = OPEN_DIRECT;
     struct alx_error err;
+    enum alx_code code;
 
     op_may_wait(request);
-    if (((flags & O_TRUNC) != 0 && take_set_ids(request, node, &err) != ALX_OK) ||
-        op_open_writer(request, node, flags, &handle, &mode, &err) != ALX_OK) {
+    code = (flags & O_TRUNC) != 0 ? open_emptied(request, node, flags, &handle, &mode, &err)
+                                  : op_open_writer(request, node, flags, &handle, &mode, &err);
+    if (code != ALX_OK) {
         reply_not_opened(request, node, &err);
         return;
     }
@@ -640,7 +663,9 @@ void op_write(fuse_req_t request, fuse_ino_t ino, const char *data, size_t bytes
               struct fuse_file_info *info)
 {
     struct writer_handle *writer = op_writer(info);
-    struct session *session = mount_of(request)->session;
+    struct mount *mount = mount_of(request);
+    struct session *session = mount->session;
+    struct node *node = node_of_ino(mount, ino);
     struct alx_error err;
     enum alx_code code;
     bool merged;
@@ -650,7 +675,10 @@ void op_write(fuse_req_t request, fuse_ino_t ino, const char *data, size_t bytes
         return;
     }
     session_set_request(request);
-    code = take_set_ids(request, node_of_ino(mount_of(request), ino), &err);
+    if (!info->writepage) {
+        cuts_see_thread(mount->nodes, node, fuse_req_ctx(request)->pid);
+    }
+    code = take_set_ids(request, node, &err);
     if (code == ALX_OK) {
         code = writer_handle_write(writer, data, bytes,
                                    (info->flags & O_APPEND) != 0 ? WRITER_END : (uint64_t)offset,
@@ -679,14 +707,16 @@ void op_write(fuse_req_t request, fuse_ino_t ino, const char *data, size_t bytes
 void op_flush(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
 {
     struct writer_handle *writer = op_writer(info);
-    struct session *session = mount_of(request)->session;
+    struct mount *mount = mount_of(request);
+    struct session *session = mount->session;
     struct alx_error err;
 
-    if (mount_of(request)->kernel_opens) {
+    if (mount->kernel_opens) {
         (void)fuse_reply_err(request, ENOSYS); /* it asks no more */
         return;
     }
     if (writer != NULL) {
+        cuts_see_thread(mount->nodes, node_of_ino(mount, ino), fuse_req_ctx(request)->pid);
         op_may_wait(request);
         if (writer_handle_flush(writer, fuse_req_ctx(request)->pid, &err) != ALX_OK) {
             reply_failed(request, OP_flush, &err);
@@ -727,8 +757,8 @@ void op_release(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
     }
     op_end_open(mount, info);
     if (wrote) {
-        op_settle_pages(request,
-                        node_of_ino(mount, ino)); /* until the answer the kernel knows it */
+        /* Until the answer the kernel knows the node. */
+        op_settle_pages(request, node_of_ino(mount, ino), false);
     }
     (void)fuse_reply_err(request, 0);
 }

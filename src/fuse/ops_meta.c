@@ -7,6 +7,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/times.h"
+#include "fuse/cuts.h"
 #include "fuse/identity.h"
 #include "fuse/ops.h"
 
@@ -525,7 +526,7 @@ static enum alx_code set_length(fuse_req_t request, struct node *node, uint64_t 
     if (code == ALX_OK) {
         code = writer_handle_set_length(writer, mode, length_bytes, err);
         if (!session_was_answered()) { /* else the kernel may have forgotten the node */
-            op_settle_pages(request, node);
+            op_settle_pages(request, node, code == ALX_OK);
         }
     }
     return code;
@@ -545,13 +546,18 @@ void op_setattr(fuse_req_t request, fuse_ino_t ino, struct stat *attributes, int
     char path[PATH_BUFFER_BYTES];
     struct alx_error err;
     enum alx_code code = ALX_OK;
+    bool cuts = (to_set & FUSE_SET_ATTR_SIZE) != 0;
+    pid_t thread = fuse_req_ctx(request)->pid;
 
+    if (cuts) {
+        cuts_begin(mount->nodes, node);
+    }
     if (node->unlinked || node->gone) {
         op_may_wait(request);
     } else if ((code = op_path(mount, node, NULL, path, &err)) == ALX_OK) {
         op_may_ask(request, path);
     }
-    if (code == ALX_OK && (to_set & FUSE_SET_ATTR_SIZE) != 0) {
+    if (code == ALX_OK && cuts) {
         code = set_length(request, node, (uint64_t)attributes->st_size, info, &err);
     }
     if (code == ALX_OK && (to_set & attribute_bits) != 0) {
@@ -561,6 +567,9 @@ void op_setattr(fuse_req_t request, fuse_ino_t ino, struct stat *attributes, int
     if (code == ALX_OK) {
         op_changed(mount, node);
         code = status_after(request, node, &change, &status, &err);
+    }
+    if (cuts) {
+        cuts_end(mount->nodes, node, thread);
     }
     if (code != ALX_OK) {
         reply_node_failed(request, OP_setattr, &err);

@@ -11,6 +11,7 @@
 #include "common/base/io_memory.h"
 #include "common/base/log.h"
 #include "fuse/ahead.h"
+#include "fuse/cuts.h"
 #include "fuse/ops.h"
 #include "fuse/ring.h"
 
@@ -152,24 +153,24 @@ static void reply_read(fuse_req_t request, enum alx_code code, const char *data,
     (void)fuse_reply_buf(request, data, bytes);
 }
 
-/* From @writer's file, or else from @file. */
-static void read_from(fuse_req_t request, struct node *node, struct writer_handle *writer,
-                      struct alx_file *file, size_t bytes, off_t offset)
+static void read_from(fuse_req_t request, struct node *node, struct alx_file *file, size_t bytes,
+                      off_t offset)
 {
     struct mount *mount = mount_of(request);
+    const struct alx_status *old;
     size_t got = 0;
     struct alx_error err;
     enum alx_code code;
     fuse_ino_t ino = node_ino(mount->nodes, node);
-    bool moved = false;
+    bool moved;
     char *data = ring_answer_place(bytes);
 
-    if (data == NULL && file != NULL && alx_file_fd(file) >= 0) {
+    if (data == NULL && alx_file_fd(file) >= 0) {
         reply_whole(request, node, file, bytes, offset);
         return;
     }
     session_set_request(request);
-    if (data == NULL && file != NULL && reply_range(request, file, bytes, offset)) {
+    if (data == NULL && reply_range(request, file, bytes, offset)) {
         return;
     }
     data = data == NULL ? thread_buffer(bytes) : data;
@@ -177,20 +178,14 @@ static void read_from(fuse_req_t request, struct node *node, struct writer_handl
         reply_errno(request, OP_read, ENOMEM);
         return;
     }
-    if (writer != NULL) {
-        code = writer_handle_read(writer, data, bytes, (uint64_t)offset, &got, &err);
-    } else {
-        const struct alx_status *old = alx_file_status(file);
-
-        code = alx_file_pread(file, data, bytes, (uint64_t)offset, &got, &err);
-        moved = alx_file_status(file)->file_id != old->file_id;
-        if (moved && !take_new_content(mount, node, old, alx_file_status(file)) && code == ALX_OK) {
-            code = alx_fail_posix(&err, ALX_NOT_FOUND, ESTALE, "%s was replaced", old->path);
-        }
-        if (code == ALX_OK && got < bytes && alx_file_fd(file) >= 0) {
-            got +=
-                read_appended(mount, node, file, data + got, bytes - got, (uint64_t)offset + got);
-        }
+    old = alx_file_status(file);
+    code = alx_file_pread(file, data, bytes, (uint64_t)offset, &got, &err);
+    moved = alx_file_status(file)->file_id != old->file_id;
+    if (moved && !take_new_content(mount, node, old, alx_file_status(file)) && code == ALX_OK) {
+        code = alx_fail_posix(&err, ALX_NOT_FOUND, ESTALE, "%s was replaced", old->path);
+    }
+    if (code == ALX_OK && got < bytes && alx_file_fd(file) >= 0) {
+        got += read_appended(mount, node, file, data + got, bytes - got, (uint64_t)offset + got);
     }
     reply_read(request, code, data, got, &err);
     if (moved && !mount->kernel_opens) { /* another reader may have got some of the old one */
@@ -281,16 +276,20 @@ static void read_own(fuse_req_t request, struct node *node, struct open_file *ow
         reply_failed(request, OP_read, &err);
         return;
     }
-    read_from(request, node, NULL, content, bytes, offset);
+    read_from(request, node, content, bytes, offset);
     if (grown != NULL) {
         open_files_unref(mount->opens, grown);
     }
 }
 
-/* What this mount is writing to the file. False: it does not any more, and nothing was answered. */
-static bool read_written(fuse_req_t request, struct mount *mount, struct node *node, size_t bytes,
-                         off_t offset)
+/* --- Through the kernel's page cache --- */
+
+/* What this mount is writing to the file, by @writer if the reader has one. False: it does not any more, and nothing
+ * was answered. */
+static bool read_written(fuse_req_t request, struct node *node, struct writer_handle *writer,
+                         size_t bytes, off_t offset)
 {
+    struct mount *mount = mount_of(request);
     char *data = ring_answer_place(bytes);
     size_t got = 0;
     struct alx_error err;
@@ -301,14 +300,17 @@ static bool read_written(fuse_req_t request, struct mount *mount, struct node *n
         reply_errno(request, OP_read, ENOMEM);
         return true;
     }
-    if (!writers_read(mount->writers, node, data, bytes, (uint64_t)offset, &got, &err)) {
+    if (writer != NULL) {
+        err.code = writer_handle_read(writer, data, bytes, (uint64_t)offset, &got, &err);
+    } else if (!writers_read(mount->writers, node, data, bytes, (uint64_t)offset, &got, &err)) {
         return false;
+    }
+    if (err.code == ALX_OK && got < bytes) {
+        err.code = cuts_wait(mount->nodes, node, fuse_req_ctx(request)->pid, &err);
     }
     reply_read(request, err.code, data, got, &err);
     return true;
 }
-
-/* --- Through the kernel's page cache --- */
 
 /* All who have the file open share the pages. So each gets what this mount is writing, or else the newest content. */
 static void read_page(fuse_req_t request, struct mount *mount, struct node *node,
@@ -322,20 +324,26 @@ static void read_page(fuse_req_t request, struct mount *mount, struct node *node
 
     do {
         if (writer != NULL && writer_is_newest(writer)) {
-            read_from(request, node, writer, NULL, bytes, offset);
+            (void)read_written(request, node, writer, bytes, offset); /* it answers */
             return;
         }
-        if (node->writer != NULL && read_written(request, mount, node, bytes, offset)) {
+        if (node->writer != NULL && read_written(request, node, NULL, bytes, offset)) {
             return;
         }
         code = find_newest(request, node, own, &file, &content, &err);
     } while (code != ALX_OK && node->writer != NULL);
     /* It was removed or replaced before the mount could hold what was written here. */
-    if (code != ALX_OK && node->left != NULL && read_written(request, mount, node, bytes, offset)) {
+    if (code != ALX_OK && node->left != NULL && read_written(request, node, NULL, bytes, offset)) {
         return;
     }
     if (code != ALX_OK) {
         reply_failed(request, OP_read, &err);
+        return;
+    }
+    if ((uint64_t)offset + bytes > alx_file_length(content) &&
+        cuts_wait(mount->nodes, node, fuse_req_ctx(request)->pid, &err) != ALX_OK) {
+        reply_failed(request, OP_read, &err);
+        open_files_unref(mount->opens, file);
         return;
     }
     node_lock(mount->nodes, node);
@@ -344,7 +352,7 @@ static void read_page(fuse_req_t request, struct mount *mount, struct node *node
     }
     node_note_pages(node, open_file_id(file), (uint64_t)offset, bytes);
     node_unlock(mount->nodes, node);
-    read_from(request, node, NULL, content, bytes, offset);
+    read_from(request, node, content, bytes, offset);
     open_files_unref(mount->opens, file);
 }
 
@@ -416,7 +424,7 @@ void op_claim_pages(fuse_req_t request, struct node *node)
     node_unlock(mount->nodes, node);
 }
 
-void op_settle_pages(fuse_req_t request, struct node *node)
+void op_settle_pages(fuse_req_t request, struct node *node, bool cut)
 {
     struct mount *mount = mount_of(request);
     bool needed;
@@ -433,6 +441,8 @@ void op_settle_pages(fuse_req_t request, struct node *node)
         if (file != NULL) {
             open_files_unref(mount->opens, file);
         }
+    }
+    if (needed && !cut) {
         op_claim_pages(request, node);
     }
 }
@@ -458,7 +468,7 @@ static void read_by_node(fuse_req_t request, struct mount *mount, struct node *n
         return;
     }
     file_id = alx_file_status(file->file)->file_id;
-    read_from(request, node, NULL, file->file, bytes, offset);
+    read_from(request, node, file->file, bytes, offset);
     node_lock(mount->nodes, node);
     node->has_pages = true;
     if (alx_file_status(file->file)->file_id != file_id) { /* it has found the new content */

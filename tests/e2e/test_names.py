@@ -145,6 +145,40 @@ def test_emptying_meets_removals_and_renames(mount):
         (mount.point / name).read_bytes()
 
 
+@pytest.mark.parametrize("how", ["O_TRUNC", "truncate", "ftruncate"])
+def test_who_reads_while_a_file_is_cut_gets_no_zeros(mount, how):
+    """The kernel fills a short answer up with zeros until it has heard of the new length."""
+    path, done, wrong = mount.point / "f", threading.Event(), []
+    path.write_bytes(OLD)
+
+    def read():
+        while not done.is_set():
+            try:
+                with open(path, "rb", buffering=0) as file:
+                    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+                    if b"\0" in (data := file.read(100)):
+                        wrong.append(data)
+            except OSError as error:
+                if error.errno != errno.ESTALE:
+                    wrong.append(error)
+
+    thread = threading.Thread(target=read)
+    thread.start()
+    try:
+        for _ in range(often(15)):
+            if how == "truncate":
+                os.truncate(path, 0)
+            with open(path, "r+b", buffering=0, opener=lambda name, flags: os.open(
+                    name, flags | (os.O_TRUNC if how == "O_TRUNC" else 0))) as file:
+                if how == "ftruncate":
+                    file.truncate(0)
+                file.write(OLD)
+    finally:
+        done.set()
+        thread.join()
+    assert not wrong
+
+
 @pytest.mark.parametrize("then", ["removed", "renamed"])
 def test_who_writes_to_a_removed_file_needs_no_directory(mount, then):
     directory = mount.point / "d"
