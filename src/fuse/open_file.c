@@ -223,10 +223,10 @@ static enum open_mode count_open(struct open_files *files, struct open_file *fil
                            direct_io);
 }
 
-/* 0: it is read through this process, and the kernel's page cache. */
+/* 0: it is read through this process, and the kernel's page cache if it is small. */
 static int32_t backing_of(const struct open_files *files, struct alx_file *file)
 {
-    return file == NULL || alx_file_fd(file) < 0
+    return file == NULL || alx_file_fd(file) < 0 || alx_file_length(file) <= NODE_PAGED_BYTES_MAX
                ? 0
                : passthrough_open(files->passthrough, alx_file_fd(file));
 }
