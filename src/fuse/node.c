@@ -333,9 +333,9 @@ static bool take_status(struct node *node, const struct alx_status *status)
 /* The pages that begin before this byte. */
 static uint32_t pages_before(uint64_t bytes)
 {
-    return bytes >= NODE_PAGED_BYTES_MAX
-               ? UINT32_MAX
-               : (UINT32_C(1) << ((bytes + NODE_PAGE_BYTES - 1) / NODE_PAGE_BYTES)) - 1;
+    uint64_t within = bytes < NODE_PAGED_BYTES_MAX ? bytes : NODE_PAGED_BYTES_MAX;
+
+    return (uint32_t)((UINT64_C(1) << ((within + NODE_PAGE_BYTES - 1) / NODE_PAGE_BYTES)) - 1);
 }
 
 void node_note_pages(struct node *node, int64_t file_id, uint64_t offset_bytes, size_t bytes)

@@ -249,6 +249,27 @@ static void a_bounded_number_is_foreseen(void **state)
     node_table_free(table);
 }
 
+static void a_file_is_paged_with_its_last_page(void **state)
+{
+    const uint64_t lengths[] = {1, NODE_PAGE_BYTES + 1, NODE_PAGED_BYTES_MAX - 1,
+                                NODE_PAGED_BYTES_MAX};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(lengths) / sizeof(lengths[0]); i++) {
+        struct node_table *table = new_table("/");
+        struct node *node = look_up(table, node_of(table, FUSE_ROOT_ID), "f", 7);
+        uint64_t last = (lengths[i] - 1) / NODE_PAGE_BYTES * NODE_PAGE_BYTES;
+
+        node->status->length_bytes = lengths[i];
+        node->granted = true;
+        node_note_pages(node, 7, 0, last);
+        assert_false(node_is_paged(node));
+        node_note_pages(node, 7, last, NODE_PAGE_BYTES);
+        assert_true(node_is_paged(node));
+        node_table_free(table);
+    }
+}
+
 static void another_content_is_another_version(void **state)
 {
     struct node_table *table = new_table("/");
@@ -657,6 +678,7 @@ int main(void)
         cmocka_unit_test(unlinking_and_replacing_part_names_from_nodes),
         cmocka_unit_test(what_a_listing_told_answers_the_look_up),
         cmocka_unit_test(a_bounded_number_is_foreseen),
+        cmocka_unit_test(a_file_is_paged_with_its_last_page),
         cmocka_unit_test(another_content_is_another_version),
         cmocka_unit_test(what_was_asked_before_a_change_is_out_of_date),
         cmocka_unit_test(a_number_leads_to_the_file_when_the_node_is_gone),
