@@ -223,8 +223,9 @@ def test_a_master_that_was_away_is_asked_again(node, options):
             (writer.point / "replaced").write_bytes(b"new")
         finally:
             os.kill(reader.daemon.pid, signal.SIGCONT)
-        wait_until(lambda: sorted(os.listdir(reader.point)) == ["kept", "replaced"],
-                   "the mount is told")
+        assert sorted(os.listdir(reader.point)) == ["kept", "replaced"]
+        # Until the mount has told it, the kernel goes by what it remembers.
+        wait_until(lambda: not (reader.point / "removed").exists(), "the kernel is told of the removal")
         with pytest.raises(FileNotFoundError):
             os.open(reader.point / "removed", os.O_RDONLY)
         assert (reader.point / "replaced").read_bytes() == b"new"
