@@ -62,9 +62,6 @@ enum alx_read_type {
     ALX_READ_NO_CACHE,
     ALX_READ_CACHE,
     ALX_READ_CACHE_PROMOTE,
-    /* As the default, for a reader who is still to come: the worker of this host brings the whole file,
-     * if it is not large and there is room without evicting anything. alx_file_fd() tells. */
-    ALX_READ_AHEAD,
     /* As ALX_READ_NO_CACHE, and nothing that is cached is kept there for it. */
     ALX_READ_AROUND,
     /* As the default, for who has read the file @status before: he is not checked again, and alx_file_pin() holds. */
@@ -484,6 +481,17 @@ bool alx_file_passing(const struct alx_file *file);
  * now and then. It may be asked for a moment.
  * True: its disk has failed, and some of them may be unreadable by now. Open them anew. */
 bool alx_fs_read_again(struct alx_fs *fs, const uint64_t *file_ids, size_t count);
+/* A file that its store has, and no worker had when the master was asked. */
+bool alx_status_is_uncached(const struct alx_status *status);
+/* As the master said within alluxio.user.worker.list.refresh.interval. It may be asked for a moment. */
+bool alx_fs_has_several_workers(struct alx_fs *fs);
+/* For a reader who is still to come, the worker of this host brings these uncached files into its cache, as far as there
+ * is room without evicting anything. Returns when they are there. A file that is gone or changed is left out.
+ * RESOURCE_EXHAUSTED: no room to spare. UNAVAILABLE: the store is away, or alx_fs_can_fetch_ahead() is false: no worker
+ * runs here, or the read type is NO_CACHE. */
+bool alx_fs_can_fetch_ahead(struct alx_fs *fs);
+ALX_MUST_USE enum alx_code alx_fs_fetch_ahead(struct alx_fs *fs, struct alx_status *const *files,
+                                              size_t count, struct alx_error *err);
 /* Writing through the descriptor: claims room on the worker for what the file has grown by. Call it
  * now and then. RESOURCE_EXHAUSTED: the worker is full, and nobody else will take the data. */
 ALX_MUST_USE enum alx_code alx_file_account(struct alx_file *file, struct alx_error *err);

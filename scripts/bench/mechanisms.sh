@@ -99,5 +99,5 @@ for round in $(seq "$rounds"); do
     measure all-of-them NONE=
     measure no-lent-directories NO_LENDING=1
     measure no-look-at-closers NO_CLOSERS=1
-    measure no-opening-ahead NONE= -Dalluxd.fuse.ahead.files.max=0
+    measure no-fetching-ahead NONE= -Dalluxd.fuse.ahead.files.max=0
 done

@@ -46,14 +46,11 @@ static enum alx_read_type resolve_read_type(const struct alx_fs *fs, enum alx_re
 {
     const char *text = conf_string(fs->conf, CONF_ALLUXIO_USER_FILE_READTYPE_DEFAULT);
 
-    if ((type != ALX_READ_DEFAULT && type != ALX_READ_AHEAD) || text == NULL) {
+    if (type != ALX_READ_DEFAULT || text == NULL) {
         return type == ALX_READ_DEFAULT ? ALX_READ_CACHE : type;
     }
     if (strcmp(text, "NO_CACHE") == 0) {
         return ALX_READ_NO_CACHE;
-    }
-    if (type == ALX_READ_AHEAD) {
-        return type;
     }
     return strcmp(text, "CACHE_PROMOTE") == 0 ? ALX_READ_CACHE_PROMOTE : ALX_READ_CACHE;
 }

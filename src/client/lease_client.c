@@ -464,7 +464,7 @@ static enum alx_code fail_silent(struct alx_error *err)
 static bool has_another_way(uint32_t op)
 {
     return op == LEASE_OPEN || op == LEASE_FETCH || op == LEASE_CREATE || op == LEASE_CLOSE ||
-           op == LEASE_READ_AGAIN || op == LEASE_DEPARTURES;
+           op == LEASE_READ_AGAIN || op == LEASE_DEPARTURES || op == LEASE_AHEAD;
 }
 
 static enum alx_code wait_reply(struct lease_conn *conn, uint32_t op, const struct budget *budget,
@@ -814,6 +814,22 @@ enum alx_code lease_read_again(struct lease_client *client, const struct budget 
         unref_conn(conn);
     } else if (code == ALX_FAILED_PRECONDITION) {
         atomic_store(&client->is_old, true);
+    }
+    return code;
+}
+
+enum alx_code lease_ahead(struct lease_client *client, const struct budget *budget,
+                          int64_t mount_id, const char *files, size_t files_bytes,
+                          struct alx_error *err)
+{
+    struct exchange exchange = {.request = {.op = LEASE_AHEAD, .mount_id = mount_id},
+                                .path = files,
+                                .path_bytes = files_bytes};
+    struct lease_conn *conn = NULL;
+    enum alx_code code = exchange_any(client, budget, &exchange, &conn, err);
+
+    if (code == ALX_OK) {
+        unref_conn(conn);
     }
     return code;
 }

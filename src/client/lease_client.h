@@ -66,6 +66,11 @@ ALX_MUST_USE enum alx_code lease_read_again(struct lease_client *client,
                                             const struct budget *budget, const uint64_t *file_ids,
                                             size_t count, bool *out_broken, struct alx_error *err);
 
+/* As LEASE_AHEAD; @files is made by lease_put_file(). */
+ALX_MUST_USE enum alx_code lease_ahead(struct lease_client *client, const struct budget *budget,
+                                       int64_t mount_id, const char *files, size_t files_bytes,
+                                       struct alx_error *err);
+
 /* As LEASE_DEPARTURES: @lease has the descriptor, and lives as long as the worker. */
 ALX_MUST_USE enum alx_code lease_departures(struct lease_client *client,
                                             const struct budget *budget, struct lease *lease,

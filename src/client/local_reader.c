@@ -67,7 +67,6 @@ static enum alx_code take_lease(struct local_reader *reader, const struct budget
         .mount_id = status->mount_id,
         .content_hash = fingerprint_content_hash(status->ufs_fingerprint),
         .flags = (reader->read_type == ALX_READ_NO_CACHE ? LEASE_NO_CACHE : 0) |
-                 (reader->read_type == ALX_READ_AHEAD ? LEASE_EARLY : 0) |
                  (elsewhere ? LEASE_ELSEWHERE : 0),
     };
     int ufs_fd = -1;

@@ -599,6 +599,20 @@ bool workers_any_far(const struct workers *workers, const struct alx_location *l
     return false;
 }
 
+size_t workers_count(struct workers *workers, const struct budget *budget)
+{
+    size_t count = 0;
+    struct alx_error ignored; /* the old list, or none, is the answer then */
+
+    (void)!refresh(workers, budget, &ignored);
+    (void)pthread_mutex_lock(&workers->lock);
+    for (size_t i = 0; i < workers->count; i++) {
+        count += workers->entries[i]->worker.live;
+    }
+    (void)pthread_mutex_unlock(&workers->lock);
+    return count;
+}
+
 struct worker *workers_local(struct workers *workers, const struct budget *budget)
 {
     int64_t port = conf_int(workers->conf, CONF_ALLUXIO_WORKER_RPC_PORT);

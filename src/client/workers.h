@@ -50,6 +50,8 @@ struct worker *workers_nearest(struct workers *workers, const struct alx_locatio
 /* Is one of the locations on another host? */
 bool workers_any_far(const struct workers *workers, const struct alx_location *locations,
                      size_t count);
+/* How many the list holds. */
+size_t workers_count(struct workers *workers, const struct budget *budget);
 /* The worker on this host by its data port; NULL when the list holds none. */
 struct worker *workers_local(struct workers *workers, const struct budget *budget);
 

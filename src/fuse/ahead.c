@@ -1,4 +1,4 @@
-/* A walk is an ordered list of what comes: files to open, and directories (or the rest of one) to
+/* A walk is an ordered list of what comes: files to fetch, and directories (or the rest of one) to
  * list, each of which is replaced by its entries. So small directories are listed side by side. The
  * order is that of the names, with a directory's content where the directory stands; a reader's may
  * differ a little (a.b before a/b), for which the window is wide enough. */
@@ -13,7 +13,6 @@
 #include "common/base/log.h"
 #include "common/base/pool.h"
 #include "common/metrics/metrics.h"
-#include "common/net/lease.h"
 #include "fuse/open_order.h"
 
 #define WALKS_MAX 8u
@@ -25,10 +24,12 @@
 #define PAUSE_MAX 4096u
 #define YOUNG_OPENS 64u
 #define STALE_OPENS 4096u
-#define THREADS_MAX 64u  /* they wait for a store that is far away ... */
-#define THREADS_NEAR 16u /* ... or most of them for a disk, and more would only share it */
-#define FAR_NS 10000000u /* what an open takes then */
+#define THREADS_MAX 16u
 #define LIST_ENTRIES 256u
+#define FILE_BYTES_MAX (16u << 20) /* larger ones are left to the readahead within a file */
+#define NEIGHBOUR_BYTES_MAX (1u << 20)
+#define NEIGHBOURS_BYTES_MAX (8u << 20)
+#define SHUFFLED_PAUSE_NS 10000000000ull /* after that, opens are counted anew */
 
 struct item {
     struct pool_job job;
@@ -36,17 +37,29 @@ struct item {
     struct ahead *ahead;
     struct walk *walk;                /* NULL: it has no more use for this */
     struct node *node;                /* held */
-    bool directory;                   /* to be listed; else a file to be opened */
+    bool directory;                   /* to be listed; else a file to be fetched */
     uint64_t length_bytes;            /* of a file */
     char after[LIMIT_NAME_BYTES + 1]; /* of a directory: what follows this name */
     unsigned height;                  /* above the directory that the walk began in */
-    bool running;
-    uint64_t opened_at; /* walk->used then */
+    bool running;                     /* a directory is being listed */
+    uint64_t opened_at;               /* walk->used when a file was asked for */
+};
+
+/* Files for one request to the worker. */
+struct batch {
+    struct pool_job job;
+    struct ahead *ahead;
+    struct walk *walk; /* NULL: they are neighbours */
+    uint64_t begun;    /* walk->begun: else it is another walk by now */
+    uint64_t bytes;
+    size_t count;
+    struct alx_status *files[AHEAD_BATCH_FILES];
 };
 
 struct walk {
     struct list_node coming; /* items, in order */
-    struct list_node opened; /* files, or on their way to it, that were not read yet */
+    struct list_node
+        opened; /* files that were fetched, or are on their way, and were not read yet */
     unsigned window, opened_count;
     uint64_t opened_bytes;
     uint64_t used, used_bytes; /* what was read of it */
@@ -59,14 +72,18 @@ struct walk {
 struct ahead {
     struct ahead_options options;
     struct pool *pool;
-    struct metric *files_opened, *files_used;
-    pthread_mutex_t lock; /* of what follows; before those of nodes and open files */
+    struct metric *files_asked;
+    pthread_mutex_t lock; /* of what follows; before those of nodes */
     struct open_order order;
     struct walk walks[WALKS_MAX];
     uint64_t resume; /* no walk begins before so many opens */
     unsigned pause;  /* how long the last one was kept off, in opens */
     unsigned running;
-    uint64_t open_ns; /* what an open takes, as a mean of the last ones */
+    struct {
+        uint64_t opens, last_ns; /* of uncached files, in no order */
+        uint64_t resume;         /* as of walks */
+        unsigned pause;
+    } shuffled;
     bool stopping;
 };
 
@@ -166,63 +183,138 @@ static void begin_walk(struct ahead *ahead, struct walk *walk, struct node *node
 
 /* --- Work: what the threads do --- */
 
-static void run_open(struct pool_job *job);
+static void run_fetch(struct pool_job *job);
 static void run_list(struct pool_job *job);
 
-static bool is_window_full(const struct walk *walk, const struct item *next)
+/* Further up only a little is tried until the reader comes there, too. */
+static unsigned window_for(const struct walk *walk, const struct item *next)
+{
+    return next->height > walk->height && walk->window > WINDOW_MIN ? WINDOW_MIN : walk->window;
+}
+
+/* A quarter of the window, so that the reader has the rest while they come. */
+static unsigned batch_files(unsigned window)
+{
+    return window < 4 ? 1 : window / 4 < AHEAD_BATCH_FILES ? window / 4 : AHEAD_BATCH_FILES;
+}
+
+static bool has_room(const struct walk *walk, const struct item *next, unsigned files)
 {
     uint64_t bytes = walk->used_bytes < WINDOW_BYTES_MIN   ? WINDOW_BYTES_MIN
                      : walk->used_bytes > WINDOW_BYTES_MAX ? WINDOW_BYTES_MAX
                                                            : walk->used_bytes;
 
-    /* Further up only a little is tried until the reader comes there, too. */
-    return walk->opened_count >= (next->height > walk->height ? WINDOW_MIN : walk->window) ||
-           walk->opened_bytes >= bytes;
+    return walk->opened_count + files <= window_for(walk, next) && walk->opened_bytes < bytes;
 }
 
-static bool start(struct ahead *ahead, struct walk *walk, struct item *item)
+static bool is_window_full(const struct walk *walk, const struct item *next)
 {
-    struct alx_error ignored; /* without a thread it waits for another time */
+    return !has_room(walk, next, batch_files(window_for(walk, next)));
+}
 
-    item->job.run = item->directory ? run_list : run_open;
-    if (pool_submit(ahead->pool, &item->job, &ignored) != ALX_OK) {
+static bool start(struct ahead *ahead, struct pool_job *job, void (*run)(struct pool_job *job))
+{
+    struct alx_error ignored; /* then the reader has it fetched himself */
+
+    job->run = run;
+    if (pool_submit(ahead->pool, job, &ignored) != ALX_OK) {
         return false;
     }
-    item->running = true;
     ahead->running++;
-    if (!item->directory) {
-        list_remove(&item->link);
-        list_push_back(&walk->opened, &item->link);
-        walk->opened_count++;
-        walk->opened_bytes += item->length_bytes;
-    }
     return true;
 }
 
-/* Files are opened in order, so that those which fill the window are the next to be read: none
+/* Unless a worker has the file, or was asked for it before, also by an open. */
+static void add_file(struct batch *batch, struct node *node)
+{
+    struct node_table *nodes = batch->ahead->options.nodes;
+
+    node_lock(nodes, node);
+    if (!node->fetched && !node->granted && node->writer == NULL && node->status != NULL &&
+        alx_status_is_uncached(node->status)) {
+        node->fetched = true;
+        batch->bytes += node->status->length_bytes;
+        batch->files[batch->count++] = alx_status_ref(node->status);
+    }
+    node_unlock(nodes, node);
+}
+
+static void clear_batch(struct batch *batch)
+{
+    while (batch->count > 0) {
+        alx_status_free(batch->files[--batch->count]);
+    }
+}
+
+static struct item *next_item(struct walk *walk)
+{
+    return list_empty(&walk->coming) ? NULL : container_of(walk->coming.next, struct item, link);
+}
+
+/* The files at the front of what comes. False: there is no memory or no thread for them. */
+static bool start_batch(struct ahead *ahead, struct walk *walk)
+{
+    struct batch *batch = calloc(1, sizeof(*batch));
+    struct item *item = next_item(walk);
+    unsigned files = batch_files(window_for(walk, item));
+    bool needless;
+
+    if (batch == NULL) {
+        return false;
+    }
+    *batch = (struct batch){.ahead = ahead, .walk = walk, .begun = walk->begun};
+    for (; files > 0 && item != NULL && !item->directory && has_room(walk, item, 1); files--) {
+        add_file(batch, item->node);
+        list_remove(&item->link);
+        list_push_back(&walk->opened, &item->link);
+        item->opened_at = walk->used;
+        walk->opened_count++;
+        walk->opened_bytes += item->length_bytes;
+        item = next_item(walk);
+    }
+    needless = batch->count == 0;
+    if (!needless && start(ahead, &batch->job, run_fetch)) {
+        return true;
+    }
+    clear_batch(batch);
+    free(batch);
+    return needless;
+}
+
+static bool may_begin(const struct ahead *ahead, const struct walk *walk, const struct item *next)
+{
+    return next != NULL && ahead->running < THREADS_MAX && ahead->running <= walk->window / 2 &&
+           !is_window_full(walk, next);
+}
+
+/* Files are fetched in order, so that those which fill the window are the next to be read: none
  * before all directories in front of it are listed. Those are listed side by side, but no further
- * than that. */
+ * than a window's length. */
 static void work_on(struct ahead *ahead, struct walk *walk)
 {
-    unsigned passed = 0, running_max = ahead->open_ns > FAR_NS ? THREADS_MAX : THREADS_NEAR;
+    unsigned passed = 0;
     bool listing = false;
 
-    list_for_each_safe (at, &walk->coming) {
+    while (may_begin(ahead, walk, next_item(walk)) && !next_item(walk)->directory) {
+        if (!start_batch(ahead, walk)) {
+            return;
+        }
+    }
+    list_for_each (at, &walk->coming) {
         struct item *item = container_of(at, struct item, link);
 
-        if (ahead->running >= running_max || ahead->running >= walk->window / 2 + 1 ||
-            is_window_full(walk, item) || passed >= walk->window) {
+        if (!may_begin(ahead, walk, item) || passed >= walk->window) {
             break;
         }
-        if (item->running) {
-            listing = true;
-        } else if (listing && !item->directory) {
+        if (!item->directory) {
             passed++;
-        } else if ((listing && item->after[0] != '\0') || !start(ahead, walk, item)) {
-            break;
-        } else {
-            listing = listing || item->directory;
+        } else if (!item->running) {
+            if ((listing && item->after[0] != '\0') || !start(ahead, &item->job, run_list)) {
+                break;
+            }
+            item->running = true;
         }
+        listing = true;
     }
 }
 
@@ -239,101 +331,37 @@ static void work(struct ahead *ahead)
     }
 }
 
-/* What the namespace says of the file, when it is not open already. */
-static struct alx_status *take_status(struct node_table *nodes, struct node *node,
-                                      uint64_t *out_version, bool *out_paged)
+static enum alx_code fetch(struct batch *batch, struct alx_error *err)
 {
-    struct alx_status *status = NULL;
+    enum alx_code code = batch->count == 0 ? ALX_OK
+                                           : alx_fs_fetch_ahead(batch->ahead->options.fs,
+                                                                batch->files, batch->count, err);
 
-    node_lock(nodes, node);
-    *out_paged = node_is_paged(node);
-    if (node->current == NULL && node->writer == NULL && node->status != NULL) {
-        status = alx_status_ref(node->status);
-        *out_version = node->page_version;
+    metric_add(batch->ahead->files_asked, (int64_t)batch->count);
+    clear_batch(batch);
+    if (code != ALX_OK) {
+        LOG_DEBUG("event=ahead_ends error=\"%s\"", log_text(err->message));
     }
-    node_unlock(nodes, node);
-    return status;
+    return code;
 }
 
-/* The file is kept for the next open, unless it changed meanwhile. */
-static enum alx_code keep(struct ahead *ahead, struct node *node, struct alx_file *file,
-                          uint64_t version, struct alx_error *err)
+static void run_fetch(struct pool_job *job)
 {
-    const struct ahead_options *options = &ahead->options;
-    struct open_file *opened;
-    enum open_mode mode;
-    bool changed;
-
-    node_lock(options->nodes, node);
-    changed = node->writer != NULL || node->page_version != version;
-    node_unlock(options->nodes, node);
-    if (changed || alx_file_fd(file) < 0) {
-        alx_file_cancel(file);
-        return changed ? alx_fail(err, ALX_ABORTED, "it changed")
-                       : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "the worker did not cache it");
-    }
-    opened = open_files_add(options->opens, node, file, options->direct_io, &mode);
-    if (opened == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-    }
-    if (opened->file == file) { /* else a reader was faster */
-        opened->ahead = true;
-        metric_add(ahead->files_opened, 1);
-    }
-    open_files_release(options->opens, opened, mode);
-    return ALX_OK;
-}
-
-static enum alx_code open_file(struct ahead *ahead, struct node *node, struct alx_error *err)
-{
-    uint64_t version = 0;
-    bool paged;
-    struct alx_status *status = take_status(ahead->options.nodes, node, &version, &paged);
-    char path[PATH_BUFFER_BYTES];
-    struct alx_file *file = NULL;
-    enum alx_code code = ALX_NOT_FOUND;
-
-    if (paged) { /* the reader was here before */
-        code = alx_fail(err, ALX_ALREADY_EXISTS, "the kernel has it");
-    } else if (status != NULL && node_path(ahead->options.nodes, node, path)) {
-        code = alx_file_open(ahead->options.fs, path, status, ALX_READ_AHEAD, &file, err);
-    }
-    alx_status_free(status);
-    return code != ALX_OK ? code : keep(ahead, node, file, version, err);
-}
-
-/* Trouble of one file, or nothing to do: the others are opened all the same. */
-static bool is_of_file(enum alx_code code)
-{
-    return code == ALX_NOT_FOUND || code == ALX_ABORTED || code == ALX_PERMISSION_DENIED ||
-           code == ALX_FAILED_PRECONDITION;
-}
-
-static void run_open(struct pool_job *job)
-{
-    struct item *item = container_of(job, struct item, job);
-    struct ahead *ahead = item->ahead;
-    uint64_t begin_ns = clock_mono_ns(clock_real());
+    struct batch *batch = container_of(job, struct batch, job);
+    struct ahead *ahead = batch->ahead;
+    struct walk *walk = batch->walk;
     struct alx_error err;
-    enum alx_code code = open_file(ahead, item->node, &err);
+    enum alx_code code = fetch(batch, &err);
 
     (void)pthread_mutex_lock(&ahead->lock);
-    ahead->open_ns =
-        ahead->open_ns / 8 * 7 + clock_elapsed(clock_mono_ns(clock_real()), begin_ns) / 8;
     ahead->running--;
-    item->running = false;
-    if (item->walk == NULL) {
-        free_item(item);
-    } else if (code == ALX_OK) {
-        item->opened_at = item->walk->used;
-    } else if (is_of_file(code)) {
-        drop_opened(item->walk, item);
-    } else {
-        LOG_DEBUG("event=ahead_ends error=\"%s\"", log_text(err.message));
-        end_walk(ahead, item->walk);
+    if (code != ALX_OK && walk->seen != 0 && walk->begun == batch->begun) {
+        walk->used = 0; /* the reader came, and found nothing */
+        end_walk(ahead, walk);
     }
     work(ahead);
     (void)pthread_mutex_unlock(&ahead->lock);
+    free(batch);
 }
 
 struct listing {
@@ -355,9 +383,8 @@ static bool take_entry(void *context, const struct alx_status *status)
     listing->count++;
     (void)snprintf(listing->last, sizeof(listing->last), "%s", status->name);
     node_foresee(nodes, directory->node, status->name, status, listing->asked_ns);
-    if (!status->folder &&
-        (!status->completed || status->link != NULL || status->length_bytes == 0 ||
-         status->length_bytes > LEASE_EARLY_BYTES_MAX)) {
+    if (!status->folder && (!status->completed || status->link != NULL ||
+                            status->length_bytes == 0 || status->length_bytes > FILE_BYTES_MAX)) {
         return true;
     }
     node = node_find(nodes, directory->node, status->name);
@@ -423,6 +450,104 @@ static void run_list(struct pool_job *job)
     (void)pthread_mutex_unlock(&ahead->lock);
 }
 
+/* --- The neighbours of what is read in no order --- */
+
+struct neighbours {
+    struct batch batch;
+    struct node *directory;          /* held */
+    char name[LIMIT_NAME_BYTES + 1]; /* of what is read */
+    unsigned listed;
+    uint64_t asked_ns;
+};
+
+static bool take_neighbour(void *context, const struct alx_status *status)
+{
+    struct neighbours *neighbours = context;
+    struct node_table *nodes = neighbours->batch.ahead->options.nodes;
+    struct node *node;
+
+    node_foresee(nodes, neighbours->directory, status->name, status, neighbours->asked_ns);
+    if (status->length_bytes <= NEIGHBOUR_BYTES_MAX &&
+        neighbours->batch.bytes < NEIGHBOURS_BYTES_MAX &&
+        (node = node_find(nodes, neighbours->directory, status->name)) != NULL) {
+        add_file(&neighbours->batch, node);
+        node_unhold(nodes, node);
+    }
+    return ++neighbours->listed < AHEAD_BATCH_FILES;
+}
+
+/* Behind the name, and then from the directory's beginning. */
+static enum alx_code list_neighbours(struct neighbours *neighbours, struct alx_error *err)
+{
+    const struct ahead_options *options = &neighbours->batch.ahead->options;
+    const char *const after[] = {neighbours->name, NULL};
+    char path[PATH_BUFFER_BYTES];
+    enum alx_code code = ALX_OK;
+
+    if (!node_path(options->nodes, neighbours->directory, path)) {
+        return alx_fail(err, ALX_NOT_FOUND, "the directory is gone");
+    }
+    for (unsigned i = 0; i < 2 && code == ALX_OK && neighbours->listed < AHEAD_BATCH_FILES; i++) {
+        const struct alx_list_options page = {.sync_interval_ms = ALX_SYNC_DEFAULT,
+                                              .start_after = after[i],
+                                              .count_max = AHEAD_BATCH_FILES - neighbours->listed};
+
+        neighbours->asked_ns = clock_mono_ns(clock_real());
+        code = alx_fs_list(options->fs, path, &page, take_neighbour, neighbours, err);
+    }
+    return code;
+}
+
+static void run_neighbours(struct pool_job *job)
+{
+    struct neighbours *neighbours = container_of(job, struct neighbours, batch.job);
+    struct ahead *ahead = neighbours->batch.ahead;
+    struct alx_error ignored; /* readers meet it by themselves */
+    bool fetched = alx_fs_can_fetch_ahead(ahead->options.fs) &&
+                   !alx_fs_has_several_workers(ahead->options.fs) &&
+                   list_neighbours(neighbours, &ignored) == ALX_OK &&
+                   fetch(&neighbours->batch, &ignored) == ALX_OK;
+
+    clear_batch(&neighbours->batch);
+    node_unhold(ahead->options.nodes, neighbours->directory);
+    free(neighbours);
+    (void)pthread_mutex_lock(&ahead->lock);
+    ahead->running--;
+    if (fetched) {
+        ahead->shuffled.pause = RUN_MIN;
+    } else {
+        ahead->shuffled.pause *= ahead->shuffled.pause < PAUSE_MAX ? 2 : 1;
+        ahead->shuffled.resume = ahead->order.opens + ahead->shuffled.pause;
+    }
+    work(ahead);
+    (void)pthread_mutex_unlock(&ahead->lock);
+}
+
+/* Under the lock. An uncached file is opened, and nothing says which comes next. */
+static void note_shuffled(struct ahead *ahead, struct node *node)
+{
+    uint64_t now_ns = clock_mono_ns(clock_real());
+    struct neighbours *neighbours;
+
+    if (now_ns >= ahead->shuffled.last_ns + SHUFFLED_PAUSE_NS) {
+        ahead->shuffled.opens = 0;
+    }
+    ahead->shuffled.last_ns = now_ns;
+    if (++ahead->shuffled.opens <= AHEAD_SHUFFLED_MIN ||
+        ahead->order.opens < ahead->shuffled.resume || ahead->running >= THREADS_MAX ||
+        ahead->stopping || (neighbours = calloc(1, sizeof(*neighbours))) == NULL) {
+        return;
+    }
+    neighbours->batch.ahead = ahead;
+    neighbours->directory = node_parent(ahead->options.nodes, node, neighbours->name);
+    if (neighbours->directory == NULL) {
+        free(neighbours);
+    } else if (!start(ahead, &neighbours->batch.job, run_neighbours)) {
+        node_unhold(ahead->options.nodes, neighbours->directory);
+        free(neighbours);
+    }
+}
+
 /* --- What readers do: under the lock --- */
 
 static struct item *find_item(struct list_node *items, const struct node *node)
@@ -448,7 +573,7 @@ static void note_used(struct ahead *ahead, struct walk *walk, struct item *item)
     /* What was opened long before this, and not read, was passed by. */
     list_for_each_safe (at, &walk->opened) {
         item = container_of(at, struct item, link);
-        if (item->running || walk->used - item->opened_at < 2ull * walk->window) {
+        if (walk->used - item->opened_at < 2ull * walk->window) {
             break;
         }
         drop_opened(walk, item);
@@ -524,7 +649,18 @@ static void note_miss(struct ahead *ahead, struct node *node, pid_t reader, unsi
     }
 }
 
-void ahead_see_open(struct ahead *ahead, struct node *node, bool kept, pid_t reader)
+static bool has_to_be_fetched(struct node_table *nodes, const struct node *node)
+{
+    bool missing;
+
+    node_lock(nodes, node);
+    missing = !node->fetched && !node->granted && node->status != NULL &&
+              alx_status_is_uncached(node->status);
+    node_unlock(nodes, node);
+    return missing;
+}
+
+void ahead_see_open(struct ahead *ahead, struct node *node, pid_t reader)
 {
     char path[PATH_BUFFER_BYTES];
     unsigned run;
@@ -532,11 +668,13 @@ void ahead_see_open(struct ahead *ahead, struct node *node, bool kept, pid_t rea
     if (ahead->options.files_max == 0 || !node_path(ahead->options.nodes, node, path)) {
         return;
     }
-    metric_add(ahead->files_used, kept);
     (void)pthread_mutex_lock(&ahead->lock);
     run = open_order_note(&ahead->order, reader, path);
-    if (!take_foreseen(ahead, node, reader) && !kept) {
+    if (!take_foreseen(ahead, node, reader)) {
         note_miss(ahead, node, reader, run);
+        if (run < RUN_MIN && has_to_be_fetched(ahead->options.nodes, node)) {
+            note_shuffled(ahead, node);
+        }
     }
     work(ahead);
     (void)pthread_mutex_unlock(&ahead->lock);
@@ -551,20 +689,18 @@ enum alx_code ahead_new(const struct ahead_options *options, struct ahead **out_
     enum alx_code code;
 
     if (ahead == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "opening ahead: out of memory");
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "fetching ahead: out of memory");
     }
     ahead->options = *options;
-    ahead->pause = RUN_MIN;
+    ahead->pause = ahead->shuffled.pause = RUN_MIN;
     code = pool_new("fuse-ahead", THREADS_MAX, THREADS_MAX, &ahead->pool, err);
     if (code != ALX_OK) {
         free(ahead);
         return code;
     }
     (void)pthread_mutex_init(&ahead->lock, NULL);
-    ahead->files_opened =
-        metric_counter("Fuse.AheadOpens", "Files opened, and fetched, before their reader came");
-    ahead->files_used =
-        metric_counter("Fuse.AheadOpensUsed", "Those of them that a reader then opened");
+    ahead->files_asked = metric_counter(
+        "Fuse.AheadFiles", "Files that the worker was asked to fetch before their reader came");
     *out_ahead = ahead;
     return ALX_OK;
 }

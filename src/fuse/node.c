@@ -324,6 +324,7 @@ static bool take_status(struct node *node, const struct alx_status *status)
     node->status = alx_status_ref(status);
     node->file_id = status->file_id;
     node->last_bytes = -1;
+    node->fetched = node->fetched && !changed && alx_status_is_uncached(status);
     node->page_version += changed;
     node->granted = node->granted && !changed && old->change_time_ns == status->change_time_ns;
     alx_status_free(old);

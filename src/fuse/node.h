@@ -62,7 +62,8 @@ struct node {
     int64_t pages_id;
     unsigned pages_turn; /* how often that ended: node_disown_pages() */
     uint32_t
-        pages; /* which of the first 32 (NODE_PAGE_BYTES) it has read since, of node->file_id */
+        pages;    /* which of the first 32 (NODE_PAGE_BYTES) it has read since, of node->file_id */
+    bool fetched; /* for a reader who is still to come (ahead.h); the status names no worker yet */
     bool has_pages;        /* something was */
     bool granted;          /* it was opened for reading since its owner, mode or ACL changed */
     uint64_t presence;     /* of the content that was, alx_file_presence() */

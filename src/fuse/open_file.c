@@ -296,6 +296,7 @@ struct open_file *open_files_add(struct open_files *files, struct node *node, st
     added->backing_id = backing_of(files, file);
     node_lock(files->nodes, node);
     node->granted = true;
+    node->fetched = false;
     node->presence = alx_file_presence(file);
     /* Another open may have been faster: all shall share one backing file. */
     current = open_files_reuse(files, node, direct_io, out_mode);
@@ -457,8 +458,8 @@ static bool had_no_room(struct alx_file *file)
 /* Under node_lock(). Has the next open no use for it? */
 static bool is_useless(const struct node *node, const struct open_file *file)
 {
-    return file->file == NULL || node->unlinked ||
-           (!atomic_load(&file->ahead) && (node_is_paged(node) || alx_file_passing(file->file)));
+    return file->file == NULL || node->unlinked || node_is_paged(node) ||
+           alx_file_passing(file->file);
 }
 
 void open_files_rest(struct open_files *files, struct node *node)

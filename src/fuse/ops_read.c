@@ -10,7 +10,6 @@
 #include "common/base/io.h"
 #include "common/base/io_memory.h"
 #include "common/base/log.h"
-#include "fuse/ahead.h"
 #include "fuse/cuts.h"
 #include "fuse/ops.h"
 #include "fuse/ring.h"

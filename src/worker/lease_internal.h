@@ -102,6 +102,9 @@ void lease_finish_job(struct lease_connection *connection, const struct alx_erro
 /* Are the numbers of an OPEN or a CREATE in their range? */
 bool lease_good_open(const struct lease_request *request);
 
+/* lease_ahead.c */
+void lease_handle_ahead(struct lease_connection *connection);
+
 /* lease_writes.c */
 void lease_handle_create(struct lease_connection *connection);
 void lease_handle_reserve(struct lease_connection *connection, struct lease *lease);

@@ -170,13 +170,16 @@ bool lease_good_open(const struct lease_request *request)
            request->block_size_bytes <= LIMIT_BLOCK_BYTES;
 }
 
-static void count_open(struct lease_connection *connection, bool cached)
+/* What was fetched ahead for this reader is no hit. */
+static void count_open(struct lease_connection *connection, struct cache_file *file, bool cached)
 {
     struct worker *worker = connection->server->worker;
     const struct file_facts facts = facts_of(connection);
+    bool foreseen = store_take_foreseen(file);
 
     metric_add(worker->metrics.leases_opened, 1);
-    store_count_read(worker->store, facts.mount_id, facts.ufs_path, cached);
+    metric_add(worker->metrics.leases_foreseen, foreseen);
+    store_count_read(worker->store, facts.mount_id, facts.ufs_path, cached && !foreseen);
 }
 
 /* The file is all here: true, and answered, without any waiting. */
@@ -210,8 +213,8 @@ static bool open_fast(struct lease_connection *connection)
         .fd_count = 1,
     };
     lease_answer(connection, &reply, NULL, &fd);
+    count_open(connection, file, true);
     store_put(file);
-    count_open(connection, true);
     return true;
 }
 
@@ -267,7 +270,7 @@ static void grant(struct lease_connection *connection)
     if (fds[2] >= 0) {
         (void)close(fds[2]); /* it was sent, or not */
     }
-    count_open(connection, connection->cached);
+    count_open(connection, file, connection->cached);
     lease_finish_job(connection, NULL);
 }
 
@@ -324,19 +327,13 @@ static void open_job(struct pool_job *job)
     struct file_facts facts = facts_of(connection);
     struct fetch_inline result;
     struct alx_error err = {0};
-    bool from_ufs = connection->source != NULL, early = (request->flags & LEASE_EARLY) != 0;
-    uint64_t small_bytes = early ? LEASE_EARLY_BYTES_MAX : LEASE_FETCH_IN_OPEN_BYTES;
+    bool from_ufs = connection->source != NULL;
     uint64_t in_open;
 
     connection->file = store_get(worker->store, facts.file_id);
     if (connection->file != NULL && !store_matches(connection->file, &facts)) {
         store_put(connection->file);
         connection->file = NULL;
-    }
-    if (connection->file == NULL && early && !store_has_spare(worker->store, facts.length_bytes)) {
-        (void)alx_fail(&err, ALX_NOT_FOUND, "no room to spare for file %" PRIu64, facts.file_id);
-        lease_finish_job(connection, &err);
-        return;
     }
     if (connection->file == NULL && (request->flags & LEASE_ELSEWHERE) != 0) {
         (void)alx_fail(&err, ALX_NOT_FOUND, "another worker has file %" PRIu64, facts.file_id);
@@ -356,7 +353,7 @@ static void open_job(struct pool_job *job)
         lease_finish_job(connection, &err);
         return;
     }
-    if (from_ufs && facts.length_bytes <= small_bytes &&
+    if (from_ufs && facts.length_bytes <= LEASE_FETCH_IN_OPEN_BYTES &&
         fetch_run_inline(worker->fetcher, connection->file, connection->source, &result)) {
         if (result.code != ALX_OK) {
             open_failed(connection, &result.error);
@@ -368,7 +365,7 @@ static void open_job(struct pool_job *job)
     in_open = !from_ufs ? UINT64_MAX
               : store_page_state(connection->file, 0) == PAGE_UNVERIFIED
                   ? LEASE_VERIFY_IN_OPEN_BYTES
-                  : small_bytes;
+                  : LEASE_FETCH_IN_OPEN_BYTES;
     if (facts.length_bytes > in_open) {
         /* The path may belong to another file by now. Then the open fails, not a later read. */
         if (from_ufs && fetch_source_check(connection->source, connection->file, &err) != ALX_OK) {
@@ -656,6 +653,10 @@ void lease_handle(struct lease_connection *connection)
     }
     if (request->op == LEASE_READ_AGAIN) {
         handle_read_again(connection);
+        return;
+    }
+    if (request->op == LEASE_AHEAD) {
+        lease_handle_ahead(connection);
         return;
     }
     if (request->op == LEASE_DEPARTURES) {

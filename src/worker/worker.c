@@ -149,6 +149,8 @@ static void make_metrics(struct worker_metrics *metrics)
                                        "blocks cached on request from another worker"),
         .cache_bytes = metric_counter("Worker.CacheBlocksSize", "bytes cached on request"),
         .leases_opened = metric_counter("Worker.LeasesOpened", "cache files leased to programs"),
+        .leases_foreseen = metric_counter("Worker.LeasesForeseen",
+                                          "those of them that were fetched ahead of their reader"),
         .leases_missed =
             metric_counter("Worker.LeasesMissed", "leases of files that were not complete at once"),
         .leases_now = metric_gauge("Worker.LeasesNow", "leases held now"),
@@ -165,7 +167,9 @@ static void make_lease_metrics(struct worker_metrics *metrics)
                                         [LEASE_CLOSE] = "LeaseClose",
                                         [LEASE_RESERVE] = "LeaseReserve",
                                         [LEASE_READ_AGAIN] = "LeaseReadAgain",
-                                        [LEASE_KEEP] = "LeaseKeep"};
+                                        [LEASE_KEEP] = "LeaseKeep",
+                                        [LEASE_DEPARTURES] = "LeaseDepartures",
+                                        [LEASE_AHEAD] = "LeaseAhead"};
     struct metric *calls =
         metric_timer("Worker.RpcTime", "Time from the headers of a call to the end of its handler");
 

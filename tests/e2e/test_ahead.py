@@ -1,4 +1,4 @@
-"""What a mount opens and fetches ahead of a reader that goes through a tree in order."""
+"""What a mount has fetched ahead of a reader that goes through a tree."""
 
 import random
 import time
@@ -61,24 +61,27 @@ class Counted:
         return pytest.fail(f"the mount has no metric {name}")
 
 
-def let_it_go_ahead(mount, seconds=5):
-    """Until something is open that was not read yet: on a busy machine the reader may be faster."""
+def is_ahead(node):
+    """Has the worker a file that was not read yet?"""
+    return worker_metric(node, "UfsReads") > worker_metric(node, "LeasesOpened")
+
+
+def let_it_go_ahead(node, seconds=5):
+    """On a busy machine the reader may be faster."""
     end = time.monotonic() + seconds
-    while mount.metric("AheadOpens") <= mount.metric("AheadOpensUsed") and time.monotonic() < end:
+    while not is_ahead(node) and time.monotonic() < end:
         time.sleep(0.01)
 
 
-def test_a_tree_read_in_order_is_opened_ahead(make_node):
+def test_a_tree_read_in_order_is_fetched_ahead(make_node):
     node = make_node().start()
     names = make_tree(node)
     with Counted(node) as mount:
         for folder, file in names:
             if folder > 0 and file == 0:
-                let_it_go_ahead(mount)
+                let_it_go_ahead(node)
             assert mount.read(folder, file) == content(folder, file)
-        used = mount.metric("AheadOpensUsed")
-        assert used > len(names) / 2
-        assert used <= mount.metric("AheadOpens") <= len(names)
+        assert len(names) / 4 < worker_metric(node, "LeasesForeseen") <= mount.metric("AheadFiles") <= len(names)
         # A master, a worker and a mount that have worked: as good a place as any to look at conf/.
         assert watched.missing(map(metrics, (node.web_port, node.worker_web_port, mount.port))) == {}
     total = sum(len(content(*name)) for name in names)
@@ -86,23 +89,27 @@ def test_a_tree_read_in_order_is_opened_ahead(make_node):
     assert worker_metric(node, "BytesReadUfsAll") == total  # nothing twice
 
 
-def test_a_shuffled_tree_is_not(make_node):
+def test_a_shuffled_tree_is_fetched_before_it_is_read(make_node):
     node = make_node().start()
     names = make_tree(node)
     random.Random(5).shuffle(names)
     with Counted(node) as mount:
-        for name in names:
+        for number, name in enumerate(names):
+            if number == len(names) // 3:
+                wait_until(lambda: worker_metric(node, "UfsReads") > len(names) / 2, "most files are there")
             assert mount.read(*name) == content(*name)
-        assert mount.metric("AheadOpens") < len(names) / 5
+    total = sum(len(content(*name)) for name in names)
+    wait_until(lambda: worker_metric(node, "BytesReadUfsAll") >= total, "all is counted")
+    assert worker_metric(node, "BytesReadUfsAll") == total  # nothing twice
 
 
-def test_nothing_is_opened_ahead_when_it_is_switched_off(make_node):
+def test_nothing_is_fetched_ahead_when_it_is_switched_off(make_node):
     node = make_node().start()
     names = make_tree(node)
     with Counted(node, "alluxd.fuse.ahead.files.max=0") as mount:
         for name in names:
             assert mount.read(*name) == content(*name)
-        assert mount.metric("AheadOpens") == 0
+        assert mount.metric("AheadFiles") == 0
 
 
 def test_a_tree_larger_than_the_cache_is_read_right_each_time(make_node):
@@ -121,8 +128,7 @@ def test_files_that_change_or_go_while_others_are_read(make_node):
     with Counted(node) as mount:
         for name in names[:100]:
             assert mount.read(*name) == content(*name)
-        wait_until(lambda: mount.metric("AheadOpens") > mount.metric("AheadOpensUsed"),
-                   "files are opened ahead")
+        let_it_go_ahead(node)
         make_tree(node, version=1)
         gone = names[-1]
         (node.ufs / f"{gone[0]:02d}/{gone[1]:02d}").unlink()

@@ -88,6 +88,48 @@ bool lease_get_id(const char digits[LEASE_ID_DIGITS], uint64_t *out_id)
     return true;
 }
 
+#define FILE_NUMBERS 5u
+
+bool lease_put_file(char *text, size_t capacity_bytes, size_t *used_bytes,
+                    const struct lease_ahead_file *file)
+{
+    size_t path_bytes = strlen(file->ufs_path);
+    const uint64_t numbers[FILE_NUMBERS] = {file->file_id, file->length_bytes,
+                                            file->block_size_bytes, file->content_hash, path_bytes};
+    char *at = text + *used_bytes;
+
+    if (FILE_NUMBERS * LEASE_ID_DIGITS + path_bytes + 1 > capacity_bytes - *used_bytes) {
+        return false;
+    }
+    for (unsigned i = 0; i < FILE_NUMBERS; i++, at += LEASE_ID_DIGITS) {
+        lease_put_id(at, numbers[i]);
+    }
+    memcpy(at, file->ufs_path, path_bytes);
+    at[path_bytes] = '\n';
+    *used_bytes = (size_t)(at - text) + path_bytes + 1;
+    return true;
+}
+
+bool lease_get_file(char **text, struct lease_ahead_file *out_file)
+{
+    uint64_t numbers[FILE_NUMBERS], path_bytes;
+    char *at = *text;
+
+    for (unsigned i = 0; i < FILE_NUMBERS; i++, at += LEASE_ID_DIGITS) {
+        if (!lease_get_id(at, &numbers[i])) { /* a NUL is no digit */
+            return false;
+        }
+    }
+    path_bytes = numbers[FILE_NUMBERS - 1];
+    if (path_bytes >= strlen(at) || at[path_bytes] != '\n') {
+        return false;
+    }
+    at[path_bytes] = '\0';
+    *out_file = (struct lease_ahead_file){numbers[0], numbers[1], numbers[2], numbers[3], at};
+    *text = at + path_bytes + 1;
+    return true;
+}
+
 /* --- Packets --- */
 
 union control {

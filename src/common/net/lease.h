@@ -58,17 +58,20 @@ enum lease_op {
     LEASE_KEEP = 8,
     /* What leaves the cache from now on: descriptor 0 is for departures_map(). FAILED_PRECONDITION as of READ_AGAIN. */
     LEASE_DEPARTURES = 9,
+    /* Bring whole files of the store @mount_id for a reader who is still to come, and lease none. In place of the path
+     * there are up to LEASE_AHEAD_MAX, as of lease_put_file(). The reply comes when they are there. A file that is gone,
+     * changed or closed to the worker is left out. Nothing is evicted for them: RESOURCE_EXHAUSTED, there is no room to
+     * spare. FAILED_PRECONDITION as of READ_AGAIN. */
+    LEASE_AHEAD = 10,
 };
-#define LEASE_OPS (LEASE_KEEP + 1) /* the length of a table of them */
+#define LEASE_OPS (LEASE_AHEAD + 1) /* the length of a table of them */
 
 #define LEASE_COMPLETE 1u /* reply of OPEN and FETCH */
 /* Reply of OPEN: the file is not worth its room in the cache, and goes when that is needed. So give this one back as
  * soon as nobody reads. */
 #define LEASE_PASSING 64u
 #define LEASE_NO_CACHE 2u /* request OPEN: do not begin caching what is not cached */
-/* Request OPEN: a prefetch. A file up to LEASE_EARLY_BYTES_MAX is brought whole before the reply.
- * Nothing is evicted for it. NOT_FOUND: there is no room to spare. */
-#define LEASE_EARLY 16u
+/* 16 is taken: older clients set it in OPEN. */
 /* Request OPEN: of a file that is being written through a lease of CREATE, or was until just now.
  * Reply: descriptor 0 has what there is so far, and grows. NOT_FOUND: nobody writes it here. */
 #define LEASE_SO_FAR 32u
@@ -92,7 +95,7 @@ enum lease_op {
  * cache, descriptor 2 = the file in its UFS, read-only, where that is a local one and has what the client means. */
 #define LEASE_HOLD 2048u
 
-#define LEASE_EARLY_BYTES_MAX (16u << 20)
+#define LEASE_AHEAD_MAX 64u
 #define LEASE_READ_AGAIN_MAX 500u
 
 /* A request packet: this struct, then @path_bytes of the path: in its UFS (OPEN of a persisted file), or in the
@@ -109,7 +112,7 @@ struct lease_request {
     };
     uint64_t length_bytes; /* OPEN: of the file; FETCH: of the range; COMMIT, RESERVE */
     union {
-        int64_t mount_id;  /* OPEN with a UFS path */
+        int64_t mount_id;  /* OPEN with a UFS path, AHEAD */
         int64_t client_id; /* CREATE, KEEP: as the master knows it; 0: it does not */
     };
     uint64_t continued_id; /* COMMIT, KEEP; 0: none */
@@ -142,6 +145,19 @@ bool lease_map_has_range(const uint8_t *map, uint32_t page_bytes, uint64_t offse
 void lease_put_id(char out_digits[LEASE_ID_DIGITS], uint64_t id);
 /* False: that is no id. */
 ALX_MUST_USE bool lease_get_id(const char digits[LEASE_ID_DIGITS], uint64_t *out_id);
+
+/* A file of AHEAD as text: its four numbers and the length of its path as ids, then the path and a line feed. */
+struct lease_ahead_file {
+    uint64_t file_id, length_bytes, block_size_bytes;
+    uint64_t content_hash; /* as in OPEN */
+    const char *ufs_path;
+};
+/* Behind the *@used_bytes of @text, which grow. False: it does not fit. */
+ALX_MUST_USE bool lease_put_file(char *text, size_t capacity_bytes, size_t *used_bytes,
+                                 const struct lease_ahead_file *file);
+/* From *@text, which ends with a NUL, and is moved on. The path stays there: its line feed becomes a NUL. False: that is
+ * no file. */
+ALX_MUST_USE bool lease_get_file(char **text, struct lease_ahead_file *out_file);
 
 /* One packet with descriptors, either direction; blocking sockets wait, non-blocking ones give
  * UNAVAILABLE (posix EAGAIN). Received descriptors are CLOEXEC and owned by the caller. When this

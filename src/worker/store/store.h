@@ -151,9 +151,15 @@ void store_unlease(struct cache_file *file); /* the use it was taken through may
 ALX_MUST_USE enum alx_code store_lease_map(struct cache_file *file, int *out_fd,
                                            struct alx_error *err);
 /* The fast way to open a cached file: looks it up, checks and leases it under one lock. NULL unless
- * it is complete, matches @facts, and has its descriptor open. */
+ * it is complete, matches @facts, and has its descriptor open or lies in memory. */
 struct cache_file *store_lease_complete(struct store *store, const struct file_facts *facts,
                                         int *out_fd);
+
+/* The caller is about to fetch the file for a reader who is still to come. That counts as its read, and the first lease
+ * does not: else it would seem to be read twice. Nothing changes where somebody has begun with it already. */
+void store_foresee(struct cache_file *file);
+/* After a lease. True: it was that first one. */
+bool store_take_foreseen(struct cache_file *file);
 
 /* It was read by a descriptor of an earlier lease. False: nothing is cached of it, since a storage directory has
  * failed, perhaps. */

@@ -51,6 +51,7 @@ struct cache_file {
     bool withheld; /* until store_tell() */
     bool passing;  /* store_admit.c */
     bool wanted;   /* store_want(), or a favourite */
+    bool foreseen; /* store_foresee() */
     bool judged;   /* it is known whether it is a favourite */
     bool doubled;  /* another worker has it, too, and nobody wants it here: store_double() */
     /* Its room is not that of its pages, since it has holes, or its bytes are also those of another

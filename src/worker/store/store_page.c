@@ -445,7 +445,27 @@ static void lease_locked(struct cache_file *file)
     ALX_ASSERT(file->refs > 0); /* as in store_ref() */
     file->refs++;
     file->leases++;
-    access_all_locked(file);
+    if (!file->foreseen) { /* else this read was noted when the file came */
+        access_all_locked(file);
+    }
+}
+
+void store_foresee(struct cache_file *file)
+{
+    store_lock(file->store);
+    file->foreseen = file->foreseen || (file->used_bytes == 0 && file->uses == 1);
+    store_unlock(file->store);
+}
+
+bool store_take_foreseen(struct cache_file *file)
+{
+    bool foreseen;
+
+    store_lock(file->store);
+    foreseen = file->foreseen;
+    file->foreseen = false;
+    store_unlock(file->store);
+    return foreseen;
 }
 
 void store_lease(struct cache_file *file)
@@ -544,11 +564,35 @@ out:
     return code;
 }
 
+/* Opening a file in memory keeps nobody waiting. */
+static void open_if_in_memory(struct store *store, uint64_t file_id)
+{
+    struct alx_error ignored; /* the slow way meets it again */
+    struct cache_file *file;
+    bool closed;
+    int fd;
+
+    store_lock(store);
+    file = map_get(&store->files, file_id);
+    closed = file != NULL && file->fd_read < 0 && !file->surplus && complete_locked(file) &&
+             file->dir != NULL && file->dir->memory_backed;
+    if (closed) {
+        file->uses++;
+        file->refs++;
+    }
+    store_unlock(store);
+    if (closed) {
+        (void)!cache_file_fd(file, &fd, &ignored);
+        store_put(file);
+    }
+}
+
 struct cache_file *store_lease_complete(struct store *store, const struct file_facts *facts,
                                         int *out_fd)
 {
     struct cache_file *file;
 
+    open_if_in_memory(store, facts->file_id);
     store_lock(store);
     file = map_get(&store->files, facts->file_id);
     if (file != NULL && file->fd_read >= 0 && !file->surplus && complete_locked(file) &&

@@ -100,7 +100,9 @@ struct fake_counts {
     unsigned operations_repeated; /* with an operation id that was seen before */
     unsigned reads_uncached;      /* of @reads those that leave nothing in the cache */
     unsigned lease_opens, lease_fetches, reads, leases_open, read_again, unknown_requests;
-    unsigned synced; /* by LEASE_COMMIT with LEASE_SYNC */
+    unsigned lease_misses;                /* of @lease_opens those of what was not cached */
+    unsigned ahead_requests, ahead_files; /* LEASE_AHEAD */
+    unsigned synced;                      /* by LEASE_COMMIT with LEASE_SYNC */
 };
 struct fake_counts fake_cluster_counts(struct fake_cluster *cluster);
 /* The content of a complete file as the cluster holds it, malloc()ed; NULL: not there or not

@@ -364,6 +364,27 @@ static uint64_t add_lease(struct lease_session *session, int64_t file_id, bool w
 }
 
 /* Under the lock. */
+static void answer_ahead(struct fake_cluster *cluster, const struct lease_request *request,
+                         struct answer *answer)
+{
+    char files[LEASE_PACKET_MAX_BYTES] = "", *text = files;
+    struct lease_ahead_file file;
+
+    memcpy(files, request + 1, request->path_bytes);
+    cluster->counts.ahead_requests++;
+    while (lease_get_file(&text, &file)) {
+        struct fake_node *node = fake_find_id(cluster, (int64_t)file.file_id);
+
+        cluster->counts.ahead_files++;
+        if (atomic_load(&cluster->trouble.worker_full)) {
+            refuse(answer, ALX_RESOURCE_EXHAUSTED, "no room to spare");
+        } else if (node != NULL && node->has_ufs && node->ufs_length == file.length_bytes) {
+            (void)fake_fetch(cluster, node, 0, node->length);
+        }
+    }
+}
+
+/* Under the lock. */
 static void answer_open(struct lease_session *session, const struct lease_request *request,
                         struct answer *answer)
 {
@@ -372,6 +393,7 @@ static void answer_open(struct lease_session *session, const struct lease_reques
     char path[PATH_BUFFER_BYTES];
 
     cluster->counts.lease_opens++;
+    cluster->counts.lease_misses += node != NULL && !node->cached;
     if (fake_take(&cluster->trouble.open_expires)) {
         refuse(answer, ALX_DEADLINE_EXCEEDED, "the UFS has not answered");
         return;
@@ -389,8 +411,7 @@ static void answer_open(struct lease_session *session, const struct lease_reques
         refuse(answer, ALX_NOT_FOUND, "no room to cache it");
         return;
     }
-    if (!node->cached &&
-        !fake_fetch(cluster, node, 0, (request->flags & LEASE_EARLY) != 0 ? node->length : 0)) {
+    if (!node->cached && !fake_fetch(cluster, node, 0, 0)) {
         refuse(answer, ALX_NOT_FOUND, "no such UFS file");
         return;
     }
@@ -519,6 +540,9 @@ static void answer_request(struct lease_session *session, const struct lease_req
             cluster->counts.read_again += request->path_bytes / LEASE_ID_DIGITS;
             answer->head.flags = atomic_load(&cluster->trouble.worker_broken) ? LEASE_BROKEN : 0;
         }
+        break;
+    case LEASE_AHEAD:
+        answer_ahead(cluster, request, answer);
         break;
     case LEASE_KEEP: /* nobody dies here */
         if (atomic_load(&cluster->trouble.worker_old)) {

@@ -1,4 +1,4 @@
-/* What is opened ahead of a reader, against a fake cluster. The test stands for the mount: it opens
+/* What is fetched ahead of a reader, against a fake cluster. The test stands for the mount: it opens
  * files as op_open() does, without a kernel. */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,6 +15,7 @@
 #include "common/base/clock.h"
 #include "fake_cluster.h"
 #include "fuse/ahead.h"
+#include "fuse/open_file.h"
 
 #define PATIENCE_MS 60000
 #define FILE_BYTES 3000u
@@ -30,14 +31,14 @@ struct reading {
     struct passthrough passthrough;
     struct open_files *opens;
     struct ahead *ahead;
-    unsigned kept; /* opens that found the file open */
 };
 
-static void begin(struct reading *reading, unsigned files_max)
+static void begin_with(struct reading *reading, const struct fake_options *options,
+                       unsigned files_max)
 {
     struct alx_error err;
 
-    *reading = (struct reading){.cluster = fake_cluster_start(&(struct fake_options){0})};
+    *reading = (struct reading){.cluster = fake_cluster_start(options)};
     reading->trouble = fake_cluster_trouble(reading->cluster);
     reading->conf = alx_conf_wrap(fake_cluster_conf(reading->cluster));
     assert_int_equal(alx_fs_open(reading->conf, &reading->fs, &err), ALX_OK);
@@ -48,10 +49,14 @@ static void begin(struct reading *reading, unsigned files_max)
                      ALX_OK);
     assert_int_equal(ahead_new(&(struct ahead_options){.fs = reading->fs,
                                                        .nodes = reading->nodes,
-                                                       .opens = reading->opens,
                                                        .files_max = files_max},
                                &reading->ahead, &err),
                      ALX_OK);
+}
+
+static void begin(struct reading *reading, unsigned files_max)
+{
+    begin_with(reading, &(struct fake_options){0}, files_max);
 }
 
 static void end(struct reading *reading)
@@ -100,15 +105,10 @@ static void open_and_read(struct reading *reading, const char *path, size_t leng
     node_lock(reading->nodes, node);
     file = open_files_reuse(reading->opens, node, false, &mode);
     node_unlock(reading->nodes, node);
-    if (file != NULL) {
-        reading->kept++;
-        if (atomic_exchange(&file->ahead, false)) {
-            ahead_see_open(reading->ahead, node, true, READER);
-        }
-    } else {
+    if (file == NULL) {
         struct alx_file *opened = NULL;
 
-        ahead_see_open(reading->ahead, node, false, READER);
+        ahead_see_open(reading->ahead, node, READER);
         assert_int_equal(alx_file_open(reading->fs, path, NULL, ALX_READ_DEFAULT, &opened, &err),
                          ALX_OK);
         file = open_files_add(reading->opens, node, opened, false, &mode);
@@ -120,29 +120,37 @@ static void open_and_read(struct reading *reading, const char *path, size_t leng
     open_files_release(reading->opens, file, mode);
 }
 
-static unsigned lease_opens(const struct reading *reading)
+static struct fake_counts counts(const struct reading *reading)
 {
-    return fake_cluster_counts(reading->cluster).lease_opens;
+    return fake_cluster_counts(reading->cluster);
 }
 
-/* Until the file is open without anybody having read it. */
-static void wait_open(struct reading *reading, const char *path)
+/* What was begun is done then. */
+static void stop(struct reading *reading)
 {
-    struct node *node = look_up(reading, path);
+    ahead_free(reading->ahead);
+    reading->ahead = NULL;
+}
 
+/* Until the worker has the file without anybody having read it. */
+static void wait_fetched(struct reading *reading, const char *path)
+{
     for (long waited = 0; waited < PATIENCE_MS; waited++) {
         struct timespec pause = {.tv_nsec = 1000000};
-        bool open;
+        struct alx_status *status = NULL;
+        struct alx_error err;
+        bool uncached;
 
-        node_lock(reading->nodes, node);
-        open = node->current != NULL;
-        node_unlock(reading->nodes, node);
-        if (open) {
+        assert_int_equal(alx_fs_get_status(reading->fs, path, ALX_SYNC_DEFAULT, &status, &err),
+                         ALX_OK);
+        uncached = alx_status_is_uncached(status);
+        alx_status_free(status);
+        if (!uncached) {
             return;
         }
         (void)nanosleep(&pause, NULL);
     }
-    fail_msg("%s was not opened ahead", path);
+    fail_msg("%s was not fetched ahead", path);
 }
 
 static void add_files(struct reading *reading, const char *directory, unsigned count)
@@ -167,7 +175,7 @@ static void read_files(struct reading *reading, const char *directory, unsigned 
     }
 }
 
-static void who_reads_in_order_finds_files_open(void **state)
+static void who_reads_in_order_finds_files_cached(void **state)
 {
     struct reading reading;
 
@@ -179,15 +187,17 @@ static void who_reads_in_order_finds_files_open(void **state)
         char path[32];
 
         (void)snprintf(path, sizeof(path), "/d/%03u", i);
-        wait_open(&reading, path);
+        wait_fetched(&reading, path);
         read_files(&reading, "/d", i, i + 1);
     }
-    assert_int_equal(reading.kept, 396);
-    assert_int_equal(lease_opens(&reading), 400); /* none twice */
+    stop(&reading);
+    assert_int_equal(counts(&reading).lease_misses, 4);
+    assert_int_equal(counts(&reading).ahead_files, 396); /* none twice */
+    assert_in_range(counts(&reading).ahead_requests, 1, 40);
     end(&reading);
 }
 
-static void the_next_directories_are_opened_too(void **state)
+static void the_next_directories_are_fetched_too(void **state)
 {
     struct reading reading;
     char path[64];
@@ -202,58 +212,84 @@ static void the_next_directories_are_opened_too(void **state)
     for (unsigned i = 0; i < 50; i++) {
         for (unsigned k = 0; k < 2 && i >= 2; k++) {
             (void)snprintf(path, sizeof(path), "/t/%03u/%03u", i, k);
-            wait_open(&reading, path);
+            wait_fetched(&reading, path);
         }
         (void)snprintf(path, sizeof(path), "/t/%03u", i);
         read_files(&reading, path, 0, 2);
     }
-    assert_true(reading.kept >= 90);
+    assert_int_equal(counts(&reading).lease_misses, 4);
     end(&reading);
 }
 
-static void other_orders_open_nothing_ahead(void **state)
+/* From the end, so that no two are in order. */
+static void read_back(struct reading *reading, const char *directory, unsigned end_index,
+                      unsigned count)
+{
+    for (unsigned i = end_index; i > end_index - count; i--) {
+        read_files(reading, directory, i - 1, i);
+    }
+}
+
+static void a_few_files_in_no_order_bring_no_others(void **state)
 {
     struct reading reading;
-    unsigned opened = 0;
-    char path[32];
 
     (void)state;
     begin(&reading, 100);
-    add_files(&reading, "/d", 300);
-    for (unsigned i = 300; i-- > 0;) { /* back */
-        read_files(&reading, "/d", i, i + 1);
-        opened++;
-    }
-    assert_int_equal(lease_opens(&reading), opened);
-    /* Up and down: three in order, never four. */
-    add_files(&reading, "/e", 300);
-    for (unsigned i = 297; i > 0; i -= 3) {
-        for (unsigned k = 0; k < 3; k++) {
-            (void)snprintf(path, sizeof(path), "/e/%03u", i + k);
-            open_and_read(&reading, path, FILE_BYTES, i + k);
-            opened++;
-        }
-    }
-    assert_int_equal(lease_opens(&reading), opened);
-    assert_int_equal(reading.kept, 0);
+    add_files(&reading, "/d", 100);
+    read_back(&reading, "/d", 50, AHEAD_SHUFFLED_MIN);
+    stop(&reading);
+    assert_int_equal(counts(&reading).ahead_requests, 0);
+    end(&reading);
+}
+
+static void many_files_in_no_order_bring_their_neighbours(void **state)
+{
+    struct reading reading;
+
+    (void)state;
+    begin(&reading, 100);
+    add_files(&reading, "/d", 100);
+    add_files(&reading, "/c", 10);
+    read_back(&reading, "/d", 100, AHEAD_SHUFFLED_MIN);
+    read_files(&reading, "/d", 10, 11);
+    wait_fetched(&reading, "/d/042");
+    assert_int_equal(counts(&reading).ahead_files, AHEAD_BATCH_FILES);
+    read_files(&reading, "/c", 5, 6); /* all of a small directory */
+    wait_fetched(&reading, "/c/000");
+    wait_fetched(&reading, "/c/009");
+    read_back(&reading, "/d", 43, AHEAD_BATCH_FILES);
+    stop(&reading);
+    assert_int_equal(counts(&reading).ahead_requests, 2);
+    assert_in_range(counts(&reading).lease_misses, AHEAD_SHUFFLED_MIN + 1, AHEAD_SHUFFLED_MIN + 2);
+    end(&reading);
+}
+
+static void several_workers_fetch_no_neighbours(void **state)
+{
+    struct reading reading;
+
+    (void)state;
+    begin_with(&reading, &(struct fake_options){.second_worker = true}, 100);
+    add_files(&reading, "/d", 100);
+    read_back(&reading, "/d", 50, 40);
+    stop(&reading);
+    assert_int_equal(counts(&reading).ahead_requests, 0);
     end(&reading);
 }
 
 static void a_reader_of_few_files_ends_its_walk(void **state)
 {
     struct reading reading;
-    unsigned read = 0;
 
     (void)state;
     begin(&reading, 100);
     add_files(&reading, "/d", 900);
     for (unsigned i = 0; i < 900; i += 20) { /* in order, but one in twenty */
         read_files(&reading, "/d", i, i + 1);
-        read++;
     }
-    ahead_free(reading.ahead); /* what it began is done */
-    reading.ahead = NULL;
-    assert_in_range(lease_opens(&reading), read, read + 40);
+    stop(&reading);
+    assert_in_range(counts(&reading).ahead_files, 0, 40);
     end(&reading);
 }
 
@@ -266,15 +302,13 @@ static void a_full_cache_ends_a_walk(void **state)
     add_files(&reading, "/d", 300);
     atomic_store(&reading.trouble->worker_full, true);
     read_files(&reading, "/d", 0, 300);
-    ahead_free(reading.ahead);
-    reading.ahead = NULL;
-    assert_int_equal(reading.kept, 0);
-    /* Each try opens some at once, and is followed by a pause twice as long. */
-    assert_in_range(lease_opens(&reading), 300, 300 + 60);
+    stop(&reading);
+    /* Each try asks for some at once, and is followed by a pause twice as long. */
+    assert_in_range(counts(&reading).ahead_files, 0, 150);
     end(&reading);
 }
 
-static void nothing_is_opened_when_it_is_switched_off(void **state)
+static void nothing_is_fetched_when_it_is_switched_off(void **state)
 {
     struct reading reading;
 
@@ -282,8 +316,10 @@ static void nothing_is_opened_when_it_is_switched_off(void **state)
     begin(&reading, 0);
     add_files(&reading, "/d", 100);
     read_files(&reading, "/d", 0, 100);
-    assert_int_equal(lease_opens(&reading), 100);
-    assert_int_equal(reading.kept, 0);
+    add_files(&reading, "/e", 100);
+    read_back(&reading, "/e", 100, 100);
+    stop(&reading);
+    assert_int_equal(counts(&reading).ahead_requests, 0);
     end(&reading);
 }
 
@@ -298,7 +334,7 @@ static void what_changes_is_not_taken_for_the_old(void **state)
     begin(&reading, 100);
     add_files(&reading, "/d", 50);
     read_files(&reading, "/d", 0, 5);
-    wait_open(&reading, "/d/006");
+    wait_fetched(&reading, "/d/006");
     /* It is another one in the UFS, and the namespace has learnt it. */
     fake_cluster_change_ufs(reading.cluster, "/d/006", FILE_BYTES + 500, 77);
     assert_int_equal(alx_fs_get_status(reading.fs, "/d/006", 0, &newest, &err), ALX_OK);
@@ -314,12 +350,14 @@ static void what_changes_is_not_taken_for_the_old(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(who_reads_in_order_finds_files_open),
-        cmocka_unit_test(the_next_directories_are_opened_too),
-        cmocka_unit_test(other_orders_open_nothing_ahead),
+        cmocka_unit_test(who_reads_in_order_finds_files_cached),
+        cmocka_unit_test(the_next_directories_are_fetched_too),
+        cmocka_unit_test(a_few_files_in_no_order_bring_no_others),
+        cmocka_unit_test(many_files_in_no_order_bring_their_neighbours),
+        cmocka_unit_test(several_workers_fetch_no_neighbours),
         cmocka_unit_test(a_reader_of_few_files_ends_its_walk),
         cmocka_unit_test(a_full_cache_ends_a_walk),
-        cmocka_unit_test(nothing_is_opened_when_it_is_switched_off),
+        cmocka_unit_test(nothing_is_fetched_when_it_is_switched_off),
         cmocka_unit_test(what_changes_is_not_taken_for_the_old),
     };
 

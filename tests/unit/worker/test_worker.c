@@ -1504,34 +1504,53 @@ static void a_small_file_comes_complete_with_its_first_lease(void **state)
     end(&fixture);
 }
 
-/* For a reader who is still to come: larger files whole, and none for which something had to go. */
-static void an_early_lease_brings_the_whole_file_or_nothing(void **state)
+static struct leased ask_ahead(int socket_fd, struct fake_file *const *files, size_t count)
 {
-    struct lease_request early = {
-        .op = LEASE_OPEN, .block_size_bytes = BLOCK_BYTES, .mount_id = 1, .flags = LEASE_EARLY};
+    char text[4096] = "";
+    size_t used = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        assert_true(
+            lease_put_file(text, sizeof(text) - 1, &used,
+                           &(struct lease_ahead_file){.file_id = files[i]->id,
+                                                      .length_bytes = files[i]->length_bytes,
+                                                      .block_size_bytes = BLOCK_BYTES,
+                                                      .ufs_path = files[i]->ufs_path}));
+    }
+    return ask(socket_fd, (struct lease_request){.op = LEASE_AHEAD, .mount_id = 1}, text);
+}
+
+/* For a reader who is still to come: larger files whole, and none for which something had to go. */
+static void files_are_fetched_ahead_while_there_is_room_to_spare(void **state)
+{
+    const struct lease_request bad = {.op = LEASE_AHEAD, .mount_id = 1};
     struct fixture fixture;
-    struct fake_file *file;
+    struct fake_file *files[4];
     struct leased leased;
+    int64_t foreseen;
     int socket_fd;
 
     (void)state;
     begin(&fixture, "128MB");
+    foreseen = metric_value(fixture.worker->metrics.leases_foreseen);
     socket_fd = lease_connect(&fixture);
-    file = add_persisted(&fixture, 5, "a", 5 * MIB + 7);
-    early.file_id = file->id;
-    early.length_bytes = file->length_bytes;
-    leased = ask(socket_fd, early, file->ufs_path);
-    assert_int_equal(leased.reply.code, ALX_OK);
-    assert_int_equal(leased.reply.flags, LEASE_COMPLETE);
-    check_fd(leased.fds[0], 5, 5 * MIB + 7, 0, 5 * MIB + 7);
-    (void)close(leased.fds[0]);
-    file = add_persisted(&fixture, 6, "b", 12 * MIB);
-    early.file_id = file->id;
-    early.length_bytes = file->length_bytes;
-    leased = ask(socket_fd, early, file->ufs_path);
-    assert_int_equal(leased.reply.code, ALX_NOT_FOUND);
-    assert_int_equal(store_tier_usage(fixture.worker->store, 0).used_bytes, 5 * MIB + 7);
-    assert_true(store_has_block(fixture.worker->store, id_block(5, 0)));
+    files[0] = add_persisted(&fixture, 4, "gone", 1000);
+    files[1] = add_persisted(&fixture, 7, "line\nfeed", 1000);
+    files[2] = add_persisted(&fixture, 5, "a", 5 * MIB + 7);
+    files[3] = add_persisted(&fixture, 6, "b", 12 * MIB);
+    assert_int_equal(unlink(files[0]->ufs_path), 0);
+    assert_int_equal(ask_ahead(socket_fd, files, 3).reply.code, ALX_OK);
+    assert_int_equal(ask_ahead(socket_fd, files + 3, 1).reply.code, ALX_RESOURCE_EXHAUSTED);
+    assert_int_equal(store_tier_usage(fixture.worker->store, 0).used_bytes, 5 * MIB + 7 + 1000);
+    assert_int_equal(metric_value(fixture.worker->metrics.leases_now), 0);
+    for (int i = 0; i < 2; i++) {
+        leased = lease_open(socket_fd, files[2]);
+        assert_int_equal(leased.reply.flags, LEASE_COMPLETE);
+        check_fd(leased.fds[0], 5, 5 * MIB + 7, 0, 5 * MIB + 7);
+        (void)close(leased.fds[0]);
+    }
+    assert_int_equal(ask(socket_fd, bad, "no file").reply.code, ALX_INVALID_ARGUMENT);
+    assert_int_equal(metric_value(fixture.worker->metrics.leases_foreseen), foreseen + 1);
     (void)close(socket_fd);
     end(&fixture);
 }
@@ -1552,11 +1571,8 @@ static void what_another_worker_has_is_not_fetched_from_the_ufs(void **state)
     file = add_persisted(&fixture, 5, "a", 1000);
     open.file_id = file->id;
     open.length_bytes = file->length_bytes;
-    for (int i = 0; i < 2; i++) { /* nor for a reader who is still to come */
-        open.flags |= i == 0 ? 0 : LEASE_EARLY;
-        leased = ask(socket_fd, open, file->ufs_path);
-        assert_int_equal(leased.reply.code, ALX_NOT_FOUND);
-    }
+    leased = ask(socket_fd, open, file->ufs_path);
+    assert_int_equal(leased.reply.code, ALX_NOT_FOUND);
     assert_int_equal(store_tier_usage(fixture.worker->store, 0).used_bytes, 0);
     (void)close(socket_fd);
     end(&fixture);
@@ -2110,7 +2126,7 @@ int main(void)
         cmocka_unit_test(a_replica_of_what_may_go_elsewhere_is_kept),
         cmocka_unit_test(a_cached_file_is_persisted_for_the_master),
         cmocka_unit_test(a_small_file_comes_complete_with_its_first_lease),
-        cmocka_unit_test(an_early_lease_brings_the_whole_file_or_nothing),
+        cmocka_unit_test(files_are_fetched_ahead_while_there_is_room_to_spare),
         cmocka_unit_test(what_another_worker_has_is_not_fetched_from_the_ufs),
         cmocka_unit_test(a_large_file_is_leased_in_part_and_fetched_as_it_is_read),
         cmocka_unit_test(a_path_is_not_cached_for_the_file_that_had_it_before),
