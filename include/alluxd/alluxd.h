@@ -485,6 +485,9 @@ bool alx_fs_read_again(struct alx_fs *fs, const uint64_t *file_ids, size_t count
 bool alx_status_is_uncached(const struct alx_status *status);
 /* As the master said within alluxio.user.worker.list.refresh.interval. It may be asked for a moment. */
 bool alx_fs_has_several_workers(struct alx_fs *fs);
+/* The status names no worker of this host, and there are several. Whoever has kept it for long should ask again before he
+ * reads: else the store may be asked for what another worker has got since. */
+bool alx_fs_may_be_elsewhere(struct alx_fs *fs, const struct alx_status *status);
 /* For a reader who is still to come, the worker of this host brings these uncached files into its cache, as far as there
  * is room without evicting anything. Returns when they are there. A file that is gone or changed is left out.
  * RESOURCE_EXHAUSTED: no room to spare. UNAVAILABLE: the store is away, or alx_fs_can_fetch_ahead() is false: no worker

@@ -4,7 +4,7 @@
 Reads a dataset once an epoch, each time in another order, from workers which together have room for a share of it
 only. Prints the part of the files that came from a cache, epoch by epoch, and how many a second were read in the first
 epoch and in the last. Each worker has a mount of its own beside it, as on a host of its own, and the files of an epoch
-are dealt out to them. What the kernel caches is dropped.
+are dealt out to them. Each has listed the dataset before. What the kernel caches is dropped.
 
 Nodes of its own on loopback, below /dev/shm. Needs root and a release build. A row takes a minute."""
 
@@ -93,6 +93,8 @@ def measure(store, arguments, share, policy):
         for host in hosts:
             host.run("alluxio-start.sh", "worker")
             host.run("alluxio-fuse", "mount", f"{host.root}/mount", "/")
+            for _ in os.walk(f"{host.root}/mount"):  # as each loader does
+                pass
         return [read_epoch(hosts, arguments.files, seed) for seed in range(arguments.epochs)]
     finally:
         for host in hosts:

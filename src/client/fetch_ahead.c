@@ -1,4 +1,4 @@
-/* What the worker of this host fetches before somebody reads it. */
+/* Before a file is read: which worker has it, and what the one of this host fetches ahead. */
 #include <string.h>
 
 #include "client/block_ref.h"
@@ -20,6 +20,19 @@ bool alx_fs_has_several_workers(struct alx_fs *fs)
 
     fs_budget(fs, &budget, WORKERS_MS);
     return workers_count(fs->workers, &budget) > 1;
+}
+
+bool alx_fs_may_be_elsewhere(struct alx_fs *fs, const struct alx_status *status)
+{
+    const struct alx_block *first = block_ref_find(status, 0);
+    const struct worker *nearest =
+        first == NULL
+            ? NULL
+            : workers_nearest(fs->workers, first->locations, first->location_count, true, NULL);
+
+    return !status->folder && status->completed && status->length_bytes > 0 &&
+           (nearest == NULL || nearest->nearness != WORKER_NEAR_LOCAL) &&
+           alx_fs_has_several_workers(fs);
 }
 
 bool alx_fs_can_fetch_ahead(struct alx_fs *fs)

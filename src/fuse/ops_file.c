@@ -22,7 +22,8 @@
 #define HANDLE_BITS 15u   /* memory begins at a multiple of 16 */
 #define INCOMPLETE_WAIT_MS 100u
 #define INCOMPLETE_MAX_NS 10000000000ull
-#define BASE_ACL_ENTRIES 3u /* owner, group, others */
+#define LOCATIONS_NS 1000000000ull /* workers tell the master as often */
+#define BASE_ACL_ENTRIES 3u        /* owner, group, others */
 
 static uint64_t handle_of(const void *object, enum open_mode mode, unsigned bits)
 {
@@ -214,6 +215,37 @@ static struct open_file *open_kept(struct mount *mount, struct node *node, enum 
     return file;
 }
 
+/* The master tells of changes of a file, but not of which workers have it. */
+static bool has_old_locations(fuse_req_t request, struct node *node,
+                              const struct alx_status *status)
+{
+    struct mount *mount = mount_of(request);
+    bool old;
+
+    node_lock(mount->nodes, node);
+    old = !node->fetched && !node->unlinked && node->current == NULL &&
+          clock_mono_ns(clock_real()) >= node->asked_ns + LOCATIONS_NS;
+    node_unlock(mount->nodes, node);
+    if (old) {
+        op_may_wait_briefly(request);
+    }
+    return old && alx_fs_may_be_elsewhere(mount->fs, status);
+}
+
+/* What is known of a file that is about to be read. */
+static enum alx_code status_to_read(fuse_req_t request, struct node *node,
+                                    struct alx_status **out_status, struct alx_error *err)
+{
+    enum alx_code code = op_status(request, node, false, out_status, err);
+
+    if (code == ALX_OK && has_old_locations(request, node, *out_status)) {
+        alx_status_free(*out_status);
+        *out_status = NULL;
+        code = op_status(request, node, true, out_status, err);
+    }
+    return code;
+}
+
 /* Ask for the file's lease (and its status, when that is old). */
 static enum alx_code open_new(fuse_req_t request, struct node *node, struct open_file **out_file,
                               enum open_mode *out_mode, struct alx_error *err)
@@ -224,7 +256,7 @@ static enum alx_code open_new(fuse_req_t request, struct node *node, struct open
     char path[PATH_BUFFER_BYTES];
     const char *at;
     uint64_t asked_ns = 0;
-    enum alx_code code = op_status(request, node, false, &status, err);
+    enum alx_code code = status_to_read(request, node, &status, err);
     bool unfinished = code == ALX_OK && !status->folder && !status->completed;
 
     /* Now that the node is known again, there may be no need to ask the worker, too. */

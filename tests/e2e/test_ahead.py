@@ -1,5 +1,6 @@
 """What a mount has fetched ahead of a reader that goes through a tree."""
 
+import os
 import random
 import time
 import urllib.request
@@ -7,7 +8,7 @@ import urllib.request
 import pytest
 
 import watched
-from conftest import free_ports, often, random_bytes, wait_until, worker_metric
+from conftest import Daemon, free_ports, often, random_bytes, wait_until, worker_metric
 from mounts import mounted, needs_fuse
 
 pytestmark = needs_fuse
@@ -110,6 +111,32 @@ def test_nothing_is_fetched_ahead_when_it_is_switched_off(make_node):
         for name in names:
             assert mount.read(*name) == content(*name)
         assert mount.metric("AheadFiles") == 0
+
+
+def test_what_another_worker_got_since_a_listing_is_read_from_there(make_node):
+    node = make_node().start()
+    other = node.directory / "other"
+    other.mkdir()
+    lease = f"alluxd.worker.lease.socket={other}/lease"
+    second = Daemon("alluxio-worker", [
+        "-C", str(node.conf), "-Dalluxio.worker.rpc.port=0", "-Dalluxio.worker.web.port=0", f"-D{lease}",
+        f"-Dalluxio.work.dir={other}", f"-Dalluxio.worker.tieredstore.level0.dirs.path={other}/ram"],
+        node.directory / "second.log", host=node.host)
+    try:
+        second.wait_serving()
+        with mounted(node) as mount:
+            assert os.listdir(mount.point) == []
+            node.alluxio("fs", "mkdir", "/d")  # when that has ended, the mount is told of changes
+            (node.ufs / "f").write_bytes(content(1, 1))
+            assert (mount.point / "f").stat().st_size == len(content(1, 1))
+            told = time.monotonic()
+            node.alluxio(f"-D{lease}", "fs", "checksum", "/f")
+            wait_until(lambda: "100%" in node.alluxio("fs", "ls", "/f").stdout, "the master knows who has it")
+            time.sleep(max(0, told + 1 - time.monotonic()))  # so long the mount believes that nobody does
+            assert (mount.point / "f").read_bytes() == content(1, 1)
+        assert worker_metric(node, "UfsReads") == 0
+    finally:
+        second.stop()
 
 
 def test_a_tree_larger_than_the_cache_is_read_right_each_time(make_node):
