@@ -283,10 +283,10 @@ enum alx_code op_take_status(struct mount *mount, struct node *node,
     grows = another && node_grows(node, status);
     /* Who has it open without us has read nothing yet, nor begun to: he gets the new one. */
     unseen = another && mount->kernel_opens && !node->has_pages && node->plain_opens == 0;
-    /* Somebody has the old one open, or another client's change was told to us meanwhile. */
+    /* Somebody has the old one open, or may have, or another client's change was told to us meanwhile. */
     parted = another && !unseen && !grows &&
              (node->passthrough_opens + node->plain_opens > 0 || node->gone ||
-              node->changed_ns > asked_ns);
+              node->changed_ns > asked_ns || mount->kernel_opens);
     if (unseen) {
         node_changed(node, status);
         open_files_forget(mount->opens, node);
