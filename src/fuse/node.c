@@ -13,6 +13,7 @@
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/map.h"
+#include "common/base/times.h"
 
 #define BUCKETS_MIN 1024u
 
@@ -355,6 +356,29 @@ bool node_is_paged(const struct node *node)
            status->length_bytes <= NODE_PAGED_BYTES_MAX && status->file_id == node->file_id &&
            node->pages_id == node->file_id &&
            (pages_before(status->length_bytes) & ~node->pages) == 0;
+}
+
+/* By the clock of who wrote it, which may be ahead of ours. */
+static bool was_written_within(const struct alx_status *status, int64_t ns)
+{
+    int64_t now_ns = times_from_ms(clock_wall_ms(clock_real()), 0);
+
+    return status != NULL && status->modification_time_ns > now_ns - ns &&
+           status->modification_time_ns < now_ns + ns;
+}
+
+bool node_is_unsettled(const struct node *node)
+{
+    return node->writer != NULL || node->shrunk ||
+           (node->changed_ns != 0 &&
+            clock_mono_ns(clock_real()) < node->changed_ns + NODE_UNSETTLED_NS) ||
+           was_written_within(node->status, NODE_UNSETTLED_NS);
+}
+
+bool node_is_log(const struct node *node)
+{
+    return was_written_within(node->status, NODE_LOG_NS) &&
+           node->status->grown_id != node->status->file_id;
 }
 
 bool node_update(const struct node_table *table, struct node *node, const struct alx_status *status,

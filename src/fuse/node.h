@@ -22,6 +22,8 @@
 /* The longest file that is read through the kernel's page cache, though it could be in passthrough. */
 #define NODE_PAGED_BYTES_MAX (32u * NODE_PAGE_BYTES)
 #define NODE_PAGE_BYTES 4096u
+#define NODE_UNSETTLED_NS 3000000000ll
+#define NODE_LOG_NS 3600000000000ll
 
 struct node_table;
 struct open_file;
@@ -216,6 +218,11 @@ bool node_update(const struct node_table *table, struct node *node, const struct
 /* Under node_lock(): has the kernel all of the newest content, and may it be opened with that? Only a small file
  * that nobody writes here. */
 bool node_is_paged(const struct node *node);
+/* Under node_lock(): is the file being written here, or was it changed within NODE_UNSETTLED_NS? Then the kernel may have
+ * another length of it, or get one soon. */
+bool node_is_unsettled(const struct node *node);
+/* Under node_lock(): was it appended to within NODE_LOG_NS? */
+bool node_is_log(const struct node *node);
 /* Under node_lock(): from now on the kernel may get other pages than those of node->pages_id. */
 void node_disown_pages(struct node *node);
 /* Under node_lock(): the kernel has got this range of @file_id. */

@@ -203,7 +203,7 @@ static bool awaits_writer(struct open_files *files, const struct node *node)
 {
     const struct awaited *awaited;
 
-    if (node->status == NULL || node->passthrough_opens > 0) {
+    if (node->status == NULL) {
         return false;
     }
     awaited = awaited_of(files, node->status->origin_id);
@@ -211,16 +211,16 @@ static bool awaits_writer(struct open_files *files, const struct node *node)
            clock_mono_ns(clock_real()) < awaited->until_ns;
 }
 
-/* Under node_lock(). */
+/* Under node_lock(). In passthrough a reader stays with the content that he has opened, so a log is not read like that. */
 static enum open_mode count_open(struct open_files *files, struct open_file *file, bool direct_io)
 {
     struct node *node = file->node;
+    bool plain = node->passthrough_opens == 0 && (awaits_writer(files, node) || node_is_log(node));
 
     file->opens++;
     atomic_fetch_add(&file->references, 1);
     node->reader = file;
-    return open_mode_begin(node, file, awaits_writer(files, node) ? 0 : file->backing_id,
-                           direct_io);
+    return open_mode_begin(node, file, plain ? 0 : file->backing_id, direct_io);
 }
 
 /* 0: it is read through this process, and the kernel's page cache if it is small. */
@@ -370,7 +370,8 @@ struct open_file *open_files_join(struct open_files *files, struct node *node, b
     struct open_file *file = NULL;
 
     node_lock(files->nodes, node);
-    if (node->gone && !node->misnamed && node->plain_opens + node->passthrough_opens > 0) {
+    if (node->gone && !node->misnamed && !node->name_kept &&
+        node->plain_opens + node->passthrough_opens > 0) {
         file = find_newest(node, NULL);
     }
     file = file != NULL && file->file != NULL && file->opens > 0 ? file : NULL;

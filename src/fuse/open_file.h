@@ -83,7 +83,8 @@ struct open_file *open_files_add_paged(struct open_files *files, struct node *no
 struct open_file *open_files_reuse(struct open_files *files, struct node *node, bool direct_io,
                                    enum open_mode *out_mode);
 /* What others have open of a node whose name means another file by now, or nothing, with one more open counted. NULL:
- * nobody has, or its content is not known to be here. */
+ * nobody has, its content is not known to be here, or the kernel was not told to forget the name: then the caller may
+ * have come after the change. */
 struct open_file *open_files_join(struct open_files *files, struct node *node, bool direct_io,
                                   enum open_mode *out_mode);
 /* The kernel's open in @mode ended. */

@@ -67,6 +67,8 @@ struct open_answer {
     enum open_mode mode;
     int32_t backing_id;
     bool keep_pages;
+    bool
+        past_pages; /* OPEN_CACHED, but only mappings use the page cache: each read(2) comes to us */
     bool no_flush;
 };
 void reply_open(fuse_req_t request, enum op op, const struct open_answer *answer);

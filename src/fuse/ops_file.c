@@ -100,6 +100,23 @@ static void disown_pages(struct mount *mount, struct node *node)
     node_unlock(mount->nodes, node);
 }
 
+/* When the length of a file changes, the kernel gives those who read through its page cache zeros now and then: it takes
+ * a page and the length one after the other. So what changes is read past that cache. */
+static bool reads_past_pages(const struct mount *mount, const struct node *node)
+{
+    return session_maps_direct(mount->session) && node_is_unsettled(node);
+}
+
+static bool opens_past_pages(struct mount *mount, const struct node *node)
+{
+    bool past;
+
+    node_lock(mount->nodes, node);
+    past = reads_past_pages(mount, node);
+    node_unlock(mount->nodes, node);
+    return past;
+}
+
 static void reply_reader(fuse_req_t request, struct mount *mount, struct open_file *file,
                          enum open_mode mode)
 {
@@ -124,6 +141,7 @@ static void reply_reader(fuse_req_t request, struct mount *mount, struct open_fi
                    .mode = mode,
                    .backing_id = mode == OPEN_PASSTHROUGH ? file->backing_id : 0,
                    .keep_pages = true,
+                   .past_pages = opens_past_pages(mount, file->node),
                    .no_flush = true,
                });
 }
@@ -161,6 +179,7 @@ static void reply_writer(fuse_req_t request, struct node *node, struct writer_ha
             .mode = mode,
             .backing_id = writer_backing_id(handle),
             .keep_pages = true,
+            .past_pages = reading && opens_past_pages(mount_of(request), node),
             .no_flush = reading,
         });
 }
@@ -207,7 +226,7 @@ static struct open_file *open_kept(struct mount *mount, struct node *node, enum 
         file = open_files_reuse(mount->opens, node, mount->options.direct_io, out_mode);
     }
     paged = file == NULL && known && !mount->kernel_opens && !mount->options.direct_io &&
-            node_is_paged(node);
+            node_is_paged(node) && !reads_past_pages(mount, node);
     node_unlock(mount->nodes, node);
     if (paged) {
         file = open_files_add_paged(mount->opens, node, out_mode);

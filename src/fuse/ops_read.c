@@ -240,22 +240,21 @@ static bool has_grown(struct mount *mount, struct node *node, const struct alx_s
     return grown;
 }
 
-/* Who reads past the page cache need not ask for the length before. */
-static bool look_for_more(fuse_req_t request, struct node *node, const struct alx_file *content,
-                          uint64_t end)
+/* The kernel does not ask for the length before a read past its page cache. So one that goes beyond the end finds out
+ * here what others have appended. */
+static void look_for_more(fuse_req_t request, struct node *node, uint64_t end)
 {
     struct mount *mount = mount_of(request);
-    const struct alx_status *old = alx_file_status(content);
     struct alx_status *status = NULL;
     struct alx_error ignored; /* then there is no more for now */
+    bool beyond;
 
-    if (end <= alx_file_length(content) || node->writer != NULL) {
-        return false;
-    }
-    if (op_status(request, node, false, &status, &ignored) == ALX_OK) {
+    node_lock(mount->nodes, node);
+    beyond = node->writer == NULL && node->status != NULL && end > node->status->length_bytes;
+    node_unlock(mount->nodes, node);
+    if (beyond && op_status(request, node, false, &status, &ignored) == ALX_OK) {
         alx_status_free(status);
     }
-    return has_grown(mount, node, old);
 }
 
 /* Past the kernel's page cache: what the reader has opened. */
@@ -268,7 +267,8 @@ static void read_own(fuse_req_t request, struct node *node, struct open_file *ow
     struct alx_error err;
     enum alx_code code = open_files_content(mount->opens, own, &content, &err);
 
-    if (code == ALX_OK && look_for_more(request, node, content, (uint64_t)offset + bytes)) {
+    if (code == ALX_OK && (uint64_t)offset + bytes > alx_file_length(content) &&
+        has_grown(mount, node, alx_file_status(content))) {
         code = find_newest(request, node, own, &grown, &content, &err);
     }
     if (code != ALX_OK) {
@@ -283,11 +283,29 @@ static void read_own(fuse_req_t request, struct node *node, struct open_file *ow
 
 /* --- Through the kernel's page cache --- */
 
+struct page_read {
+    fuse_req_t request;
+    struct node *node;
+    size_t bytes;
+    off_t offset;
+    bool for_pages; /* else the answer goes straight to the reader */
+};
+
+/* Before an answer that is shorter than what was asked for. */
+static enum alx_code await_length(const struct page_read *read, struct alx_error *err)
+{
+    return read->for_pages ? cuts_wait(mount_of(read->request)->nodes, read->node,
+                                       fuse_req_ctx(read->request)->pid, err)
+                           : ALX_OK;
+}
+
 /* What this mount is writing to the file, by @writer if the reader has one. False: it does not any more, and nothing
  * was answered. */
-static bool read_written(fuse_req_t request, struct node *node, struct writer_handle *writer,
-                         size_t bytes, off_t offset)
+static bool read_written(const struct page_read *read, struct writer_handle *writer)
 {
+    fuse_req_t request = read->request;
+    size_t bytes = read->bytes;
+    uint64_t offset = (uint64_t)read->offset;
     struct mount *mount = mount_of(request);
     char *data = ring_answer_place(bytes);
     size_t got = 0;
@@ -300,22 +318,24 @@ static bool read_written(fuse_req_t request, struct node *node, struct writer_ha
         return true;
     }
     if (writer != NULL) {
-        err.code = writer_handle_read(writer, data, bytes, (uint64_t)offset, &got, &err);
-    } else if (!writers_read(mount->writers, node, data, bytes, (uint64_t)offset, &got, &err)) {
+        err.code = writer_handle_read(writer, data, bytes, offset, &got, &err);
+    } else if (!writers_read(mount->writers, read->node, data, bytes, offset, &got, &err)) {
         return false;
     }
     if (err.code == ALX_OK && got < bytes) {
-        err.code = cuts_wait(mount->nodes, node, fuse_req_ctx(request)->pid, &err);
+        err.code = await_length(read, &err);
     }
     reply_read(request, err.code, data, got, &err);
     return true;
 }
 
 /* All who have the file open share the pages. So each gets what this mount is writing, or else the newest content. */
-static void read_page(fuse_req_t request, struct mount *mount, struct node *node,
-                      struct writer_handle *writer, struct open_file *own, size_t bytes,
-                      off_t offset)
+static void read_page(const struct page_read *read, struct writer_handle *writer,
+                      struct open_file *own)
 {
+    fuse_req_t request = read->request;
+    struct mount *mount = mount_of(request);
+    struct node *node = read->node;
     struct open_file *file;
     struct alx_file *content;
     struct alx_error err;
@@ -323,24 +343,24 @@ static void read_page(fuse_req_t request, struct mount *mount, struct node *node
 
     do {
         if (writer != NULL && writer_is_newest(writer)) {
-            (void)read_written(request, node, writer, bytes, offset); /* it answers */
+            (void)read_written(read, writer); /* it answers */
             return;
         }
-        if (node->writer != NULL && read_written(request, node, NULL, bytes, offset)) {
+        if (node->writer != NULL && read_written(read, NULL)) {
             return;
         }
         code = find_newest(request, node, own, &file, &content, &err);
     } while (code != ALX_OK && node->writer != NULL);
     /* It was removed or replaced before the mount could hold what was written here. */
-    if (code != ALX_OK && node->left != NULL && read_written(request, node, NULL, bytes, offset)) {
+    if (code != ALX_OK && node->left != NULL && read_written(read, NULL)) {
         return;
     }
     if (code != ALX_OK) {
         reply_failed(request, OP_read, &err);
         return;
     }
-    if ((uint64_t)offset + bytes > alx_file_length(content) &&
-        cuts_wait(mount->nodes, node, fuse_req_ctx(request)->pid, &err) != ALX_OK) {
+    if ((uint64_t)read->offset + read->bytes > alx_file_length(content) &&
+        await_length(read, &err) != ALX_OK) {
         reply_failed(request, OP_read, &err);
         open_files_unref(mount->opens, file);
         return;
@@ -349,9 +369,10 @@ static void read_page(fuse_req_t request, struct mount *mount, struct node *node
     if (node->has_pages) { /* to which nothing of another file may be added */
         alx_file_pin(content);
     }
-    node_note_pages(node, open_file_id(file), (uint64_t)offset, bytes);
+    node_note_pages(node, open_file_id(file), (uint64_t)read->offset,
+                    read->for_pages ? read->bytes : 0);
     node_unlock(mount->nodes, node);
-    read_from(request, node, content, bytes, offset);
+    read_from(request, node, content, read->bytes, read->offset);
     open_files_unref(mount->opens, file);
 }
 
@@ -483,6 +504,8 @@ void op_read(fuse_req_t request, fuse_ino_t ino, size_t bytes, off_t offset,
     struct mount *mount = mount_of(request);
     struct node *node = node_of_ino(mount, ino);
     struct writer_handle *writer = op_writer(info);
+    bool for_pages =
+        info->lock_owner == 0; /* the kernel names a reader where it reads for him alone */
     enum open_mode mode;
     struct open_file *file;
 
@@ -491,8 +514,13 @@ void op_read(fuse_req_t request, fuse_ino_t ino, size_t bytes, off_t offset,
         return;
     }
     file = op_reader(info, &mode);
+    if (!for_pages) {
+        look_for_more(request, node, (uint64_t)offset + bytes);
+    }
     if (writer != NULL || mode == OPEN_CACHED) {
-        read_page(request, mount, node, writer, file, bytes, offset);
+        const struct page_read read = {request, node, bytes, offset, for_pages};
+
+        read_page(&read, writer, file);
     } else {
         read_own(request, node, file, bytes, offset);
     }

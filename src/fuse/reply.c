@@ -208,7 +208,8 @@ static struct open_out fill_open(const struct open_answer *answer)
         metric_add(fuse_metrics.plain_opens, 1);
         break;
     case OPEN_CACHED:
-        out.open_flags = answer->keep_pages ? FOPEN_KEEP_CACHE : 0;
+        out.open_flags = (answer->keep_pages ? FOPEN_KEEP_CACHE : 0u) |
+                         (answer->past_pages ? FOPEN_DIRECT_IO : 0u);
         metric_add(fuse_metrics.plain_opens, 1);
         break;
     case OPEN_REFUSED:

@@ -62,6 +62,7 @@ struct session {
     bool for_others;        /* allow_other or allow_root */
     bool may_pass_through, may_use_ring;
     bool may_spin;
+    _Atomic bool maps_direct; /* session_maps_direct() */
     void (*served)(void *context, const struct session_served *served);
     int stop_fd; /* an eventfd: readable once the session shall end */
     /* Of the reader alone. */
@@ -112,6 +113,11 @@ void *session_context(struct session *session)
 struct passthrough *session_passthrough(struct session *session)
 {
     return &session->passthrough;
+}
+
+bool session_maps_direct(const struct session *session)
+{
+    return atomic_load(&session->maps_direct);
 }
 
 void session_set_request(fuse_req_t request)
@@ -293,6 +299,7 @@ static ssize_t write_reply(int fd, struct iovec *iov, int count, void *userdata)
     accepted = choose(session, &terms);
     handshake_accept(iov, accepted, body);
     atomic_store(&session->passthrough.active, (accepted & HANDSHAKE_PASSTHROUGH) != 0);
+    atomic_store(&session->maps_direct, (accepted & HANDSHAKE_DIRECT_MMAP) != 0);
     written = writev(fd, iov, count);
     if ((accepted & HANDSHAKE_RING) != 0) {
         ring_start(session->ring, fd);

@@ -55,6 +55,8 @@ void session_free(struct session *session);
 
 void *session_context(struct session *session);
 struct passthrough *session_passthrough(struct session *session);
+/* Can a file that is read past the page cache be mapped in every way? From Linux 6.6 on. */
+bool session_maps_direct(const struct session *session);
 
 /* Call it in an operation, before it asks anybody. While several callers are at work, another
  * thread takes over the reading at once; otherwise only when the wait takes more than a

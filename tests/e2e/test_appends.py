@@ -390,3 +390,17 @@ def test_tail_follows_what_is_appended(node, options):
             for tail in tails if options else tails[1:]:
                 assert tail.stdout.readline() == line
         end(tails)
+
+
+def test_tail_follows_a_long_log_that_only_the_store_gets(node):
+    """No cache file grows then, so it must not be read in passthrough."""
+    with mounted(node, properties=["alluxio.user.file.writetype.default=THROUGH"]) as mount:
+        log = mount.point / "log"
+        log.write_bytes(b"-" * LONG)
+        append(log, b"\n")
+        assert len(log.read_bytes()) == LONG + 1
+        tail = follow(log, LONG + 1)
+        for line in (b"one\n", b"two\n"):
+            append(log, line)
+            assert tail.stdout.readline() == line
+        end([tail])

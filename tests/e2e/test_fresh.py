@@ -2,6 +2,7 @@
 
 import errno
 import mmap
+import multiprocessing
 import os
 import signal
 import time
@@ -9,7 +10,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from conftest import stop_process
+from conftest import often, stop_process
 from mounts import mounted, needs_fuse
 
 pytestmark = needs_fuse
@@ -210,3 +211,48 @@ def test_unlink_removes_no_directory_that_another_mount_has_made(node):
         with pytest.raises(IsADirectoryError):
             (there / "x").unlink()
         assert (here / "x").is_dir()
+
+
+OLD, NEW = b"o" * 5000, b"n" * 20000
+
+
+def poll(root, state):
+    """Reads the file that the state names, until that is negative. An odd state: its change has succeeded."""
+    while (now := state.value) >= 0:
+        try:
+            found = (root / str(now // 2)).read_bytes()
+        except OSError as error:
+            assert error.errno in (errno.ENOENT, errno.ESTALE)
+            continue
+        assert b"\0" not in found
+        assert now % 2 == 0 or found == NEW
+
+
+@pytest.mark.parametrize("change, where", [("removed", "there"), ("renamed", "there"), ("rewritten", "here")])
+def test_who_opens_a_file_all_the_time_sees_its_change_and_no_zeros(node, change, where):
+    """Several at once, so that one is just opening it, or waits for a page, when it changes."""
+    with writer_and_reader(node) as (here, there):
+        state = multiprocessing.RawValue("q", 0)
+        readers = [multiprocessing.get_context("fork").Process(
+            target=poll, args=(here if where == "here" else there, state)) for _ in range(3)]
+        for reader in readers:
+            reader.start()
+        try:
+            for number in range(1, often(60)):
+                path = here / str(number)
+                path.write_bytes(OLD)
+                state.value = 2 * number
+                if change == "removed":
+                    path.unlink()
+                elif change == "renamed":
+                    (here / "new").write_bytes(NEW)
+                    (here / "new").rename(path)
+                else:
+                    path.write_bytes(NEW)
+                state.value = 2 * number + 1
+                time.sleep(0.003)  # for the readers
+        finally:
+            state.value = -1
+            for reader in readers:
+                reader.join()
+        assert [reader.exitcode for reader in readers] == [0] * 3
