@@ -7,12 +7,14 @@
 #include "cli/cli.h"
 #include "common/http/http.h"
 #include "common/http/text.h"
+#include "common/net/password.h"
 
 #define ANSWER_MS 5000u
 
 struct log_level {
     struct http *http;
     const char *name, *level; /* @level NULL: only tell */
+    struct password password; /* empty: none */
     bool failed;
 };
 
@@ -51,7 +53,8 @@ static void print_answer(struct log_level *ask, const char *host, unsigned port,
 
 static void ask_server(struct log_level *ask, const char *host, unsigned port, const char *role)
 {
-    struct http_request request = {.method = "POST"};
+    struct http_request request = {
+        .method = "POST", .password = ask->password.text[0] != '\0' ? ask->password.text : NULL};
     struct buf url = {0};
     struct alx_error err;
     enum alx_code code = make_url(ask, host, port, role, &url, &err);
@@ -142,9 +145,15 @@ static int ask_all(struct cli *cli, struct log_level *ask, char *targets)
 {
     const struct http_options options = {
         .connect_ms = ANSWER_MS, .idle_ms = ANSWER_MS, .proxy = ""};
+    const char *password_file = conf_string(cli->conf, CONF_ALLUXD_WEB_PASSWORD_FILE);
     struct alx_error err;
     int result = 0;
 
+    if (ask->level != NULL && password_file != NULL &&
+        password_read(password_file, &ask->password, &err) != ALX_OK) {
+        (void)alx_wrap(&err, "%s", CONF_ALLUXD_WEB_PASSWORD_FILE);
+        return cli_fail(&err);
+    }
     if (http_open(&options, &ask->http, &err) != ALX_OK) {
         return cli_fail(&err);
     }

@@ -271,6 +271,7 @@ static enum alx_code start_server(struct worker_web *web, struct alx_error *err)
         {.path = NULL},
     };
 
+    web_set_password_file(conf_string(conf, CONF_ALLUXD_WEB_PASSWORD_FILE));
     return web_server_start(conf_string(conf, CONF_ALLUXIO_WORKER_WEB_BIND_HOST),
                             (uint16_t)conf_int(conf, CONF_ALLUXIO_WORKER_WEB_PORT), routes,
                             &web->server, err);

@@ -5,6 +5,7 @@ loopback, on ports of the test's own, so that tests may run beside each other.
 """
 
 import atexit
+import base64
 import itertools
 import json
 import os
@@ -108,9 +109,12 @@ def random_bytes(rng, size):
     return (block * (size // PERIOD + 1))[:size]
 
 
-def web_json(port, name):
+def web_json(port, name, password=None):
     """What a daemon's web port answers under /api/v1/: `web_json(node.web_port, "master/info")`."""
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}/api/v1/{name}", timeout=DEADLINE_S) as answer:
+    request = urllib.request.Request(f"http://127.0.0.1:{port}/api/v1/{name}")
+    if password is not None:
+        request.add_header("Authorization", "Basic " + base64.b64encode(f"anybody:{password}".encode()).decode())
+    with urllib.request.urlopen(request, timeout=DEADLINE_S) as answer:
         return json.loads(answer.read())
 
 

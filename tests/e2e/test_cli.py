@@ -10,10 +10,11 @@ import re
 import signal
 import subprocess
 import time
+import urllib.error
 
 import pytest
 
-from conftest import DEADLINE_S, binaries, stop_process, wait_until
+from conftest import DEADLINE_S, binaries, stop_process, wait_until, web_json
 
 DATE = r"\d{2}-\d{2}-\d{4} \d{2}:\d{2}:\d{2}:\d{3}"
 FAILED = 255
@@ -580,6 +581,23 @@ def test_log_levels(node):
     assert "level is one of" in level("--logName=alluxio", "--level=LOUD", code=FAILED)
     assert "Unrecognized target argument: frob" in level("--logName=alluxio", "--target=frob", code=FAILED)
     assert "--logName" in level(code=FAILED)
+
+
+def test_with_a_password_the_log_and_its_level_are_for_those_who_know_it(make_node, tmp_path):
+    (tmp_path / "password").write_text("open sesame\n")
+    (tmp_path / "wrong").write_text("open barley\n")
+    node = make_node({"alluxd.web.password.file": tmp_path / "password"}).start()
+    change = ("logLevel", "--logName=alluxio", "--level=DEBUG")
+    refused = node.alluxio(f"-Dalluxd.web.password.file={tmp_path / 'wrong'}", *change, check=False)
+    assert refused.returncode == FAILED and refused.stdout.count("needs the password") == 2
+    assert node.alluxio(*change).stdout.count("{DEBUG, ") == 2
+    for port, role in ((node.web_port, "master"), (node.worker_web_port, "worker")):
+        log = f"{role}/webui_logs?path={role}.log"
+        with pytest.raises(urllib.error.HTTPError, match="401"):
+            web_json(port, log)
+        shown = web_json(port, log, password="open sesame")["fileData"]
+        assert "event=wrong_web_password" in shown
+        assert not re.search("sesame|barley", shown + str(web_json(port, f"{role}/webui_config")))
 
 
 def test_a_cluster_is_tried_out(node, fs):

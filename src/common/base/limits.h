@@ -23,6 +23,8 @@
 #define LIMIT_MOUNT_OPTIONS 10000u      /* of one mount */
 #define LIMIT_MOUNT_OPTION_BYTES 65536u /* its name and its value each: a certificate fits */
 
+#define LIMIT_PASSWORD_BYTES 255u /* of the web ports */
+
 #define LIMIT_JOURNAL_ENTRY_BYTES (16u << 20) /* one entry of the Raft log */
 
 #endif

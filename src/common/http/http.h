@@ -70,6 +70,7 @@ struct http_request {
     const char *method; /* "GET" ... */
     const char *url;    /* with http:// or https://; escaped already (text.h), sent as it is */
     struct http_headers headers; /* beside Host, Content-Length, Range and User-Agent */
+    const char *password;        /* for Basic authentication, as the user alluxd; NULL: none */
 
     /* The body: from memory, or by pieces from @send if that is set. @send fills @data and returns the
      * number of bytes, 0 only at the end, or HTTP_WAIT: it is called again after http_wake(). A request

@@ -331,6 +331,12 @@ static CURLcode set_request(struct http_transfer *transfer, const struct http_re
     if (result == CURLE_OK) {
         result = curl_easy_setopt(easy, CURLOPT_CUSTOMREQUEST, request->method);
     }
+    if (result == CURLE_OK && request->password != NULL) {
+        result = curl_easy_setopt(easy, CURLOPT_USERNAME, "alluxd"); /* else none is sent */
+    }
+    if (result == CURLE_OK && request->password != NULL) {
+        result = curl_easy_setopt(easy, CURLOPT_PASSWORD, request->password);
+    }
     if (result == CURLE_OK && request->ranged) {
         (void)snprintf(range, sizeof(range), "%" PRIu64 "-%" PRIu64, request->offset_bytes,
                        request->offset_bytes + request->data_bytes - 1);

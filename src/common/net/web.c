@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <microhttpd.h>
 #include <netdb.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +16,7 @@
 
 #include "common/base/log.h"
 #include "common/metrics/metrics.h"
+#include "common/net/password.h"
 
 #define CONNECTIONS_MAX 256u /* scrapers and browsers, no data */
 #define CONNECTIONS_OF_CLIENT_MAX 64u
@@ -25,6 +27,7 @@
 #define UPLOAD_BYTES_MAX 65536u /* bodies of POST are read and dropped */
 #define LISTEN_BACKLOG 64
 #define ROUTES_MAX 256u
+#define COMPLAIN_MS 10000
 
 struct web_server {
     struct MHD_Daemon *daemon;
@@ -38,6 +41,8 @@ struct web_request {
     const char *path, *method;
     size_t upload_bytes; /* so far */
 };
+
+static const char *_Atomic password_file; /* NULL: none */
 
 /* ---- what handlers ask ---- */
 
@@ -83,6 +88,44 @@ int web_refuse(struct web_answer *answer, int status, const char *message)
     return buf_printf(&answer->body, "{\"message\":\"%s\"}\n", message)
                ? status
                : MHD_HTTP_INTERNAL_SERVER_ERROR;
+}
+
+void web_set_password_file(const char *path)
+{
+    atomic_store(&password_file, path);
+}
+
+int web_admit(const struct web_request *request, struct web_answer *answer)
+{
+    static _Atomic long long complained_ms;
+    const char *path = atomic_load(&password_file);
+    struct password password;
+    struct alx_error err;
+    char *user, *given = NULL;
+    bool right;
+
+    if (path == NULL) {
+        return MHD_HTTP_OK;
+    }
+    if (password_read(path, &password, &err) != ALX_OK) {
+        if (log_every(&complained_ms, COMPLAIN_MS)) {
+            LOG_ERROR("event=no_web_password error=\"%s\" action=admit_nobody",
+                      log_text(err.message));
+        }
+        return web_refuse(answer, MHD_HTTP_FORBIDDEN,
+                          "nobody can sign in: the server cannot read alluxd.web.password.file");
+    }
+    user = MHD_basic_auth_get_username_password(request->connection, &given);
+    right = given != NULL && password_matches(&password, given);
+    if (given != NULL && !right && log_every(&complained_ms, COMPLAIN_MS)) {
+        LOG_WARN("event=wrong_web_password path=%s", log_text(request->path));
+    }
+    MHD_free(user);
+    MHD_free(given);
+    return right ? MHD_HTTP_OK
+                 : web_refuse(
+                       answer, MHD_HTTP_UNAUTHORIZED,
+                       "this needs the password in alluxd.web.password.file, with any user name");
 }
 
 /* ---- routes of every server ---- */
@@ -139,8 +182,12 @@ static int serve_log_level(void *context, const struct web_request *request,
                           "logName is alluxio, or begins with alluxio.");
     }
     if (text != NULL) {
-        if (!web_may_change(request)) {
-            return web_refuse(answer, MHD_HTTP_METHOD_NOT_ALLOWED, "a POST changes the level");
+        int status = web_may_change(request) ? web_admit(request, answer)
+                                             : web_refuse(answer, MHD_HTTP_METHOD_NOT_ALLOWED,
+                                                          "a POST changes the level");
+
+        if (status != MHD_HTTP_OK) {
+            return status;
         }
         if (!log_level_parse(text, &level)) {
             return web_refuse(answer, MHD_HTTP_BAD_REQUEST,
@@ -210,6 +257,10 @@ static enum MHD_Result send_answer(struct MHD_Connection *connection, int status
     result = MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, answer->content_type);
     for (size_t i = 0; i < sizeof(headers) / sizeof(headers[0]) && result == MHD_YES; i++) {
         result = MHD_add_response_header(response, headers[i].name, headers[i].value);
+    }
+    if (result == MHD_YES && status == MHD_HTTP_UNAUTHORIZED) {
+        result = MHD_add_response_header(response, MHD_HTTP_HEADER_WWW_AUTHENTICATE,
+                                         "Basic realm=\"Alluxd\", charset=\"UTF-8\"");
     }
     if (result == MHD_YES) {
         result = MHD_queue_response(connection, (unsigned)status, response);

@@ -4,7 +4,9 @@
  *
  * Routes present in every server: /metrics/prometheus/ and /metrics/json/ (also without the last
  * slash), /api/v1/health, and /logLevel, also as /api/v1/master/logLevel and /api/v1/worker/logLevel,
- * where Alluxio's logLevel command goes: GET tells the level, POST with level=L sets it. */
+ * where Alluxio's logLevel command goes: GET tells the level, POST with level=L sets it.
+ *
+ * Signing in is HTTP's Basic authentication (RFC 7617), with any user name. A handler asks for it by web_admit(). */
 #ifndef ALX_NET_WEB_H
 #define ALX_NET_WEB_H
 
@@ -35,6 +37,12 @@ typedef int (*web_handler_fn)(void *context, const struct web_request *request,
 /* Why the request is not answered, as {"message":...}. @message has neither quotes nor backslashes.
  * Returns @status. */
 int web_refuse(struct web_answer *answer, int status, const char *message);
+/* For all web ports of this process, before they start. @path is borrowed until they have stopped; NULL: all are admitted.
+ * The file is read for each who signs in, so it may change. While it cannot be read nobody is admitted. */
+void web_set_password_file(const char *path);
+/* For what is not for everybody. 200: the request has the password, or there is none. Any other status is
+ * the handler's, and @answer is filled: with 401 a browser asks its user for the password. */
+int web_admit(const struct web_request *request, struct web_answer *answer);
 
 struct web_route {
     const char *path; /* exact */

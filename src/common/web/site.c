@@ -104,6 +104,7 @@ int web_site_logs(void *context, const struct web_request *request, struct web_a
     char name[32];
     uint64_t dropped;
     json_t *reply;
+    int status;
 
     if (offset < 0) {
         return web_refuse(answer, 400, "offset is a number from 0 on");
@@ -111,6 +112,10 @@ int web_site_logs(void *context, const struct web_request *request, struct web_a
     if (!web_site_shows_files(site->conf)) {
         return web_refuse(answer, 403,
                           "the log is not shown: " CONF_ALLUXIO_WEB_FILE_INFO_ENABLED "=false");
+    }
+    status = web_admit(request, answer);
+    if (status != 200) {
+        return status;
     }
     (void)snprintf(name, sizeof(name), "%s.log", site->role);
     if (path != NULL && path[0] != '\0' && strcmp(path + (path[0] == '/'), name) != 0) {

@@ -31,7 +31,7 @@ int web_site_page(void *context, const struct web_request *request, struct web_a
  * secrets. */
 int web_site_config(void *context, const struct web_request *request, struct web_answer *answer);
 /* The log as one file, ROLE.log: what of it is kept. ?path=ROLE.log&offset=N: from there on, 64 KB at
- * most; with end= it counts from the end. */
+ * most; with end= it counts from the end. For those whom web_admit() admits. */
 int web_site_logs(void *context, const struct web_request *request, struct web_answer *answer);
 
 /* Do pages show what is in files and in the log? (alluxio.web.file.info.enabled) */

@@ -160,7 +160,7 @@ async function ask(name, query) {
     } catch {
         throw new Error(text.trim() || `HTTP ${answer.status}`);
     }
-    if (!answer.ok) throw new Error(data.message || `HTTP ${answer.status}`);
+    if (!answer.ok) throw Object.assign(new Error(data.message || `HTTP ${answer.status}`), {status: answer.status});
     return data;
 }
 
@@ -524,11 +524,15 @@ async function refresh(fresh) {
         failures++;
         $("pulse").className = "lost";
         draw($("pulse"), error instanceof TypeError ? `This ${role} does not answer` : "");
-        if (!(error instanceof TypeError)) draw($("main"), h("h1", null, titles[page]), h("div", {class: "problem error"}, shown(error.message)));
+        if (error.status === 401) { // each further try would have the browser ask for the password again
+            again = 0;
+            draw($("main"), h("h1", null, titles[page]), wide(h("p", null, "This page is for those who know the password. Any user name will do."),
+                h("button", {onclick: () => refresh(true)}, "Sign in")));
+        } else if (!(error instanceof TypeError)) draw($("main"), h("h1", null, titles[page]), h("div", {class: "problem error"}, shown(error.message)));
     }
     drawProblems(page);
     if (fresh) scrollTo(0, 0);
-    if (!document.hidden) timer = setTimeout(refresh, again);
+    if (!document.hidden && again > 0) timer = setTimeout(refresh, again);
 }
 
 // Problems are looked for whatever page is open, and stores aside: one that hangs keeps nothing waiting.

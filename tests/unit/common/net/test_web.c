@@ -18,6 +18,7 @@
 #include "common/base/buf.h"
 #include "common/base/log.h"
 #include "common/metrics/metrics.h"
+#include "common/net/password.h"
 #include "common/net/web.h"
 
 #define DEADLINE_MS 30000
@@ -201,6 +202,71 @@ static void the_log_level_is_where_alluxio_has_it(void **state)
     log_set_level(before);
 }
 
+static void put(const char *path, const char *text)
+{
+    FILE *file = fopen(path, "w");
+
+    assert_non_null(file);
+    assert_true(fputs(text, file) >= 0);
+    assert_int_equal(fclose(file), 0);
+}
+
+static void try_level(const char *authorization, int status, const char *word)
+{
+    more_headers = authorization;
+    log_set_level(LOG_LEVEL_OFF);
+    expect("POST", "/logLevel?level=error", status, word);
+    assert_int_equal(log_get_level(), status == 200 ? LOG_LEVEL_ERROR : LOG_LEVEL_OFF);
+    more_headers = "";
+}
+
+#define BASIC(base64) "Authorization: Basic " base64 "\r\n"
+
+static void with_a_password_only_who_knows_it_changes_the_level(void **state)
+{
+    char path[] = "/tmp/alluxd-password-XXXXXX";
+    enum log_level before = log_get_level();
+
+    (void)state;
+    assert_int_equal(close(mkstemp(path)), 0);
+    web_set_password_file(path);
+    try_level(BASIC("YTo="), 403, "nobody can sign in"); /* a: */
+    put(path, "se:same\r\nsecond line\n");
+    try_level("", 401, "WWW-Authenticate: Basic ");
+    try_level(BASIC("YTo="), 401, "needs the password");
+    try_level(BASIC("YTpzZTpzYW0="), 401, "");     /* a:se:sam */
+    try_level(BASIC("YTpzZTpzYW1lcw=="), 401, ""); /* a:se:sames */
+    try_level(BASIC("c2VzYW1l"), 401, "");         /* sesame */
+    try_level(BASIC("!"), 401, "");
+    try_level(BASIC("YTpzZTpzYW1l"), 200, "ERROR"); /* a:se:same */
+    expect("POST", "/logLevel", 200, "ERROR");
+    expect("GET", "/metrics/prometheus/", 200, "");
+    put(path, "another");
+    try_level(BASIC("YTpzZTpzYW1l"), 401, "");
+    assert_int_equal(unlink(path), 0);
+    try_level(BASIC("YTpzZTpzYW1l"), 403, "nobody can sign in");
+    web_set_password_file(NULL);
+    log_set_level(before);
+}
+
+static void a_password_is_not_cut_at_its_limit(void **state)
+{
+    char path[] = "/tmp/alluxd-password-XXXXXX", text[LIMIT_PASSWORD_BYTES + 2] = {0};
+    struct password password;
+    struct alx_error err;
+
+    (void)state;
+    assert_int_equal(close(mkstemp(path)), 0);
+    put(path, memset(text, 'x', LIMIT_PASSWORD_BYTES));
+    assert_int_equal(password_read(path, &password, &err), ALX_OK);
+    assert_true(password_matches(&password, text));
+    text[LIMIT_PASSWORD_BYTES] = 'x';
+    assert_false(password_matches(&password, text));
+    put(path, text);
+    assert_int_equal(password_read(path, &password, &err), ALX_INVALID_ARGUMENT);
+    assert_int_equal(unlink(path), 0);
+}
+
 static void pages_of_other_sites_change_nothing(void **state)
 {
     (void)state;
@@ -341,6 +407,8 @@ int main(void)
         cmocka_unit_test(metrics_come_in_both_forms_with_and_without_the_slash),
         cmocka_unit_test(the_log_level_is_told_and_changed),
         cmocka_unit_test(the_log_level_is_where_alluxio_has_it),
+        cmocka_unit_test(with_a_password_only_who_knows_it_changes_the_level),
+        cmocka_unit_test(a_password_is_not_cut_at_its_limit),
         cmocka_unit_test(pages_of_other_sites_change_nothing),
         cmocka_unit_test(a_slow_answer_holds_up_no_other),
         cmocka_unit_test(a_head_has_no_body),
