@@ -14,7 +14,7 @@ from pathlib import Path
 import grpc
 import pytest
 
-from conftest import DEADLINE_S, master_metric, stop_process, wait_until
+from conftest import DEADLINE_S, master_metric, stop_process, wait_until, web_json
 from masters import PATIENT, Masters, Writers
 from netns import Host
 from wire import Channel, common_pb2, file_system_master_pb2, journal_master_pb2, version_pb2
@@ -254,6 +254,8 @@ def test_masters_say_once_whom_they_miss_and_whom_they_follow(masters):
     gone = masters.standbys()[0]
     gone.master.kill()
     wait_said(f"master_silent address={address(gone)}")
+    wait_until(lambda: f"Master {address(gone)} does not answer." in str(
+        web_json(masters.wait_for_leader().web_port, "master/webui_overview")["problems"]), "the web page says so")
     gone.start_master()
     wait_said(f"master_heard address={address(gone)}")
     leader = masters.wait_for_leader()

@@ -11,9 +11,7 @@
 #include "master/web/web_internal.h"
 
 #define STORES_WAIT_MS 2000u /* a page is not kept waiting for longer by a store */
-/* After that they are asked again: seldom, since pages stay open, and some stores take their time. */
-#define STORES_GOOD_MS 60000u
-#define STORES_BAD_MS 3000u
+#define STORES_BAD_MS 3000   /* one that fails is left alone for so long at least */
 
 /* --- Masters --- */
 
@@ -165,6 +163,8 @@ static json_t *node_json(const struct conf *conf, const Alluxio__Grpc__Block__Wo
         web_duration(now_ms - worker->starttimems), "startTime",
         web_date(conf, worker->starttimems));
 
+    (void)json_object_set_new(more, "silent",
+                              json_boolean(worker->lastcontactsec >= web_silent_s(conf)));
     if (worker->buildversion != NULL) {
         (void)json_object_set_new(more, "version", web_text(worker->buildversion->version));
         (void)json_object_set_new(more, "revision", web_text(worker->buildversion->revision));
@@ -268,10 +268,13 @@ struct web_store {
     uint64_t asked_ms;
 };
 
-static bool is_fresh(const struct web_store *store, uint64_t now_ms)
+/* A page that comes back after @refresh_ms gets a new answer; many pages cost a store twice as much as one at most. */
+static bool is_fresh(const struct web_store *store, uint64_t now_ms, int64_t refresh_ms)
 {
-    return store->asked && now_ms - store->asked_ms <
-                               (store->found.error.code == ALX_OK ? STORES_GOOD_MS : STORES_BAD_MS);
+    int64_t age_ms = (int64_t)(now_ms - store->asked_ms);
+
+    return store->asked && (age_ms < refresh_ms / 2 ||
+                            (store->found.error.code != ALX_OK && age_ms < STORES_BAD_MS));
 }
 
 /* What this mount's store said last, or nothing yet. */
@@ -290,19 +293,20 @@ static bool ask_stores(const struct master *master, struct web_store *stores, si
 {
     struct ufs_condition *found = calloc(count + 1, sizeof(*found));
     uint64_t now_ms = clock_mono_ms(master->clock);
+    int64_t refresh_ms = conf_ms(master->conf, CONF_ALLUXIO_WEB_REFRESH_INTERVAL);
     size_t asked = 0;
 
     if (found == NULL) {
         return false;
     }
     for (size_t i = 0; i < count; i++) {
-        if (!is_fresh(&stores[i], now_ms)) {
+        if (!is_fresh(&stores[i], now_ms, refresh_ms)) {
             found[asked++].mount_id = stores[i].found.mount_id;
         }
     }
     ufs_survey(master->mounts, true, STORES_WAIT_MS, found, asked);
     for (size_t i = count; i > 0; i--) {
-        if (!is_fresh(&stores[i - 1], now_ms)) {
+        if (!is_fresh(&stores[i - 1], now_ms, refresh_ms)) {
             stores[i - 1] = (struct web_store){
                 .found = found[--asked], .asked = true, .asked_ms = clock_mono_ms(master->clock)};
         }

@@ -48,9 +48,10 @@ size_t web_list_workers(const struct master *master, bool lost, struct arena *ar
 /* web_problems.c: what an operator should see first, the worst of each kind first:
  * [{"level":"error"|"warning"|"note","page":"workers",...,"text":"..."}, ...] */
 json_t *web_problems(const struct master_web *web);
-/* Those of workers and of space, of which only @master->blocks is needed. */
+/* Those of workers and of space, of which only @master->conf and blocks are needed. */
 json_t *web_worker_problems(const struct master *master);
-/* Live ones of which nothing was heard for a few seconds. */
+/* A live worker of which nothing was heard for so long is silent: it has missed three heartbeats. */
+int64_t web_silent_s(const struct conf *conf);
 unsigned web_silent_workers(const struct master *master);
 
 /* web_browse.c */

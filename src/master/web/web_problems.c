@@ -6,7 +6,7 @@
 #include "master/upkeep/master_metrics.h"
 #include "master/web/web_internal.h"
 
-#define SILENT_S 3        /* workers report every second */
+#define SILENT_S_MIN 3
 #define LAG_ENTRIES 1000u /* more than what is on its way under load */
 #define FULL_PERCENT 95
 #define NAMES_MAX 5u /* named in one sentence */
@@ -125,7 +125,7 @@ static void find_journal(struct problems *problems, const struct master_web *web
 
 /* "a, b, c and 7 more", of those whose last word is older than @seconds; 0: nobody's is. */
 static size_t name_workers(Alluxio__Grpc__Block__WorkerInfo *const *workers, size_t count,
-                           int seconds, char *out, size_t capacity)
+                           int64_t seconds, char *out, size_t capacity)
 {
     size_t named = 0, used = 0;
 
@@ -145,15 +145,24 @@ static size_t name_workers(Alluxio__Grpc__Block__WorkerInfo *const *workers, siz
     return named;
 }
 
+int64_t web_silent_s(const struct conf *conf)
+{
+    int64_t three_beats_s =
+        conf_ms(conf, CONF_ALLUXIO_WORKER_BLOCK_HEARTBEAT_INTERVAL) / 100 * 3 / 10;
+
+    return three_beats_s > SILENT_S_MIN ? three_beats_s : SILENT_S_MIN;
+}
+
 unsigned web_silent_workers(const struct master *master)
 {
     Alluxio__Grpc__Block__WorkerInfo **workers;
     struct arena *arena = arena_new(WEB_ARENA_BYTES);
     size_t count = arena == NULL ? 0 : web_list_workers(master, false, arena, &workers);
+    int64_t silent_s = web_silent_s(master->conf);
     unsigned silent = 0;
 
     for (size_t i = 0; i < count; i++) {
-        silent += workers[i]->lastcontactsec >= SILENT_S;
+        silent += workers[i]->lastcontactsec >= silent_s;
     }
     arena_free(arena);
     return silent;
@@ -182,7 +191,7 @@ static void find_workers(struct problems *problems, const struct master *master)
         add(problems, LEVEL_ERROR, "workers",
             "No worker runs: no file can be read or written through the cache.");
     }
-    found = name_workers(workers, count, SILENT_S, names, sizeof(names));
+    found = name_workers(workers, count, web_silent_s(master->conf), names, sizeof(names));
     if (found > 0) {
         add(problems, LEVEL_ERROR, "workers", "Nothing is heard of %zu worker%s: %s", found,
             found == 1 ? "" : "s", names);

@@ -249,7 +249,7 @@ const masterPages = {
     async workers(at) {
         const limit = 50;
         const data = await ask("webui_workers");
-        const isSilent = (one) => one.lastContactSec >= 3;
+        const isSilent = (one) => one.silent;
         const row = (one, lost) => h("tr", {class: lost ? "lost" : null},
             h("td", {class: "name"}, h("a", {href: `http://${hostForUrl(one.host)}:${one.webPort}/`}, shown(one.host)),
                 h("div", {class: "faint small"}, `port ${one.address.rpcPort}`)),
@@ -535,14 +535,13 @@ async function refresh(fresh) {
     if (!document.hidden && again > 0) timer = setTimeout(refresh, again);
 }
 
-// Problems are looked for whatever page is open, and stores aside: one that hangs keeps nothing waiting.
-async function watch() {
-    if (!document.hidden && role === "master") {
-        const wait = (name, take) => ask(name).then(take, () => {}).then(() => drawProblems(here().page in pages() ? here().page : "overview"));
-        await Promise.all([wait("webui_mounttable", (data) => { stores = data.mountPointInfos; }),
-            here().page !== "overview" && wait("webui_overview", (data) => { problems = data.problems; })]);
+// Problems are looked for whatever page is open.
+async function watch(name, take, pauseMs) {
+    if (!document.hidden) {
+        await ask(name).then(take, () => {});
+        drawProblems(here().page in pages() ? here().page : "overview");
     }
-    setTimeout(watch, settings.refreshInterval || 2000);
+    setTimeout(watch, pauseMs, name, take, pauseMs);
 }
 
 async function start() {
@@ -558,7 +557,11 @@ async function start() {
     addEventListener("hashchange", () => refresh(true));
     document.addEventListener("visibilitychange", () => document.hidden || refresh());
     refresh(true);
-    watch();
+    if (role === "master") { // stores apart: one that hangs keeps nothing else waiting
+        const pauseMs = settings.refreshInterval || 2000;
+        watch("webui_mounttable", (data) => { stores = data.mountPointInfos; }, pauseMs);
+        watch("webui_overview", (data) => { problems = data.problems; }, pauseMs / 2);
+    }
 }
 
 start();

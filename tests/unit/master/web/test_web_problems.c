@@ -72,6 +72,15 @@ static void expect(const struct master *master, size_t index, const char *level,
     json_decref(all);
 }
 
+static void set_heartbeat(struct conf *conf, const char *interval)
+{
+    struct alx_error err;
+
+    assert_int_equal(conf_set(conf, CONF_ALLUXIO_WORKER_BLOCK_HEARTBEAT_INTERVAL, interval,
+                              CONF_SOURCE_RUNTIME, &err),
+                     ALX_OK);
+}
+
 static void a_silent_worker_a_lost_one_and_a_full_tier_are_named(void **state)
 {
     struct sim_clock clock;
@@ -82,6 +91,7 @@ static void a_silent_worker_a_lost_one_and_a_full_tier_are_named(void **state)
     int64_t first;
 
     (void)state;
+    assert_int_equal(conf_derive(NULL, &master.conf, &err), ALX_OK);
     sim_clock_init(&clock, 1000000);
     sim_clock_advance_ms(&clock, 1000);
     assert_int_equal(block_master_new(&options, &master.blocks, &err), ALX_OK);
@@ -89,11 +99,14 @@ static void a_silent_worker_a_lost_one_and_a_full_tier_are_named(void **state)
     first = worker(master.blocks, "alpha", 10);
     (void)worker(master.blocks, "beta", 20);
     expect(&master, 0, NULL, NULL);
-    sim_clock_advance_ms(&clock, 4000);
+    sim_clock_advance_ms(&clock, 3000);
     beat(master.blocks, first);
     expect(&master, 0, "error", "Nothing is heard of 1 worker: beta");
     expect(&master, 1, NULL, NULL);
-    sim_clock_advance_ms(&clock, 57000);
+    set_heartbeat(master.conf, "10s");
+    expect(&master, 0, NULL, NULL);
+    set_heartbeat(master.conf, "1s");
+    sim_clock_advance_ms(&clock, 58000);
     beat(master.blocks, first);
     block_master_check_workers(master.blocks);
     expect(&master, 0, "error", "1 worker is lost: beta");
@@ -114,6 +127,7 @@ static void a_silent_worker_a_lost_one_and_a_full_tier_are_named(void **state)
     (void)worker(master.blocks, "alpha", 960);
     expect(&master, 0, "note", "Tier MEM is 96 % full");
     block_master_free(master.blocks);
+    conf_free(master.conf);
 }
 
 int main(void)

@@ -129,7 +129,7 @@ static void expect_store(const char *error)
     json_decref(page);
 }
 
-static void a_store_that_answers_is_left_in_peace_for_a_minute(void **state)
+static void a_store_that_fails_is_shown_with_the_next_refresh(void **state)
 {
     (void)state;
     atomic_store(&lists_to_fail, 1);
@@ -139,11 +139,12 @@ static void a_store_that_answers_is_left_in_peace_for_a_minute(void **state)
     sim_clock_advance_ms(&time_now, 3000);
     expect_store(NULL);
     assert_int_equal(atomic_load(&lists), 2);
-    sim_clock_advance_ms(&time_now, 59000);
+    sim_clock_advance_ms(&time_now, 999);
     expect_store(NULL);
     assert_int_equal(atomic_load(&lists), 2);
-    sim_clock_advance_ms(&time_now, 1000);
-    expect_store(NULL);
+    atomic_store(&lists_to_fail, 1);
+    sim_clock_advance_ms(&time_now, 1);
+    expect_store("out of order");
     assert_int_equal(atomic_load(&lists), 3);
 }
 
@@ -186,7 +187,7 @@ static void a_browser_does_not_wait_as_long_as_the_store_does(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_store_that_answers_is_left_in_peace_for_a_minute,
+        cmocka_unit_test_setup_teardown(a_store_that_fails_is_shown_with_the_next_refresh,
                                         set_up_web, tear_down_web),
         cmocka_unit_test_setup_teardown(an_attempt_that_failed_is_no_error_of_the_next, set_up_web,
                                         tear_down_web),
