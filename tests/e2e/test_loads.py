@@ -4,7 +4,7 @@ import json
 import os
 import subprocess
 
-from conftest import Daemon, cache_file_of, flip_bit, free_ports, wait_until
+from conftest import Daemon, cache_file_of, flip_bit, free_ports, wait_until, web_json
 from wire import ROOT, Channel, job_master_pb2
 
 FILES = 300
@@ -136,6 +136,9 @@ def test_a_load_goes_on_when_the_master_is_killed_and_names_what_failed(make_nod
 
         number, *shown = node.alluxio("job", "ls").stdout.split()
         assert shown == ["Load", "FAILED"]
+        job, = web_json(node.web_port, "master/webui_jobs")["jobs"]
+        assert job.items() >= {"id": number, "kind": "load", "path": "/t", "state": "FAILED",
+                               "filesTotal": FILES + 1, "filesFailed": 1}.items()
         assert "\nStatus: FAILED\nError: 1 of 301 files " in node.alluxio("job", "stat", number).stdout
         files = node.alluxio("job", "getCmdStatus", number).stdout
         assert "\nSuccessfully loaded path /t/large\n" in files

@@ -88,6 +88,7 @@ static enum alx_code start_server(struct master_web *web, struct alx_error *err)
         {"/api/v1/master/webui_overview", web_overview, web},
         {"/api/v1/master/webui_browse", web_browse, web},
         {"/api/v1/master/webui_data", web_data, web},
+        {"/api/v1/master/webui_jobs", web_jobs, web},
         {"/api/v1/master/webui_workers", web_workers, web},
         {"/api/v1/master/webui_masters", web_masters, web},
         {"/api/v1/master/webui_mounttable", web_mount_table, web},

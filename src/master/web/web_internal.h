@@ -58,5 +58,7 @@ unsigned web_silent_workers(const struct master *master);
 int web_browse(void *context, const struct web_request *request, struct web_answer *answer);
 /* web_data.c */
 int web_data(void *context, const struct web_request *request, struct web_answer *answer);
+/* web_jobs.c */
+int web_jobs(void *context, const struct web_request *request, struct web_answer *answer);
 
 #endif

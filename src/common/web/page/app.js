@@ -304,6 +304,34 @@ const masterPages = {
         return {view: [h("h1", null, "Masters"), wide(masterTable(data.masters))]};
     },
 
+    async jobs(at) {
+        const limit = 50, offset = Number(at.raw.offset || 0);
+        const data = await ask("webui_jobs");
+        const runs = (one) => one.state === "RUNNING" || one.state === "VERIFYING";
+        const all = [...data.jobs.filter(runs), ...data.jobs.filter((one) => !runs(one))];
+        const outOf = (done, total, text) => text(done) + (total > 0 ? ` of ${text(total)}` : "");
+        // Files that were cached before have no bytes, and one large file is done only at its end.
+        const percent = (one) => Math.min(100, Math.round(100 * Math.max(one.files / one.filesTotal, one.bytes / one.bytesTotal || 0)));
+        const row = (one) => h("tr", null,
+            h("td", {class: "name"}, `${one.kind} `, h("a", {href: browseTo(one.urlPath)}, shown(one.path)),
+                one.target && ` to ${shown(one.target)}`, h("div", {class: "faint small"}, `job ${one.id}`)),
+            h("td", {class: "name"}, h("span", {class: one.state === "FAILED" ? "bad" : one.state === "STOPPED" ? "faint" : "good"},
+                one.state.toLowerCase()), h("div", {class: "faint small"}, shown(one.reason))),
+            h("td", null, runs(one) && one.filesTotal > 0 && meter(percent(one), `Job ${one.id} done`),
+                h("span", {class: "small faint"}, `${outOf(one.files, one.filesTotal, number)} files, ${outOf(one.bytes, one.bytesTotal, bytes)}`),
+                one.filesFailed > 0 && h("div", {class: "small bad"}, `${number(one.filesFailed)} failed`)),
+            h("td", {class: "optional"}, shown(one.user)),
+            h("td", {class: "optional plain"}, one.startTime.replace(/:\d{3}$/, "")));
+        return {
+            view: [
+                h("h1", null, "Jobs"),
+                data.fatalError ? h("div", {class: "problem error"}, shown(data.fatalError))
+                    : wide(table(["Job", "State", "Done", "?User", "?Begun"], all.slice(offset, offset + limit).map(row),
+                        "Nothing was loaded, copied or moved lately."), pager("jobs", "", offset, limit, all.length)),
+            ],
+        };
+    },
+
     async data(at) {
         const limit = 50, offset = Number(at.raw.offset || 0);
         const data = await ask("webui_data", `offset=${offset}&limit=${limit}`);
@@ -415,7 +443,7 @@ const commonPages = {
 
 const titles = {
     overview: "Overview", browse: "Browse", data: "Cached files", files: "Files", workers: "Workers", mounts: "Mounts",
-    masters: "Masters", metrics: "Metrics", configuration: "Configuration", logs: "Log",
+    jobs: "Jobs", masters: "Masters", metrics: "Metrics", configuration: "Configuration", logs: "Log",
 };
 const pages = () => role === "master" ? {...masterPages, ...commonPages} : {...workerPages, ...commonPages};
 
