@@ -52,9 +52,10 @@ figures = {}
 for line in open(sys.argv[1]):
     operation, kind, rate, processor_ns = line.split()
     figures.setdefault(operation, {}).setdefault(kind, []).append((int(rate), int(processor_ns)))
-print("| operation | without, a second | with the audit log | ratio | processor time of the master |\n|---|---|---|---|---|")
+print("| operation | without, a second | with the audit log | ratio | processor time of the master | ratio |\n|---|---|---|---|---|---|")
 for operation, kinds in figures.items():
     off, on = ([statistics.median(column) for column in zip(*kinds[kind])] for kind in ("off", "on"))
-    ratio = statistics.median(with_log[0] / without[0] for without, with_log in zip(kinds["off"], kinds["on"]))
-    print(f"| {operation} | {off[0]:,.0f} | {on[0]:,.0f} | {ratio:.2f} | {off[1] / 1000:.2f} us, {on[1] / 1000:.2f} us |")
+    ratio, dearer = (statistics.median(with_log[i] / without[i] for without, with_log in zip(kinds["off"], kinds["on"]))
+                     for i in (0, 1))
+    print(f"| {operation} | {off[0]:,.0f} | {on[0]:,.0f} | {ratio:.2f} | {off[1] / 1000:.2f} us, {on[1] / 1000:.2f} us | {dearer:.2f} |")
 PY

@@ -90,19 +90,24 @@ static bool has_below(uint64_t word, uint8_t limit)
     return ((word - EACH_BYTE(limit)) & ~word & EACH_BYTE(0x80u)) != 0;
 }
 
-/* No control character and no backslash: so are nearly all names. */
-static bool is_plain(const char *text, size_t bytes)
+static bool is_plain_byte(unsigned char byte)
 {
-    uint64_t word = EACH_BYTE((uint8_t)'a');
+    return byte >= ' ' && byte != 0x7f && byte != '\\';
+}
+
+/* Copies @bytes, 8 or more. False: not all of them are is_plain_byte(), as those of nearly all names are. */
+static bool copy_plain(char *to, const char *text, size_t bytes)
+{
     bool odd = false;
 
-    for (; bytes > 0; text += sizeof(word), bytes -= sizeof(word)) {
-        if (bytes < sizeof(word)) {
-            memcpy(&word, text, bytes); /* the rest is plain, or was looked at */
-            bytes = sizeof(word);
-        } else {
-            memcpy(&word, text, sizeof(word));
-        }
+    for (size_t next = 0; next < bytes; next += sizeof(uint64_t)) {
+        size_t at = next + sizeof(uint64_t) <= bytes
+                        ? next
+                        : bytes - sizeof(uint64_t); /* the last overlaps */
+        uint64_t word;
+
+        memcpy(&word, text + at, sizeof(word));
+        memcpy(to + at, &word, sizeof(word));
         odd |= has_below(word, ' ') || has_below(word ^ EACH_BYTE(0x7fu), 1) ||
                has_below(word ^ EACH_BYTE((uint8_t)'\\'), 1);
     }
@@ -121,14 +126,15 @@ static void add_foreign(struct line *line, const char *text)
         return;
     }
     bytes = strlen(text);
-    if (bytes <= (size_t)(line->end - line->at) && is_plain(text, bytes)) {
-        add_bytes(line, text, bytes);
+    if (bytes >= sizeof(uint64_t) && bytes <= (size_t)(line->end - line->at) &&
+        copy_plain(line->at, text, bytes)) {
+        line->at += bytes;
         return;
     }
     for (; *text != '\0' && line->end - line->at >= 4; text++) {
         unsigned char byte = (unsigned char)*text;
 
-        if (byte >= ' ' && byte != 0x7f && byte != '\\') {
+        if (is_plain_byte(byte)) {
             *line->at++ = *text;
         } else {
             *line->at++ = '\\';

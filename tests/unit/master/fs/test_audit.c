@@ -171,6 +171,40 @@ static void names_cannot_make_lines(void **state)
     remove_logs(&logs);
 }
 
+#define NAME_BYTES 25 /* three words and a byte */
+
+static void a_line_break_is_found_anywhere_in_a_name(void **state)
+{
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyz";
+    char name[NAME_BYTES + 1], wanted[128], line[512];
+    struct logs logs;
+    FILE *file;
+
+    (void)state;
+    open_logs(&logs, "1000");
+    for (int bytes = 1; bytes <= NAME_BYTES; bytes++) {
+        for (int at = 0; at < bytes; at++) {
+            (void)snprintf(name, sizeof(name), "%.*s", bytes, plain);
+            name[at] = '\n';
+            audit_add(logs.audit, &(struct audit_entry){
+                                      .command = "exists", .source = name, .target = plain + at});
+        }
+    }
+    audit_free(logs.audit);
+    file = open_file(&logs, "master_audit.log", "re");
+    for (int bytes = 1; bytes <= NAME_BYTES; bytes++) {
+        for (int at = 0; at < bytes; at++) {
+            assert_in_range(snprintf(wanted, sizeof(wanted), "\tsrc=%.*s\\x0a%.*s\tdst=%s\t", at,
+                                     plain, bytes - at - 1, plain + at + 1, plain + at),
+                            0, sizeof(wanted) - 1);
+            assert_non_null(fgets(line, sizeof(line), file));
+            assert_non_null(strstr(line, wanted));
+        }
+    }
+    assert_int_equal(fclose(file), 0);
+    remove_logs(&logs);
+}
+
 static void a_long_file_is_set_aside(void **state)
 {
     const struct audit_entry entry = {.command = "exists"};
@@ -201,6 +235,7 @@ int main(void)
         cmocka_unit_test(a_short_queue_loses_nothing),
         cmocka_unit_test(a_disk_that_stands_still_holds_nobody_up),
         cmocka_unit_test(names_cannot_make_lines),
+        cmocka_unit_test(a_line_break_is_found_anywhere_in_a_name),
         cmocka_unit_test(a_long_file_is_set_aside),
     };
 
