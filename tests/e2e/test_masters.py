@@ -283,8 +283,10 @@ def test_the_metric_names_the_leader_by_the_addresses_of_the_journals(make_node)
 
         def names_it():
             with urllib.request.urlopen(url, timeout=10) as answer:
-                return f"\nCluster_LeaderIndex {index}\n" in answer.read().decode()
-        wait_until(names_it, f"{url} names it")
+                page = answer.read().decode()
+            return f"\nCluster_LeaderIndex {index}\n" in page and (
+                "\nCluster_Workers " in page) == (each is masters.masters[index])
+        wait_until(names_it, f"{url} names it, and tells of the cluster only if it leads")
 
 
 def test_an_emptied_master_catches_up_while_the_others_serve(masters):

@@ -64,6 +64,9 @@ void metrics_for_each_kept(metric_visit_fn visit, void *context);
  * Alluxio's MetricsServlet. False when memory runs out. */
 ALX_MUST_USE bool metrics_render_prometheus(struct buf *out);
 ALX_MUST_USE bool metrics_render_json(struct buf *out);
+/* Prometheus is told only those metrics for which @wanted says so, on the thread that renders. */
+typedef bool (*metric_wanted_fn)(const char *name);
+void metrics_choose_for_prometheus(metric_wanted_fn wanted);
 
 /* Resident memory, CPU seconds, open descriptors, start time of this process. */
 void metrics_register_process(void);

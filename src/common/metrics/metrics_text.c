@@ -244,15 +244,25 @@ static bool write_sample(struct buf *out, const struct sample *sample)
                                      : buf_printf(out, "%" PRId64 "\n", metric_value(metric));
 }
 
+static _Atomic metric_wanted_fn is_wanted; /* NULL: all are */
+
+void metrics_choose_for_prometheus(metric_wanted_fn wanted)
+{
+    atomic_store(&is_wanted, wanted);
+}
+
 bool metrics_render_prometheus(struct buf *out)
 {
+    metric_wanted_fn wanted = atomic_load(&is_wanted);
     size_t metric_count, count = 0;
     struct metric *list = metrics_list(&metric_count);
     struct sample *samples = malloc((2 * metric_count + 1) * sizeof(*samples));
     bool ok = list != NULL && samples != NULL;
 
     for (size_t i = 0; i < metric_count && ok; i++) {
-        count += add_samples(&list[i], &samples[count]);
+        if (wanted == NULL || wanted(list[i].name)) {
+            count += add_samples(&list[i], &samples[count]);
+        }
     }
     if (ok) {
         qsort(samples, count, sizeof(*samples), by_family);

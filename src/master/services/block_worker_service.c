@@ -153,7 +153,8 @@ static void take_heartbeat(struct master *master, struct rpc_call *call, struct 
         reply.command->commandtype = ALLUXIO__GRPC__COMMAND_TYPE__Nothing;
         reply.command->n_data = 0;
     }
-    if (wire->options != NULL) {
+    /* Clients report to the leader alone: with the workers' half a standby would begin to lead with a wrong hit rate. */
+    if (wire->options != NULL && journal_phase(master->journal) == JOURNAL_LEADER) {
         cluster_metrics_add("Worker", wire->options->metrics, wire->options->n_metrics);
     }
     if (wire->has_configuration && journal_phase(master->journal) == JOURNAL_LEADER &&

@@ -283,12 +283,21 @@ static int64_t read_gauge(void *context)
                                          : read_journal(gauge->master, figure);
 }
 
+/* Dashboards add up what all masters say of the cluster: in Alluxio only the leader says anything. */
+static bool is_ours_to_tell(const char *name)
+{
+    return strncmp(name, "Cluster.", strlen("Cluster.")) != 0 ||
+           strcmp(name, gauges[FIGURE_LEADER_INDEX].name) == 0 ||
+           journal_phase(gauges[FIGURE_ROLE].master->journal) == JOURNAL_LEADER;
+}
+
 void master_metrics_register(struct master *master)
 {
     for (size_t i = 0; i < FIGURES; i++) {
         gauges[i].master = master;
         metric_gauge_fn(gauges[i].name, gauges[i].help, read_gauge, &gauges[i]);
     }
+    metrics_choose_for_prometheus(is_ours_to_tell);
     metrics_register_process();
 }
 
