@@ -1,4 +1,4 @@
-/* meta_bench [-C DIR] [-Dk=v] [-n COUNT] [-q IN_FLIGHT] [-c CLIENTS] [-d PATH] [-w WIDTH] OP...
+/* meta_bench [-C DIR] [-Dk=v] [-n COUNT] [-q IN_FLIGHT] [-c CLIENTS] [-d PATH] [-w WIDTH] [-s] OP...
  *
  * Metadata operations per second of the configured master, IN_FLIGHT (256) requests outstanding,
  * dealt out to CLIENTS (1), each with a thread and a connection of its own. Each OP runs COUNT
@@ -10,7 +10,8 @@
  *     list      ListStatusPartial of one directory
  *     rename    each file to a new name
  *     delete    Remove of the renamed files
- * Run them in this order: each needs what the one before left. */
+ * Run them in this order: each needs what the one before left.
+ * -s: with the names of `alluxio stress master`, in its order; delete is then for files that were not renamed. */
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -56,6 +57,7 @@ static struct {
     enum op op;
     const char *root;
     uint64_t width; /* names in a directory */
+    bool as_stress;
     uint64_t count;
     uint32_t *latency_us; /* by number */
     struct client clients[CLIENTS_MAX];
@@ -89,14 +91,22 @@ static uint64_t scatter(uint64_t i)
     return i;
 }
 
+static void name_file(unsigned long long n, bool renamed, char out[256])
+{
+    if (bench.as_stress) {
+        (void)snprintf(out, 256, "%s/fixed/%llu%s", bench.root, n, renamed ? "-renamed" : "");
+    } else {
+        (void)snprintf(out, 256, "%s/d%05llu/%s%016llu", bench.root, n / bench.width,
+                       renamed ? "r" : "f", n);
+    }
+}
+
 static size_t build_message(uint64_t i, uint8_t *out)
 {
-    uint64_t n = bench.op == OP_STATUS ? scatter(i) : i;
+    uint64_t n = bench.op == OP_STATUS && !bench.as_stress ? scatter(i) : i;
     char path[256], to[256];
 
-    (void)snprintf(path, sizeof(path), "%s/d%05llu/%s%016llu", bench.root,
-                   (unsigned long long)(n / bench.width), bench.op == OP_DELETE ? "r" : "f",
-                   (unsigned long long)n);
+    name_file(n, bench.op == OP_DELETE && !bench.as_stress, path);
     switch (bench.op) {
     case OP_CREATE: {
         Alluxio__Grpc__File__CreateFilePRequest r = ALLUXIO__GRPC__FILE__CREATE_FILE_PREQUEST__INIT;
@@ -134,8 +144,7 @@ static size_t build_message(uint64_t i, uint8_t *out)
     case OP_RENAME: {
         Alluxio__Grpc__File__RenamePRequest r = ALLUXIO__GRPC__FILE__RENAME_PREQUEST__INIT;
 
-        (void)snprintf(to, sizeof(to), "%s/d%05llu/r%016llu", bench.root,
-                       (unsigned long long)(n / bench.width), (unsigned long long)n);
+        name_file(n, true, to);
         r.path = path;
         r.dstpath = to;
         return pack(&r.base, out);
@@ -297,7 +306,7 @@ int main(int argc, char **argv)
         (void)fprintf(stderr, "meta_bench: %s\n", err.message);
         return 1;
     }
-    while ((option = getopt(argc, argv, "n:q:c:d:w:")) != -1) {
+    while ((option = getopt(argc, argv, "n:q:c:d:w:s")) != -1) {
         if (option == 'n') {
             count = strtoull(optarg, NULL, 10);
         } else if (option == 'q') {
@@ -308,6 +317,8 @@ int main(int argc, char **argv)
             bench.root = optarg;
         } else if (option == 'w') {
             bench.width = strtoull(optarg, NULL, 10);
+        } else if (option == 's') {
+            bench.as_stress = true;
         } else {
             return 2;
         }
@@ -316,7 +327,7 @@ int main(int argc, char **argv)
         bench.client_count > CLIENTS_MAX || in_flight < bench.client_count || count < in_flight) {
         (void)fprintf(stderr,
                       "usage: meta_bench [-n COUNT] [-q IN_FLIGHT] [-c CLIENTS] [-d PATH] "
-                      "[-w WIDTH] OP...\n1 <= CLIENTS <= IN_FLIGHT <= COUNT, CLIENTS <= %u\n",
+                      "[-w WIDTH] [-s] OP...\n1 <= CLIENTS <= IN_FLIGHT <= COUNT, CLIENTS <= %u\n",
                       CLIENTS_MAX);
         return 2;
     }

@@ -1,30 +1,43 @@
 #!/usr/bin/python3
-"""web.py [ROUNDS]: how soon a browser shows each page of a master with 1,000 workers and a directory of a million files.
+"""web.py paint|scrape|problems [ROUNDS]: how fast the web port of a master is. Medians of ROUNDS (5), as a table.
 
-Told are milliseconds from the beginning of the navigation, medians of ROUNDS (7): until the browser has painted
-anything, and until it has painted what the page is about. Chromium has no window, and an empty cache each time. Needs
-`chromium`, a release build and 2 GB of memory; about 4 minutes."""
+paint     How soon a browser shows each page of a master with 1,000 workers and a directory of a million files: from the
+          beginning of the navigation until it has painted anything, and until it has painted what the page is about.
+          Chromium has no window, and an empty cache each time.
+scrape    The processor time that such a master needs to tell all its metrics.
+problems  How long after something has gone wrong an open page says so; and the longest of the rounds.
+
+Needs a release build, 2 GB of memory, and but for scrape `chromium`."""
 
 import json
 import os
+import random
 import resource
+import signal
 import statistics
 import subprocess
 import sys
 import tempfile
+import threading
 import time
+import urllib.request
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/e2e"))
 
-from conftest import Node, binaries  # noqa: E402
+from conftest import Node, binaries, master_metric, wait_until, web_json  # noqa: E402
+from masters import Masters  # noqa: E402
+from test_web import serving  # noqa: E402
 
 WORKERS, FILES = 1000, 1_000_000
 STORE_FILES = 10_000  # those that workers_bench has blocks of
 PAGES = {"overview": "overview", "browse, a million entries": "browse?path=%2Flarge%2Fd00000",
          "browse, its end": f"browse?path=%2Flarge%2Fd00000&offset={FILES - 50}", "workers": "workers",
-         "mounts": "mounts", "masters": "masters", "cached files": "data", "configuration": "configuration", "log": "logs"}
+         "mounts": "mounts", "jobs": "jobs", "masters": "masters", "cached files": "data", "metrics": "metrics",
+         "configuration": "configuration", "log": "logs"}
+SCRAPES = 100  # in a round
 NOTE_CONTENT = """new MutationObserver((_, all) => {
     if (document.querySelector("main > :not(noscript)")) {
         all.disconnect();
@@ -79,8 +92,13 @@ class Browser:
     def evaluate(self, text):
         return self.ask("Runtime.evaluate", expression=text)["result"].get("value")
 
-    def times(self, url):
-        """(first paint, content) of a page in a tab of its own."""
+    def close(self):
+        self.session = None
+        self.ask("Browser.close")
+        self.process.wait()
+
+    def open(self, url):
+        """In a tab of its own. Returns the tab's context."""
         self.session = None
         context = self.ask("Target.createBrowserContext")["browserContextId"]
         target = self.ask("Target.createTarget", url="about:blank", browserContextId=context)["targetId"]
@@ -88,6 +106,11 @@ class Browser:
         self.ask("Page.enable")
         self.ask("Page.addScriptToEvaluateOnNewDocument", source=NOTE_CONTENT)
         self.ask("Page.navigate", url=url)
+        return context
+
+    def times(self, url):
+        """(first paint, content) of a page."""
+        context = self.open(url)
         deadline = time.monotonic() + 60
         while not self.evaluate(f"!!(window.shown && {FIRST_PAINT})"):
             if time.monotonic() > deadline:
@@ -101,43 +124,164 @@ class Browser:
         return found
 
 
-def main():
-    rounds = int(sys.argv[1]) if len(sys.argv) > 1 else 7
-    bench = binaries().parent / "bench"
+def start(ends, *command):
+    process = subprocess.Popen(command, stdout=subprocess.DEVNULL)
+    ends.callback(process.wait)
+    ends.callback(process.kill)
+    return process
+
+
+def bench(name, master, *arguments):
+    return [binaries().parent / "bench" / name, "-Dalluxio.master.hostname=127.0.0.1",
+            f"-Dalluxio.master.rpc.port={master.rpc_port}", *map(str, arguments)]
+
+
+def open_browser(folder, ends):
+    browser = Browser(folder / "browser")
+    ends.callback(browser.close)
+    return browser
+
+
+def large_master(folder, ends):
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    with tempfile.TemporaryDirectory(prefix="alluxd-web-", dir="/var/tmp") as folder:
-        node = Node(Path(folder) / "node", {"alluxio.user.block.size.bytes.default": "1MB"})
-        try:
-            for number in range(STORE_FILES):
-                with open(node.ufs / f"{number:04d}", "wb") as file:
-                    file.truncate(10 << 20)
-            node.format_master()
-            node.start_master()
-            address = [f"-Dalluxio.master.hostname={node.master_address.rsplit(':', 1)[0]}",
-                       f"-Dalluxio.master.rpc.port={node.rpc_port}"]
-            subprocess.run([bench / "meta_bench", *address, "-n", str(FILES), "-w", str(FILES), "-d", "/large", "create"],
-                           check=True, stdout=subprocess.DEVNULL)
-            workers = subprocess.Popen([bench / "workers_bench", *address, str(WORKERS), "100", "600"],
-                                       stdout=subprocess.DEVNULL)
-            browser = Browser(f"{folder}/browser")
-            try:
-                while f" {WORKERS} " not in node.alluxio("fsadmin", "report", "summary").stdout.replace("\n", " "):
-                    time.sleep(1)
-                figures = {page: [] for page in PAGES}
-                for _ in range(rounds):
-                    for page, place in PAGES.items():
-                        figures[page].append(browser.times(f"http://127.0.0.1:{node.web_port}/#/{place}"))
-            finally:
-                browser.process.kill()
-                browser.process.wait()
-                workers.kill()
-                workers.wait()
-        finally:
-            node.close()
+    node = Node(folder / "node", {"alluxio.user.block.size.bytes.default": "1MB"})
+    ends.callback(node.close)
+    for number in range(STORE_FILES):
+        with open(node.ufs / f"{number:04d}", "wb") as file:
+            file.truncate(10 << 20)
+    node.format_master()
+    node.start_master()
+    subprocess.run(bench("meta_bench", node, "-n", FILES, "-w", FILES, "-d", "/large", "create"), check=True,
+                   stdout=subprocess.DEVNULL)
+    start(ends, *bench("workers_bench", node, WORKERS, 100, 3600))
+    wait_until(lambda: web_json(node.web_port, "master/worker_count") == WORKERS, "all workers are there", 300, 1)
+    return node
+
+
+def paint(folder, ends, rounds):
+    node = large_master(folder, ends)
+    browser = open_browser(folder, ends)
+    figures = {page: [] for page in PAGES}
+    for _ in range(rounds):
+        for page, place in PAGES.items():
+            figures[page].append(browser.times(f"http://127.0.0.1:{node.web_port}/#/{place}"))
     print("| page | first paint | content |\n|---|---|---|")
     for page, times in figures.items():
-        paint, content = (statistics.median(column) for column in zip(*times))
-        print(f"| {page} | {paint:.0f} ms | {content:.0f} ms |")
+        first, content = (statistics.median(column) for column in zip(*times))
+        print(f"| {page} | {first:.0f} ms | {content:.0f} ms |")
 
 
-main()
+def processor_ms(pid):
+    """Of all its threads, also those that have ended."""
+    fields = Path(f"/proc/{pid}/stat").read_text(encoding="ascii").rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) * 1000 / os.sysconf("SC_CLK_TCK")
+
+
+def scrape(folder, ends, rounds):
+    """What the heartbeats of the workers cost meanwhile is counted, too."""
+    node = large_master(folder, ends)
+    print("| page | length | processor time of the master |\n|---|---|---|")
+    for page in ("/metrics/prometheus/", "/metrics/json/"):
+        figures = []
+        for _ in range(rounds):
+            before = processor_ms(node.master.pid)
+            for _ in range(SCRAPES):
+                with urllib.request.urlopen(f"http://127.0.0.1:{node.web_port}{page}") as answer:
+                    length = len(answer.read())
+            figures.append((processor_ms(node.master.pid) - before) / SCRAPES)
+        print(f"| `{page}` | {length / 1000:.0f} KB | {statistics.median(figures):.1f} ms |")
+
+
+# --- What goes wrong: each has begun to when it yields, and is well again afterwards ---
+
+@contextmanager
+def killed_worker(masters):
+    masters.node.worker.kill()
+    yield
+    masters.node.start_worker()
+
+
+@contextmanager
+def full_tier(masters):
+    (masters.node.ufs / "large").write_bytes(b"x" * (31 << 20))
+    masters.node.alluxio("fs", "load", "/large")
+    yield
+    masters.node.alluxio("fs", "rm", "/large")
+
+
+@contextmanager
+def standing_still(process):
+    process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        process.send_signal(signal.SIGCONT)
+
+
+@contextmanager
+def slow_standby(masters):
+    """It runs for a hundredth of the time, while files are made."""
+    leader, process, over = masters.leader(), masters.standbys()[0].master.process, threading.Event()
+
+    def hold_up():
+        while not over.is_set():
+            with standing_still(process):
+                time.sleep(0.2)
+            time.sleep(0.002)
+
+    with ExitStack() as ends:
+        start(ends, *bench("meta_bench", leader, "-n", FILES, "-d", f"/{time.time()}", "create"))
+        thread = threading.Thread(target=hold_up)
+        thread.start()
+        ends.callback(thread.join)
+        ends.callback(over.set)
+        wait_until(lambda: master_metric(leader, "JournalLagEntries") > 1000, "it is behind")
+        yield
+
+
+def problems(folder, ends, rounds):
+    made = []
+
+    def make_node(properties, host):
+        made.append(Node(folder / f"node{len(made)}", properties, host))
+        ends.callback(made[-1].close)
+        return made[-1]
+
+    masters = Masters(make_node, properties={"alluxio.worker.ramdisk.size": "32MB"}).start()
+    (folder / "site").mkdir()
+    url, store = ends.enter_context(serving(folder / "site"))
+    masters.node.alluxio("fs", "mount", "/web", url)
+    browser = open_browser(folder, ends)
+    browser.open(f"http://127.0.0.1:{masters.leader().web_port}/#/configuration")
+    faults = {"a worker is killed": (lambda: killed_worker(masters), "Nothing is heard of"),
+              "a tier is full": (lambda: full_tier(masters), "% full: what is used least"),
+              "a store stands still": (lambda: standing_still(store), "The store of /web"),
+              "a standby stands still": (lambda: standing_still(masters.standbys()[0].master.process), "does not answer."),
+              "a standby is slow": (lambda: slow_standby(masters), "changes behind")}
+
+    def says(text):
+        return text in (browser.evaluate("document.getElementById('problems')?.textContent") or "")
+
+    print("| what | shown after | at most |\n|---|---|---|")
+    for what, (fault, text) in faults.items():
+        times = []
+        for _ in range(rounds):
+            wait_until(lambda: not says(text), "all is well", pause_s=0.05)
+            time.sleep(random.uniform(0, 2))  # anywhere between two of the page's questions
+            with fault():
+                began = time.monotonic()
+                wait_until(lambda: says(text), what, pause_s=0.05)
+                times.append(time.monotonic() - began)
+        print(f"| {what} | {statistics.median(times):.1f} s | {max(times):.1f} s |", flush=True)
+
+
+def main():
+    modes = {"paint": paint, "scrape": scrape, "problems": problems}
+    if len(sys.argv) < 2 or sys.argv[1] not in modes:
+        sys.exit(__doc__)
+    with tempfile.TemporaryDirectory(prefix="alluxd-web-", dir="/var/tmp") as folder, ExitStack() as ends:
+        modes[sys.argv[1]](Path(folder), ends, int(sys.argv[2]) if len(sys.argv) > 2 else 5)
+
+
+if __name__ == "__main__":
+    main()
