@@ -112,6 +112,7 @@ static enum alx_code start_web(struct mount *mount, struct web_server **out_web,
     int64_t first = conf_int(conf, CONF_ALLUXIO_FUSE_WEB_PORT), port = first;
     enum alx_code code;
 
+    web_set_password_file(conf_string(conf, CONF_ALLUXD_WEB_PASSWORD_FILE));
     /* Each mount of a host has a web port, and they share one configuration. */
     do {
         code = web_server_start(host, (uint16_t)port, NULL, out_web, err);
