@@ -4,7 +4,6 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "alluxio/block_worker.pb-c.h"
 #include "common/base/ids.h"
@@ -15,6 +14,9 @@
 
 /* --- OpenLocalBlock --- */
 
+/* For the copy of a block. About what streaming it would take. */
+#define COPY_WAIT_MS 100u
+
 struct open_local {
     struct worker *worker;
     struct rpc_call *call;
@@ -22,24 +24,11 @@ struct open_local {
     bool asked, busy, half_closed, cancelled, ended;
     uint64_t block_id;
     bool promote;
-    struct cache_file *file; /* a use until it is leased */
-    bool leased;
-    char path[PATH_MAX]; /* its name for the client, while it is leased */
+    struct cache_file *file; /* a use, while somebody works on it */
+    struct block_share share;
     struct pool_job job;
     struct fetch fetch;
 };
-
-static void drop_open(struct open_local *stream)
-{
-    if (stream->leased) {
-        (void)unlink(stream->path); /* what stays behind is removed at the next start */
-        store_unlease(stream->file);
-    } else {
-        store_put(stream->file);
-    }
-    stream->file = NULL;
-    stream->leased = false;
-}
 
 /* End it if nobody works on it and there is a reason. @error: one; else half-close or cancel. */
 static void settle_open(struct open_local *stream, const struct alx_error *error)
@@ -56,7 +45,7 @@ static void settle_open(struct open_local *stream, const struct alx_error *error
     if (!end) {
         return;
     }
-    drop_open(stream);
+    block_share_close(&stream->share);
     if (error == NULL && was_cancelled) {
         (void)alx_fail(&cancelled, ALX_CANCELLED, "the reader went away");
         error = &cancelled;
@@ -70,35 +59,74 @@ static void settle_open(struct open_local *stream, const struct alx_error *error
 
 static void end_open_job(struct open_local *stream, const struct alx_error *error)
 {
+    store_put(stream->file);
+    stream->file = NULL;
     (void)pthread_mutex_lock(&stream->lock);
     stream->busy = false;
     (void)pthread_mutex_unlock(&stream->lock);
     settle_open(stream, error);
 }
 
-/* All pages of the block are ready: what its reader gets is right. */
-static void block_checked(struct fetch *fetch, const struct alx_error *error)
+/* For this code alone the client reads through this process, instead of giving up the worker. */
+static void end_without_path(struct open_local *stream, struct alx_error err)
 {
-    struct open_local *stream = container_of(fetch, struct open_local, fetch);
+    err.code = ALX_NOT_FOUND;
+    end_open_job(stream, &err);
+}
+
+/* All pages of the block are ready: what its reader gets is right. */
+static void share_job(struct pool_job *job)
+{
+    struct open_local *stream = container_of(job, struct open_local, job);
     Alluxio__Grpc__Block__OpenLocalBlockResponse reply =
         ALLUXIO__GRPC__BLOCK__OPEN_LOCAL_BLOCK_RESPONSE__INIT;
     struct alx_error err = {0};
 
-    if (error == NULL && cache_file_share(stream->file, stream->path, &err) != ALX_OK) {
-        err.code = ALX_NOT_FOUND; /* the client reads through this process */
-        error = &err;
-    }
-    if (error != NULL) {
-        end_open_job(stream, error);
+    if (block_share_open(stream->file, id_sequence(stream->block_id), COPY_WAIT_MS, &stream->share,
+                         &err) != ALX_OK) {
+        end_without_path(stream, err);
         return;
     }
-    store_lease(stream->file);
-    store_put(stream->file);
-    stream->leased = true;
-    reply.path = stream->path;
+    reply.path = stream->share.path;
     rpc_call_send(stream->call, &reply.base);
     metric_add(stream->worker->metrics.blocks_read_local, 1);
     end_open_job(stream, NULL);
+}
+
+/* On the thread that checked the last page, which must not wait for a copy. */
+static void block_checked(struct fetch *fetch, const struct alx_error *error)
+{
+    struct open_local *stream = container_of(fetch, struct open_local, fetch);
+    struct alx_error err = {0};
+
+    stream->job.run = share_job;
+    if (error != NULL) {
+        end_without_path(stream, *error);
+    } else if (pool_submit(stream->worker->lookup_pool, &stream->job, &err) != ALX_OK) {
+        end_without_path(stream, err);
+    }
+}
+
+static void check_and_share(struct open_local *stream)
+{
+    struct cache_facts cached = cache_file_facts(stream->file);
+    uint32_t sequence = id_sequence(stream->block_id);
+    uint64_t length = piece_length(cached.length_bytes, cached.block_size_bytes, sequence);
+    uint32_t first = (uint32_t)(sequence * cached.block_size_bytes / cached.page_bytes);
+    uint32_t count = (uint32_t)((length + cached.page_bytes - 1) / cached.page_bytes);
+
+    if (store_first_not_ready(stream->file, first, count) == first + count) {
+        share_job(&stream->job);
+        return;
+    }
+    stream->fetch = (struct fetch){
+        .fetcher = stream->worker->fetcher,
+        .file = stream->file,
+        .first = first,
+        .count = count,
+        .done = block_checked,
+    };
+    fetch_start(&stream->fetch);
 }
 
 static void open_job(struct pool_job *job)
@@ -124,9 +152,7 @@ static void open_job(struct pool_job *job)
         end_open_job(stream, &err);
         return;
     }
-    /* Only the first block begins where its file does; for the others the client reads through
-     * this process. */
-    if (id_sequence(stream->block_id) == 0 && store_has_block(store, stream->block_id)) {
+    if (store_has_block(store, stream->block_id)) {
         stream->file = store_get(store, file_id);
     }
     if (stream->file == NULL) {
@@ -135,15 +161,7 @@ static void open_job(struct pool_job *job)
         end_open_job(stream, &err);
         return;
     }
-    struct cache_facts cached = cache_file_facts(stream->file);
-    uint64_t length = piece_length(cached.length_bytes, cached.block_size_bytes, 0);
-    stream->fetch = (struct fetch){
-        .fetcher = stream->worker->fetcher,
-        .file = stream->file,
-        .count = (uint32_t)((length + cached.page_bytes - 1) / cached.page_bytes),
-        .done = block_checked,
-    };
-    fetch_start(&stream->fetch);
+    check_and_share(stream);
 }
 
 void open_local_start(void *service, struct rpc_call *call)

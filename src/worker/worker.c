@@ -207,6 +207,10 @@ static int64_t read_free(void *context)
 {
     return read_capacity(context) - read_used(context);
 }
+static int64_t read_idle(void *context)
+{
+    return (int64_t)store_idle_bytes(((struct worker *)context)->store);
+}
 static int64_t read_files(void *context)
 {
     return (int64_t)store_file_count(((struct worker *)context)->store);
@@ -274,6 +278,8 @@ static void make_gauges(struct worker *worker)
     metric_gauge_fn("Worker.CacheHitRatioExpected", "percent of them that should have been",
                     read_expected_hits, worker);
     metric_gauge_fn("Worker.CapacityFree", "bytes free in all tiers", read_free, worker);
+    metric_gauge_fn("Worker.BlockFilesIdleBytes",
+                    "free bytes that hold copies of blocks for short circuit", read_idle, worker);
     metric_gauge_fn("Worker.FilesCached", "files of which something is cached", read_files, worker);
     metric_gauge_fn("Worker.IndexRecordsPending",
                     "files whose last change in the cache a crash would forget", read_records,

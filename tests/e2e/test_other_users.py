@@ -9,7 +9,7 @@ import time
 import grpc
 import pytest
 
-from conftest import DEADLINE_S, binaries, wait_until, worker_metric
+from conftest import DEADLINE_S, binaries, cache_file_of, flip_bit, wait_until, worker_metric
 from mounts import mounted, needs_fuse
 from netns import LOOPBACK, Host
 from wire import Channel, block_worker_pb2
@@ -152,6 +152,40 @@ def test_the_worker_asks_whether_a_user_may_read(start_node, connect):
     assert read_block(worker, block) == DATA
     node.master.kill()
     assert read_block(worker, block) == DATA  # a yes counts for some seconds
+
+
+def read_by_path(worker, block):
+    """As Java's client does, as another user. None: it is to be streamed."""
+    done = threading.Event()
+
+    def requests():
+        yield block_worker_pb2.OpenLocalBlockRequest(block_id=block)
+        done.wait(DEADLINE_S)
+
+    answers = worker.bidi("BlockWorker", "OpenLocalBlock", requests())
+    try:
+        return as_nobody("cat", next(answers).path).stdout.encode()
+    except grpc.RpcError as error:
+        assert error.code() == grpc.StatusCode.NOT_FOUND, error
+        return None
+    finally:
+        done.set()
+
+
+def test_later_blocks_have_paths_too_and_are_checked_after_a_crash(start_node, connect):
+    node = start_node(**{"alluxio.user.block.size.bytes.default": "4KB"})
+    master, worker = connect(node, "nobody")
+    blocks = master.status("/open").blockIds
+    assert wait_until(lambda: read_by_path(worker, blocks[1]), "it has a path") == DATA[4096:8192]
+    fails(grpc.StatusCode.PERMISSION_DENIED, open_block, worker, master.status("/closed").blockIds[1])
+    wait_until(lambda: worker_metric(node, "IndexRecordsPending") == 0, "the index is written")
+    node.worker.kill()
+    flip_bit(cache_file_of(node, "/open"), 5000)
+    node.start_worker()
+    assert not list(node.ram.glob("alluxioworker/.tmp_blocks/block.*"))
+    worker = connect(node, "nobody")[1]
+    assert wait_until(lambda: read_by_path(worker, blocks[2]), "it has a path") == DATA[8192:]
+    assert read_by_path(worker, blocks[1]) in (None, DATA[4096:8192])  # unless it was fetched anew
 
 
 @pytest.mark.parametrize("no_cache", [True, False])

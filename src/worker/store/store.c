@@ -110,6 +110,8 @@ static void free_store(struct store *store)
     }
     tiers_close(&store->tiers);
     map_deinit(&store->files);
+    map_deinit(&store->block_files);
+    pool_free(store->copiers);
     departures_free(store->departures);
     map_deinit(&store->writing);
     map_deinit(&store->pinned);
@@ -151,7 +153,9 @@ static void init_store(struct store *store, const struct store_options *options)
         list_init(&store->dirty[i]);
         list_init(&store->passing[i]);
         list_init(&store->passing_leased[i]);
+        list_init(&store->idle_block_files[i]);
     }
+    list_init(&store->dropped_block_files);
     list_init(&store->left);
     list_init(&store->open_files);
     list_init(&store->unlinks);
@@ -213,6 +217,9 @@ enum alx_code store_open(const struct store_options *options, struct store **out
     if (code == ALX_OK) {
         code = departures_new(&store->departures, err);
     }
+    if (code == ALX_OK) {
+        code = pool_new("blocks", STORE_COPIERS_MAX, STORE_COPIERS_MAX, &store->copiers, err);
+    }
     for (unsigned i = 0; code == ALX_OK && i < store->tiers.dir_count; i++) {
         store->policies[i] = policy_new(&policy);
         if (store->policies[i] == NULL) {
@@ -248,6 +255,7 @@ void store_close(struct store *store)
     }
     stop_thread(store, store->mover);
     stop_thread(store, store->thread);
+    block_files_close(store);
     store_forget_late(store);
     store_reap(store);
     store_write_index(store);

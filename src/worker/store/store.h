@@ -32,6 +32,7 @@
 
 struct store;
 struct cache_file;
+struct block_file;
 
 /* Told of blocks that became wholly present, or stopped being so. Runs under the store's lock:
  * note it and return. */
@@ -112,10 +113,6 @@ static inline uint64_t piece_length(uint64_t length_bytes, uint64_t piece_bytes,
 
     return left < piece_bytes ? left : piece_bytes;
 }
-/* One more name for it, which a client of any user can open for reading (tier_dir_shared_path()). The
- * caller unlinks it. Blocks. */
-ALX_MUST_USE enum alx_code cache_file_share(struct cache_file *file, char out_path[PATH_MAX],
-                                            struct alx_error *err);
 
 /* The descriptor for reading; valid during the use. Blocks. */
 ALX_MUST_USE enum alx_code cache_file_fd(struct cache_file *file, int *out_fd,
@@ -296,6 +293,25 @@ void store_for_each_block(struct store *store, store_block_fn visit, void *conte
  * NOT_FOUND: no such medium here, or nothing cached. UNAVAILABLE: in use, or no room. */
 ALX_MUST_USE enum alx_code store_move(struct store *store, uint64_t file_id, const char *medium,
                                       struct alx_error *err);
+
+/* --- Blocks by path --- */
+
+/* A file that begins with a block, under a name that a client of any user can open for reading
+ * (tier_dir_shared_path()). All zero when it is closed. */
+struct block_share {
+    char path[PATH_MAX];
+    struct cache_file *leased; /* private, as the next */
+    struct block_file *copy;
+};
+/* All pages of the block are ready. It stays as it is until the share is closed; the use of @file need not last. All
+ * blocks but the first are copied for that, unless they were before: a copy that takes longer than @wait_ms is made for
+ * later readers. Nothing is evicted to make one. After any error the block can still be read from @file. Blocks. */
+ALX_MUST_USE enum alx_code block_share_open(struct cache_file *file, uint32_t sequence,
+                                            uint32_t wait_ms, struct block_share *share,
+                                            struct alx_error *err);
+void block_share_close(struct block_share *share); /* no-op for a closed one */
+/* Of such copies that nobody reads now. Their room counts as free. */
+uint64_t store_idle_bytes(struct store *store);
 
 /* --- Writing --- */
 

@@ -286,6 +286,7 @@ enum alx_code room_take_locked(struct store *store, struct tier_dir **dir_place,
         return no_room(store, dir, bytes, err);
     }
     dir->used_bytes += bytes;
+    block_files_give_way_locked(store, dir);
     if (*dir_place == NULL) {
         *dir_place = dir; /* once: who uses a file reads it without the lock */
     }

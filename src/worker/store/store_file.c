@@ -39,6 +39,8 @@ static void make_metrics(void)
             metric_counter("Worker.PagesLost", "of these, pages that no under file system has"),
         .bytes_scrubbed =
             metric_counter("Worker.BytesScrubbed", "cached bytes checked in the background"),
+        .block_files_made =
+            metric_counter("Worker.BlockFilesMade", "blocks copied to be read by short circuit"),
     };
 }
 
@@ -388,6 +390,7 @@ void file_detach_locked(struct cache_file *file, bool unlink_name)
         return;
     }
     file_part_locked(file);
+    block_files_drop_locked(file);
     store->block_count -= whole_blocks_locked(file);
     for (uint32_t i = 0; i < block_count_locked(file); i++) {
         if (store->observer.block_removed != NULL && !file->passing &&
@@ -475,6 +478,7 @@ static void unverify_locked(struct cache_file *file)
         }
     }
     file->stamped = false;
+    block_files_drop_locked(file);
 }
 
 /* Whole, or checked in part with nothing of ours being written to it. */

@@ -7,6 +7,7 @@
 #include "common/base/departures.h"
 #include "common/base/ids.h"
 #include "common/base/map.h"
+#include "common/base/pool.h"
 #include "worker/store/datasets.h"
 #include "worker/store/policy.h"
 #include "worker/store/store.h"
@@ -16,6 +17,8 @@
 /* Odd block sizes make odd pages, as a page never spans two blocks; larger than this, and the file
  * is not cached. */
 #define STORE_PAGE_BYTES_MAX (64u << 20)
+/* Block files that are made at a time. Who would have to queue reads through the worker. */
+#define STORE_COPIERS_MAX 4u
 
 struct extent {
     struct policy_node node;
@@ -139,6 +142,11 @@ struct store {
     struct list_node unsaved;          /* those that the master was asked about longest ago first */
     _Atomic uint64_t damaged_pages;    /* of them */
     struct map deleted[TIER_DIRS_MAX]; /* ids whose records go with the next batch */
+    struct map block_files;            /* store_share.c: block id -> block_file */
+    struct list_node idle_block_files[TIER_DIRS_MAX]; /* the front is so for longest */
+    struct list_node dropped_block_files;
+    struct pool *copiers;
+    unsigned copier_count; /* at work */
     size_t open_count, open_max;
     _Atomic uint64_t last_version; /* also numbers unfinished files */
     uint64_t check_due_ms, write_due_ms;
@@ -187,7 +195,7 @@ void left_free(struct store *store); /* those that nobody took */
 struct store_metrics {
     struct metric *hits, *misses;
     struct metric *blocks_evicted, *blocks_deleted, *blocks_lost, *pages_corrupted, *pages_lost;
-    struct metric *bytes_scrubbed;
+    struct metric *bytes_scrubbed, *block_files_made;
 };
 const struct store_metrics *store_metrics(void);
 
@@ -365,6 +373,18 @@ ALX_MUST_USE enum alx_code block_claim(struct cache_file *file, uint32_t sequenc
 /* Its first @length_bytes are in the file, reserved, with one checksum a page. */
 ALX_MUST_USE enum alx_code block_publish(struct page_claim *claim, uint64_t length_bytes,
                                          const uint32_t *crcs, bool copy, struct alx_error *err);
+
+/* --- store_share.c: block files. Those above tell it what becomes of blocks and room. --- */
+
+/* The block of @page may not be what its copy is; or any block of the file. Who reads a copy keeps it. */
+void block_file_drop_locked(const struct cache_file *file, uint32_t page);
+void block_files_drop_locked(const struct cache_file *file);
+/* @dir has less room than it had. */
+void block_files_give_way_locked(struct store *store, const struct tier_dir *dir);
+/* Unlink those that were dropped. Blocks. */
+void block_files_reap(struct store *store);
+/* The store closes: no more are made, and all are dropped. Blocks. */
+void block_files_close(struct store *store);
 
 /* --- store_move.c, store_load.c --- */
 

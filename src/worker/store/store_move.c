@@ -131,6 +131,7 @@ static void change_over_locked(struct cache_file *file, struct tier_dir *target,
 {
     struct store *store = file->store;
 
+    block_files_drop_locked(file);
     old->dir = file->dir;
     file_path(file, file->dir, old->path);
     old->fd_read = file->fd_read;
@@ -333,6 +334,7 @@ enum alx_code file_move(struct cache_file *file, struct tier_dir *target, struct
         code = alx_fail(err, ALX_UNAVAILABLE, "no space in %s", target->root);
     } else {
         target->used_bytes += bytes;
+        block_files_give_way_locked(store, target);
         file->moving = true;
         /* Over all pages: nobody fills or checks any meanwhile. It is no use of its own. */
         claim_begin_locked(file, 0, file->page_count, &claim);

@@ -53,29 +53,6 @@ struct cache_facts cache_file_facts(struct cache_file *file)
     return facts;
 }
 
-enum alx_code cache_file_share(struct cache_file *file, char out_path[PATH_MAX],
-                               struct alx_error *err)
-{
-    char open_path[32];
-    struct stat status;
-    int fd;
-    enum alx_code code = cache_file_fd(file, &fd, err);
-
-    if (code != ALX_OK) {
-        return code;
-    }
-    tier_dir_shared_path(cache_file_facts(file).dir, out_path);
-    /* Not by its own name, which may be gone by now. */
-    (void)snprintf(open_path, sizeof(open_path), "/proc/self/fd/%d", fd);
-    if (fstat(fd, &status) != 0 ||
-        ((status.st_mode & MODE_SAVED) != MODE_SAVED && /* by the umask */
-         fchmod(fd, (status.st_mode & 07777) | MODE_SAVED) != 0) ||
-        linkat(AT_FDCWD, open_path, AT_FDCWD, out_path, AT_SYMLINK_FOLLOW) != 0) {
-        return alx_from_errno(err, errno, "linking %s", out_path);
-    }
-    return ALX_OK;
-}
-
 /* --- Presence --- */
 
 enum page_state store_page_state(struct cache_file *file, uint32_t page)
@@ -200,6 +177,7 @@ void page_clear_locked(struct cache_file *file, uint32_t page)
         return;
     }
     was_whole = block_present_locked(file, sequence);
+    block_file_drop_locked(file, page);
     bit_clear(file->present, page);
     file->stamped = false;
     file->pages_present--;

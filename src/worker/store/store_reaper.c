@@ -74,6 +74,7 @@ void store_reap(struct store *store)
     for (;;) {
         struct list_node *to_unlink, *dead = NULL;
 
+        block_files_reap(store); /* first: their room is given away already */
         store_lock(store);
         to_unlink = list_pop_front(&store->unlinks);
         if (to_unlink == NULL) {
@@ -245,7 +246,8 @@ static void make_room(struct store *store, unsigned dir_index)
     bool urgent;
 
     store_lock(store);
-    urgent = dir->wanted_bytes > 0; /* somebody waits for it, or serves without caching */
+    block_files_give_way_locked(store, dir); /* it may be lost, or have a lower limit */
+    urgent = dir->wanted_bytes > 0;          /* somebody waits for it, or serves without caching */
     /* What may not be evicted is not known before the master said so. */
     free_bytes = store->pins_known ? wanted_free_locked(store, dir) : 0;
     if (free_bytes > 0) {
@@ -320,8 +322,8 @@ static void wait_for_work(struct store *store)
     uint64_t now_ms = clock_mono_ms(store->clock);
     uint64_t wait_ms = 500;
 
-    if (!list_empty(&store->unlinks) || !list_empty(&store->dead) || store->run_now ||
-        store->stopping) {
+    if (!list_empty(&store->unlinks) || !list_empty(&store->dead) ||
+        !list_empty(&store->dropped_block_files) || store->run_now || store->stopping) {
         return;
     }
     for (unsigned i = 0; store->pins_known && i < store->tiers.dir_count; i++) {

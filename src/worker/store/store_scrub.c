@@ -197,6 +197,7 @@ static bool is_page_intact(struct cache_file *file, uint32_t page, const uint8_t
         bit_clear(file->verified, page);
         file->pages_verified--;
     }
+    block_file_drop_locked(file, page);
     store_unlock(file->store);
     return false;
 }
@@ -318,6 +319,9 @@ static bool mend_from_memory(struct page_claim *claim, uint32_t crc, size_t leng
 
     if (mended) {
         file_stamp(file, write_fd);
+        store_lock(file->store);
+        block_file_drop_locked(file, claim->first); /* it may share the place on the disk */
+        store_unlock(file->store);
         LOG_WARN("event=page_mended file=%" PRIu64 " page=%u from=\"the page cache\"",
                  file->file_id, claim->first);
     }
@@ -346,6 +350,9 @@ static bool claim_page(struct cache_file *file, uint32_t page, struct look *out)
         out->crc = file->crcs[page];
         out->length = page_length_locked(file, page);
         out->ready = bit_get(file->verified, page);
+    }
+    if (page % pages_per_block(file) == 0) {
+        block_file_drop_locked(file, page); /* it is not checked, so it lasts for one round */
     }
     store_unlock(file->store);
     return claimed;

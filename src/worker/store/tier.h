@@ -3,7 +3,7 @@
  *   D/<alluxio.worker.data.folder>/                 the data folder
  *     00 ... ff/<file id>.<version>                 cache files, by the low byte of the container
  *     00 ... ff/.<file id>.<version>                set aside for a human: their records were damaged
- *     <alluxio.worker.data.folder.tmp>/             files being written
+ *     <alluxio.worker.data.folder.tmp>/             files being written, and block files
  *     .index/                                       which pages of the cache files are valid
  *     .cluster                                      whose files these are: store_join.c
  *     .lock                                         held while a worker uses the directory
@@ -48,6 +48,7 @@ struct tier_dir {
     uint64_t leaving_bytes; /* the part of it that unlinked files hold until their last user ends */
     uint64_t limit_bytes;   /* the quota, or less where the disk was found to hold less */
     uint64_t passing_bytes; /* the part of it that passing files have: store_admit.c */
+    uint64_t idle_bytes;    /* no part of it: block files that nobody reads, see store_share.c */
     uint64_t ahead_bytes;   /* kept free for what comes; 0: room was never short */
     uint64_t wanted_bytes;  /* asked for and not free: the reserver makes room */
     uint64_t retry_ms;      /* there was nothing to evict: not again before */

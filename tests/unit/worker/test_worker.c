@@ -714,19 +714,51 @@ static int open_as_client(const char *path, int flags)
     return fd;
 }
 
+/* Opens the block, and reads it as a client of another user. False: NOT_FOUND. */
+static bool read_by_path(struct fixture *fixture, uint64_t block_id, uint8_t *out_data)
+{
+    Alluxio__Grpc__Block__OpenLocalBlockRequest request =
+        ALLUXIO__GRPC__BLOCK__OPEN_LOCAL_BLOCK_REQUEST__INIT;
+    Alluxio__Grpc__Block__OpenLocalBlockResponse *opened;
+    struct rpc_stream *stream;
+    struct rpc_bytes message;
+    enum alx_code code;
+    int fd;
+
+    assert_ok(rpc_stream_open(fixture->channel, "/alluxio.grpc.block.BlockWorker/OpenLocalBlock",
+                              RPC_NO_DEADLINE, &stream, TEST_ERR));
+    request.has_block_id = true;
+    request.block_id = (int64_t)block_id;
+    assert_ok(rpc_stream_send(stream, &request.base, CALL_MS, TEST_ERR));
+    code = rpc_stream_recv(stream, CALL_MS, &message, TEST_ERR);
+    if (code != ALX_OK) {
+        assert_int_equal(code, ALX_NOT_FOUND);
+        rpc_stream_close(stream);
+        return false;
+    }
+    opened = alluxio__grpc__block__open_local_block_response__unpack(NULL, message.length_bytes,
+                                                                     message.data);
+    assert_true(geteuid() != 0 || open_as_client(opened->path, O_WRONLY) < 0);
+    fd = open_as_client(opened->path, O_RDONLY);
+    assert_true(fd >= 0);
+    assert_int_equal(read(fd, out_data, BLOCK_BYTES), BLOCK_BYTES);
+    (void)close(fd);
+    assert_int_equal(finish(stream), ALX_OK);
+    assert_int_equal(access(opened->path, F_OK), -1); /* the name was for this reader */
+    alluxio__grpc__block__open_local_block_response__free_unpacked(opened, NULL);
+    return true;
+}
+
 static void a_local_block_is_created_and_opened_by_path(void **state)
 {
     struct fixture fixture;
     Alluxio__Grpc__Block__CreateLocalBlockRequest create =
         ALLUXIO__GRPC__BLOCK__CREATE_LOCAL_BLOCK_REQUEST__INIT;
-    Alluxio__Grpc__Block__OpenLocalBlockRequest open_request =
-        ALLUXIO__GRPC__BLOCK__OPEN_LOCAL_BLOCK_REQUEST__INIT;
     struct fake_file *file;
     struct rpc_stream *stream;
     struct rpc_bytes message;
     uint8_t *data = malloc(BLOCK_BYTES), *got = malloc(BLOCK_BYTES);
     struct read_result result;
-    char path[PATH_MAX];
 
     (void)state;
     begin(&fixture, "64MB");
@@ -764,32 +796,12 @@ static void a_local_block_is_created_and_opened_by_path(void **state)
     result = read_block(&fixture, file, 1, 0, BLOCK_BYTES, false);
     check_bytes(&result, 31, BLOCK_BYTES, 0, BLOCK_BYTES);
 
-    assert_ok(rpc_stream_open(fixture.channel, "/alluxio.grpc.block.BlockWorker/OpenLocalBlock",
-                              RPC_NO_DEADLINE, &stream, TEST_ERR));
-    open_request.has_block_id = true;
-    open_request.block_id = (int64_t)id_block(3, 0);
-    assert_ok(rpc_stream_send(stream, &open_request.base, CALL_MS, TEST_ERR));
-    assert_ok(rpc_stream_recv(stream, CALL_MS, &message, TEST_ERR));
-    Alluxio__Grpc__Block__OpenLocalBlockResponse *opened =
-        alluxio__grpc__block__open_local_block_response__unpack(NULL, message.length_bytes,
-                                                                message.data);
-    int fd = open_as_client(opened->path, O_RDONLY);
-    (void)snprintf(path, sizeof(path), "%s", opened->path);
-    alluxio__grpc__block__open_local_block_response__free_unpacked(opened, NULL);
-    assert_true(fd >= 0);
-    fill_pattern(data, BLOCK_BYTES, 30);
-    assert_int_equal(read(fd, got, BLOCK_BYTES), BLOCK_BYTES);
-    assert_memory_equal(data, got, BLOCK_BYTES);
-    (void)close(fd);
-    assert_int_equal(finish(stream), ALX_OK);
-    assert_int_equal(access(path, F_OK), -1); /* the name was for this reader */
-
-    assert_ok(rpc_stream_open(fixture.channel, "/alluxio.grpc.block.BlockWorker/OpenLocalBlock",
-                              RPC_NO_DEADLINE, &stream, TEST_ERR));
-    open_request.block_id = (int64_t)id_block(3, 1);
-    assert_ok(rpc_stream_send(stream, &open_request.base, CALL_MS, TEST_ERR));
-    assert_int_equal(rpc_stream_recv(stream, CALL_MS, &message, TEST_ERR), ALX_NOT_FOUND);
-    rpc_stream_close(stream);
+    for (uint32_t i = 0; i < 2; i++) {
+        wait_until(read_by_path(&fixture, id_block(3, i), got));
+        fill_pattern(data, BLOCK_BYTES, 30 + i);
+        assert_memory_equal(data, got, BLOCK_BYTES);
+    }
+    assert_false(read_by_path(&fixture, id_block(3, 2), got));
     free(data);
     free(got);
     end(&fixture);

@@ -74,6 +74,13 @@ final class DataChecks {
         client.verify("large", ReadPType.CACHE, new Pattern(7), LARGE);
         Checks.equal(shortCircuit, local(MetricKey.CLIENT_BYTES_READ_LOCAL) > before,
             "read by short circuit");
+        // A block whose copy takes long is streamed meanwhile.
+        for (int again = 0; shortCircuit && local(MetricKey.CLIENT_BYTES_READ_LOCAL) - before < LARGE;
+                again++) {
+            Checks.that(again < 10, "some blocks are never read by short circuit");
+            before = local(MetricKey.CLIENT_BYTES_READ_LOCAL);
+            client.verify("large", ReadPType.CACHE, new Pattern(7), LARGE);
+        }
     }
 
     private void readByPosition() throws Exception {
