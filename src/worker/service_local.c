@@ -148,9 +148,9 @@ static void open_job(struct pool_job *job)
         return;
     }
     if (stream->promote && store_tier_count(store) > 1 &&
-        store_move(store, file_id, "", &err) != ALX_OK && err.code != ALX_NOT_FOUND) {
-        end_open_job(stream, &err);
-        return;
+        store_move(store, file_id, "", &err) != ALX_OK) {
+        LOG_DEBUG("event=promote_failed block=%" PRIu64 " error=\"%s\"", stream->block_id,
+                  log_text(err.message));
     }
     if (store_has_block(store, stream->block_id)) {
         stream->file = store_get(store, file_id);

@@ -188,6 +188,15 @@ def test_later_blocks_have_paths_too_and_are_checked_after_a_crash(start_node, c
     assert read_by_path(worker, blocks[1]) in (None, DATA[4096:8192])  # unless it was fetched anew
 
 
+def test_a_block_that_cannot_be_promoted_is_read_where_it_is(start_node, connect, tmp_path):
+    tier = "alluxio.worker.tieredstore"
+    node = start_node(**{f"{tier}.levels": "2", f"{tier}.level0.dirs.quota": "8KB", f"{tier}.level1.alias": "HDD",
+                         f"{tier}.level1.dirs.path": tmp_path, f"{tier}.level1.dirs.quota": "1MB"})
+    master, worker = connect(node, "nobody")
+    request = block_worker_pb2.OpenLocalBlockRequest(block_id=block_of(master, "/open"), promote=True)
+    assert ask(worker, "OpenLocalBlock", request).path.startswith(str(tmp_path))
+
+
 @pytest.mark.parametrize("no_cache", [True, False])
 def test_a_file_is_read_from_its_own_path_in_the_ufs_alone(start_node, connect, no_cache):
     node = start_node()
