@@ -54,6 +54,18 @@ static struct alx_status *ask_locations(struct remote_reader *reader, int64_t ti
     return found;
 }
 
+static bool was_persisted_since(const struct remote_reader *reader)
+{
+    struct alx_status *newest = NULL;
+    struct alx_error ignored; /* then it is waited for */
+    bool persisted =
+        alx_fs_find(reader->fs, reader->status->file_id, &newest, &ignored) == ALX_OK &&
+        block_ref_persisted(newest);
+
+    alx_status_free(newest);
+    return persisted;
+}
+
 static enum worker_policy store_policy(const struct conf *conf)
 {
     return worker_policy_parse(conf_class(conf, CONF_ALLUXIO_USER_UFS_BLOCK_READ_LOCATION_POLICY));
@@ -78,6 +90,13 @@ enum alx_code remote_choose(struct remote_reader *reader, const struct budget *b
         if (newest != NULL) {
             worker = workers_nearest(fs->workers, newest->blocks[0].locations,
                                      newest->blocks[0].location_count, only_cached, NULL);
+        }
+        /* Nobody need wait for a worker that may come back with it: follow() in file.c opens it in the store. */
+        if (newest != NULL && worker == NULL && only_cached && was_persisted_since(reader)) {
+            alx_status_free(newest);
+            return alx_fail(err, ALX_DATA_LOSS,
+                            "%s: block %llu is in its store by now, and in no cache",
+                            reader->status->path, (unsigned long long)ask.block_id);
         }
         alx_status_free(newest);
         /* What was to be persisted may lie in the store by now. But by this status workers look for it elsewhere. */

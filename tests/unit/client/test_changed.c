@@ -104,6 +104,7 @@ static void what_was_persisted_since_is_read_from_the_ufs(void **state)
     assert_ok(alx_file_close(file, &err), err);
     assert_ok(alx_file_open(fixture.fs, "/f", NULL, ALX_READ_DEFAULT, &file, &err), err);
     fake_cluster_persist(fixture.cluster, "/f");
+    atomic_store(&fake_cluster_trouble(fixture.cluster)->worker_awaited, true);
     memset(data, 0, LENGTH);
     assert_ok(alx_file_pread(file, data, LENGTH, 0, &got, &err), err);
     assert_int_equal(got, LENGTH);

@@ -27,16 +27,17 @@ struct fake_trouble {
     _Atomic unsigned blocks_refused;   /* so many blocks that are sent to it find no room */
     _Atomic uint64_t refused_at_bytes; /* one block finds no room when it has so many; 0: none */
     _Atomic bool worker_old;           /* it does not know LEASE_READ_AGAIN and LEASE_KEEP */
-    _Atomic bool worker_broken;        /* one of its disks failed */
-    _Atomic uint64_t bytes_written;    /* no trouble: how many were sent to it */
-    _Atomic unsigned ufs_writes_fail;  /* so many streams to the UFS end with INTERNAL */
-    _Atomic bool leases_stall;         /* LEASE_FETCH waits until this is false again */
-    _Atomic bool leases_silent;        /* every request on the lease socket does */
-    _Atomic unsigned open_aborts;      /* so many LEASE_OPENs are ABORTED */
-    _Atomic unsigned open_expires;     /* ... are DEADLINE_EXCEEDED */
-    _Atomic unsigned commits_fail;     /* so many LEASE_COMMITs are INTERNAL */
-    _Atomic bool lends_nothing;        /* directories stay the master's */
-    _Atomic unsigned lent_ms;          /* a directory is lent for so long; 0: 250 */
+    _Atomic bool worker_awaited;    /* the master cannot tell whether one will come with a block */
+    _Atomic bool worker_broken;     /* one of its disks failed */
+    _Atomic uint64_t bytes_written; /* no trouble: how many were sent to it */
+    _Atomic unsigned ufs_writes_fail; /* so many streams to the UFS end with INTERNAL */
+    _Atomic bool leases_stall;        /* LEASE_FETCH waits until this is false again */
+    _Atomic bool leases_silent;       /* every request on the lease socket does */
+    _Atomic unsigned open_aborts;     /* so many LEASE_OPENs are ABORTED */
+    _Atomic unsigned open_expires;    /* ... are DEADLINE_EXCEEDED */
+    _Atomic unsigned commits_fail;    /* so many LEASE_COMMITs are INTERNAL */
+    _Atomic bool lends_nothing;       /* directories stay the master's */
+    _Atomic unsigned lent_ms;         /* a directory is lent for so long; 0: 250 */
     /* Runs once, when the master is asked to compare a file with the UFS. */
     void (*_Atomic before_comparing)(void);
 };

@@ -853,7 +853,7 @@ static void get_block_info(void *service, struct rpc_call *call, struct rpc_byte
     reply.blockinfo = fake_make_info(cluster, node, rpc_call_arena(call))
                           ->fileblockinfos[id_sequence((uint64_t)request->blockid)]
                           ->blockinfo;
-    reply.has_reportedms = true; /* the worker tells at once */
+    reply.has_reportedms = !atomic_load(&cluster->trouble.worker_awaited); /* it tells at once */
     fake_answer(cluster, call, &reply.base);
 }
 
