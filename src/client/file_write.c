@@ -106,6 +106,19 @@ static void remove_path(struct alx_file *file)
     }
 }
 
+/* Where a block was begun, and no worker has it, the master does not know how long the file is. */
+static enum alx_code complete_empty(struct alx_file *file, struct alx_error *err)
+{
+    Alluxd__Posix__CommitFilePRequest request = ALLUXD__POSIX__COMMIT_FILE_PREQUEST__INIT;
+    Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(file->fs);
+
+    request.has_file_id = request.has_length = true;
+    request.file_id = file->status->file_id;
+    request.operation_id = &operation;
+    return fs_call_only(file->fs, POSIX_SERVICE "CommitFile", &request.base,
+                        &alluxd__posix__commit_file_presponse__descriptor, err);
+}
+
 /* A file that was there before keeps its name and all that was set on it. Written through, it also has
  * its old content still, in the UFS; otherwise that is gone. False: there is nothing to keep. */
 static bool leave_old(struct alx_file *file)
@@ -125,6 +138,9 @@ static bool leave_old(struct alx_file *file)
     fs_clean_up(true);
     code = fs_call_only(file->fs, FS_SERVICE "CompleteFile", &request.base,
                         &alluxio__grpc__file__complete_file_presponse__descriptor, &error);
+    if (code == ALX_INVALID_ARGUMENT) {
+        code = complete_empty(file, &error);
+    }
     fs_clean_up(false);
     if (code != ALX_OK && code != ALX_NOT_FOUND) {
         LOG_WARN("event=incomplete_file_left path=%s error=\"%s\"", log_text(file->status->path),
