@@ -303,6 +303,20 @@ bool node_grows(const struct node *node, const struct alx_status *status)
            status->length_bytes >= old->length_bytes;
 }
 
+/* Not together with other rights: the kernel has to take those from the very next answer. */
+static bool is_lengthened(const struct node *node, const struct alx_status *status)
+{
+    const struct alx_status *old = node->status;
+    int64_t written_bytes = node->last_bytes;
+
+    return old != NULL && node->writer == NULL && !status->folder && status->completed &&
+           status->length_bytes > 0 &&
+           (node->lengthened || status->length_bytes > (written_bytes >= 0 ? (uint64_t)written_bytes
+                                                                           : old->length_bytes)) &&
+           status->mode == old->mode && strcmp(status->owner, old->owner) == 0 &&
+           strcmp(status->group, old->group) == 0;
+}
+
 static bool take_status(struct node *node, const struct alx_status *status)
 {
     struct alx_status *old = node->status;
@@ -319,6 +333,7 @@ static bool take_status(struct node *node, const struct alx_status *status)
     if (old != NULL && status->length_bytes < old->length_bytes) {
         node->shrunk = true;
     }
+    node->lengthened = is_lengthened(node, status);
     if (old != NULL && status->length_bytes != old->length_bytes) {
         node_disown_pages(node); /* the same file while others write it: its end was elsewhere */
     }
@@ -358,27 +373,26 @@ bool node_is_paged(const struct node *node)
            (pages_before(status->length_bytes) & ~node->pages) == 0;
 }
 
-/* By the clock of who wrote it, which may be ahead of ours. */
-static bool was_written_within(const struct alx_status *status, int64_t ns)
+/* @time_ns is by another host's clock, which may be ahead of ours. */
+static bool is_within(int64_t time_ns, int64_t ns)
 {
     int64_t now_ns = times_from_ms(clock_wall_ms(clock_real()), 0);
 
-    return status != NULL && status->modification_time_ns > now_ns - ns &&
-           status->modification_time_ns < now_ns + ns;
+    return time_ns > now_ns - ns && time_ns < now_ns + ns;
 }
 
 bool node_is_unsettled(const struct node *node)
 {
     return node->writer != NULL || node->shrunk ||
-           (node->changed_ns != 0 &&
-            clock_mono_ns(clock_real()) < node->changed_ns + NODE_UNSETTLED_NS) ||
-           was_written_within(node->status, NODE_UNSETTLED_NS);
+           (node->status != NULL && is_within(node->status->change_time_ns, NODE_UNSETTLED_NS));
 }
 
 bool node_is_log(const struct node *node)
 {
-    return was_written_within(node->status, NODE_LOG_NS) &&
-           node->status->grown_id != node->status->file_id;
+    const struct alx_status *status = node->status;
+
+    return status != NULL && status->grown_id != status->file_id &&
+           is_within(status->modification_time_ns, NODE_LOG_NS);
 }
 
 bool node_update(const struct node_table *table, struct node *node, const struct alx_status *status,

@@ -66,6 +66,7 @@ struct node {
     uint32_t
         pages;    /* which of the first 32 (NODE_PAGE_BYTES) it has read since, of node->file_id */
     bool fetched; /* for a reader who is still to come (ahead.h); the status names no worker yet */
+    bool lengthened;       /* by others, and the kernel may not have taken that: op_tell_length() */
     bool has_pages;        /* something was */
     bool granted;          /* it was opened for reading since its owner, mode or ACL changed */
     uint64_t presence;     /* of the content that was, alx_file_presence() */

@@ -190,6 +190,9 @@ void op_read(fuse_req_t request, fuse_ino_t ino, size_t bytes, off_t offset,
 ALX_MUST_USE enum alx_code op_hold(fuse_req_t request, struct node *node, struct alx_error *err);
 /* Before somebody reads the node through the kernel's page cache: that shall have pages of its newest content alone. */
 void op_claim_pages(fuse_req_t request, struct node *node);
+/* Before an open or the attributes are answered: the kernel learns that others have made an open file longer. It would not
+ * ask before it maps the file or splices from it, and it throws an answer away that is overtaken by news of the file. */
+void op_tell_length(fuse_req_t request, struct node *node);
 /* A writer has gone. Who else has the file open goes on with what it is by now, also when that writer's data were
  * thrown away, or joined with those of others. @cut: he has only set the length. Then the kernel drops its pages by
  * itself, and they must not be waited for (cuts.h). */

@@ -135,6 +135,7 @@ static void reply_reader(fuse_req_t request, struct mount *mount, struct open_fi
     } else if (!mount->options.kernel_cache) {
         op_claim_pages(request, file->node);
     }
+    op_tell_length(request, file->node);
     reply_open(request, OP_open,
                &(struct open_answer){
                    .handle = handle_of(file, mode, 0),

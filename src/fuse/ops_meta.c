@@ -339,6 +339,7 @@ void op_getattr(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
         reply_node_failed(request, OP_getattr, &err);
         return;
     }
+    op_tell_length(request, node);
     op_forget_old_pages(mount, node, status);
     reply_attributes(request, node, status);
     alx_status_free(status);

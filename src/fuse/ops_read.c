@@ -444,6 +444,48 @@ void op_claim_pages(fuse_req_t request, struct node *node)
     node_unlock(mount->nodes, node);
 }
 
+/* False: it cannot be had soon, or is of another file than @file_id. */
+static bool read_last_byte(struct alx_file *content, int64_t file_id, char *out_byte)
+{
+    struct alx_error ignored; /* the kernel asks for the length when it reads */
+    size_t got = 0;
+    enum alx_code code;
+
+    session_give_up_after(OPEN_HOLD_NS);
+    code = alx_file_pread(content, out_byte, 1, alx_file_length(content) - 1, &got, &ignored);
+    session_give_up_after(0);
+    return code == ALX_OK && got == 1 && alx_file_status(content)->file_id == file_id;
+}
+
+void op_tell_length(fuse_req_t request, struct node *node)
+{
+    struct mount *mount = mount_of(request);
+    fuse_ino_t ino = node_ino(mount->nodes, node);
+    struct alx_file *content;
+    struct open_file *file;
+    int64_t file_id;
+    char last;
+
+    node_lock(mount->nodes, node);
+    file_id = node->lengthened ? (int64_t)node->file_id : 0;
+    node_unlock(mount->nodes, node);
+    if (file_id == 0 || (file = hold(request, node, &content)) == NULL) {
+        return;
+    }
+    file_id = open_file_id(file);
+    op_may_wait(request); /* for reads that other threads have to answer */
+    if (read_last_byte(content, file_id, &last)) {
+        session_forget_pages(mount->session, ino); /* the last one has zeros behind the old end */
+        if (node->writer == NULL) {
+            session_lengthen(mount->session, ino, alx_file_length(content), last);
+        }
+        node_lock(mount->nodes, node);
+        node->lengthened = node->lengthened && node->file_id != file_id;
+        node_unlock(mount->nodes, node);
+    }
+    open_files_unref(mount->opens, file);
+}
+
 void op_settle_pages(fuse_req_t request, struct node *node, bool cut)
 {
     struct mount *mount = mount_of(request);

@@ -328,6 +328,16 @@ void session_forget_pages(struct session *session, fuse_ino_t ino)
     (void)fuse_lowlevel_notify_inval_inode(session->fuse, ino, 0, 0);
 }
 
+void session_lengthen(struct session *session, fuse_ino_t ino, uint64_t length_bytes, char last)
+{
+    struct fuse_bufvec data = FUSE_BUFVEC_INIT(1);
+
+    data.buf[0].mem = &last;
+    /* It may not know the inode any more. */
+    (void)fuse_lowlevel_notify_store(session->fuse, ino, (off_t)length_bytes - 1, &data,
+                                     FUSE_BUF_NO_SPLICE);
+}
+
 struct forgetting {
     struct pool_job job;
     struct session *session;

@@ -74,7 +74,10 @@ void session_give_up_after(uint64_t patience_ns);
 bool session_forget_attributes(struct session *session, fuse_ino_t ino);
 /* It reads the file's data when it needs them next. Waits while a page is read or written. */
 void session_forget_pages(struct session *session, fuse_ino_t ino);
-/* The same once the operation has answered a request for which the kernel holds pages. */
+/* The file is at least so long for the kernel when this returns, which needs its @last byte for that. It does not take
+ * attributes that it asked for before. Waits while that page is read. */
+void session_lengthen(struct session *session, fuse_ino_t ino, uint64_t length_bytes, char last);
+/* As session_forget_pages(), once the operation has answered a request for which the kernel holds pages. */
 void session_forget_answered_pages(struct session *session, fuse_ino_t ino);
 /* It looks the name up when it needs it next. Waits while an operation changes the directory. */
 void session_forget_name(struct session *session, fuse_ino_t directory, const char *name);

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from conftest import often, stop_process
+from conftest import often, stop_process, wait_until
 from mounts import mounted, needs_fuse
 
 pytestmark = needs_fuse
@@ -256,3 +256,30 @@ def test_who_opens_a_file_all_the_time_sees_its_change_and_no_zeros(node, change
             for reader in readers:
                 reader.join()
         assert [reader.exitcode for reader in readers] == [0] * 3
+
+
+@pytest.mark.parametrize("reader", ["passthrough", "no_short_circuit"])
+def test_who_never_asks_for_the_length_gets_all_of_a_longer_file(node, reader):
+    """sendfile(2) goes by the length that the kernel has."""
+    with writer_and_reader(node, reader) as (here, there):
+        for name, flags, longer in (("rewritten", "wb", NEW), ("appended", "ab", OLD + NEW)):
+            (here / name).write_bytes(OLD)
+            look_at(there / name)
+            with open(here / name, flags) as file:
+                file.write(NEW)
+            file = os.open(there / name, os.O_RDONLY)
+            with open(node.directory / name, "wb") as copy:
+                while os.sendfile(copy.fileno(), file, None, 1 << 20):
+                    pass
+            os.close(file)
+            assert (node.directory / name).read_bytes() == longer
+
+
+def test_a_rewriting_that_finds_no_room_leaves_no_unfinished_file(make_node):
+    node = make_node({"alluxio.worker.ramdisk.size": "16MB"}).start()  # less than a block
+    (node.ufs / "f").write_bytes(OLD)
+    with mounted(node, properties=["alluxio.user.short.circuit.enabled=false",
+                                   "alluxio.user.file.writetype.default=MUST_CACHE"]) as mount:
+        with pytest.raises(OSError, match="No space"):
+            (mount.point / "f").write_bytes(NEW)
+        wait_until(lambda: "completed=true" in node.alluxio("fs", "stat", "/f").stdout, "it is complete")
