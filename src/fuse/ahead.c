@@ -54,6 +54,8 @@ struct batch {
     uint64_t bytes;
     size_t count;
     struct alx_status *files[AHEAD_BATCH_FILES];
+    size_t node_count;                     /* to be opened afterwards, cached before or not */
+    struct node *nodes[AHEAD_BATCH_FILES]; /* held */
 };
 
 struct walk {
@@ -72,8 +74,8 @@ struct walk {
 struct ahead {
     struct ahead_options options;
     struct pool *pool;
-    struct metric *files_asked;
-    pthread_mutex_t lock; /* of what follows; before those of nodes */
+    struct metric *files_asked, *files_opened, *files_used;
+    pthread_mutex_t lock; /* of what follows; before those of nodes and open files */
     struct open_order order;
     struct walk walks[WALKS_MAX];
     uint64_t resume; /* no walk begins before so many opens */
@@ -244,6 +246,9 @@ static void clear_batch(struct batch *batch)
     while (batch->count > 0) {
         alx_status_free(batch->files[--batch->count]);
     }
+    while (batch->node_count > 0) {
+        node_unhold(batch->ahead->options.nodes, batch->nodes[--batch->node_count]);
+    }
 }
 
 static struct item *next_item(struct walk *walk)
@@ -257,7 +262,6 @@ static bool start_batch(struct ahead *ahead, struct walk *walk)
     struct batch *batch = calloc(1, sizeof(*batch));
     struct item *item = next_item(walk);
     unsigned files = batch_files(window_for(walk, item));
-    bool needless;
 
     if (batch == NULL) {
         return false;
@@ -265,6 +269,8 @@ static bool start_batch(struct ahead *ahead, struct walk *walk)
     *batch = (struct batch){.ahead = ahead, .walk = walk, .begun = walk->begun};
     for (; files > 0 && item != NULL && !item->directory && has_room(walk, item, 1); files--) {
         add_file(batch, item->node);
+        node_hold(ahead->options.nodes, item->node);
+        batch->nodes[batch->node_count++] = item->node;
         list_remove(&item->link);
         list_push_back(&walk->opened, &item->link);
         item->opened_at = walk->used;
@@ -272,13 +278,12 @@ static bool start_batch(struct ahead *ahead, struct walk *walk)
         walk->opened_bytes += item->length_bytes;
         item = next_item(walk);
     }
-    needless = batch->count == 0;
-    if (!needless && start(ahead, &batch->job, run_fetch)) {
+    if (start(ahead, &batch->job, run_fetch)) {
         return true;
     }
     clear_batch(batch);
     free(batch);
-    return needless;
+    return false;
 }
 
 static bool may_begin(const struct ahead *ahead, const struct walk *walk, const struct item *next)
@@ -338,11 +343,61 @@ static enum alx_code fetch(struct batch *batch, struct alx_error *err)
                                                                 batch->files, batch->count, err);
 
     metric_add(batch->ahead->files_asked, (int64_t)batch->count);
-    clear_batch(batch);
     if (code != ALX_OK) {
         LOG_DEBUG("event=ahead_ends error=\"%s\"", log_text(err->message));
     }
     return code;
+}
+
+/* What the namespace says of the file. NULL: its reader will not have to ask the worker, or it is being written. */
+static struct alx_status *status_to_open(struct node_table *nodes, struct node *node,
+                                         uint64_t *out_version)
+{
+    struct alx_status *status = NULL;
+
+    node_lock(nodes, node);
+    if (node->current == NULL && node->writer == NULL && node->status != NULL &&
+        !node_is_paged(node)) {
+        status = alx_status_ref(node->status);
+        *out_version = node->page_version;
+    }
+    node_unlock(nodes, node);
+    return status;
+}
+
+/* The file is kept for the next open, if the worker has all of it, and it has not changed meanwhile. */
+static void open_cached(struct ahead *ahead, struct node *node)
+{
+    const struct ahead_options *options = &ahead->options;
+    uint64_t version = 0;
+    struct alx_status *status = status_to_open(options->nodes, node, &version);
+    char path[PATH_BUFFER_BYTES];
+    struct alx_file *file = NULL;
+    struct open_file *opened;
+    struct alx_error ignored; /* its reader will hear */
+    enum open_mode mode;
+    bool usable =
+        status != NULL && node_path(options->nodes, node, path) &&
+        alx_file_open(options->fs, path, status, ALX_READ_NO_CACHE, &file, &ignored) == ALX_OK &&
+        alx_file_fd(file) >= 0 && alx_file_status(file) == status;
+
+    alx_status_free(status);
+    node_lock(options->nodes, node);
+    usable = usable && node->writer == NULL && node->page_version == version;
+    node_unlock(options->nodes, node);
+    if (!usable) {
+        alx_file_cancel(file);
+        return;
+    }
+    opened = open_files_add(options->opens, node, file, options->direct_io, &mode);
+    if (opened == NULL) {
+        return;
+    }
+    if (opened->file == file) { /* else a reader was faster */
+        opened->ahead = true;
+        metric_add(ahead->files_opened, 1);
+    }
+    open_files_release(options->opens, opened, mode);
 }
 
 static void run_fetch(struct pool_job *job)
@@ -353,6 +408,12 @@ static void run_fetch(struct pool_job *job)
     struct alx_error err;
     enum alx_code code = fetch(batch, &err);
 
+    for (size_t i = 0;
+         code == ALX_OK && i < batch->node_count && alx_fs_can_fetch_ahead(ahead->options.fs);
+         i++) {
+        open_cached(ahead, batch->nodes[i]);
+    }
+    clear_batch(batch);
     (void)pthread_mutex_lock(&ahead->lock);
     ahead->running--;
     if (code != ALX_OK && walk->seen != 0 && walk->begun == batch->begun) {
@@ -660,7 +721,7 @@ static bool has_to_be_fetched(struct node_table *nodes, const struct node *node)
     return missing;
 }
 
-void ahead_see_open(struct ahead *ahead, struct node *node, pid_t reader)
+void ahead_see_open(struct ahead *ahead, struct node *node, bool kept, pid_t reader)
 {
     char path[PATH_BUFFER_BYTES];
     unsigned run;
@@ -668,9 +729,10 @@ void ahead_see_open(struct ahead *ahead, struct node *node, pid_t reader)
     if (ahead->options.files_max == 0 || !node_path(ahead->options.nodes, node, path)) {
         return;
     }
+    metric_add(ahead->files_used, kept);
     (void)pthread_mutex_lock(&ahead->lock);
     run = open_order_note(&ahead->order, reader, path);
-    if (!take_foreseen(ahead, node, reader)) {
+    if (!take_foreseen(ahead, node, reader) && !kept) {
         note_miss(ahead, node, reader, run);
         if (run < RUN_MIN && has_to_be_fetched(ahead->options.nodes, node)) {
             note_shuffled(ahead, node);
@@ -701,6 +763,10 @@ enum alx_code ahead_new(const struct ahead_options *options, struct ahead **out_
     (void)pthread_mutex_init(&ahead->lock, NULL);
     ahead->files_asked = metric_counter(
         "Fuse.AheadFiles", "Files that the worker was asked to fetch before their reader came");
+    ahead->files_opened =
+        metric_counter("Fuse.AheadOpens", "Files opened before their reader came");
+    ahead->files_used =
+        metric_counter("Fuse.AheadOpensUsed", "Those of them that a reader then opened");
     *out_ahead = ahead;
     return ALX_OK;
 }

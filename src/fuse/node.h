@@ -19,7 +19,7 @@
 
 #define NODE_FORESEEN_MAX 50000u      /* some 30 MB */
 #define NODE_KEPT_NS 3600000000000ull /* so long the kernel may remember what is known of a node */
-/* The longest file that is read through the kernel's page cache, though it could be in passthrough. */
+/* The longest file of which it is noted whether the kernel's page cache has all. */
 #define NODE_PAGED_BYTES_MAX (32u * NODE_PAGE_BYTES)
 #define NODE_PAGE_BYTES 4096u
 #define NODE_UNSETTLED_NS 3000000000ll

@@ -226,7 +226,7 @@ static enum open_mode count_open(struct open_files *files, struct open_file *fil
 /* 0: it is read through this process, and the kernel's page cache if it is small. */
 static int32_t backing_of(const struct open_files *files, struct alx_file *file)
 {
-    return file == NULL || alx_file_fd(file) < 0 || alx_file_length(file) <= NODE_PAGED_BYTES_MAX
+    return file == NULL || alx_file_fd(file) < 0 || alx_file_length(file) <= OPEN_SMALL_BYTES_MAX
                ? 0
                : passthrough_open(files->passthrough, alx_file_fd(file));
 }
@@ -459,8 +459,8 @@ static bool had_no_room(struct alx_file *file)
 /* Under node_lock(). Has the next open no use for it? */
 static bool is_useless(const struct node *node, const struct open_file *file)
 {
-    return file->file == NULL || node->unlinked || node_is_paged(node) ||
-           alx_file_passing(file->file);
+    return file->file == NULL || node->unlinked ||
+           (!atomic_load(&file->ahead) && (node_is_paged(node) || alx_file_passing(file->file)));
 }
 
 void open_files_rest(struct open_files *files, struct node *node)

@@ -23,6 +23,10 @@
 #include "fuse/node.h"
 #include "fuse/passthrough.h"
 
+/* The longest file that is read through the kernel's page cache, though it could be in passthrough. For longer ones the copy
+ * costs the first time more than it saves the next. */
+#define OPEN_SMALL_BYTES_MAX (32u << 10)
+
 struct open_files;
 
 struct open_file {
@@ -32,6 +36,7 @@ struct open_file {
     int32_t backing_id;    /* 0: none; the whole file is in the cache when there is one */
     uint64_t page_version; /* of the node when it was opened */
     _Atomic bool again;    /* it was opened again, and the worker was not told yet */
+    _Atomic bool ahead;    /* by ahead.h, and nobody read it since */
     /* Private. */
     struct alx_status *status; /* owned: what @file is to be; NULL: there always was one */
     struct list_node all;      /* of all there are */

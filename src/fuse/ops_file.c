@@ -211,7 +211,8 @@ static void forget_if_moved(struct mount *mount, struct node *node)
 
 /* Kept open from before, or all in the kernel's page cache, and still what the namespace says: nobody is asked.
  * NULL: neither. */
-static struct open_file *open_kept(struct mount *mount, struct node *node, enum open_mode *out_mode)
+static struct open_file *open_kept(fuse_req_t request, struct mount *mount, struct node *node,
+                                   enum open_mode *out_mode)
 {
     struct open_file *file = NULL;
     bool known, paged;
@@ -231,6 +232,10 @@ static struct open_file *open_kept(struct mount *mount, struct node *node, enum 
     node_unlock(mount->nodes, node);
     if (paged) {
         file = open_files_add_paged(mount->opens, node, out_mode);
+    }
+    if (file != NULL && atomic_load_explicit(&file->ahead, memory_order_relaxed) &&
+        atomic_exchange(&file->ahead, false)) {
+        ahead_see_open(mount->ahead, node, true, fuse_req_ctx(request)->pid);
     }
     return file;
 }
@@ -280,7 +285,7 @@ static enum alx_code open_new(fuse_req_t request, struct node *node, struct open
     bool unfinished = code == ALX_OK && !status->folder && !status->completed;
 
     /* Now that the node is known again, there may be no need to ask the worker, too. */
-    *out_file = code == ALX_OK ? open_kept(mount, node, out_mode) : NULL;
+    *out_file = code == ALX_OK ? open_kept(request, mount, node, out_mode) : NULL;
     if (*out_file != NULL) {
         alx_status_free(status);
         return ALX_OK;
@@ -320,11 +325,11 @@ enum alx_code op_open_for_read(fuse_req_t request, struct node *node, struct ope
     struct mount *mount = mount_of(request);
     enum alx_code code = ALX_ABORTED;
 
-    *out_file = open_kept(mount, node, out_mode);
+    *out_file = open_kept(request, mount, node, out_mode);
     if (*out_file != NULL) {
         return ALX_OK;
     }
-    ahead_see_open(mount->ahead, node, fuse_req_ctx(request)->pid);
+    ahead_see_open(mount->ahead, node, false, fuse_req_ctx(request)->pid);
     for (unsigned attempt = 0; code == ALX_ABORTED && attempt < OP_ATTEMPTS_MAX; attempt++) {
         code = open_new(request, node, out_file, out_mode, err);
     }
@@ -404,7 +409,7 @@ static void open_for_reading(fuse_req_t request, struct mount *mount, struct nod
             }
         }
         if (code == ALX_OK) {
-            ahead_see_open(mount->ahead, node, fuse_req_ctx(request)->pid);
+            ahead_see_open(mount->ahead, node, false, fuse_req_ctx(request)->pid);
             code = open_new(request, node, &file, &mode, &err);
         }
         if (code == ALX_NOT_FOUND && !session_was_answered()) {
@@ -599,7 +604,7 @@ void op_open(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
         (void)fuse_reply_err(request, ENOSYS); /* it asks no more */
     } else if ((info->flags & O_ACCMODE) != O_RDONLY || (info->flags & O_TRUNC) != 0) {
         open_for_writing(request, node, info->flags);
-    } else if ((file = open_kept(mount, node, &mode)) != NULL) {
+    } else if ((file = open_kept(request, mount, node, &mode)) != NULL) {
         metric_add(fuse_metrics.reused_opens, 1);
         reply_reader(request, mount, file, mode);
     } else {

@@ -26,8 +26,7 @@
 #include "fuse/rescuer.h"
 
 #define KEPT_FILES_MAX 20000u
-#define READ_FILES_MAX 1024u /* where the kernel opens files: those being read */
-#define AHEAD_FILES_MAX (NODE_FORESEEN_MAX / 5)
+#define READ_FILES_MAX 1024u /* where the kernel opens files: those being read, or opened ahead */
 #define SPARE_DESCRIPTORS 2048u
 #define READAHEAD_BYTES (1u << 20)
 #define LISTER_THREADS 4u
@@ -49,11 +48,13 @@ static unsigned kept_files_max(const struct mount_options *options)
     return files.rlim_cur < most ? (unsigned)files.rlim_cur : most;
 }
 
+/* They are kept open, too, and must not push each other out. */
 static unsigned ahead_files_max(const struct mount *mount)
 {
     int64_t wanted = conf_int(mount->conf, CONF_ALLUXD_FUSE_AHEAD_FILES_MAX);
+    unsigned most = kept_files_max(&mount->options) / 2;
 
-    return wanted <= 0 ? 0 : wanted < AHEAD_FILES_MAX ? (unsigned)wanted : AHEAD_FILES_MAX;
+    return wanted <= 0 ? 0 : wanted < most ? (unsigned)wanted : most;
 }
 
 /* The master must be there and the path a directory; not for as long as a call may otherwise take:
@@ -189,6 +190,8 @@ static enum alx_code start_session(struct mount *mount, const struct serve_reque
             &(struct ahead_options){
                 .fs = mount->fs,
                 .nodes = mount->nodes,
+                .opens = mount->opens,
+                .direct_io = mount->options.direct_io,
                 .files_max = ahead_files_max(mount),
             },
             &mount->ahead, err);

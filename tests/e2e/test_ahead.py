@@ -62,15 +62,10 @@ class Counted:
         return pytest.fail(f"the mount has no metric {name}")
 
 
-def is_ahead(node):
-    """Has the worker a file that was not read yet?"""
-    return worker_metric(node, "UfsReads") > worker_metric(node, "LeasesOpened")
-
-
-def let_it_go_ahead(node, seconds=5):
-    """On a busy machine the reader may be faster."""
+def let_it_go_ahead(mount, seconds=5):
+    """Until something is open that was not read yet: on a busy machine the reader may be faster."""
     end = time.monotonic() + seconds
-    while not is_ahead(node) and time.monotonic() < end:
+    while mount.metric("AheadOpens") <= mount.metric("AheadOpensUsed") and time.monotonic() < end:
         time.sleep(0.01)
 
 
@@ -80,9 +75,10 @@ def test_a_tree_read_in_order_is_fetched_ahead(make_node):
     with Counted(node) as mount:
         for folder, file in names:
             if folder > 0 and file == 0:
-                let_it_go_ahead(node)
+                let_it_go_ahead(mount)
             assert mount.read(folder, file) == content(folder, file)
         assert len(names) / 4 < worker_metric(node, "LeasesForeseen") <= mount.metric("AheadFiles") <= len(names)
+        assert 0 < mount.metric("AheadOpensUsed") <= mount.metric("AheadOpens") <= len(names)
         # A master, a worker and a mount that have worked: as good a place as any to look at conf/.
         assert watched.missing(map(metrics, (node.web_port, node.worker_web_port, mount.port))) == {}
     total = sum(len(content(*name)) for name in names)
@@ -155,7 +151,7 @@ def test_files_that_change_or_go_while_others_are_read(make_node):
     with Counted(node) as mount:
         for name in names[:100]:
             assert mount.read(*name) == content(*name)
-        let_it_go_ahead(node)
+        let_it_go_ahead(mount)
         make_tree(node, version=1)
         gone = names[-1]
         (node.ufs / f"{gone[0]:02d}/{gone[1]:02d}").unlink()

@@ -49,6 +49,7 @@ static void begin_with(struct reading *reading, const struct fake_options *optio
                      ALX_OK);
     assert_int_equal(ahead_new(&(struct ahead_options){.fs = reading->fs,
                                                        .nodes = reading->nodes,
+                                                       .opens = reading->opens,
                                                        .files_max = files_max},
                                &reading->ahead, &err),
                      ALX_OK);
@@ -105,10 +106,12 @@ static void open_and_read(struct reading *reading, const char *path, size_t leng
     node_lock(reading->nodes, node);
     file = open_files_reuse(reading->opens, node, false, &mode);
     node_unlock(reading->nodes, node);
-    if (file == NULL) {
+    if (file != NULL && atomic_exchange(&file->ahead, false)) {
+        ahead_see_open(reading->ahead, node, true, READER);
+    } else if (file == NULL) {
         struct alx_file *opened = NULL;
 
-        ahead_see_open(reading->ahead, node, READER);
+        ahead_see_open(reading->ahead, node, false, READER);
         assert_int_equal(alx_file_open(reading->fs, path, NULL, ALX_READ_DEFAULT, &opened, &err),
                          ALX_OK);
         file = open_files_add(reading->opens, node, opened, false, &mode);
