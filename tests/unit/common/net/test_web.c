@@ -224,7 +224,7 @@ static void try_level(const char *authorization, int status, const char *word)
 
 static void with_a_password_only_who_knows_it_changes_the_level(void **state)
 {
-    char path[] = "/tmp/alluxd-password-XXXXXX";
+    static char path[] = "/tmp/alluxd-password-XXXXXX"; /* borrowed until the server stops */
     enum log_level before = log_get_level();
 
     (void)state;
