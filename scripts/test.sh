@@ -9,7 +9,7 @@
 #   java      the unmodified Alluxio 2.9.3 client and shell, and Hadoop's contract tests (fetched by
 #             Maven), against a node
 #
-# Without a kind: all but java. With "all", java too, where Maven is installed, each fuzzer for 60 s,
+# Without a kind: release, asan and tsan. With "all", also java, where Maven is installed, each fuzzer for 60 s,
 # every set of parameters of each end-to-end test, and under the sanitizers every such test with one set
 # in each. Installs what is missing (scripts/install-deps.sh) unless NO_INSTALL is set.
 #
@@ -227,7 +227,7 @@ for kind; do
     esac
 done
 if [ $# -eq 0 ]; then
-    set -- release asan tsan fuzz
+    set -- release asan tsan ${all:+fuzz}
     if [ -n "$all" ] && command -v mvn >/dev/null; then
         set -- "$@" java
     elif [ -n "$all" ]; then

@@ -36,6 +36,7 @@ LONGEST = ("test_hdfs", "test_faults", "test_partitions", "test_posix", "test_re
 # Of so many sets of parameters that each take a node of its own, scripts/test.sh runs these few, spread over all of
 # them. With "all" it runs every one, and so does pytest alone.
 FEWER = {
+    "test_who_reads_while_a_file_is_cut_gets_no_zeros": 3,
     "test_a_damaged_metastore_is_made_anew": 5,
     "test_calls_are_answered_while_a_server_is_away": 3,
     "test_a_damaged_cache_file_is_fetched_again": 5,

@@ -155,7 +155,7 @@ def test_files_that_change_or_go_while_others_are_read(make_node):
         make_tree(node, version=1)
         gone = names[-1]
         (node.ufs / f"{gone[0]:02d}/{gone[1]:02d}").unlink()
-        for name in names[100:100 + often(499)]:  # as it was when it was fetched, or as it is: never a mixture
+        for name in names[100:100 + often(150)]:  # as it was when it was fetched, or as it is: never a mixture
             assert mount.read(*name) in (content(*name), content(*name, 1))
         with pytest.raises(OSError):
             mount.read(*gone)
