@@ -48,7 +48,8 @@ static bool forget(void *context, fuse_ino_t ino)
 {
     const struct mount *mount = context;
 
-    return session_forget_attributes(mount->session, ino);
+    return (ino == FUSE_ROOT_ID && mount->root_answers < 2) ||
+           session_forget_attributes(mount->session, ino);
 }
 
 /* The kernel's answer that it does not know an inode has two reasons: it is dropping it, or it is about to
