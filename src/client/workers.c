@@ -513,6 +513,25 @@ enum alx_code workers_pick(struct workers *workers, const struct budget *budget,
     return ALX_OK;
 }
 
+size_t workers_count_as_large(struct workers *workers, const struct budget *budget,
+                              uint64_t need_bytes)
+{
+    struct alx_error ignored; /* workers_pick() tells */
+    size_t count = 0;
+
+    if (refresh(workers, budget, &ignored) != ALX_OK) {
+        return 0;
+    }
+    (void)pthread_mutex_lock(&workers->lock);
+    for (size_t i = 0; i < workers->count; i++) {
+        const struct worker *worker = &workers->entries[i]->worker;
+
+        count += worker->live && worker->capacity_bytes >= need_bytes;
+    }
+    (void)pthread_mutex_unlock(&workers->lock);
+    return count;
+}
+
 /* What counts of a block's holder, the most important first; less is better. */
 struct rank {
     bool failed, slow;

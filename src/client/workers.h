@@ -42,6 +42,9 @@ void workers_close(struct workers *workers);
 ALX_MUST_USE enum alx_code workers_pick(struct workers *workers, const struct budget *budget,
                                         enum worker_policy policy, const struct worker_ask *ask,
                                         struct worker **out_worker, struct alx_error *err);
+/* How many have a capacity of @need_bytes. 0 also where the master does not answer. */
+size_t workers_count_as_large(struct workers *workers, const struct budget *budget,
+                              uint64_t need_bytes);
 /* The nearest of a block's locations that did not fail lately (with @failed_too: or, where all have,
  * the nearest of them); NULL when there is none. Of equally near ones that which answers sooner, if the difference
  * is large. Never @except, which may be NULL. */

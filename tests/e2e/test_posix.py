@@ -223,10 +223,6 @@ def test_what_is_written_where_no_worker_takes_a_block_is_written_through(make_n
     with mounted(node, properties=[*with_type("ASYNC_THROUGH"), remote]) as mount:
         (mount.point / "f").write_bytes(b"content")
         assert (node.ufs / "f").read_bytes() == (mount.point / "f").read_bytes() == b"content"
-    with mounted(node, properties=[*with_type("MUST_CACHE"), remote], point="two") as mount:
-        with pytest.raises(OSError) as failed:
-            (mount.point / "g").write_bytes(b"content")
-        assert failed.value.errno == errno.ENOSPC
 
 
 def test_a_host_without_worker_writes_anywhere(node, mount):

@@ -11,7 +11,7 @@
 #include "common/base/log.h"
 #include "worker/store/store_internal.h"
 
-/* Room is taken in steps, so that not every chunk takes the lock. */
+/* Room is taken in steps, so that not every chunk takes the lock. They grow with the block, up to this. */
 #define RESERVE_STEP_BYTES (8u << 20)
 
 struct block_writer {
@@ -25,10 +25,10 @@ struct block_writer {
     size_t crc_capacity;
 };
 
-static enum alx_code take_room(struct block_writer *writer, uint64_t bytes, struct alx_error *err)
+static enum alx_code take_room(struct block_writer *writer, uint64_t bytes, uint32_t timeout_ms,
+                               struct alx_error *err)
 {
-    enum alx_code code =
-        file_reserve_wait(writer->file, bytes, writer->medium, writer->timeout_ms, err);
+    enum alx_code code = file_reserve_wait(writer->file, bytes, writer->medium, timeout_ms, err);
 
     if (code == ALX_OK) {
         writer->reserved_bytes += bytes;
@@ -90,7 +90,7 @@ enum alx_code block_writer_open(struct store *store, const struct block_writer_o
     if (reserve > writer->file->block_size_bytes) {
         reserve = writer->file->block_size_bytes;
     }
-    code = take_room(writer, reserve, err);
+    code = take_room(writer, reserve, writer->timeout_ms, err);
     writer->medium = NULL; /* the directory is chosen; the text is the caller's */
     if (code != ALX_OK) {
         block_writer_abort(writer);
@@ -169,14 +169,15 @@ enum alx_code block_writer_append(struct block_writer *writer, const void *data,
     need = writer->length_bytes + bytes;
     if (need > writer->reserved_bytes) {
         uint64_t step = need - writer->reserved_bytes;
+        uint64_t usual = need < RESERVE_STEP_BYTES ? need : RESERVE_STEP_BYTES;
 
-        step = step < RESERVE_STEP_BYTES ? RESERVE_STEP_BYTES : step;
+        step = step < usual ? usual : step;
         if (step > file->block_size_bytes - writer->reserved_bytes) {
             step = file->block_size_bytes - writer->reserved_bytes;
         }
-        code = take_room(writer, step, err);
-        if (code == ALX_RESOURCE_EXHAUSTED && step > need - writer->reserved_bytes) {
-            code = take_room(writer, need - writer->reserved_bytes, err);
+        code = take_room(writer, step, 0, err); /* nobody waits for more than he needs */
+        if (code == ALX_RESOURCE_EXHAUSTED) {
+            code = take_room(writer, need - writer->reserved_bytes, writer->timeout_ms, err);
         }
         if (code != ALX_OK) {
             return code;
