@@ -396,7 +396,8 @@ ALX_MUST_USE enum alx_code alx_file_create(struct alx_fs *fs, const char *path,
                                            struct alx_file **out_file, struct alx_error *err);
 
 /* FAILED_PRECONDITION: a directory (EISDIR); UNAVAILABLE: not complete yet. @status may be NULL (it
- * is asked for) or what the caller already knows (copied). */
+ * is asked for) or what the caller already knows (copied). Of a file that is not cached a worker looks whether the store
+ * still has that one; if not, alx_file_status() is a newer one. */
 ALX_MUST_USE enum alx_code alx_file_open(struct alx_fs *fs, const char *path,
                                          const struct alx_status *status,
                                          enum alx_read_type read_type, struct alx_file **out_file,

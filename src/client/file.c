@@ -19,6 +19,7 @@
 #include "client/file_internal.h"
 
 #define READ_AGAIN_MS 1000  /* a courtesy */
+#define LOOK_MS 1000        /* at a file in its store, when it is opened */
 #define BASE_ACL_ENTRIES 3u /* owner, group, others */
 
 void file_free(struct alx_file *file)
@@ -166,6 +167,56 @@ static enum alx_code open_local(struct alx_file *file, struct alx_error *err)
     return ALX_OK;
 }
 
+static struct remote_reader *remote_of(struct alx_file *file)
+{
+    struct remote_reader *remote = atomic_load(&file->remote);
+    struct remote_reader *made;
+
+    if (remote != NULL) {
+        return remote;
+    }
+    made = remote_reader_new(file->fs, file->status, file->read_type);
+    if (made != NULL && !atomic_compare_exchange_strong(&file->remote, &remote, made)) {
+        remote_reader_free(made); /* another thread was faster */
+        return remote;
+    }
+    return made;
+}
+
+/* The UFS file was changed, or has gone. Or another client just replaces, removes or moves it: there first, then in the
+ * namespace. The master looks, and answers when no such change is under way. */
+static bool differs_in_store(enum alx_code code)
+{
+    return code == ALX_OUT_OF_RANGE || code == ALX_ABORTED || code == ALX_NOT_FOUND;
+}
+
+/* What no worker has cached may have been changed in its store. The caller is about to ask for the length, so the worker
+ * that will serve him looks now, as one on this host has done. What stays unclear is left to the reads. */
+static enum alx_code open_remote(struct alx_file *file, struct alx_error *err)
+{
+    const struct alx_status *status = file->status;
+    struct remote_reader *remote;
+    struct budget budget;
+    enum alx_code code;
+
+    if (file->local != NULL || !alx_status_is_uncached(status) ||
+        (remote = remote_of(file)) == NULL) {
+        return ALX_OK;
+    }
+    fs_budget(file->fs, &budget, LOOK_MS);
+    code = remote_reader_begin(remote, &budget, err);
+    if (code == ALX_OK || error_is_interrupt(err)) {
+        return code;
+    }
+    alx_error_clear(err);
+    if (!differs_in_store(code) ||
+        fs_file_place(file->fs, status->file_id, status->path, NULL) != FS_FILE_THERE) {
+        return ALX_OK;
+    }
+    remote_reader_free(atomic_exchange(&file->remote, NULL)); /* it has borrowed the status */
+    return refresh_status(file, err);
+}
+
 enum alx_code file_new(struct alx_fs *fs, const char *path, char out_normal[PATH_BUFFER_BYTES],
                        struct alx_file **out_file, struct alx_error *err)
 {
@@ -217,28 +268,15 @@ enum alx_code alx_file_open(struct alx_fs *fs, const char *path, const struct al
     if (code == ALX_OK && read_type != ALX_READ_AROUND) {
         code = open_local(file, err);
     }
+    if (code == ALX_OK && !same && read_type != ALX_READ_AROUND && read_type != ALX_READ_NO_CACHE) {
+        code = open_remote(file, err);
+    }
     if (code != ALX_OK) {
         file_free(file);
         return code;
     }
     *out_file = file;
     return ALX_OK;
-}
-
-static struct remote_reader *remote_of(struct alx_file *file)
-{
-    struct remote_reader *remote = atomic_load(&file->remote);
-    struct remote_reader *made;
-
-    if (remote != NULL) {
-        return remote;
-    }
-    made = remote_reader_new(file->fs, file->status, file->read_type);
-    if (made != NULL && !atomic_compare_exchange_strong(&file->remote, &remote, made)) {
-        remote_reader_free(made); /* another thread was faster */
-        return remote;
-    }
-    return made;
 }
 
 static enum alx_code read_remote(struct alx_file *file, const struct budget *budget, void *data,
@@ -252,9 +290,7 @@ static enum alx_code read_remote(struct alx_file *file, const struct budget *bud
                         file->status->path);
     }
     code = remote_reader_read(remote, budget, data, length_bytes, offset_bytes, err);
-    /* The UFS file was changed, or has gone. Or another client just replaces, removes or moves it: there first,
-     * then in the namespace. The master looks, and answers when no such change is under way. */
-    if (code == ALX_OUT_OF_RANGE || code == ALX_ABORTED || code == ALX_NOT_FOUND) {
+    if (differs_in_store(code)) {
         const struct alx_status *status = file->status;
         bool same = fs_file_place(file->fs, status->file_id, status->path, NULL) != FS_FILE_GONE;
 
@@ -262,7 +298,6 @@ static enum alx_code read_remote(struct alx_file *file, const struct budget *bud
             struct alx_status *newest = NULL;
             struct alx_error ignored; /* the first one tells more */
 
-            atomic_store(&file->compared, true);
             same = alx_fs_get_status(file->fs, status->path, 0, &newest, &ignored) == ALX_OK &&
                    newest->file_id == status->file_id;
             alx_status_free(newest);
@@ -317,15 +352,13 @@ static struct alx_file *follow_to_ufs(struct alx_file *file)
 }
 
 /* May @newest be read in place of @file, whose length the reader may have asked for, and mapped? If it is shorter, he
- * would take zeros for the rest. If it is longer, he would not see its end: that is right where it was appended to.
- * And what only this read has found changed in its store could not be told before: whoever reads to the end gets all. */
+ * would take zeros for the rest. If it is longer, he would not see its end: that is right where it was appended to. */
 static bool may_replace(const struct alx_file *file, const struct alx_status *newest)
 {
     const struct alx_status *old = file->status;
 
     return newest->length_bytes == old->length_bytes ||
-           (newest->length_bytes > old->length_bytes &&
-            (newest->grown_id == old->grown_id || atomic_load(&file->compared)));
+           (newest->length_bytes > old->length_bytes && newest->grown_id == old->grown_id);
 }
 
 /* A read failed: is the file still at its path, by which data that are not in the cache are asked

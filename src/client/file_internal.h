@@ -26,7 +26,6 @@ struct alx_file {
     struct alx_file *continued; /* alx_file_continue() */
     /* Reading: which file gives the bytes; see the diagram in file.c. */
     _Atomic(struct alx_file *) settled;
-    _Atomic bool compared;     /* with its store, since a read failed: it was not replaced before */
     _Atomic int copy_fd;       /* reading: all of it, on this host's own disk; -1: none */
     struct made_file *made;    /* not NULL: the master may not have been told of it */
     struct writer_times times; /* writing: to have at the end */

@@ -20,6 +20,7 @@
 
 #define TURN_WAIT_MS 20u
 #define TURN_DISTANCE_BYTES (8u << 20)
+#define BEGUN_BYTES_MAX (1u << 20) /* of a longer file a reader may want only the end */
 #define PASSIVE_TIMEOUT_MS 2000
 #define ATTEMPTS_MAX 4u /* for what another worker would hardly answer otherwise */
 
@@ -66,7 +67,7 @@ static struct block_stream *take_stream(struct remote_reader *reader, uint64_t o
             }
             near = near || offset - stream->at <= TURN_DISTANCE_BYTES;
         }
-        if (!near || clock_mono_ns(clock_real()) >= give_up_ns) {
+        if (!near || reader->has_first || clock_mono_ns(clock_real()) >= give_up_ns) {
             return NULL;
         }
         (void)cond_wait_ms(&reader->moved, &reader->lock, TURN_WAIT_MS);
@@ -281,6 +282,12 @@ enum alx_code remote_reader_read(struct remote_reader *reader, const struct budg
 {
     uint64_t block_size = reader->status->block_size_bytes;
 
+    if (offset_bytes == 0 && length_bytes > 0 && atomic_exchange(&reader->has_first, false)) {
+        *(uint8_t *)data = reader->first;
+        data = (uint8_t *)data + 1;
+        offset_bytes++;
+        length_bytes--;
+    }
     while (length_bytes > 0) {
         uint64_t rest = block_size - offset_bytes % block_size;
         struct piece piece = {
@@ -299,6 +306,23 @@ enum alx_code remote_reader_read(struct remote_reader *reader, const struct budg
         length_bytes -= piece.length_bytes;
     }
     return ALX_OK;
+}
+
+enum alx_code remote_reader_begin(struct remote_reader *reader, const struct budget *budget,
+                                  struct alx_error *err)
+{
+    const struct piece piece = {.length_bytes = 1, .data = &reader->first};
+    const struct failed_tries none = {0};
+    bool small = reader->status->length_bytes <= BEGUN_BYTES_MAX, from_ufs = false;
+    struct worker *worker = NULL;
+    enum alx_code code = remote_choose(reader, budget, 0, &none, &worker, &from_ufs, err);
+
+    if (code == ALX_OK) {
+        code = read_new(reader, &worker, from_ufs, &piece, small, budget, err);
+    }
+    reader->has_first = code == ALX_OK && small;
+    reader->last_end = reader->has_first ? 1 : 0;
+    return code;
 }
 
 void remote_reader_take_any_version(struct remote_reader *reader)

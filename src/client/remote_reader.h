@@ -20,6 +20,10 @@ ALX_MUST_USE enum alx_code remote_reader_read(struct remote_reader *reader,
                                               const struct budget *budget, void *data,
                                               size_t length_bytes, uint64_t offset_bytes,
                                               struct alx_error *err);
+/* Before anybody reads: is the file, which is not empty, still what the namespace says? One worker is asked, once. Errors
+ * as above. A small file is on its way from then on, so that nobody is asked twice. */
+ALX_MUST_USE enum alx_code remote_reader_begin(struct remote_reader *reader,
+                                               const struct budget *budget, struct alx_error *err);
 /* From now on whatever the UFS has is read. */
 void remote_reader_take_any_version(struct remote_reader *reader);
 

@@ -30,6 +30,8 @@ struct remote_reader {
     const struct alx_status *status;
     enum alx_read_type read_type;
     _Atomic bool any_version;
+    _Atomic bool has_first; /* remote_reader_begin() has read @first, and nobody else yet */
+    uint8_t first;          /* of the file's bytes; a stream has the next ones */
     pthread_mutex_t lock;
     pthread_cond_t moved; /* a stream is no longer busy */
     struct block_stream streams[STREAMS_MAX];

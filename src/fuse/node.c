@@ -331,7 +331,7 @@ static bool take_status(struct node *node, const struct alx_status *status)
                    old->completed != status->completed;
 
     if (old != NULL && status->length_bytes < old->length_bytes) {
-        node->shrunk = true;
+        node->resized = true;
     }
     node->lengthened = is_lengthened(node, status);
     if (old != NULL && status->length_bytes != old->length_bytes) {
@@ -383,7 +383,7 @@ static bool is_within(int64_t time_ns, int64_t ns)
 
 bool node_is_unsettled(const struct node *node)
 {
-    return node->writer != NULL || node->shrunk ||
+    return node->writer != NULL || node->resized ||
            (node->status != NULL && is_within(node->status->change_time_ns, NODE_UNSETTLED_NS));
 }
 

@@ -63,11 +63,11 @@ struct node {
     /* What the kernel's page cache has of the inode: pages of this file alone (open_file.h). 0: nobody knows. */
     int64_t pages_id;
     unsigned pages_turn; /* how often that ended: node_disown_pages() */
-    uint32_t
-        pages;    /* which of the first 32 (NODE_PAGE_BYTES) it has read since, of node->file_id */
+    /* Which of the first 32 (NODE_PAGE_BYTES) it has read since, of node->file_id; and whether it has read any. */
+    uint32_t pages;
+    bool has_pages;
     bool fetched; /* for a reader who is still to come (ahead.h); the status names no worker yet */
     bool lengthened;       /* by others, and the kernel may not have taken that: op_tell_length() */
-    bool has_pages;        /* something was */
     bool granted;          /* it was opened for reading since its owner, mode or ACL changed */
     uint64_t presence;     /* of the content that was, alx_file_presence() */
     uint64_t kept_version; /* mount.kernel_opens: page_version when pages were last dropped */
@@ -81,7 +81,8 @@ struct node {
     _Atomic bool unlinked;
     _Atomic bool
         displaced; /* others have removed, moved or replaced the file while this mount wrote it */
-    _Atomic bool shrunk;    /* the kernel has only heard of a greater length */
+    /* The kernel has only heard of a greater length; or of a smaller one, which is of another content. */
+    _Atomic bool resized;
     _Atomic bool name_kept; /* the kernel may remember the name for a while */
     /* The length with which this mount last completed the file; -1: ask the master. For programs
      * that have it open when its name is gone. */

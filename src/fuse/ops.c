@@ -288,6 +288,7 @@ enum alx_code op_take_status(struct mount *mount, struct node *node,
              (node->passthrough_opens + node->plain_opens > 0 || node->gone ||
               node->changed_ns > asked_ns || mount->kernel_opens);
     if (unseen) {
+        node->resized = node->resized || (!grows && status->length_bytes > node->told_bytes);
         node_changed(node, status);
         open_files_forget(mount->opens, node);
     } else if (!own && !parted && node_update(mount->nodes, node, status, asked_ns)) {

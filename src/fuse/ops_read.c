@@ -522,8 +522,9 @@ static void read_by_node(fuse_req_t request, struct mount *mount, struct node *n
         reply_node_failed(request, OP_read, &err);
         return;
     }
-    if (node->shrunk) {
-        /* It would take the end of a short answer for zeros. After this it asks for the attributes. */
+    if (node->resized) {
+        /* It would fill a short answer with zeros, or end a longer file at its old length. After this it asks for the
+         * attributes. */
         (void)session_forget_attributes(mount->session, node_ino(mount->nodes, node));
         reply_errno(request, OP_read, ESTALE);
         open_files_release(mount->opens, file, mode);

@@ -159,7 +159,7 @@ void fill_entry(struct mount *mount, struct node *node, const struct alx_status 
         node->name_kept = true;
     }
     fill_stat(mount, node, status, &out->attr);
-    node->shrunk = false;
+    node->resized = false;
 }
 
 void reply_entry(fuse_req_t request, struct node *node, const struct alx_status *status)
@@ -181,7 +181,7 @@ void reply_attributes(fuse_req_t request, struct node *node, const struct alx_st
 
     fill_stat(mount, node, status, &attributes);
     add_appended(mount, node, &attributes);
-    node->shrunk = false;
+    node->resized = false;
     (void)fuse_reply_attr(request, &attributes,
                           first ? 0
                                 : (double)attr_timeout_ns(mount, node, status) / (double)NS_PER_S);

@@ -77,7 +77,7 @@ def test_what_a_command_finds_changed_in_the_store_is_seen_by_mounts(node):
             assert look_at(mount.point / "d/f") == (len(content(number)), content(number))
 
 
-@pytest.mark.parametrize("reader", ["passthrough", "no_passthrough"])
+@pytest.mark.parametrize("reader", ["passthrough", "no_passthrough", "no_short_circuit"])
 def test_what_was_changed_in_the_store_is_read_whole(node, reader):
     with mounted(node, **READERS[reader]) as mount:
         for number in range(12):
@@ -89,25 +89,6 @@ def test_what_was_changed_in_the_store_is_read_whole(node, reader):
                     mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as memory:
                 assert bytes(memory) == content(number + 1)
                 assert file.read() == content(number + 1)
-
-
-def test_what_was_changed_in_the_store_is_read_whole_without_a_local_worker(node):
-    """The first read finds out: what fstat(2) said before is old. A file that is shorter is to be opened
-    again."""
-    with mounted(node, **READERS["no_short_circuit"]) as mount:
-        for number in range(6):
-            name = f"f{number}"
-            (node.ufs / name).write_bytes(content(number))
-            assert (mount.point / name).stat().st_size == len(content(number))
-            (node.ufs / name).write_bytes(content(number + 1))
-            with open(mount.point / name, "rb") as file:
-                if len(content(number + 1)) < len(content(number)):
-                    with pytest.raises(OSError, match=os.strerror(errno.ESTALE)):
-                        file.read()
-                else:
-                    assert file.read() == content(number + 1)
-                    assert os.fstat(file.fileno()).st_size == len(content(number + 1))
-            assert look_at(mount.point / name) == (len(content(number + 1)), content(number + 1))
 
 
 def names(folder):
@@ -216,25 +197,27 @@ def test_unlink_removes_no_directory_that_another_mount_has_made(node):
 OLD, NEW = b"o" * 5000, b"n" * 20000
 
 
-def poll(root, state):
+def poll(root, state, wrong):
     """Reads the file that the state names, until that is negative. An odd state: its change has succeeded."""
     while (now := state.value) >= 0:
         try:
             found = (root / str(now // 2)).read_bytes()
         except OSError as error:
-            assert error.errno in (errno.ENOENT, errno.ESTALE)
-            continue
-        assert b"\0" not in found
-        assert now % 2 == 0 or found == NEW
+            if error.errno in (errno.ENOENT, errno.ESTALE):
+                continue
+            found = error
+        if isinstance(found, OSError) or b"\0" in found or (now % 2 == 1 and found != NEW):
+            wrong.put(f"state {now}: {found!r:.100}")
+            return
 
 
 @pytest.mark.parametrize("change, where", [("removed", "there"), ("renamed", "there"), ("rewritten", "here")])
 def test_who_opens_a_file_all_the_time_sees_its_change_and_no_zeros(node, change, where):
     """Several at once, so that one is just opening it, or waits for a page, when it changes."""
     with writer_and_reader(node) as (here, there):
-        state = multiprocessing.RawValue("q", 0)
+        state, wrong = multiprocessing.RawValue("q", 0), multiprocessing.SimpleQueue()
         readers = [multiprocessing.get_context("fork").Process(
-            target=poll, args=(here if where == "here" else there, state)) for _ in range(3)]
+            target=poll, args=(here if where == "here" else there, state, wrong)) for _ in range(3)]
         for reader in readers:
             reader.start()
         try:
@@ -255,31 +238,58 @@ def test_who_opens_a_file_all_the_time_sees_its_change_and_no_zeros(node, change
             state.value = -1
             for reader in readers:
                 reader.join()
+        assert wrong.empty(), wrong.get()
         assert [reader.exitcode for reader in readers] == [0] * 3
+
+
+def sent(path, to):
+    """sendfile(2) goes by the length that the kernel has."""
+    file = os.open(path, os.O_RDONLY)  # open() would ask for it
+    try:
+        with open(to, "wb") as copy:
+            while os.sendfile(copy.fileno(), file, None, 1 << 20):
+                pass
+    finally:
+        os.close(file)
+    return to.read_bytes()
+
+
+def test_a_file_that_is_longer_in_the_store_by_now_is_never_cut(node):
+    """Where the kernel opens files by itself, the first read finds out. Then it is to be tried again."""
+    elsewhere = READERS["no_short_circuit"]
+    for kind, how in enumerate((elsewhere, {"options": ["ro"]}, {"options": ["ro"], **elsewhere})):
+        with mounted(node, **how) as mount:
+            for old, new in ((10, 20), (10, 50000), (2000000, 3000000)):
+                path = mount.point / f"f{kind}-{old}-{new}"
+                (node.ufs / path.name).write_bytes(b"o" * old)
+                assert path.stat().st_size == old
+                (node.ufs / path.name).write_bytes(b"n" * new)
+                if "options" in how:
+                    with pytest.raises(OSError, match=os.strerror(errno.ESTALE)):
+                        sent(path, node.directory / "copy")
+                    assert path.stat().st_size == new
+                assert sent(path, node.directory / "copy") == b"n" * new
 
 
 @pytest.mark.parametrize("reader", ["passthrough", "no_short_circuit"])
 def test_who_never_asks_for_the_length_gets_all_of_a_longer_file(node, reader):
-    """sendfile(2) goes by the length that the kernel has."""
     with writer_and_reader(node, reader) as (here, there):
         for name, flags, longer in (("rewritten", "wb", NEW), ("appended", "ab", OLD + NEW)):
             (here / name).write_bytes(OLD)
             look_at(there / name)
             with open(here / name, flags) as file:
                 file.write(NEW)
-            file = os.open(there / name, os.O_RDONLY)
-            with open(node.directory / name, "wb") as copy:
-                while os.sendfile(copy.fileno(), file, None, 1 << 20):
-                    pass
-            os.close(file)
-            assert (node.directory / name).read_bytes() == longer
+            assert sent(there / name, node.directory / name) == longer
 
 
 def test_a_rewriting_that_finds_no_room_leaves_no_unfinished_file(make_node):
-    node = make_node({"alluxio.worker.ramdisk.size": "16MB"}).start()  # less than a block
+    node = make_node({"alluxio.worker.ramdisk.size": "4MB",  # less than a block
+                      "alluxio.worker.free.space.timeout": "200ms"}).start()
     (node.ufs / "f").write_bytes(OLD)
     with mounted(node, properties=["alluxio.user.short.circuit.enabled=false",
                                    "alluxio.user.file.writetype.default=MUST_CACHE"]) as mount:
+        (mount.point / "f").write_bytes(NEW)  # room is counted by what is written
+        assert (mount.point / "f").read_bytes() == NEW
         with pytest.raises(OSError, match="No space"):
-            (mount.point / "f").write_bytes(NEW)
+            (mount.point / "f").write_bytes(bytes(5 << 20))
         wait_until(lambda: "completed=true" in node.alluxio("fs", "stat", "/f").stdout, "it is complete")

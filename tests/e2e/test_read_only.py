@@ -254,7 +254,7 @@ def test_it_ends_while_the_master_is_away(node):
 
 
 def test_what_was_changed_in_the_store_is_read_whole(node):
-    """The first read finds out, as nobody asks at open(2). A file that is shorter is to be read again."""
+    """The first read finds out, as nobody asks at open(2). A file of another length is to be read again."""
     with mounted(node, options=["ro"]) as mount:
         for number, (old, new) in enumerate(((10, 50000), (50000, 10), (50000, 50000))):
             path = mount.point / f"f{number}"
@@ -262,7 +262,7 @@ def test_what_was_changed_in_the_store_is_read_whole(node):
             assert path.stat().st_size == old
             (node.ufs / path.name).write_bytes(b"n" * new)
             with open(path, "rb") as file:
-                if new < old:
+                if new != old:
                     with pytest.raises(OSError, match=os.strerror(errno.ESTALE)):
                         file.read()
                     file.seek(0)

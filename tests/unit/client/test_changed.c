@@ -4,7 +4,7 @@
 
 #include "client_fixture.h"
 
-#define LENGTH 70000u
+#define LENGTH 1100000u /* a shorter file is on its way when it has been opened */
 
 static struct fixture fixture;
 

@@ -319,12 +319,13 @@ static void chunks_of_every_size_are_put_together(void **state)
 static void check_told(_Atomic unsigned *trouble, struct fixture *fixture, size_t length,
                        const char *what)
 {
-    struct alx_file *file = open_file(fixture, "/f");
+    struct alx_file *file;
     uint8_t *data = malloc(length);
     size_t got;
     struct alx_error err;
 
     atomic_store(trouble, 1000);
+    file = open_file(fixture, "/f");
     assert_int_equal(alx_file_pread(file, data, length, 0, &got, &err), ALX_INTERNAL);
     if (strstr(err.message, what) == NULL || strstr(err.message, "/f: worker ") == NULL) {
         fail_msg("%s: not told so: %s", what, err.message);
@@ -588,7 +589,7 @@ static void a_silent_stream_ends_with_the_readers_time(void **state)
     (void)state;
     options.extra = extra;
     fixture = fixture_start(&options);
-    fake_cluster_add_file(fixture.cluster, "/f", MIB, 3);
+    fake_cluster_add_file(fixture.cluster, "/f", 2 * MIB, 3); /* not sent until it is read */
     file = open_file(&fixture, "/f");
     atomic_store(&fixture.trouble->reads_stall, 1000);
     assert_int_equal(alx_file_pread(file, data, MIB, 0, &got, &err), ALX_DEADLINE_EXCEEDED);
@@ -606,7 +607,7 @@ static void a_silent_stream_ends_with_an_interrupt(void **state)
     struct alx_error err;
 
     (void)state;
-    fake_cluster_add_file(fixture.cluster, "/f", MIB, 3);
+    fake_cluster_add_file(fixture.cluster, "/f", 2 * MIB, 3); /* not sent until it is read */
     file = open_file(&fixture, "/f");
     alx_fs_set_interrupt(fixture.fs, is_interrupted);
     for (unsigned i = 0; i < 2; i++) {

@@ -201,7 +201,7 @@ static void a_slow_read_is_logged(void **state)
     (void)snprintf(path, sizeof(path), "%s/log", fake_cluster_directory(fixture.cluster));
     assert_ok(log_open(path, LOG_LEVEL_INFO, &err), err);
     fake_cluster_add_file(fixture.cluster, "/f", sizeof(data), 3);
-    assert_ok(alx_file_open(fixture.fs, "/f", NULL, ALX_READ_DEFAULT, &file, &err), err);
+    assert_ok(alx_file_open(fixture.fs, "/f", NULL, ALX_READ_NO_CACHE, &file, &err), err);
     atomic_store(&fixture.trouble->reads_silent, 1000);
     for (unsigned i = 0; !log_has(path, "event=slow_answer call=ReadBlock"); i++) {
         assert_in_range(i, 0, 100); /* a busy machine may take the time for something else */
