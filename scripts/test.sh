@@ -4,7 +4,7 @@
 #   release   the unit tests and, with real daemons and mounts, the end-to-end tests
 #   asan      the unit tests and some end-to-end tests under AddressSanitizer and
 #             UndefinedBehaviorSanitizer
-#   tsan      the same under ThreadSanitizer
+#   tsan      the same under ThreadSanitizer; the twenty longest programs of unit tests only with "all"
 #   fuzz      each fuzzer for FUZZ_SECONDS (default 5) over its corpus
 #   java      the unmodified Alluxio 2.9.3 client and shell, and Hadoop's contract tests (fetched by
 #             Maven), against a node
@@ -82,9 +82,10 @@ run_ctest() { # KIND LOG ARGS...
 }
 
 unit() { # KIND
-    local start=$SECONDS result
+    local start=$SECONDS result which=()
+    [ "$1" != tsan ] || [ -n "$all" ] || which=(--label-exclude long)
     # More at a time than there are cores: many wait.
-    run_ctest "$1" "unit-$1" -j $((cores * 4)) ||
+    run_ctest "$1" "unit-$1" -j $((cores * 4)) "${which[@]}" ||
         run_ctest "$1" "unit-$1-again" -j 1 --rerun-failed
     result=$(tally "$logs/unit-$1.xml") || result='0 1 0'
     # shellcheck disable=SC2086 # three numbers

@@ -130,10 +130,12 @@ if(TARGET alx_client AND TARGET alx_fuse)
 endif()
 
 # Those that take longest begin first, so that the others run beside them.
-foreach(slow unit/client/test_data unit/fuse/test_mount unit/master/test_far_disk unit/master/test_journal
-        unit/master/test_journal_alone unit/master/test_journal_cluster unit/master/test_journal_copy unit/master/test_namespace
-        unit/master/test_namespace_replay unit/master/test_state_crash unit/worker/test_store)
-    if(TEST ${slow})
-        set_tests_properties(${slow} PROPERTIES COST 100)
+foreach(slow client/test_data client/test_namespace client/test_on_disk fuse/test_mount master/test_copy_job
+        master/test_far_disk master/test_fs_store master/test_journal master/test_journal_alone
+        master/test_journal_cluster master/test_journal_copy master/test_metastore master/test_metastore_rocks
+        master/test_namespace master/test_namespace_replay master/test_state_crash master/test_watchers
+        ufs/test_trees ufs/test_ufs_suite worker/test_store worker/test_worker)
+    if(TEST unit/${slow})
+        set_tests_properties(unit/${slow} PROPERTIES COST 100 LABELS long)
     endif()
 endforeach()

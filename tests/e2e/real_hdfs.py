@@ -1,5 +1,6 @@
 """A real HDFS with two name nodes, and HttpFS, in one JVM (tests/java/hdfs/src/HdfsCluster.java)."""
 
+import os
 import subprocess
 import tempfile
 import urllib.parse
@@ -11,6 +12,8 @@ TARGET = JAVA / "target/hdfs"
 # Short pages, so that few names make several. Data nodes look for the active name node more often.
 SETTINGS = ["dfs.ls.limit=40", "dfs.client.failover.sleep.base.millis=100",
             "dfs.client.failover.sleep.max.millis=500"]
+# Thousands of calls go to it, one after the other. Beside many other tests each would wait for its turn on a processor.
+AHEAD = ["nice", "-n", "-10"] if os.geteuid() == 0 else []
 LOGGING = """log4j.rootLogger=WARN,A
 log4j.appender.A=org.apache.log4j.ConsoleAppender
 log4j.appender.A.target=System.err
@@ -44,7 +47,7 @@ class Hdfs:
             (self.site.parent / name).write_text(LOGGING)
         with open(self.home / "output", "w", encoding="utf-8") as output:
             self.process = subprocess.Popen(
-                ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx384m", "--add-opens",
+                [*AHEAD, "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx384m", "--add-opens",
                  "java.base/java.lang=ALL-UNNAMED", "-cp", f"{self.site.parent}:{TARGET}/hdfs-1.jar:{TARGET}/lib/*",
                  "HdfsCluster", str(self.home), "2", *SETTINGS],
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=output, text=True)

@@ -147,7 +147,7 @@ def test_a_new_journal_begins_with_a_backup(master_node):
     assert local.startswith(f"{node.directory}/saved/alluxio-backup-")
     refused = node.alluxio("fsadmin", "backup", "s3://nobucket/x", check=False)
     assert refused.returncode == 255 and "needs an absolute path in the root UFS" in refused.stdout
-    node.alluxio("fs", "mkdir", "/later")
+    node.alluxio("fs", "-Dalluxio.user.file.writetype.default=MUST_CACHE", "mkdir", "/later")
     node.master.stop()
     (node.ufs / "a/b/f7").write_text("changed since")
 

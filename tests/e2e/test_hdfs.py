@@ -11,7 +11,7 @@ import pytest
 
 from conftest import binaries, random_bytes, wait_until
 from mounts import mounted, needs_fuse
-from real_hdfs import Hdfs, build
+from real_hdfs import AHEAD, Hdfs, build
 
 pytestmark = [pytest.mark.xdist_group("hdfs"),
               pytest.mark.skipif(shutil.which("mvn") is None or shutil.which("javac") is None,
@@ -53,7 +53,7 @@ def test_it_does_what_every_store_does(hdfs, kind):
     address = hdfs.httpfs if kind == "httpfs" else hdfs.webhdfs[0]
     hdfs.ask("PUT", f"/suite/{kind}", "op=MKDIRS")
     for _ in range(3):
-        done = subprocess.run([binaries().parent / "tests/ufs_test_ufs_suite", "--few",
+        done = subprocess.run([*AHEAD, binaries().parent / "tests/ufs_test_ufs_suite", "--few",
                                f"{kind}://{address}/suite/{kind}"], stderr=subprocess.PIPE, text=True, check=False)
         print(done.stderr)
         # A loaded machine may give the JVM no time for 15 s: then the store counts as away, as it should.
