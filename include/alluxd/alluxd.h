@@ -527,7 +527,7 @@ struct alx_existing {
      * alone (struct alx_status). */
     bool unfinished;
     bool grows; /* the new content begins with all of its own */
-    /* alx_file_grow(): what follows it could be put behind a newer content as well. So ABORTED (ESTALE), too, when others
+    /* alx_file_complete_for(): what follows it could be put behind a newer content as well. So ABORTED (ESTALE), too, when others
      * have changed it in the under file system. */
     bool joins;
 };
@@ -538,12 +538,12 @@ struct alx_existing {
 ALX_MUST_USE enum alx_code alx_file_put_in_place(struct alx_file *file, const char *to,
                                                  const struct alx_existing *existing,
                                                  struct alx_error *err);
-/* Writing: both at once, where the file is written through, begins with all of @existing (alx_file_continue()), and the
- * under file system can put what follows at the end of what it has of that. Then it gets nothing else, however long the
- * file is. *out_done false: nothing was done, so do the two, which send all of it. */
-ALX_MUST_USE enum alx_code alx_file_grow(struct alx_file *file, const char *to,
-                                         const struct alx_existing *existing, bool *out_done,
-                                         struct alx_error *err);
+/* Writing: alx_file_complete(), and where the master can do both at once also alx_file_put_in_place(). *out_placed false:
+ * that is still to be done. A store that can append is sent only what is new of a file that is written through, and begins
+ * with all of @existing (alx_file_continue()). */
+ALX_MUST_USE enum alx_code alx_file_complete_for(struct alx_file *file, const char *to,
+                                                 const struct alx_existing *existing,
+                                                 bool *out_placed, struct alx_error *err);
 /* Others replace the file at @path all the time by new contents, so that ours come too late (ESTALE). Wait until
  * nobody else may do that: for @ms from now on, or until alx_file_put_in_place(). */
 ALX_MUST_USE enum alx_code alx_fs_take_turn(struct alx_fs *fs, const char *path, uint32_t ms,

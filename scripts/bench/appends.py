@@ -1,29 +1,57 @@
 #!/usr/bin/python3
 """appends.py DIR [MIB]...: append 100 bytes to a file of each size (1, 64 and 1,024 MiB) in DIR, 20
 times, and print the milliseconds from open(2) to the end of close(2): the shortest, the median and
-the longest."""
+the longest. Beside it, in turn: the same with fdatasync(2) to a file in the working directory.
+
+An append wakes some twenty threads, one after the other. On a virtual machine each may wait until the host gives a
+sleeping processor back. So the last figure says how much of the time in which a processor was wanted the host kept it."""
 
 import os
 import sys
+import tempfile
 import time
 
 TIMES = 20
 PAUSE_S = 0.2
 
-path = f"{sys.argv[1]}/appends-{os.getpid()}"
-piece = os.urandom(1 << 20)
-for mib in [int(size) for size in sys.argv[2:]] or [1, 64, 1024]:
+
+def append(path, syncs):
+    time.sleep(PAUSE_S / 2)
+    start = time.monotonic()
+    file = os.open(path, os.O_WRONLY | os.O_APPEND)
+    os.write(file, b"x" * 100)
+    if syncs:
+        os.fdatasync(file)
+    os.close(file)
+    return 1000 * (time.monotonic() - start)
+
+
+def ticks():
+    """Those in which a processor was wanted, and those of them that the host has stolen."""
+    with open("/proc/stat", encoding="ascii") as file:
+        user, nice, system, _, _, irq, soft_irq, stolen = map(int, file.readline().split()[1:9])
+    return user + nice + system + irq + soft_irq + stolen, stolen
+
+
+def figures(took):
+    return f"{min(took):.1f}, {sorted(took)[TIMES // 2]:.1f}, {max(took):.1f} ms"
+
+
+def measure(path, mib):
+    piece = os.urandom(1 << 20)
     with open(path, "wb") as file:
         for _ in range(mib):
             file.write(piece)
-    took = []
-    for _ in range(TIMES):
-        time.sleep(PAUSE_S)
-        start = time.monotonic()
-        file = os.open(path, os.O_WRONLY | os.O_APPEND)
-        os.write(file, b"x" * 100)
-        os.close(file)
-        took.append(1000 * (time.monotonic() - start))
+    before = ticks()
+    with tempfile.NamedTemporaryFile(dir=".") as local:
+        ours, native = zip(*[(append(path, False), append(local.name, True)) for _ in range(TIMES)])
     assert os.stat(path).st_size == (mib << 20) + TIMES * 100
-    print(f"{mib} MiB: {min(took):.1f}, {sorted(took)[TIMES // 2]:.1f}, {max(took):.1f} ms")
+    wanted, stolen = (now - then for now, then in zip(ticks(), before))
+    print(f"{mib} MiB: {figures(ours)}; local disk, synced: {figures(native)}; stolen: {stolen / max(wanted, 1):.0%}")
     os.unlink(path)
+
+
+if len(sys.argv) < 2 or sys.argv[1].startswith("-"):
+    sys.exit(__doc__)
+for size in sys.argv[2:] or [1, 64, 1024]:
+    measure(f"{sys.argv[1]}/appends-{os.getpid()}", int(size))

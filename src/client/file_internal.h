@@ -26,7 +26,8 @@ struct alx_file {
     struct alx_file *continued; /* alx_file_continue() */
     /* Reading: which file gives the bytes; see the diagram in file.c. */
     _Atomic(struct alx_file *) settled;
-    _Atomic int copy_fd;       /* reading: all of it, on this host's own disk; -1: none */
+    _Atomic int copy_fd; /* reading: all of it, on this host's own disk; -1: none */
+    bool stands_in;      /* writing: the master was asked to put it in the place of another file */
     struct made_file *made;    /* not NULL: the master may not have been told of it */
     struct writer_times times; /* writing: to have at the end */
     bool rewrites;             /* what was there before is to stay when this fails */

@@ -97,6 +97,9 @@ static void remove_path(struct alx_file *file)
     for (unsigned i = 0; code == ALX_NOT_FOUND && i < MOVES_MAX &&
                          fs_file_place(file->fs, file->status->file_id, path, path) != FS_FILE_GONE;
          i++) {
+        if (file->stands_in && strcmp(path_name(path), path_name(file->status->path)) != 0) {
+            break; /* it has taken the other one's place, though nobody heard that */
+        }
         code = remove_at(file, path, &error);
     }
     fs_clean_up(false);
@@ -547,6 +550,7 @@ static enum alx_code put_in_place(struct alx_file *file, const char *to,
     char from_now[PATH_BUFFER_BYTES], to_now[PATH_BUFFER_BYTES];
     enum alx_code code;
 
+    file->stands_in = true;
     renaming->how = ALX_RENAME_REPLACE;
     code = fs_change_name(file->fs, file->status->path, to, renaming, err);
 
@@ -574,16 +578,17 @@ enum alx_code alx_file_put_in_place(struct alx_file *file, const char *to,
     return put_in_place(file, to, &renaming, err);
 }
 
-enum alx_code alx_file_grow(struct alx_file *file, const char *to,
-                            const struct alx_existing *existing, bool *out_done,
-                            struct alx_error *err)
+/* Where the file is written through and begins with all of @existing, the store may put what follows at the end of what
+ * it has. Then it gets nothing else, however long the file is. */
+static enum alx_code grow(struct alx_file *file, const char *to,
+                          const struct alx_existing *existing, bool *out_done,
+                          struct alx_error *err)
 {
     struct fs_renaming renaming = {.existing = *existing};
     void *rest = NULL;
-    enum alx_code code = check_writing(file, err);
+    enum alx_code code = ALX_OK;
 
-    *out_done = false;
-    if (code == ALX_OK && file->continued != NULL && !existing->unfinished &&
+    if (file->continued != NULL && !existing->unfinished &&
         file->continued->status->file_id == existing->file_id) {
         code =
             writer_read_new(file->writer, &rest, &renaming.rest_bytes, &renaming.written_ms, err);
@@ -607,6 +612,26 @@ enum alx_code alx_file_grow(struct alx_file *file, const char *to,
     }
     alx_error_clear(err);
     return ALX_OK;
+}
+
+enum alx_code alx_file_complete_for(struct alx_file *file, const char *to,
+                                    const struct alx_existing *existing, bool *out_placed,
+                                    struct alx_error *err)
+{
+    struct writer_placing placing = {.to = to, .existing = existing};
+    enum alx_code code = check_writing(file, err);
+
+    *out_placed = false;
+    file->stands_in = true;
+    code = code == ALX_OK ? grow(file, to, existing, out_placed, err) : code;
+    if (code != ALX_OK || *out_placed) {
+        return code;
+    }
+    writer_place_at_end(file->writer, existing->file_id != 0 ? &placing : NULL);
+    code = alx_file_complete(file, err);
+    writer_place_at_end(file->writer, NULL);
+    *out_placed = placing.done;
+    return code;
 }
 
 enum alx_code alx_file_close(struct alx_file *file, struct alx_error *err)

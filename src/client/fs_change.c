@@ -247,7 +247,9 @@ static enum alx_code rename_replace(struct alx_fs *fs, char *from, char *to,
     const struct alx_existing *existing = &renaming->existing;
     Alluxd__Posix__RenameReplacePRequest request = ALLUXD__POSIX__RENAME_REPLACE_PREQUEST__INIT;
     Alluxd__Posix__GrowFilePRequest growing = ALLUXD__POSIX__GROW_FILE_PREQUEST__INIT;
-    bool grows = renaming->rest != NULL;
+    Alluxd__Posix__CommitInPlacePRequest committing = ALLUXD__POSIX__COMMIT_IN_PLACE_PREQUEST__INIT;
+    const char *method = POSIX_SERVICE "RenameReplace";
+    ProtobufCMessage *message = &request.base;
     Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(fs);
     enum alx_code code;
 
@@ -261,17 +263,25 @@ static enum alx_code rename_replace(struct alx_fs *fs, char *from, char *to,
     request.existing_id = existing->file_id;
     request.has_existing_unfinished = request.existing_unfinished = existing->unfinished;
     request.has_grows = request.grows = existing->grows;
-    growing.rename = &request;
-    growing.has_existing_length = growing.has_data = true;
-    growing.has_compare = growing.compare = existing->joins;
-    growing.has_modification_time_ms = true;
-    growing.modification_time_ms = renaming->written_ms;
-    growing.existing_length = (int64_t)renaming->existing_bytes;
-    growing.data = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)renaming->rest,
-                                         .len = renaming->rest_bytes};
-    code = fs_call_only(fs, grows ? POSIX_SERVICE "GrowFile" : POSIX_SERVICE "RenameReplace",
-                        grows ? &growing.base : &request.base,
-                        &alluxd__posix__rename_replace_presponse__descriptor, err);
+    if (renaming->rest != NULL) {
+        growing.rename = &request;
+        growing.has_existing_length = growing.has_data = true;
+        growing.has_compare = growing.compare = existing->joins;
+        growing.has_modification_time_ms = true;
+        growing.modification_time_ms = renaming->written_ms;
+        growing.existing_length = (int64_t)renaming->existing_bytes;
+        growing.data = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)renaming->rest,
+                                             .len = renaming->rest_bytes};
+        method = POSIX_SERVICE "GrowFile";
+        message = &growing.base;
+    } else if (renaming->commit != NULL) {
+        committing.rename = &request;
+        committing.commit = renaming->commit;
+        method = POSIX_SERVICE "CommitInPlace";
+        message = &committing.base;
+    }
+    code = fs_call_only(fs, method, message, &alluxd__posix__rename_replace_presponse__descriptor,
+                        err);
     if (code == ALX_FAILED_PRECONDITION && err->posix == 0) {
         err->posix = ENOTEMPTY;
     } else if (code == ALX_ABORTED && err->posix == 0) {

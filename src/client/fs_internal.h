@@ -99,6 +99,8 @@ struct fs_renaming {
     size_t rest_bytes;
     uint64_t existing_bytes;
     int64_t written_ms; /* when that was written */
+    /* Not NULL: the file is not complete, and becomes so with this. */
+    Alluxd__Posix__CommitFilePRequest *commit;
     bool
         moved; /* by another client, so who remembers what lies at @to must hear of it, this client too */
 };

@@ -769,6 +769,11 @@ void writer_sync_at_end(struct writer *writer)
     writer->syncs = true;
 }
 
+void writer_place_at_end(struct writer *writer, struct writer_placing *placing)
+{
+    writer->placing = placing;
+}
+
 uint64_t writer_continued_bytes(const struct writer *writer)
 {
     return writer->old.length_bytes;

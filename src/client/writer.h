@@ -81,6 +81,14 @@ struct writer_times {
 };
 /* writer_complete() is to return when the content is on the disk, whatever the write type. */
 void writer_sync_at_end(struct writer *writer);
+/* Where it can, writer_complete() lets the file take the place of another by the same change. */
+struct writer_placing {
+    const char *to;
+    const struct alx_existing *existing;
+    bool done; /* set by writer_complete() */
+};
+/* @placing is borrowed until the next call; NULL: not any more. */
+void writer_place_at_end(struct writer *writer, struct writer_placing *placing);
 /* Finish the data and complete the file. The writer stays, for writer_free(). */
 ALX_MUST_USE enum alx_code writer_complete(struct writer *writer, const struct writer_times *times,
                                            struct alx_error *err);

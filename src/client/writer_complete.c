@@ -102,6 +102,25 @@ static enum alx_code send_commit(struct writer *writer, Alluxd__Posix__CommitFil
     return code;
 }
 
+/* Whatever the master refuses is left to the two calls that this one stands for. */
+static enum alx_code commit_in_place(struct writer *writer,
+                                     Alluxd__Posix__CommitFilePRequest *request,
+                                     struct alx_error *err)
+{
+    const struct fs_renaming renaming = {
+        .how = ALX_RENAME_REPLACE, .existing = *writer->placing->existing, .commit = request};
+    enum alx_code code =
+        fs_change_name(writer->fs, writer->status->path, writer->placing->to, &renaming, err);
+
+    writer->placing->done = code == ALX_OK;
+    if (code == ALX_OK || code == ALX_UNAVAILABLE || code == ALX_DEADLINE_EXCEEDED ||
+        code == ALX_CANCELLED) {
+        return code;
+    }
+    alx_error_clear(err);
+    return send_commit(writer, request, err);
+}
+
 /* Whole ms of the last write are precise enough, and smaller for the master to keep. */
 static void fill_times(const struct writer_times *times, const struct stat *written,
                        Alluxd__Posix__CommitFilePRequest *out)
@@ -156,7 +175,8 @@ static enum alx_code commit_file(struct writer *writer, const struct writer_time
         code = made_file_tell(writer->made, &request, &told, err);
     }
     if (code == ALX_OK && told) {
-        code = send_commit(writer, &request, err);
+        code = writer->placing != NULL ? commit_in_place(writer, &request, err)
+                                       : send_commit(writer, &request, err);
     }
     /* A worker that began anew before the master knew of the file has reported blocks that nobody
      * had heard of, and may have been told to delete them. */

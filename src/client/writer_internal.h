@@ -18,9 +18,10 @@ struct writer {
     struct alx_error error; /* sticky: code not ALX_OK once something failed */
     /* Of the private file. .conn NULL: it lies on this host's disk; and .fd -1: there is none. */
     struct lease lease;
-    struct lease_file lent; /* as it was asked for */
-    bool forgotten;         /* the worker was restarted, and has the private file no more */
-    bool syncs;             /* writer_sync_at_end() */
+    struct lease_file lent;         /* as it was asked for */
+    bool forgotten;                 /* the worker was restarted, and has the private file no more */
+    bool syncs;                     /* writer_sync_at_end() */
+    struct writer_placing *placing; /* writer_place_at_end() */
     /* Room on the worker, and what the private file takes of it at most. On the disk: how long it may be, and what was
      * written since the last look at the disk's room. */
     uint64_t reserved_bytes, taken_bytes;

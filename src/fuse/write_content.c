@@ -667,10 +667,8 @@ static enum alx_code complete_once(struct writer_handle *handle, bool *out_again
     if (keeps && !continues_old) {
         keep_private(handle, file);
     }
-    code = aside ? alx_file_grow(file, handle->path, &existing, &placed, err) : ALX_OK;
-    if (code == ALX_OK && !placed) {
-        code = alx_file_complete(file, err);
-    }
+    code = aside ? alx_file_complete_for(file, handle->path, &existing, &placed, err)
+                 : alx_file_complete(file, err);
     if (keeps && continues_old) {
         if (code != ALX_OK && (was_restarted(err) || can_complete_later(handle, err))) {
             struct alx_error ignored; /* then nothing is kept */

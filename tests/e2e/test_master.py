@@ -1296,6 +1296,26 @@ def test_a_file_is_committed_in_one_change(root):
     assert done.inAlluxioPercentage == 100
 
 
+def test_a_file_is_committed_and_takes_the_place_of_another_in_one_change(node, root):
+    def commit(to, existing_id, once):
+        root.call("PosixService", "CommitInPlace",
+                  rename={"path": "/new", "dst_path": to, "existing_id": existing_id, "operation_id": once},
+                  commit={"file_id": new.fileId, "length": 250, "worker_id": worker.id})
+    worker, once = FakeWorker(root).register(), operation()
+    create(root, "/f", 0, writeType=MUST_CACHE)
+    put(node, "/stored", "text")
+    new = create(root, "/new", blockSizeBytes=100, writeType=MUST_CACHE)
+    fails(grpc.StatusCode.ABORTED, commit, "/f", 1, operation())
+    fails(grpc.StatusCode.UNIMPLEMENTED, commit, "/stored", root.status("/stored").fileId, operation())
+    assert not root.status("/new").completed and (node.ufs / "stored").read_text() == "text"
+    old_id = root.status("/f").fileId
+    for _ in range(2):  # its writer may not have heard it
+        commit("/f", old_id, once)
+    done = root.status("/f")
+    assert (done.fileId, done.completed, done.length, done.inAlluxioPercentage) == (new.fileId, True, 250, 100)
+    assert names(root.list("/")) == ["f", "stored"]
+
+
 def test_a_file_that_others_remove_at_once_was_completed(root):
     """Its writer, who asks again since he has not heard it, would write it anew."""
     for call in (lambda info, once: root.call("PosixService", "CommitFile", file_id=info.fileId, length=0,

@@ -145,61 +145,72 @@ void fs_times_of_commit(const Alluxd__Posix__CommitFilePRequest *commit, int64_t
     out->change_ms = commit->times_set ? now_ms : out->modification_ms;
 }
 
+bool fs_commit_persists(const struct fs_call *call, const Alluxd__Posix__CommitFilePRequest *commit)
+{
+    return commit->async_persist && !fs_is_blacklisted(call);
+}
+
+void fs_fill_commit(const struct fs_call *call, const Alluxd__Posix__CommitFilePRequest *commit,
+                    int64_t now_ms, Alluxd__Journal__CompleteFile *out)
+{
+    bool later = fs_commit_persists(call, commit);
+    struct fs_times times;
+
+    alluxd__journal__complete_file__init(out);
+    out->has_file_id = out->has_length_bytes = 1;
+    out->file_id = (uint64_t)commit->file_id;
+    out->length_bytes = (uint64_t)commit->length;
+    fs_times_of_commit(commit, now_ms, &times);
+    out->has_modification_ms = out->has_modification_rest_ns = 1;
+    out->modification_ms = times.modification_ms;
+    out->modification_rest_ns = times.modification_rest_ns;
+    out->has_access_ms = out->has_access_rest_ns = 1;
+    out->access_ms = times.access_ms;
+    out->access_rest_ns = times.access_rest_ns;
+    out->has_change_ms = 1;
+    out->change_ms = times.change_ms;
+    out->has_unsent = out->unsent = commit->unsent;
+    if (later || commit->unsent) {
+        out->has_persistence = 1;
+        out->persistence = later ? ALLUXD__JOURNAL__PERSISTENCE__TO_BE_PERSISTED
+                                 : ALLUXD__JOURNAL__PERSISTENCE__NOT_PERSISTED;
+        out->has_persist_after_ms = commit->persist_wait_ms > 0;
+        out->persist_after_ms = now_ms + commit->persist_wait_ms;
+    }
+}
+
 static void propose_commit(struct fs_call *call)
 {
     const Alluxd__Posix__CommitFilePRequest *request = call->request;
     Alluxio__Grpc__File__FileSystemMasterCommonPOptions common =
         ALLUXIO__GRPC__FILE__FILE_SYSTEM_MASTER_COMMON_POPTIONS__INIT;
-    Alluxd__Journal__CompleteFile change = ALLUXD__JOURNAL__COMPLETE_FILE__INIT;
-    struct fs_times times;
+    Alluxd__Journal__CompleteFile change;
 
     common.operationid = request->operation_id;
     Alluxd__Journal__Command command =
         fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_COMPLETE_FILE, &common);
-    change.has_file_id = change.has_length_bytes = 1;
-    change.file_id = (uint64_t)request->file_id;
-    change.length_bytes = (uint64_t)request->length;
-    fs_times_of_commit(request, command.wall_ms, &times);
-    change.has_modification_ms = change.has_modification_rest_ns = 1;
-    change.modification_ms = times.modification_ms;
-    change.modification_rest_ns = times.modification_rest_ns;
-    change.has_access_ms = change.has_access_rest_ns = 1;
-    change.access_ms = times.access_ms;
-    change.access_rest_ns = times.access_rest_ns;
-    change.has_change_ms = 1;
-    change.change_ms = times.change_ms;
-    bool later = request->async_persist && !fs_is_blacklisted(call);
-
-    change.has_unsent = change.unsent = request->unsent;
-    if (later || request->unsent) {
-        change.has_persistence = 1;
-        change.persistence = later ? ALLUXD__JOURNAL__PERSISTENCE__TO_BE_PERSISTED
-                                   : ALLUXD__JOURNAL__PERSISTENCE__NOT_PERSISTED;
-        change.has_persist_after_ms = request->persist_wait_ms > 0;
-        change.persist_after_ms = command.wall_ms + request->persist_wait_ms;
-    }
+    fs_fill_commit(call, request, command.wall_ms, &change);
     command.complete_file = &change;
     fs_propose(call, &command, file_committed);
 }
 
-void fs_commit_file(struct fs_call *call)
+void fs_begin_commit(struct fs_call *call, const Alluxd__Posix__CommitFilePRequest *commit,
+                     const Alluxio__Grpc__File__FsOpPId *operation, struct fs_commit_steps steps)
 {
-    const Alluxd__Posix__CommitFilePRequest *request = call->request;
     struct master *master = call->master;
     struct inode_view inode = {0};
     char path[PATH_BUFFER_BYTES] = "";
     bool found, done;
 
-    if (fs_check_commit(call, request, request->file_id) != ALX_OK) {
+    if (fs_check_commit(call, commit, commit->file_id) != ALX_OK) {
         fs_fail(call);
         return;
     }
     namespace_rdlock(master->ns);
-    done =
-        request->operation_id != NULL &&
-        namespace_operation_done(master->ns, (uint64_t)request->operation_id->mostsignificantbits,
-                                 (uint64_t)request->operation_id->leastsignificantbits, NULL);
-    found = namespace_get(master->ns, (uint64_t)request->file_id, &inode) &&
+    done = operation != NULL &&
+           namespace_operation_done(master->ns, (uint64_t)operation->mostsignificantbits,
+                                    (uint64_t)operation->leastsignificantbits, NULL);
+    found = namespace_get(master->ns, (uint64_t)commit->file_id, &inode) &&
             namespace_path(master->ns, inode.id, path);
     if (found && !done) {
         struct namespace_lookup lookup;
@@ -208,11 +219,11 @@ void fs_commit_file(struct fs_call *call)
         found = call->path != NULL && fs_lookup(call, path, &lookup) == ALX_OK;
     } else if (!done) {
         (void)alx_fail(&call->err, ALX_NOT_FOUND, "file %" PRId64 " does not exist",
-                       request->file_id);
+                       commit->file_id);
     }
     namespace_rdunlock(master->ns);
     if (done) {
-        file_committed(call);
+        steps.repeated(call);
     } else if (!found) {
         fs_fail(call);
     } else if (inode.completed) {
@@ -221,9 +232,17 @@ void fs_commit_file(struct fs_call *call)
         fs_fail(call);
     } else {
         fs_locate_blocks(call,
-                         (struct fs_blocks){.commit = request,
-                                            .file_id = request->file_id,
+                         (struct fs_blocks){.commit = commit,
+                                            .file_id = commit->file_id,
                                             .block_bytes = inode.block_bytes},
-                         propose_commit);
+                         steps.next);
     }
+}
+
+void fs_commit_file(struct fs_call *call)
+{
+    const Alluxd__Posix__CommitFilePRequest *request = call->request;
+
+    fs_begin_commit(call, request, request->operation_id,
+                    (struct fs_commit_steps){.next = propose_commit, .repeated = file_committed});
 }

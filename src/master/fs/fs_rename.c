@@ -148,10 +148,13 @@ static enum alx_code look_target(struct fs_call *call, const struct inode_view *
     };
     /* The old content stays there until the new one is persisted: see apply_rename(). */
     enum persist_stage stage = persist_stage(call->master->persist, &target->inode);
+    bool later = source->persistence == INODE_TO_BE_PERSISTED ||
+                 (renaming->how.commit != NULL && fs_commit_persists(call, renaming->how.commit));
+
     renaming->persisting |= stage != PERSIST_NOT_BEGUN;
-    renaming->target_in_ufs = (inode_is_in_ufs(&target->inode) || stage == PERSIST_MAY_BE_DONE) &&
-                              (source->directory || source->link || inode_is_in_ufs(source) ||
-                               source->persistence != INODE_TO_BE_PERSISTED);
+    renaming->target_in_ufs =
+        (inode_is_in_ufs(&target->inode) || stage == PERSIST_MAY_BE_DONE) &&
+        (source->directory || source->link || inode_is_in_ufs(source) || !later);
     renaming->target_persistence = target->inode.persistence;
     renaming->target_found = true;
     renaming->replaced_id = target->inode.directory ? target->inode.id : 0;
@@ -171,7 +174,7 @@ static enum alx_code look(struct fs_call *call)
     if (code != ALX_OK) {
         return code;
     }
-    if (strcmp(call->path, renaming->to) == 0) {
+    if (strcmp(call->path, renaming->to) == 0 && renaming->how.commit == NULL) {
         renaming->nothing_to_do = true;
         return ALX_OK;
     }
@@ -183,6 +186,10 @@ static enum alx_code look(struct fs_call *call)
     }
     if (source.inode.mount_point || namespace_has_mount_below(call->master->ns, call->path)) {
         return mount_point(call, "a mount point lies there");
+    }
+    if (renaming->how.commit != NULL &&
+        (uint64_t)renaming->how.commit->file_id != source.inode.id) {
+        return alx_fail(&call->err, ALX_NOT_FOUND, "%.300s is another file by now", call->path);
     }
     renaming->id = source.inode.id;
     renaming->parent_id = source.inode.parent_id;
@@ -249,7 +256,11 @@ void rename_done(struct fs_call *call)
         fs_run_in(call, call->master->lists, persist_then_reply);
         return;
     }
-    if (renaming->how.persist) {
+    if (renaming->how.commit != NULL) {
+        fs_count(FS_FILES_COMPLETED, 1);
+    }
+    if (renaming->how.persist ||
+        (renaming->how.commit != NULL && renaming->how.commit->async_persist)) {
         persist_kick(call->master->persist);
     }
     fs_reply_empty(call);
@@ -290,9 +301,15 @@ Alluxd__Journal__Command rename_command(struct fs_call *call, Alluxd__Journal__R
 
 static void propose(struct fs_call *call)
 {
+    const struct renaming *renaming = call->state;
     Alluxd__Journal__Rename change = ALLUXD__JOURNAL__RENAME__INIT;
     Alluxd__Journal__Command command = rename_command(call, &change);
+    Alluxd__Journal__CompleteFile complete;
 
+    if (renaming->how.commit != NULL) {
+        fs_fill_commit(call, renaming->how.commit, command.wall_ms, &complete);
+        change.complete = &complete;
+    }
     fs_propose(call, &command, rename_done);
 }
 
@@ -732,6 +749,11 @@ static void target_fresh(struct fs_call *call)
         fs_when_told(call, fs_reply_empty);
     } else if (renaming->nothing_to_do) {
         fs_reply_empty(call);
+    } else if (in_ufs && renaming->how.commit != NULL) { /* the next leader could not do the rest */
+        (void)alx_fail(&call->err, ALX_UNIMPLEMENTED,
+                       "%.300s is in the under file system: complete its new content first",
+                       renaming->to);
+        fs_fail(call);
     } else if ((in_ufs || renaming->persisting) && !call->changing) {
         fs_change_alone(call, call->path, renaming->to, target_fresh);
     } else if (!begin_change(call, renaming)) {
@@ -793,29 +815,52 @@ void fs_rename(struct fs_call *call)
           how);
 }
 
+/* @how: with what @request does not say. */
 static void replace(struct fs_call *call, const Alluxd__Posix__RenameReplacePRequest *request,
-                    const struct fs_growth *growth)
+                    struct rename_how how)
 {
     Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common = message_new(
         call->arena, &alluxio__grpc__file__file_system_master_common_poptions__descriptor);
-    struct rename_how how = {.replace = true,
-                             .existing_id = (uint64_t)request->existing_id,
-                             .unfinished = request->existing_unfinished,
-                             .grows = request->grows,
-                             .growth = *growth};
 
     if (common == NULL) {
         fs_fail_memory(call);
         return;
     }
     common->operationid = request->operation_id;
+    how.replace = true;
+    how.existing_id = (uint64_t)request->existing_id;
+    how.unfinished = request->existing_unfinished;
+    how.grows = request->grows;
     how.growth.common = common;
     start(call, request->path, request->dst_path, common, how);
 }
 
 void fs_rename_replace(struct fs_call *call)
 {
-    replace(call, call->request, &(struct fs_growth){0});
+    replace(call, call->request, (struct rename_how){0});
+}
+
+static void replace_by_committed(struct fs_call *call)
+{
+    const Alluxd__Posix__CommitInPlacePRequest *request = call->request;
+
+    replace(call, request->rename, (struct rename_how){.commit = request->commit});
+}
+
+void fs_commit_in_place(struct fs_call *call)
+{
+    const Alluxd__Posix__CommitInPlacePRequest *request = call->request;
+
+    if (request->commit == NULL || request->rename == NULL || request->rename->existing_id == 0 ||
+        request->rename->existing_id == request->commit->file_id) {
+        (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT,
+                       "CommitInPlace needs a file, and another one that it replaces");
+        fs_fail(call);
+        return;
+    }
+    fs_begin_commit(
+        call, request->commit, request->rename->operation_id,
+        (struct fs_commit_steps){.next = replace_by_committed, .repeated = replace_by_committed});
 }
 
 void fs_grow_file(struct fs_call *call)
@@ -842,5 +887,5 @@ void fs_grow_file(struct fs_call *call)
         fs_fail(call);
         return;
     }
-    replace(call, request->rename, &growth);
+    replace(call, request->rename, (struct rename_how){.growth = growth});
 }

@@ -23,6 +23,8 @@ struct rename_how {
     bool unfinished;      /* its writer has not completed it, and can go on without it */
     bool persist;         /* what is not persisted is to be */
     bool grows;           /* it begins with all that the existing one has */
+    /* Not NULL: the source is not complete, and becomes so by the same change. */
+    const Alluxd__Posix__CommitFilePRequest *commit;
     struct fs_growth
         growth; /* with length_bytes: the source is not complete, and has this besides */
 };

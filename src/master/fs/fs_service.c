@@ -245,6 +245,8 @@ METHOD(SetTimes, alluxd__posix__set_times_prequest, fs_set_times, FS_SET_ATTRIBU
        "setAttribute")
 METHOD(RenameReplace, alluxd__posix__rename_replace_prequest, fs_rename_replace, FS_RENAME_OPS,
        "rename")
+METHOD(CommitInPlace, alluxd__posix__commit_in_place_prequest, fs_commit_in_place, FS_RENAME_OPS,
+       "rename")
 METHOD(GrowFile, alluxd__posix__grow_file_prequest, fs_grow_file, FS_RENAME_OPS, "rename")
 METHOD(TakeTurn, alluxd__posix__take_turn_prequest, fs_take_turn, FS_NO_METRIC, NULL)
 METHOD(RewriteFile, alluxd__posix__rewrite_file_prequest, fs_rewrite_file, FS_CREATE_FILE_OPS,
@@ -355,6 +357,7 @@ static const struct rpc_method methods[] = {
     POSIX(SetTimes),
     POSIX(RenameReplace),
     POSIX(GrowFile),
+    POSIX(CommitInPlace),
     POSIX(TakeTurn),
     POSIX(RewriteFile),
     POSIX(CommitFile),

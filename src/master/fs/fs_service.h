@@ -84,6 +84,19 @@ void fs_times_of_commit(const Alluxd__Posix__CommitFilePRequest *commit, int64_t
 /* Tell where its blocks lie, then go on with @next, maybe in a pool: before the file is complete, so
  * that whoever sees it complete can read it. */
 void fs_locate_blocks(struct fs_call *call, struct fs_blocks blocks, fs_step_fn next);
+/* Checks that the caller may complete the file, which becomes call->path, and tells where its blocks lie. Then it goes on
+ * with @next; with @repeated instead where the journal has done @operation (may be NULL) before. */
+struct fs_commit_steps {
+    fs_step_fn next, repeated;
+};
+void fs_begin_commit(struct fs_call *call, const Alluxd__Posix__CommitFilePRequest *commit,
+                     const Alluxio__Grpc__File__FsOpPId *operation, struct fs_commit_steps steps);
+/* Is the file at call->path to be persisted from then on? */
+bool fs_commit_persists(const struct fs_call *call,
+                        const Alluxd__Posix__CommitFilePRequest *commit);
+/* What the journal is to do for it, in a command of @now_ms. */
+void fs_fill_commit(const struct fs_call *call, const Alluxd__Posix__CommitFilePRequest *commit,
+                    int64_t now_ms, Alluxd__Journal__CompleteFile *out);
 /* call->path is never persisted by itself (alluxio.master.persistence.blacklist). */
 bool fs_is_blacklisted(const struct fs_call *call);
 /* fs_file.c */
@@ -113,6 +126,7 @@ void fs_remove(struct fs_call *call);
 void fs_rename(struct fs_call *call);
 void fs_rename_replace(struct fs_call *call);
 void fs_grow_file(struct fs_call *call);
+void fs_commit_in_place(struct fs_call *call);
 /* fs_rename_below.c: what is below a directory, complete and not persisted, becomes TO_BE_PERSISTED. Waits for the journal. */
 ALX_MUST_USE enum alx_code fs_persist_below(struct fs_call *call, uint64_t id);
 /* fs_attributes.c */

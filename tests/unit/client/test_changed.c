@@ -1,4 +1,4 @@
-/* Reading a file that others change in the UFS meanwhile. */
+/* Reading a file that others change in the UFS meanwhile; and a change of our own that nobody hears of. */
 #include <errno.h>
 #include <stdatomic.h>
 
@@ -114,6 +114,32 @@ static void what_was_persisted_since_is_read_from_the_ufs(void **state)
     fixture_stop(&fixture);
 }
 
+/* The old content is gone by then: whoever clears the new one away takes the file with it. */
+static void a_content_that_took_its_place_unheard_stays(void **state)
+{
+    static const char *const extra[] = {"alluxio.user.rpc.retry.max.duration=2s", NULL};
+    struct alx_create_options create = {.mode = -1, .write_type = ALX_WRITE_MUST_CACHE};
+    struct alx_status *status = NULL;
+    struct alx_file *file = NULL;
+    struct alx_error err;
+
+    (void)state;
+    fixture = fixture_start(&(struct fake_options){.extra = extra});
+    fake_cluster_add_file(fixture.cluster, "/f", 10, 1);
+    assert_ok(alx_file_create(fixture.fs, "/.new", &create, &file, &err), err);
+    assert_ok(alx_file_write(file, "new", 3, &err), err);
+    assert_ok(alx_file_complete(file, &err), err);
+    atomic_store(&fixture.trouble->lose_answers, 100000);
+    assert_int_not_equal(alx_file_put_in_place(file, "/f", &(struct alx_existing){0}, &err),
+                         ALX_OK);
+    atomic_store(&fixture.trouble->lose_answers, 0);
+    alx_file_cancel(file);
+    assert_ok(alx_fs_get_status(fixture.fs, "/f", -1, &status, &err), err);
+    assert_int_equal(status->length_bytes, 3);
+    alx_status_free(status);
+    fixture_stop(&fixture);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -121,6 +147,7 @@ int main(void)
         cmocka_unit_test(what_the_ufs_has_lost_is_told_as_that),
         cmocka_unit_test(what_others_have_replaced_by_a_longer_file_is_not_read_for_the_old),
         cmocka_unit_test(what_was_persisted_since_is_read_from_the_ufs),
+        cmocka_unit_test(a_content_that_took_its_place_unheard_stays),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
