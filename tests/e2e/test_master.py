@@ -1093,6 +1093,26 @@ def test_a_new_content_takes_the_place_of_its_file_alone(root):
     assert names(root.list("/")) == ["f"]
 
 
+def test_a_content_that_takes_its_place_in_the_ufs_meets_no_change_of_the_namespace_alone(node, root):
+    """What the UFS has replaced cannot be put back. So the journal would follow it, over the other change."""
+    for number in range(30):
+        path, stored, cached = (f"/{name}{number}" for name in "fsc")
+        put(node, stored, "text")
+        for each in (path, cached):
+            create(root, each, 0, writeType=MUST_CACHE)
+        existing_id = root.status(path).fileId
+        root.status(stored)
+        first = root.call_future("PosixService", "RenameReplace", path=stored, dst_path=path, existing_id=existing_id)
+        if number % 2:
+            other = root.call_future("PosixService", "RenameReplace", path=cached, dst_path=path,
+                                     existing_id=existing_id)
+        else:
+            other = root.call_future("FileSystemMasterClientService", "Remove", path=path)
+        codes = first.code(), other.code()
+        assert set(codes) <= {grpc.StatusCode.OK, grpc.StatusCode.ABORTED}, codes
+        assert (node.ufs / path[1:]).exists() == (number % 2 == 1 and codes[0] == grpc.StatusCode.OK)
+
+
 def test_changes_and_comparisons_at_once_lose_nothing(node, root):
     """Files move and go while others compare the same directories with the UFS all the time."""
     always = common(syncIntervalMs=ALWAYS_SYNC)

@@ -113,7 +113,6 @@ static enum alx_code look(struct fs_call *call, struct create *create, bool *out
         create->replaces = true;
         create->replaced_persistence = found.inode.persistence;
         create->replaced_in_ufs = inode_is_in_ufs(&found.inode) || stage == PERSIST_MAY_BE_DONE;
-        create->replaced_persisting = stage != PERSIST_NOT_BEGUN;
         code = fs_check_writable_mount(call, &found.mount, create->path);
         if (code == ALX_OK && create->rewrite) {
             code = fs_check_rewritable(call, &found.inode, create->path);
@@ -589,8 +588,7 @@ static void create_fresh(struct fs_call *call)
     code = repeated ? ALX_OK : look(call, create, &there);
     namespace_rdunlock(call->master->ns);
     bool replaces_persisted = create->replaces && create->replaced_in_ufs;
-    bool takes_turn =
-        create->through || replaces_persisted || (create->replaces && create->replaced_persisting);
+    bool takes_turn = create->through || create->replaces;
     struct delegation_change change = {.directory_id = create->parent_id,
                                        .client = client_of(create),
                                        .at_once = create->made != NULL};

@@ -29,7 +29,6 @@ struct create {
     bool replaces;       /* a file, which is so: */
     uint8_t replaced_persistence;
     bool replaced_in_ufs;
-    bool replaced_persisting; /* it may be coming there just now */
     bool parent_pinned;
     bool parent_listed; /* the namespace has all that the UFS has in it */
     Alluxd__Journal__Rare *parent_rare;

@@ -597,9 +597,11 @@ static bool is_in_ufs(const struct removal *removal)
     return removal->in_ufs && !removal->options->alluxioonly;
 }
 
+/* A file does wherever it lies: a new content of it may be taking its place in the UFS just now. */
 static bool takes_turn(const struct removal *removal)
 {
-    return (removal->in_ufs || removal->persisting) && !removal->options->alluxioonly;
+    return (removal->in_ufs || removal->persisting || !removal->directory) &&
+           !removal->options->alluxioonly;
 }
 
 static void remove_checked(struct fs_call *call)

@@ -740,6 +740,9 @@ static void target_fresh(struct fs_call *call)
     enum alx_code code = repeated ? ALX_OK : look(call);
     namespace_rdunlock(call->master->ns);
     bool in_ufs = renaming->source_in_ufs || renaming->source_left || renaming->target_in_ufs;
+    /* A file does wherever it lies: a new content of it may be taking its place in the UFS just now. That cannot be
+     * taken back, so the journal would have to follow it over this change. */
+    bool takes_turn = in_ufs || renaming->persisting || !renaming->directory;
 
     if (code == ALX_ABORTED && renaming->how.growth.begun && renaming->id != 0) {
         fs_run_on_mount(call, renaming->to, true, rename_find_grown);
@@ -754,7 +757,7 @@ static void target_fresh(struct fs_call *call)
                        "%.300s is in the under file system: complete its new content first",
                        renaming->to);
         fs_fail(call);
-    } else if ((in_ufs || renaming->persisting) && !call->changing) {
+    } else if (takes_turn && !call->changing) {
         fs_change_alone(call, call->path, renaming->to, target_fresh);
     } else if (!begin_change(call, renaming)) {
         return;
