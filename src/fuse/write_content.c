@@ -121,12 +121,15 @@ void writer_take_file(struct writer_handle *handle, struct alx_file *file)
     }
     if (node != NULL) {
         node_lock(handle->writers->nodes, node);
+        bool held = node_holds_since(handle->writers->nodes, node, handle->looked_ns);
+
         if (handle->temp_path == NULL) {
             node_changed(node, alx_file_status(file));
         } else { /* it takes over all but the id */
             node_changed(node, NULL);
             node->file_id = alx_file_status(file)->file_id;
         }
+        handle->begun_ns = held ? (uint64_t)node->changed_ns : 0;
         open_files_forget(handle->writers->opens, node);
         node_unlock(handle->writers->nodes, node);
     }

@@ -85,6 +85,8 @@ struct writer_handle {
     uint64_t own_bytes;
     enum writer_place place; /* as the master said at @looked_ns */
     uint64_t looked_ns;
+    uint64_t
+        begun_ns; /* node->changed_ns when @file was begun, if @place held until then; else 0 */
     pid_t opener; /* the first */
     bool shared;  /* others opened it for writing, too */
     bool empties; /* created, by who would as well have emptied a file that was there */

@@ -24,6 +24,7 @@
 #include "fuse/session.h"
 #include "fuse/write_internal.h"
 
+#define MOMENT_NS 50000000ull
 #define COPY_BYTES (1u << 20)
 #define BUSY_PAUSE_MS 100
 #define BUSY_MAX_MS 60000u
@@ -391,10 +392,17 @@ bool writer_is_merged(const struct writer_handle *handle)
     return atomic_load_explicit(&handle->merged, memory_order_relaxed);
 }
 
+/* Nobody has told of a change since the new content was begun, a moment ago. Should that be wrong, the master says so. */
+static bool seems_alone(const struct writer_handle *handle)
+{
+    return handle->place == PLACE_KEPT && handle->node->changed_ns == handle->begun_ns &&
+           clock_mono_ns(clock_real()) < handle->begun_ns + MOMENT_NS;
+}
+
 bool writer_is_behind(struct writer_handle *handle)
 {
     return handle->appends && handle->temp_path != NULL &&
-           alx_file_continued_bytes(handle->file) > COPY_BYTES &&
+           alx_file_continued_bytes(handle->file) > COPY_BYTES && !seems_alone(handle) &&
            look_at_place(handle) == PLACE_NEWER;
 }
 

@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "common/base/aside.h"
 #include "common/base/ids.h"
 #include "common/base/log.h"
 #include "common/base/messages.h"
@@ -635,7 +636,8 @@ void create_start(struct fs_call *call, struct create *create)
      * overwritten by its data: the type NEVER of the configuration is for reading. */
     freshness.load = SYNC_LOAD_UNLISTED;
     /* The name is its client's, whatever came to the UFS since; or what is there may be its own. */
-    if (create->made != NULL || (create->through && was_begun(call, create))) {
+    if (create->made != NULL || (create->rewrite && aside_is_rewritten(path_name(create->path))) ||
+        (create->through && was_begun(call, create))) {
         freshness.load = SYNC_LOAD_NEVER;
         freshness.interval_ms = -1;
     }

@@ -461,7 +461,6 @@ static enum alx_code check_subtree(struct fs_call *call, uint64_t id)
 /* A mount writes the new content of a file beside it, and nobody but the mount knows for which one it is. */
 static bool is_written_beside(const struct namespace *ns, uint64_t directory_id)
 {
-    static const size_t suffix_bytes = sizeof(ASIDE_REWRITTEN_SUFFIX) - 1;
     char after[LIMIT_NAME_BYTES + 1] = "./"; /* before the first digit */
     struct inode_view views[PAGE];
     size_t count;
@@ -474,8 +473,7 @@ static bool is_written_beside(const struct namespace *ns, uint64_t directory_id)
             if (view->name[0] != '.' || view->name[1] > '9') {
                 return false;
             }
-            if (!view->completed && view->name_bytes > suffix_bytes &&
-                strcmp(view->name + view->name_bytes - suffix_bytes, ASIDE_REWRITTEN_SUFFIX) == 0) {
+            if (!view->completed && aside_is_rewritten(view->name)) {
                 return true;
             }
         }
