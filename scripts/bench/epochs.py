@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""epochs.py [--files N] [--epochs N] [--workers N] [--shares 10,25,...] [--policies AUTO,LRUAnnotator]
+"""epochs.py [--files N] [--bytes N] [--epochs N] [--workers N] [--shares 10,25,...] [--policies AUTO,LRUAnnotator]
 
 Reads a dataset once an epoch, each time in another order, from workers which together have room for a share of it
 only. Prints the part of the files that came from a cache, epoch by epoch, and how many a second were read in the first
@@ -21,12 +21,11 @@ import urllib.request
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BIN = os.environ.get("ALLUXD_BIN", f"{TOP}/build/release/bin")
-FILE_BYTES = 48 << 10
 PORT = 16100
 
 
-def make_dataset(folder, files):
-    data = os.urandom(FILE_BYTES)
+def make_dataset(folder, files, file_bytes):
+    data = os.urandom(file_bytes)
     for i in range(files):
         if i < 100:
             os.mkdir(f"{folder}/{i:02d}")
@@ -69,15 +68,15 @@ alluxio.worker.web.port={self.web_port}
             return json.load(answer)["counters"][f"Worker.UfsReads.{self.name}"]["count"]
 
 
-def read_epoch(hosts, files, seed):
+def read_epoch(hosts, files, file_bytes, seed):
     order = list(range(files))
     random.Random(seed).shuffle(order)
     before, start = sum(host.store_reads() for host in hosts), time.monotonic()
     for turn, i in enumerate(order):
         with open(f"{hosts[turn % len(hosts)].root}/mount/{i % 100:02d}/{i}", "rb", buffering=0) as file:
-            data = file.read(FILE_BYTES)
+            data = file.read(file_bytes)
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        if len(data) != FILE_BYTES or data[:8] != i.to_bytes(8, "big"):
+        if len(data) != file_bytes or data[:8] != i.to_bytes(8, "big"):
             sys.exit(f"epochs.py: wrong bytes in file {i}")
     seconds = time.monotonic() - start
     return 100 * (1 - (sum(host.store_reads() for host in hosts) - before) / files), files / seconds
@@ -85,7 +84,7 @@ def read_epoch(hosts, files, seed):
 
 def measure(store, arguments, share, policy):
     home = tempfile.mkdtemp(prefix="alluxd-epochs.", dir="/dev/shm")
-    quota = arguments.files * FILE_BYTES * share // 100 // arguments.workers
+    quota = arguments.files * arguments.bytes * share // 100 // arguments.workers
     hosts = [Host(home, number, store, quota, policy) for number in range(arguments.workers)]
     try:
         hosts[0].run("alluxio", "format")
@@ -95,7 +94,7 @@ def measure(store, arguments, share, policy):
             host.run("alluxio-fuse", "mount", f"{host.root}/mount", "/")
             for _ in os.walk(f"{host.root}/mount"):  # as each loader does
                 pass
-        return [read_epoch(hosts, arguments.files, seed) for seed in range(arguments.epochs)]
+        return [read_epoch(hosts, arguments.files, arguments.bytes, seed) for seed in range(arguments.epochs)]
     finally:
         for host in hosts:
             host.run("alluxio-fuse", "umount", f"{host.root}/mount", check=False)
@@ -107,6 +106,7 @@ def measure(store, arguments, share, policy):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--files", type=int, default=20000)
+    parser.add_argument("--bytes", type=int, default=48 << 10, help="of each file")
     parser.add_argument("--epochs", type=int, default=5)
     parser.add_argument("--workers", type=int, default=1)
     parser.add_argument("--shares", default="10,25,50,75,90")
@@ -114,7 +114,7 @@ def main():
     arguments = parser.parse_args()
     store = tempfile.mkdtemp(prefix="alluxd-dataset.", dir="/dev/shm")
     try:
-        make_dataset(store, arguments.files)
+        make_dataset(store, arguments.files, arguments.bytes)
         print("| cache | policy | " + " | ".join(f"epoch {i + 1}" for i in range(arguments.epochs)) + " | files/s |")
         print("|---|---|" + "---|" * (arguments.epochs + 1))
         for share in map(int, arguments.shares.split(",")):
