@@ -49,6 +49,7 @@ struct standing {
     uint64_t configuration; /* number of what it last told of that; 0: nothing yet */
     uint64_t last_version;  /* store_last_version() as it was last told of all blocks */
     bool joined;            /* since then it has said whose master it is */
+    bool hurried;           /* its next pause ends at once; under the lock */
     bool obeyed; /* blocks were removed as it wanted: it waits to hear so, or to name more */
 };
 
@@ -63,7 +64,7 @@ struct heartbeat {
     struct standing standings[CONF_MASTERS_MAX];
 };
 
-/* Sleep, unless it is being stopped. */
+/* Sleep, unless it is hurried. False: it is being stopped. */
 static bool pause_ms(struct standing *standing, uint32_t ms)
 {
     struct heartbeat *all = standing->all;
@@ -71,8 +72,10 @@ static bool pause_ms(struct standing *standing, uint32_t ms)
     bool stopping;
 
     (void)pthread_mutex_lock(&all->lock);
-    while (!all->stopping && cond_wait_until(&all->wake, &all->lock, deadline_ns)) {
+    while (!all->stopping && !standing->hurried &&
+           cond_wait_until(&all->wake, &all->lock, deadline_ns)) {
     }
+    standing->hurried = false;
     stopping = all->stopping;
     (void)pthread_mutex_unlock(&all->lock);
     return !stopping;
@@ -691,10 +694,24 @@ enum alx_code heartbeat_start(const struct heartbeat_options *options,
     code = start_standings(heartbeat, options, err);
     if (code != ALX_OK) {
         heartbeat_stop(heartbeat);
+        heartbeat_free(heartbeat);
         return code;
     }
     *out_heartbeat = heartbeat;
     return ALX_OK;
+}
+
+void heartbeat_hurry(struct heartbeat *heartbeat)
+{
+    if (heartbeat == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&heartbeat->lock);
+    for (unsigned i = 0; i < heartbeat->count; i++) {
+        heartbeat->standings[i].hurried = true;
+    }
+    (void)pthread_cond_broadcast(&heartbeat->wake);
+    (void)pthread_mutex_unlock(&heartbeat->lock);
 }
 
 void heartbeat_stop(struct heartbeat *heartbeat)
@@ -709,6 +726,13 @@ void heartbeat_stop(struct heartbeat *heartbeat)
     for (unsigned i = 0; i < heartbeat->count; i++) {
         (void)pthread_join(heartbeat->standings[i].thread, NULL);
         metrics_report_free(heartbeat->standings[i].metrics);
+    }
+}
+
+void heartbeat_free(struct heartbeat *heartbeat)
+{
+    if (heartbeat == NULL) {
+        return;
     }
     (void)pthread_cond_destroy(&heartbeat->wake);
     (void)pthread_mutex_destroy(&heartbeat->lock);

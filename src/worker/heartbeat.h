@@ -41,6 +41,9 @@ struct heartbeat_options {
 
 ALX_MUST_USE enum alx_code heartbeat_start(const struct heartbeat_options *options,
                                            struct heartbeat **out_heartbeat, struct alx_error *err);
-void heartbeat_stop(struct heartbeat *heartbeat); /* NULL is a no-op */
+/* The next heartbeats are sent at once. Thread: any, until heartbeat_free(). NULL is a no-op, as for the next two. */
+void heartbeat_hurry(struct heartbeat *heartbeat);
+void heartbeat_stop(struct heartbeat *heartbeat);
+void heartbeat_free(struct heartbeat *heartbeat); /* after heartbeat_stop() */
 
 #endif

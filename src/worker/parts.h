@@ -42,7 +42,7 @@ struct worker {
     struct master_client *master;
     struct mounts *mounts;
     struct fetcher *fetcher;
-    struct heartbeat *heartbeat;
+    struct heartbeat *_Atomic heartbeat; /* NULL: calls are served before it begins */
     struct rpc_auth *auth;
     struct rpc_server *server;
     struct lease_server *leases;

@@ -223,6 +223,16 @@ static void persist_file_unary(void *service, struct rpc_call *call, struct rpc_
     }
 }
 
+static void beat_now_unary(void *service, struct rpc_call *call, struct rpc_bytes message)
+{
+    struct worker *worker = service;
+    Alluxd__Worker__BeatNowResponse reply = ALLUXD__WORKER__BEAT_NOW_RESPONSE__INIT;
+
+    (void)message; /* has no fields */
+    heartbeat_hurry(atomic_load(&worker->heartbeat));
+    rpc_call_reply(call, &reply.base);
+}
+
 const struct rpc_method worker_control_methods[] = {
     {.path = "/alluxd.worker.WorkerControl/PersistFile", .on_unary = persist_file_unary},
     {.path = "/alluxd.worker.WorkerControl/ReadSoFar", .on_unary = read_so_far_unary},
@@ -230,5 +240,6 @@ const struct rpc_method worker_control_methods[] = {
     {.path = "/alluxd.worker.WorkerControl/Copy", .on_unary = copy_unary},
     {.path = "/alluxd.worker.WorkerControl/TakeReplica", .on_unary = take_replica_unary},
     {.path = "/alluxd.worker.WorkerControl/SetLeaving", .on_unary = set_leaving_unary},
+    {.path = "/alluxd.worker.WorkerControl/BeatNow", .on_unary = beat_now_unary},
     {.path = NULL},
 };

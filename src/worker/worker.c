@@ -578,8 +578,10 @@ enum alx_code worker_start(const struct worker_options *options, struct worker *
             .gave_up = options->gave_up,
             .context = options->context,
         };
+        struct heartbeat *heartbeat = NULL;
 
-        code = heartbeat_start(&beating, &worker->heartbeat, err);
+        code = heartbeat_start(&beating, &heartbeat, err);
+        atomic_store(&worker->heartbeat, heartbeat);
     }
     if (code == ALX_OK) {
         code = scrubber_start(worker, &worker->scrubber, err);
@@ -625,6 +627,7 @@ void worker_stop(struct worker *worker)
     if (worker->server != NULL) {
         rpc_server_stop(worker->server, STOP_MS);
     }
+    heartbeat_free(worker->heartbeat);
     scrubber_stop(worker->scrubber);
     /* Their jobs give each other work and hold mounts: first all of them end. */
     pool_close(worker->cache_pool);

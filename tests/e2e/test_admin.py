@@ -307,6 +307,9 @@ def test_properties_change_while_all_runs_and_stay_so(make_node):
     with mounted(node) as mount:
         (mount.point / "before").write_text("x")
         assert not stays_here("before")
+        # A worker hears of the second change long before its next heartbeat is due.
+        assert update("alluxio.worker.block.heartbeat.interval=1h")[0] == 0
+        wait_until(lambda: 'value="1h"' in (node.directory / "worker.log").read_text(), "the worker has it")
         assert update("alluxio.user.file.writetype.default=MUST_CACHE",
                       "alluxio.worker.block.heartbeat.interval=300ms") == (0, "Updated 2 configs\n")
         for log in ("fuse-mnt.log", "worker.log"):

@@ -267,7 +267,7 @@ static void key_change_done(struct proposal *proposal)
     struct key_change *change = container_of(proposal, struct key_change, proposal);
 
     if (change->overrides && proposal->error.code != ALX_OK) {
-        conf_overrides_apply(change->master); /* it was made in memory before */
+        (void)conf_overrides_apply(change->master); /* it was made in memory before */
     }
     if (proposal->error.code != ALX_OK) {
         rpc_call_fail(change->call, &proposal->error);

@@ -3,13 +3,18 @@
 #include <errno.h>
 #include <limits.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 #include "common/base/log.h"
 #include "common/rpc/client/follow_conf.h"
+#include "master/persist/worker_channels.h"
 #include "master/fs/audit.h"
+
+#define ARENA_BYTES (64u << 20)
+#define HURRY_MS 500u /* after that a regular heartbeat is as soon */
 
 /* What does not read the configuration where it uses it is told. */
 static void use_changes(struct master *master)
@@ -48,11 +53,11 @@ enum alx_code conf_override_set(struct master *master, const char *key, const ch
     return ALX_OK;
 }
 
-void conf_overrides_apply(struct master *master)
+uint64_t conf_overrides_apply(struct master *master)
 {
     /* Whoever comes last has read last. */
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-    struct arena *arena = arena_new(64u << 20);
+    struct arena *arena = arena_new(ARENA_BYTES);
     struct conf_news news;
 
     (void)pthread_mutex_lock(&lock);
@@ -61,8 +66,76 @@ void conf_overrides_apply(struct master *master)
         use_changes(master);
     } else {
         LOG_WARN("event=conf_overrides_not_applied reason=out_of_memory");
+        news.number = 0;
     }
     (void)pthread_mutex_unlock(&lock);
+    arena_free(arena);
+    return news.number;
+}
+
+/* --- Workers --- */
+
+struct hurry_call {
+    struct rpc_request request;
+    struct worker_channel *channel; /* NULL: it was not asked */
+    sem_t *ended;
+};
+
+static void hurry_done(struct rpc_request *request)
+{
+    (void)sem_post(container_of(request, struct hurry_call, request)->ended); /* cannot overflow */
+}
+
+/* All at once, so that a dead one holds up no other. */
+static void hurry_all(struct worker_channels *channels,
+                      Alluxio__Grpc__Block__WorkerInfo *const *workers, struct hurry_call *calls,
+                      size_t count)
+{
+    struct alx_error ignored; /* as of the calls: the worker's regular heartbeat is left */
+    size_t running = 0;
+    sem_t ended;
+
+    (void)sem_init(&ended, 0, 0); /* cannot fail with these arguments */
+    for (size_t i = 0; i < count; i++) {
+        calls[i] = (struct hurry_call){.request = {.path = "/alluxd.worker.WorkerControl/BeatNow",
+                                                   .message = {(const uint8_t *)"", 0},
+                                                   .timeout_ms = HURRY_MS,
+                                                   .done = hurry_done},
+                                       .ended = &ended};
+        if (worker_channels_take(channels, workers[i]->address, &calls[i].channel, &ignored) ==
+            ALX_OK) {
+            rpc_channel_call(calls[i].channel->rpc, &calls[i].request);
+            running++;
+        }
+    }
+    while (running > 0) {
+        running -= sem_wait(&ended) == 0; /* else a signal came */
+    }
+    for (size_t i = 0; i < count; i++) {
+        worker_channels_give_back(channels, calls[i].channel);
+    }
+    (void)sem_destroy(&ended);
+}
+
+void conf_overrides_hurry_workers(struct master *master)
+{
+    const struct block_worker_filter filter = {.live = true, .leaving = true};
+    struct arena *arena = arena_new(ARENA_BYTES);
+    Alluxio__Grpc__Block__WorkerInfo **workers;
+    struct hurry_call *calls = NULL;
+    struct alx_error err;
+    size_t count = 0;
+
+    if (arena != NULL &&
+        block_master_workers(master->blocks, &filter, arena, &workers, &count, &err) == ALX_OK) {
+        calls = calloc(count + 1, sizeof(*calls));
+    }
+    if (calls != NULL) {
+        hurry_all(master->workers, workers, calls, count);
+    } else {
+        LOG_WARN("event=workers_not_hurried reason=out_of_memory action=wait_for_heartbeats");
+    }
+    free(calls);
     arena_free(arena);
 }
 

@@ -11,8 +11,11 @@
  * changed but the configuration of this process, until the next conf_overrides_apply(). */
 ALX_MUST_USE enum alx_code conf_override_set(struct master *master, const char *key,
                                              const char *value, struct alx_error *err);
-/* Make the running configuration what the namespace says. */
-void conf_overrides_apply(struct master *master);
+/* Make the running configuration what the namespace says. Returns conf_news.number of that; 0: out of memory. */
+uint64_t conf_overrides_apply(struct master *master);
+/* Have all workers send their next heartbeat now, whose answer tells them of the change. One that is not reached
+ * hears of it with its regular one. Blocks, for half a second at most. */
+void conf_overrides_hurry_workers(struct master *master);
 
 /* INVALID_ARGUMENT: no property that a client may be given for a path, or not a value of it: a
  * client that gets one it cannot parse does not start. */

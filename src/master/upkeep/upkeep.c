@@ -25,7 +25,7 @@
 #include "master/upkeep/ttl.h"
 
 #define TICK_MS 500u
-#define WAITING_THREADS 8u /* one for each kind */
+#define WAITING_THREADS 9u /* one for each kind */
 #define WAITING_QUEUE_MAX 16u
 
 enum chore_kind {
@@ -58,12 +58,14 @@ struct upkeep {
     _Atomic bool stop;
     struct pool *waiting; /* what asks UFSs, other masters, or much of a metastore on disk */
     struct pool_job ttl_job, root_job, clean_job, priorities_job, lost_job, moves_job, wanted_job,
-        leaving_job;
+        leaving_job, hurry_job;
     _Atomic bool ttl_running, root_running, clean_running, priorities_running, lost_running,
-        moves_running, wanted_running, leaving_running;
+        moves_running, wanted_running, leaving_running, hurry_running;
     struct lost_files lost_files;
     uint64_t since_ms[CHORES]; /* when its interval began; 0: it has not run, and is to at once */
     uint64_t keys_version;
+    uint64_t conf_number,
+        hurried_number; /* conf_news.number: what holds, and what workers were hurried for */
 };
 
 /* --- Chores --- */
@@ -77,7 +79,7 @@ static void apply_overrides(struct upkeep *upkeep)
     namespace_rdunlock(upkeep->master->ns);
     if (version != upkeep->keys_version) {
         upkeep->keys_version = version;
-        conf_overrides_apply(upkeep->master);
+        upkeep->conf_number = conf_overrides_apply(upkeep->master);
         ufs_sync_keys_changed(upkeep->master->sync);
     }
 }
@@ -279,6 +281,14 @@ static void run_moves(struct pool_job *job)
     atomic_store(&upkeep->moves_running, false);
 }
 
+static void run_hurry(struct pool_job *job)
+{
+    struct upkeep *upkeep = container_of(job, struct upkeep, hurry_job);
+
+    conf_overrides_hurry_workers(upkeep->master);
+    atomic_store(&upkeep->hurry_running, false);
+}
+
 /* One at a time of its kind: while the last one waits for a UFS, no other is started. */
 static void start_waiting(struct upkeep *upkeep, struct pool_job *job, _Atomic bool *running)
 {
@@ -292,6 +302,17 @@ static void start_waiting(struct upkeep *upkeep, struct pool_job *job, _Atomic b
     }
 }
 
+static void hurry_workers(struct upkeep *upkeep)
+{
+    if (upkeep->hurried_number == upkeep->conf_number || atomic_load(&upkeep->hurry_running)) {
+        return;
+    }
+    upkeep->hurried_number = upkeep->conf_number;
+    if (journal_phase(upkeep->master->journal) == JOURNAL_LEADER) {
+        start_waiting(upkeep, &upkeep->hurry_job, &upkeep->hurry_running);
+    }
+}
+
 static void run_chore(struct upkeep *upkeep, enum chore_kind kind)
 {
     struct master *master = upkeep->master;
@@ -302,6 +323,7 @@ static void run_chore(struct upkeep *upkeep, enum chore_kind kind)
         break;
     case CHORE_OVERRIDES:
         apply_overrides(upkeep);
+        hurry_workers(upkeep);
         break;
     case CHORE_TIERS:
         master_metrics_refresh(master);
@@ -367,7 +389,7 @@ struct chore {
 
 static const struct chore chores[CHORES] = {
     [CHORE_WORKERS] = {.interval_key = CONF_ALLUXIO_MASTER_LOST_WORKER_DETECTION_INTERVAL},
-    [CHORE_OVERRIDES] = {.interval_ms = 1000, .at_start = true},
+    [CHORE_OVERRIDES] = {.interval_ms = TICK_MS, .at_start = true},
     [CHORE_TIERS] = {.interval_ms = 5000, .at_start = true},
     [CHORE_HANDLES] = {.interval_ms = 5000},
     [CHORE_LOST_FILES] = {.interval_key = CONF_ALLUXIO_MASTER_LOST_WORKER_FILE_DETECTION_INTERVAL,
@@ -477,6 +499,7 @@ enum alx_code upkeep_start(struct master *master, struct upkeep **out_upkeep, st
     upkeep->priorities_job.run = run_priorities;
     upkeep->lost_job.run = run_lost_files;
     upkeep->moves_job.run = run_moves;
+    upkeep->hurry_job.run = run_hurry;
     upkeep->lost_files = (struct lost_files){
         .ns = master->ns, .blocks = master->blocks, .mark = mark_files, .context = upkeep};
     master_metrics_register(master); /* here, since the journal is there now */
