@@ -5,16 +5,16 @@
 
 #include "common/metrics/metrics.h"
 
-#define REPORTED_MAX 1152u /* the fixed ones, and two of each UFS and of each dataset */
-#define INSTANCE "Worker."
+#define REPORTED_MAX 1664u /* the fixed ones, three of each UFS and two of each dataset */
 
 static const char *const tags[] = {"UFS", "PATH"};
 
-/* Those that the master adds up under Cluster.*; the last four for each UFS and path. */
+/* Those that the master adds up under Cluster.*; the last five for each UFS and path. */
 static const char *const names[] = {
-    "BytesReadDirect",    "BytesReadDomain",    "BytesReadRemote",     "BytesWrittenDomain",
-    "BytesWrittenRemote", "ActiveRpcReadCount", "ActiveRpcWriteCount", "BytesReadPerUfs",
-    "BytesWrittenPerUfs", "CacheHitsPerPath",   "CacheMissesPerPath"};
+    "Worker.BytesReadDirect",     "Worker.BytesReadDomain",    "Worker.BytesReadRemote",
+    "Worker.BytesWrittenDomain",  "Worker.BytesWrittenRemote", "Worker.ActiveRpcReadCount",
+    "Worker.ActiveRpcWriteCount", "Worker.BytesReadPerUfs",    "Worker.BytesWrittenPerUfs",
+    "Worker.CacheHitsPerPath",    "Worker.CacheMissesPerPath", "Server.UfsErrors"};
 
 struct reported {
     char *name; /* whole, owned */
@@ -44,10 +44,6 @@ void metrics_report_free(struct metrics_report *report)
 
 static bool is_reported(const char *name)
 {
-    if (strncmp(name, INSTANCE, strlen(INSTANCE)) != 0) {
-        return false;
-    }
-    name += strlen(INSTANCE);
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         size_t length = strlen(names[i]);
 
@@ -106,7 +102,7 @@ static const char *find_tag(const char *name, const char **out_key)
 static Alluxio__Grpc__Metric *build(struct arena *arena, const struct reported *entry)
 {
     Alluxio__Grpc__Metric *metric = arena_alloc(arena, sizeof(*metric));
-    const char *short_name = entry->name + strlen(INSTANCE), *key = NULL;
+    const char *short_name = strchr(entry->name, '.') + 1, *key = NULL;
     const char *tag = find_tag(short_name, &key);
 
     if (metric == NULL) {

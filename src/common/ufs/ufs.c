@@ -340,6 +340,13 @@ bool ufs_is_asked(struct ufs *ufs)
     return atomic_load(&ufs->calls) > 0;
 }
 
+int64_t ufs_failure_count(struct ufs *ufs)
+{
+    const struct metric *errors = atomic_load(&ufs->meter.errors);
+
+    return errors != NULL ? metric_value(errors) : 0;
+}
+
 enum alx_code ufs_stat(struct ufs *ufs, const char *path, struct ufs_status *out,
                        struct alx_error *err)
 {

@@ -71,6 +71,8 @@ void ufs_remove_leftovers(struct ufs *ufs, uint32_t after_ms);
 uint64_t ufs_silent_ms(struct ufs *ufs);
 /* Does such a call wait for it at the moment, whatever its driver? */
 bool ufs_is_asked(struct ufs *ufs);
+/* Server.UfsErrors of its URI: it changes with each call that fails, of readers and writers too. */
+int64_t ufs_failure_count(struct ufs *ufs);
 
 /* What a store can do, so that nobody has to try. Owners, modes and times that it does not keep are the
  * namespace's alone: the calls below leave them out, and its statuses always say the same of them. */
@@ -90,6 +92,7 @@ struct ufs_abilities {
     bool trees; /* ufs_list_trees(), if ufs_lists_trees() says so of the single store */
     /* Who may read it may often not write, and ufs_check_writable() finds out. */
     bool refuses;
+    bool charges; /* each request may cost money */
 };
 const struct ufs_abilities *ufs_abilities(const struct ufs *ufs);
 

@@ -54,6 +54,7 @@ static struct sum {
      "BytesWrittenPerUfs", SUM_COUNTER},
     {"Worker", "CacheHitsPerPath", "CacheHits", NULL, "CacheHitsPerPath", SUM_COUNTER},
     {"Worker", "CacheMissesPerPath", "CacheMisses", NULL, "CacheMissesPerPath", SUM_COUNTER},
+    {"Worker", "UfsErrors", "WorkerUfsErrors", NULL, NULL, SUM_COUNTER},
     {"Worker", "ActiveRpcReadCount", "ActiveRpcReadCount", NULL, NULL, SUM_LEVEL},
     {"Worker", "ActiveRpcWriteCount", "ActiveRpcWriteCount", NULL, NULL, SUM_LEVEL},
 };
@@ -143,6 +144,11 @@ double cluster_metrics_hit_rate(void)
 
     /* A worker may read more of the UFS than was asked for. */
     return all <= 0 || from_ufs >= all ? 0 : 1 - from_ufs / all;
+}
+
+int64_t cluster_metrics_ufs_errors(void)
+{
+    return total_of("WorkerUfsErrors");
 }
 
 static double read_hit_rate(void *context)

@@ -10,8 +10,9 @@
 #include "master/upkeep/master_metrics.h"
 #include "master/web/web_internal.h"
 
-#define STORES_WAIT_MS 2000u /* a page is not kept waiting for longer by a store */
-#define STORES_BAD_MS 3000   /* one that fails is left alone for so long at least */
+#define STORES_WAIT_MS 2000u     /* a page is not kept waiting for longer by a store */
+#define STORES_BAD_MS 3000       /* one that fails is left alone for so long at least */
+#define STORES_CHARGING_MS 60000 /* one that charges for requests, while nothing hints at trouble */
 
 /* --- Masters --- */
 
@@ -266,15 +267,41 @@ struct web_store {
     struct ufs_condition found; /* of its mount */
     bool asked;
     uint64_t asked_ms;
+    /* Its own on this master and those of all stores on workers: when it was asked, and now. */
+    int64_t failure_count, failure_count_now;
+    bool spared; /* it charges, no call waits for it, and none has failed since it was asked */
 };
+
+struct web_stores {
+    struct web_store *all;
+    size_t count;
+};
+
+static void see_trouble(void *context, struct ufs_mount *mount, struct ufs *ufs)
+{
+    const struct web_stores *stores = context;
+    int64_t failure_count = ufs_failure_count(ufs) + cluster_metrics_ufs_errors();
+
+    for (size_t i = 0; i < stores->count; i++) {
+        struct web_store *store = &stores->all[i];
+
+        if (store->found.mount_id == mount->mount_id) {
+            store->spared = ufs_abilities(ufs)->charges && !ufs_is_asked(ufs) &&
+                            failure_count == store->failure_count;
+            store->failure_count_now = failure_count;
+        }
+    }
+}
 
 /* A page that comes back after @refresh_ms gets a new answer; many pages cost a store twice as much as one at most. */
 static bool is_fresh(const struct web_store *store, uint64_t now_ms, int64_t refresh_ms)
 {
     int64_t age_ms = (int64_t)(now_ms - store->asked_ms);
+    int64_t rest_ms = store->found.error.code != ALX_OK ? STORES_BAD_MS
+                      : store->spared                   ? STORES_CHARGING_MS
+                                                        : 0;
 
-    return store->asked && (age_ms < refresh_ms / 2 ||
-                            (store->found.error.code != ALX_OK && age_ms < STORES_BAD_MS));
+    return store->asked && (age_ms < refresh_ms / 2 || age_ms < rest_ms);
 }
 
 /* What this mount's store said last, or nothing yet. */
@@ -300,6 +327,10 @@ static bool ask_stores(const struct master *master, struct web_store *stores, si
         return false;
     }
     for (size_t i = 0; i < count; i++) {
+        stores[i].spared = false; /* unless it is open */
+    }
+    ufs_mounts_visit_open(master->mounts, see_trouble, &(struct web_stores){stores, count});
+    for (size_t i = 0; i < count; i++) {
         if (!is_fresh(&stores[i], now_ms, refresh_ms)) {
             found[asked++].mount_id = stores[i].found.mount_id;
         }
@@ -307,8 +338,10 @@ static bool ask_stores(const struct master *master, struct web_store *stores, si
     ufs_survey(master->mounts, true, STORES_WAIT_MS, found, asked);
     for (size_t i = count; i > 0; i--) {
         if (!is_fresh(&stores[i - 1], now_ms, refresh_ms)) {
-            stores[i - 1] = (struct web_store){
-                .found = found[--asked], .asked = true, .asked_ms = clock_mono_ms(master->clock)};
+            stores[i - 1] = (struct web_store){.found = found[--asked],
+                                               .asked = true,
+                                               .asked_ms = clock_mono_ms(master->clock),
+                                               .failure_count = stores[i - 1].failure_count_now};
         }
     }
     free(found);

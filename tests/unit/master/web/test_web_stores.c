@@ -6,6 +6,7 @@
 #include <netinet/in.h>
 #include <sys/socket.h>
 
+#include "master/upkeep/cluster_metrics.h"
 #include "master/web/web_internal.h"
 
 static struct master_web web;
@@ -57,6 +58,7 @@ static int set_up_browsing(void **state, uint32_t browse_ms)
     sim_clock_init(&time_now, 1000000);
     shown = master;
     shown.clock = &time_now.clock;
+    cluster_metrics_init(shown.clock);
     web = (struct master_web){.master = &shown, .browse_ms = browse_ms};
     pthread_mutex_init(&web.stores_lock, NULL);
     must(rpc_client_new(conf, 1, &visitor, &err), &err);
@@ -148,6 +150,44 @@ static void a_store_that_fails_is_shown_with_the_next_refresh(void **state)
     assert_int_equal(atomic_load(&lists), 3);
 }
 
+static void expect_lists_after(uint64_t ms, const char *error, unsigned count)
+{
+    sim_clock_advance_ms(&time_now, ms);
+    expect_store(error);
+    assert_int_equal(atomic_load(&lists), count);
+}
+
+static void a_store_that_charges_is_asked_each_minute_and_after_a_failure(void **state)
+{
+    Alluxio__Grpc__Metric failed = ALLUXIO__GRPC__METRIC__INIT, *reported = &failed;
+    struct alx_error err;
+    struct ufs *ufs;
+
+    (void)state;
+    driver.can.charges = true;
+    expect_lists_after(0, NULL, 1);
+    expect_lists_after(2000, NULL, 1);
+    expect_lists_after(57999, NULL, 1);
+    expect_lists_after(1, NULL, 2);
+
+    /* A call of this master fails. */
+    must(ufs_mount_open(mount, false, &ufs, &err), &err);
+    atomic_store(&lists_to_fail, 2);
+    assert_int_equal(ufs_check(ufs, &err), ALX_UNAVAILABLE);
+    expect_lists_after(2000, "out of order", 4);
+    expect_lists_after(3000, NULL, 5);
+    expect_lists_after(2000, NULL, 5);
+
+    /* One of a worker does. */
+    failed.name = (char *)(uintptr_t) "UfsErrors";
+    failed.metrictype = ALLUXIO__GRPC__METRIC_TYPE__COUNTER;
+    failed.has_value = true;
+    failed.value = 1;
+    cluster_metrics_add("Worker", &reported, 1);
+    expect_lists_after(0, NULL, 6);
+    expect_lists_after(2000, NULL, 6);
+}
+
 static void expect_file(const char *name, const char *error)
 {
     json_t *page = get("/browse");
@@ -189,6 +229,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_store_that_fails_is_shown_with_the_next_refresh,
                                         set_up_web, tear_down_web),
+        cmocka_unit_test_setup_teardown(
+            a_store_that_charges_is_asked_each_minute_and_after_a_failure, set_up_web,
+            tear_down_web),
         cmocka_unit_test_setup_teardown(an_attempt_that_failed_is_no_error_of_the_next, set_up_web,
                                         tear_down_web),
         cmocka_unit_test_setup_teardown(a_browser_does_not_wait_as_long_as_the_store_does,
