@@ -1,13 +1,16 @@
 #!/usr/bin/python3
-"""check-metrics.py: are the dashboards and alerts in conf/ of any use?
+"""check-metrics.py [DASHBOARD...]: are the dashboards and alerts in conf/ of any use?
 
 Starts three masters, two workers, a mount and a Prometheus (packages prometheus, python3-grpc), lets them work a little,
 and asks Prometheus for every expression in conf/grafana and conf/prometheus. Each must be understood, and give
 something. Then it ends a worker and a standby, reads more than the caches hold, and waits until the alerts for that
 fire. Prints what is wrong; 1: something is. Takes two or three minutes.
 
+Of each DASHBOARD, the JSON of one that was made for Alluxio, it names the panels that get no figures.
+
 ALLUXD_BIN is the folder of the binaries, as for the end-to-end tests. PATH must have prometheus and promtool."""
 
+import getpass
 import json
 import re
 import subprocess
@@ -89,6 +92,10 @@ def work(masters, point):
             (point / f"new{turn}-{i}").write_bytes(b"y" * 1000)
             (point / f"new{turn}-{i}").rename(point / f"old{turn}-{i}")
         node.alluxio("fs", "-Dalluxio.user.short.circuit.enabled=false", "cat", "/data/1")
+    channel = masters.channel(getpass.getuser())  # as Java clients ask
+    channel.status("/data")
+    channel.list("/data")
+    channel.close()
 
 
 def check_pages(pages):
@@ -115,6 +122,23 @@ def check_expressions(prometheus):
             print(f"check-metrics: {where}: there is no {name}")
             good = False
     return good
+
+
+def panels_of(part):
+    for panel in part.get("panels", []):
+        yield from [panel] if panel.get("targets") else panels_of(panel)
+
+
+def name_empty_panels(prometheus, file):
+    """With the variables of Alluxio's own dashboard."""
+    def gives_figures(target):
+        text = target["expr"].replace("$masters", "alluxio-master").replace("$workers", "alluxio-worker")
+        found = prometheus.ask("query", query=text.replace("$alluxio_user", getpass.getuser()))
+        return not isinstance(found, str) and found["result"]
+
+    panels = list(panels_of(json.loads(Path(file).read_text(encoding="utf-8"))))
+    empty = [panel["title"] for panel in panels if not all(map(gives_figures, panel["targets"]))]
+    print(f"{file}: {len(panels) - len(empty)} of {len(panels)} panels get figures. Not:", ", ".join(empty) or "none")
 
 
 def main():
@@ -146,6 +170,8 @@ def main():
             time.sleep(1)
         good &= check_pages(f"http://{each}/metrics/prometheus/" for targets in jobs.values() for each in targets)
         good &= check_expressions(prometheus)
+        for file in sys.argv[1:]:
+            name_empty_panels(prometheus, file)
 
         def quiet():
             return {each["labels"]["alertname"] for each in prometheus.ask("alerts")["alerts"]}

@@ -43,7 +43,7 @@ struct standing {
     struct heartbeat_options options;
     unsigned master; /* its index in the client */
     pthread_t thread;
-    struct metric *removed, *tried;
+    struct metric *removed, *tried, *beat_time;
     struct metrics_report *metrics;
     uint64_t looked_ms;     /* when it was last asked for other masters */
     uint64_t configuration; /* number of what it last told of that; 0: nothing yet */
@@ -356,6 +356,8 @@ static enum alx_code beat(struct standing *standing, struct alx_error *err)
     } else if (request == NULL) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "heartbeat: out of memory");
     } else {
+        uint64_t began_ns = clock_mono_ns(clock_real());
+
         request->has_leaving = request->has_writes = leaving;
         request->leaving = leaving;
         request->writes = writes;
@@ -364,6 +366,7 @@ static enum alx_code beat(struct standing *standing, struct alx_error *err)
         code = call(standing, SERVICE "BlockHeartbeat", &request->base,
                     &alluxio__grpc__block__block_heartbeat_presponse__descriptor,
                     messages_arena(messages), &reply, err);
+        metric_record_ns(standing->beat_time, clock_elapsed(clock_mono_ns(clock_real()), began_ns));
     }
     if (code == ALX_OK) {
         map_deinit(&changes);
@@ -651,6 +654,9 @@ static enum alx_code start_standing(struct standing *standing, struct alx_error 
         metric_counter("Worker.BlockRemoverTryRemoveCount", "blocks the master asked to remove");
     standing->removed = metric_counter("Worker.BlockRemoverBlocksRemovedCount",
                                        "blocks removed because the master asked");
+    standing->beat_time = metric_timer_of_user(
+        metric_timer("Worker.Heartbeat", "until a master has answered a heartbeat"),
+        standing->options.user);
     error = pthread_create(&standing->thread, NULL, run_thread, standing);
     if (error != 0) {
         metrics_report_free(standing->metrics);

@@ -28,6 +28,7 @@ struct heartbeat_options {
     struct store *store;
     struct report *report;
     const struct worker_address *address;
+    const char *user; /* as whom it calls, for the name of a metric */
     /* Told to the masters, in this order of reading: once it leaves, no write begins. */
     const atomic_bool *leaving;
     const _Atomic unsigned *writes;

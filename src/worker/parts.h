@@ -29,6 +29,9 @@ struct worker_metrics {
     struct metric *bytes_written_remote, *bytes_written_domain, *bytes_written_ufs;
     struct metric *cache_requests, *cache_requests_async, *cache_requests_sync;
     struct metric *cache_succeeded, *cache_failed, *cache_ufs, *cache_remote, *cache_bytes;
+    /* Of the requests that nobody waits for, under the older names that Alluxio's dashboard asks for. */
+    struct metric *async_requests, *async_duplicates;
+    struct metric *async_succeeded, *async_failed, *async_ufs, *async_remote;
     struct metric *leases_opened, *leases_foreseen, *leases_missed, *leases_now;
     struct metric *leases[LEASE_OPS]; /* how long they take, by enum lease_op */
 };

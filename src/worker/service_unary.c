@@ -33,14 +33,19 @@ struct cache_call {
 
 static void count_cached(struct worker *worker, const struct cache_task *task, enum alx_code code)
 {
+    const struct worker_metrics *metrics = &worker->metrics;
+    bool remote = task->source_host != NULL, async = !task->wanted;
+
     if (code != ALX_OK) {
-        metric_add(worker->metrics.cache_failed, 1);
+        metric_add(metrics->cache_failed, 1);
+        metric_add(metrics->async_failed, async);
         return;
     }
-    metric_add(worker->metrics.cache_succeeded, 1);
-    metric_add(task->source_host != NULL ? worker->metrics.cache_remote : worker->metrics.cache_ufs,
-               1);
-    metric_add(worker->metrics.cache_bytes, (int64_t)task->cached_bytes);
+    metric_add(metrics->cache_succeeded, 1);
+    metric_add(metrics->async_succeeded, async);
+    metric_add(remote ? metrics->cache_remote : metrics->cache_ufs, 1);
+    metric_add(remote ? metrics->async_remote : metrics->async_ufs, async);
+    metric_add(metrics->cache_bytes, (int64_t)task->cached_bytes);
 }
 
 static void cache_job(struct pool_job *job)
@@ -143,6 +148,8 @@ static void start_cache(struct worker *worker, struct rpc_call *rpc, const struc
                1);
     here = wire->block_id >= 0 && (wait ? store_want_block(worker->store, (uint64_t)wire->block_id)
                                         : store_has_block(worker->store, (uint64_t)wire->block_id));
+    metric_add(worker->metrics.async_requests, async);
+    metric_add(worker->metrics.async_duplicates, async && here);
     if (async && !here && wire->block_id >= 0 && wire->length > 0) {
         const struct store_ask ask = {
             .block_id = (uint64_t)wire->block_id,
@@ -168,7 +175,7 @@ static void start_cache(struct worker *worker, struct rpc_call *rpc, const struc
     call->task.doubled = place == PLACE_DOUBLED;
     call->task.room_wait_ms = wait ? worker_room_wait_ms(worker) : ASYNC_ROOM_WAIT_MS;
     if (pool_submit(worker->cache_pool, &call->job, &err) != ALX_OK) {
-        metric_add(worker->metrics.cache_failed, 1);
+        count_cached(worker, &call->task, err.code);
         free(call->texts);
         free(call);
         if (wait) {

@@ -121,6 +121,17 @@ struct metric *metric_counter(const char *name, const char *help)
     return need_metric_locking(name, help, METRIC_COUNTER);
 }
 
+struct metric *metric_counter_once(const char *name, const char *help)
+{
+    struct metric *metric;
+
+    (void)pthread_mutex_lock(&registry.lock);
+    metric = need_metric(name, help, METRIC_COUNTER);
+    metric->is_told_once = true;
+    (void)pthread_mutex_unlock(&registry.lock);
+    return metric;
+}
+
 static bool add_tag(struct buf *name, const char *tag, const char *of)
 {
     bool ok = buf_printf(name, ".%s:", tag);
@@ -191,6 +202,54 @@ struct metric *metric_timer_part(struct metric *whole, const char *name,
     return part != NULL ? part : whole;
 }
 
+/* NULL: it is to be made. */
+static struct metric *find_share(struct metric *timer, const char *user)
+{
+    unsigned count = 0;
+
+    for (struct metric *share = atomic_load(&timer->users); share != NULL;
+         share = share->next_user) {
+        if (strcmp(share->user, user) == 0) {
+            return share;
+        }
+        count++;
+    }
+    return user[0] == '\0' || count >= METRIC_USERS_MAX ? timer : NULL;
+}
+
+/* Caller locks. NULL: out of memory. */
+static struct metric *make_share(struct metric *timer, const char *user)
+{
+    struct buf text = {0};
+    const char *name = buf_append_text(&text, timer->name) && add_tag(&text, "User", user)
+                           ? buf_text(&text)
+                           : NULL;
+    struct metric *share = NULL;
+
+    if (name != NULL) {
+        share = make_metric(name, name, timer->help, METRIC_TIMER);
+        share->user = must_alloc(strdup(user));
+        share->is_told_once = true;
+        share->next_user = atomic_load(&timer->users);
+        atomic_store(&timer->users, share); /* those who look for one need no lock */
+    }
+    buf_deinit(&text);
+    return share;
+}
+
+struct metric *metric_timer_of_user(struct metric *timer, const char *user)
+{
+    struct metric *share = find_share(timer, user);
+
+    if (share == NULL) {
+        (void)pthread_mutex_lock(&registry.lock);
+        share = find_share(timer, user);
+        share = share != NULL ? share : make_share(timer, user);
+        (void)pthread_mutex_unlock(&registry.lock);
+    }
+    return share != NULL ? share : timer;
+}
+
 void metric_gauge_fn(const char *name, const char *help, int64_t (*read)(void *context),
                      void *context)
 {
@@ -250,26 +309,27 @@ void metric_record_ns(struct metric *metric, uint64_t ns)
     histogram_record(metric->histogram, ns);
 }
 
-static int64_t timer_count(const struct metric *metric)
+static void add_shares(const struct metric *metric, struct histogram_view *view)
 {
-    uint64_t count = 0;
+    for (const struct metric *share = atomic_load(&metric->users); share != NULL;
+         share = share->next_user) {
+        histogram_add(share->histogram, view);
+    }
+}
 
-    for (size_t i = 0; i < HISTOGRAM_BUCKETS; i++) {
-        count += atomic_load_explicit(&metric->histogram->buckets[i], memory_order_relaxed);
-    }
-    for (const struct metric *part = atomic_load(&metric->parts); part != NULL;
-         part = part->next_part) {
-        count += (uint64_t)timer_count(part);
-    }
-    return (int64_t)count;
+void metric_read_own(const struct metric *metric, struct histogram_view *out_view)
+{
+    histogram_read(metric->histogram, out_view);
+    add_shares(metric, out_view);
 }
 
 void metric_read_timer(const struct metric *metric, struct histogram_view *out_view)
 {
-    histogram_read(metric->histogram, out_view);
+    metric_read_own(metric, out_view);
     for (const struct metric *part = atomic_load(&metric->parts); part != NULL;
          part = part->next_part) {
         histogram_add(part->histogram, out_view);
+        add_shares(part, out_view);
     }
 }
 
@@ -279,7 +339,10 @@ int64_t metric_value(const struct metric *metric)
     int64_t value = 0;
 
     if (metric->kind == METRIC_TIMER) {
-        return timer_count(metric);
+        struct histogram_view view;
+
+        metric_read_timer(metric, &view);
+        return (int64_t)view.count;
     }
     if (metric->read != NULL) {
         return metric->read(metric->context);
@@ -298,7 +361,7 @@ int64_t metric_value(const struct metric *metric)
 /* Hundreds of parts may stand ready for what never happens here. */
 static bool is_shown(const struct metric *metric)
 {
-    return !metric->is_part ||
+    return !metric->is_part || atomic_load(&metric->users) != NULL ||
            atomic_load_explicit(&metric->histogram->max, memory_order_relaxed) > 0;
 }
 

@@ -21,6 +21,8 @@ struct metric *metric_counter(const char *name, const char *help);
  * is no ASCII are escaped. NULL when memory runs out, or there are METRICS_MAX: some tags come from users. */
 struct metric *metric_counter_of(const char *name, const char *tag, const char *of,
                                  const char *help);
+/* A counter that Prometheus is told under one name only, Alluxio's: for dashboards that ask for it by a pattern. */
+struct metric *metric_counter_once(const char *name, const char *help);
 struct metric *metric_gauge(const char *name, const char *help);
 /* A timer counts events, sums nanoseconds and keeps quantiles in a log-scaled histogram. */
 struct metric *metric_timer(const char *name, const char *help);
@@ -32,6 +34,10 @@ struct metric_tag {
 };
 struct metric *metric_timer_part(struct metric *whole, const char *name,
                                  const struct metric_tag *tags);
+/* The share of @user in @timer, which may be a part: "TIMER.User:alice", a summary without a histogram. Cheap enough
+ * for each event. Never NULL: for "" and beyond METRIC_USERS_MAX users it is @timer itself. */
+#define METRIC_USERS_MAX 32u
+struct metric *metric_timer_of_user(struct metric *timer, const char *user);
 /* A gauge read when it is asked for. @read runs on the thread that renders. */
 void metric_gauge_fn(const char *name, const char *help, int64_t (*read)(void *context),
                      void *context);

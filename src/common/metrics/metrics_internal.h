@@ -23,7 +23,12 @@ struct metric {
     struct metric *_Atomic parts;
     const struct metric *next_part;
     size_t part_count;
+    /* The same of its users' shares. */
+    struct metric *_Atomic users;
+    struct metric *next_user;
+    const char *user; /* NULL: it is no share */
     bool is_part;
+    bool is_told_once; /* to Prometheus: under prometheus_name alone */
 };
 
 /* Copies of all metrics that are shown. They share names and values with the originals, which live for ever. To
@@ -32,7 +37,9 @@ struct metric {
 struct metric *metrics_list(size_t *out_count);
 /* Fill the names for Prometheus from the others. False: out of memory. */
 ALX_MUST_USE bool metric_name_text(struct metric *metric);
-/* A timer with its parts. */
+/* A timer with the shares of its users. */
+void metric_read_own(const struct metric *metric, struct histogram_view *out_view);
+/* Also with its parts. */
 void metric_read_timer(const struct metric *metric, struct histogram_view *out_view);
 /* Since the start or the last clear. */
 double metrics_elapsed_s(void);

@@ -155,6 +155,9 @@ static size_t add_samples(const struct metric *metric, struct sample *out)
     size_t count = 0;
 
     out[count++] = (struct sample){metric, metric->prometheus_name, "", false};
+    if (metric->is_told_once) {
+        return count;
+    }
     if (metric->kind == METRIC_TIMER) {
         /* What its parts have counted stands there with theirs. */
         if (metric->part_count == 0 || histogram_has_any(metric->histogram)) {
@@ -218,7 +221,7 @@ static bool write_timer(struct buf *out, const struct sample *sample)
     bool ok = view != NULL;
 
     if (ok && sample->is_histogram) {
-        histogram_read(sample->metric->histogram, view);
+        metric_read_own(sample->metric, view);
         ok = write_histogram(out, sample, view);
     } else if (ok) {
         metric_read_timer(sample->metric, view);

@@ -565,7 +565,7 @@ static void commit_block_in_ufs(void *service, struct rpc_call *call, struct rpc
 }
 
 const struct rpc_method block_worker_methods[] = {
-    {.path = PATH("GetWorkerId"), .on_unary = get_worker_id},
+    {.path = PATH("GetWorkerId"), .flags = RPC_METHOD_LOWER_CASE, .on_unary = get_worker_id},
     {.path = PATH("NotifyWorkerId"), .on_unary = notify_worker_id},
     {.path = PATH("RequestRegisterLease"), .on_unary = request_register_lease},
     {.path = PATH("RegisterWorker"), .on_unary = register_worker},
@@ -574,8 +574,8 @@ const struct rpc_method block_worker_methods[] = {
      .on_message = register_stream_message,
      .on_half_close = register_stream_half_close,
      .on_cancel = register_stream_cancel},
-    {.path = PATH("BlockHeartbeat"), .on_unary = block_heartbeat},
-    {.path = PATH("CommitBlock"), .on_unary = commit_block},
+    {.path = PATH("BlockHeartbeat"), .flags = RPC_METHOD_LOWER_CASE, .on_unary = block_heartbeat},
+    {.path = PATH("CommitBlock"), .flags = RPC_METHOD_LOWER_CASE, .on_unary = commit_block},
     {.path = PATH("CommitBlockInUfs"), .on_unary = commit_block_in_ufs},
     {.path = NULL},
 };

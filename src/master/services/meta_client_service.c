@@ -270,7 +270,7 @@ const struct rpc_method meta_client_methods[] = {
     {.path = PATH("Backup"), .on_unary = start_backup},
     {.path = PATH("GetBackupStatus"), .on_unary = get_backup_status},
     {.path = PATH("GetConfigReport"), .on_unary = get_config_report},
-    {.path = PATH("GetMasterInfo"), .on_unary = get_master_info},
+    {.path = PATH("GetMasterInfo"), .flags = RPC_METHOD_LOWER_CASE, .on_unary = get_master_info},
     {.path = PATH("Checkpoint"), .on_unary = make_checkpoint},
     {.path = NULL},
 };

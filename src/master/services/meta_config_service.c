@@ -485,8 +485,12 @@ static void update_configuration(void *service, struct rpc_call *call, struct rp
 }
 
 const struct rpc_method meta_config_methods[] = {
-    {.path = PATH("GetConfiguration"), .flags = RPC_METHOD_OPEN, .on_unary = get_configuration},
-    {.path = PATH("GetConfigHash"), .flags = RPC_METHOD_OPEN, .on_unary = get_config_hash},
+    {.path = PATH("GetConfiguration"),
+     .flags = RPC_METHOD_OPEN | RPC_METHOD_LOWER_CASE,
+     .on_unary = get_configuration},
+    {.path = PATH("GetConfigHash"),
+     .flags = RPC_METHOD_OPEN | RPC_METHOD_LOWER_CASE,
+     .on_unary = get_config_hash},
     {.path = PATH("SetPathConfiguration"), .on_unary = set_path_configuration},
     {.path = PATH("RemovePathConfiguration"), .on_unary = remove_path_configuration},
     {.path = PATH("UpdateConfiguration"), .on_unary = update_configuration},

@@ -135,7 +135,9 @@ static void get_metrics(void *service, struct rpc_call *call, struct rpc_bytes r
 }
 
 const struct rpc_method metrics_methods[] = {
-    {.path = PATH("MetricsHeartbeat"), .on_unary = metrics_heartbeat},
+    {.path = PATH("MetricsHeartbeat"),
+     .flags = RPC_METHOD_LOWER_CASE,
+     .on_unary = metrics_heartbeat},
     {.path = PATH("GetMetrics"), .on_unary = get_metrics},
     {.path = PATH("ClearMetrics"), .on_unary = clear_metrics},
     {.path = NULL},

@@ -852,6 +852,8 @@ static void blocks_are_cached_and_removed_on_request(void **state)
                      ALX_OK);
     wait_until(store_has_block(fixture.worker->store, id_block(5, 0)));
     wait_until(fake_has_block(&fixture.master, id_block(5, 0)));
+    wait_until(metric_value(fixture.worker->metrics.async_ufs) == 1);
+    assert_int_equal(metric_value(fixture.worker->metrics.async_requests), 1);
     /* Somebody still reads the file: the removal waits, and then takes only what it shall. */
     held = store_get(fixture.worker->store, id_file_of_block(id_block(5, 0)));
     assert_non_null(held);

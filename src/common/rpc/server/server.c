@@ -67,21 +67,24 @@ static void open_metrics(struct rpc_server *server)
 }
 
 /* "Master.GetStatus", as Alluxio's. */
-static void method_metric(const struct rpc_server *server, const char *path, const char *suffix,
-                          char out[METRIC_BYTES])
+static void method_metric(const struct rpc_server *server, const struct rpc_method *method,
+                          const char *suffix, char out[METRIC_BYTES])
 {
+    const char *name = strrchr(method->path, '/') + 1;
+    int first =
+        (method->flags & RPC_METHOD_LOWER_CASE) != 0 ? tolower((unsigned char)*name) : *name;
     char prefix[64];
 
     metric_prefix(server->name, prefix, sizeof(prefix));
-    (void)snprintf(out, METRIC_BYTES, "%s.%s%s", prefix, strrchr(path, '/') + 1, suffix);
+    (void)snprintf(out, METRIC_BYTES, "%s.%c%s%s", prefix, first, name + 1, suffix);
 }
 
-static struct metric *method_time(const struct rpc_server *server, const char *path)
+static struct metric *method_time(const struct rpc_server *server, const struct rpc_method *method)
 {
-    const struct metric_tag tags[] = {{"Operation", strrchr(path, '/') + 1}, {NULL, NULL}};
+    const struct metric_tag tags[] = {{"Operation", strrchr(method->path, '/') + 1}, {NULL, NULL}};
     char name[METRIC_BYTES];
 
-    method_metric(server, path, "", name);
+    method_metric(server, method, "", name);
     return metric_timer_part(server->metrics.time, name, tags);
 }
 
@@ -92,7 +95,7 @@ void server_count_failure(const struct rpc_server *server, struct server_method 
     if (failures == NULL) {
         char name[METRIC_BYTES];
 
-        method_metric(server, method->method->path, "Failures", name);
+        method_metric(server, method->method, "Failures", name);
         failures = metric_counter(name, "Calls of this method that failed");
         atomic_store_explicit(&method->failures, failures, memory_order_release);
     }
@@ -110,7 +113,7 @@ void rpc_server_add(struct rpc_server *server, const struct rpc_method *methods,
         ALX_ASSERT(method != NULL); /* start-up may give up */
         ALX_ASSERT((methods->on_unary == NULL) != (methods->on_start == NULL));
         *method = (struct server_method){
-            .method = methods, .service = service, .time = method_time(server, methods->path)};
+            .method = methods, .service = service, .time = method_time(server, methods)};
         ALX_ASSERT(map_get_text(&server->methods, methods->path, strlen(methods->path)) == NULL);
         put = map_put_text(&server->methods, methods->path, strlen(methods->path), method);
         ALX_ASSERT(put);

@@ -17,6 +17,7 @@ struct rpc_auth; /* auth.h */
 #define RPC_METHOD_OPEN 1u          /* may be called without authentication */
 #define RPC_METHOD_MANUAL_WINDOW 2u /* the handler gives window back by rpc_call_consume() */
 #define RPC_METHOD_WAITS 4u         /* for news: however long that takes, it is not slow */
+#define RPC_METHOD_LOWER_CASE 8u /* its metrics begin so, as Alluxio's: "Master.blockHeartbeat" */
 
 /* One method. The table is static; unused callbacks are NULL. A unary method sets on_unary alone;
  * any streaming kind sets on_start and the others it needs. */

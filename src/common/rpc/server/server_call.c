@@ -510,10 +510,10 @@ static void take_finish(struct rpc_call *call)
     if (is_slow(call, took_ns)) {
         log_slow(call, took_ns);
     }
+    metric_record_ns(metric_timer_of_user(call->method->time, rpc_call_user(call)), took_ns);
     end(call, &call->finish);
     call->finish.text = NULL;
     call->owned = false;
-    metric_record_ns(call->method->time, took_ns);
     server_call_unpin(call);
 }
 

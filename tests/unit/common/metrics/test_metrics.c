@@ -158,6 +158,33 @@ static void a_part_counts_for_the_whole_and_for_itself(void **state)
     buf_deinit(&out);
 }
 
+static void the_share_of_a_user_counts_for_its_timer_and_the_whole(void **state)
+{
+    const struct metric_tag tags[] = {{"Operation", "Get"}, {NULL, NULL}};
+    struct metric *whole = metric_timer("Test.Calls", "All of them.");
+    struct metric *part = metric_timer_part(whole, "Test.Get", tags);
+    struct buf out = {0};
+    char user[16];
+
+    (void)state;
+    metric_record_ns(metric_timer_of_user(part, "alice"), 5000);
+    metric_record_ns(metric_timer_of_user(part, "alice"), 5000);
+    const char *text = prometheus(&out);
+
+    assert_non_null(strstr(text, "\nTest_Get_User:alice_count 2\n"));
+    assert_non_null(strstr(text, "\nTest_Get_count 2\n"));
+    assert_non_null(strstr(text, "\nTest_Calls_count 2\n"));
+    assert_non_null(strstr(text, "\nTest_Calls_seconds_count{operation=\"Get\"} 2\n"));
+    assert_null(strstr(text, "user=\"alice\""));
+    assert_ptr_equal(metric_timer_of_user(part, ""), part);
+    for (unsigned count = 2; count <= METRIC_USERS_MAX + 1; count++) {
+        (void)snprintf(user, sizeof(user), "user%u", count);
+        assert_int_equal(metric_timer_of_user(part, user) == part, count > METRIC_USERS_MAX);
+    }
+    assert_int_equal(metric_value(metric_timer_of_user(part, "alice")), 2);
+    buf_deinit(&out);
+}
+
 static void tags_are_labels_too(void **state)
 {
     struct buf out = {0};
@@ -336,6 +363,7 @@ int main(void)
         cmocka_unit_test(nothing_is_lost_between_threads),
         cmocka_unit_test(a_timer_is_a_summary_in_seconds),
         cmocka_unit_test(a_part_counts_for_the_whole_and_for_itself),
+        cmocka_unit_test(the_share_of_a_user_counts_for_its_timer_and_the_whole),
         cmocka_unit_test(tags_are_labels_too),
         cmocka_unit_test(a_share_keeps_its_fraction),
         cmocka_unit_test(prometheus_text_keeps_its_grammar),
