@@ -138,6 +138,7 @@ const struct cli_command cli_stress_commands[] = {
     {"report", stress_report_usage, stress_report_help, run_report, .without_conf = true},
     {"rpc", .description = "Measures what workers ask of the leading master.",
      .commands = rpc_commands},
+    {"tree", stress_tree_usage, stress_tree_help, cli_run_stress, .own = &stress_tree},
     {"ufs", stress_ufs_usage, stress_ufs_help, cli_run_stress, .own = &stress_ufs},
     {"worker", stress_worker_usage, stress_worker_help, cli_run_stress, .own = &stress_worker},
     {NULL, NULL, NULL, NULL},
@@ -153,7 +154,8 @@ static const struct stress_bench *find_class(const struct cli_command *commands,
 
         if (commands->commands != NULL) {
             found = find_class(commands->commands, name);
-        } else if (bench != NULL && strcmp(bench->class_name, name) == 0) {
+        } else if (bench != NULL && bench->class_name != NULL &&
+                   strcmp(bench->class_name, name) == 0) {
             found = bench;
         }
     }

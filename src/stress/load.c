@@ -255,7 +255,8 @@ static void collect(struct load *load, const struct load_thread *threads)
         last_ns = threads[i].last_ns > last_ns ? threads[i].last_ns : last_ns;
         add_error(load, &threads[i].error);
     }
-    load->end_ms = load->record_start_ms + (int64_t)((last_ns - threads[0].record_ns) / 1000000);
+    load->took_ns = last_ns - threads[0].record_ns;
+    load->end_ms = load->record_start_ms + (int64_t)((load->took_ns + 500000) / 1000000);
 }
 
 /* When it begins. Who comes late, but before the others count, still counts as long as they do. */

@@ -34,6 +34,7 @@ struct load {
     void *context; /* of @start */
     /* Set by load_run(). */
     int64_t record_start_ms, end_ms; /* since 1970: what was counted */
+    uint64_t took_ns;                /* from the one to the other, exactly */
     uint64_t step_total, byte_total;
     struct histogram_view latency;
     uint64_t slot_max_ns[LOAD_SLOTS];

@@ -24,14 +24,15 @@
 struct stress;
 
 struct stress_bench {
-    const char *class_name;   /* as `alluxio runClass` names it */
+    const char *class_name;   /* as `alluxio runClass` names it; NULL: Alluxio has none */
     const char *params_class; /* of the parameters in its results, as the next two */
     const char *task_class;
     const char *summary_class;
     const struct param *params;
     size_t param_count;
     bool alone; /* it cannot run on several hosts */
-    /* Instead of the rest: it runs @of, whose options it has, several times, and fills @result beside "parameters". */
+    /* Instead of the rest: it fills @result beside "parameters" by itself. With @of it has the options of that one, and runs
+     * it several times. */
     const struct stress_bench *of;
     enum alx_code (*measure)(struct stress *stress, int argc, char **argv, json_t *result,
                              struct alx_error *err);
@@ -56,7 +57,8 @@ struct stress {
 };
 
 extern const struct stress_bench stress_client, stress_fuse, stress_heartbeat, stress_master,
-    stress_max, stress_pinned, stress_register, stress_stream, stress_ufs, stress_worker;
+    stress_max, stress_pinned, stress_register, stress_stream, stress_tree, stress_ufs,
+    stress_worker;
 extern const char stress_client_usage[], stress_client_help[];
 extern const char stress_fuse_usage[], stress_fuse_help[];
 extern const char stress_heartbeat_usage[], stress_heartbeat_help[];
@@ -65,6 +67,7 @@ extern const char stress_max_usage[], stress_max_help[];
 extern const char stress_pinned_usage[], stress_pinned_help[];
 extern const char stress_register_usage[], stress_register_help[];
 extern const char stress_stream_usage[], stress_stream_help[];
+extern const char stress_tree_usage[], stress_tree_help[];
 extern const char stress_ufs_usage[], stress_ufs_test_usage[], stress_ufs_help[];
 extern const char stress_worker_usage[], stress_worker_help[];
 

@@ -242,6 +242,75 @@ static void a_tree_has_files_in_its_last_directories(void **state)
     conf_free(stress.conf);
 }
 
+static void put_file(const char *top, const char *name, const char *text)
+{
+    char path[128];
+    FILE *file;
+
+    (void)snprintf(path, sizeof(path), "%s/%s", top, name);
+    file = fopen(path, "w");
+    assert_non_null(file);
+    assert_true(fputs(text, file) >= 0);
+    assert_int_equal(fclose(file), 0);
+}
+
+/* Of @top/@tree, by the names in @top/a. The caller's. */
+static json_t *read_tree(const char *top, const char *tree, char *option)
+{
+    char names[96], root[96];
+    char *argv[] = {"tree", names, root, "--digest", "--threads=2", option};
+    struct conf_args args = {.conf_dir = "/"};
+    struct stress stress = {.bench = &stress_tree};
+    struct alx_error err;
+    json_t *result;
+
+    (void)snprintf(names, sizeof(names), "--names=%s/a/", top);
+    (void)snprintf(root, sizeof(root), "--local-path=%s/%s", top, tree);
+    assert_int_equal(conf_load(&args, &stress.conf, &err), ALX_OK);
+    assert_int_equal(stress_run(&stress, option != NULL ? 6 : 5, argv, &result, &err), ALX_OK);
+    conf_free(stress.conf);
+    return result;
+}
+
+static bool have_one_digest(json_t *first, json_t *second)
+{
+    bool same = json_equal(json_object_get(first, "digest"), json_object_get(second, "digest"));
+
+    json_decref(first);
+    json_decref(second);
+    return same;
+}
+
+static void trees_are_read_by_the_names_of_one_and_compared(void **state)
+{
+    char top[] = "/tmp/test-trees-XXXXXX", path[64];
+    json_t *result;
+
+    (void)state;
+    assert_non_null(mkdtemp(top));
+    for (const char *tree = "ab"; *tree != '\0'; tree++) {
+        (void)snprintf(path, sizeof(path), "%s/%c", top, *tree);
+        assert_int_equal(mkdir(path, 0700), 0);
+        put_file(path, "one", "1");
+        put_file(path, "two", "22");
+    }
+    put_file(top, "b/more", "not among the names");
+    result = read_tree(top, "b", "--shuffle");
+    assert_int_equal(json_integer_value(json_object_get(result, "files")), 2);
+    assert_int_equal(json_integer_value(json_object_get(result, "iobytes")), 3);
+    assert_true(have_one_digest(result, read_tree(top, "a", NULL)));
+    result = read_tree(top, "a", "--limit=1");
+    assert_int_equal(json_integer_value(json_object_get(result, "files")), 1);
+    json_decref(result);
+    put_file(top, "b/two", "23");
+    assert_false(have_one_digest(read_tree(top, "a", NULL), read_tree(top, "b", NULL)));
+    put_file(top, "a/three", "333");
+    result = read_tree(top, "b", NULL);
+    assert_non_null(strstr(stress_error(result), "/b/three"));
+    json_decref(result);
+    assert_int_equal(nftw(top, count_and_remove, 16, FTW_DEPTH | FTW_PHYS), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -252,6 +321,7 @@ int main(void)
         cmocka_unit_test(what_no_benchmark_has_made_is_not_deleted),
         cmocka_unit_test(what_only_the_time_ends_needs_some),
         cmocka_unit_test(a_tree_has_files_in_its_last_directories),
+        cmocka_unit_test(trees_are_read_by_the_names_of_one_and_compared),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
