@@ -27,6 +27,9 @@
 #define OLD_FILES 10
 #define GATHER_MS 50 /* others' lines come meanwhile */
 #define STALL_MS 100
+#define CACHE_LINE_BYTES 64u
+#define WAITING_STEP                                                                               \
+    64u /* the gauge follows in such steps: it is one more place that all would write */
 #define COMPLAIN_MS 10000
 #define REST_BYTES 2048                                           /* of a line, beside its paths */
 #define LINE_BYTES_MAX (2u * 4u * PATH_BUFFER_BYTES + REST_BYTES) /* each byte may be escaped */
@@ -37,10 +40,11 @@ struct audit {
     _Atomic bool on;
     struct metric *waiting, *lost;
 
-    pthread_mutex_t lock; /* of all until the next remark */
-    pthread_cond_t some, room;
-    struct buf lines;
+    /* Each call writes these. They lie apart from the above, which each call reads. */
+    _Alignas(CACHE_LINE_BYTES) pthread_mutex_t lock; /* of all until the next remark */
     unsigned count, count_max;
+    struct buf lines;
+    pthread_cond_t some, room;
     bool has_writer, stopping;
     bool stalled; /* the writer has taken nothing for STALL_MS */
     pthread_t writer;
@@ -237,7 +241,9 @@ void audit_add(struct audit *audit, const struct audit_entry *entry)
     if (audit->count == 1 || audit->count == audit->count_max / 2) {
         (void)pthread_cond_signal(&audit->some);
     }
-    metric_set(audit->waiting, audit->count);
+    if (audit->count < WAITING_STEP || audit->count % WAITING_STEP == 0) {
+        metric_set(audit->waiting, audit->count);
+    }
     (void)pthread_mutex_unlock(&audit->lock);
     if (!kept) {
         lose(audit, 1, "the disk stands still, or memory ran out");
@@ -246,9 +252,9 @@ void audit_add(struct audit *audit, const struct audit_entry *entry)
 
 const char *audit_permission(struct arena *arena, const struct inode_view *inode)
 {
-    static const char letters[] = "rwxrwxrwx";
+    static const char letters[8][4] = {"---", "--x", "-w-", "-wx", "r--", "r-x", "rw-", "rwx"};
     size_t owner = strlen(inode->owner), group = strlen(inode->group);
-    char *text = arena_alloc(arena, owner + group + sizeof(letters) + 2), *at = text;
+    char *text = arena_alloc(arena, owner + group + sizeof("::rwxrwxrwx")), *at = text;
 
     if (text == NULL) {
         return NULL;
@@ -259,10 +265,9 @@ const char *audit_permission(struct arena *arena, const struct inode_view *inode
     memcpy(at, inode->group, group);
     at += group;
     *at++ = ':';
-    for (unsigned i = 0; i < 9; i++) {
-        *at++ = (inode->mode & (0400u >> i)) != 0 ? letters[i] : '-';
-    }
-    *at = '\0';
+    memcpy(at, letters[inode->mode >> 6 & 7], 4);
+    memcpy(at + 3, letters[inode->mode >> 3 & 7], 4);
+    memcpy(at + 6, letters[inode->mode & 7], 4);
     return text;
 }
 
@@ -364,17 +369,23 @@ static void *write_lines(void *arg)
 
 struct audit *audit_new(struct conf *conf)
 {
-    struct audit *audit = calloc(1, sizeof(*audit));
+    struct audit *audit = aligned_alloc(CACHE_LINE_BYTES, sizeof(*audit));
+    pthread_mutexattr_t spins;
 
     if (audit == NULL) {
         return NULL;
     }
+    memset(audit, 0, sizeof(*audit));
     audit->conf = conf;
     audit->authentication = conf_string(conf, CONF_ALLUXIO_SECURITY_AUTHENTICATION_TYPE);
     audit->fd = -1;
     audit->waiting = metric_gauge("Master.AuditLogEntriesSize", "Lines of the audit log that wait");
     audit->lost = metric_counter("Master.AuditLogEntriesLost", "Lines that the disk did not take");
-    (void)pthread_mutex_init(&audit->lock, NULL); /* cannot fail with default attributes */
+    /* It is held for the copying of a line, and to sleep costs a hundred times that. None of these can fail. */
+    (void)pthread_mutexattr_init(&spins);
+    (void)pthread_mutexattr_settype(&spins, PTHREAD_MUTEX_ADAPTIVE_NP);
+    (void)pthread_mutex_init(&audit->lock, &spins);
+    (void)pthread_mutexattr_destroy(&spins);
     (void)pthread_cond_init(&audit->some, NULL);
     (void)pthread_cond_init(&audit->room, NULL);
     audit_configure(audit);
