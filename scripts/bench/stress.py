@@ -1,9 +1,11 @@
 #!/usr/bin/python3
-"""stress.py [ROUNDS [COUNT]]: does `alluxio stress` measure the same as meta_bench and readtree? As a table.
+"""stress.py names|reads [SECONDS]: does `alluxio stress` measure the same as meta_bench and readtree? As a table.
 
-Both do the same work on one node, in turn: COUNT (30,000) files in one directory are made, looked at four times, removed,
-and renamed, by 2 clients with 256 calls under way; and one thread reads 5,000 cached files of 110 KiB on a mount. Told are
-medians of ROUNDS (9). A ratio is the median of the rounds' ratios. Needs a release build."""
+Both do the same work on one node, in turn, for SECONDS (150). names: 20,000 files in one directory are made, looked at,
+removed and renamed, by 2 clients with 256 calls under way. reads: one thread reads 1,000 cached files of 110 KiB on a
+mount. Rounds are short and many, and the node lies in memory, since the speed of a machine and its disk varies by far more
+than what is looked for. Start it with `taskset -c 1`: where threads wake each other on two processors, a program differs
+from itself by a tenth. A ratio is the median of the rounds' ratios. Needs a release build."""
 
 import json
 import re
@@ -11,6 +13,7 @@ import statistics
 import subprocess
 import sys
 import tempfile
+import time
 from collections import defaultdict
 from functools import partial
 from pathlib import Path
@@ -20,12 +23,11 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests/e2e"))
 from conftest import Node, binaries  # noqa: E402
 from mounts import mounted  # noqa: E402
 
-ROUNDS = int(sys.argv[1]) if len(sys.argv) > 1 else 9
-COUNT = int(sys.argv[2]) if len(sys.argv) > 2 else 30_000
-LOOKS = 4
-READ_FILES, FILE_KIB = 5000, 110
+SECONDS = int(sys.argv[2]) if len(sys.argv) > 2 else 150
+COUNT = 20_000
+READ_FILES, FILE_KIB = 1000, 110
 # Of `alluxio stress master`: how often it is done, and the same for meta_bench.
-OPERATIONS = {"CreateFile": (COUNT, ["create", "complete"]), "GetFileStatus": (LOOKS * COUNT, LOOKS * ["status"]),
+OPERATIONS = {"CreateFile": (COUNT, ["create", "complete"]), "GetFileStatus": (COUNT, ["status"]),
               "RenameFile": (COUNT, ["rename"]), "DeleteFile": (COUNT, ["delete"])}
 
 
@@ -51,15 +53,21 @@ def by_meta_bench(node, base, operation):
                            "-d", f"{base}/files/local-task-0", *steps)
 
 
+def numbers():
+    number, end = 0, time.monotonic() + SECONDS
+    while time.monotonic() < end:
+        yield (number := number + 1)
+
+
 def in_turn(number, old, new):
     """(figure of old, figure of new); each is the first in every other round."""
     return (old(), new()) if number % 2 else (new(), old())[::-1]
 
 
 def measure_names(node, figures):
-    for number in range(ROUNDS):
-        for operation in ("CreateFile", "GetFileStatus", "DeleteFile", "CreateFile", "RenameFile"):
-            figures[operation].append(in_turn(number, partial(by_meta_bench, node, f"/old{number}", operation),
+    for number in numbers():
+        for operation in ("CreateFile", *3 * ["GetFileStatus"], "DeleteFile" if number % 4 < 2 else "RenameFile"):
+            figures[operation].append(in_turn(len(figures[operation]), partial(by_meta_bench, node, f"/old{number}", operation),
                                               partial(by_stress, node, f"/new{number}", operation)))
 
 
@@ -68,29 +76,42 @@ def measure_reads(node, folder, figures):
         return stress(node, "fuse", "--operation", operation, "--local-path", folder, "--num-files-per-dir", READ_FILES,
                       "--file-size", f"{FILE_KIB}k", "--buffer-size", "1m", "--duration", "0s")["iombps"] * 1024 / FILE_KIB
 
+    def by_readtree():
+        return READ_FILES / seconds("readtree", folder)
+
+    def listed_first():
+        subprocess.run(["find", folder, "-size", "0"], check=True, stdout=subprocess.DEVNULL)
+        return run("LocalRead")
+
     run("Write")
-    for number in range(ROUNDS):
-        figures["files read"].append(
-            in_turn(number, lambda: READ_FILES / seconds("readtree", folder), lambda: run("LocalRead")))
+    for number in numbers():
+        for what, new in {"tree": lambda: stress(node, "tree", "--local-path", folder)["throughput"],
+                          "fuse": lambda: run("LocalRead"), "fuse, after find": listed_first,
+                          "readtree against itself": by_readtree}.items():
+            figures[what].append(in_turn(number, by_readtree, new))
 
 
 def main():
     figures = defaultdict(list)
-    with tempfile.TemporaryDirectory(prefix="alluxd-stress-", dir="/var/tmp") as top:
+    with tempfile.TemporaryDirectory(prefix="alluxd-stress-", dir="/dev/shm") as top:
         node = Node(Path(top) / "node", {"alluxio.user.file.writetype.default": "MUST_CACHE",
                                          "alluxio.worker.ramdisk.size": "1GB"})
         try:
             node.start()
-            measure_names(node, figures)
-            with mounted(node) as mount:
-                measure_reads(node, mount.point / "read", figures)
+            if sys.argv[1] == "names":
+                measure_names(node, figures)
+            else:
+                with mounted(node) as mount:
+                    measure_reads(node, mount.point / "read", figures)
         finally:
             node.close()
-    print("| a second | meta_bench, readtree | alluxio stress | ratio | of single rounds |\n|---|---|---|---|---|")
+    print("| a second | meta_bench, readtree | alluxio stress | ratio | 95 % sure between | rounds |\n|---|---|---|---|---|---|")
     for what, rounds in figures.items():
         old, new = map(statistics.median, zip(*rounds))
         ratios = sorted(second / first for first, second in rounds)
-        print(f"| {what} | {old:,.0f} | {new:,.0f} | {statistics.median(ratios):.2f} | {ratios[0]:.2f} to {ratios[-1]:.2f} |")
+        outside = max(0, int(len(ratios) / 2 - 0.98 * len(ratios) ** 0.5))  # as the sign test has it
+        print(f"| {what} | {old:,.0f} | {new:,.0f} | {statistics.median(ratios):.2f} "
+              f"| {ratios[outside]:.2f} and {ratios[-1 - outside]:.2f} | {len(ratios)} |")
 
 
 main()

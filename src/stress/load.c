@@ -162,7 +162,7 @@ static void go_on(struct load_thread *thread)
 {
     if (!take_step(thread)) {
         pause_thread(thread, false);
-    } else if (thread->due_ns > now_ns()) {
+    } else if (thread->due_ns > thread->last_ns) {
         pause_thread(thread, true);
     } else {
         begin_step(thread);
