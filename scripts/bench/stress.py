@@ -66,7 +66,7 @@ def in_turn(number, old, new):
 
 def measure_names(node, figures):
     for number in numbers():
-        for operation in ("CreateFile", *3 * ["GetFileStatus"], "DeleteFile" if number % 4 < 2 else "RenameFile"):
+        for operation in ("CreateFile", "GetFileStatus", "GetFileStatus", "DeleteFile" if number % 2 else "RenameFile"):
             figures[operation].append(in_turn(len(figures[operation]), partial(by_meta_bench, node, f"/old{number}", operation),
                                               partial(by_stress, node, f"/new{number}", operation)))
 

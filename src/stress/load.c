@@ -312,6 +312,8 @@ enum alx_code load_run(struct load *load, struct alx_error *err)
         free(load->all);
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
+    /* The kernel gives the pages now. Later it would take the time of the first steps. */
+    explicit_bzero(load->all, load->threads * sizeof(*load->all));
     if (load->counted_ms == 0) {
         load->warmup_ms = 0;
     }
