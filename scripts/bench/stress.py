@@ -65,10 +65,17 @@ def in_turn(number, old, new):
 
 
 def measure_names(node, figures):
+    def compare(operation, old, new):
+        figures[operation].append(in_turn(len(figures[operation]), partial(by_meta_bench, node, old, operation),
+                                          partial(by_stress, node, new, operation)))
+
     for number in numbers():
-        for operation in ("CreateFile", "GetFileStatus", "GetFileStatus", "DeleteFile" if number % 2 else "RenameFile"):
-            figures[operation].append(in_turn(len(figures[operation]), partial(by_meta_bench, node, f"/old{number}", operation),
-                                              partial(by_stress, node, f"/new{number}", operation)))
+        bases = [f"/a{number}", f"/b{number}"]
+        compare("CreateFile", *bases)
+        if number // 4 % 2:  # the two make files in another order, so each gets those of the other as often
+            bases.reverse()
+        for operation in ("GetFileStatus", "RenameFile" if number // 8 % 3 == 2 else "DeleteFile"):
+            compare(operation, *bases)
 
 
 def measure_reads(node, folder, figures):
