@@ -150,9 +150,10 @@ fi
 
 # ---------------------------------------------------------------- the figures
 
-pass() { # NAME ROOT [-c]
+. "$top/scripts/bench/stress.sh"
+pass() { # NAME ROOT [--digest]
     local line
-    line=$("$bin/../bench/readtree" ${3:-} ${uri:+-m 2000} "$names" "$2") || fail "reading $2 failed: $line"
+    line=$(read_tree "$names" "$2" ${3:-} ${uri:+--limit 2000000000}) || fail "reading $2 failed"
     eval "$(tr ' ' '\n' <<<"$line" | sed "s/^/$1_/")"
 }
 # The page cache of the kernel would hide the disk: a cold read needs root.
@@ -184,8 +185,8 @@ look_at() { # TITLE PLACE SAME NATIVE
     pass again "${place/#$mount/$read_only}"
     if [ -n "$same" ]; then
         echo "Comparing checksums ..."
-        pass same_sum "$same" -c
-        pass mount_sum "$place" -c
+        pass same_sum "$same" --digest
+        pass mount_sum "$place" --digest
         # shellcheck disable=SC2154 # set by pass()
         [ "$same_sum_digest" = "$mount_sum_digest" ] ||
             fail "the mount's content differs from $same: $same_sum_digest, $mount_sum_digest"

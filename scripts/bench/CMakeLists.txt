@@ -5,8 +5,6 @@ function(alx_bench name source)
     set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bench)
 endfunction()
 
-alx_bench(readtree readtree.c alx_base)
-alx_bench(meta_bench meta_bench.c alx_rpc)
 alx_bench(http_load http_load.c alx_base)
 alx_bench(workers_bench workers_bench.c alx_client)
 alx_bench(journal_bench master/journal_bench.c alx_master)

@@ -1,61 +1,59 @@
 #!/usr/bin/env bash
 # scripts/bench/audit.sh [ROUNDS [COUNT]]   what the audit log costs the master, as a table
 #
-# Two masters, one with the audit log, do the same operations in turn: 2 clients with 256 requests in flight, as in
-# run.sh. Told are medians of ROUNDS (9) of COUNT (100,000) each. A ratio is the median of the rounds' ratios. Needs a
-# release build.
+# One master, whose audit log is switched on and off, does the same operations in turn: 2 clients with 256 calls under way,
+# as in run.sh. Told are medians of ROUNDS (31) of COUNT (20,000) each, with four of status in a round.
+# A ratio is the median of the rounds' ratios. Rounds are short and many, since the speed of a machine varies by more than
+# what is looked for. Needs a release build.
 set -eu
 . "$(dirname "$0")/master/home.sh"
-rounds=${1:-9} count=${2:-100000}
+rounds=${1:-31} count=${2:-20000}
 new_home
 
-ask() { # PORT ARGS...
-    "$bench/meta_bench" -Dalluxio.master.hostname=localhost -Dalluxio.master.rpc.port="$1" "${@:2}"
+cat >"$home/alluxio-site.properties" <<CONF
+alluxio.master.hostname=localhost
+alluxio.master.mount.table.root.ufs=$home/ufs
+alluxio.work.dir=$home
+alluxio.master.rpc.port=13800
+alluxio.master.web.port=13801
+alluxio.master.embedded.journal.port=13802
+alluxio.conf.dynamic.update.enabled=true
+CONF
+"$bin/alluxio-master" --format
+"$bin/alluxio-master" >"$home/log" 2>&1 &
+pids=($!)
+"$bin/alluxio" fs -Dalluxio.user.rpc.retry.max.duration=20s stat / >/dev/null ||
+    fail "the master does not serve: $(tail -n 3 "$home/log")"
+
+processor_ns() { # its own time, and the kernel's for it
+    awk '{sum += $1} END {printf "%.0f\n", sum}' "/proc/${pids[0]}"/task/*/schedstat
 }
 
-start() { # off|on PORT
-    local own=(-Dalluxio.master.hostname=localhost -Dalluxio.master.mount.table.root.ufs="$home/ufs"
-        -Dalluxio.work.dir="$home/$1" -Dalluxio.master.embedded.journal.port=$(($2 + 2))
-        -Dalluxio.master.rpc.port="$2" -Dalluxio.master.web.port=$(($2 + 1))
-        -Dalluxio.master.audit.logging.enabled="$([ "$1" = on ] && echo true || echo false)")
-    "$bin/alluxio-master" "${own[@]}" --format
-    "$bin/alluxio-master" "${own[@]}" >"$home/log.$1" 2>&1 &
-    pids+=($!)
-    for _ in $(seq 200); do
-        ! ask "$2" -n 1 -q 1 -d /first create >/dev/null 2>&1 || return 0
-        sleep 0.1
-    done
-    fail "the master does not serve: $(tail -n 3 "$home/log.$1")"
-}
-
-processor_ns() { # PID: its own time, and the kernel's for it
-    awk '{sum += $1} END {printf "%.0f\n", sum}' "/proc/$1"/task/*/schedstat
-}
-
-start off 13800
-start on 13810
-ports=(13800 13810) kinds=(off on)
+kinds=(false true)
 for round in $(seq "$rounds"); do
-    for operation in create status rename delete; do
-        for i in $((round % 2)) $((1 - round % 2)); do
-            before=$(processor_ns "${pids[$i]}")
-            said=$(ask "${ports[$i]}" -c 2 -q 256 -n $count -d "/$round" "$operation")
-            [[ $said == *errors=0* ]] || fail "$said"
-            echo "$operation ${kinds[$i]} $(sed 's/.* per_s=\([0-9]*\) .*/\1/' <<<"$said") $((($(processor_ns "${pids[$i]}") - before) / count))"
+    for operation in CreateFile GetFileStatus{,,,} DeleteFile; do
+        for on in $((round % 2)) $((1 - round % 2)); do
+            "$bin/alluxio" fsadmin updateConf "alluxio.master.audit.logging.enabled=${kinds[$on]}" >/dev/null
+            before=$(processor_ns)
+            said=$(names $operation "/$on" "$count" 256)
+            echo "$operation $on $(sed 's/.* per_s=\([0-9]*\) .*/\1/' <<<"$said") $((($(processor_ns) - before) / count))"
         done
     done
 done >"$home/figures"
+[ -s "${ALLUXIO_LOGS_DIR:-$home/logs}/master_audit.log" ] || fail 'no audit log was written'
 
 /usr/bin/python3 - "$home/figures" <<'PY'
 import statistics, sys
 figures = {}
 for line in open(sys.argv[1]):
-    operation, kind, rate, processor_ns = line.split()
-    figures.setdefault(operation, {}).setdefault(kind, []).append((int(rate), int(processor_ns)))
-print("| operation | without, a second | with the audit log | ratio | processor time of the master | ratio |\n|---|---|---|---|---|---|")
-for operation, kinds in figures.items():
-    off, on = ([statistics.median(column) for column in zip(*kinds[kind])] for kind in ("off", "on"))
-    ratio, dearer = (statistics.median(with_log[i] / without[i] for without, with_log in zip(kinds["off"], kinds["on"]))
-                     for i in (0, 1))
-    print(f"| {operation} | {off[0]:,.0f} | {on[0]:,.0f} | {ratio:.2f} | {off[1] / 1000:.2f} us, {on[1] / 1000:.2f} us | {dearer:.2f} |")
+    operation, on, rate, processor_ns = line.split()
+    figures.setdefault(operation, ([], []))[int(on)].append((int(rate), int(processor_ns)))
+print("| operation | without, a second | ratio with the log | 95 % sure between | processor time of the master | ratio |\n"
+      "|---|---|---|---|---|---|")
+for operation, (off, on) in figures.items():
+    rate, processor_ns = map(statistics.median, zip(*off))
+    ratios, dearer = (sorted(with_log[i] / without[i] for without, with_log in zip(off, on)) for i in (0, 1))
+    outside = max(0, int(len(ratios) / 2 - 0.98 * len(ratios) ** 0.5))  # as the sign test has it
+    print(f"| {operation} | {rate:,.0f} | {statistics.median(ratios):.3f} | {ratios[outside]:.2f} and {ratios[-1 - outside]:.2f} "
+          f"| {processor_ns / 1000:.1f} us | {statistics.median(dearer):.2f} |")
 PY

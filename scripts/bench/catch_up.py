@@ -9,7 +9,7 @@ it would on another machine; the others and the load share the rest. All journal
 on a virtual machine, a busy processor alone can halve what the disk does for the others. With -s all share
 all processors and the disk.
 
-ALLUXD_BIN is the folder of the binaries, as for the end-to-end tests; meta_bench is expected beside it."""
+ALLUXD_BIN is the folder of the binaries, as for the end-to-end tests."""
 
 import os
 import shutil
@@ -33,17 +33,18 @@ PROCESSORS = sorted(os.sched_getaffinity(0))
 
 
 class Load:
-    """Creates files without a pause, while the context lasts."""
+    """Makes directories without a pause, which is one change for each, while the context lasts."""
 
     folders = 0
 
     def __init__(self, masters, flight, count=LOAD_MAX):
-        host, port = masters.wait_for_leader().master_address.rsplit(":", 1)
+        leader = masters.wait_for_leader().master_address
         Load.folders += 1
         self.process = subprocess.Popen(
-            [binaries().parent / "bench/meta_bench", f"-Dalluxio.master.hostname={host}",
-             f"-Dalluxio.master.rpc.port={port}", "-n", str(count), "-q", str(flight), "-c", "2",
-             "-d", f"/{Load.folders}", "create"], stdout=subprocess.PIPE, text=True)
+            [binaries() / "alluxio", "stress", "master", f"-Dalluxio.master.rpc.addresses={leader}",
+             "--operation=CreateDir", "--client-type=AlluxioNative", "--write-type=MUST_CACHE", "--target-throughput=0",
+             f"--stop-count={count}", f"--threads={flight}", "--clients=2", "--bench-timeout=24h",
+             f"--base=/{Load.folders}"], stdout=subprocess.PIPE, text=True)
 
     def __enter__(self):
         return self
@@ -56,7 +57,7 @@ class Load:
 
     def wait(self):
         out = self.process.communicate()[0]
-        if " errors=0" not in out:
+        if self.process.returncode != 0:
             sys.exit(f"catch_up: {out}")
 
 

@@ -7,7 +7,8 @@
 # and a release build. About 4 minutes, 1 GB of memory and 2 GB of disk for 4,000,000.
 set -eu
 top=$(cd "$(dirname "$0")/../.." && pwd)
-bin=$top/build/release/bin bench=$top/build/release/bench
+bin=$top/build/release/bin
+. "$top/scripts/bench/stress.sh"
 count=${1:-4000000}
 home=$(mktemp -d /var/tmp/alluxd-large.XXXXXX)
 cleanup() {
@@ -47,14 +48,14 @@ peak() { # FILE CMD...: seconds and peak MiB of the command, whose output must h
     awk '{printf "%.1f s, %d MiB at most\n", $1, $2 / 1024}' "$home/time"
 }
 
-"$bench/meta_bench" -n 20000 -d /others create >/dev/null
-echo "create:           $("$bench/meta_bench" -n "$count" -w "$count" -d /large create | field per_s) /s"
+names CreateFile /others 20000 256 >/dev/null
+echo "create:           $(names CreateFile /large "$count" 256 | field per_s) /s"
 echo "master:           $(resident "$(cat "$home/logs/master.pid")") MiB resident"
-echo "alluxio fs ls:    $(peak "$count" "$bin/alluxio" fs ls /large/d00000)"
-echo "ls -f by mount:   $(peak "$count" ls -f "$home/mnt/large/d00000")"
-echo "others, at rest:  status takes $("$bench/meta_bench" -q 1 -n 20000 -d /others status | field max_us) us at most"
+echo "alluxio fs ls:    $(peak "$count" "$bin/alluxio" fs ls "/large/$NAMES_DIRECTORY")"
+echo "ls -f by mount:   $(peak "$count" ls -f "$home/mnt/large/$NAMES_DIRECTORY")"
+echo "others, at rest:  status takes $(names GetFileStatus /others 20000 1 | field max_us) us at most"
 while [ ! -e "$home/deleted" ]; do
-    "$bench/meta_bench" -q 1 -n 20000 -d /others status
+    names GetFileStatus /others 20000 1
 done >"$home/probe" &
 probe=$!
 start=$(date +%s%N)

@@ -72,8 +72,8 @@ for i in range(2000):
 PY
     env "$2" "$bin/alluxio-start.sh" all >/dev/null
     env "$2" "$bin/alluxio-fuse" mount "${@:3}" "$mount" / >/dev/null
-    result+=("$("$copy/build/release/bench/readtree" "$home/ufs/$tree" "$mount/$tree" |
-        sed -n 's/.*files_per_s=\([0-9]*\).*/\1/p')")
+    result+=("$("$bin/alluxio" stress tree --names "$home/ufs/$tree" --local-path "$mount/$tree" |
+        sed -n 's/^  "throughput": \([0-9]*\).*/\1/p')")
     result+=("$("$bin/alluxio" stress master --operation CreateFile --client-type AlluxioPOSIX \
         --base "$mount/new-$tree" --threads 4 --target-throughput 0 --warmup 0s --duration 3s |
         sed -n 's/^  "throughput": \([0-9]*\).*/\1/p')")

@@ -4,7 +4,7 @@
 #   heap1 rocks1   one master with that metastore             heap3 rocks3   three masters
 #   checkpoint     one master with FILES files (2,000,000) that takes a checkpoint
 #
-# The first four: create, get status, list of 1,000, rename and delete with 1 to 256 requests in flight
+# The first four: create with complete, get status, list of 1,000, rename and delete with 1 to 256 requests in flight
 # from one process (two connections), each cell "per second (p99 in ms)", the median of ROUNDS (3).
 # The last: latencies while no checkpoint is taken, and while one follows the other (HEAP) or one is taken
 # each second (ROCKS, where it is there after a tenth of one). All processes are on this host, on
@@ -43,26 +43,30 @@ CONF
         "$bin/alluxio-master" "${own[@]}" >"$home/log$i" 2>&1 &
         pids+=($!)
     done
-    for _ in $(seq 200); do
-        for i in $(seq "$2"); do # only the leader answers
-            leader=-Dalluxio.master.rpc.port=1399$i
-            ! "$bench/meta_bench" "$leader" -n 1 -q 1 -d /first create >/dev/null 2>&1 || return 0
-        done
-        sleep 0.1
-    done
-    fail "no master leads: $(tail -n 3 "$home"/log*)"
+    "$bin/alluxio" fs -Dalluxio.user.rpc.retry.max.duration=20s stat / >/dev/null ||
+        fail "no master leads: $(tail -n 3 "$home"/log*)"
 }
 
 # Requests for each number in flight: some seconds of work.
 declare -A requests=([1]=1000 [4]=3000 [16]=10000 [64]=30000 [256]=60000)
+
+measure_flight() { # BASE COUNT IN-FLIGHT
+    names CreateFile "$@"
+    names GetFileStatus "$@"
+    names DeleteFile "$@"
+    names CreateFile "$1" "$2" 256 >/dev/null
+    names RenameFile "$@"
+    names CreateFile "$1" 1000 256 >/dev/null
+    names ListDir "$1" $(($2 / 100 + $3)) "$3"
+}
 
 measure() { # NAME METASTORE MASTERS
     local round flight
     start "$2" "$3"
     for round in $(seq "$rounds"); do
         for flight in 1 4 16 64 256; do
-            "$bench/meta_bench" "$leader" -n "${requests[$flight]}" -q "$flight" -c $((flight > 1 ? 2 : 1)) \
-                -d "/$flight.$round" create status list rename delete | sed "s/^/flight=$flight /"
+            measure_flight "/$flight.$round" "${requests[$flight]}" "$flight" >"$home/flight"
+            sed "s/^/flight=$flight /" "$home/flight"
         done
     done >"$home/figures"
     awk -v name="$1" '
@@ -73,10 +77,9 @@ measure() { # NAME METASTORE MASTERS
             return all[int((n + 1) / 2)]
         }
         { for (i = 1; i <= NF; i++) { split($i, pair, "="); field[pair[1]] = pair[2] }
-          if (field["errors"] != 0) { print "metadata: " $0 >"/dev/stderr"; exit 1 }
           key = field["op"] " " field["flight"]
           rate[key] = rate[key] " " field["per_s"]; late[key] = late[key] " " field["p99_us"] }
-        END { split("create status list rename delete", ops, " "); split("1 4 16 64 256", flights, " ")
+        END { split("CreateFile GetFileStatus ListDir RenameFile DeleteFile", ops, " "); split("1 4 16 64 256", flights, " ")
               for (i = 1; i <= 5; i++) {
                   printf "| %s | %s |", name, ops[i]
                   for (j = 1; j <= 5; j++) {
@@ -86,28 +89,33 @@ measure() { # NAME METASTORE MASTERS
                   print "" } }' "$home/figures"
 }
 
-latencies() { # WHAT: of one line of meta_bench
-    sed -n "s/^op=\([a-z]*\).*per_s=\([0-9]*\) p50_us=\([0-9]*\) p99_us=\([0-9]*\) p999_us=\([0-9]*\).*/| $1 | \1 | \2 | \3 | \4 | \5 |/p"
+latencies() { # WHAT: of one line of names()
+    sed -n "s/^op=\([A-Za-z]*\).*per_s=\([0-9]*\) p50_us=\([0-9]*\) p99_us=\([0-9]*\) p999_us=\([0-9]*\).*/| $1 | \1 | \2 | \3 | \4 | \5 |/p"
 }
 
 # Each with a change: without one since the last there would be nothing to write.
 take_checkpoints() { # DIRECTORY PAUSE
     local i=0
-    while "$bench/meta_bench" "$leader" -n 1 -q 1 -d "$1.$((i += 1))" create >/dev/null &&
+    while "$bin/alluxio" fs mkdir "$1.$((i += 1))" >/dev/null &&
         "$bin/alluxio" fsadmin journal checkpoint >/dev/null; do
         sleep "$2"
     done
 }
 
+create_and_look() { # BASE
+    names CreateFile "$1" 30000 8
+    names GetFileStatus "$1" 30000 8
+}
+
 measure_checkpoint() { # METASTORE WHEN PAUSE
-    local part=("$bench/meta_bench" -n 60000 -q 8 -c 2) taking
+    local taking
     start "$1" 1
-    "$bench/meta_bench" "$leader" -n "$files" -c 2 -d /files create complete >/dev/null
+    names CreateFile /files "$files" 256 >/dev/null
     for round in $(seq "$rounds"); do
-        "${part[@]}" "$leader" -d "/rest$round" create status | latencies "$1, none"
+        create_and_look "/rest$round" | latencies "$1, none"
         take_checkpoints "/change$round" "$3" &
         taking=$!
-        "${part[@]}" "$leader" -d "/taken$round" create status | latencies "$1, $2"
+        create_and_look "/taken$round" | latencies "$1, $2"
         kill "$taking"
         wait "$taking" 2>/dev/null || true
     done

@@ -11,7 +11,8 @@
 # 3 minutes each, 3 GB below /dev/shm.
 set -eu
 top=$(cd "$(dirname "$0")/../.." && pwd)
-bin=$top/build/release/bin bench=$top/build/release/bench
+bin=$top/build/release/bin
+. "$top/scripts/bench/stress.sh"
 rounds=5
 case ${1:-} in
 -h | --help) sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; exit ;;
@@ -19,7 +20,7 @@ case ${1:-} in
 esac
 parts=" ${*:-small large} "
 tree=$(cd "${TREE:-/usr/share}" && pwd)
-[ -x "$bench/readtree" ] || { echo 'bench: no release build: scripts/build.sh release' >&2; exit 1; }
+[ -x "$bin/alluxio" ] || { echo 'bench: no release build: scripts/build.sh release' >&2; exit 1; }
 command -v fio >/dev/null || { echo 'bench: no fio: scripts/install-deps.sh bench' >&2; exit 1; }
 
 home=$(mktemp -d /var/tmp/alluxd-read-only.XXXXXX)
@@ -72,7 +73,7 @@ note() { echo "$1 $2 $3" >>"$home/results"; } # FIGURE WAY VALUE
 
 small_files() { # FIGURE NATIVE WAY ROOT
     find "$2" -type f -printf '%P\n' | sed 's,^,/,' >"$home/names"
-    note "$1" "$3" "$("$bench/readtree" "$2" "$4" | field files_per_s)"
+    note "$1" "$3" "$(read_tree "$2" "$4" | field files_per_s)"
     [ "$3" = rw ] || note "$1-python" "$3" "$(python3 "$home/read.py" "$home/names" "$4")"
 }
 large_file() { # WAY FILE
@@ -87,10 +88,10 @@ large_file() { # WAY FILE
 
 if [[ $parts = *' small '* ]]; then
     for way in rw ro; do # all that the cache and the kernel can keep
-        "$bench/readtree" "$tree" "$home/$way/tree" >/dev/null
-        "$bench/readtree" "$home/ufs/small" "$home/$way/small" >/dev/null
+        read_tree "$tree" "$home/$way/tree" >/dev/null
+        read_tree "$home/ufs/small" "$home/$way/small" >/dev/null
     done
-    "$bench/readtree" "$tree" >/dev/null
+    read_tree "$tree" "$tree" >/dev/null
     for _ in $(seq "$rounds"); do
         small_files tree "$tree" native "$tree"
         small_files 110KiB "$home/ufs/small" native "$home/ufs/small"

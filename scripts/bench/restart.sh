@@ -3,8 +3,8 @@
 #
 # Makes a journal with COUNT files, or copies JOURNAL, which `journal_bench log` has left; then, for
 # each METASTORE (HEAP ROCKS) and ROUNDS (3) times each after
-# a clean stop and after kill -9: 100,000 more files, which a start finds in the log, the kernel's cache
-# of all this dropped, and the time from the start of the program to the first status of a file that it answers.
+# a clean stop and after kill -9: 50,000 more files, or 100,000 changes, which a start finds in the log, the kernel's cache
+# of all this dropped, and the time from the start of the program to the first status that it answers.
 # Loopback, below /var/tmp. Needs a release build; about 10 minutes, 2 GB of memory and 3 GB of disk.
 set -eu
 . "$(dirname "$0")/master/home.sh"
@@ -33,7 +33,8 @@ start() { # until a status comes; the ms into $home/times
     from=$(date +%s%N)
     "$bin/alluxio-master" >>"$home/log" 2>&1 &
     pids=($!)
-    until "$bench/meta_bench" -n 1 -q 1 -d /directory-000000 "$1" >/dev/null 2>&1; do
+    until "$bin/alluxio" fs -Dalluxio.user.rpc.retry.max.duration=100ms -Dalluxio.user.rpc.retry.base.sleep=5ms \
+        -Dalluxio.user.rpc.retry.max.sleep=10ms stat / >/dev/null 2>&1; do
         kill -0 "${pids[@]}" 2>/dev/null || fail "the master ended: $(tail -n 3 "$home/log")"
     done
     echo $((($(date +%s%N) - from) / 1000000)) >>"$home/times"
@@ -46,7 +47,6 @@ else
     "$bench/journal_bench" log "$home/journal" 2000 "$count" >"$home/log" 2>&1 || fail "$(tail -n 3 "$home/log")"
 fi
 more=0
-first=create # one file, whose status is asked for from then on
 for store; do
     cat >"$home/alluxio-site.properties" <<CONF
 alluxio.master.hostname=localhost
@@ -57,17 +57,16 @@ alluxio.master.metastore=$store
 alluxio.master.rpc.port=14998
 alluxio.master.web.port=14999
 CONF
-    start "$first" # this one may convert the metastore
-    first=status
+    start # this one may convert the metastore
     "$bin/alluxio" fsadmin journal checkpoint >/dev/null # the log is as clients leave it from here on
     for signal in TERM KILL; do
         rm -f "$home/times"
         for _ in $(seq "$rounds"); do
-            "$bench/meta_bench" -n 100000 -d "/more$((more++))" create >/dev/null
+            names CreateFile "/more$((more++))" 50000 256 >/dev/null
             stop "$signal"
             sync -f "$home" # what is dirty cannot be dropped
             find "$home" -type f -exec dd if={} iflag=nocache count=0 status=none \;
-            start status
+            start
         done
         sort -n "$home/times" | awk -v what="$store, $count files, after SIG$signal" '{ all[NR] = $1 }
             END { printf "%s: %d ms (%d to %d)\n", what, all[int((NR + 1) / 2)], all[1], all[NR] }'

@@ -20,7 +20,8 @@
 # distribution's redis-server. Without them its rows are left out.
 set -eu
 top=$(cd "$(dirname "$0")/../.." && pwd)
-bin=$top/build/release/bin bench=$top/build/release/bench
+bin=$top/build/release/bin
+. "$top/scripts/bench/stress.sh"
 fail() { echo "bench: $*" >&2; exit 1; }
 
 rounds=3 parts=()
@@ -42,7 +43,7 @@ chosen() { # PART...: one of them
     return 1
 }
 
-[ -x "$bench/meta_bench" ] || fail 'no release build: scripts/build.sh release'
+[ -x "$bin/alluxio" ] || fail 'no release build: scripts/build.sh release'
 for tool in fio iperf3 h2load nghttpd; do
     command -v "$tool" >/dev/null || fail "no $tool: scripts/install-deps.sh bench"
 done
@@ -204,7 +205,7 @@ fio_field() { # bw|iops FIO-ARGS...
     fio --output-format=json --name=b --ioengine=psync --thread --size=1g "$@" 2>/dev/null |
         /usr/bin/python3 -c 'import json,sys; j=json.load(sys.stdin)["jobs"][0]["read"]; print(round(j["bw_bytes"]/1e6) if sys.argv[1]=="bw" else round(j["iops"]))' "$want"
 }
-read_files() { "$bench/readtree" "$@" | field files_per_s; }
+read_files() { read_tree "$1" "${2:-$1}" | field files_per_s; }
 
 measure_start() { :; } # start_node() did
 
@@ -245,9 +246,9 @@ measure_epoch() {
     local name=epoch$round
     mv "$home/ufs/epoch$((round - 1))" "$home/ufs/$name"
     drop
-    note epoch_native "$("$bench/readtree" "$home/ufs/$name" | field mb_per_s)"
+    note epoch_native "$(read_tree "$home/ufs/$name" "$home/ufs/$name" | field mb_per_s)"
     drop
-    note epoch_mount "$("$bench/readtree" "$home/ufs/$name" "$mount/$name" | field mb_per_s)"
+    note epoch_mount "$(read_tree "$home/ufs/$name" "$mount/$name" | field mb_per_s)"
 }
 
 create_files() { # MOUNT
@@ -265,11 +266,14 @@ measure_create() {
 # more than on anything else: with one connection and one thread on each side, one of the two cores
 # is idle most of the time (half the rate); without bodies and trailers they are a tenth faster.
 measure_metadata() {
-    local op http
-    "$bench/meta_bench" -c 2 -q 256 -n 200000 -d "/bench$round" create status list rename delete >"$home/meta"
-    for op in create status list rename delete; do
-        note "meta_$op" "$(grep "op=$op " "$home/meta" | field per_s)"
-    done
+    local http count=200000
+    note meta_create "$(names CreateFile "/bench$round" $count 256 | field per_s | awk '{print 2 * $1}')"
+    note meta_status "$(names GetFileStatus "/bench$round" $count 256 | field per_s)"
+    note meta_delete "$(names DeleteFile "/bench$round" $count 256 | field per_s)"
+    names CreateFile "/bench$round" $count 256 >/dev/null
+    note meta_rename "$(names RenameFile "/bench$round" $count 256 | field per_s)"
+    names CreateFile "/bench$round" 1000 256 >/dev/null
+    note meta_list "$(names ListDir "/bench$round" 2000 256 | field per_s)"
     head -c 40 /dev/zero >"$home/request"
     head -c 256 /dev/zero >"$home/answer"
     nghttpd --no-tls -n 2 -m 128 --trailer 'grpc-status: 0' -d "$home" 18080 >/dev/null 2>&1 &

@@ -26,6 +26,7 @@ import argparse
 import hashlib
 import hmac
 import http.client
+import json
 import os
 import re
 import shutil
@@ -261,13 +262,14 @@ class Bench:
 
     def measure_epoch(self, who):
         with self.mount(who) as (point, pids):
-            command = [bench("readtree"), "-s", "-j", str(READERS), str(point / "small")]
+            command = [binaries() / "alluxio", "stress", "tree", "--shuffle", f"--threads={READERS}",
+                       f"--local-path={point}/small"]
             before = processor_s(pids)
-            first = figures(run(command))
-            self.note("first", who, first["files_per_s"])
-            self.note("cost", who, (processor_s(pids) - before) / (first["bytes"] / 1e9))
-            self.note("second", who, figures(run(command))["files_per_s"])
-            assert first["bytes"] == OBJECT_BYTES * self.sizes.objects, first
+            first = json.loads(run(command))
+            self.note("first", who, first["throughput"])
+            self.note("cost", who, (processor_s(pids) - before) / (first["iobytes"] / 1e9))
+            self.note("second", who, json.loads(run(command))["throughput"])
+            assert first["iobytes"] == OBJECT_BYTES * self.sizes.objects, first
 
     def measure_large(self, who):
         with self.mount(who) as (point, pids):

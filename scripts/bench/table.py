@@ -26,7 +26,7 @@ ROWS = [
     ("one remote stream", "stream", "MB/s", ("iperf3", "iperf3"), 0.8),
     ("get status by RPC, 2 clients, 256 in flight", "meta_status", "/s", None, 150000),
     ("the same", "meta_status", "/s", ("h2load", "h2load on nghttpd"), None),
-    ("create by RPC", "meta_create", "/s", None, 60000),
+    ("create and complete by RPC, calls", "meta_create", "/s", None, 60000),
     ("list of 1,000 by RPC", "meta_list", "/s", None, None),
     ("rename by RPC", "meta_rename", "/s", None, None),
     ("delete by RPC", "meta_delete", "/s", None, None),

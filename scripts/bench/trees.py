@@ -10,6 +10,7 @@ Default settings, the tier in /dev/shm. Prints medians; several BIN (folders of 
 
 import argparse
 import collections
+import json
 import os
 import shutil
 import statistics
@@ -52,10 +53,10 @@ def drop_caches():
 
 def read(tree, root, shuffled):
     """Files, and how many a second."""
-    said = subprocess.run([TOP / "build/release/bench/readtree", *(["-s"] if shuffled else []), tree, root],
-                          check=True, capture_output=True, text=True).stdout
-    fields = dict(field.split("=") for field in said.split())
-    return int(fields["files"]), float(fields["files_per_s"])
+    result = json.loads(subprocess.run([TOP / "build/release/bin/alluxio", "stress", "tree", "--names", tree, "--local-path",
+                                        root, *(["--shuffle"] if shuffled else [])],
+                                       check=True, capture_output=True, text=True).stdout)
+    return result["files"], result["throughput"]
 
 
 def spent_s(daemon):

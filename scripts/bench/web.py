@@ -33,8 +33,9 @@ from test_web import serving  # noqa: E402
 
 WORKERS, FILES = 1000, 1_000_000
 STORE_FILES = 10_000  # those that workers_bench has blocks of
-PAGES = {"overview": "overview", "browse, a million entries": "browse?path=%2Flarge%2Fd00000",
-         "browse, its end": f"browse?path=%2Flarge%2Fd00000&offset={FILES - 50}", "workers": "workers",
+LARGE = "%2Flarge%2Ffiles%2Flocal-task-0%2Ffixed"
+PAGES = {"overview": "overview", "browse, a million entries": f"browse?path={LARGE}",
+         "browse, its end": f"browse?path={LARGE}&offset={FILES - 50}", "workers": "workers",
          "mounts": "mounts", "jobs": "jobs", "masters": "masters", "cached files": "data", "metrics": "metrics",
          "configuration": "configuration", "log": "logs"}
 SCRAPES = 100  # in a round
@@ -136,6 +137,13 @@ def bench(name, master, *arguments):
             f"-Dalluxio.master.rpc.port={master.rpc_port}", *map(str, arguments)]
 
 
+def create_files(master, base):
+    """The command that makes FILES of them, in one directory below the base."""
+    return [binaries() / "alluxio", "stress", "master", f"-Dalluxio.master.rpc.addresses={master.master_address}",
+            "--operation=CreateFile", "--client-type=AlluxioNative", "--write-type=MUST_CACHE", "--target-throughput=0",
+            f"--stop-count={FILES}", f"--fixed-count={FILES}", f"--base={base}"]
+
+
 def open_browser(folder, ends):
     browser = Browser(folder / "browser")
     ends.callback(browser.close)
@@ -151,8 +159,7 @@ def large_master(folder, ends):
             file.truncate(10 << 20)
     node.format_master()
     node.start_master()
-    subprocess.run(bench("meta_bench", node, "-n", FILES, "-w", FILES, "-d", "/large", "create"), check=True,
-                   stdout=subprocess.DEVNULL)
+    subprocess.run(create_files(node, "/large"), check=True, stdout=subprocess.DEVNULL)
     start(ends, *bench("workers_bench", node, WORKERS, 100, 3600))
     wait_until(lambda: web_json(node.web_port, "master/worker_count") == WORKERS, "all workers are there", 300, 1)
     return node
@@ -230,7 +237,7 @@ def slow_standby(masters):
             time.sleep(0.002)
 
     with ExitStack() as ends:
-        start(ends, *bench("meta_bench", leader, "-n", FILES, "-d", f"/{time.time()}", "create"))
+        start(ends, *create_files(leader, f"/{time.time()}"))
         thread = threading.Thread(target=hold_up)
         thread.start()
         ends.callback(thread.join)

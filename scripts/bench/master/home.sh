@@ -2,6 +2,7 @@
 # a folder, $home, that is gone at the end with the masters in ${pids[@]}.
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 bin=$top/build/release/bin bench=$top/build/release/bench
+. "$top/scripts/bench/stress.sh"
 name=$(basename "$0" .sh)
 fail() { echo "$name: $*" >&2; exit 1; }
 
