@@ -482,6 +482,7 @@ enum alx_code ufs_read_start(struct ufs_read *read, struct alx_error *err)
     read->read_bytes = 0;
     alx_error_clear(&read->error);
     read->began_ns = clock_mono_ns(clock_real());
+    ufs_meter_count(read->reader->meter);
     return code != ALX_OK ? code
                           : alx_blame_store(read->reader->driver->read_start(read, err), err);
 }

@@ -86,8 +86,23 @@ void ufs_meter_record(struct ufs_meter *meter, enum ufs_work work, enum alx_code
     }
 }
 
+void ufs_meter_count(struct ufs_meter *meter)
+{
+    struct metric *calls = atomic_load_explicit(&meter->calls, memory_order_acquire);
+
+    if (calls == NULL) {
+        calls = metric_counter_of("Server.UfsCalls", "UFS", uri_of(meter),
+                                  "Calls of under file systems that were begun");
+        atomic_store_explicit(&meter->calls, calls, memory_order_release);
+    }
+    if (calls != NULL) { /* else there is no memory for its name */
+        metric_add(calls, 1);
+    }
+}
+
 void ufs_meter_begin(struct ufs_meter *meter)
 {
+    ufs_meter_count(meter);
     if (nested < NESTED_MAX) {
         running[nested].meter = meter;
         running[nested].began_ns = clock_mono_ns(clock_real());

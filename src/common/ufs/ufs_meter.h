@@ -1,4 +1,4 @@
-/* How long each store takes, and how often it fails: Server.UfsTime and Server.UfsErrors, by the URI of the mount.
+/* How long each store takes, and how often it fails: Server.UfsTime, Server.UfsCalls and Server.UfsErrors, by the URI of the mount.
  * Private to common/ufs. Thread: any. */
 #ifndef ALX_UFS_UFS_METER_H
 #define ALX_UFS_UFS_METER_H
@@ -28,7 +28,7 @@ enum ufs_work {
 /* Part of a struct ufs; begins as zeros. Its metrics are made when they are needed. */
 struct ufs_meter {
     struct metric *_Atomic times[UFS_WORKS];
-    struct metric *_Atomic errors;
+    struct metric *_Atomic calls, *_Atomic errors;
 };
 
 /* Borrowed: says how long a call may take before it is logged. Before the first call. */
@@ -37,7 +37,8 @@ void ufs_meter_set_site(const struct conf *site);
 /* Around a call of the driver, on one thread. Calls may be nested: a listing tells of its names meanwhile. */
 void ufs_meter_begin(struct ufs_meter *meter);
 void ufs_meter_end(enum ufs_work work, enum alx_code code);
-/* The same of what ends on another thread. */
+/* The same two of what ends on another thread. */
+void ufs_meter_count(struct ufs_meter *meter);
 void ufs_meter_record(struct ufs_meter *meter, enum ufs_work work, enum alx_code code, uint64_t ns);
 
 #endif

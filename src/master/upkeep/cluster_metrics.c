@@ -21,6 +21,7 @@
 #define SOURCE_BYTES_MAX 255u
 #define CLIENT_SILENT_MS 60000u /* clients report every 10 s */
 #define COUNT_MAX 1e15          /* no peer adds so much between two reports */
+#define TAGGED_HELP "Sum of what workers reported for one tag"
 
 enum sum_kind {
     SUM_COUNTER,
@@ -54,7 +55,7 @@ static struct sum {
      "BytesWrittenPerUfs", SUM_COUNTER},
     {"Worker", "CacheHitsPerPath", "CacheHits", NULL, "CacheHitsPerPath", SUM_COUNTER},
     {"Worker", "CacheMissesPerPath", "CacheMisses", NULL, "CacheMissesPerPath", SUM_COUNTER},
-    {"Worker", "UfsErrors", "WorkerUfsErrors", NULL, NULL, SUM_COUNTER},
+    {"Worker", "UfsCalls", "WorkerUfsCalls", NULL, "WorkerUfsCallsPerUfs", SUM_COUNTER},
     {"Worker", "ActiveRpcReadCount", "ActiveRpcReadCount", NULL, NULL, SUM_LEVEL},
     {"Worker", "ActiveRpcWriteCount", "ActiveRpcWriteCount", NULL, NULL, SUM_LEVEL},
 };
@@ -146,9 +147,12 @@ double cluster_metrics_hit_rate(void)
     return all <= 0 || from_ufs >= all ? 0 : 1 - from_ufs / all;
 }
 
-int64_t cluster_metrics_ufs_errors(void)
+int64_t cluster_metrics_ufs_calls(const char *uri)
 {
-    return total_of("WorkerUfsErrors");
+    const struct metric *calls =
+        metric_counter_of("Cluster.WorkerUfsCallsPerUfs", "UFS", uri, TAGGED_HELP);
+
+    return calls != NULL ? metric_value(calls) : total_of("WorkerUfsCalls");
 }
 
 static double read_hit_rate(void *context)
@@ -233,7 +237,7 @@ static struct metric *metric_of_tag(const struct sum *sum,
         cluster.tagged_count += known;
     }
     pthread_mutex_unlock(&cluster.lock);
-    return known ? metric_counter(name, "Sum of what workers reported for one tag") : NULL;
+    return known ? metric_counter(name, TAGGED_HELP) : NULL;
 }
 
 /* "Client.BytesReadLocal" or "BytesReadLocal", and no tags behind: "BytesReadLocal". */

@@ -23,8 +23,8 @@ void cluster_metrics_client_seen(const char *source);
 
 /* Bytes that came from caches, of all bytes read: 0 to 1; 0 before anything was read. */
 double cluster_metrics_hit_rate(void);
-/* How many calls of stores have failed on workers. */
-int64_t cluster_metrics_ufs_errors(void);
+/* How many calls workers have begun of the store at @uri; without memory for that, of all stores. */
+int64_t cluster_metrics_ufs_calls(const char *uri);
 
 /* All metrics of this process become zero, rates begin anew. */
 void cluster_metrics_clear(void);

@@ -12,7 +12,7 @@
 
 #define STORES_WAIT_MS 2000u     /* a page is not kept waiting for longer by a store */
 #define STORES_BAD_MS 3000       /* one that fails is left alone for so long at least */
-#define STORES_CHARGING_MS 60000 /* one that charges for requests, while nothing hints at trouble */
+#define STORES_CHARGING_MS 60000 /* one that charges for requests, while it is not in use */
 
 /* --- Masters --- */
 
@@ -267,9 +267,10 @@ struct web_store {
     struct ufs_condition found; /* of its mount */
     bool asked;
     uint64_t asked_ms;
-    /* Its own on this master and those of all stores on workers: when it was asked, and now. */
-    int64_t failure_count, failure_count_now;
-    bool spared; /* it charges, no call waits for it, and none has failed since it was asked */
+    /* Of one that charges. A sign is a call that has failed on this master, or that a worker has begun: workers try
+     * again for long before theirs fail. How many there were when it was asked, and now. */
+    int64_t sign_count, sign_count_now;
+    bool spared; /* it charges, no call of this master waits for it, and there is no new sign */
 };
 
 struct web_stores {
@@ -277,18 +278,17 @@ struct web_stores {
     size_t count;
 };
 
-static void see_trouble(void *context, struct ufs_mount *mount, struct ufs *ufs)
+static void count_signs(void *context, struct ufs_mount *mount, struct ufs *ufs)
 {
     const struct web_stores *stores = context;
-    int64_t failure_count = ufs_failure_count(ufs) + cluster_metrics_ufs_errors();
 
-    for (size_t i = 0; i < stores->count; i++) {
+    for (size_t i = 0; ufs_abilities(ufs)->charges && i < stores->count; i++) {
         struct web_store *store = &stores->all[i];
 
         if (store->found.mount_id == mount->mount_id) {
-            store->spared = ufs_abilities(ufs)->charges && !ufs_is_asked(ufs) &&
-                            failure_count == store->failure_count;
-            store->failure_count_now = failure_count;
+            store->sign_count_now =
+                ufs_failure_count(ufs) + cluster_metrics_ufs_calls(ufs_uri(ufs));
+            store->spared = !ufs_is_asked(ufs) && store->sign_count_now == store->sign_count;
         }
     }
 }
@@ -329,7 +329,7 @@ static bool ask_stores(const struct master *master, struct web_store *stores, si
     for (size_t i = 0; i < count; i++) {
         stores[i].spared = false; /* unless it is open */
     }
-    ufs_mounts_visit_open(master->mounts, see_trouble, &(struct web_stores){stores, count});
+    ufs_mounts_visit_open(master->mounts, count_signs, &(struct web_stores){stores, count});
     for (size_t i = 0; i < count; i++) {
         if (!is_fresh(&stores[i], now_ms, refresh_ms)) {
             found[asked++].mount_id = stores[i].found.mount_id;
@@ -341,7 +341,7 @@ static bool ask_stores(const struct master *master, struct web_store *stores, si
             stores[i - 1] = (struct web_store){.found = found[--asked],
                                                .asked = true,
                                                .asked_ms = clock_mono_ms(master->clock),
-                                               .failure_count = stores[i - 1].failure_count_now};
+                                               .sign_count = stores[i - 1].sign_count_now};
         }
     }
     free(found);

@@ -359,8 +359,8 @@ static enum alx_code bare_read_start(struct ufs_read *read, struct alx_error *er
 static void a_read_that_keeps_no_thread_can_be_waited_for(void **state)
 {
     static const struct ufs_driver driver = {.can = {.async = true}, .read_start = bare_read_start};
-    struct ufs_reader reader = {.driver = &driver};
     struct fixture *f = *state;
+    struct ufs_reader reader = {.driver = &driver, .meter = &f->ufs->meter};
     size_t bytes = 0;
     char data[10];
 

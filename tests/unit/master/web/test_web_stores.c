@@ -157,9 +157,11 @@ static void expect_lists_after(uint64_t ms, const char *error, unsigned count)
     assert_int_equal(atomic_load(&lists), count);
 }
 
-static void a_store_that_charges_is_asked_each_minute_and_after_a_failure(void **state)
+static void a_store_that_charges_is_asked_each_minute_and_while_in_use(void **state)
 {
-    Alluxio__Grpc__Metric failed = ALLUXIO__GRPC__METRIC__INIT, *reported = &failed;
+    Alluxio__Grpc__Metric begun = ALLUXIO__GRPC__METRIC__INIT, *reported = &begun;
+    Alluxio__Grpc__Metric__TagsEntry tag = ALLUXIO__GRPC__METRIC__TAGS_ENTRY__INIT, *tags = &tag;
+    char other[] = "%2Fother", own[128];
     struct alx_error err;
     struct ufs *ufs;
 
@@ -178,11 +180,19 @@ static void a_store_that_charges_is_asked_each_minute_and_after_a_failure(void *
     expect_lists_after(3000, NULL, 5);
     expect_lists_after(2000, NULL, 5);
 
-    /* One of a worker does. */
-    failed.name = (char *)(uintptr_t) "UfsErrors";
-    failed.metrictype = ALLUXIO__GRPC__METRIC_TYPE__COUNTER;
-    failed.has_value = true;
-    failed.value = 1;
+    /* A worker begins one, of another store and then of this one. */
+    begun.tags = &tags;
+    begun.n_tags = 1;
+    tag.key = (char *)(uintptr_t) "UFS";
+    tag.value = other;
+    begun.name = (char *)(uintptr_t) "UfsCalls";
+    begun.metrictype = ALLUXIO__GRPC__METRIC_TYPE__COUNTER;
+    begun.has_value = true;
+    begun.value = 1;
+    cluster_metrics_add("Worker", &reported, 1);
+    expect_lists_after(0, NULL, 5);
+    (void)snprintf(own, sizeof(own), "%%2Ftmp%%2F%s%%2Fufs", strrchr(folder, '/') + 1);
+    tag.value = own;
     cluster_metrics_add("Worker", &reported, 1);
     expect_lists_after(0, NULL, 6);
     expect_lists_after(2000, NULL, 6);
@@ -229,9 +239,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_store_that_fails_is_shown_with_the_next_refresh,
                                         set_up_web, tear_down_web),
-        cmocka_unit_test_setup_teardown(
-            a_store_that_charges_is_asked_each_minute_and_after_a_failure, set_up_web,
-            tear_down_web),
+        cmocka_unit_test_setup_teardown(a_store_that_charges_is_asked_each_minute_and_while_in_use,
+                                        set_up_web, tear_down_web),
         cmocka_unit_test_setup_teardown(an_attempt_that_failed_is_no_error_of_the_next, set_up_web,
                                         tear_down_web),
         cmocka_unit_test_setup_teardown(a_browser_does_not_wait_as_long_as_the_store_does,
