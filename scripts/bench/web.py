@@ -237,7 +237,8 @@ def slow_standby(masters):
             time.sleep(0.002)
 
     with ExitStack() as ends:
-        start(ends, *create_files(leader, f"/{time.time()}"))
+        # Few at a time: changes that come together are one entry of the journal.
+        start(ends, *create_files(leader, f"/{time.time()}"), "--threads=16")
         thread = threading.Thread(target=hold_up)
         thread.start()
         ends.callback(thread.join)
