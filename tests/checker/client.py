@@ -346,9 +346,14 @@ class Handle(ctypes.Structure):
             raise OSError(ctypes.get_errno(), "name_to_handle_at")
 
     def open(self, root):
+        """The kernel asks for the directory above, and then looks for the name there. It says ESTALE when another client
+        has moved the directory in between. So each of the four moves of a game may spoil one try."""
         with_root = os.open(root, os.O_RDONLY)
-        fd = LIBC.open_by_handle_at(with_root, ctypes.byref(self), os.O_RDONLY | os.O_DIRECTORY)
-        error = ctypes.get_errno()
+        for _ in range(5):
+            fd = LIBC.open_by_handle_at(with_root, ctypes.byref(self), os.O_RDONLY | os.O_DIRECTORY)
+            error = ctypes.get_errno()
+            if fd >= 0 or error != errno.ESTALE:
+                break
         os.close(with_root)
         if fd < 0:
             raise OSError(error, "open_by_handle_at")
