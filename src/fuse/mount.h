@@ -31,10 +31,9 @@ struct mount {
     /* Files are open in the kernel alone: no open(2) and close(2) comes here, each read(2) finds its file
      * itself, and nobody knows who has it open. Known from the first request on. */
     bool kernel_opens;
-    /* How often the kernel was told the root's attributes. It begins with a mode of 000, and throws an answer away that
-     * news overtake: then it refuses the caller. So it gets no news of the root until it has asked twice, and may not
-     * remember the first answer. */
-    _Atomic uint64_t root_answers;
+    /* The kernel has let somebody into the root. It begins with a mode of 000 there, and throws an answer away that news
+     * overtake: then it refuses the caller. So until then it gets no news of the root, and may not remember its attributes. */
+    _Atomic bool root_entered;
     bool translate_owners; /* show a file's own owner */
     pthread_t waiter;      /* the thread that ends the mount: a signal to it asks for that */
     uid_t uid;             /* of the user that mounted */

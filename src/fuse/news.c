@@ -48,7 +48,7 @@ static bool forget(void *context, fuse_ino_t ino)
 {
     const struct mount *mount = context;
 
-    return (ino == FUSE_ROOT_ID && mount->root_answers < 2) ||
+    return (ino == FUSE_ROOT_ID && !mount->root_entered) ||
            session_forget_attributes(mount->session, ino);
 }
 

@@ -260,6 +260,9 @@ void op_lookup(fuse_req_t request, fuse_ino_t parent, const char *name)
     } else if (strcmp(name, "..") == 0) {
         code = find_parent(request, parent, &node, &status, &err);
     } else {
+        if (!mount->root_entered) { /* each path begins there */
+            mount->root_entered = true;
+        }
         code = look_up(request, node_of_ino(mount, parent), name, &node, &status, &err);
         if (code == ALX_NOT_FOUND && alx_error_errno(&err) == ENOENT) {
             absent = absent_ns(mount, node_of_ino(mount, parent), name);

@@ -177,14 +177,14 @@ void reply_attributes(fuse_req_t request, struct node *node, const struct alx_st
 {
     struct mount *mount = mount_of(request);
     struct stat attributes;
-    bool first = node == node_of(mount->nodes, FUSE_ROOT_ID) && mount->root_answers++ == 0;
+    bool untold = !mount->root_entered && node == node_of(mount->nodes, FUSE_ROOT_ID);
 
     fill_stat(mount, node, status, &attributes);
     add_appended(mount, node, &attributes);
     node->resized = false;
     (void)fuse_reply_attr(request, &attributes,
-                          first ? 0
-                                : (double)attr_timeout_ns(mount, node, status) / (double)NS_PER_S);
+                          untold ? 0
+                                 : (double)attr_timeout_ns(mount, node, status) / (double)NS_PER_S);
 }
 
 /* --- Opens --- */
