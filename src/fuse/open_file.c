@@ -7,6 +7,7 @@
  * another content (the file was replaced, or is about to be) needs an inode of its own. */
 #include "fuse/open_file.h"
 
+#include <ctype.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -14,7 +15,9 @@
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/cond.h"
+#include "common/base/io.h"
 #include "common/base/map.h"
+#include "common/base/times.h"
 #include "fuse/session.h"
 
 #define KEEPER_MS 100
@@ -27,6 +30,8 @@
 #define AGAIN_MAX 65536u /* what was read again in a second; the worker is not told of more */
 /* An open that lasts for longer gets its content, though the kernel has all of it. */
 #define BRIEF_NS 1000000000ull
+#define LOG_END_BYTES 256u
+#define ESCAPE 0x1b /* begins a colour */
 #define AWAITED_MAX 64u
 #define AWAITED_NS 1000000000ull
 
@@ -223,10 +228,32 @@ static enum open_mode count_open(struct open_files *files, struct open_file *fil
     return open_mode_begin(node, file, plain ? 0 : file->backing_id, direct_io);
 }
 
+/* Lines of text that were written lately: more may follow, for tail -f. */
+static bool may_be_log(struct alx_file *file)
+{
+    const struct alx_status *status = alx_file_status(file);
+    unsigned char end[LOG_END_BYTES];
+
+    if (status->modification_time_ns <
+            times_from_ms(clock_wall_ms(clock_real()), 0) - NODE_LOG_NS ||
+        io_read(alx_file_fd(file), end, sizeof(end), status->length_bytes - sizeof(end)) !=
+            sizeof(end) ||
+        end[sizeof(end) - 1] != '\n') {
+        return false;
+    }
+    for (size_t i = 0; i < sizeof(end); i++) {
+        if (end[i] < ' ' && !isspace(end[i]) && end[i] != ESCAPE) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* 0: it is read through this process, and the kernel's page cache if it is small. */
 static int32_t backing_of(const struct open_files *files, struct alx_file *file)
 {
-    return file == NULL || alx_file_fd(file) < 0 || alx_file_length(file) <= OPEN_SMALL_BYTES_MAX
+    return file == NULL || alx_file_fd(file) < 0 || alx_file_length(file) <= OPEN_SMALL_BYTES_MAX ||
+                   may_be_log(file)
                ? 0
                : passthrough_open(files->passthrough, alx_file_fd(file));
 }
