@@ -157,6 +157,9 @@ ALX_MUST_USE enum alx_code alx_fs_get_status(struct alx_fs *fs, const char *path
 /* The same of the file or directory with this id, wherever it is. NOT_FOUND: there is none any more. */
 ALX_MUST_USE enum alx_code alx_fs_find(struct alx_fs *fs, int64_t file_id,
                                        struct alx_status **out_status, struct alx_error *err);
+/* Also where others have appended to it lately, which gives it another id. @origin_id: as in its status. */
+ALX_MUST_USE enum alx_code alx_fs_find_grown(struct alx_fs *fs, int64_t file_id, int64_t origin_id,
+                                             struct alx_status **out_status, struct alx_error *err);
 
 /* Children in order of name; recursive: a parent before its children. The entry is borrowed for the
  * callback; false stops (the call is OK). A file gives itself. Works in pages: bounded memory. */
@@ -527,9 +530,11 @@ struct alx_existing {
      * alone (struct alx_status). */
     bool unfinished;
     bool grows; /* the new content begins with all of its own */
-    /* alx_file_complete_for(): what follows it could be put behind a newer content as well. So ABORTED (ESTALE), too, when others
-     * have changed it in the under file system. */
+    /* What follows it could be put behind a newer content as well. So ABORTED (ESTALE), too, when others have changed it
+     * in the under file system, unless the new content continues a cached one and is not written through. */
     bool joins;
+    bool
+        moved; /* by another client since it was opened: this one is told of the change as others are */
 };
 /* A complete file is a new content of the one at @to, @existing, to which the caller may write:
  * it takes its place, and what was set on that one stays (owner, mode, ACL, xattrs, pinning, TTL,

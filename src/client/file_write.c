@@ -543,6 +543,17 @@ static bool follow(struct alx_fs *fs, int64_t file_id, char *path, bool *moved)
     return place != FS_FILE_GONE;
 }
 
+/* Who appends to a cached content, and to the cache alone, does not depend on the store. */
+static struct alx_existing existing_of(const struct alx_file *file,
+                                       const struct alx_existing *wanted)
+{
+    struct alx_existing existing = *wanted;
+
+    existing.joins =
+        existing.joins && (file->continued == NULL || writer_ufs(file->writer) == WRITER_THROUGH);
+    return existing;
+}
+
 static enum alx_code put_in_place(struct alx_file *file, const char *to,
                                   struct fs_renaming *renaming, struct alx_error *err)
 {
@@ -564,7 +575,7 @@ static enum alx_code put_in_place(struct alx_file *file, const char *to,
             !follow(file->fs, existing->file_id, to_now, &moved) || !moved) {
             break;
         }
-        renaming->moved = true;
+        renaming->existing.moved = true;
         code = fs_change_name(file->fs, from_now, to_now, renaming, err);
     }
     return code;
@@ -573,7 +584,7 @@ static enum alx_code put_in_place(struct alx_file *file, const char *to,
 enum alx_code alx_file_put_in_place(struct alx_file *file, const char *to,
                                     const struct alx_existing *existing, struct alx_error *err)
 {
-    struct fs_renaming renaming = {.existing = *existing};
+    struct fs_renaming renaming = {.existing = existing_of(file, existing)};
 
     return put_in_place(file, to, &renaming, err);
 }
@@ -618,7 +629,7 @@ enum alx_code alx_file_complete_for(struct alx_file *file, const char *to,
                                     const struct alx_existing *existing, bool *out_placed,
                                     struct alx_error *err)
 {
-    struct writer_placing placing = {.to = to, .existing = existing};
+    struct writer_placing placing = {.to = to};
     enum alx_code code = check_writing(file, err);
 
     *out_placed = false;
@@ -627,6 +638,7 @@ enum alx_code alx_file_complete_for(struct alx_file *file, const char *to,
     if (code != ALX_OK || *out_placed) {
         return code;
     }
+    placing.existing = existing_of(file, existing);
     writer_place_at_end(file->writer, existing->file_id != 0 ? &placing : NULL);
     code = alx_file_complete(file, err);
     writer_place_at_end(file->writer, NULL);

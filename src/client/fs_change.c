@@ -253,7 +253,7 @@ static enum alx_code rename_replace(struct alx_fs *fs, char *from, char *to,
     Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(fs);
     enum alx_code code;
 
-    if (renaming->moved) { /* as if it were another client's: see watch.h */
+    if (existing->moved) { /* as if it were another client's: see watch.h */
         operation.mostsignificantbits = ~operation.mostsignificantbits;
     }
     request.path = from;
@@ -263,10 +263,10 @@ static enum alx_code rename_replace(struct alx_fs *fs, char *from, char *to,
     request.existing_id = existing->file_id;
     request.has_existing_unfinished = request.existing_unfinished = existing->unfinished;
     request.has_grows = request.grows = existing->grows;
+    request.has_compare = request.compare = existing->joins;
     if (renaming->rest != NULL) {
         growing.rename = &request;
         growing.has_existing_length = growing.has_data = true;
-        growing.has_compare = growing.compare = existing->joins;
         growing.has_modification_time_ms = true;
         growing.modification_time_ms = renaming->written_ms;
         growing.existing_length = (int64_t)renaming->existing_bytes;

@@ -101,8 +101,6 @@ struct fs_renaming {
     int64_t written_ms; /* when that was written */
     /* Not NULL: the file is not complete, and becomes so with this. */
     Alluxd__Posix__CommitFilePRequest *commit;
-    bool
-        moved; /* by another client, so who remembers what lies at @to must hear of it, this client too */
 };
 ALX_MUST_USE enum alx_code fs_change_name(struct alx_fs *fs, const char *from, const char *to,
                                           const struct fs_renaming *renaming,

@@ -147,8 +147,9 @@ enum alx_code alx_fs_get_status(struct alx_fs *fs, const char *path, int64_t syn
                           : get_status(fs, normal, sync_interval_ms, false, false, out_status, err);
 }
 
-enum alx_code alx_fs_find(struct alx_fs *fs, int64_t file_id, struct alx_status **out_status,
-                          struct alx_error *err)
+/* @origin_id: not 0 where a later content will do, as of alx_fs_find_grown(). */
+static enum alx_code find(struct alx_fs *fs, int64_t file_id, int64_t origin_id,
+                          struct alx_status **out_status, struct alx_error *err)
 {
     Alluxio__Grpc__File__GetFilePathPRequest request =
         ALLUXIO__GRPC__FILE__GET_FILE_PATH_PREQUEST__INIT;
@@ -156,6 +157,7 @@ enum alx_code alx_fs_find(struct alx_fs *fs, int64_t file_id, struct alx_status 
 
     request.has_fileid = true;
     request.fileid = file_id;
+    request.has_grown = request.grown = origin_id != 0;
     for (unsigned attempt = 0; code == ALX_ABORTED && attempt < FIND_ATTEMPTS_MAX; attempt++) {
         struct arena *arena = NULL;
         ProtobufCMessage *reply = NULL;
@@ -171,7 +173,8 @@ enum alx_code alx_fs_find(struct alx_fs *fs, int64_t file_id, struct alx_status 
         code = get_status(fs, path == NULL ? "" : path, ALX_SYNC_DEFAULT, false, true, out_status,
                           err);
         arena_free(arena);
-        if (code == ALX_OK && (*out_status)->file_id != file_id) {
+        if (code == ALX_OK && (*out_status)->file_id != file_id &&
+            (origin_id == 0 || (*out_status)->origin_id != origin_id)) {
             alx_status_free(*out_status);
             code = ALX_NOT_FOUND;
         }
@@ -181,6 +184,18 @@ enum alx_code alx_fs_find(struct alx_fs *fs, int64_t file_id, struct alx_status 
         }
     }
     return code;
+}
+
+enum alx_code alx_fs_find(struct alx_fs *fs, int64_t file_id, struct alx_status **out_status,
+                          struct alx_error *err)
+{
+    return find(fs, file_id, 0, out_status, err);
+}
+
+enum alx_code alx_fs_find_grown(struct alx_fs *fs, int64_t file_id, int64_t origin_id,
+                                struct alx_status **out_status, struct alx_error *err)
+{
+    return find(fs, file_id, origin_id, out_status, err);
 }
 
 enum alx_code fs_status_for_open(struct alx_fs *fs, const char *path, bool fresh,

@@ -84,7 +84,7 @@ void writer_sync_at_end(struct writer *writer);
 /* Where it can, writer_complete() lets the file take the place of another by the same change. */
 struct writer_placing {
     const char *to;
-    const struct alx_existing *existing;
+    struct alx_existing existing;
     bool done; /* set by writer_complete() */
 };
 /* @placing is borrowed until the next call; NULL: not any more. */

@@ -108,7 +108,7 @@ static enum alx_code commit_in_place(struct writer *writer,
                                      struct alx_error *err)
 {
     const struct fs_renaming renaming = {
-        .how = ALX_RENAME_REPLACE, .existing = *writer->placing->existing, .commit = request};
+        .how = ALX_RENAME_REPLACE, .existing = writer->placing->existing, .commit = request};
     enum alx_code code =
         fs_change_name(writer->fs, writer->status->path, writer->placing->to, &renaming, err);
 

@@ -357,29 +357,37 @@ static bool is_elsewhere(const struct alx_error *err)
     return err->code == ALX_NOT_FOUND || (err->code == ALX_ABORTED && err->posix == ESTALE);
 }
 
+bool writer_take_path(struct writer_handle *handle, const char *path)
+{
+    char *copy = strdup(path);
+
+    if (copy != NULL) {
+        handle->moved = handle->moved || strcmp(handle->path, path) != 0;
+        free(handle->path);
+        handle->path = copy;
+    }
+    return copy != NULL;
+}
+
 /* The file is not at its path. True: since another client has moved it, or a directory above it. It may be back by
  * now. */
 static bool follow_file(struct writer_handle *handle)
 {
     struct alx_status *status = NULL;
     struct alx_error ignored; /* then it is gone */
-    char *path;
+    bool followed;
 
     if (handle->node == NULL || is_unlinked(handle) ||
         alx_fs_find(handle->writers->fs, writer_existing_id(handle), &status, &ignored) != ALX_OK) {
         return false;
     }
-    path = strdup(status->path);
-    if (path != NULL) {
-        free(handle->path);
-        handle->path = path;
-    }
+    followed = writer_take_path(handle, status->path);
     if (!handle->completed) { /* its old content is read there, too */
         alx_status_free(handle->old);
         handle->old = alx_status_ref(status);
     }
     alx_status_free(status);
-    return path != NULL;
+    return followed;
 }
 
 enum alx_code writer_begin(struct writer_handle *handle, uint64_t keep_bytes, bool anywhere,
@@ -608,11 +616,12 @@ static enum alx_code leave_to_worker(struct writer_handle *handle, struct alx_fi
     return err->code;
 }
 
-/* Another client has completed a newer content than the one to which this was appended. */
+/* Another client has completed a newer content than the one to which this was appended, and may have moved that. */
 static bool can_append_again(const struct writer_handle *handle, const struct alx_error *err)
 {
-    return err->code == ALX_ABORTED && (err->posix == ESTALE || err->posix == EBUSY) &&
-           (handle->appends || handle->leads);
+    return (err->code == ALX_ABORTED && (err->posix == ESTALE || err->posix == EBUSY) &&
+            (handle->appends || handle->leads)) ||
+           (err->code == ALX_NOT_FOUND && handle->appends);
 }
 
 /* What the kernel writes behind our back lacks what others have written: nothing of it may replace the file. */
@@ -644,7 +653,8 @@ static enum alx_code complete_once(struct writer_handle *handle, bool *out_again
     const struct alx_existing existing = {.file_id = writer_existing_id(handle),
                                           .unfinished = handle->unfinished,
                                           .grows = grows && !handle->leads && !handle->unfinished,
-                                          .joins = handle->appends};
+                                          .joins = handle->appends,
+                                          .moved = handle->moved};
     int fd = alx_file_fd(file);
     enum alx_code code;
 

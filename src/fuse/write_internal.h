@@ -87,6 +87,7 @@ struct writer_handle {
     uint64_t looked_ns;
     uint64_t
         begun_ns; /* node->changed_ns when @file was begun, if @place held until then; else 0 */
+    bool moved;   /* by another client: @path is not that of @node */
     pid_t opener; /* the first */
     bool shared;  /* others opened it for writing, too */
     bool empties; /* created, by who would as well have emptied a file that was there */
@@ -157,6 +158,8 @@ ALX_MUST_USE enum alx_code writer_complete_sent(struct writer_handle *handle,
                                                 struct alx_error *err);
 /* The file that is to be replaced, unless somebody else changes it. 0: none. */
 int64_t writer_existing_id(const struct writer_handle *handle);
+/* Another client has moved the file there. False: out of memory. */
+ALX_MUST_USE bool writer_take_path(struct writer_handle *handle, const char *path);
 /* Does the kernel, or a mapping, go on writing to the private file that was completed first? */
 bool writer_is_written_behind(const struct writer_handle *handle);
 /* Join what lies apart with the newest content: before that is changed anywhere. */

@@ -47,10 +47,27 @@ static bool can_follow(const struct writer_handle *handle, const struct alx_stat
            (!handle->leads || status->displaced_id == handle->first_id);
 }
 
+/* Others have appended to the file, and then moved it, as who rotates logs does. NULL: not so. */
+static struct alx_status *find_moved(struct writer_handle *handle)
+{
+    struct alx_status *status = NULL;
+    struct alx_error ignored; /* what lies at its old path tells more */
+
+    if (alx_fs_find_grown(handle->writers->fs, writer_existing_id(handle), handle->origin_id,
+                          &status, &ignored) != ALX_OK) {
+        return NULL;
+    }
+    if (!can_follow(handle, status) || !writer_take_path(handle, status->path)) {
+        alx_status_free(status);
+        return NULL;
+    }
+    return status;
+}
+
 /* What lies at the path by now, if it is the same file with another content. NOT_FOUND (ESTALE): what was written here
  * cannot be joined with it. UNAVAILABLE (EBUSY): it is being written, and its writer cannot join what he has with what
  * others have. */
-static enum alx_code find_newest(const struct writer_handle *handle, struct alx_status **out_status,
+static enum alx_code find_newest(struct writer_handle *handle, struct alx_status **out_status,
                                  struct alx_error *err)
 {
     struct alx_status *status = NULL;
@@ -60,7 +77,13 @@ static enum alx_code find_newest(const struct writer_handle *handle, struct alx_
     if (code == ALX_OK && !can_follow(handle, status)) {
         code = alx_fail_posix(err, ALX_NOT_FOUND, ESTALE,
                               "%s is another file by now, or was written anew", handle->path);
-    } else if (code == ALX_OK && !status->completed && !writers_can_join(status)) {
+    }
+    if (code == ALX_NOT_FOUND) {
+        alx_status_free(status);
+        status = find_moved(handle);
+        code = status == NULL ? code : ALX_OK;
+    }
+    if (code == ALX_OK && !status->completed && !writers_can_join(status)) {
         code = alx_fail_posix(err, ALX_UNAVAILABLE, EBUSY, "%s is being written", handle->path);
     }
     if (code != ALX_OK) {
@@ -72,7 +95,7 @@ static enum alx_code find_newest(const struct writer_handle *handle, struct alx_
 }
 
 /* Asks the master. Where that is in doubt, completing will tell. */
-static enum writer_place ask_place(const struct writer_handle *handle)
+static enum writer_place ask_place(struct writer_handle *handle)
 {
     int64_t id = writer_existing_id(handle);
     struct alx_fs *fs = handle->writers->fs;
@@ -320,7 +343,7 @@ static enum alx_code join(struct writer_handle *handle, struct alx_file *from, u
 }
 
 /* Is there something by now with which it can be joined? Else it may still come, but for NOT_FOUND. */
-static enum alx_code look_for_content(const struct writer_handle *handle, struct alx_error *err)
+static enum alx_code look_for_content(struct writer_handle *handle, struct alx_error *err)
 {
     struct alx_status *newest = NULL;
     enum alx_code code = find_newest(handle, &newest, err);

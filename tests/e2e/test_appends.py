@@ -150,6 +150,37 @@ def mounts_of_all_types(node):
                 ("CACHE_THROUGH", "alluxio.user.short.circuit.enabled=false")])]
 
 
+def test_lines_follow_a_log_that_others_append_to_and_move(node):
+    with mounts_of_all_types(node) as points:
+        for number, (point, moved) in enumerate(itertools.product(points, ("old/log.1", "new/log"))):
+            mine, others = point / str(number), points[number % 3] / str(number)
+            if mine == others:
+                others = points[3] / str(number)
+            (others / "old").mkdir(parents=True)
+            (others / "old/log").write_bytes(b"0 ")
+            with open(mine / "old/log", "ab", buffering=0) as log:
+                log.write(b"mine ")
+                append(others / "old/log", b"others ")
+                if moved == "new/log":
+                    (others / "old").rename(others / "new")
+                else:
+                    (others / "old/log").rename(others / moved)
+                    (others / "old/log").write_bytes(b"next")
+                (mine / moved).stat()  # what the mount knows of it by that name is to end
+            assert (mine / moved).read_bytes() == (others / moved).read_bytes() == b"0 others mine "
+
+
+def test_what_the_store_has_of_a_file_that_was_empty_is_kept(node):
+    """Nothing is read of it, so no worker finds out."""
+    with mounts_of_all_types(node) as points:
+        for number, point in enumerate(points):
+            (node.ufs / str(number)).touch()
+            assert (point / str(number)).stat().st_size == 0
+            append(node.ufs / str(number), b"store ")
+            append(point / str(number), b"mount")
+            assert (point / str(number)).read_bytes() == b"store mount"
+
+
 def test_what_is_synced_is_kept_when_others_append(node):
     """Whichever of two mounts writes, or closes the file, first."""
     with mounts_of_all_types(node) as points:
@@ -396,11 +427,12 @@ def test_tail_follows_a_long_log_that_only_the_store_gets(node):
     """No cache file grows then, so it must not be read in passthrough."""
     with mounted(node, properties=["alluxio.user.file.writetype.default=THROUGH"]) as mount:
         log = mount.point / "log"
-        log.write_bytes(b"-" * LONG)
-        append(log, b"\n")
-        assert len(log.read_bytes()) == LONG + 1
-        tail = follow(log, LONG + 1)
-        for line in (b"one\n", b"two\n"):
-            append(log, line)
-            assert tail.stdout.readline() == line
-        end([tail])
+        for begin, appended in ((b"-" * LONG, b"-"), (b"-" * LONG + b"\n", b"")):  # either makes it seem one
+            log.write_bytes(begin)
+            append(log, appended)
+            assert len(log.read_bytes()) == LONG + 1
+            tail = follow(log, LONG + 1)
+            for line in (b"one\n", b"two\n"):
+                append(log, line)
+                assert tail.stdout.readline() == line
+            end([tail])

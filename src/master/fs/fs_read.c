@@ -219,7 +219,9 @@ void fs_get_file_path(struct fs_call *call)
     char path[PATH_BUFFER_BYTES];
 
     namespace_rdlock(call->master->ns);
-    bool found = namespace_path(call->master->ns, (uint64_t)request->fileid, path);
+    uint64_t id = (uint64_t)request->fileid;
+    uint64_t newest = request->grown ? namespace_grown_into(call->master->ns, id) : 0;
+    bool found = namespace_path(call->master->ns, newest != 0 ? newest : id, path);
     namespace_rdunlock(call->master->ns);
     if (!found) {
         (void)alx_fail(&call->err, ALX_NOT_FOUND, "fileId %" PRId64 " does not exist.",

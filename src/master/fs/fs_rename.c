@@ -769,6 +769,17 @@ static void target_fresh(struct fs_call *call)
     }
 }
 
+static bool is_persisted(const struct fs_call *call, uint64_t id)
+{
+    struct inode_view inode;
+    bool persisted;
+
+    namespace_rdlock(call->master->ns);
+    persisted = namespace_get(call->master->ns, id, &inode) && inode.persistence == INODE_PERSISTED;
+    namespace_rdunlock(call->master->ns);
+    return persisted;
+}
+
 static void source_fresh(struct fs_call *call)
 {
     struct renaming *renaming = call->state;
@@ -776,7 +787,7 @@ static void source_fresh(struct fs_call *call)
     /* rename(2) onto a directory needs to know whether it is empty. */
     renaming->freshness.depth = renaming->how.replace ? SYNC_CHILDREN : SYNC_SELF;
     renaming->freshness.load = SYNC_LOAD_UNLISTED;
-    if (renaming->how.growth.compare) {
+    if (renaming->how.compare && is_persisted(call, renaming->how.existing_id)) {
         renaming->freshness.interval_ms = 0;
     }
     fs_freshen(call, renaming->to, renaming->freshness, target_fresh);
@@ -834,6 +845,7 @@ static void replace(struct fs_call *call, const Alluxd__Posix__RenameReplacePReq
     how.existing_id = (uint64_t)request->existing_id;
     how.unfinished = request->existing_unfinished;
     how.grows = request->grows;
+    how.compare = request->compare;
     how.growth.common = common;
     start(call, request->path, request->dst_path, common, how);
 }
@@ -872,7 +884,6 @@ void fs_grow_file(struct fs_call *call)
     const struct fs_growth growth = {.old_bytes = (uint64_t)request->existing_length,
                                      .data = request->data.data,
                                      .length_bytes = request->data.len,
-                                     .compare = request->compare,
                                      .mtime_ns =
                                          request->has_modification_time_ms
                                              ? times_from_ms(request->modification_time_ms, 0)

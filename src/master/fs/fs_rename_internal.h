@@ -11,7 +11,6 @@ struct fs_growth {
     const uint8_t *data;
     size_t length_bytes;
     int64_t mtime_ns; /* or UFS_TIME_LEAVE */
-    bool compare;     /* first, whether others have changed the file in the store */
     /* An earlier try of the same call, maybe with another master, may have put some of it there. */
     bool begun;
     const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common; /* of the call */
@@ -23,6 +22,7 @@ struct rename_how {
     bool unfinished;      /* its writer has not completed it, and can go on without it */
     bool persist;         /* what is not persisted is to be */
     bool grows;           /* it begins with all that the existing one has */
+    bool compare;         /* first, whether others have changed the existing one in the store */
     /* Not NULL: the source is not complete, and becomes so by the same change. */
     const Alluxd__Posix__CommitFilePRequest *commit;
     struct fs_growth
