@@ -102,8 +102,8 @@ enum alx_code remote_choose(struct remote_reader *reader, const struct budget *b
         /* What was to be persisted may lie in the store by now. But by this status workers look for it elsewhere. */
         if (gone && only_cached && (failed->not_found || !block_ref_may_read_ufs(reader->status))) {
             return alx_fail(err, ALX_DATA_LOSS,
-                            "%s: block %llu is unavailable in both Alluxio and UFS: it was never "
-                            "persisted, and no worker has it any more",
+                            "%s: block %llu is unavailable in both Alluxio and UFS: its store "
+                            "does not have the file, and no worker has it any more",
                             reader->status->path, (unsigned long long)ask.block_id);
         }
     }

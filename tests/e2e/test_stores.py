@@ -72,7 +72,8 @@ def test_a_share_that_is_mounted_late_gets_what_is_written(make_node):
 
 @needs_root
 def test_what_was_written_before_a_share_was_mounted_over_it_is_kept(make_node):
-    node = make_node({"alluxio.user.file.writetype.default": "CACHE_THROUGH"}).start()
+    node = make_node({"alluxio.user.file.writetype.default": "CACHE_THROUGH",
+                      "alluxio.worker.block.heartbeat.interval": "200ms"}).start()
     place, share, aside = node.ufs / "x", node.directory / "share", node.directory / "aside"
     for folder in (place, share, aside):
         folder.mkdir()
@@ -96,6 +97,8 @@ def test_what_was_written_before_a_share_was_mounted_over_it_is_kept(make_node):
         assert (share / "deep/file").read_text() == (place.parent / "x/file").read_text() != ""
         assert names(node, "/x") == [f"/x/{name}" for name in ("deep", "empty", "file", "theirs", "uncached")]
         assert "LOST" in fs("ls", "/x/uncached") and "event=files_hidden directory=/x count=1" in node.master.text()
+        lost = node.alluxio("fs", "-Dalluxio.user.block.read.retry.max.duration=20s", "cat", "/x/uncached", check=False)
+        assert lost.returncode != 0 and "no worker has it any more" in lost.stdout + lost.stderr
         subprocess.run(["cp", "-p", str(aside / "uncached"), str(share)], check=True)
         fs("ls", "-Dalluxio.user.file.metadata.sync.interval=0", "/x")
         assert fs("cat", "/x/uncached") == (aside / "uncached").read_text()

@@ -167,8 +167,8 @@ uint64_t block_master_losses(struct block_master *blocks);
 
 /* True: what any worker held *out_ago_ms ago is known. A block that was somewhere then and has no replica
  * is gone for good. False: a worker that this master knows, or may not know yet, is away, or has not
- * said all that it holds. */
-bool block_master_reported(struct block_master *blocks, uint64_t *out_ago_ms);
+ * said all that it holds. @of_lost: for a file that is LOST, which no unknown worker is expected to bring. */
+bool block_master_reported(struct block_master *blocks, bool of_lost, uint64_t *out_ago_ms);
 /* What any living worker held so long ago is known. */
 uint64_t block_master_heard_ago_ms(struct block_master *blocks);
 

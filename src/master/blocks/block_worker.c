@@ -509,7 +509,7 @@ uint64_t block_master_losses(struct block_master *blocks)
     return losses;
 }
 
-bool block_master_reported(struct block_master *blocks, uint64_t *out_ago_ms)
+bool block_master_reported(struct block_master *blocks, bool of_lost, uint64_t *out_ago_ms)
 {
     struct map_slot slot;
     size_t cursor = 0;
@@ -517,8 +517,9 @@ bool block_master_reported(struct block_master *blocks, uint64_t *out_ago_ms)
     pthread_rwlock_rdlock(&blocks->lock);
     uint64_t now_ms = block_now_ms(blocks), oldest_ms = now_ms;
     /* Before that, a worker may still come that this master has never heard of. */
-    bool reported = blocks->serving_ms != 0 && blocks->by_id.count > 0 &&
-                    now_ms >= blocks->serving_ms + blocks->options.limits.worker_timeout_ms;
+    bool reported =
+        blocks->serving_ms != 0 && blocks->by_id.count > 0 &&
+        (of_lost || now_ms >= blocks->serving_ms + blocks->options.limits.worker_timeout_ms);
     while (reported && map_next(&blocks->by_id, &cursor, &slot)) {
         const struct worker *worker = slot.value;
 

@@ -24,7 +24,7 @@ static bool out_of_safe_mode(struct master *master, struct rpc_call *call)
 
 /* False: no completed or incomplete file has such a block. */
 static bool block_length(struct master *master, uint64_t block_id, struct arena *arena,
-                         int64_t *out_length)
+                         int64_t *out_length, bool *out_lost)
 {
     struct near_read read = {0};
     struct inode_view file;
@@ -37,6 +37,7 @@ static bool block_length(struct master *master, uint64_t block_id, struct arena 
                 id_sequence(block_id) < file.block_count;
         if (found) {
             *out_length = (int64_t)namespace_block_length(&file, id_sequence(block_id), arena);
+            *out_lost = file.persistence == INODE_LOST;
         }
     } while (near_read_again(&read));
     return found;
@@ -49,6 +50,7 @@ static void get_block_info(void *service, struct rpc_call *call, struct rpc_byte
     Alluxio__Grpc__Block__GetBlockInfoPResponse reply =
         ALLUXIO__GRPC__BLOCK__GET_BLOCK_INFO_PRESPONSE__INIT;
     Alluxio__Grpc__BlockInfo info = ALLUXIO__GRPC__BLOCK_INFO__INIT;
+    bool lost = false;
     struct alx_error err;
     const Alluxio__Grpc__Block__GetBlockInfoPRequest *wire = (const void *)rpc_call_unpack(
         call, &alluxio__grpc__block__get_block_info_prequest__descriptor, request, &err);
@@ -60,7 +62,8 @@ static void get_block_info(void *service, struct rpc_call *call, struct rpc_byte
     if (!out_of_safe_mode(master, call)) {
         return;
     }
-    if (wire->blockid < 0 || !block_length(master, (uint64_t)wire->blockid, arena, &info.length)) {
+    if (wire->blockid < 0 ||
+        !block_length(master, (uint64_t)wire->blockid, arena, &info.length, &lost)) {
         rpc_call_fail_with(call, ALX_INVALID_ARGUMENT, "BlockMeta not found for blockId %" PRId64,
                            wire->blockid);
         return;
@@ -68,7 +71,7 @@ static void get_block_info(void *service, struct rpc_call *call, struct rpc_byte
     info.has_blockid = info.has_length = 1;
     info.blockid = wire->blockid;
     /* First: a report that comes between the two must not make the block look gone. */
-    reply.has_reportedms = block_master_reported(master->blocks, &reply.reportedms);
+    reply.has_reportedms = block_master_reported(master->blocks, lost, &reply.reportedms);
     info.locations =
         block_master_locations(master->blocks, (uint64_t)wire->blockid, arena, &info.n_locations);
     if (info.locations == NULL) {

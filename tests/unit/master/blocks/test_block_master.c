@@ -447,23 +447,25 @@ static void what_was_held_is_known_after_the_next_report_of_each_worker(void **s
     block_master_serving(world->blocks);
     int64_t one = live_worker(world, "one", NULL, 0), two = live_worker(world, "two", NULL, 0);
     for (int i = 0; i < 3; i++) {
-        assert_false(block_master_reported(world->blocks, &ago_ms)); /* another may be to come */
+        assert_false(
+            block_master_reported(world->blocks, false, &ago_ms)); /* another may be to come */
         sim_clock_advance_ms(&world->clock, TIMEOUT_MS / 2);
         (void)beat(world, one, NULL, 0);
         (void)beat(world, two, NULL, 0);
     }
-    assert_true(block_master_reported(world->blocks, &ago_ms));
+    assert_true(block_master_reported(world->blocks, false, &ago_ms));
     assert_int_equal(ago_ms, TIMEOUT_MS / 2);
     sim_clock_advance_ms(&world->clock, 1000);
     (void)beat(world, one, NULL, 0);
-    assert_true(block_master_reported(world->blocks, &ago_ms));
+    assert_true(block_master_reported(world->blocks, false, &ago_ms));
     assert_int_equal(ago_ms, TIMEOUT_MS / 2 + 1000);
     (void)beat(world, two, NULL, 0);
-    assert_true(block_master_reported(world->blocks, &ago_ms));
+    assert_true(block_master_reported(world->blocks, false, &ago_ms));
     assert_int_equal(ago_ms, 1000);
     lease(world, one); /* it was restarted */
     assert_int_equal(enrol(world, one, NULL, 0, NULL), ALX_OK);
-    assert_false(block_master_reported(world->blocks, &ago_ms));
+    assert_false(block_master_reported(world->blocks, false, &ago_ms));
+    assert_false(block_master_reported(world->blocks, true, &ago_ms));
 }
 
 static void a_reported_block_without_a_file_is_freed(void **state)
