@@ -689,20 +689,25 @@ void workers_failed(struct workers *workers, struct worker *worker, const struct
     expire(workers);
 }
 
-bool workers_full(struct workers *workers, struct worker *worker, uint64_t need_bytes)
+bool workers_have_other(struct workers *workers, const struct worker *worker, uint64_t need_bytes)
 {
     bool other = false;
 
-    atomic_store(&worker->full_until_ns, clock_mono_ns(clock_real()) + FULL_FOR_NS);
     (void)pthread_mutex_lock(&workers->lock);
     for (size_t i = 0; i < workers->count && !other; i++) {
         const struct worker *at = &workers->entries[i]->worker;
 
-        other =
-            at->live && at->capacity_bytes >= need_bytes && !failed_lately(at) && !full_lately(at);
+        other = at != worker && at->live && at->capacity_bytes >= need_bytes &&
+                !failed_lately(at) && !full_lately(at);
     }
     (void)pthread_mutex_unlock(&workers->lock);
     return other;
+}
+
+bool workers_full(struct workers *workers, struct worker *worker, uint64_t need_bytes)
+{
+    atomic_store(&worker->full_until_ns, clock_mono_ns(clock_real()) + FULL_FOR_NS);
+    return workers_have_other(workers, worker, need_bytes);
 }
 
 /* --- How soon they answer --- */

@@ -61,6 +61,8 @@ struct worker *workers_local(struct workers *workers, const struct budget *budge
 /* The worker failed, as @err says: others are preferred for a while, and for twice as long when it fails
  * again soon after. */
 void workers_failed(struct workers *workers, struct worker *worker, const struct alx_error *err);
+/* Another one than @worker may have room for a block of @need_bytes. */
+bool workers_have_other(struct workers *workers, const struct worker *worker, uint64_t need_bytes);
 /* The worker has no room for a block of @need_bytes. True: another one may have, and is preferred for a while. */
 bool workers_full(struct workers *workers, struct worker *worker, uint64_t need_bytes);
 /* The worker of this host failed on its other socket. If it stands still (ETIMEDOUT), nobody need find that out

@@ -17,6 +17,7 @@
 
 #define WRITE_PATH "/alluxio.grpc.block.BlockWorker/WriteBlock"
 #define KEPT_MAX_BYTES (8u << 20) /* a queue of 4 MiB, a window of 2 MiB, a piece, and some more */
+#define SHORT_BYTES (512u << 10)  /* of a block: within that "some more" */
 #define PIECE_BYTES (1u << 20)
 #define RETRY_BASE_MS 20
 #define RETRY_MAX_MS 500
@@ -28,9 +29,10 @@ struct write_stream {
     struct worker *worker;
     const struct worker *full; /* the last one that had no room for the block */
     struct rpc_stream *rpc;
-    struct buf first;    /* the first message */
-    struct buf kept;     /* the data, while @keeps */
-    uint64_t sent_bytes; /* of data */
+    struct buf first;       /* the first message */
+    struct buf first_alone; /* of a block: the same for a worker that has no substitute */
+    struct buf kept;        /* the data, while @keeps */
+    uint64_t sent_bytes;    /* of data */
     bool keeps;
     bool whole; /* not one block */
 };
@@ -149,6 +151,45 @@ static enum alx_code send_data(struct write_stream *stream, const uint8_t *at, s
     return code == ALX_OK ? ALX_OK : failed(stream, err);
 }
 
+static bool pack_command(Alluxio__Grpc__Block__WriteRequestCommand *command, struct buf *out)
+{
+    Alluxio__Grpc__Block__WriteRequest request = ALLUXIO__GRPC__BLOCK__WRITE_REQUEST__INIT;
+
+    request.value_case = ALLUXIO__GRPC__BLOCK__WRITE_REQUEST__VALUE_COMMAND;
+    request.command = command;
+    if (!buf_reserve(out, protobuf_c_message_get_packed_size(&request.base))) {
+        return false;
+    }
+    out->length_bytes = protobuf_c_message_pack(&request.base, out->data);
+    return true;
+}
+
+/* Room for a whole block is reserved so that a full worker refuses while another one can still be sent all of it. That
+ * has time until the block turns out not to be short, and is of no use where there is no other one. */
+static bool pack_first(struct write_stream *stream,
+                       Alluxio__Grpc__Block__WriteRequestCommand command)
+{
+    if (!command.has_space_to_reserve) {
+        return pack_command(&command, &stream->first);
+    }
+    command.has_reserve_after = true;
+    command.reserve_after = UINT64_MAX;
+    if (!pack_command(&command, &stream->first_alone)) {
+        return false;
+    }
+    command.reserve_after = SHORT_BYTES;
+    return pack_command(&command, &stream->first);
+}
+
+static struct rpc_bytes first_message(const struct write_stream *stream)
+{
+    bool alone = stream->first_alone.length_bytes > 0 &&
+                 !workers_have_other(stream->fs->workers, stream->worker, stream->ask.need_bytes);
+    const struct buf *first = alone ? &stream->first_alone : &stream->first;
+
+    return (struct rpc_bytes){first->data, first->length_bytes};
+}
+
 /* A stream to some worker, with all that was written so far. */
 static enum alx_code begin(struct write_stream *stream, struct alx_error *err)
 {
@@ -161,9 +202,7 @@ static enum alx_code begin(struct write_stream *stream, struct alx_error *err)
     write_budget(stream, &budget, CONF_ALLUXIO_USER_STREAMING_DATA_WRITE_TIMEOUT);
     code = workers_stream(stream->fs->workers, stream->worker, WRITE_PATH, &stream->rpc, err);
     if (code == ALX_OK) {
-        code = call_send(stream->rpc, &budget,
-                         (struct rpc_bytes){stream->first.data, stream->first.length_bytes},
-                         (struct rpc_bytes){0}, err);
+        code = call_send(stream->rpc, &budget, first_message(stream), (struct rpc_bytes){0}, err);
     }
     return code != ALX_OK ? failed(stream, err)
                           : send_data(stream, stream->kept.data, stream->kept.length_bytes, err);
@@ -206,20 +245,15 @@ enum alx_code write_stream_open(struct alx_fs *fs, const struct worker_ask *ask,
                                 Alluxio__Grpc__Block__WriteRequestCommand *command,
                                 struct write_stream **out_stream, struct alx_error *err)
 {
-    Alluxio__Grpc__Block__WriteRequest request = ALLUXIO__GRPC__BLOCK__WRITE_REQUEST__INIT;
     struct write_stream *stream = calloc(1, sizeof(*stream));
     struct budget budget;
     struct backoff backoff = {0};
     enum alx_code code;
 
-    request.value_case = ALLUXIO__GRPC__BLOCK__WRITE_REQUEST__VALUE_COMMAND;
-    request.command = command;
-    if (stream == NULL ||
-        !buf_reserve(&stream->first, protobuf_c_message_get_packed_size(&request.base))) {
-        free(stream);
+    if (stream == NULL || !pack_first(stream, *command)) {
+        write_stream_close(stream);
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "write stream: out of memory");
     }
-    stream->first.length_bytes = protobuf_c_message_pack(&request.base, stream->first.data);
     stream->fs = fs;
     stream->ask = *ask;
     stream->whole = command->file != NULL;
@@ -402,6 +436,7 @@ void write_stream_close(struct write_stream *stream)
     if (stream != NULL) {
         rpc_stream_close(stream->rpc);
         buf_deinit(&stream->first);
+        buf_deinit(&stream->first_alone);
         buf_deinit(&stream->kept);
         free(stream);
     }

@@ -362,24 +362,18 @@ static enum alx_code next_block_id(struct writer *writer, int64_t *out_id, struc
     return code;
 }
 
-/* Room for a whole block is asked for at its beginning, while the data can still go to another worker, or to the UFS.
- * What has nowhere else to go takes room as it is written: it may be short. */
-static uint64_t room_for_block(struct writer *writer, struct worker_ask *ask)
+/* How large a worker has to be. What cannot go to the UFS instead tries one that is smaller than a block: it may be
+ * short. */
+static uint64_t capacity_needed(struct writer *writer)
 {
-    const struct conf *conf = writer->fs->conf;
     uint64_t block_bytes = writer->status->block_size_bytes;
-    uint64_t room_bytes = (uint64_t)conf_bytes(conf, CONF_ALLUXIO_USER_FILE_RESERVED_BYTES);
     struct budget budget;
 
-    ask->need_bytes = block_bytes;
-    if (writer_ufs(writer) == WRITER_NEVER) {
-        fs_budget(writer->fs, &budget, WORKERS_MS);
-        size_t count = workers_count_as_large(writer->fs->workers, &budget, block_bytes);
-
-        ask->need_bytes = count == 0 ? 1 : block_bytes;
-        room_bytes = count < 2 ? 0 : room_bytes;
+    if (writer_ufs(writer) != WRITER_NEVER) {
+        return block_bytes;
     }
-    return room_bytes < block_bytes ? room_bytes : block_bytes;
+    fs_budget(writer->fs, &budget, WORKERS_MS);
+    return workers_count_as_large(writer->fs->workers, &budget, block_bytes) > 0 ? block_bytes : 1;
 }
 
 static enum alx_code open_block(struct writer *writer, struct alx_error *err)
@@ -388,6 +382,8 @@ static enum alx_code open_block(struct writer *writer, struct alx_error *err)
     Alluxio__Grpc__Block__WriteRequestCommand command =
         ALLUXIO__GRPC__BLOCK__WRITE_REQUEST_COMMAND__INIT;
     const char *medium = conf_string(conf, CONF_ALLUXIO_USER_FILE_TARGET_MEDIA);
+    int64_t reserve_bytes = conf_bytes(conf, CONF_ALLUXIO_USER_FILE_RESERVED_BYTES);
+    int64_t block_bytes = (int64_t)writer->status->block_size_bytes;
     struct worker_ask ask = {0};
     struct write_stream **grown;
     enum alx_code code = next_block_id(writer, &command.id, err);
@@ -396,6 +392,7 @@ static enum alx_code open_block(struct writer *writer, struct alx_error *err)
         return code;
     }
     ask.block_id = (uint64_t)command.id;
+    ask.need_bytes = capacity_needed(writer);
     grown = realloc(writer->blocks, (writer->block_count + 1) * sizeof(struct write_stream *));
     if (grown == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "writing %s: out of memory",
@@ -411,7 +408,7 @@ static enum alx_code open_block(struct writer *writer, struct alx_error *err)
     command.has_pin_on_create = true;
     command.pin_on_create = writer->type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__ASYNC_THROUGH;
     command.has_space_to_reserve = true;
-    command.space_to_reserve = (int64_t)room_for_block(writer, &ask);
+    command.space_to_reserve = reserve_bytes < block_bytes ? reserve_bytes : block_bytes;
     code = write_stream_open(writer->fs, &ask, &command, &writer->blocks[writer->block_count], err);
     if (code == ALX_OK) {
         writer->block_count++;

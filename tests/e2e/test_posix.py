@@ -223,6 +223,14 @@ def test_what_is_written_where_no_worker_takes_a_block_is_written_through(make_n
     with mounted(node, properties=[*with_type("ASYNC_THROUGH"), remote]) as mount:
         (mount.point / "f").write_bytes(b"content")
         assert (node.ufs / "f").read_bytes() == (mount.point / "f").read_bytes() == b"content"
+    # Where one does, room is counted by what is written: after the first file none is left for a whole block.
+    with mounted(node, point="two", properties=[*with_type("ASYNC_THROUGH"), remote,
+                                                "alluxio.user.block.size.bytes.default=16MB",
+                                                "alluxio.user.file.persistence.initial.wait.time=1h"]) as mount:
+        for length in (12 << 20, 10, 1 << 20):
+            (mount.point / str(length)).write_bytes(bytes(length))
+            assert (mount.point / str(length)).read_bytes() == bytes(length)
+            assert not (node.ufs / str(length)).exists()
 
 
 def test_a_host_without_worker_writes_anywhere(node, mount):

@@ -21,7 +21,8 @@ struct block_writer {
     uint32_t timeout_ms;
     bool sync, copy;
     uint64_t length_bytes, reserved_bytes;
-    uint32_t *crcs; /* one a page written so far */
+    uint64_t reserve_bytes, reserve_after_bytes; /* as in its options */
+    uint32_t *crcs;                              /* one a page written so far */
     size_t crc_capacity;
 };
 
@@ -89,6 +90,12 @@ enum alx_code block_writer_open(struct store *store, const struct block_writer_o
     }
     if (reserve > writer->file->block_size_bytes) {
         reserve = writer->file->block_size_bytes;
+    }
+    writer->reserve_bytes = reserve;
+    writer->reserve_after_bytes = options->reserve_after_bytes;
+    if (writer->reserve_after_bytes > 0) {
+        file_choose_dir(writer->file, reserve, writer->medium);
+        reserve = 0;
     }
     code = take_room(writer, reserve, writer->timeout_ms, err);
     writer->medium = NULL; /* the directory is chosen; the text is the caller's */
@@ -167,6 +174,13 @@ enum alx_code block_writer_append(struct block_writer *writer, const void *data,
             file->block_size_bytes);
     }
     need = writer->length_bytes + bytes;
+    if (need > writer->reserve_after_bytes && writer->reserved_bytes < writer->reserve_bytes) {
+        code = take_room(writer, writer->reserve_bytes - writer->reserved_bytes, writer->timeout_ms,
+                         err);
+        if (code != ALX_OK) {
+            return code;
+        }
+    }
     if (need > writer->reserved_bytes) {
         uint64_t step = need - writer->reserved_bytes;
         uint64_t usual = need < RESERVE_STEP_BYTES ? need : RESERVE_STEP_BYTES;

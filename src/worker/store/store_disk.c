@@ -317,6 +317,22 @@ enum alx_code file_reserve_locked(struct cache_file *file, uint64_t bytes, const
     return code;
 }
 
+void file_choose_dir(struct cache_file *file, uint64_t bytes, const char *medium)
+{
+    struct store *store = file->store;
+
+    store_lock(store);
+    if (file->dir == NULL && !file->detached && bytes > 0) {
+        struct tier_dir *dir = choose_dir(store, bytes, bytes, medium);
+
+        dir = dir != NULL ? dir : dir_to_empty(store, bytes, medium);
+        if (dir != NULL && tier_dir_free_bytes(dir) >= file->page_bytes) {
+            file->dir = dir;
+        }
+    }
+    store_unlock(store);
+}
+
 void file_unreserve_locked(struct cache_file *file, uint64_t bytes)
 {
     struct tier_dir *dir = file->dir;

@@ -273,6 +273,8 @@ ALX_MUST_USE enum alx_code file_write_fd(struct cache_file *file, int *out_fd,
                                          struct alx_error *err);
 ALX_MUST_USE enum alx_code file_reserve_locked(struct cache_file *file, uint64_t bytes,
                                                const char *medium, struct alx_error *err);
+/* A file without a directory gets the one in which @bytes would be reserved, unless that is full. No room is taken. */
+void file_choose_dir(struct cache_file *file, uint64_t bytes, const char *medium);
 void file_unreserve_locked(struct cache_file *file, uint64_t bytes);
 /* Take @bytes of *dir's quota, choosing a directory when it is NULL. */
 ALX_MUST_USE enum alx_code room_take_locked(struct store *store, struct tier_dir **dir_place,

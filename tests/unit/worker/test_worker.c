@@ -571,6 +571,15 @@ static void writes_that_go_wrong_leave_no_block(void **state)
     stream = open_write(&fixture);
     send_command(stream, &command);
     assert_int_equal(finish(stream), ALX_RESOURCE_EXHAUSTED);
+    /* Which is asked for only of a block that is not short. */
+    command.has_reserve_after = true;
+    for (unsigned fits = 0; fits < 2; fits++) {
+        command.reserve_after = sizeof(data) - 1 + fits;
+        stream = open_write(&fixture);
+        send_command(stream, &command);
+        send_chunk(stream, data, sizeof(data));
+        assert_int_equal(finish(stream), fits ? ALX_OK : ALX_RESOURCE_EXHAUSTED);
+    }
     /* The same block twice. */
     command = block_command(id_block(3, 0));
     stream = open_write(&fixture);
