@@ -279,6 +279,24 @@ enum alx_code alx_file_open(struct alx_fs *fs, const char *path, const struct al
     return ALX_OK;
 }
 
+/* A worker has found it changed in its store: the master looks there. False: it is another file by now, or none. */
+static bool is_same_to_master(struct alx_file *file)
+{
+    const struct alx_status *status = file->status;
+    bool same = fs_file_place(file->fs, status->file_id, status->path, NULL) != FS_FILE_GONE;
+
+    if (same) {
+        struct alx_status *newest = NULL;
+        struct alx_error ignored; /* the worker's tells more */
+
+        same = alx_fs_get_status(file->fs, status->path, 0, &newest, &ignored) == ALX_OK &&
+               newest->file_id == status->file_id;
+        alx_status_free(newest);
+    }
+    fs_changed(file->fs, status->path, false);
+    return same;
+}
+
 static enum alx_code read_remote(struct alx_file *file, const struct budget *budget, void *data,
                                  size_t length_bytes, uint64_t offset_bytes, struct alx_error *err)
 {
@@ -291,18 +309,8 @@ static enum alx_code read_remote(struct alx_file *file, const struct budget *bud
     }
     code = remote_reader_read(remote, budget, data, length_bytes, offset_bytes, err);
     if (differs_in_store(code)) {
-        const struct alx_status *status = file->status;
-        bool same = fs_file_place(file->fs, status->file_id, status->path, NULL) != FS_FILE_GONE;
+        bool same = is_same_to_master(file);
 
-        if (same) {
-            struct alx_status *newest = NULL;
-            struct alx_error ignored; /* the first one tells more */
-
-            same = alx_fs_get_status(file->fs, status->path, 0, &newest, &ignored) == ALX_OK &&
-                   newest->file_id == status->file_id;
-            alx_status_free(newest);
-        }
-        fs_changed(file->fs, status->path, false);
         if (same && code == ALX_ABORTED) { /* it is no other one to the master */
             remote_reader_take_any_version(remote);
         }
@@ -532,6 +540,8 @@ enum alx_code alx_file_pread(struct alx_file *file, void *data, size_t length_by
     }
     if (file->local == NULL || (code != ALX_OK && may_read_otherwise(err))) {
         code = read_remote(file, &budget, data, length_bytes, offset_bytes, err);
+    } else if (code == ALX_ABORTED) {
+        (void)is_same_to_master(file); /* follow() and the next open go by what it has found */
     }
     if (code == ALX_OK) {
         if (settled == NULL) {

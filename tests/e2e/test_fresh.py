@@ -91,6 +91,21 @@ def test_what_was_changed_in_the_store_is_read_whole(node, reader):
                 assert file.read() == content(number + 1)
 
 
+def test_a_partly_cached_file_that_was_changed_in_the_store_is_new_at_the_next_open(node):
+    length = 40 << 20  # more than is read ahead
+    with open(node.ufs / "f", "wb") as stored:
+        stored.truncate(length)
+    with mounted(node) as mount:
+        with open(mount.point / "f", "rb", buffering=0) as old:
+            assert old.read(1) == b"\0"
+            with open(node.ufs / "f", "ab") as stored:
+                stored.write(b"new")
+            with pytest.raises(OSError, match=os.strerror(errno.ESTALE)):
+                os.pread(old.fileno(), 1, length - 1)
+        with open(mount.point / "f", "rb", buffering=0) as new:
+            assert os.pread(new.fileno(), 4, length) == b"new"
+
+
 def names(folder):
     return sorted(path.name for path in folder.iterdir())
 
