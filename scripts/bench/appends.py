@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""appends.py DIR [MIB]...: append 100 bytes to a file of each size (1, 64 and 1,024 MiB) in DIR, 20
+"""appends.py DIR [MIB]...: append 100 bytes to a file of each size (1, 64 and 1,024 MiB) in DIR, 41
 times, and print the milliseconds from open(2) to the end of close(2): the shortest, the median and
 the longest. Beside it, in turn: the same with fdatasync(2) to a file in the working directory.
 
@@ -11,7 +11,7 @@ import sys
 import tempfile
 import time
 
-TIMES = 20
+TIMES = 41
 PAUSE_S = 0.2
 
 
@@ -42,6 +42,8 @@ def measure(path, mib):
     with open(path, "wb") as file:
         for _ in range(mib):
             file.write(piece)
+    time.sleep(mib / 100)  # it is being persisted
+    os.sync()
     before = ticks()
     with tempfile.NamedTemporaryFile(dir=".") as local:
         ours, native = zip(*[(append(path, False), append(local.name, True)) for _ in range(TIMES)])
