@@ -185,6 +185,8 @@ ALX_MUST_USE enum alx_code alx_fs_exists(struct alx_fs *fs, const char *path, bo
 /* May this user do that? PERMISSION_DENIED: no. @bits as of access(2): R_OK, W_OK, X_OK. */
 ALX_MUST_USE enum alx_code alx_fs_check_access(struct alx_fs *fs, const char *path, uint32_t bits,
                                                struct alx_error *err);
+/* True: by @status he may, since he is its owner, to whom no other entry of an ACL applies. False: ask. */
+bool alx_fs_may_as_owner(const struct alx_fs *fs, const struct alx_status *status, unsigned bits);
 
 struct alx_mkdir_options {
     bool recursive, allow_exists;

@@ -204,6 +204,12 @@ enum alx_code fs_status_for_open(struct alx_fs *fs, const char *path, bool fresh
     return get_status(fs, path, ALX_SYNC_DEFAULT, true, fresh, out_status, err);
 }
 
+bool alx_fs_may_as_owner(const struct alx_fs *fs, const struct alx_status *status, unsigned bits)
+{
+    return (status->mode >> 6 & bits) == bits &&
+           strcmp(status->owner, rpc_client_user(fs->rpc)) == 0;
+}
+
 enum alx_code alx_fs_check_access(struct alx_fs *fs, const char *path, uint32_t bits,
                                   struct alx_error *err)
 {

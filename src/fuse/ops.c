@@ -248,12 +248,15 @@ void op_changed(struct mount *mount, struct node *node)
     node_unlock(mount->nodes, node);
 }
 
-enum alx_code op_check_writable(struct mount *mount, const char *path, struct alx_error *err)
+enum alx_code op_check_writable(struct mount *mount, const struct alx_status *status,
+                                struct alx_error *err)
 {
     char parent[PATH_BUFFER_BYTES];
-    enum alx_code code = alx_fs_check_access(mount->fs, path, W_OK, err);
+    enum alx_code code = alx_fs_may_as_owner(mount->fs, status, W_OK)
+                             ? ALX_OK
+                             : alx_fs_check_access(mount->fs, status->path, W_OK, err);
 
-    path_parent(path, parent);
+    path_parent(status->path, parent);
     return code != ALX_OK ? code : alx_fs_check_access(mount->fs, parent, W_OK, err);
 }
 

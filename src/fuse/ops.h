@@ -110,7 +110,7 @@ ALX_MUST_USE enum alx_code op_path(struct mount *mount, struct node *node, const
                                    char *out, struct alx_error *err);
 /* May the mount's user write to the existing file? Its directory must grant that, too: the new
  * content takes the place of the old one there. PERMISSION_DENIED: no. */
-ALX_MUST_USE enum alx_code op_check_writable(struct mount *mount, const char *path,
+ALX_MUST_USE enum alx_code op_check_writable(struct mount *mount, const struct alx_status *status,
                                              struct alx_error *err);
 /* Change what is set in @change; of a file without a name only who has it open will see it. */
 ALX_MUST_USE enum alx_code op_set_attributes(struct mount *mount, struct node *node,

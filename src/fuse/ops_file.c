@@ -481,7 +481,7 @@ static enum alx_code try_writer(fuse_req_t request, struct node *node, int flags
     enum alx_code code = op_status(request, node, true, &status, err);
 
     if (code == ALX_OK && !node->unlinked) {
-        code = op_check_writable(mount, status->path, err);
+        code = op_check_writable(mount, status, err);
     }
     if (code == ALX_OK && out_incomplete != NULL && node->writer == NULL &&
         is_in_the_way(status, flags)) {
