@@ -293,6 +293,7 @@ void delegations_end_loan(struct delegations *delegations, const char *path, boo
         if (below ? path_has_prefix(directory->path, path) : strcmp(directory->path, path) == 0) {
             directory->answered_ns = clock_mono_ns(clock_real());   /* what is on its way is old */
             directory->until_ns = directory->until_ns == 0 ? 0 : 1; /* over, but worth asking for */
+            directory->knows_names = false;
         }
     }
     (void)pthread_mutex_unlock(&delegations->lock);

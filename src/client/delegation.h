@@ -47,7 +47,8 @@ void delegations_end_remove(struct delegations *delegations, struct delegation_r
 /* What lay at @path, and all below, is another thing now, or gone. */
 void delegations_forget(struct delegations *delegations, const char *path);
 /* The owner, mode or ACL of the directory at @path were changed, and with @below of all under it. The
- * master has to say anew what its next files take after. */
+ * master has to say anew what its next files take after. Or others have moved it: it may come back with names that this
+ * client has added by another path. */
 void delegations_end_loan(struct delegations *delegations, const char *path, bool below);
 
 /* --- Having --- */

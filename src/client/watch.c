@@ -57,6 +57,7 @@ static void take_changes(struct watch *watch, const Alluxd__Posix__WatchChangesP
 
     if (reply->everything) {
         fs_changed(watch->fs, "/", true);
+        delegations_end_loan(watch->fs->delegations, "/", true);
         listener->changed(listener->context, NULL);
     }
     for (size_t i = 0; i < reply->n_changes; i++) {
@@ -69,6 +70,9 @@ static void take_changes(struct watch *watch, const Alluxd__Posix__WatchChangesP
 
         if (wire->path != NULL && wire->path[0] == '/') { /* else it only wants an answer */
             fs_changed(watch->fs, change.path, change.below);
+            if (change.renamed && change.below) {
+                delegations_end_loan(watch->fs->delegations, change.path, true);
+            }
             listener->changed(listener->context, &change);
         }
     }
