@@ -442,8 +442,9 @@ static bool stays(struct node_table *table, struct node *node, const struct alx_
            (!made && node_grows(node, status));
     same = same && (node->status == NULL || node->status->folder == status->folder);
     if (!same) {
-        node->gone = true;                       /* it lives as long as it is held */
-        node->unlinked = node->unlinked || made; /* by another client: the name was free */
+        node->gone = true; /* it lives as long as it is held */
+        /* The name was free: another client has removed the file, or moved it. Who writes it has to find out which. */
+        node->unlinked = node->unlinked || (made && node->writer == NULL);
     }
     node_unlock(table, node);
     return same;
@@ -791,7 +792,11 @@ static struct node *clear_name(struct node_table *table, struct node *parent, co
     if (replaced == NULL || replaced == node) {
         return NULL;
     }
-    unlink_node(table, replaced);
+    node_lock(table, replaced);
+    replaced->gone = true;
+    /* What others have taken from this name was not replaced: it may be elsewhere. */
+    replaced->unlinked = replaced->unlinked || replaced->writer == NULL || !replaced->displaced;
+    node_unlock(table, replaced);
     return stop_foreseeing(table, replaced);
 }
 

@@ -52,8 +52,10 @@ static struct alx_status *find_moved(struct writer_handle *handle)
 {
     struct alx_status *status = NULL;
     struct alx_error ignored; /* what lies at its old path tells more */
+    int64_t id = writer_existing_id(handle);
 
-    if (alx_fs_find_grown(handle->writers->fs, writer_existing_id(handle), handle->origin_id,
+    /* Of who made the file, others have taken the place of the unfinished one. */
+    if (alx_fs_find_grown(handle->writers->fs, id != 0 ? id : handle->first_id, handle->origin_id,
                           &status, &ignored) != ALX_OK) {
         return NULL;
     }

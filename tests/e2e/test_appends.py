@@ -170,6 +170,27 @@ def test_lines_follow_a_log_that_others_append_to_and_move(node):
             assert (mine / moved).read_bytes() == (others / moved).read_bytes() == b"0 others mine "
 
 
+def test_who_makes_a_log_that_others_move_loses_nothing(node):
+    """Though they have appended to it, or its old name is used again on his own mount."""
+    with mounted(node) as one, mounted(node, point="two") as two:
+        for name in ("appended", "made", "renamed"):
+            mine, others = one.point / name, two.point / name
+            with open(mine, "wb", buffering=0) as log:
+                log.write(b"one ")
+                os.fsync(log.fileno())
+                if name == "appended":
+                    append(others, b"others")
+                others.rename(f"{others}.1")
+                if name == "made":
+                    mine.write_bytes(b"next")
+                elif name == "renamed":
+                    (one.point / "next").write_bytes(b"next")
+                    (one.point / "next").rename(mine)
+                log.write(b"two ")
+            assert Path(f"{others}.1").read_bytes() == b"one two " + b"others" * (name == "appended")
+            assert name == "appended" or others.read_bytes() == b"next"
+
+
 def test_what_the_store_has_of_a_file_that_was_empty_is_kept(node):
     """Nothing is read of it, so no worker finds out."""
     with mounts_of_all_types(node) as points:

@@ -100,6 +100,9 @@ def test_a_name_that_another_client_removed_can_be_made_again(node, mount):
             os.close(fd)
             if not believed:
                 assert path.read_bytes() == NEW
+            with pytest.raises(OSError) as error:  # what he has written is nowhere
+                writer.close()
+            assert error.value.errno in (errno.ESTALE, errno.ENOENT)
         if not believed:
             assert path.read_bytes() == NEW
     node.alluxio("fs", "rm", "/f")

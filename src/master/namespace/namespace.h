@@ -229,8 +229,8 @@ bool namespace_is_allocated(const struct namespace *ns, uint64_t container);
 bool namespace_operation_done(const struct namespace *ns, uint64_t high, uint64_t low,
                               uint64_t *out_id);
 
-/* The file @old_id was replaced by a newer content that begins with all that it had, that one maybe by a further one ...:
- * the newest. 0: it was not, or so long ago that nobody remembers. Under the lock. */
+/* The file @old_id was replaced by a newer content that begins with all that it had (an unfinished one had nothing), that
+ * one maybe by a further one ...: the newest. 0: it was not, or so long ago that nobody remembers. Under the lock. */
 uint64_t namespace_grown_into(const struct namespace *ns, uint64_t old_id);
 
 /* Never give out the next @count containers, on no master that does the same. Applying thread. */

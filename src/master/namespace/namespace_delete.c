@@ -399,7 +399,7 @@ enum alx_code apply_rename(struct change *change, const Alluxd__Journal__Rename 
     if (rename->ends_move) {
         namespace_end_move(ns, before.id);
     }
-    if (rename->grows && change->result->replaced_id != 0) {
+    if ((rename->grows || rename->if_existing_unfinished) && change->result->replaced_id != 0) {
         operations_add(&ns->operations, NAMESPACE_GROWN, change->result->replaced_id, before.id);
     }
     change->result->count = 1;
