@@ -574,6 +574,7 @@ static bool may_take_long(const char *path)
     static const char *const methods[] = {"Remove",
                                           "Rename",
                                           "RenameReplace",
+                                          "CommitInPlace",
                                           "SetAttribute",
                                           "SetAcl",
                                           "Free",
