@@ -535,8 +535,8 @@ struct alx_existing {
     /* What follows it could be put behind a newer content as well. So ABORTED (ESTALE), too, when others have changed it
      * in the under file system, unless the new content continues a cached one and is not written through. */
     bool joins;
-    bool
-        moved; /* by another client since it was opened: this one is told of the change as others are */
+    /* Another client has moved it since it was opened. So this one is told of the change, as others are. */
+    bool moved;
 };
 /* A complete file is a new content of the one at @to, @existing, to which the caller may write:
  * it takes its place, and what was set on that one stays (owner, mode, ACL, xattrs, pinning, TTL,

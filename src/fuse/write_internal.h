@@ -85,8 +85,8 @@ struct writer_handle {
     uint64_t own_bytes;
     enum writer_place place; /* as the master said at @looked_ns */
     uint64_t looked_ns;
-    uint64_t
-        begun_ns; /* node->changed_ns when @file was begun, if @place held until then; else 0 */
+    /* node->changed_ns when @file was begun, if @place held until then; else 0. */
+    uint64_t begun_ns;
     bool moved;   /* by another client: @path is not that of @node */
     pid_t opener; /* the first */
     bool shared;  /* others opened it for writing, too */

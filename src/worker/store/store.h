@@ -412,9 +412,9 @@ struct block_writer_options {
     struct file_facts facts; /* length unknown */
     uint32_t sequence;
     uint64_t reserve_bytes;
-    uint64_t
-        reserve_after_bytes; /* a block up to this long takes only what is written; 0: none does */
-    uint32_t timeout_ms;     /* each time room is needed */
+    /* A block up to this long takes only what is written; 0: none does. */
+    uint64_t reserve_after_bytes;
+    uint32_t timeout_ms; /* each time room is needed */
     const char *medium;
     bool sync;    /* on the disk before the commit returns */
     bool copy;    /* others have the block, too, and the master knows it: the observer is told */
