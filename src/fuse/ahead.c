@@ -710,7 +710,7 @@ static void note_miss(struct ahead *ahead, struct node *node, pid_t reader, unsi
     }
 }
 
-static bool has_to_be_fetched(struct node_table *nodes, const struct node *node)
+static bool has_to_be_fetched(struct node_table *nodes, struct node *node)
 {
     bool missing;
 

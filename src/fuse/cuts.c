@@ -39,7 +39,7 @@ void cuts_see_thread(struct node_table *nodes, struct node *node, pid_t thread)
     node_unlock(nodes, node);
 }
 
-static bool is_unknown_to_kernel(struct node_table *nodes, const struct node *node, uint64_t now_ns)
+static bool is_unknown_to_kernel(struct node_table *nodes, struct node *node, uint64_t now_ns)
 {
     bool unknown;
 

@@ -31,6 +31,7 @@ struct mount {
     /* Files are open in the kernel alone: no open(2) and close(2) comes here, each read(2) finds its file
      * itself, and nobody knows who has it open. Known from the first request on. */
     bool kernel_opens;
+    bool names_expire; /* session_expire_name() does as it says; known as early */
     /* The kernel has let somebody into the root. It begins with a mode of 000 there, and throws an answer away that news
      * overtake: then it refuses the caller. So until then it gets no news of the root, and may not remember its attributes. */
     _Atomic bool root_entered;

@@ -15,6 +15,7 @@
 #define AHEAD_NS 100000000u
 #define AHEAD_NAME_NS 5000u
 #define AHEAD_MAX_NS 500000000u
+#define RECALL_NS 400000000u /* twice that is less than the kernel remembers other files */
 
 struct news {
     struct mount *mount;
@@ -23,7 +24,9 @@ struct news {
     pthread_mutex_t lock;
     pthread_cond_t wake;
     bool stopping;
-    bool keeps; /* the kernel remembers things for long */
+    bool keeps;    /* the kernel remembers things for long */
+    bool entrusts; /* it does so for files that stay as they are: node_entrust() */
+    bool recalls;  /* it has to forget those */
     uint64_t until_ns;
 };
 
@@ -150,6 +153,15 @@ static void forget_all(struct mount *mount)
     }
 }
 
+/* The master may refuse by now what it told before. */
+static void closed(struct news *news)
+{
+    node_table_closed(news->mount->nodes);
+    (void)pthread_mutex_lock(&news->lock);
+    news->recalls = true;
+    (void)pthread_mutex_unlock(&news->lock);
+}
+
 static void changed(void *context, const struct watch_change *change)
 {
     struct mount *mount = ((struct news *)context)->mount;
@@ -164,7 +176,7 @@ static void changed(void *context, const struct watch_change *change)
     }
     distrust(mount, change->path, change->below && change->renamed);
     if (change->below && !change->renamed) {
-        node_table_closed(mount->nodes);
+        closed(context);
     } else if (change->below) {
         open_files_hold(mount->opens, NULL);
     } else if (node != NULL) {
@@ -190,6 +202,14 @@ static void keep(struct news *news, bool keeps)
                                                     : NODE_TRUSTED_BRIEFLY);
 }
 
+/* Under the lock. */
+static void entrust(struct news *news, bool entrusts)
+{
+    news->recalls = news->recalls || (news->entrusts && !entrusts);
+    news->entrusts = entrusts;
+    node_table_entrust(news->mount->nodes, entrusts);
+}
+
 static void trusted(void *context, uint64_t until_ns, bool may_keep)
 {
     struct news *news = context;
@@ -201,6 +221,7 @@ static void trusted(void *context, uint64_t until_ns, bool may_keep)
     (void)pthread_mutex_lock(&news->lock);
     kept = news->keeps;
     keep(news, mount->options.keeps && may_keep);
+    entrust(news, mount->options.keeps && may_keep && !mount->kernel_opens && mount->names_expire);
     news->until_ns = until_ns;
     node_table_trust(mount->nodes, trusts_always(mount) ? UINT64_MAX : until_ns);
     if (news->keeps != kept) {
@@ -219,32 +240,75 @@ static uint64_t ahead_ns(const struct mount *mount)
     return ns < AHEAD_MAX_NS ? ns : AHEAD_MAX_NS;
 }
 
+/* Empties @inos. Attributes come first, since a name may wait for an operation in its directory. */
+static void recall(struct mount *mount, struct buf *inos)
+{
+    const fuse_ino_t *first = (const void *)inos->data;
+    size_t count = inos->length_bytes / sizeof(*first);
+    char name[LIMIT_NAME_BYTES + 1];
+    fuse_ino_t directory;
+
+    for (size_t i = 0; i < count; i++) {
+        (void)session_forget_attributes(mount->session, first[i]);
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (node_kernel_name(mount->nodes, first[i], &directory, name)) {
+            session_expire_name(mount->session, directory, name);
+        }
+    }
+    buf_deinit(inos);
+}
+
 /* The kernel keeps what it was told for an hour, so it has to be told when trust ends. The thread of the watch
- * cannot do that: it waits for the master then, or for the kernel. */
+ * cannot do that: it waits for the master then, or for the kernel.
+ *
+ * What has lapsed is recalled one round later, when no answer about it is on its way to the kernel any more. Who has
+ * changed it does not wait for that: he has told the kernel as much as it has to know at once. */
 static void *guard(void *arg)
 {
     struct news *news = arg;
+    struct mount *mount = news->mount;
     const struct timespec pause = {.tv_nsec = PAUSE_NS};
+    struct buf lapsed = {0}, all = {0};
+    uint64_t round_ns = 0;
 
     (void)pthread_setname_np(pthread_self(), "fuse-trust");
     (void)pthread_mutex_lock(&news->lock);
     while (!news->stopping) {
-        uint64_t ahead = ahead_ns(news->mount);
+        uint64_t now_ns = clock_mono_ns(clock_real());
+        uint64_t end_ns = news->keeps || news->entrusts
+                              ? clock_elapsed(news->until_ns, ahead_ns(mount))
+                              : UINT64_MAX;
 
-        if (!news->keeps) {
-            (void)pthread_cond_wait(&news->wake, &news->lock);
-        } else if (clock_mono_ns(clock_real()) + ahead < news->until_ns) {
-            (void)cond_wait_until(&news->wake, &news->lock, news->until_ns - ahead);
-        } else {
+        if (now_ns >= end_ns && news->keeps) {
             keep(news, false);
-            node_table_trust(news->mount->nodes, 0);
+            node_table_trust(mount->nodes, 0);
             (void)pthread_mutex_unlock(&news->lock);
             (void)nanosleep(&pause, NULL); /* for answers that are on their way to the kernel */
-            forget_all(news->mount);
+            forget_all(mount);
             (void)pthread_mutex_lock(&news->lock);
+        } else if (now_ns >= end_ns) {
+            entrust(news, false);
+        } else if (news->recalls) {
+            news->recalls = false;
+            (void)pthread_mutex_unlock(&news->lock);
+            node_lapse_all(mount->nodes);
+            (void)nanosleep(&pause, NULL);
+            node_take_lapsed(mount->nodes, &all);
+            recall(mount, &all);
+            (void)pthread_mutex_lock(&news->lock);
+        } else if (now_ns >= round_ns) {
+            (void)pthread_mutex_unlock(&news->lock);
+            recall(mount, &lapsed);
+            node_take_lapsed(mount->nodes, &lapsed);
+            round_ns = clock_mono_ns(clock_real()) + RECALL_NS;
+            (void)pthread_mutex_lock(&news->lock);
+        } else {
+            (void)cond_wait_until(&news->wake, &news->lock, end_ns < round_ns ? end_ns : round_ns);
         }
     }
     (void)pthread_mutex_unlock(&news->lock);
+    buf_deinit(&lapsed);
     return NULL;
 }
 

@@ -37,6 +37,7 @@ struct node_table *node_table_new(const char *path, uint64_t trust_ns)
     list_init(&table->foreseen);
     list_init(&table->root.foreseen);
     (void)pthread_mutex_init(&table->lock, NULL);
+    (void)pthread_mutex_init(&table->lapsed_lock, NULL);
     for (unsigned i = 0; i < NODE_LOCKS; i++) {
         (void)pthread_mutex_init(&table->locks[i], NULL);
     }
@@ -71,6 +72,8 @@ void node_table_free(struct node_table *table)
     for (unsigned i = 0; i < NODE_LOCKS; i++) {
         (void)pthread_mutex_destroy(&table->locks[i]);
     }
+    buf_deinit(&table->lapsed);
+    (void)pthread_mutex_destroy(&table->lapsed_lock);
     (void)pthread_mutex_destroy(&table->lock);
     free(table);
 }
@@ -93,8 +96,13 @@ void node_lock(struct node_table *table, const struct node *node)
     (void)pthread_mutex_lock(&table->locks[hash_u64((uintptr_t)node) % NODE_LOCKS]);
 }
 
-void node_unlock(struct node_table *table, const struct node *node)
+/* Whoever changes a node comes by here. */
+void node_unlock(struct node_table *table, struct node *node)
 {
+    if (node->entrusted &&
+        (node->outdated || node->gone || node->asked_ns == 0 || node->writer != NULL)) {
+        node_lapse(table, node);
+    }
     (void)pthread_mutex_unlock(&table->locks[hash_u64((uintptr_t)node) % NODE_LOCKS]);
 }
 
@@ -342,7 +350,10 @@ static bool take_status(struct node *node, const struct alx_status *status)
     node->last_bytes = -1;
     node->fetched = node->fetched && !changed && alx_status_is_uncached(status);
     node->page_version += changed;
-    node->granted = node->granted && !changed && old->change_time_ns == status->change_time_ns;
+    bool same = !changed && old->change_time_ns == status->change_time_ns;
+
+    node->granted = node->granted && same;
+    node->outdated = node->outdated || !same;
     alx_status_free(old);
     return changed;
 }

@@ -14,6 +14,7 @@
 #include <pthread.h>
 
 #include "alluxd/alluxd.h"
+#include "common/base/buf.h"
 #include "common/base/list.h"
 #include "common/base/path.h"
 
@@ -67,8 +68,10 @@ struct node {
     uint32_t pages;
     bool has_pages;
     bool fetched; /* for a reader who is still to come (ahead.h); the status names no worker yet */
-    bool lengthened;       /* by others, and the kernel may not have taken that: op_tell_length() */
-    bool granted;          /* it was opened for reading since its owner, mode or ACL changed */
+    bool lengthened; /* by others, and the kernel may not have taken that: op_tell_length() */
+    bool granted;    /* it was opened for reading since its owner, mode or ACL changed */
+    bool entrusted;  /* the kernel may remember its name and attributes for long: node_entrust() */
+    bool outdated;   /* ... and those are not the newest */
     uint64_t presence;     /* of the content that was, alx_file_presence() */
     uint64_t kept_version; /* mount.kernel_opens: page_version when pages were last dropped */
     /* cuts.h: operations that make the file shorter now; when the last one answered (0: the kernel has taken that),
@@ -119,6 +122,20 @@ bool node_holds_since(const struct node_table *table, const struct node *node, u
  * this mount is writing it knows without one. */
 uint64_t node_trust_left_ns(const struct node_table *table, const struct node *node,
                             uint64_t timeout_ns);
+
+/* Under NODE_TRUSTED_LONG the kernel may remember files that stay as they are for as long, while this is on. */
+void node_table_entrust(struct node_table *table, bool on);
+/* The kernel is about to hear of @status. How long it may remember that and the name; 0: node_trust_left_ns() says.
+ * Such a node lapses when it changes in any way, or is not trusted any more. */
+uint64_t node_entrust(struct node_table *table, struct node *node, const struct alx_status *status);
+/* All that were entrusted lapse. */
+void node_lapse_all(struct node_table *table);
+/* Exchanges @inos, which is empty, for the numbers (fuse_ino_t) of the nodes that have lapsed since the last call. */
+void node_take_lapsed(struct node_table *table, struct buf *inos);
+/* The name by which the kernel may know @ino. False: none. */
+bool node_kernel_name(struct node_table *table, fuse_ino_t ino, fuse_ino_t *out_directory,
+                      char out_name[LIMIT_NAME_BYTES + 1]);
+
 /* Has the kernel forget the attributes of an inode. False: it does not know the inode. Without the table's
  * lock: the kernel may wait for operations on the file. */
 struct node_forgetter {
@@ -211,7 +228,7 @@ bool node_is_below(struct node_table *table, struct node *node, struct node *anc
 
 /* One of a fixed set of locks: never held while something waits, never two at a time. */
 void node_lock(struct node_table *table, const struct node *node);
-void node_unlock(struct node_table *table, const struct node *node);
+void node_unlock(struct node_table *table, struct node *node);
 
 /* Under node_lock(): take what the master said (referenced), unless it is out of date. True: the
  * content has changed. */

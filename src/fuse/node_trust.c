@@ -103,6 +103,88 @@ uint64_t node_trust_left_ns(const struct node_table *table, const struct node *n
     }
 }
 
+/* --- Files that the kernel remembers for long, though they may be changed here --- */
+
+void node_table_entrust(struct node_table *table, bool on)
+{
+    atomic_store(&table->entrusts, on);
+}
+
+/* node_lapse_all() comes after what it is called for, and takes the lock: it finds this, or this finds that. */
+uint64_t node_entrust(struct node_table *table, struct node *node, const struct alx_status *status)
+{
+    uint64_t now_ns, left_ns = 0;
+
+    if (status->folder || !atomic_load(&table->entrusts)) {
+        return 0;
+    }
+    now_ns = clock_mono_ns(clock_real());
+    node_lock(table, node);
+    if (atomic_load(&table->entrusts) && status == node->status && !node->gone &&
+        node_is_fresh(table, node, now_ns) && is_settled(table, node, node->asked_ns) &&
+        !node_is_unsettled(node)) {
+        node->entrusted = true;
+        node->outdated = false;
+        left_ns = clock_elapsed(node->asked_ns + NODE_KEPT_NS, now_ns);
+    }
+    node_unlock(table, node);
+    return left_ns;
+}
+
+/* Where memory runs out, the next node_unlock() tries again. */
+void node_lapse(struct node_table *table, struct node *node)
+{
+    (void)pthread_mutex_lock(&table->lapsed_lock);
+    node->entrusted = !buf_append(&table->lapsed, &node->ino, sizeof(node->ino));
+    (void)pthread_mutex_unlock(&table->lapsed_lock);
+}
+
+void node_lapse_all(struct node_table *table)
+{
+    /* A table that grows meanwhile moves its nodes only to buckets further behind. */
+    for (size_t at = 0, count = 1; at < count;) {
+        (void)pthread_mutex_lock(&table->lock);
+        count = table->bucket_count;
+        for (size_t i = 0; i < BUCKETS_AT_ONCE && at < count; i++, at++) {
+            for (struct node *node = table->buckets[at]; node != NULL; node = node->hash_next) {
+                node_lock(table, node);
+                node->outdated = true;
+                node_unlock(table, node);
+            }
+        }
+        (void)pthread_mutex_unlock(&table->lock);
+    }
+}
+
+void node_take_lapsed(struct node_table *table, struct buf *inos)
+{
+    struct buf empty = *inos;
+
+    (void)pthread_mutex_lock(&table->lapsed_lock);
+    *inos = table->lapsed;
+    table->lapsed = empty;
+    (void)pthread_mutex_unlock(&table->lapsed_lock);
+}
+
+bool node_kernel_name(struct node_table *table, fuse_ino_t ino, fuse_ino_t *out_directory,
+                      char out_name[LIMIT_NAME_BYTES + 1])
+{
+    const struct node *node;
+    bool known;
+
+    (void)pthread_mutex_lock(&table->lock);
+    node = numbers_node(table->numbers, ino);
+    known = node != NULL && node->lookups > 0;
+    if (known) {
+        *out_directory = node_ino(table, node->parent);
+        memcpy(out_name, node->name, strlen(node->name) + 1);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return known;
+}
+
+/* --- What others have changed --- */
+
 /* Under table->lock. The rest of @path below the table's root, without its first '/'; NULL: it does not
  * lie there. */
 static const char *below_root(const struct node_table *table, const char *path)

@@ -14,6 +14,7 @@
 #include "common/base/trace.h"
 #include "fuse/identity.h"
 
+#define EXPIRE_PROTOCOL_MINOR 38u /* Linux 6.2 */
 #define WRITE_BYTES_MAX (1u << 20)
 #define BACKGROUND_MAX 128u
 
@@ -155,6 +156,7 @@ static void op_init(void *userdata, struct fuse_conn_info *connection)
     if (mount->kernel_opens) { /* nobody writes, and no open says anything */
         want(connection, FUSE_CAP_AUTO_INVAL_DATA);
     }
+    mount->names_expire = connection->proto_minor >= EXPIRE_PROTOCOL_MINOR;
     connection->max_write = WRITE_BYTES_MAX;
     connection->max_background = BACKGROUND_MAX;
     connection->congestion_threshold = BACKGROUND_MAX * 3 / 4;
@@ -260,7 +262,7 @@ enum alx_code op_check_writable(struct mount *mount, const struct alx_status *st
     return code != ALX_OK ? code : alx_fs_check_access(mount->fs, parent, W_OK, err);
 }
 
-struct alx_status *op_last_known(struct mount *mount, const struct node *node)
+struct alx_status *op_last_known(struct mount *mount, struct node *node)
 {
     struct alx_status *status = NULL;
 

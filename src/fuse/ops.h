@@ -95,7 +95,7 @@ void op_may_ask(fuse_req_t request, const char *path);
 ALX_MUST_USE enum alx_code op_status(fuse_req_t request, struct node *node, bool fresh,
                                      struct alx_status **out_status, struct alx_error *err);
 /* Of a file that is open here, for fstat(2) when op_status() finds it no more. NULL: it is not open. */
-struct alx_status *op_last_known(struct mount *mount, const struct node *node);
+struct alx_status *op_last_known(struct mount *mount, struct node *node);
 /* What the master said at @asked_ns, or later. NOT_FOUND (ESTALE): the node's name means another file by
  * now, and the old one is open here, or others were just told: the next look-up gives another node. */
 ALX_MUST_USE enum alx_code op_take_status(struct mount *mount, struct node *node,

@@ -107,7 +107,7 @@ static bool reads_past_pages(const struct mount *mount, const struct node *node)
     return session_maps_direct(mount->session) && node_is_unsettled(node);
 }
 
-static bool opens_past_pages(struct mount *mount, const struct node *node)
+static bool opens_past_pages(struct mount *mount, struct node *node)
 {
     bool past;
 

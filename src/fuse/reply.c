@@ -114,7 +114,7 @@ static void add_appended(struct mount *mount, struct node *node, struct stat *ou
 }
 
 /* Where nobody tells at open(2). */
-static bool may_have_old_pages(const struct mount *mount, const struct node *node)
+static bool may_have_old_pages(const struct mount *mount, struct node *node)
 {
     bool old;
 
@@ -127,25 +127,33 @@ static bool may_have_old_pages(const struct mount *mount, const struct node *nod
     return old;
 }
 
+static uint64_t left_ns(const struct mount *mount, struct node *node,
+                        const struct alx_status *status, uint64_t timeout_ns)
+{
+    uint64_t entrusted_ns = node_entrust(mount->nodes, node, status);
+
+    return entrusted_ns > 0 ? entrusted_ns : node_trust_left_ns(mount->nodes, node, timeout_ns);
+}
+
 /* A file that is being written changes at any time: nobody shall remember what it was. Nor where the kernel may
  * have pages of an older content: when it asks for the attributes, it is told to drop them. */
-static uint64_t attr_timeout_ns(const struct mount *mount, const struct node *node,
+static uint64_t attr_timeout_ns(const struct mount *mount, struct node *node,
                                 const struct alx_status *status)
 {
     return node->writer != NULL || (!status->folder && !status->completed) ||
                    may_have_old_pages(mount, node)
                ? 0
-               : node_trust_left_ns(mount->nodes, node, mount->options.attr_timeout_ns);
+               : left_ns(mount, node, status, mount->options.attr_timeout_ns);
 }
 
 /* A name that is being written by this mount stays what it is. */
-static uint64_t entry_timeout_ns(const struct mount *mount, const struct node *node,
+static uint64_t entry_timeout_ns(const struct mount *mount, struct node *node,
                                  const struct alx_status *status)
 {
     return node->writer == NULL && !status->folder &&
                    (!status->completed || !news_let_names_last(mount))
                ? 0
-               : node_trust_left_ns(mount->nodes, node, mount->options.entry_timeout_ns);
+               : left_ns(mount, node, status, mount->options.entry_timeout_ns);
 }
 
 void fill_entry(struct mount *mount, struct node *node, const struct alx_status *status,

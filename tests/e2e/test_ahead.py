@@ -2,13 +2,15 @@
 
 import os
 import random
+import signal
+import subprocess
 import time
 import urllib.request
 
 import pytest
 
 import watched
-from conftest import Daemon, free_ports, often, random_bytes, wait_until, worker_metric
+from conftest import Daemon, free_ports, often, random_bytes, stop_process, wait_until, worker_metric
 from mounts import mounted, needs_fuse
 
 pytestmark = needs_fuse
@@ -159,3 +161,47 @@ def test_files_that_change_or_go_while_others_are_read(make_node):
             assert mount.read(*name) in (content(*name), content(*name, 1))
         with pytest.raises(OSError):
             mount.read(*gone)
+
+
+@pytest.mark.skipif(tuple(map(int, os.uname().release.split(".")[:2])) < (6, 2), reason="names expire since Linux 6.2")
+def test_the_kernel_remembers_old_files_until_they_change(make_node):
+    def seen(name):
+        try:
+            status = (reader.point / name).stat()
+            return status.st_size, status.st_mode & 0o777
+        except FileNotFoundError:
+            return None
+
+    def are_remembered():
+        for name in names:
+            assert (reader.point / name).read_bytes() == b"old" and seen(name) == (3, 0o644)
+        time.sleep(1.1)  # more than what is known for a while alone
+        before = reader.metric("TotalCalls_count")
+        return all(map(seen, names)) and reader.metric("TotalCalls_count") == before
+
+    def is_asked_for(name):
+        return subprocess.run(["timeout", "-s", "KILL", "0.5", "stat", reader.point / name], check=False,
+                              stdout=subprocess.DEVNULL).returncode != 0
+
+    node = make_node().start()
+    names = ["removed", "replaced", "appended", "closed", "own", "missed"]
+    for name in names:
+        (node.ufs / name).write_bytes(b"old")
+        (node.ufs / name).chmod(0o644)
+    with mounted(node, point="writer") as writer, Counted(node) as reader:
+        wait_until(are_remembered, "the kernel answers by itself")
+        (writer.point / "removed").unlink()
+        (writer.point / "new").write_bytes(b"longer")
+        (writer.point / "new").rename(writer.point / "replaced")
+        (writer.point / "closed").chmod(0o600)
+        for path in (writer.point / "appended", reader.point / "own"):
+            with open(path, "ab") as file:
+                file.write(b"er")
+        assert seen("removed") is None and seen("replaced")[0] == 6
+        assert [seen(name) for name in ("appended", "closed", "own")] == [(5, 0o644), (3, 0o600), (5, 0o644)]
+        assert (reader.point / "replaced").read_bytes() == b"longer"
+        stop_process(node.master)  # one that is not heard may have given up on the mount
+        try:
+            wait_until(lambda: is_asked_for("missed"), "the kernel asks again")
+        finally:
+            os.kill(node.master.pid, signal.SIGCONT)

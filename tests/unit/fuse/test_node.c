@@ -595,6 +595,57 @@ static void the_kernel_is_told_what_it_may_keep_no_more(void **state)
     node_table_free(table);
 }
 
+/* How many have lapsed since the last call; the first is @node. */
+static size_t count_lapsed(struct node_table *table, const struct node *node)
+{
+    struct buf inos = {0};
+    size_t count;
+
+    node_take_lapsed(table, &inos);
+    count = inos.length_bytes / sizeof(fuse_ino_t);
+    if (count > 0) {
+        assert_memory_equal(inos.data, &node->ino, sizeof(node->ino));
+    }
+    buf_deinit(&inos);
+    return count;
+}
+
+static void an_entrusted_file_lapses_when_it_changes(void **state)
+{
+    struct node_table *table = new_table("/");
+    struct node *root = root_of(table), *f = look_up(table, root, "f", 1),
+                *g = look_up(table, root, "g", 2);
+    char name[LIMIT_NAME_BYTES + 1];
+    fuse_ino_t directory = 0;
+
+    (void)state;
+    node_table_keep(table, NODE_TRUSTED_LONG);
+    assert_int_equal(node_entrust(table, f, f->status), 0);
+    node_table_entrust(table, true);
+    assert_int_equal(node_entrust(table, f, g->status), 0); /* not what is known by now */
+    assert_in_range(node_entrust(table, f, f->status), 2 * TRUST_NS, NODE_KEPT_NS);
+    assert_int_equal(count_lapsed(table, f), 0);
+    node_lapse_all(table);
+    node_lapse_all(table);
+    assert_int_equal(count_lapsed(table, f), 1);
+
+    assert_true(node_entrust(table, f, f->status) > 0);
+    node_lock(table, f);
+    node_changed(f, NULL);
+    node_unlock(table, f);
+    assert_int_equal(count_lapsed(table, f), 1);
+    assert_int_equal(node_entrust(table, f, f->status), 0);
+
+    assert_true(node_entrust(table, g, g->status) > 0);
+    (void)look_up(table, root, "g", 3); /* another file has the name */
+    assert_int_equal(count_lapsed(table, g), 1);
+    assert_int_equal(node_entrust(table, g, g->status), 0);
+    assert_true(node_kernel_name(table, g->ino, &directory, name));
+    assert_string_equal(name, "g");
+    assert_int_equal(directory, FUSE_ROOT_ID);
+    node_table_free(table);
+}
+
 static void what_is_trusted_for_long_the_kernel_asks_for_again(void **state)
 {
     struct node_table *table = new_table("/");
@@ -689,6 +740,7 @@ int main(void)
         cmocka_unit_test(a_name_is_given_back_while_nobody_else_has_it),
         cmocka_unit_test(nothing_is_trusted_while_the_master_is_silent),
         cmocka_unit_test(the_kernel_is_told_what_it_may_keep_no_more),
+        cmocka_unit_test(an_entrusted_file_lapses_when_it_changes),
         cmocka_unit_test(what_is_trusted_for_long_the_kernel_asks_for_again),
         cmocka_unit_test(what_was_known_before_a_comparison_is_asked_for_again),
         cmocka_unit_test(a_change_below_a_new_path_is_not_missed),
