@@ -1,5 +1,5 @@
 /* Happy path: audit_add() makes a line and puts it behind those that wait. write_lines() takes them all,
- * and writes them with one write(2). */
+ * and writes them: put(). */
 #include "master/fs/audit.h"
 
 #include <errno.h>
@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/base/buf.h"
+#include "common/base/clock.h"
 #include "common/base/cond.h"
 #include "common/base/io.h"
 #include "common/base/log.h"
@@ -31,6 +32,10 @@
 #define WAITING_STEP                                                                               \
     64u /* the gauge follows in such steps: it is one more place that all would write */
 #define COMPLAIN_MS 10000
+#define BLOCK_BYTES 4096u             /* O_DIRECT wants whole ones, in the file and in memory */
+#define DIRECT_BYTES_MIN (256u << 10) /* a thousand lines */
+#define DIRECT_SLOW_NS 20000000u
+#define DIRECT_PAUSE_NS 1000000000u
 #define REST_BYTES 2048                                           /* of a line, beside its paths */
 #define LINE_BYTES_MAX (2u * 4u * PATH_BUFFER_BYTES + REST_BYTES) /* each byte may be escaped */
 
@@ -52,6 +57,7 @@ struct audit {
     /* The writer's. */
     int fd; /* -1: none */
     uint64_t file_bytes;
+    uint64_t direct_from_ns; /* until then all goes through the page cache */
     _Atomic long long complained_ms;
 };
 
@@ -283,6 +289,25 @@ static void rotate(const char *path)
     }
 }
 
+/* A full disk, or a master that was killed, has left a part of a line. */
+static bool ends_within_line(const char *path, uint64_t file_bytes)
+{
+    int fd = file_bytes == 0 ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+    char last = '\n';
+
+    if (fd >= 0) {
+        (void)!io_read(fd, &last, 1, file_bytes - 1); /* else it is taken to be whole */
+        (void)close(fd);
+    }
+    return last != '\n';
+}
+
+static bool append(struct audit *audit, const void *data, size_t bytes)
+{
+    audit->file_bytes += bytes;
+    return io_write(audit->fd, data, bytes, IO_NEXT);
+}
+
 static bool open_file(struct audit *audit, struct alx_error *err)
 {
     const char *folder = conf_string(audit->conf, CONF_ALLUXIO_LOGS_DIR);
@@ -309,17 +334,62 @@ static bool open_file(struct audit *audit, struct alx_error *err)
         return false;
     }
     audit->file_bytes = fstat(audit->fd, &status) == 0 ? (uint64_t)status.st_size : 0;
+    if (ends_within_line(path, audit->file_bytes) && !append(audit, "\n", 1)) {
+        (void)alx_from_errno(err, errno, "writing %s", path);
+        (void)close(audit->fd);
+        audit->fd = -1;
+        return false;
+    }
     return true;
 }
 
-static void put(struct audit *audit, const struct buf *lines, unsigned count)
+/* Appends whole blocks past the page cache, and returns how many bytes of them the file has taken: none where
+ * the file system cannot do that. A disk that is slow with it gets none for a while, since lines would be lost
+ * behind it. */
+static size_t append_directly(struct audit *audit, const uint8_t *blocks, size_t bytes)
+{
+    uint64_t began_ns = clock_mono_ns(clock_real()), now_ns;
+    ssize_t taken = 0;
+
+    if (fcntl(audit->fd, F_SETFL, O_APPEND | O_DIRECT) == 0) {
+        taken = write(audit->fd, blocks, bytes);
+        (void)fcntl(audit->fd, F_SETFL, O_APPEND); /* taking the flag away cannot fail */
+    }
+    now_ns = clock_mono_ns(clock_real());
+    if (taken <= 0 || now_ns - began_ns > DIRECT_SLOW_NS) {
+        audit->direct_from_ns = now_ns + DIRECT_PAUSE_NS;
+    }
+    taken = taken < 0 ? 0 : taken;
+    audit->file_bytes += (size_t)taken;
+    return (size_t)taken;
+}
+
+/* To make new pages for a flood of lines takes the kernel longer than it takes us to make the lines. So the
+ * whole blocks of a flood go straight to the disk. Changes @lines. */
+static bool append_lines(struct audit *audit, struct buf *lines)
+{
+    size_t head = (size_t)(-audit->file_bytes % BLOCK_BYTES), rest, taken;
+    uint8_t *blocks;
+
+    if (lines->length_bytes < DIRECT_BYTES_MIN ||
+        clock_mono_ns(clock_real()) < audit->direct_from_ns || !buf_reserve(lines, BLOCK_BYTES)) {
+        return append(audit, lines->data, lines->length_bytes);
+    }
+    if (!append(audit, lines->data, head)) {
+        return false;
+    }
+    rest = lines->length_bytes - head;
+    blocks = memmove(lines->data + -(uintptr_t)lines->data % BLOCK_BYTES, lines->data + head, rest);
+    taken = append_directly(audit, blocks, rest - rest % BLOCK_BYTES);
+    return append(audit, blocks + taken, rest - taken);
+}
+
+static void put(struct audit *audit, struct buf *lines, unsigned count)
 {
     struct alx_error err = {0};
 
     if (open_file(audit, &err)) {
-        /* Opened to append: the place counts for nothing. */
-        if (io_write(audit->fd, lines->data, lines->length_bytes, audit->file_bytes)) {
-            audit->file_bytes += lines->length_bytes;
+        if (append_lines(audit, lines)) {
             return;
         }
         (void)alx_from_errno(&err, errno, "writing %s", FILE_NAME);

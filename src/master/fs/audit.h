@@ -7,6 +7,8 @@
  * holds up one call for 100 ms, and then nobody: the master may be needed by all. What such a disk, or one that
  * refuses, does not take is lost. Master.AuditLogEntriesLost counts it, and the master's log tells of it.
  *
+ * A flood of lines is written past the page cache, while the disk keeps up with that.
+ *
  * At 100 MiB the file becomes master_audit.log.1, and the ten last ones are kept.
  *
  * Thread: any. */

@@ -116,6 +116,37 @@ static void a_short_queue_loses_nothing(void **state)
     remove_logs(&logs);
 }
 
+/* They come faster than the writer takes them, and follow a line that was cut off. */
+static void a_flood_is_written_whole_and_in_order(void **state)
+{
+    const struct metric *lost = metric_counter("Master.AuditLogEntriesLost", "");
+    const int64_t lost_before = metric_value(lost);
+    struct logs logs;
+    char line[512], wanted[64];
+    unsigned count = 0;
+    FILE *file;
+
+    (void)state;
+    open_logs(&logs, "100000");
+    file = open_file(&logs, "master_audit.log", "we");
+    assert_true(fputs("older", file) >= 0 && fclose(file) == 0);
+    for (unsigned i = 0; i < 20000; i++) {
+        audit_add(logs.audit, &(struct audit_entry){.command = "exists", .took_us = i});
+    }
+    audit_free(logs.audit);
+    assert_int_equal(metric_value(lost), lost_before);
+    file = open_file(&logs, "master_audit.log", "re");
+    assert_string_equal(fgets(line, sizeof(line), file), "older\n");
+    for (; fgets(line, sizeof(line), file) != NULL; count++) {
+        (void)snprintf(wanted, sizeof(wanted), "\texecutionTimeUs=%u\tproto=rpc\n", count);
+        assert_non_null(strstr(line, wanted));
+        assert_ptr_equal(strstr(line, " INFO "), line + strlen("2026-12-22 14:33:11,324"));
+    }
+    assert_int_equal(count, 20000);
+    assert_int_equal(fclose(file), 0);
+    remove_logs(&logs);
+}
+
 static void a_disk_that_stands_still_holds_nobody_up(void **state)
 {
     const struct metric *lost = metric_counter("Master.AuditLogEntriesLost", "");
@@ -233,6 +264,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_short_queue_loses_nothing),
+        cmocka_unit_test(a_flood_is_written_whole_and_in_order),
         cmocka_unit_test(a_disk_that_stands_still_holds_nobody_up),
         cmocka_unit_test(names_cannot_make_lines),
         cmocka_unit_test(a_line_break_is_found_anywhere_in_a_name),
