@@ -876,12 +876,16 @@ bool node_move(struct node_table *table, struct node *node, struct node *new_par
                const char *new_name)
 {
     char *copy = strdup(new_name);
-    struct node *dead, *left;
+    struct node *dead, *left, *other;
 
     if (copy == NULL) {
         return false;
     }
     (void)pthread_mutex_lock(&table->lock);
+    other = node_find_name(table, new_parent, new_name);
+    if (other != NULL && other != node && other->writer != NULL) {
+        other->displaced = true;
+    }
     dead = clear_name(table, new_parent, new_name, node);
     left = put_at(table, node, new_parent, copy);
     node_lock(table, node);

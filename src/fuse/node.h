@@ -112,7 +112,10 @@ enum node_memory {
 void node_table_keep(struct node_table *table, enum node_memory memory);
 /* The master may refuse by now what it told before: that is trusted no longer than briefly. */
 void node_table_closed(struct node_table *table);
-/* Does the kernel do so? */
+/* Has no directory been moved by others since @since_ns, and were all their changes told? Then a node has heard of it if
+ * its file was moved. */
+bool node_table_knows_paths(const struct node_table *table, uint64_t since_ns);
+/* Does the kernel remember for long? */
 bool node_table_keeps(const struct node_table *table);
 /* Is the node's status to be trusted at @now_ns? */
 bool node_is_fresh(const struct node_table *table, const struct node *node, uint64_t now_ns);

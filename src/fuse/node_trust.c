@@ -27,6 +27,12 @@ void node_table_closed(struct node_table *table)
     atomic_store(&table->closed_ns, clock_mono_ns(clock_real()));
 }
 
+bool node_table_knows_paths(const struct node_table *table, uint64_t since_ns)
+{
+    return since_ns > atomic_load(&table->trusted_from_ns) &&
+           clock_mono_ns(clock_real()) < atomic_load(&table->trusted_until_ns);
+}
+
 bool node_table_keeps(const struct node_table *table)
 {
     return atomic_load(&table->memory) == NODE_KERNEL_TRUSTS;

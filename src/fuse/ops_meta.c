@@ -305,7 +305,8 @@ static enum alx_code status_of(fuse_req_t request, struct node *node,
                                struct alx_status **out_status, struct alx_error *err)
 {
     enum alx_code code = op_status(request, node, false, out_status, err);
-    bool doubtful = code == ALX_NOT_FOUND || (code == ALX_OK && node->displaced);
+    bool doubtful =
+        code == ALX_NOT_FOUND || (code == ALX_OK && (node->displaced || node->writer != NULL));
     struct alx_status *known = doubtful ? op_last_known(mount_of(request), node) : NULL;
 
     if (known == NULL) {
@@ -405,12 +406,15 @@ static enum alx_code set_known(struct mount *mount, struct node *node,
 }
 
 /* Where an open file is that others have removed, moved or replaced: @out_path, "" if it is nowhere. */
-static enum alx_code find_open_file(struct mount *mount, struct alx_status *known, char *out_path,
-                                    struct alx_error *err)
+static enum alx_code find_open_file(struct mount *mount, struct node *node,
+                                    struct alx_status *known, char *out_path, struct alx_error *err)
 {
     struct alx_status *found = NULL;
-    enum alx_code code = alx_fs_find(mount->fs, known->file_id, &found, err);
+    enum alx_code code = writers_find(mount->writers, node, &found, err);
 
+    if (code == ALX_NOT_FOUND) {
+        code = alx_fs_find_grown(mount->fs, node->file_id, known->origin_id, &found, err);
+    }
     if (code == ALX_NOT_FOUND) { /* it may have a new content */
         code = alx_fs_get_status(mount->fs, known->path, ALX_SYNC_DEFAULT, &found, err);
         if (code == ALX_OK && found->origin_id != known->origin_id) {
@@ -428,13 +432,17 @@ static enum alx_code find_open_file(struct mount *mount, struct alx_status *know
     return code;
 }
 
-/* What is open, and has not the name any more that it had. NULL: nothing, or it is where it was. */
+/* What is open, and may not have the path any more that it had. NULL: nothing, or it is where it was. */
 static struct alx_status *known_without_name(struct mount *mount, struct node *node)
 {
+    bool doubtful = writers_may_be_moved(mount->writers, node);
     struct alx_status *known = NULL;
 
     node_lock(mount->nodes, node);
-    if (!node->is_directory && !node->unlinked && (node->gone || node->displaced) &&
+    doubtful =
+        doubtful || node->gone || node->displaced ||
+        (node->writer == NULL && !node_is_fresh(mount->nodes, node, clock_mono_ns(clock_real())));
+    if (doubtful && !node->is_directory && !node->unlinked &&
         node->passthrough_opens + node->plain_opens > 0 && node->status != NULL) {
         known = alx_status_ref(node->status);
     }
@@ -473,7 +481,7 @@ enum alx_code op_set_attributes(struct mount *mount, struct node *node,
         change->modification_time_ns = change->access_time_ns = ALX_TIME_LEAVE;
     }
     if (code == ALX_OK && known != NULL) {
-        code = find_open_file(mount, known, path, err);
+        code = find_open_file(mount, node, known, path, err);
         nowhere = code == ALX_OK && path[0] == '\0';
     } else if (code == ALX_OK && !nowhere) {
         code = op_path(mount, node, NULL, path, err);
@@ -556,12 +564,12 @@ void op_setattr(fuse_req_t request, fuse_ino_t ino, struct stat *attributes, int
     if (cuts) {
         cuts_begin(mount->nodes, node);
     }
-    if (node->unlinked || node->gone) {
-        op_may_wait(request);
-    } else if ((code = op_path(mount, node, NULL, path, &err)) == ALX_OK) {
+    if (node_path(mount->nodes, node, path) && !writers_may_be_moved(mount->writers, node)) {
         op_may_ask(request, path);
+    } else {
+        op_may_wait(request);
     }
-    if (code == ALX_OK && cuts) {
+    if (cuts) {
         code = set_length(request, node, (uint64_t)attributes->st_size, info, &err);
     }
     if (code == ALX_OK && (to_set & attribute_bits) != 0) {

@@ -39,26 +39,50 @@ static bool is_unlinked(const struct writer_handle *handle)
 
 /* --- Reading what is there --- */
 
+/* Did begin(), or the like, find nothing at the file's path, or another file? */
+static bool is_elsewhere(const struct alx_error *err)
+{
+    return err->code == ALX_NOT_FOUND || (err->code == ALX_ABORTED && err->posix == ESTALE);
+}
+
+/* Never another file than writer_existing_id(), though the library takes what a store has at the path by now. */
+static enum alx_code open_existing(struct writer_handle *handle, const char *path,
+                                   const struct alx_status *known, struct alx_error *err)
+{
+    struct alx_fs *fs = handle->writers->fs;
+    enum alx_code code =
+        handle->unfinished ? alx_file_open_so_far(fs, path, known, &handle->reader, err)
+                           : alx_file_open(fs, path, known, ALX_READ_DEFAULT, &handle->reader, err);
+
+    /* A file that is being written is another one: this one was complete when it was opened. */
+    if ((code == ALX_UNAVAILABLE && err->posix == EBUSY) ||
+        (code == ALX_OK &&
+         alx_file_status(handle->reader)->file_id != writer_existing_id(handle))) {
+        writer_close_reader(handle);
+        return alx_fail_posix(err, ALX_ABORTED, ESTALE, "%s was replaced or renamed meanwhile",
+                              path);
+    }
+    if (code == ALX_OK && !handle->unfinished) {
+        alx_file_pin(handle->reader);
+    }
+    return code;
+}
+
 enum alx_code writer_open_reader(struct writer_handle *handle, struct alx_error *err)
 {
+    struct alx_status *found = NULL;
+    struct alx_error ignored; /* the first one tells more */
     enum alx_code code;
 
     if (handle->reader != NULL) {
         return ALX_OK;
     }
-    const struct alx_status *known = handle->completed ? NULL : handle->old;
-
-    code = handle->unfinished ? alx_file_open_so_far(handle->writers->fs, handle->path, known,
-                                                     &handle->reader, err)
-                              : alx_file_open(handle->writers->fs, handle->path, known,
-                                              ALX_READ_DEFAULT, &handle->reader, err);
-    /* A file that is being written is another one: this one was complete when it was opened. */
-    if ((code == ALX_UNAVAILABLE && err->posix == EBUSY) ||
-        (code == ALX_OK && handle->completed &&
-         alx_file_status(handle->reader)->file_id != handle->completed_id)) {
-        writer_close_reader(handle);
-        code = alx_fail_posix(err, ALX_ABORTED, ESTALE, "%s was replaced or renamed meanwhile",
-                              handle->path);
+    code = open_existing(handle, handle->path, handle->completed ? NULL : handle->old, err);
+    if (code != ALX_OK && is_elsewhere(err) &&
+        alx_fs_find(handle->writers->fs, writer_existing_id(handle), &found, &ignored) == ALX_OK) {
+        alx_error_clear(err);
+        code = open_existing(handle, found->path, found, err);
+        alx_status_free(found);
     }
     return code;
 }
@@ -305,6 +329,9 @@ static enum alx_code copy_old(struct writer_handle *handle, struct alx_file *fil
         code = alx_file_open(handle->writers->fs, status->path, status, ALX_READ_AROUND,
                              &handle->reader, err);
         alx_status_free(status);
+        if (code == ALX_OK) {
+            alx_file_pin(handle->reader);
+        }
     }
     alx_file_need_cache(file, anywhere);
     code = code == ALX_OK ? copy_content(handle, file, keep_bytes, err) : code;
@@ -351,12 +378,6 @@ static enum alx_code begin(struct writer_handle *handle, uint64_t keep_bytes, bo
     return ALX_OK;
 }
 
-/* Did begin() find nothing at the file's path, or another file? */
-static bool is_elsewhere(const struct alx_error *err)
-{
-    return err->code == ALX_NOT_FOUND || (err->code == ALX_ABORTED && err->posix == ESTALE);
-}
-
 bool writer_take_path(struct writer_handle *handle, const char *path)
 {
     char *copy = strdup(path);
@@ -367,6 +388,19 @@ bool writer_take_path(struct writer_handle *handle, const char *path)
         handle->path = copy;
     }
     return copy != NULL;
+}
+
+enum alx_code writer_find(struct writer_handle *handle, struct alx_status **out_status,
+                          struct alx_error *err)
+{
+    bool in_place = handle->file != NULL && handle->temp_path == NULL;
+    int64_t id = in_place ? alx_file_status(handle->file)->file_id : writer_existing_id(handle);
+
+    if (in_place && alx_file_tell(handle->file, err) != ALX_OK) {
+        return err->code;
+    }
+    return alx_fs_find_grown(handle->writers->fs, id != 0 ? id : handle->first_id,
+                             handle->origin_id, out_status, err);
 }
 
 /* The file is not at its path. True: since another client has moved it, or a directory above it. It may be back by

@@ -67,6 +67,7 @@ static struct writer_handle *new_handle(struct writers *writers, const char *pat
     handle->writers = writers;
     handle->private_fd = handle->backing_fd = -1;
     handle->opener = opener;
+    handle->opened_ns = clock_mono_ns(clock_real());
     handle->modification_ns = handle->access_ns = ALX_TIME_LEAVE;
     list_init(&handle->link);
     atomic_init(&handle->references, 1);
@@ -687,6 +688,9 @@ static enum alx_code truncate_locked(struct writer_handle *handle, uint64_t leng
         *err = handle->error;
         return code;
     }
+    if (handle->file == NULL && length_bytes == 0) {
+        writer_begin_emptying(handle, &now_bytes);
+    }
     code = need_content(handle, &now_bytes, err);
     if (code != ALX_OK) {
         return code;
@@ -837,6 +841,35 @@ enum alx_code writers_set_times(struct writers *writers, struct node *node, int6
         if (*out_later && access_ns != ALX_TIME_LEAVE) {
             handle->access_ns = access_ns;
         }
+        writer_unlock(handle);
+    }
+    writer_unref(handle);
+    return code;
+}
+
+bool writers_may_be_moved(struct writers *writers, struct node *node)
+{
+    struct writer_handle *handle = writer_of_node(writers, node);
+    bool moved = handle != NULL && !node_table_knows_paths(writers->nodes, handle->opened_ns);
+
+    if (handle != NULL) {
+        writer_unref(handle);
+    }
+    return moved;
+}
+
+enum alx_code writers_find(struct writers *writers, struct node *node,
+                           struct alx_status **out_status, struct alx_error *err)
+{
+    struct writer_handle *handle = writer_of_node(writers, node);
+    enum alx_code code;
+
+    if (handle == NULL) {
+        return alx_fail(err, ALX_NOT_FOUND, "the file is not being written");
+    }
+    code = writer_lock(handle, err);
+    if (code == ALX_OK) {
+        code = writer_find(handle, out_status, err);
         writer_unlock(handle);
     }
     writer_unref(handle);

@@ -106,6 +106,11 @@ struct written {
     int64_t modified_ns, changed_ns; /* ALX_TIME_LEAVE: as the namespace has them */
 };
 bool writers_look(struct writers *writers, struct node *node, struct written *out);
+/* Is it open for writing, and may others have moved it since without that its node has heard of it? */
+bool writers_may_be_moved(struct writers *writers, struct node *node);
+/* The file that is open for writing, wherever it is by now. NOT_FOUND: nowhere, or it is not open so. */
+ALX_MUST_USE enum alx_code writers_find(struct writers *writers, struct node *node,
+                                        struct alx_status **out_status, struct alx_error *err);
 /* Times set while the file is written are told when it is completed, unless it is written to after
  * that. ALX_TIME_LEAVE: not this one. Not *out_later: nothing is left to be completed, set them
  * now. */
@@ -116,11 +121,12 @@ ALX_MUST_USE enum alx_code writers_set_times(struct writers *writers, struct nod
 /* Between paths_change() and paths_release(), around the renaming of @node to the name of @target,
  * or the removal of @target; either may be NULL. What is being written at or below @node is
  * completed, and what is written later goes to the new name; what is written to @target has no name
- * afterwards. Between the two calls only the kernel by itself may write there. On an error, which
+ * afterwards, unless others had moved that file. Between the two calls only the kernel by itself may write there. On an error, which
  * is one of completing, nobody is held up, and the second call does nothing. */
 struct writers_rename {
     struct writer_handle **handles; /* private */
     size_t count, locked;
+    struct node *named; /* @target, unless that had no name before */
 };
 ALX_MUST_USE enum alx_code writers_begin_rename(struct writers *writers, struct node *node,
                                                 struct node *target, struct writers_rename *out,

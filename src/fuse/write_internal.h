@@ -87,7 +87,8 @@ struct writer_handle {
     uint64_t looked_ns;
     /* node->changed_ns when @file was begun, if @place held until then; else 0. */
     uint64_t begun_ns;
-    bool moved;   /* by another client: @path is not that of @node */
+    bool moved; /* by another client: @path is not that of @node */
+    uint64_t opened_ns;
     pid_t opener; /* the first */
     bool shared;  /* others opened it for writing, too */
     bool empties; /* created, by who would as well have emptied a file that was there */
@@ -158,6 +159,9 @@ ALX_MUST_USE enum alx_code writer_complete_sent(struct writer_handle *handle,
                                                 struct alx_error *err);
 /* The file that is to be replaced, unless somebody else changes it. 0: none. */
 int64_t writer_existing_id(const struct writer_handle *handle);
+/* The file as the namespace has it, wherever that is by now. NOT_FOUND: nowhere. */
+ALX_MUST_USE enum alx_code writer_find(struct writer_handle *handle, struct alx_status **out_status,
+                                       struct alx_error *err);
 /* Another client has moved the file there. False: out of memory. */
 ALX_MUST_USE bool writer_take_path(struct writer_handle *handle, const char *path);
 /* Does the kernel, or a mapping, go on writing to the private file that was completed first? */
@@ -173,6 +177,8 @@ ALX_MUST_USE enum alx_code writer_settle(struct writer_handle *handle, struct al
 /* Before the first write of a new content, when that appends. Behind the newest content, if another client
  * has completed one: then its length is *length_bytes. */
 void writer_begin_append(struct writer_handle *handle, uint64_t *length_bytes);
+/* The same before the file is cut to nothing: what others have written since it was opened goes, too. */
+void writer_begin_emptying(struct writer_handle *handle, uint64_t *length_bytes);
 /* The file was made at its own name, and is gone: another client has appended to it meanwhile. So what he
  * made of it is to be joined with @file, by writer_append_again(). */
 void writer_note_displaced(struct writer_handle *handle, const struct alx_file *file);

@@ -59,18 +59,16 @@ bool writer_follow_mapping(struct writer_handle *handle)
     return handle->mapped;
 }
 
-/* Has nobody else written, replaced or deleted the file since? False in *out_known: who knows. */
+/* Has nobody else written, replaced or deleted the file since? He may have moved it. False in *out_known: who knows. */
 static bool is_still_ours(const struct writer_handle *handle, bool *out_known)
 {
     struct alx_status *status = NULL;
     struct alx_error error;
-    enum alx_code code =
-        alx_fs_get_status(handle->writers->fs, handle->path, ALX_SYNC_DEFAULT, &status, &error);
-    bool ours = code == ALX_OK && status->file_id == handle->completed_id;
+    enum alx_code code = alx_fs_find(handle->writers->fs, handle->completed_id, &status, &error);
 
     *out_known = code == ALX_OK || code == ALX_NOT_FOUND;
     alx_status_free(status);
-    return ours;
+    return code == ALX_OK;
 }
 
 bool writer_look_at_mapping(struct writer_handle *handle, bool last)

@@ -183,6 +183,16 @@ void writer_begin_append(struct writer_handle *handle, uint64_t *length_bytes)
     }
 }
 
+void writer_begin_emptying(struct writer_handle *handle, uint64_t *length_bytes)
+{
+    struct alx_error ignored; /* as above */
+
+    if (!writer_is_written_behind(handle) && !handle->owed &&
+        look_at_place(handle) == PLACE_NEWER) {
+        (void)take_newest(handle, length_bytes, &ignored);
+    }
+}
+
 void writer_note_displaced(struct writer_handle *handle, const struct alx_file *file)
 {
     handle->leads = !handle->appends;
@@ -216,7 +226,7 @@ enum alx_code writer_await_content(struct writer_handle *handle, uint64_t *lengt
     return code;
 }
 
-/* Up to the end of @from, or its byte @end_bytes. */
+/* Up to the end of @from (NULL: empty), or its byte @end_bytes. */
 static enum alx_code copy_tail(struct alx_file *from, uint64_t from_bytes, uint64_t end_bytes,
                                struct alx_file *to, uint64_t to_bytes, struct alx_error *err)
 {
@@ -224,7 +234,7 @@ static enum alx_code copy_tail(struct alx_file *from, uint64_t from_bytes, uint6
     enum alx_code code =
         buffer == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "appending: out of memory") : ALX_OK;
 
-    for (size_t got = 1; code == ALX_OK && got > 0; from_bytes += got, to_bytes += got) {
+    for (size_t got = from != NULL; code == ALX_OK && got > 0; from_bytes += got, to_bytes += got) {
         uint64_t left_bytes = end_bytes - from_bytes;
 
         got = 0;
@@ -365,6 +375,21 @@ static enum alx_code leave_apart(struct writer_handle *handle, struct alx_error 
     return code;
 }
 
+/* What was sent to a worker elsewhere, and is complete. By its id, since another file may have its path by now. */
+static enum alx_code open_sent(struct writer_handle *handle, const struct alx_file *sent,
+                               struct alx_file **out_file, struct alx_error *err)
+{
+    struct alx_fs *fs = handle->writers->fs;
+    struct alx_status *status = NULL;
+    enum alx_code code = alx_fs_find(fs, alx_file_status(sent)->file_id, &status, err);
+
+    if (code == ALX_OK) {
+        code = alx_file_open(fs, status->path, status, ALX_READ_SAME, out_file, err);
+        alx_status_free(status);
+    }
+    return code;
+}
+
 enum alx_code writer_append_again(struct writer_handle *handle, struct alx_error *err)
 {
     struct alx_file *file = handle->file, *from = file;
@@ -375,9 +400,10 @@ enum alx_code writer_append_again(struct writer_handle *handle, struct alx_error
         return code;
     }
     handle->file = NULL;
-    if (alx_file_fd(file) < 0) { /* it lies elsewhere, complete */
-        code = alx_file_open(handle->writers->fs, alx_file_status(file)->path, NULL,
-                             ALX_READ_DEFAULT, &from, err);
+    if (alx_file_fd(file) < 0 && alx_file_length(file) == 0) {
+        from = NULL;
+    } else if (alx_file_fd(file) < 0) {
+        code = open_sent(handle, file, &from, err);
     }
     if (code == ALX_OK) {
         code = join(handle, from, from_bytes, err);

@@ -38,9 +38,11 @@ static enum alx_code find_concerned(struct writers *writers, struct node *node, 
                : ALX_OK;
 }
 
-static enum alx_code prepare(struct writer_handle *handle, const struct node *target,
-                             struct alx_error *err)
+static enum alx_code prepare(struct writer_handle *handle, const struct node *node,
+                             const struct node *target, struct alx_error *err)
 {
+    enum alx_code code;
+
     if (handle->node == target) {
         writer_hold_content(handle);
         return ALX_OK;
@@ -52,7 +54,14 @@ static enum alx_code prepare(struct writer_handle *handle, const struct node *ta
         writer_throw_away(handle);
     }
     /* What its close(2) will tell is not told here, and what lies apart comes with us. */
-    return handle->error.code == ALX_OK && !handle->apart ? writer_settle(handle, err) : ALX_OK;
+    code = handle->error.code == ALX_OK && !handle->apart ? writer_settle(handle, err) : ALX_OK;
+    /* A directory can be moved, though others have removed or replaced a file that was written there. */
+    if (handle->node != node && (code == ALX_NOT_FOUND || code == ALX_ABORTED) &&
+        handle->error.code != ALX_OK) {
+        alx_error_clear(err);
+        return ALX_OK;
+    }
+    return code;
 }
 
 /* Two renames at a time lock in the same order: that of the list, where new ones come last. */
@@ -61,13 +70,14 @@ enum alx_code writers_begin_rename(struct writers *writers, struct node *node, s
 {
     enum alx_code code = find_concerned(writers, node, target, out, err);
 
+    out->named = target != NULL && !target->unlinked ? target : NULL;
     while (code == ALX_OK && out->locked < out->count) {
         struct writer_handle *handle = out->handles[out->locked];
 
         code = writer_lock(handle, err);
         if (code == ALX_OK) {
             out->locked++;
-            code = prepare(handle, target, err);
+            code = prepare(handle, node, target, err);
         }
     }
     if (code != ALX_OK) {
@@ -95,12 +105,32 @@ static void follow_name(struct writer_handle *handle)
     handle->path = copy;
 }
 
+/* The node had the name that went, but the file may have had another one by then: news of others' moves can be missed.
+ * In doubt it is taken to be somewhere. Then its close(2) tells if it is not. */
+static void check_unlinked(struct writer_handle *handle)
+{
+    struct alx_status *status = NULL;
+    struct alx_error error;
+    enum alx_code code = writer_find(handle, &status, &error);
+
+    alx_status_free(status);
+    if (code != ALX_NOT_FOUND) {
+        node_lock(handle->writers->nodes, handle->node);
+        handle->node->unlinked = false;
+        handle->node->displaced = true;
+        node_unlock(handle->writers->nodes, handle->node);
+    }
+}
+
 void writers_end_rename(struct writers_rename *rename)
 {
     for (size_t i = 0; i < rename->count; i++) {
         struct writer_handle *handle = rename->handles[i];
 
         if (i < rename->locked) {
+            if (handle->node == rename->named && handle->node->unlinked) {
+                check_unlinked(handle);
+            }
             follow_name(handle);
             writer_unlock(handle);
         }

@@ -191,6 +191,63 @@ def test_who_makes_a_log_that_others_move_loses_nothing(node):
             assert name == "appended" or others.read_bytes() == b"next"
 
 
+def test_who_has_a_file_open_never_gets_at_the_one_that_has_its_old_path(node):
+    def stored(name):
+        (node.ufs / name).mkdir()
+        (node.ufs / name / "log").write_bytes(b"old ")
+        return one.point / name, two.point / name
+
+    with mounted(node) as one, mounted(node, point="two", properties=[
+            "alluxio.user.file.writetype.default=THROUGH"]) as two:
+        mine, others = stored("uncached")
+        with open(mine / "log", "a+b", buffering=0) as log:
+            (others / "log").rename(others / "log.1")
+            (others / "log").write_bytes(b"next")
+            assert os.pread(log.fileno(), 9, 0) == b"old "
+            log.write(b"mine")
+        assert (others / "log.1").read_bytes() == b"old mine"
+
+        mine, others = stored("empty")
+        with open(mine / "new", "ab", buffering=0):
+            (others / "new").rename(others / "new.1")
+            append(others / "new.1", b"others")
+            (others / "new").write_bytes(b"next")
+        assert (others / "new.1").read_bytes() == b"others"
+
+        mine, others = stored("unheard")  # the second move is told by a path that his mount does not know
+        (others / "job").mkdir()
+        with open(mine / "job/out", "wb", buffering=0) as out:
+            out.write(b"one ")
+            os.fsync(out.fileno())
+            (others / "job").rename(others / "done")
+            (others / "done/out").rename(others / "done/out.1")
+            (mine / "log").rename(mine / "done/out")
+            out.write(b"two ")
+        assert (others / "done/out.1").read_bytes() == b"one two "
+
+        mine, others = stored("mode")
+        with open(mine / "log", "r+b", buffering=0) as log:
+            others.rename(f"{others}.1")
+            others.mkdir()
+            (others / "log").write_bytes(b"next")
+            os.fchmod(log.fileno(), 0o400)
+        assert [os.stat(f"{each}/log").st_mode & 0o200 for each in (f"{others}.1", others)] == [0, 0o200]
+
+        mine, others = stored("emptied")
+        with open(mine / "log", "ab", buffering=0) as log:
+            append(others / "log", b"others")
+            log.truncate(0)
+            log.write(b"mine")
+        assert (others / "log").read_bytes() == b"mine"
+
+        mine, others = stored("removed")
+        with pytest.raises(OSError), open(mine / "new", "w+b", buffering=0) as out:
+            out.write(b"one")
+            (others / "new").unlink()
+            mine.rename(f"{mine}.1")
+        assert not others.exists()
+
+
 def test_what_the_store_has_of_a_file_that_was_empty_is_kept(node):
     """Nothing is read of it, so no worker finds out."""
     with mounts_of_all_types(node) as points:

@@ -210,7 +210,8 @@ def test_a_mapping_of_a_file_that_was_created_for_writing_alone_is_kept(node, op
         time.sleep(0.5)
         memory[size - 1] = b"x"
         assert len(path.read_bytes()) == size  # others can read it meanwhile
-        path.rename(mount.point / "moved")
+        path.rename(mount.point / "moving")
+        node.alluxio("fs", "mv", "/moving", "/moved")
         LIBC.munmap(address, size)
         want = bytes(size - 1) + b"x"
         wait_until(lambda: (mount.point / "moved").read_bytes() == want, "what the mapping held is there")
