@@ -44,6 +44,8 @@ def test_each_operation_is_a_line(make_node):
     for name, fields in ("CreateDirectory", {"path": "/x"}), ("Remove", {"path": "/d", "options": {"recursive": True}}):
         with pytest.raises(grpc.RpcError, match="PERMISSION_DENIED"):
             nobody.fs(name, **fields)
+    with pytest.raises(grpc.RpcError, match="Permission denied"):
+        nobody.fs("Mount", alluxioPath="/m", ufsPath=str(node.conf))
     nobody.fs("GetStatus", path="/d")
     root.fs("Remove", path="/d/g\n")
     expected = [
@@ -58,6 +60,7 @@ def test_each_operation_is_a_line(make_node):
         (f"true true {me} rename /d/f /d/g\\x0a", "rw-------"),
         ("false false nobody mkdir /x null", "null"),
         ("false false nobody delete /d null", "rwxr-xr-x"),
+        ("false false nobody mount /m null", "null"),
         ("true true nobody getFileInfo /d null", "rwxr-xr-x"),
         (f"true true {me} delete /d/g\\x0a null", "rw-------"),
     ]

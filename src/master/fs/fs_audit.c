@@ -50,7 +50,7 @@ void fs_audit(struct fs_call *call, bool succeeded)
     }
     entry = (struct audit_entry){
         .succeeded = succeeded,
-        .allowed = call->err.code != ALX_PERMISSION_DENIED,
+        .allowed = !call->denied && call->err.code != ALX_PERMISSION_DENIED,
         .user = call->caller.user,
         .groups = call->caller.groups,
         .peer = rpc_call_peer(call->rpc),

@@ -43,10 +43,11 @@ struct fs_call {
     const struct fs_method *method;
     void *request; /* unpacked, of method->request's type */
     struct caller caller;
-    const char *path;           /* what the handler works on; set by fs_take_path() */
-    const char *target;         /* where it goes, for the audit log; NULL: nowhere */
-    const char *permission;     /* fs_audit_see() */
-    bool unseen;                /* it is older than call->result */
+    const char *path;       /* what the handler works on; set by fs_take_path() */
+    const char *target;     /* where it goes, for the audit log; NULL: nowhere */
+    const char *permission; /* fs_audit_see() */
+    bool unseen;            /* it is older than call->result */
+    bool denied; /* for the audit log: @err was PERMISSION_DENIED before it got another code */
     Alluxd__Posix__Links links; /* what the caller wants done with them */
     const uint8_t *directories; /* RequestExtension.directories; lies in the request */
     size_t directory_count;

@@ -168,6 +168,7 @@ static void fail_mount(struct fs_call *call)
     const struct mounting *mounting = call->state;
 
     (void)alx_wrap(&call->err, "Failed to mount %.200s at %.200s", mounting->ufs_uri, call->path);
+    call->denied = call->err.code == ALX_PERMISSION_DENIED;
     call->err.code = ALX_UNKNOWN;
     fs_fail(call);
 }
