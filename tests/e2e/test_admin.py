@@ -362,7 +362,10 @@ CHANGES = (["raft", "stepdown"], ["raft", "transfer", "{}"], ["raft", "pause", "
            ["fsadmin", "journal", "checkpoint"],
            ["fsadmin", "journal", "quorum", "elect", "-address", "{}"],
            ["fsadmin", "journal", "quorum", "remove", "-domain", "MASTER", "-address", "{}"],
-           ["fsadmin", "backup"])
+           ["fsadmin", "backup"], ["fsadmin", "metrics", "clear", "--master"],
+           ["fsadmin", "updateConf", "alluxio.master.worker.timeout=1min"],
+           ["fsadmin", "pathConf", "add", "--property", "alluxio.user.file.writetype.default=MUST_CACHE", "/"],
+           ["fsadmin", "pathConf", "remove", "/"])
 
 
 def as_user(name):

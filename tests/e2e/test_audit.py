@@ -66,9 +66,19 @@ def test_each_operation_is_a_line(make_node):
     ]
     wait_until(lambda: len(entries()) >= len(expected), "the lines are written")
     assert entries() == expected
+    with pytest.raises(grpc.RpcError, match="PERMISSION_DENIED"):
+        nobody.call("MetaMasterConfigurationService", "UpdateConfiguration", properties={ENABLED: "false"})
+    root.call("MetaMasterConfigurationService", "UpdateConfiguration", properties={"aws.secretKey": "hush"})
     root.call("MetaMasterConfigurationService", "UpdateConfiguration", properties={ENABLED: "false"})
     root.fs("GetStatus", path="/d")
     root.call("MetaMasterConfigurationService", "UpdateConfiguration", properties={ENABLED: "true"})
     root.fs("Exists", path="/d")
     node.master.stop()  # writes what waits
-    assert entries()[len(expected):] == [(f"true true {me} exists /d null", "rwxr-xr-x")]
+    assert entries()[len(expected):] == [
+        (f"false false nobody updateConf {ENABLED}=false null", "null"),
+        (f"false true {me} updateConf aws.secretKey=****** null", "null"),
+        (f"true true {me} updateConf {ENABLED}=false null", "null"),
+        (f"true true {me} updateConf {ENABLED}=true null", "null"),
+        (f"true true {me} exists /d null", "rwxr-xr-x")]
+    said = (node.directory / "master.log").read_text()
+    assert f'command=updateConf subject="{ENABLED}=false" detail="" user={me} code=OK' in said and "hush" not in said

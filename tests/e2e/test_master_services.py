@@ -250,6 +250,7 @@ def test_a_change_while_running_survives_a_restart(make_node):
     assert dict(status) == {key: True, "alluxio.master.rpc.port": status[
         "alluxio.master.rpc.port"], "no.such.key": False,
         "alluxio.master.persistence.max.interval": False}
+    assert f"{key}=7min\n" in next(node.directory.glob("**/updates.properties")).read_text()  # for a start at once
     assert configuration(channel)[1][key].value == "7min"
     assert channel.call(CONF, "GetConfigHash").clusterConfigHash != before
     channel.close()

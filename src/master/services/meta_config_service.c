@@ -13,6 +13,7 @@
 #include "common/base/messages.h"
 #include "common/base/path.h"
 #include "master/services/services.h"
+#include "master/upkeep/call_job.h"
 #include "master/upkeep/conf_overrides.h"
 
 #define PATH(method) "/alluxio.grpc.meta.MetaMasterConfigurationService/" method
@@ -249,239 +250,254 @@ static void get_config_hash(void *service, struct rpc_call *call, struct rpc_byt
     rpc_call_reply(call, &reply.base);
 }
 
-/* --- Changing --- */
+/* --- Changing: superusers, in a pool --- */
 
-/* A change of shared keys on its way. */
+/* A change of the shared keys of one space. */
 struct key_change {
-    struct proposal proposal;
-    struct master *master;
-    struct rpc_call *call;
-    Alluxd__Journal__KeyValue *keys; /* those of the command */
-    size_t key_count;
-    const ProtobufCMessage *reply;
-    bool overrides; /* of the running configuration */
+    const struct call_job *job;
+    const char *command; /* for the logs */
+    const char *path;    /* whose defaults they are; NULL: the cluster's configuration */
+    const char *space;
+    Alluxd__Journal__KeyValue **keys;
+    size_t key_count, capacity;
+    bool clear_space;
+    bool failed; /* out of memory */
 };
 
-static void key_change_done(struct proposal *proposal)
+static enum alx_code fail_memory(struct alx_error *err)
 {
-    struct key_change *change = container_of(proposal, struct key_change, proposal);
-
-    if (change->overrides && proposal->error.code != ALX_OK) {
-        (void)conf_overrides_apply(change->master); /* it was made in memory before */
-    }
-    if (proposal->error.code != ALX_OK) {
-        rpc_call_fail(change->call, &proposal->error);
-    } else {
-        rpc_call_reply(change->call, change->reply);
-    }
+    return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "the master is out of memory for this call");
 }
 
-/* Gives the call away. */
-static void propose_keys(struct key_change *change, bool clear_space)
+/* @value NULL removes the key. */
+static void key_change_add(struct key_change *change, const char *key, const char *value)
 {
-    struct arena *arena = rpc_call_arena(change->call);
-    Alluxd__Journal__Command command =
-        journal_command(change->master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_KEYS);
-    Alluxd__Journal__SetKeys set = ALLUXD__JOURNAL__SET_KEYS__INIT;
-    struct alx_error err;
+    struct arena *arena = rpc_call_arena(change->job->call);
+    Alluxd__Journal__KeyValue *one = message_new(arena, &alluxd__journal__key_value__descriptor);
 
-    set.n_keys = change->key_count;
-    set.keys = arena_alloc(arena, (change->key_count + 1) * sizeof(set.keys[0]));
-    if (set.keys == NULL) {
-        (void)alx_fail(&change->proposal.error, ALX_RESOURCE_EXHAUSTED,
-                       "the master is out of memory for this call");
-        key_change_done(&change->proposal);
+    change->keys = make_room(arena, change->keys, change->key_count, &change->capacity);
+    if (one == NULL || change->key_count == change->capacity) {
+        change->failed = true;
         return;
     }
-    for (size_t i = 0; i < change->key_count; i++) {
-        set.keys[i] = &change->keys[i];
-    }
-    set.has_clear_space = set.clear_space = clear_space;
-    command.set_keys = &set;
-    change->proposal.done = key_change_done;
-    if (journal_propose_command(change->master->journal, &change->proposal, &command, arena,
-                                &err) != ALX_OK) {
-        change->proposal.error = err;
-        key_change_done(&change->proposal);
-    }
-}
-
-static struct key_change *key_change_new(struct master *master, struct rpc_call *call,
-                                         size_t key_count, const ProtobufCMessageDescriptor *reply)
-{
-    struct arena *arena = rpc_call_arena(call);
-    struct key_change *change = arena_zalloc(arena, sizeof(*change));
-
-    if (change == NULL) {
-        return NULL;
-    }
-    change->master = master;
-    change->call = call;
-    change->keys = arena_alloc(arena, (key_count + 1) * sizeof(change->keys[0]));
-    change->reply = message_new(arena, reply);
-    return change->keys == NULL || change->reply == NULL ? NULL : change;
-}
-
-static void key_change_add(struct key_change *change, const char *space, const char *key,
-                           const char *value)
-{
-    Alluxd__Journal__KeyValue *one = &change->keys[change->key_count++];
-
-    alluxd__journal__key_value__init(one);
-    one->space = (char *)(uintptr_t)space; /* protobuf-c's structs know no const */
+    one->space = (char *)(uintptr_t)change->space; /* protobuf-c's structs know no const */
     one->key = (char *)(uintptr_t)key;
     one->value = (char *)(uintptr_t)value;
+    change->keys[change->key_count++] = one;
 }
 
-/* "pathconf:/a" of a path as the user wrote it; NULL: answered. */
-static const char *path_space(struct rpc_call *call, const char *path)
+/* "key=value", or the key alone of one that is removed. What is no property may be a mistyped secret. */
+static void tell_key(const struct key_change *change, const char *key, const char *value,
+                     enum alx_code code)
 {
+    char text[512];
+
+    if (value != NULL && (!conf_key_known(key) || conf_key_is_credential(key))) {
+        value = "******";
+    }
+    (void)snprintf(text, sizeof(text), "%s%s%s", text_or_empty(key), value != NULL ? "=" : "",
+                   text_or_empty(value)); /* cutting is meant */
+    call_job_tell(change->job,
+                  &(struct call_deed){.command = change->command,
+                                      .subject = change->path != NULL ? change->path : text,
+                                      .detail = change->path != NULL && key != NULL ? text : NULL,
+                                      .code = code});
+}
+
+/* Makes it unless @code, of the checks before, is an error; either way the logs are told. */
+static enum alx_code key_change_finish(const struct key_change *change, enum alx_code code,
+                                       struct alx_error *err)
+{
+    struct master *master = change->job->master;
+    Alluxd__Journal__Command command =
+        journal_command(master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_KEYS);
+    Alluxd__Journal__SetKeys set = ALLUXD__JOURNAL__SET_KEYS__INIT;
+    struct namespace_result result;
+
+    set.n_keys = change->key_count;
+    set.keys = change->keys;
+    set.has_clear_space = set.clear_space = change->clear_space;
+    command.set_keys = &set;
+    if (code == ALX_OK && change->failed) {
+        code = fail_memory(err);
+    }
+    if (code == ALX_OK && change->key_count > 0) {
+        code = journal_change(master->journal, &command, &result, err);
+    }
+    if (code == ALX_OK && change->path == NULL) {
+        /* Who is answered may restart this master at once: by then it has kept the change for its start. */
+        (void)conf_overrides_apply(master);
+    }
+    for (size_t i = 0; i < change->key_count; i++) {
+        tell_key(change, change->keys[i]->key, change->keys[i]->value, code);
+    }
+    return code;
+}
+
+static void answer(const struct call_job *job, enum alx_code code, const ProtobufCMessage *reply,
+                   const struct alx_error *err)
+{
+    if (code == ALX_OK) {
+        rpc_call_reply(job->call, reply);
+    } else {
+        rpc_call_fail(job->call, err);
+    }
+}
+
+/* The space is "pathconf:/a", of a path as the user wrote it. False: answered. */
+static bool take_path(struct key_change *change, const char *path)
+{
+    struct rpc_call *call = change->job->call;
     char normal[PATH_BUFFER_BYTES];
     struct alx_error err;
-    const char *space;
 
     if (path_normalize(text_or_empty(path), normal, &err) != ALX_OK) {
         rpc_call_fail(call, &err);
-        return NULL;
+        return false;
     }
-    space = arena_printf(rpc_call_arena(call), PATH_CONF_SPACE "%s", normal);
-    if (space == NULL) {
+    change->space = arena_printf(rpc_call_arena(call), PATH_CONF_SPACE "%s", normal);
+    if (change->space == NULL) {
         rpc_call_fail_memory(call);
+        return false;
     }
-    return space;
+    change->path = change->space + strlen(PATH_CONF_SPACE);
+    return true;
 }
 
-static void set_path_configuration(void *service, struct rpc_call *call, struct rpc_bytes request)
+static void run_set_path(struct call_job *job)
 {
-    struct key_change *change;
+    const Alluxio__Grpc__Meta__SetPathConfigurationPRequest *wire = (const void *)job->request;
+    Alluxio__Grpc__Meta__SetPathConfigurationPResponse reply =
+        ALLUXIO__GRPC__META__SET_PATH_CONFIGURATION_PRESPONSE__INIT;
+    struct key_change change = {.job = job, .command = "setPathConf"};
     struct alx_error err;
-    const char *space;
-    const Alluxio__Grpc__Meta__SetPathConfigurationPRequest *wire = (const void *)rpc_call_unpack(
-        call, &alluxio__grpc__meta__set_path_configuration_prequest__descriptor, request, &err);
+    enum alx_code code = call_job_check_caller(job, &err);
 
-    if (wire == NULL) {
-        rpc_call_fail(call, &err);
-        return;
-    }
-    space = path_space(call, wire->path);
-    if (space == NULL) {
-        return;
-    }
-    change = key_change_new(service, call, wire->n_properties,
-                            &alluxio__grpc__meta__set_path_configuration_presponse__descriptor);
-    if (change == NULL) {
-        rpc_call_fail_memory(call);
+    if (!take_path(&change, wire->path)) {
         return;
     }
     for (size_t i = 0; i < wire->n_properties; i++) {
         const char *key = text_or_empty(wire->properties[i]->key);
         const char *value = text_or_empty(wire->properties[i]->value);
 
-        if (path_conf_check(key, value, &err) != ALX_OK) {
-            rpc_call_fail(call, &err);
-            return;
+        key_change_add(&change, key, value);
+        if (code == ALX_OK) {
+            code = path_conf_check(key, value, &err);
         }
-        key_change_add(change, space, key, value);
     }
-    propose_keys(change, false);
+    answer(job, key_change_finish(&change, code, &err), &reply.base, &err);
+}
+
+static void run_remove_path(struct call_job *job)
+{
+    const Alluxio__Grpc__Meta__RemovePathConfigurationPRequest *wire = (const void *)job->request;
+    Alluxio__Grpc__Meta__RemovePathConfigurationPResponse reply =
+        ALLUXIO__GRPC__META__REMOVE_PATH_CONFIGURATION_PRESPONSE__INIT;
+    struct key_change change = {
+        .job = job, .command = "removePathConf", .clear_space = wire->n_keys == 0};
+    struct alx_error err;
+    enum alx_code code = call_job_check_caller(job, &err);
+
+    if (!take_path(&change, wire->path)) {
+        return;
+    }
+    for (size_t i = 0; i < wire->n_keys; i++) {
+        key_change_add(&change, wire->keys[i], NULL);
+    }
+    if (change.clear_space) {
+        key_change_add(&change, NULL, NULL); /* all of the path */
+    }
+    answer(job, key_change_finish(&change, code, &err), &reply.base, &err);
+}
+
+static enum alx_code check_updater(const struct call_job *job, struct alx_error *err)
+{
+    if (call_job_check_caller(job, err) != ALX_OK) {
+        return err->code;
+    }
+    return conf_bool(job->master->conf, CONF_ALLUXIO_CONF_DYNAMIC_UPDATE_ENABLED)
+               ? ALX_OK
+               : alx_fail(err, ALX_INVALID_ARGUMENT,
+                          "configuration cannot be changed while running: set %s=true first",
+                          CONF_ALLUXIO_CONF_DYNAMIC_UPDATE_ENABLED);
+}
+
+/* Each key is taken or refused by itself; @reply, which has room for it, tells which. */
+static void update_key(struct key_change *change, const char *key, const char *value,
+                       Alluxio__Grpc__Meta__UpdateConfigurationPResponse *reply)
+{
+    struct arena *arena = rpc_call_arena(change->job->call);
+    Alluxio__Grpc__Meta__UpdateConfigurationPResponse__StatusEntry *status = message_new(
+        arena, &alluxio__grpc__meta__update_configuration_presponse__status_entry__descriptor);
+    struct alx_error err;
+
+    if (status == NULL) {
+        change->failed = true;
+        return;
+    }
+    status->key = (char *)(uintptr_t)key;
+    status->has_value = 1;
+    status->value = conf_override_check(change->job->master, key, value, &err) == ALX_OK;
+    reply->status[reply->n_status++] = status;
+    if (status->value) {
+        key_change_add(change, key, value);
+        return;
+    }
+    tell_key(change, key, value, err.code);
+    if ((reply->refusals[reply->n_refusals] = arena_strdup(arena, err.message)) != NULL) {
+        reply->n_refusals++;
+    }
+}
+
+static void run_update(struct call_job *job)
+{
+    const Alluxio__Grpc__Meta__UpdateConfigurationPRequest *wire = (const void *)job->request;
+    Alluxio__Grpc__Meta__UpdateConfigurationPResponse reply =
+        ALLUXIO__GRPC__META__UPDATE_CONFIGURATION_PRESPONSE__INIT;
+    struct arena *arena = rpc_call_arena(job->call);
+    struct key_change change = {.job = job, .command = "updateConf", .space = CONF_SPACE};
+    size_t count = wire->n_properties;
+    struct alx_error err;
+    enum alx_code code = check_updater(job, &err);
+
+    reply.status = arena_alloc(arena, (count + 1) * sizeof(reply.status[0]));
+    reply.refusals = arena_alloc(arena, (count + 1) * sizeof(reply.refusals[0]));
+    if (reply.status == NULL || reply.refusals == NULL) {
+        code = fail_memory(&err);
+    }
+    for (size_t i = 0; i < count; i++) {
+        const char *key = text_or_empty(wire->properties[i]->key);
+        const char *value = text_or_empty(wire->properties[i]->value);
+
+        if (code == ALX_OK) {
+            update_key(&change, key, value, &reply);
+        } else {
+            tell_key(&change, key, value, code);
+        }
+    }
+    answer(job, key_change_finish(&change, code, &err), &reply.base, &err);
+}
+
+static void set_path_configuration(void *service, struct rpc_call *call, struct rpc_bytes request)
+{
+    call_job_start_for_all(service, call,
+                           &alluxio__grpc__meta__set_path_configuration_prequest__descriptor,
+                           request, run_set_path);
 }
 
 static void remove_path_configuration(void *service, struct rpc_call *call,
                                       struct rpc_bytes request)
 {
-    struct key_change *change;
-    struct alx_error err;
-    const char *space;
-    const Alluxio__Grpc__Meta__RemovePathConfigurationPRequest *wire =
-        (const void *)rpc_call_unpack(
-            call, &alluxio__grpc__meta__remove_path_configuration_prequest__descriptor, request,
-            &err);
-
-    if (wire == NULL) {
-        rpc_call_fail(call, &err);
-        return;
-    }
-    space = path_space(call, wire->path);
-    if (space == NULL) {
-        return;
-    }
-    change = key_change_new(service, call, wire->n_keys + 1,
-                            &alluxio__grpc__meta__remove_path_configuration_presponse__descriptor);
-    if (change == NULL) {
-        rpc_call_fail_memory(call);
-        return;
-    }
-    for (size_t i = 0; i < wire->n_keys; i++) {
-        key_change_add(change, space, wire->keys[i], NULL);
-    }
-    if (wire->n_keys == 0) {
-        key_change_add(change, space, NULL, NULL); /* all of the path */
-    }
-    propose_keys(change, wire->n_keys == 0);
+    call_job_start_for_all(service, call,
+                           &alluxio__grpc__meta__remove_path_configuration_prequest__descriptor,
+                           request, run_remove_path);
 }
 
-/* Each key is taken or refused by itself; the answer tells which. */
 static void update_configuration(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
-    struct master *master = service;
-    struct arena *arena = rpc_call_arena(call);
-    Alluxio__Grpc__Meta__UpdateConfigurationPResponse *reply;
-    struct key_change *change;
-    struct alx_error err;
-    const Alluxio__Grpc__Meta__UpdateConfigurationPRequest *wire = (const void *)rpc_call_unpack(
-        call, &alluxio__grpc__meta__update_configuration_prequest__descriptor, request, &err);
-
-    if (wire == NULL) {
-        rpc_call_fail(call, &err);
-        return;
-    }
-    if (!conf_bool(master->conf, CONF_ALLUXIO_CONF_DYNAMIC_UPDATE_ENABLED)) {
-        rpc_call_fail_with(call, ALX_INVALID_ARGUMENT,
-                           "configuration cannot be changed while running: set %s=true first",
-                           CONF_ALLUXIO_CONF_DYNAMIC_UPDATE_ENABLED);
-        return;
-    }
-    change = key_change_new(master, call, wire->n_properties,
-                            &alluxio__grpc__meta__update_configuration_presponse__descriptor);
-    if (change == NULL) {
-        rpc_call_fail_memory(call);
-        return;
-    }
-    change->overrides = true;
-    reply = (Alluxio__Grpc__Meta__UpdateConfigurationPResponse *)(uintptr_t)change->reply;
-    reply->status = arena_alloc(arena, (wire->n_properties + 1) * sizeof(reply->status[0]));
-    reply->refusals = arena_alloc(arena, (wire->n_properties + 1) * sizeof(reply->refusals[0]));
-    for (size_t i = 0; reply->status != NULL && reply->refusals != NULL && i < wire->n_properties;
-         i++) {
-        const char *key = text_or_empty(wire->properties[i]->key);
-        const char *value = text_or_empty(wire->properties[i]->value);
-        Alluxio__Grpc__Meta__UpdateConfigurationPResponse__StatusEntry *status = message_new(
-            arena, &alluxio__grpc__meta__update_configuration_presponse__status_entry__descriptor);
-
-        if (status == NULL) {
-            reply->status = NULL;
-            break;
-        }
-        status->key = (char *)(uintptr_t)key;
-        status->has_value = 1;
-        status->value = conf_override_set(master, key, value, &err) == ALX_OK;
-        reply->status[reply->n_status++] = status;
-        if (status->value) {
-            key_change_add(change, CONF_SPACE, key, value);
-        } else if ((reply->refusals[reply->n_refusals] = arena_strdup(arena, err.message)) !=
-                   NULL) {
-            reply->n_refusals++;
-        }
-    }
-    if (reply->status == NULL || reply->refusals == NULL) {
-        (void)alx_fail(&change->proposal.error, ALX_RESOURCE_EXHAUSTED,
-                       "the master is out of memory for this call");
-        key_change_done(&change->proposal);
-    } else if (change->key_count == 0) {
-        rpc_call_reply(call, change->reply);
-    } else {
-        propose_keys(change, false);
-    }
+    call_job_start_for_all(service, call,
+                           &alluxio__grpc__meta__update_configuration_prequest__descriptor, request,
+                           run_update);
 }
 
 const struct rpc_method meta_config_methods[] = {

@@ -5,6 +5,7 @@
 #include "common/base/messages.h"
 #include "common/metrics/metrics.h"
 #include "master/services/services.h"
+#include "master/upkeep/call_job.h"
 #include "master/upkeep/cluster_metrics.h"
 
 #define PATH(method) "/alluxio.grpc.metric.MetricsMasterClientService/" method
@@ -34,12 +35,17 @@ static void metrics_heartbeat(void *service, struct rpc_call *call, struct rpc_b
     reply_empty(call);
 }
 
+static void run_clear(struct call_job *job)
+{
+    cluster_metrics_clear();
+    call_job_tell(job, &(struct call_deed){.command = "clearMetrics"});
+    reply_empty(job->call);
+}
+
 static void clear_metrics(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
-    (void)service;
-    (void)request; /* has no fields */
-    cluster_metrics_clear();
-    reply_empty(call);
+    call_job_start(service, call, &alluxio__grpc__metric__clear_metrics_prequest__descriptor,
+                   request, run_clear);
 }
 
 /* --- GetMetrics --- */

@@ -1,8 +1,11 @@
 #include "master/upkeep/call_job.h"
 
+#include "common/base/log.h"
+#include "common/base/messages.h"
+#include "master/fs/audit.h"
 #include "master/parts.h"
 
-static enum alx_code check_caller(const struct call_job *job, struct alx_error *err)
+enum alx_code call_job_check_caller(const struct call_job *job, struct alx_error *err)
 {
     const struct permission *permission = &job->master->permission;
     const char *user = rpc_call_user(job->call);
@@ -19,6 +22,36 @@ static enum alx_code check_caller(const struct call_job *job, struct alx_error *
     return code;
 }
 
+void call_job_tell(const struct call_job *job, const struct call_deed *deed)
+{
+    static struct log_rate denied_rate;
+    struct master *master = job->master;
+    struct audit_entry entry = {
+        .succeeded = deed->code == ALX_OK,
+        .allowed = deed->code != ALX_PERMISSION_DENIED,
+        .user = rpc_call_user(job->call),
+        .peer = rpc_call_peer(job->call),
+        .command = deed->command,
+        .source = deed->subject,
+        .target = deed->detail,
+        .took_us = clock_elapsed(clock_mono_ns(master->clock), job->start_ns) / 1000u,
+    };
+
+    if (entry.allowed || log_some(&denied_rate)) {
+        LOG_INFO("event=administered command=%s subject=\"%s\" detail=\"%s\" user=%s code=%s",
+                 deed->command, log_text(text_or_empty(deed->subject)),
+                 log_text(text_or_empty(deed->detail)), log_text(entry.user),
+                 alx_code_name(deed->code));
+    }
+    if (job->audited || audit_is_on(master->audit)) {
+        entry.groups = groups_lookup(master->groups, entry.user);
+        audit_add(master->audit, &entry);
+        if (entry.groups != NULL) {
+            group_list_unref(entry.groups);
+        }
+    }
+}
+
 static void run_for_all(struct pool_job *pool_job)
 {
     struct call_job *job = container_of(pool_job, struct call_job, job);
@@ -31,7 +64,9 @@ static void run_for_superusers(struct pool_job *pool_job)
     struct call_job *job = container_of(pool_job, struct call_job, job);
     struct alx_error err;
 
-    if (check_caller(job, &err) != ALX_OK) {
+    if (call_job_check_caller(job, &err) != ALX_OK) {
+        call_job_tell(job, &(struct call_deed){.command = job->request->descriptor->short_name,
+                                               .code = err.code});
         rpc_call_fail(job->call, &err);
         return;
     }
@@ -49,8 +84,12 @@ static void start(struct master *master, struct rpc_call *call,
         rpc_call_fail_memory(call);
         return;
     }
-    *job =
-        (struct call_job){.master = master, .call = call, .run = run, .job = {.run = run_checked}};
+    *job = (struct call_job){.master = master,
+                             .call = call,
+                             .run = run,
+                             .job = {.run = run_checked},
+                             .start_ns = clock_mono_ns(master->clock),
+                             .audited = audit_is_on(master->audit)};
     job->request = rpc_call_unpack(call, type, request, &err);
     if (job->request == NULL || pool_submit(master->lists, &job->job, &err) != ALX_OK) {
         rpc_call_fail(call, &err);

@@ -15,10 +15,13 @@ struct call_job {
     /* Private. */
     void (*run)(struct call_job *job);
     struct pool_job job;
+    uint64_t start_ns;
+    bool audited; /* the audit log was on as the call came */
 };
 
 /* Unpack @request as a @type and run the job in the master's pool for long work. A failure before
- * that answers the call: PERMISSION_DENIED where the caller is no superuser. */
+ * that answers the call: PERMISSION_DENIED where the caller is no superuser, which is told as by
+ * call_job_tell() with the name of @type. */
 void call_job_start(struct master *master, struct rpc_call *call,
                     const ProtobufCMessageDescriptor *type, struct rpc_bytes request,
                     void (*run)(struct call_job *job));
@@ -26,5 +29,18 @@ void call_job_start(struct master *master, struct rpc_call *call,
 void call_job_start_for_all(struct master *master, struct rpc_call *call,
                             const ProtobufCMessageDescriptor *type, struct rpc_bytes request,
                             void (*run)(struct call_job *job));
+
+/* For a job of call_job_start_for_all() that tells of refusals by itself. PERMISSION_DENIED: the caller is
+ * no superuser. */
+ALX_MUST_USE enum alx_code call_job_check_caller(const struct call_job *job, struct alx_error *err);
+
+struct call_deed {
+    const char *command;          /* "updateConf" */
+    const char *subject, *detail; /* no secrets; NULL: none */
+    enum alx_code code;           /* how it went */
+};
+/* Who did it, or tried to: a line of the master's log, and one of the audit log if that is on, or was as the
+ * call came. Before the call is answered. */
+void call_job_tell(const struct call_job *job, const struct call_deed *deed);
 
 #endif

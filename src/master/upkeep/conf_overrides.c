@@ -27,8 +27,22 @@ static void use_changes(struct master *master)
     block_master_set_limits(master->blocks, &limits);
 }
 
-enum alx_code conf_override_set(struct master *master, const char *key, const char *value,
-                                struct alx_error *err)
+/* On a copy, and above all that this master was told: others have no -D that hides it. */
+static enum alx_code try_value(const struct conf *conf, const char *key, const char *value,
+                               struct alx_error *err)
+{
+    struct conf *copy = NULL;
+    enum alx_code code = conf_derive(conf, &copy, err);
+
+    if (code == ALX_OK) {
+        code = conf_set(copy, key, value, CONF_SOURCE_RUNTIME, err);
+    }
+    conf_free(copy);
+    return code;
+}
+
+enum alx_code conf_override_check(const struct master *master, const char *key, const char *value,
+                                  struct alx_error *err)
 {
     const struct conf_property *property = conf_property_find(key);
 
@@ -46,11 +60,7 @@ enum alx_code conf_override_set(struct master *master, const char *key, const ch
                         "again",
                         key);
     }
-    if (conf_set(master->conf, key, value, CONF_SOURCE_CLUSTER_UPDATE, err) != ALX_OK) {
-        return err->code;
-    }
-    use_changes(master);
-    return ALX_OK;
+    return try_value(master->conf, key, value, err);
 }
 
 uint64_t conf_overrides_apply(struct master *master)

@@ -7,11 +7,11 @@
 #include "master/access/conf_news.h"
 #include "master/parts.h"
 
-/* INVALID_ARGUMENT: no property that may be changed at run time, or not a value of it. Nothing is
- * changed but the configuration of this process, until the next conf_overrides_apply(). */
-ALX_MUST_USE enum alx_code conf_override_set(struct master *master, const char *key,
-                                             const char *value, struct alx_error *err);
-/* Make the running configuration what the namespace says. Returns conf_news.number of that; 0: out of memory. */
+/* INVALID_ARGUMENT: no property that may be changed at run time, or not a value of it. */
+ALX_MUST_USE enum alx_code conf_override_check(const struct master *master, const char *key,
+                                               const char *value, struct alx_error *err);
+/* Make the running configuration what the namespace says, and keep it for the next start, which waits for the disk.
+ * Returns conf_news.number of that; 0: out of memory. */
 uint64_t conf_overrides_apply(struct master *master);
 /* Have all workers send their next heartbeat now, whose answer tells them of the change. One that is not reached
  * hears of it with its regular one. Blocks, for half a second at most. */
