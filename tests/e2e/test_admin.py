@@ -290,6 +290,7 @@ def change_everything_under_load(node, folder, update):
     for kept in files:
         wait_until(lambda kept=kept: "alluxio.worker.network.keepalive.time=30sec\n" in kept.read_text(),
                    f"{kept} has it for the next start")
+    assert 'keepalive.time value="30sec" needs_restart_of="workers"' in (node.directory / "worker.log").read_text()
 
 
 @needs_fuse

@@ -109,10 +109,14 @@ static void follow_entry(struct conf *conf, const struct conf_entry *entry, cons
         return;
     }
     if (conf_set_locked(conf, entry->name, value, CONF_SOURCE_CLUSTER_UPDATE, &err) == ALX_OK) {
-        LOG_INFO("event=conf_updated key=%s value=\"%s\"", log_text(entry->name),
+        const char *starting = conf_starting(entry->name);
+
+        LOG_INFO("event=conf_updated key=%s value=\"%s\"%s%s%s", log_text(entry->name),
                  value == NULL                         ? "as before"
                  : conf_key_is_credential(entry->name) ? "******"
-                                                       : log_text(value));
+                                                       : log_text(value),
+                 starting != NULL ? " needs_restart_of=\"" : "", starting != NULL ? starting : "",
+                 starting != NULL ? "\"" : "");
     } else {
         LOG_WARN("event=conf_update_left_out key=%s error=\"%s\"", log_text(entry->name),
                  log_text(err.message));

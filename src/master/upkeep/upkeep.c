@@ -531,6 +531,9 @@ void upkeep_stop(struct upkeep *upkeep)
     pthread_cond_broadcast(&upkeep->changed);
     pthread_mutex_unlock(&upkeep->lock);
     (void)pthread_join(upkeep->thread, NULL);
+    if (upkeep->conf_number != 0) { /* else the namespace may not be loaded yet */
+        apply_overrides(upkeep);    /* what came since the last tick is kept for the next start */
+    }
     ufs_sync_wait_covers(upkeep->master->sync);
     pool_free(upkeep->waiting);
     upkeep_free(upkeep);
