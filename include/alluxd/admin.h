@@ -127,7 +127,8 @@ struct alx_property {
     const char *key, *value;
 };
 /* Change properties in the running cluster: on masters, workers and mounts, for good. Those that the masters
- * refuse are named to @refused, with the reason; the others are changed. */
+ * refuse are named to @refused, with the reason; the others are changed. A NULL value takes a change back. For
+ * superusers. */
 typedef void (*alx_refused_fn)(void *context, const char *key, const char *reason);
 ALX_MUST_USE enum alx_code alx_admin_update_properties(struct alx_fs *fs,
                                                        const struct alx_property *properties,

@@ -523,7 +523,9 @@ const struct cli_command cli_fsadmin_commands[] = {
     {"doctor", "doctor [configuration|storage] [--json]",
      "Tells which servers are configured differently, and which storage directories failed.",
      cli_doctor},
-    {"updateConf", "updateConf <key=value> ...",
-     "Changes properties of all servers and mounts while they run, for good.", cli_update_conf},
+    {"updateConf", "updateConf [--unset] <key=value> ...",
+     "Changes properties of all servers and mounts while they run, for good. With --unset it takes "
+     "keys alone, whose values of the site files count again.",
+     cli_update_conf},
     {NULL, NULL, NULL, NULL},
 };

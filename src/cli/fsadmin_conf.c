@@ -25,24 +25,35 @@ static void note_refusal(void *context, const char *key, const char *reason)
 
 int cli_update_conf(struct cli *cli, int argc, char **argv)
 {
+    static const struct option options[] = {{"unset", no_argument, NULL, 'u'}, {NULL, 0, NULL, 0}};
     struct alx_property properties[PROPERTIES_MAX];
     struct refusals refused = {0};
     struct alx_error err;
     size_t count = 0;
+    bool unset = false;
 
-    if (cli_option(argc, argv, "", NULL) != -1 ||
-        !cli_check_arguments(cli, argc - optind, 1, PROPERTIES_MAX)) {
+    for (int option; (option = cli_option(argc, argv, "", options)) != -1;) {
+        if (option == '?') {
+            return CLI_FAILED;
+        }
+        unset = true;
+    }
+    if (!cli_check_arguments(cli, argc - optind, 1, PROPERTIES_MAX)) {
         return CLI_FAILED;
     }
     for (int i = optind; i < argc; i++) {
         char *equals = strchr(argv[i], '=');
 
-        if (equals == NULL || equals == argv[i]) {
-            printf("updateConf takes key=value: %s\n", argv[i]);
+        if (unset ? equals != NULL : equals == NULL || equals == argv[i]) {
+            printf("updateConf %s: %s\n", unset ? "--unset takes keys" : "takes key=value",
+                   argv[i]);
             return CLI_FAILED;
         }
-        *equals = '\0';
-        properties[count++] = (struct alx_property){.key = argv[i], .value = equals + 1};
+        if (!unset) {
+            *equals = '\0';
+        }
+        properties[count++] =
+            (struct alx_property){.key = argv[i], .value = unset ? NULL : equals + 1};
     }
     if (cli_fs(cli) == NULL) {
         return CLI_FAILED;

@@ -107,20 +107,25 @@ enum alx_code alx_admin_update_properties(struct alx_fs *fs, const struct alx_pr
     const Alluxio__Grpc__Meta__UpdateConfigurationPResponse *answer;
     Entry *entries = calloc(count + 1, sizeof(*entries));
     Entry **list = calloc(count + 1, sizeof(*list));
+    char **unset = calloc(count + 1, sizeof(*unset));
     struct arena *arena = NULL;
     ProtobufCMessage *reply;
     enum alx_code code =
-        entries == NULL || list == NULL
+        entries == NULL || list == NULL || unset == NULL
             ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "changing properties: out of memory")
             : ALX_OK;
 
     for (size_t i = 0; code == ALX_OK && i < count; i++) {
+        if (properties[i].value == NULL) {
+            unset[request.n_unset++] = (char *)(uintptr_t)properties[i].key;
+            continue;
+        }
         alluxio__grpc__meta__update_configuration_prequest__properties_entry__init(&entries[i]);
         entries[i].key = (char *)(uintptr_t)properties[i].key;
         entries[i].value = (char *)(uintptr_t)properties[i].value;
-        list[i] = &entries[i];
+        list[request.n_properties++] = &entries[i];
     }
-    request.n_properties = count;
+    request.unset = unset;
     request.properties = list;
     if (code == ALX_OK) {
         code = fs_call(fs, CONFIGURATION_SERVICE "UpdateConfiguration", &request.base,
@@ -138,6 +143,7 @@ enum alx_code alx_admin_update_properties(struct alx_fs *fs, const struct alx_pr
         }
     }
     arena_free(arena);
+    free(unset);
     free(list);
     free(entries);
     return code;

@@ -253,7 +253,7 @@ def change_everything_under_load(node, folder, update):
     values = dict(line.split("=", 1) for line in node.alluxio("getConf", "--master").stdout.splitlines())
     own, other = [], []
     for name, _, kind, _, dynamic, *_ in rows:
-        if dynamic == "no" or not values.get(name) or name == "alluxio.conf.dynamic.update.enabled":
+        if dynamic == "no" or not values.get(name):
             continue
         own.append(f"{name}={values[name]}")
         if (value := another_value(name, kind, values[name])) is not None:
@@ -325,6 +325,9 @@ def test_properties_change_while_all_runs_and_stay_so(make_node):
     node.master.kill()
     node.start_master()
     assert "MUST_CACHE" in node.alluxio("getConf", "--master", "alluxio.user.file.writetype.default").stdout
+    assert update("--unset", "alluxio.user.file.writetype.default") == (0, "Updated 1 configs\n")
+    assert "ASYNC_THROUGH" in node.alluxio("getConf", "--master", "alluxio.user.file.writetype.default").stdout
+    assert "put it into the site file" in update("alluxio.conf.dynamic.update.enabled=false")[1]
 
 
 def test_the_doctor_names_servers_that_are_configured_differently(master_node):

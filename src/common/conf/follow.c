@@ -100,6 +100,14 @@ static void keep(struct conf *conf, char *text)
 
 /* --- Following --- */
 
+/* What is not in the table, or may not be changed, is another version's. */
+static bool is_followed(const char *key)
+{
+    const struct conf_property *row = conf_property_find(key);
+
+    return row != NULL && row->dynamic != CONF_DYNAMIC_NO;
+}
+
 /* NULL takes back what was said before. */
 static void follow_entry(struct conf *conf, const struct conf_entry *entry, const char *value)
 {
@@ -147,8 +155,7 @@ void conf_follow(struct conf *conf, const struct conf_update *updates, size_t co
     (void)pthread_mutex_lock(&following);
     (void)pthread_rwlock_wrlock(&conf->lock);
     for (size_t i = 0; i < count; i++) {
-        /* What is not in the table is another version's. */
-        if (conf_property_find(updates[i].key) != NULL &&
+        if (is_followed(updates[i].key) &&
             conf_need_entry(conf, updates[i].key, &entry, &err) == ALX_OK) {
             follow_entry(conf, entry, updates[i].value);
         }
@@ -171,7 +178,7 @@ static enum alx_code take_kept(void *context, const char *key, const char *value
     struct conf *conf = context;
 
     (void)line;
-    if (conf_property_find(key) != NULL &&
+    if (is_followed(key) &&
         conf_set_locked(conf, key, value, CONF_SOURCE_CLUSTER_UPDATE, err) != ALX_OK) {
         LOG_WARN("event=conf_update_left_out key=%s error=\"%s\"", log_text(key),
                  log_text(err->message));

@@ -440,7 +440,10 @@ static void update_key(struct key_change *change, const char *key, const char *v
     status->value = conf_override_check(change->job->master, key, value, &err) == ALX_OK;
     reply->status[reply->n_status++] = status;
     if (status->value) {
-        key_change_add(change, key, value);
+        const struct conf_property *row = conf_property_find(key);
+
+        /* By one name, whichever alias it came by: else it would not be found to be taken back. */
+        key_change_add(change, strchr(row->name, '%') == NULL ? row->name : key, value);
         return;
     }
     tell_key(change, key, value, err.code);
@@ -456,7 +459,7 @@ static void run_update(struct call_job *job)
         ALLUXIO__GRPC__META__UPDATE_CONFIGURATION_PRESPONSE__INIT;
     struct arena *arena = rpc_call_arena(job->call);
     struct key_change change = {.job = job, .command = "updateConf", .space = CONF_SPACE};
-    size_t count = wire->n_properties;
+    size_t count = wire->n_properties + wire->n_unset;
     struct alx_error err;
     enum alx_code code = check_updater(job, &err);
 
@@ -466,8 +469,10 @@ static void run_update(struct call_job *job)
         code = fail_memory(&err);
     }
     for (size_t i = 0; i < count; i++) {
-        const char *key = text_or_empty(wire->properties[i]->key);
-        const char *value = text_or_empty(wire->properties[i]->value);
+        bool sets = i < wire->n_properties;
+        const char *key =
+            sets ? text_or_empty(wire->properties[i]->key) : wire->unset[i - wire->n_properties];
+        const char *value = sets ? text_or_empty(wire->properties[i]->value) : NULL;
 
         if (code == ALX_OK) {
             update_key(&change, key, value, &reply);

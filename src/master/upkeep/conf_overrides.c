@@ -60,7 +60,7 @@ enum alx_code conf_override_check(const struct master *master, const char *key, 
                         "again",
                         key);
     }
-    return try_value(master->conf, key, value, err);
+    return value == NULL ? ALX_OK : try_value(master->conf, key, value, err);
 }
 
 uint64_t conf_overrides_apply(struct master *master)

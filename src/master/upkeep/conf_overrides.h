@@ -7,7 +7,8 @@
 #include "master/access/conf_news.h"
 #include "master/parts.h"
 
-/* INVALID_ARGUMENT: no property that may be changed at run time, or not a value of it. */
+/* INVALID_ARGUMENT: no property that may be changed at run time, or not a value of it. @value NULL
+ * takes a change back. */
 ALX_MUST_USE enum alx_code conf_override_check(const struct master *master, const char *key,
                                                const char *value, struct alx_error *err);
 /* Make the running configuration what the namespace says, and keep it for the next start, which waits for the disk.
