@@ -132,7 +132,7 @@ static int run_get_conf(struct cli *cli, int argc, char **argv)
 
 struct validation {
     const struct conf *conf;
-    size_t unknown_count;
+    size_t wrong_count;
 };
 
 static void check_property(void *context, const char *key, const char *value, const char *source)
@@ -140,15 +140,21 @@ static void check_property(void *context, const char *key, const char *value, co
     struct validation *validation = context;
     const char *reason = conf_no_effect(validation->conf, key);
     const char *nearest;
+    struct alx_error err;
 
     if (reason != NULL) {
         printf("%s=%s has no effect here%s %s\n", key, value,
                strncmp(reason, "unless ", 7) == 0 ? "" : ":", reason);
     }
+    if (conf_is_set(validation->conf, key) &&
+        conf_check_value(validation->conf, key, &err) != ALX_OK) {
+        validation->wrong_count++;
+        printf("%s: %s\n", source, err.message);
+    }
     if (conf_key_known(key) || (strncmp(key, "alluxio.", 8) != 0 && strncmp(key, "alluxd.", 7))) {
         return;
     }
-    validation->unknown_count++;
+    validation->wrong_count++;
     nearest = conf_nearest_key(key);
     printf("%s: %s is not a valid configuration key%s%s%s\n", source, key,
            nearest != NULL ? ", did you mean " : "", nearest != NULL ? nearest : "",
@@ -167,8 +173,8 @@ static int run_validate_conf(struct cli *cli, int argc, char **argv)
         return 1;
     }
     conf_for_each(cli->conf, true, check_property, &validation);
-    valid = cli_run_program(cli, "alluxio-master", arguments, NULL) == 0 &&
-            validation.unknown_count == 0;
+    valid =
+        cli_run_program(cli, "alluxio-master", arguments, NULL) == 0 && validation.wrong_count == 0;
     if (valid) {
         printf("Configuration is valid.\n");
     }
@@ -215,7 +221,8 @@ const struct cli_command cli_conf_commands[] = {
      "Shows the configuration of this host, or with --master that of the leading master.",
      run_get_conf},
     {"validateConf", "validateConf",
-     "Tells of keys that nothing understands, of those that have no effect here, and of what keeps "
+     "Tells of keys that nothing understands, of those that have no effect here, of values that no "
+     "cluster works with, and of what keeps "
      "a master from "
      "starting.",
      run_validate_conf},

@@ -327,6 +327,16 @@ def test_properties_change_while_all_runs_and_stay_so(make_node):
     assert "MUST_CACHE" in node.alluxio("getConf", "--master", "alluxio.user.file.writetype.default").stdout
     assert update("--unset", "alluxio.user.file.writetype.default") == (0, "Updated 1 configs\n")
     assert "ASYNC_THROUGH" in node.alluxio("getConf", "--master", "alluxio.user.file.writetype.default").stdout
+    for wrong, reason in (("alluxio.master.network.max.inbound.message.size=10", "at least 2097152 bytes"),
+                          ("alluxio.worker.network.flowcontrol.window=4GB", "at most 2147483647 bytes"),
+                          ("alluxio.user.block.size.bytes.default=0", "at least 1024 bytes"),
+                          ("alluxio.master.worker.timeout=0", "at least 1000 ms"),
+                          ("alluxio.master.worker.register.lease.count=0", "at least 1"),
+                          ("alluxio.master.daily.backup.time=25:99", "from 00:00 to 23:59"),
+                          ("alluxio.master.backup.directory=${nope}", "${nope} stands for nothing")):
+        checked = node.alluxio("validateConf", f"-D{wrong}", check=False)
+        for code, said in (update(wrong), (checked.returncode, checked.stdout)):
+            assert code == 255 and f"{wrong}: " in said and reason in said
     assert "put it into the site file" in update("alluxio.conf.dynamic.update.enabled=false")[1]
 
 

@@ -219,6 +219,7 @@ def test_workers_are_told_which_paths_have_parts_of_the_cache(root):
     ("alluxio.user.file.readtype.default", "SOMETIMES"),
     ("alluxio.user.file.metadata.sync.interval", "soon"),
     ("alluxio.user.block.size.bytes.default", "large"),
+    ("alluxio.user.block.size.bytes.default", "0"),
     ("alluxio.user.short.circuit.enabled", "perhaps"),
     ("alluxio.user.file.replication.max", "1.5"),
     ("alluxio.master.worker.timeout", "1min"),

@@ -145,6 +145,12 @@ const char *conf_source_text(const struct conf *conf, const char *key);
 ALX_MUST_USE enum alx_code conf_set(struct conf *conf, const char *key, const char *value,
                                     enum conf_source source, struct alx_error *err);
 
+/* Can a cluster work with the value that @key has? Loading and conf_set() only see to its type.
+ * INVALID_ARGUMENT, with key and reason: a size, count or time that stops a service, or a ${name} that is
+ * not defined. */
+ALX_MUST_USE enum alx_code conf_check_value(const struct conf *conf, const char *key,
+                                            struct alx_error *err);
+
 struct conf_update {
     const char *key, *value;
 };

@@ -37,6 +37,9 @@ static enum alx_code try_value(const struct conf *conf, const char *key, const c
     if (code == ALX_OK) {
         code = conf_set(copy, key, value, CONF_SOURCE_RUNTIME, err);
     }
+    if (code == ALX_OK) {
+        code = conf_check_value(copy, key, err);
+    }
     conf_free(copy);
     return code;
 }
@@ -223,5 +226,5 @@ enum alx_code path_conf_check(const char *key, const char *value, struct alx_err
         (strcmp(key, CONF_ALLUXD_WORKER_CACHE_PERCENT) == 0 && !is_whole_number(value, 0, 100))) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "%.255s is no value of %.255s", value, key);
     }
-    return ALX_OK;
+    return try_value(NULL, key, value, err);
 }
