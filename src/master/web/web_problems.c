@@ -205,10 +205,51 @@ static void find_workers(struct problems *problems, const struct master *master)
     arena_free(arena);
 }
 
+/* Of its fullest tier: what is written to a worker finds no room on another. */
+static int fullest_percent(const Alluxio__Grpc__Block__WorkerInfo *worker)
+{
+    int most = 0;
+
+    for (size_t i = 0; i < worker->n_capacitybytesontiers; i++) {
+        for (size_t j = 0; j < worker->n_usedbytesontiers; j++) {
+            int used = web_percent(worker->usedbytesontiers[j]->value,
+                                   worker->capacitybytesontiers[i]->value);
+
+            if (used > most && strcmp(worker->capacitybytesontiers[i]->key,
+                                      worker->usedbytesontiers[j]->key) == 0) {
+                most = used;
+            }
+        }
+    }
+    return most;
+}
+
+static void find_full_workers(struct problems *problems, const struct master *master)
+{
+    Alluxio__Grpc__Block__WorkerInfo **workers = NULL;
+    struct arena *arena = arena_new(WEB_ARENA_BYTES);
+    size_t count = arena == NULL ? 0 : web_list_workers(master, false, arena, &workers), full = 0;
+    char names[800];
+
+    for (size_t i = 0; i < count; i++) {
+        if (fullest_percent(workers[i]) >= FULL_PERCENT) {
+            workers[full++] = workers[i];
+        }
+    }
+    if (name_workers(workers, full, INT32_MIN, names, sizeof(names)) > 0) {
+        add(problems, LEVEL_NOTE, "workers",
+            "A tier is full on %zu worker%s: %s. What is used least makes way for new data; where "
+            "all is pinned or in no store, writes fail.",
+            full, full == 1 ? "" : "s", names);
+    }
+    arena_free(arena);
+}
+
 static void find_space(struct problems *problems, const struct master *master)
 {
     int root = web_percent(master_metrics_root_ufs_used(), master_metrics_root_ufs_total());
     struct block_totals totals;
+    size_t full_count = 0;
 
     block_master_totals(master->blocks, &totals);
     for (size_t i = 0; i < totals.tier_count; i++) {
@@ -219,7 +260,11 @@ static void find_space(struct problems *problems, const struct master *master)
             add(problems, LEVEL_NOTE, "workers",
                 "Tier %s is %d %% full: what is used least makes way for new data.", tier->alias,
                 used);
+            full_count++;
         }
+    }
+    if (full_count < totals.tier_count) { /* else all is said */
+        find_full_workers(problems, master);
     }
     if (root >= FULL_PERCENT) {
         add(problems, LEVEL_WARNING, "mounts", "The root under file system is %d %% full.", root);

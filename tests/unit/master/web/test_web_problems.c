@@ -120,7 +120,8 @@ static void a_silent_worker_a_lost_one_and_a_full_tier_are_named(void **state)
     sim_clock_advance_ms(&clock, 5000);
     expect(&master, 1, "error", "of 8 workers: ");
     expect(&master, 1, "error", " and 3 more");
-    expect(&master, 2, NULL, NULL); /* 7,010 of 8,000 bytes */
+    expect(&master, 2, "note", "A tier is full on 7 workers: full-");
+    expect(&master, 3, NULL, NULL); /* 7,010 of 8,000 bytes */
     block_master_free(master.blocks);
 
     assert_int_equal(block_master_new(&options, &master.blocks, &err), ALX_OK);
