@@ -7,7 +7,7 @@ import re
 import grpc
 import pytest
 
-from conftest import wait_until
+from conftest import wait_until, web_json
 from wire import Channel
 
 LINE = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3} INFO AUDIT_LOG - succeeded=(\w+)\tallowed=(\w+)\t"
@@ -82,3 +82,13 @@ def test_each_operation_is_a_line(make_node):
         (f"true true {me} exists /d null", "rwxr-xr-x")]
     said = (node.directory / "master.log").read_text()
     assert f'command=updateConf subject="{ENABLED}=false" detail="" user={me} code=OK' in said and "hush" not in said
+
+
+def test_the_page_says_that_lines_are_lost(make_node):
+    node = make_node({ENABLED: "true"})
+    (node.work / "logs" / "master_audit.log").mkdir(parents=True)
+    node.format_master()
+    node.start_master()
+    node.alluxio("fs", "mkdir", "/d")
+    wait_until(lambda: "audit log are lost" in str(web_json(node.web_port, "master/webui_overview")["problems"]),
+               "it is a problem")

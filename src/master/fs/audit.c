@@ -36,6 +36,7 @@
 #define DIRECT_BYTES_MIN (256u << 10) /* a thousand lines */
 #define DIRECT_SLOW_NS 20000000u
 #define DIRECT_PAUSE_NS 1000000000u
+#define LATELY_MS 60000u
 #define REST_BYTES 2048                                           /* of a line, beside its paths */
 #define LINE_BYTES_MAX (2u * 4u * PATH_BUFFER_BYTES + REST_BYTES) /* each byte may be escaped */
 
@@ -59,6 +60,7 @@ struct audit {
     uint64_t file_bytes;
     uint64_t direct_from_ns; /* until then all goes through the page cache */
     _Atomic long long complained_ms;
+    _Atomic uint64_t lost_ms; /* monotonic: when the last line was lost; 0: never */
 };
 
 /* --- One line --- */
@@ -215,6 +217,7 @@ static void add_entry(struct line *line, const struct audit_entry *entry,
 static void lose(struct audit *audit, unsigned count, const char *reason)
 {
     metric_add(audit->lost, count);
+    atomic_store(&audit->lost_ms, clock_mono_ms(clock_real()));
     if (log_every(&audit->complained_ms, COMPLAIN_MS)) {
         LOG_ERROR("event=audit_lines_lost lines=%u reason=\"%s\"", count, reason);
     }
@@ -487,6 +490,13 @@ void audit_configure(struct audit *audit)
 bool audit_is_on(const struct audit *audit)
 {
     return audit != NULL && atomic_load_explicit(&audit->on, memory_order_relaxed);
+}
+
+bool audit_loses_lines(const struct audit *audit)
+{
+    uint64_t lost_ms = audit != NULL ? atomic_load(&audit->lost_ms) : 0;
+
+    return lost_ms != 0 && clock_elapsed(clock_mono_ms(clock_real()), lost_ms) < LATELY_MS;
 }
 
 void audit_free(struct audit *audit)

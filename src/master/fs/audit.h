@@ -42,6 +42,8 @@ void audit_free(struct audit *audit);
 void audit_configure(struct audit *audit);
 /* Without a lock, for each call. @audit may be NULL. */
 bool audit_is_on(const struct audit *audit);
+/* Was one lost within the last minute? @audit may be NULL. */
+bool audit_loses_lines(const struct audit *audit);
 void audit_add(struct audit *audit, const struct audit_entry *entry);
 
 /* "alice:staff:rw-r--r--" in the arena; NULL when memory runs out. */

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "common/base/messages.h"
+#include "master/fs/audit.h"
 #include "master/upkeep/leadership.h"
 #include "master/upkeep/master_metrics.h"
 #include "master/web/web_internal.h"
@@ -110,6 +111,10 @@ static void find_journal(struct problems *problems, const struct master_web *web
     }
     if (namespace_admit(master->ns, &err) != ALX_OK) {
         add(problems, LEVEL_ERROR, "overview", "No more files can be made: %s", err.message);
+    }
+    if (audit_loses_lines(master->audit)) {
+        add(problems, LEVEL_ERROR, "logs",
+            "Lines of the audit log are lost: its disk does not take them.");
     }
     find_lost_files(problems, master->ns);
     if (status->phase == JOURNAL_LEADER) {
