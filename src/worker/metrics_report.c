@@ -14,7 +14,8 @@ static const char *const names[] = {
     "Worker.BytesReadDirect",     "Worker.BytesReadDomain",    "Worker.BytesReadRemote",
     "Worker.BytesWrittenDomain",  "Worker.BytesWrittenRemote", "Worker.ActiveRpcReadCount",
     "Worker.ActiveRpcWriteCount", "Worker.BytesReadPerUfs",    "Worker.BytesWrittenPerUfs",
-    "Worker.CacheHitsPerPath",    "Worker.CacheMissesPerPath", "Server.UfsCalls"};
+    "Worker.CacheHitsPerPath",    "Worker.CacheMissesPerPath", "Server.UfsCalls",
+    "Server.UfsWriteErrors"};
 
 struct reported {
     char *name; /* whole, owned */

@@ -63,6 +63,17 @@ static struct metric *errors_of(struct ufs_meter *meter)
     return errors;
 }
 
+static void count_write_error(struct ufs_meter *meter)
+{
+    struct metric *errors =
+        metric_counter_of("Server.UfsWriteErrors", "UFS", uri_of(meter),
+                          "Those of Server.UfsErrors that were to write a file");
+
+    if (errors != NULL) { /* else there is no memory for its name */
+        metric_add(errors, 1);
+    }
+}
+
 static const struct conf *site_conf;
 
 void ufs_meter_set_site(const struct conf *site)
@@ -78,6 +89,9 @@ void ufs_meter_record(struct ufs_meter *meter, enum ufs_work work, enum alx_code
     metric_record_ns(time_of(meter, work), ns);
     if (is_failure(code) && errors != NULL) {
         metric_add(errors, 1);
+    }
+    if (is_failure(code) && work == UFS_WORK_WRITE) {
+        count_write_error(meter);
     }
     if (site_conf != NULL && conf_is_slow(site_conf, CONF_ALLUXIO_UNDERFS_LOGGING_THRESHOLD, ns) &&
         log_some(&slow_rate)) {

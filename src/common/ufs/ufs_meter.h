@@ -1,5 +1,5 @@
-/* How long each store takes, and how often it fails: Server.UfsTime, Server.UfsCalls and Server.UfsErrors, by the URI of the mount.
- * Private to common/ufs. Thread: any. */
+/* How long each store takes, and how often it fails: Server.UfsTime, Server.UfsCalls, Server.UfsErrors and
+ * Server.UfsWriteErrors, by the URI of the mount. Private to common/ufs. Thread: any. */
 #ifndef ALX_UFS_UFS_METER_H
 #define ALX_UFS_UFS_METER_H
 

@@ -33,6 +33,7 @@
 /* A file whose attempt runs, or failed and waits to be tried again. */
 struct task {
     uint64_t file_id;
+    int64_t mount_id; /* of the last failure */
     bool running;
     uint64_t retry_ms; /* monotonic */
     uint64_t delay_ms; /* the last one; 0: never failed */
@@ -163,6 +164,7 @@ static void attempt_done(struct persist_attempt *attempt, enum persist_outcome o
     task->running = false;
     if (outcome == PERSIST_FAILED) {
         task_delay(persist, task, &attempt->error);
+        task->mount_id = attempt->mount_id;
         delay_ms = task->delay_ms;
         failures = task->failures;
     } else {
@@ -513,6 +515,34 @@ enum persist_trouble persist_get_trouble(struct persist *persist, uint64_t file_
     }
     pthread_mutex_unlock(&persist->lock);
     return trouble;
+}
+
+/* Not what a worker or a store that is away causes, nor a file that has changed meanwhile. */
+static bool is_refusal(enum alx_code code)
+{
+    return code != ALX_UNAVAILABLE && code != ALX_DEADLINE_EXCEEDED && code != ALX_ABORTED &&
+           code != ALX_CANCELLED && code != ALX_NOT_FOUND && code != ALX_DATA_LOSS;
+}
+
+void persist_visit_refusals(struct persist *persist, persist_refusal_fn visit, void *context)
+{
+    struct map_slot slot;
+    size_t cursor = 0;
+
+    if (persist == NULL) {
+        return;
+    }
+    pthread_mutex_lock(&persist->lock);
+    for (unsigned seen = 0; seen < REASONS_MAX && map_next(&persist->tasks, &cursor, &slot);
+         seen++) {
+        const struct task *task = slot.value;
+
+        if (task->code != ALX_OK && is_refusal(task->code)) {
+            visit(context, task->mount_id,
+                  task->reason != NULL ? task->reason : alx_code_name((int)task->code));
+        }
+    }
+    pthread_mutex_unlock(&persist->lock);
 }
 
 void persist_stop(struct persist *persist)

@@ -56,6 +56,8 @@ static struct sum {
     {"Worker", "CacheHitsPerPath", "CacheHits", NULL, "CacheHitsPerPath", SUM_COUNTER},
     {"Worker", "CacheMissesPerPath", "CacheMisses", NULL, "CacheMissesPerPath", SUM_COUNTER},
     {"Worker", "UfsCalls", "WorkerUfsCalls", NULL, "WorkerUfsCallsPerUfs", SUM_COUNTER},
+    {"Worker", "UfsWriteErrors", "WorkerUfsWriteErrors", NULL, "WorkerUfsWriteErrorsPerUfs",
+     SUM_COUNTER},
     {"Worker", "ActiveRpcReadCount", "ActiveRpcReadCount", NULL, NULL, SUM_LEVEL},
     {"Worker", "ActiveRpcWriteCount", "ActiveRpcWriteCount", NULL, NULL, SUM_LEVEL},
 };
@@ -153,6 +155,14 @@ int64_t cluster_metrics_ufs_calls(const char *uri)
         metric_counter_of("Cluster.WorkerUfsCallsPerUfs", "UFS", uri, TAGGED_HELP);
 
     return calls != NULL ? metric_value(calls) : total_of("WorkerUfsCalls");
+}
+
+int64_t cluster_metrics_ufs_write_errors(const char *uri)
+{
+    const struct metric *errors =
+        metric_counter_of("Cluster.WorkerUfsWriteErrorsPerUfs", "UFS", uri, TAGGED_HELP);
+
+    return errors != NULL ? metric_value(errors) : 0;
 }
 
 static double read_hit_rate(void *context)

@@ -25,6 +25,8 @@ void cluster_metrics_client_seen(const char *source);
 double cluster_metrics_hit_rate(void);
 /* How many calls workers have begun of the store at @uri; without memory for that, of all stores. */
 int64_t cluster_metrics_ufs_calls(const char *uri);
+/* How many of them were to write a file, and have failed. */
+int64_t cluster_metrics_ufs_write_errors(const char *uri);
 
 /* All metrics of this process become zero, rates begin anew. */
 void cluster_metrics_clear(void);

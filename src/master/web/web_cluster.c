@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/messages.h"
+#include "master/persist/persist.h"
 #include "master/ufs/ufs_survey.h"
 #include "master/upkeep/cluster_metrics.h"
 #include "master/upkeep/master_metrics.h"
@@ -13,6 +14,7 @@
 #define STORES_WAIT_MS 2000u     /* a page is not kept waiting for longer by a store */
 #define STORES_BAD_MS 3000       /* one that fails is left alone for so long at least */
 #define STORES_CHARGING_MS 60000 /* one that charges for requests, while it is not in use */
+#define STORES_WRITES_MS 30000u  /* a write that has failed is shown for so long */
 
 /* --- Masters --- */
 
@@ -271,11 +273,16 @@ struct web_store {
      * again for long before theirs fail. How many there were when it was asked, and now. */
     int64_t sign_count, sign_count_now;
     bool spared; /* it charges, no call of this master waits for it, and there is no new sign */
+    /* Writes of workers that have failed: how many, when that was looked at, and until when the last one is shown. */
+    int64_t write_error_count;
+    uint64_t counted_ms, failing_until_ms;
+    struct alx_error unwritten; /* why it does not take files, though it may answer */
 };
 
 struct web_stores {
     struct web_store *all;
     size_t count;
+    uint64_t now_ms; /* monotonic */
 };
 
 static void count_signs(void *context, struct ufs_mount *mount, struct ufs *ufs)
@@ -329,7 +336,7 @@ static bool ask_stores(const struct master *master, struct web_store *stores, si
     for (size_t i = 0; i < count; i++) {
         stores[i].spared = false; /* unless it is open */
     }
-    ufs_mounts_visit_open(master->mounts, count_signs, &(struct web_stores){stores, count});
+    ufs_mounts_visit_open(master->mounts, count_signs, &(struct web_stores){stores, count, now_ms});
     for (size_t i = 0; i < count; i++) {
         if (!is_fresh(&stores[i], now_ms, refresh_ms)) {
             found[asked++].mount_id = stores[i].found.mount_id;
@@ -338,14 +345,70 @@ static bool ask_stores(const struct master *master, struct web_store *stores, si
     ufs_survey(master->mounts, true, STORES_WAIT_MS, found, asked);
     for (size_t i = count; i > 0; i--) {
         if (!is_fresh(&stores[i - 1], now_ms, refresh_ms)) {
-            stores[i - 1] = (struct web_store){.found = found[--asked],
-                                               .asked = true,
-                                               .asked_ms = clock_mono_ms(master->clock),
-                                               .sign_count = stores[i - 1].sign_count_now};
+            struct web_store *store = &stores[i - 1];
+
+            store->found = found[--asked];
+            store->asked = true;
+            store->asked_ms = clock_mono_ms(master->clock);
+            store->sign_count = store->sign_count_now;
         }
     }
     free(found);
     return true;
+}
+
+static void note_write_errors(void *context, struct ufs_mount *mount, struct ufs *ufs)
+{
+    const struct web_stores *stores = context;
+
+    for (size_t i = 0; i < stores->count; i++) {
+        struct web_store *store = &stores->all[i];
+        int64_t count;
+
+        if (store->found.mount_id != mount->mount_id) {
+            continue;
+        }
+        count = cluster_metrics_ufs_write_errors(ufs_uri(ufs));
+        /* What has failed while nobody looked may be long ago. */
+        if (count > store->write_error_count && store->counted_ms != 0 &&
+            stores->now_ms - store->counted_ms < STORES_WRITES_MS) {
+            store->failing_until_ms = stores->now_ms + STORES_WRITES_MS;
+        }
+        store->write_error_count = count;
+        store->counted_ms = stores->now_ms;
+    }
+}
+
+static void note_refusal(void *context, int64_t mount_id, const char *reason)
+{
+    const struct web_stores *stores = context;
+
+    for (size_t i = 0; i < stores->count; i++) {
+        struct web_store *store = &stores->all[i];
+
+        if (store->found.mount_id == mount_id && store->unwritten.code == ALX_OK) {
+            (void)alx_fail(&store->unwritten, ALX_UNAVAILABLE, "files wait to be written to it: %s",
+                           reason);
+        }
+    }
+}
+
+/* A store that is full or read-only answers as any other. Nothing is written to try it: those who write tell. */
+static void find_unwritten(const struct master *master, struct web_store *all, size_t count)
+{
+    struct web_stores stores = {all, count, clock_mono_ms(master->clock)};
+
+    for (size_t i = 0; i < count; i++) {
+        alx_error_clear(&all[i].unwritten);
+    }
+    persist_visit_refusals(master->persist, note_refusal, &stores);
+    ufs_mounts_visit_open(master->mounts, note_write_errors, &stores);
+    for (size_t i = 0; i < count; i++) {
+        if (all[i].unwritten.code == ALX_OK && stores.now_ms < all[i].failing_until_ms) {
+            (void)alx_fail(&all[i].unwritten, ALX_UNAVAILABLE,
+                           "workers have just failed to write to it");
+        }
+    }
 }
 
 /* NULL: out of memory. Under stores_lock. */
@@ -369,8 +432,14 @@ static json_t *stores_json(struct master_web *web)
         json_decref(infos);
         return NULL;
     }
+    find_unwritten(master, stores, count);
     for (size_t i = 0; i < count; i++) {
-        add_condition(json_array_get(infos, i), &stores[i].found);
+        struct ufs_condition shown = stores[i].found;
+
+        if (shown.error.code == ALX_OK) {
+            shown.error = stores[i].unwritten;
+        }
+        add_condition(json_array_get(infos, i), &shown);
     }
     free(web->stores);
     web->stores = stores;

@@ -1,0 +1,34 @@
+"""The web pages of masters and workers."""
+
+import subprocess
+
+import pytest
+
+from conftest import wait_until, web_json
+
+
+def test_a_store_that_answers_and_takes_no_files_is_shown(make_node):
+    node = make_node().start()
+    store = node.directory / "small"
+    (node.directory / "large").write_bytes(b"x" * 200_000)
+    store.mkdir()
+    if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k", "small", store], check=False).returncode != 0:
+        pytest.skip("nothing can be mounted here")
+
+    def error():
+        return web_json(node.web_port, "master/webui_mounttable")["mountPointInfos"][1]["error"] or ""
+
+    def write(write_type):
+        node.alluxio("fs", f"-Dalluxio.user.file.writetype.default={write_type}",
+                     "-Dalluxd.user.ufs.retry.max.duration=0", "copyFromLocal", str(node.directory / "large"),
+                     f"/small/{write_type}", check=False)
+
+    try:
+        node.alluxio("fs", "mount", "/small", str(store))
+        assert error() == ""
+        write("THROUGH")
+        wait_until(lambda: "failed to write" in error(), "the write is shown")
+        write("ASYNC_THROUGH")
+        wait_until(lambda: "No space left" in error(), "the file that waits is shown")
+    finally:
+        subprocess.run(["umount", "--lazy", store], check=True)
