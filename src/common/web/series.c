@@ -8,6 +8,8 @@
 
 struct point {
     int64_t wall_ms;
+    uint64_t passed_ms;          /* since the one before */
+    double grown[WEB_LINES_MAX]; /* meanwhile */
     double values[WEB_LINES_MAX];
 };
 
@@ -24,27 +26,42 @@ struct web_series {
     struct point points[WEB_SERIES_POINTS];
 };
 
+/* What the line has grown by in a second, up to the newest point. Under the lock. */
+static double rate_of(const struct web_series *series, size_t line)
+{
+    uint64_t passed_ms = 0;
+    double grown = 0;
+
+    for (size_t back = 1; back < series->count && back <= WEB_SERIES_POINTS; back++) {
+        const struct point *point = &series->points[(series->count - back) % WEB_SERIES_POINTS];
+
+        passed_ms += point->passed_ms;
+        grown += point->grown[line];
+        if (passed_ms >= series->options.lines[line].span_ms) {
+            break;
+        }
+    }
+    return passed_ms == 0 ? 0 : grown * 1000 / (double)passed_ms;
+}
+
 void web_series_read(struct web_series *series)
 {
     const struct clock *clock = series->options.clock;
-    struct point point = {.wall_ms = clock_wall_ms(clock)};
     double values[WEB_LINES_MAX] = {0};
-    uint64_t now_ms = clock_mono_ms(clock), passed_ms;
+    uint64_t now_ms = clock_mono_ms(clock);
+    struct point *point;
 
     series->options.read(series->options.context, values);
     pthread_mutex_lock(&series->lock);
-    passed_ms = series->count == 0 ? 0 : now_ms - series->last_ms;
+    point = &series->points[series->count++ % WEB_SERIES_POINTS];
+    *point = (struct point){.wall_ms = clock_wall_ms(clock), .passed_ms = now_ms - series->last_ms};
     for (size_t i = 0; i < series->options.line_count; i++) {
-        double grown = values[i] - series->last[i];
-
-        point.values[i] = !series->options.lines[i].total ? values[i]
-                          : grown < 0 /* it was cleared */ || passed_ms == 0
-                              ? 0
-                              : grown * 1000 / (double)passed_ms;
+        point->grown[i] =
+            values[i] < series->last[i] /* it was cleared */ ? 0 : values[i] - series->last[i];
+        point->values[i] = series->options.lines[i].total ? rate_of(series, i) : values[i];
         series->last[i] = values[i];
     }
     series->last_ms = now_ms;
-    series->points[series->count++ % WEB_SERIES_POINTS] = point;
     pthread_mutex_unlock(&series->lock);
 }
 

@@ -15,6 +15,8 @@ struct web_line {
     const char *name; /* shown; a constant */
     const char *unit; /* "bytes", "percent" or "" */
     bool total;       /* it only grows: what it grew by in a second is shown */
+    /* Of a total that grows in leaps: that is the mean over so long. 0: since the reading before. */
+    uint32_t span_ms;
 };
 
 struct web_series;

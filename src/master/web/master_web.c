@@ -9,12 +9,15 @@
 
 /* --- Charts --- */
 
+#define REPORTS_MS                                                                                 \
+    30000u /* three reports of a client, as alluxio.user.metrics.heartbeat.interval has them by default */
+
 enum line { LINE_READ, LINE_MISSED, LINE_WRITTEN, LINE_RPCS, LINE_HITS, LINE_USED, LINES };
 
 static const struct web_line lines[LINES] = {
-    [LINE_READ] = {"Read from the cache", "bytes", true},
-    [LINE_MISSED] = {"Read from the stores", "bytes", true},
-    [LINE_WRITTEN] = {"Written", "bytes", true},
+    [LINE_READ] = {"Read from the cache", "bytes", true, REPORTS_MS},
+    [LINE_MISSED] = {"Read from the stores", "bytes", true, REPORTS_MS},
+    [LINE_WRITTEN] = {"Written", "bytes", true, REPORTS_MS},
     [LINE_RPCS] = {"File operations", "", true},
     [LINE_HITS] = {"Cache hits", "percent", false},
     [LINE_USED] = {"Cache used", "percent", false},

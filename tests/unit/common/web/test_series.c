@@ -16,6 +16,7 @@ static void read_values(void *context, double *values)
     (void)context;
     values[0] = atomic_load(&total);
     values[1] = atomic_load(&level);
+    values[2] = values[0];
 }
 
 static double newest(struct web_series *series, size_t line, size_t *out_count)
@@ -36,8 +37,10 @@ static void totals_are_shown_by_the_second_and_the_oldest_points_go(void **state
     struct web_series_options options = {
         .clock = &clock.clock,
         .interval_ms = 3600000,
-        .lines = {{"Read", "bytes", true}, {"Used", "percent", false}},
-        .line_count = 2,
+        .lines = {{"Read", "bytes", true},
+                  {"Used", "percent", false},
+                  {"Told", "bytes", true, 30000}},
+        .line_count = 3,
         .read = read_values,
     };
     struct web_series *series;
@@ -63,7 +66,9 @@ static void totals_are_shown_by_the_second_and_the_oldest_points_go(void **state
     assert_true(newest(series, 0, &count) == 0);
     for (unsigned i = 0; i < WEB_SERIES_POINTS; i++) {
         sim_clock_advance_ms(&clock, 5000);
+        atomic_fetch_add(&total, i % 2 == 0 ? 1000 : 0); /* a report each 10 s */
         web_series_read(series);
+        assert_true(i < 6 || newest(series, 2, &count) == 100);
     }
     (void)newest(series, 0, &count);
     assert_int_equal(count, WEB_SERIES_POINTS);
