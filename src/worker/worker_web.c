@@ -32,6 +32,7 @@ static const struct web_line lines[LINES] = {
 struct worker_web {
     struct worker *worker;
     struct web_server *server;
+    struct web_server *job_server; /* NULL: none */
     struct web_site site;
     struct web_files *files;
     struct metric *from_stores; /* bytes */
@@ -247,6 +248,7 @@ static enum alx_code start_server(struct worker_web *web, struct alx_error *err)
 {
     const struct conf *conf = web->worker->conf;
     struct web_site *site = &web->site;
+    const char *host = conf_string(conf, CONF_ALLUXIO_WORKER_WEB_BIND_HOST);
     const struct web_route routes[] = {
         WEB_SITE_PAGES(site),
         {"/api/v1/worker/webui_config", web_site_config, site},
@@ -272,13 +274,18 @@ static enum alx_code start_server(struct worker_web *web, struct alx_error *err)
     };
 
     web_set_password_file(conf_string(conf, CONF_ALLUXD_WEB_PASSWORD_FILE));
-    return web_server_start(conf_string(conf, CONF_ALLUXIO_WORKER_WEB_BIND_HOST),
-                            (uint16_t)conf_int(conf, CONF_ALLUXIO_WORKER_WEB_PORT), routes,
-                            &web->server, err);
+    if (web_server_start(host, (uint16_t)conf_int(conf, CONF_ALLUXIO_WORKER_WEB_PORT), routes,
+                         &web->server, err) != ALX_OK) {
+        return err->code;
+    }
+    web->job_server = web_site_start_for_jobs(
+        conf, host, (uint16_t)conf_int(conf, CONF_ALLUXIO_JOB_WORKER_WEB_PORT));
+    return ALX_OK;
 }
 
 static void web_free(struct worker_web *web)
 {
+    web_server_stop(web->job_server);
     web_server_stop(web->server);
     web_files_free(web->files);
     web_series_stop(web->site.series);

@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from conftest import wait_until, web_json
+from conftest import free_ports, wait_until, web_json
 
 
 def test_a_store_that_answers_and_takes_no_files_is_shown(make_node):
@@ -32,3 +32,10 @@ def test_a_store_that_answers_and_takes_no_files_is_shown(make_node):
         wait_until(lambda: "No space left" in error(), "the file that waits is shown")
     finally:
         subprocess.run(["umount", "--lazy", store], check=True)
+
+
+def test_the_log_level_is_told_where_alluxio_has_its_job_service(make_node):
+    ports = dict(zip(("master", "worker"), free_ports(2)))
+    make_node({f"alluxio.job.{role}.web.port": port for role, port in ports.items()}).start()
+    for role, port in ports.items():
+        assert web_json(port, f"job_{role}/logLevel?logName=alluxio")["logName"] == "alluxio"

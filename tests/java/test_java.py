@@ -30,6 +30,8 @@ def started(**properties):
         "alluxio.user.hostname": "127.0.0.1",  # the worker's: clients are on its host
         "alluxio.worker.ramdisk.size": "2GB",
         "alluxio.job.master.rpc.port": free_ports(1)[0],
+        "alluxio.job.master.web.port": free_ports(1)[0],
+        "alluxio.job.worker.web.port": free_ports(1)[0],
         **properties,
     })
     yield one.start()

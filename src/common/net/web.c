@@ -211,6 +211,8 @@ static const struct web_route own_routes[] = {
     {"/logLevel", serve_log_level, NULL},
     {"/api/v1/master/logLevel", serve_log_level, NULL},
     {"/api/v1/worker/logLevel", serve_log_level, NULL},
+    {"/api/v1/job_master/logLevel", serve_log_level, NULL},
+    {"/api/v1/job_worker/logLevel", serve_log_level, NULL},
 };
 
 /* ---- requests ---- */

@@ -3,7 +3,7 @@
  * how many there are is bounded, for each client as well.
  *
  * Routes present in every server: /metrics/prometheus/ and /metrics/json/ (also without the last
- * slash), /api/v1/health, and /logLevel, also as /api/v1/master/logLevel and /api/v1/worker/logLevel,
+ * slash), /api/v1/health, and /logLevel, also below /api/v1/master, worker, job_master and job_worker,
  * where Alluxio's logLevel command goes: GET tells the level, POST with level=L sets it.
  *
  * Signing in is HTTP's Basic authentication (RFC 7617), with any user name. A handler asks for it by web_admit(). */

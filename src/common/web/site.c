@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/log.h"
 #include "common/base/log_kept.h"
 #include "common/metrics/metrics.h"
 
@@ -51,6 +52,19 @@ int web_site_page(void *context, const struct web_request *request, struct web_a
     }
     answer->content_type = page->content_type;
     return buf_append(&answer->body, page->data, (size_t)(page->end - page->data)) ? 200 : 500;
+}
+
+struct web_server *web_site_start_for_jobs(const struct conf *conf, const char *bind_host,
+                                           uint16_t port)
+{
+    struct web_server *server = NULL;
+    struct alx_error err;
+
+    if (conf_bool(conf, CONF_ALLUXD_JOB_MASTER_ENABLED) &&
+        web_server_start(bind_host, port, NULL, &server, &err) != ALX_OK) {
+        LOG_INFO("event=job_web_port_off reason=\"%s\"", log_text(err.message));
+    }
+    return server;
 }
 
 /* --- Configuration --- */

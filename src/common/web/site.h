@@ -18,6 +18,11 @@ struct web_site {
 /* As whom the pages ask for files. No user of any machine has this name, so it is in no group. */
 #define WEB_USER "(web)"
 
+/* Alluxio's logLevel goes to job masters and job workers, too, whose work these daemons do: a server on @port
+ * with only the routes that all have. NULL: alluxd.job.master.enabled=false, or another program has the port. */
+struct web_server *web_site_start_for_jobs(const struct conf *conf, const char *bind_host,
+                                           uint16_t port);
+
 /* GET / and the files that it needs. 404 with alluxio.web.ui.enabled=false. */
 #define WEB_SITE_PAGES(site)                                                                       \
     {"/", web_site_page, (site)}, {"/index.html", web_site_page, (site)},                          \

@@ -81,6 +81,7 @@ static enum alx_code start_server(struct master_web *web, struct alx_error *err)
 {
     const struct conf *conf = web->master->conf;
     struct web_site *site = &web->site;
+    const char *host = conf_string(conf, CONF_ALLUXIO_MASTER_WEB_BIND_HOST);
     const struct web_route routes[] = {
         WEB_SITE_PAGES(site),
         {"/api/v1/master/webui_config", web_site_config, site},
@@ -116,13 +117,18 @@ static enum alx_code start_server(struct master_web *web, struct alx_error *err)
     };
 
     web_set_password_file(conf_string(conf, CONF_ALLUXD_WEB_PASSWORD_FILE));
-    return web_server_start(conf_string(conf, CONF_ALLUXIO_MASTER_WEB_BIND_HOST),
-                            (uint16_t)conf_int(conf, CONF_ALLUXIO_MASTER_WEB_PORT), routes,
-                            &web->server, err);
+    if (web_server_start(host, (uint16_t)conf_int(conf, CONF_ALLUXIO_MASTER_WEB_PORT), routes,
+                         &web->server, err) != ALX_OK) {
+        return err->code;
+    }
+    web->job_server = web_site_start_for_jobs(
+        conf, host, (uint16_t)conf_int(conf, CONF_ALLUXIO_JOB_MASTER_WEB_PORT));
+    return ALX_OK;
 }
 
 static void web_free(struct master_web *web)
 {
+    web_server_stop(web->job_server);
     web_server_stop(web->server);
     master_link_close(web->masters);
     rpc_client_free(web->rpc);

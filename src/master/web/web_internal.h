@@ -15,6 +15,7 @@ struct master_web {
     struct master *master;
     struct journal *_Atomic journal; /* NULL: not opened yet */
     struct web_server *server;
+    struct web_server *job_server; /* NULL: none */
     struct web_site site;
     /* As whom the pages ask for files: the masters, which may be others, and the workers. */
     struct rpc_client *rpc;
