@@ -43,6 +43,9 @@ static void print_answer(struct log_level *ask, const char *host, unsigned port,
     printf("%s:%u[%s]", host, port, role);
     if (request->status == 200 && level != NULL) {
         printf("LogInfo{%s, %s, %s}\n", level, ask->name, message == NULL ? "" : message);
+    } else if (message != NULL) {
+        printf(" %s\n", message);
+        ask->failed = true;
     } else {
         printf(" %.*s\n", (int)body->length_bytes,
                body->length_bytes == 0 ? "" : (const char *)body->data);

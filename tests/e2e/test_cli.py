@@ -574,11 +574,11 @@ def test_log_levels(node):
                       for role, port in (("master", node.web_port), ("worker", node.worker_web_port)))
     before = level("--logName=alluxio", "--target=master")
     assert before.startswith(master)
-    changed = level("--logName=alluxio.master", "--level=DEBUG").splitlines()
+    changed = level("--logName=alluxio.master", "--level=TRACE").splitlines()
     assert changed[0].startswith(master + "{DEBUG, alluxio.master, ") and changed[1].startswith(worker + "{DEBUG, ")
     assert "{DEBUG, " in level("--logName=alluxio", f"--target=127.0.0.1:{node.worker_web_port}:worker")
     level("--logName=alluxio", f"--level={re.search('{([A-Z]+),', before)[1]}")
-    assert "level is one of" in level("--logName=alluxio", "--level=LOUD", code=FAILED)
+    assert "[master] level is one of" in level("--logName=alluxio", "--level=LOUD", code=FAILED)
     assert "Unrecognized target argument: frob" in level("--logName=alluxio", "--target=frob", code=FAILED)
     assert "--logName" in level(code=FAILED)
 

@@ -205,6 +205,12 @@ enum log_level log_get_level(void)
 
 bool log_level_parse(const char *text, enum log_level *out_level)
 {
+    /* The further levels of log4j. */
+    if (strcasecmp(text, "TRACE") == 0 || strcasecmp(text, "ALL") == 0) {
+        text = "DEBUG";
+    } else if (strcasecmp(text, "FATAL") == 0) {
+        text = "ERROR";
+    }
     for (int i = 0; i <= LOG_LEVEL_DEBUG; i++) {
         if (strcasecmp(text, level_names[i]) == 0) {
             *out_level = (enum log_level)i;

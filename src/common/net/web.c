@@ -190,8 +190,9 @@ static int serve_log_level(void *context, const struct web_request *request,
             return status;
         }
         if (!log_level_parse(text, &level)) {
-            return web_refuse(answer, MHD_HTTP_BAD_REQUEST,
-                              "level is one of OFF, ERROR, WARN, INFO, DEBUG");
+            return web_refuse(
+                answer, MHD_HTTP_BAD_REQUEST,
+                "level is one of OFF, ERROR, WARN, INFO, DEBUG (or FATAL, TRACE, ALL)");
         }
         log_set_level(level);
         LOG_INFO("event=log_level_set level=%s", log_level_name(level));
