@@ -84,6 +84,19 @@ static void register_times(void)
     }
 }
 
+/* Empty where it is gone. The request is answered, so the kernel may have forgotten its node. */
+static void find_path(const struct mount *mount, fuse_ino_t ino, char out[PATH_BUFFER_BYTES])
+{
+    struct node *node = ino != 0 ? node_look_up_again(mount->nodes, ino) : NULL;
+
+    if (node == NULL || !node_path(mount->nodes, node, out)) {
+        out[0] = '\0';
+    }
+    if (node != NULL) {
+        node_forget(mount->nodes, node, 1);
+    }
+}
+
 void op_served(void *context, const struct session_served *served)
 {
     static struct log_rate slow_rate;
@@ -94,13 +107,14 @@ void op_served(void *context, const struct session_served *served)
     if (conf_is_slow(mount->conf, CONF_ALLUXIO_FUSE_LOGGING_THRESHOLD, served->took_ns) &&
         log_some(&slow_rate)) {
         struct trace_waits waits = {0};
-        char waited[TRACE_TEXT_BYTES];
+        char waited[TRACE_TEXT_BYTES], path[PATH_BUFFER_BYTES];
 
+        find_path(mount, served->ino, path);
         trace_take_waits(&waits);
         trace_print_waits(&waits, waited);
-        LOG_WARN("event=slow_request operation=%s inode=%llu ms=%llu%s", opcode_name(opcode),
-                 (unsigned long long)served->ino, (unsigned long long)(served->took_ns / 1000000u),
-                 waited);
+        LOG_WARN("event=slow_request operation=%s inode=%llu path=%s ms=%llu%s",
+                 opcode_name(opcode), (unsigned long long)served->ino, log_text(path),
+                 (unsigned long long)(served->took_ns / 1000000u), waited);
     }
 }
 

@@ -32,16 +32,22 @@ static void count(const struct lease_connection *connection, enum alx_code code)
     const struct lease_request *request = &connection->request;
     uint64_t ns = clock_elapsed(clock_mono_ns(clock_real()), connection->began_ns);
     struct trace_waits waits = {0};
-    char waited[TRACE_TEXT_BYTES];
+    char waited[TRACE_TEXT_BYTES], file[32] = "";
+    bool known = request->op >= LEASE_OPEN && request->op < LEASE_OPS;
 
-    if (request->op >= LEASE_OPEN && request->op < LEASE_OPS) {
+    if (known) {
         metric_record_ns(worker->metrics.leases[request->op], ns);
     }
     if (worker->slow_ns != 0 && ns >= worker->slow_ns && log_some(&slow_rate)) {
         trace_take_waits(&waits);
         trace_print_waits(&waits, waited);
-        LOG_WARN("event=slow_lease op=%u file=%" PRIu64 " path=%s code=%s ms=%" PRIu64 "%s",
-                 request->op, request->file_id, log_text(connection->path), alx_code_name(code),
+        if (request->file_id != 0) { /* else it goes by a lease */
+            (void)snprintf(file, sizeof(file), " file=%" PRIu64, request->file_id);
+        }
+        LOG_WARN("event=slow_lease operation=%s%s%s%s code=%s ms=%" PRIu64 "%s",
+                 known ? worker_lease_names[request->op] : "unknown", file,
+                 connection->path[0] != '\0' ? " path=" : "",
+                 connection->path[0] != '\0' ? log_text(connection->path) : "", alx_code_name(code),
                  ns / 1000000u, waited);
     }
 }

@@ -85,4 +85,7 @@ void worker_write_end(struct worker *worker);
 /* Did the call come over the Unix socket? */
 bool worker_call_is_local(const struct rpc_call *call);
 
+/* By enum lease_op, for metrics and logs. */
+extern const char *const worker_lease_names[];
+
 #endif

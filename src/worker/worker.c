@@ -169,28 +169,30 @@ static void make_metrics(struct worker_metrics *metrics)
     };
 }
 
+const char *const worker_lease_names[] = {[LEASE_OPEN] = "LeaseOpen",
+                                          [LEASE_FETCH] = "LeaseFetch",
+                                          [LEASE_CREATE] = "LeaseCreate",
+                                          [LEASE_COMMIT] = "LeaseCommit",
+                                          [LEASE_CLOSE] = "LeaseClose",
+                                          [LEASE_RESERVE] = "LeaseReserve",
+                                          [LEASE_READ_AGAIN] = "LeaseReadAgain",
+                                          [LEASE_KEEP] = "LeaseKeep",
+                                          [LEASE_DEPARTURES] = "LeaseDepartures",
+                                          [LEASE_AHEAD] = "LeaseAhead"};
+
 /* Beside the worker's other calls. */
 static void make_lease_metrics(struct worker_metrics *metrics)
 {
-    static const char *const names[] = {[LEASE_OPEN] = "LeaseOpen",
-                                        [LEASE_FETCH] = "LeaseFetch",
-                                        [LEASE_CREATE] = "LeaseCreate",
-                                        [LEASE_COMMIT] = "LeaseCommit",
-                                        [LEASE_CLOSE] = "LeaseClose",
-                                        [LEASE_RESERVE] = "LeaseReserve",
-                                        [LEASE_READ_AGAIN] = "LeaseReadAgain",
-                                        [LEASE_KEEP] = "LeaseKeep",
-                                        [LEASE_DEPARTURES] = "LeaseDepartures",
-                                        [LEASE_AHEAD] = "LeaseAhead"};
     struct metric *calls =
         metric_timer("Worker.RpcTime", "Time from the headers of a call to the end of its handler");
 
-    static_assert(sizeof(names) / sizeof(names[0]) == LEASE_OPS, "each request has a timer");
+    static_assert(sizeof(worker_lease_names) / sizeof(worker_lease_names[0]) == LEASE_OPS,
+                  "each request has a timer");
     for (size_t i = LEASE_OPEN; i < LEASE_OPS; i++) {
-        const struct metric_tag tags[] = {{"Operation", names[i]}, {NULL, NULL}};
+        const struct metric_tag tags[] = {{"Operation", worker_lease_names[i]}, {NULL, NULL}};
         char name[64];
 
-        (void)snprintf(name, sizeof(name), "Worker.%s", names[i]);
+        (void)snprintf(name, sizeof(name), "Worker.%s", worker_lease_names[i]);
         metrics->leases[i] = metric_timer_part(calls, name, tags);
     }
 }
