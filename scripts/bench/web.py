@@ -9,7 +9,6 @@ problems  How long after something has gone wrong an open page says so; and the 
 
 Needs a release build, 2 GB of memory, and but for scrape `chromium`."""
 
-import json
 import os
 import random
 import resource
@@ -27,6 +26,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/e2e"))
 
+from browser import Browser  # noqa: E402
 from conftest import Node, binaries, master_metric, wait_until, web_json  # noqa: E402
 from masters import Masters  # noqa: E402
 from test_web import serving  # noqa: E402
@@ -48,70 +48,10 @@ NOTE_CONTENT = """new MutationObserver((_, all) => {
 FIRST_PAINT = "performance.getEntriesByName('first-contentful-paint')[0]"
 
 
-class Browser:
-    """Chromium, asked by its debugging protocol over a pair of pipes."""
-
-    def __init__(self, folder):
-        to_read, self.write = os.pipe()
-        self.read, to_write = os.pipe()
-        self.answers = open(self.read, "rb", buffering=0)
-        self.rest, self.count = b"", 0
-
-        def use_pipes():
-            os.dup2(to_read, 63)  # neither may be 3 or 4 by now
-            os.dup2(to_write, 62)
-            os.dup2(63, 3)
-            os.dup2(62, 4)
-
-        self.process = subprocess.Popen(
-            ["chromium", "--headless", "--no-sandbox", "--disable-gpu", "--remote-debugging-pipe",
-             f"--user-data-dir={folder}", "about:blank"],
-            preexec_fn=use_pipes, close_fds=False, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        os.close(to_read)
-        os.close(to_write)
-        self.session = None
-
-    def ask(self, method, **parameters):
-        self.count += 1
-        message = {"id": self.count, "method": method, "params": parameters}
-        if self.session:
-            message["sessionId"] = self.session
-        os.write(self.write, json.dumps(message).encode() + b"\0")
-        while True:
-            while b"\0" not in self.rest:
-                piece = self.answers.read(1 << 16)
-                if not piece:
-                    sys.exit("web.py: chromium has ended")
-                self.rest += piece
-            answer, self.rest = self.rest.split(b"\0", 1)
-            answer = json.loads(answer)
-            if answer.get("id") == self.count:
-                if "error" in answer:
-                    sys.exit(f"web.py: {method}: {answer['error']['message']}")
-                return answer["result"]
-
-    def evaluate(self, text):
-        return self.ask("Runtime.evaluate", expression=text)["result"].get("value")
-
-    def close(self):
-        self.session = None
-        self.ask("Browser.close")
-        self.process.wait()
-
-    def open(self, url):
-        """In a tab of its own. Returns the tab's context."""
-        self.session = None
-        context = self.ask("Target.createBrowserContext")["browserContextId"]
-        target = self.ask("Target.createTarget", url="about:blank", browserContextId=context)["targetId"]
-        self.session = self.ask("Target.attachToTarget", targetId=target, flatten=True)["sessionId"]
-        self.ask("Page.enable")
-        self.ask("Page.addScriptToEvaluateOnNewDocument", source=NOTE_CONTENT)
-        self.ask("Page.navigate", url=url)
-        return context
-
+class TimingBrowser(Browser):
     def times(self, url):
         """(first paint, content) of a page."""
-        context = self.open(url)
+        context = self.open(url, NOTE_CONTENT)
         deadline = time.monotonic() + 60
         while not self.evaluate(f"!!(window.shown && {FIRST_PAINT})"):
             if time.monotonic() > deadline:
@@ -145,7 +85,7 @@ def create_files(master, base):
 
 
 def open_browser(folder, ends):
-    browser = Browser(folder / "browser")
+    browser = TimingBrowser(folder / "browser")
     ends.callback(browser.close)
     return browser
 
@@ -260,7 +200,7 @@ def problems(folder, ends, rounds):
     url, store = ends.enter_context(serving(folder / "site"))
     masters.node.alluxio("fs", "mount", "/web", url)
     browser = open_browser(folder, ends)
-    browser.open(f"http://127.0.0.1:{masters.leader().web_port}/#/configuration")
+    browser.open(f"http://127.0.0.1:{masters.leader().web_port}/#/configuration", NOTE_CONTENT)
     faults = {"a worker is killed": (lambda: killed_worker(masters), "Nothing is heard of"),
               "a tier is full": (lambda: full_tier(masters), "% full: what is used least"),
               "a store stands still": (lambda: standing_still(store), "The store of /web"),

@@ -1,9 +1,12 @@
 """The web pages of masters and workers."""
 
+import os
+import shutil
 import subprocess
 
 import pytest
 
+from browser import Browser
 from conftest import free_ports, wait_until, web_json
 
 
@@ -39,3 +42,40 @@ def test_the_log_level_is_told_where_alluxio_has_its_job_service(make_node):
     make_node({f"alluxio.job.{role}.web.port": port for role, port in ports.items()}).start()
     for role, port in ports.items():
         assert web_json(port, f"job_{role}/logLevel?logName=alluxio")["logName"] == "alluxio"
+
+
+NOTE_ERRORS = """window.errors = [];
+addEventListener("error", (event) => errors.push(event.message));
+addEventListener("unhandledrejection", (event) => errors.push(String(event.reason)));"""
+
+
+@pytest.mark.skipif(shutil.which("chromium") is None, reason="no chromium")
+@pytest.mark.skipif("ALLUXD_FEWER" in os.environ, reason="a browser is slow: with scripts/test.sh all")
+def test_a_browser_shows_each_page(make_node):
+    node = make_node().start()
+    (node.ufs / "folder").mkdir()
+    (node.ufs / "folder" / "greeting").write_text("good morning")
+    node.alluxio("fs", "cat", "/folder/greeting")
+    common = {"configuration": "alluxio.master.hostname", "logs": "event=", "metrics": "Read from"}
+    browser = Browser(node.directory / "browser")
+
+    def shows(text):
+        def there():
+            assert not browser.evaluate("window.errors?.join()")
+            return text in (browser.evaluate("document.querySelector('main')?.textContent") or "")
+        wait_until(there, f"the page has {text}")
+
+    try:
+        for port, address, first, pages in (
+                (node.web_port, "browse?path=/folder", "greeting",
+                 {"overview": "Read from the cache", "browse?path=/folder/greeting": "good morning", "workers": "127.0.0.1",
+                  "data": "greeting", "mounts": str(node.ufs), "jobs": "Jobs", "masters": "leader", **common}),
+                (node.worker_web_port, "config", "alluxio.worker.hostname",
+                 {"overview": str(node.ram), "files": "/folder/greeting", **common})):
+            browser.open(f"http://127.0.0.1:{port}/{address}", NOTE_ERRORS)  # as Alluxio has it
+            shows(first)
+            for page, text in pages.items():
+                browser.evaluate(f"document.querySelector('main').replaceChildren(); location.hash = '#/{page}'")
+                shows(text)
+    finally:
+        browser.close()

@@ -42,13 +42,16 @@ static const struct page {
 int web_site_page(void *context, const struct web_request *request, struct web_answer *answer)
 {
     const struct web_site *site = context;
-    const struct page *page = pages;
+    const struct page *page =
+        pages; /* at Alluxio's addresses, too: the script goes on from there */
 
     if (!conf_bool(site->conf, CONF_ALLUXIO_WEB_UI_ENABLED)) {
         return web_refuse(answer, 404, "the pages are off: " CONF_ALLUXIO_WEB_UI_ENABLED "=false");
     }
-    while (strcmp(page->path, web_path(request)) != 0) {
-        page++; /* only paths of the table are routed here */
+    for (size_t i = 0; i < sizeof(pages) / sizeof(pages[0]); i++) {
+        if (strcmp(pages[i].path, web_path(request)) == 0) {
+            page = &pages[i];
+        }
     }
     answer->content_type = page->content_type;
     return buf_append(&answer->body, page->data, (size_t)(page->end - page->data)) ? 200 : 500;

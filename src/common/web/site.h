@@ -23,10 +23,15 @@ struct web_site {
 struct web_server *web_site_start_for_jobs(const struct conf *conf, const char *bind_host,
                                            uint16_t port);
 
-/* GET / and the files that it needs. 404 with alluxio.web.ui.enabled=false. */
+/* GET /, the files that it needs, and the addresses of Alluxio's pages. 404 with alluxio.web.ui.enabled=false. */
 #define WEB_SITE_PAGES(site)                                                                       \
     {"/", web_site_page, (site)}, {"/index.html", web_site_page, (site)},                          \
-        {"/app.js", web_site_page, (site)}, {"/style.css", web_site_page, (site)},                 \
+        {"/app.js", web_site_page, (site)}, {"/overview", web_site_page, (site)},                  \
+        {"/browse", web_site_page, (site)}, {"/data", web_site_page, (site)},                      \
+        {"/workers", web_site_page, (site)}, {"/mounttable", web_site_page, (site)},               \
+        {"/masters", web_site_page, (site)}, {"/metrics", web_site_page, (site)},                  \
+        {"/config", web_site_page, (site)}, {"/logs", web_site_page, (site)},                      \
+        {"/blockInfo", web_site_page, (site)}, {"/style.css", web_site_page, (site)},              \
     {                                                                                              \
         "/icon.svg", web_site_page, (site)                                                         \
     }

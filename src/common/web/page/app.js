@@ -572,7 +572,15 @@ async function watch(name, take, pauseMs) {
     setTimeout(watch, pauseMs, name, take, pauseMs);
 }
 
+// Alluxio's pages have addresses of their own: "/browse?path=/a" is "/#/browse?path=/a" here.
+function leaveAlluxiosAddress() {
+    const name = location.pathname.split("/").pop();
+    const page = {config: "configuration", mounttable: "mounts", blockInfo: "files"}[name] || name;
+    if (page in titles) history.replaceState(null, "", `./#/${page}${location.search}`);
+}
+
 async function start() {
+    leaveAlluxiosAddress();
     try {
         settings = await (await fetch("api/v1/webui_init", {cache: "no-store"})).json();
         role = settings.role;

@@ -30,8 +30,8 @@ static void set(const char *key, const char *value)
 static int set_up(void **state)
 {
     const struct web_route routes[] = {WEB_SITE_PAGES(&site),
-                                       {"/config", web_site_config, &site},
-                                       {"/logs", web_site_logs, &site},
+                                       {"/api/config", web_site_config, &site},
+                                       {"/api/logs", web_site_logs, &site},
                                        {NULL, NULL, NULL}};
     struct alx_error err;
 
@@ -115,9 +115,9 @@ static void settings_are_shown_and_secrets_are_not(void **state)
 {
     (void)state;
     set("s3a.secretKey", "never-shown");
-    expect("/config", 200, "\"left\":\"alluxio.master.rpc.port\",\"middle\":\"19998\"",
+    expect("/api/config", 200, "\"left\":\"alluxio.master.rpc.port\",\"middle\":\"19998\"",
            "never-shown");
-    expect("/config", 200, "\"left\":\"s3a.secretKey\",\"middle\":\"******\"", NULL);
+    expect("/api/config", 200, "\"left\":\"s3a.secretKey\",\"middle\":\"******\"", NULL);
 }
 
 static void the_log_comes_in_pieces(void **state)
@@ -125,13 +125,14 @@ static void the_log_comes_in_pieces(void **state)
     (void)state;
     LOG_INFO("event=one text=\"a\xff\"");
     LOG_INFO("event=two");
-    expect("/logs", 200, "\"name\":\"master.log\"", "event=one");
-    expect("/logs?path=master.log", 200, "event=one text=\\\"a\xef\xbf\xbd\\\"", NULL);
-    expect("/logs?path=/master.log&offset=10&end=1", 200, "\"fileData\":\"event=two\\n\"", NULL);
-    expect("/logs?path=master.log&offset=100000", 200, "\"fileData\":\"\"", NULL);
-    expect("/logs?path=../master.log", 404, "no such log", NULL);
-    expect("/logs?path=/etc/passwd", 404, "no such log", NULL);
-    expect("/logs?path=master.log&offset=-5", 400, "offset is a number", NULL);
+    expect("/api/logs", 200, "\"name\":\"master.log\"", "event=one");
+    expect("/api/logs?path=master.log", 200, "event=one text=\\\"a\xef\xbf\xbd\\\"", NULL);
+    expect("/api/logs?path=/master.log&offset=10&end=1", 200, "\"fileData\":\"event=two\\n\"",
+           NULL);
+    expect("/api/logs?path=master.log&offset=100000", 200, "\"fileData\":\"\"", NULL);
+    expect("/api/logs?path=../master.log", 404, "no such log", NULL);
+    expect("/api/logs?path=/etc/passwd", 404, "no such log", NULL);
+    expect("/api/logs?path=master.log&offset=-5", 400, "offset is a number", NULL);
 }
 
 static void what_is_off_says_so(void **state)
@@ -140,9 +141,9 @@ static void what_is_off_says_so(void **state)
     set(CONF_ALLUXIO_WEB_UI_ENABLED, "false");
     expect("/", 404, "alluxio.web.ui.enabled=false", NULL);
     expect("/app.js", 404, "alluxio.web.ui.enabled=false", NULL);
-    expect("/config", 200, "\"configuration\"", NULL);
+    expect("/api/config", 200, "\"configuration\"", NULL);
     set(CONF_ALLUXIO_WEB_FILE_INFO_ENABLED, "false");
-    expect("/logs?path=master.log", 403, "alluxio.web.file.info.enabled=false", "event=");
+    expect("/api/logs?path=master.log", 403, "alluxio.web.file.info.enabled=false", "event=");
 }
 
 static void counters_are_found_by_the_beginning_of_their_names(void **state)
