@@ -72,9 +72,12 @@ int cli_fail(const struct alx_error *err)
 
 int cli_option(int argc, char **argv, const char *short_options, const struct option *long_options)
 {
+    /* Without a list getopt would take "--word" for the letters of short options. */
+    static const struct option none[] = {{NULL, 0, NULL, 0}};
     int option;
 
     opterr = 0;
+    long_options = long_options != NULL ? long_options : none;
     option = getopt_long_only(argc, argv, short_options, long_options, NULL);
     if (option == '?') {
         /* optopt is the letter of a short option, or of a long one without its argument. */
@@ -87,9 +90,11 @@ int cli_option(int argc, char **argv, const char *short_options, const struct op
 
         (void)snprintf(name, sizeof(name), "%.*s", (int)strcspn(begin, "="), begin);
         nearest_begin(&nearest, name);
-        for (const struct option *one = long_options; !known && one != NULL && one->name != NULL;
-             one++) {
+        for (const struct option *one = long_options; !known && one->name != NULL; one++) {
             nearest_try(&nearest, one->name);
+        }
+        if (!known && cli_offers_json()) {
+            nearest_try(&nearest, "json");
         }
         printf("Failed to parse args for %s: %s: %s%s%s%s\n", argv[0],
                known ? "Missing argument for option" : "Unrecognized option", text,

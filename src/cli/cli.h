@@ -150,6 +150,9 @@ const char *cli_mode(uint32_t mode, bool folder, char out[12]);
  * A command whose usage has [--json] prints one JSON object a line then, and cli_fail() does, too:
  * {"done":false,"message":"..."}. main() takes the option out of the arguments. */
 bool cli_json(void);
+bool cli_offers_json(void);
+/* Where the option is in @argv; 0: nowhere. */
+int cli_find_json(int argc, char **argv);
 void cli_take_json(int *argc, char **argv);
 /* Any bytes: as JSON has it, or as they are when it is to be printed otherwise. NULL: null. */
 json_t *cli_text_json(const char *text);

@@ -650,7 +650,11 @@ int cli_leader(struct cli *cli, int argc, char **argv)
         return cli_fail(&err);
     }
     leader[strcspn(leader, ":")] = '\0';
-    printf("%s\n", leader);
+    if (cli_json()) {
+        cli_write_json(stdout, json_pack("{s:o}", "host", cli_text_json(leader)));
+    } else {
+        printf("%s\n", leader);
+    }
     return 0;
 }
 
@@ -670,6 +674,13 @@ static void collect_master(void *context, const char *address, bool primary)
     (void)fprintf(masters->all, "%s%s", masters->count++ > 0 ? ", " : "", address);
 }
 
+static void write_master(void *context, const char *address, bool primary)
+{
+    (void)context;
+    cli_write_json(stdout,
+                   json_pack("{s:o, s:b}", "address", cli_text_json(address), "leader", primary));
+}
+
 static int run_master_info(struct cli *cli, int argc, char **argv)
 {
     struct masters masters = {0};
@@ -681,6 +692,9 @@ static int run_master_info(struct cli *cli, int argc, char **argv)
     if (cli_option(argc, argv, "", NULL) != -1 || !cli_check_arguments(cli, argc - optind, 0, 0) ||
         cli_fs(cli) == NULL) {
         return CLI_FAILED;
+    }
+    if (cli_json()) {
+        return alx_admin_masters(cli->fs, write_master, NULL, &err) == ALX_OK ? 0 : cli_fail(&err);
     }
     masters.all = open_memstream(&all, &bytes);
     if (masters.all == NULL) {
@@ -705,6 +719,7 @@ static int run_master_info(struct cli *cli, int argc, char **argv)
 
 static int run_space(struct cli *cli, int argc, char **argv)
 {
+    struct cli_record record;
     struct alx_space space;
     struct alx_error err;
 
@@ -715,11 +730,13 @@ static int run_space(struct cli *cli, int argc, char **argv)
     if (alx_fs_space(cli->fs, &space, &err) != ALX_OK) {
         return cli_fail(&err);
     }
+    cli_record_begin(&record);
     if (strcmp(argv[0], "getCapacityBytes") == 0) {
-        printf("Capacity Bytes: %lld\n", (long long)space.capacity_bytes);
+        cli_put_number(&record, "Capacity Bytes", "capacityBytes", space.capacity_bytes, NULL);
     } else {
-        printf("Used Bytes: %lld\n", (long long)space.used_bytes);
+        cli_put_number(&record, "Used Bytes", "usedBytes", space.used_bytes, NULL);
     }
+    cli_record_end(&record);
     return 0;
 }
 
@@ -728,10 +745,12 @@ const struct cli_command fs_namespace_commands[] = {
     {"chmod", "chmod [-R] <mode> <path>", "Changes the permission of a path.", run_chmod},
     {"chown", "chown [-R] <user[:group]> <path>", "Changes the owner of a path.", run_chown},
     {"free", "free [-f] <path>", "Drops a path's cached data.", run_free},
-    {"getCapacityBytes", "getCapacityBytes", "Prints the capacity of the cache.", run_space},
-    {"getUsedBytes", "getUsedBytes", "Prints how much of the cache is used.", run_space},
-    {"leader", "leader", "Prints the host of the leading master.", cli_leader},
-    {"masterInfo", "masterInfo", "Prints the leading master and all masters.", run_master_info},
+    {"getCapacityBytes", "getCapacityBytes [--json]", "Prints the capacity of the cache.",
+     run_space},
+    {"getUsedBytes", "getUsedBytes [--json]", "Prints how much of the cache is used.", run_space},
+    {"leader", "leader [--json]", "Prints the host of the leading master.", cli_leader},
+    {"masterInfo", "masterInfo [--json]", "Prints the leading master and all masters.",
+     run_master_info},
     {"mkdir", "mkdir <path> ...", "Makes directories and their parents.", run_mkdir},
     {"mount", "mount [--readonly] [--shared] [--option <key=value>] [--json] [<path> <ufs uri>]",
      "Mounts an under file system, or shows what is mounted.", run_mount},

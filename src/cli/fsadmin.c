@@ -5,6 +5,7 @@
 
 #include "alluxd/admin.h"
 #include "cli/cli.h"
+#include "common/base/nearest.h"
 #include "common/base/format.h"
 
 #define HOSTS_MAX 1024
@@ -474,7 +475,10 @@ static int report_metrics(struct cli *cli)
 
 static int run_report(struct cli *cli, int argc, char **argv)
 {
+    static const char *const categories[] = {"summary", "capacity", "jobservice",
+                                             "metrics", "ufs",      "cache"};
     const char *what = argc > 1 ? argv[1] : "summary";
+    struct nearest nearest;
 
     if (cli_fs(cli) == NULL) {
         return CLI_FAILED;
@@ -498,9 +502,14 @@ static int run_report(struct cli *cli, int argc, char **argv)
     if (strcmp(what, "metrics") == 0 && argc == 2) {
         return report_metrics(cli);
     }
-    printf("report category is invalid: %s\nUsage: alluxio fsadmin report "
+    nearest_begin(&nearest, what);
+    for (size_t i = 0; argc == 2 && i < sizeof(categories) / sizeof(categories[0]); i++) {
+        nearest_try(&nearest, categories[i]);
+    }
+    printf("report category is invalid: %s%s%s%s\nUsage: alluxio fsadmin report "
            "[summary|capacity|jobservice|metrics|ufs|cache]\n",
-           what);
+           what, nearest.found != NULL ? ". Did you mean " : "",
+           nearest.found != NULL ? nearest.found : "", nearest.found != NULL ? "?" : "");
     return CLI_FAILED;
 }
 

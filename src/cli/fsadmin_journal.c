@@ -75,13 +75,21 @@ static int run_quorum_info(struct cli *cli, int argc, char **argv)
     if (alx_admin_quorum(cli->fs, ANSWER_MS, &quorum, &err) != ALX_OK) {
         return cli_fail(&err);
     }
-    printf("Journal domain\t: MASTER\nQuorum size\t: %zu\nQuorum leader\t: %s\n\n", quorum->voters,
-           quorum->leader[0] == '\0' ? "UNKNOWN" : quorum->leader);
-    printf("%-11s | %-8s | %s\n", "STATE", "PRIORITY", "SERVER ADDRESS");
+    if (!cli_json()) {
+        printf("Journal domain\t: MASTER\nQuorum size\t: %zu\nQuorum leader\t: %s\n\n",
+               quorum->voters, quorum->leader[0] == '\0' ? "UNKNOWN" : quorum->leader);
+        printf("%-11s | %-8s | %s\n", "STATE", "PRIORITY", "SERVER ADDRESS");
+    }
     for (size_t i = 0; i < quorum->member_count; i++) {
         const struct alx_member *member = &quorum->members[i];
 
-        if (member->member) {
+        if (member->member && cli_json()) {
+            cli_write_json(stdout, json_pack("{s:o, s:s, s:i, s:b}", "address",
+                                             cli_text_json(member->address), "state",
+                                             member->reachable ? "AVAILABLE" : "UNAVAILABLE",
+                                             "priority", (int)member->priority, "leader",
+                                             strcmp(member->address, quorum->leader) == 0));
+        } else if (member->member) {
             printf("%-11s | %-8d | %s\n", member->reachable ? "AVAILABLE" : "UNAVAILABLE",
                    (int)member->priority, member->address);
         }
@@ -146,8 +154,8 @@ static int run_quorum_elect(struct cli *cli, int argc, char **argv)
 }
 
 static const struct cli_command quorum_commands[] = {
-    {"info", "info [-domain <MASTER|JOB_MASTER>]", "Shows the masters that keep the journal.",
-     run_quorum_info},
+    {"info", "info [-domain <MASTER|JOB_MASTER>] [--json]",
+     "Shows the masters that keep the journal.", run_quorum_info},
     {"remove", "remove [-domain <MASTER|JOB_MASTER>] -address <HostName:Port>",
      "Takes out a master that is UNAVAILABLE.", run_quorum_remove},
     {"elect", "elect -address <HostName:Port>", "Makes that master the leader.", run_quorum_elect},

@@ -166,7 +166,7 @@ const struct cli_command cli_job_commands[] = {
     {"getCmdStatus", "getCmdStatus <jobControlId>",
      "Prints which files a distributed command has done, and which have failed.",
      run_command_status},
-    {"leader", "leader", "Prints the host of the master that runs the jobs.", cli_leader},
+    {"leader", "leader [--json]", "Prints the host of the master that runs the jobs.", cli_leader},
     {"ls", "ls [--json]", "Prints the jobs that run, and those that ended lately.", run_ls},
     {"stat", "stat [-v] [--json] <id>", "Prints how a job is.", run_stat},
     {NULL, NULL, NULL, NULL},

@@ -5,22 +5,34 @@
 #include "cli/cli.h"
 #include "common/web/json.h"
 
-static bool wanted;
+static bool offered, wanted;
 
 bool cli_json(void)
 {
     return wanted;
 }
 
+bool cli_offers_json(void)
+{
+    return offered;
+}
+
+int cli_find_json(int argc, char **argv)
+{
+    for (int i = 1; i < argc && strcmp(argv[i], "--") != 0; i++) {
+        if (strcmp(argv[i], "--json") == 0 || strcmp(argv[i], "-json") == 0) {
+            return i;
+        }
+    }
+    return 0;
+}
+
 void cli_take_json(int *argc, char **argv)
 {
-    for (int i = 1; i < *argc && strcmp(argv[i], "--") != 0; i++) {
-        if (strcmp(argv[i], "--json") == 0 || strcmp(argv[i], "-json") == 0) {
-            memmove(&argv[i], &argv[i + 1], (size_t)(*argc - i) * sizeof(argv[0]));
-            (*argc)--;
-            i--;
-            wanted = true;
-        }
+    offered = true;
+    for (int i; (i = cli_find_json(*argc, argv)) != 0; (*argc)--) {
+        memmove(&argv[i], &argv[i + 1], (size_t)(*argc - i) * sizeof(argv[0]));
+        wanted = true;
     }
 }
 

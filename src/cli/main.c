@@ -31,7 +31,12 @@ static int run(const struct conf_args *args, const struct cli_command *command, 
         cli_take_json(&argc, argv);
     }
     optind = 0; /* the GNU way of starting over with a new argv */
-    result = command->run(&cli, argc, argv);
+    if (command->run != cli_complete && cli_find_json(argc, argv) != 0) {
+        printf("Command %s has no --json\n", command->name);
+        result = CLI_FAILED;
+    } else {
+        result = command->run(&cli, argc, argv);
+    }
     alx_fs_close(cli.fs);
     alx_conf_free(cli.client_conf);
     conf_free(cli.conf);

@@ -377,6 +377,9 @@ def test_arguments(fs):
             (["ls", "-sort"], "Failed to parse args for ls: Missing argument for option: -sort"),
             (["head", "/x", "-c"], "Failed to parse args for head: Missing argument for option: -c"),
             (["ls", "--srot=size"], "Failed to parse args for ls: Unrecognized option: --srot=size. Did you mean --sort?"),
+            (["ls", "--jsn"], "Failed to parse args for ls: Unrecognized option: --jsn. Did you mean --json?"),
+            (["leader", "--nosuch"], "Failed to parse args for leader: Unrecognized option: --nosuch"),
+            (["checksum", "/f", "--json"], "Command checksum has no --json"),
             (["lss"], "lss is an unknown command. Did you mean ls?"),
             (["nosuch"], "nosuch is an unknown command. See 'alluxio fs help'."),
             (["help", "frob"], "frob is an unknown command. See 'alluxio fs help'.")]:
@@ -504,6 +507,11 @@ def test_json(node, fs, tree):
     assert status["fileBlockInfos"][0]["blockInfo"]["locations"][0]["address"]["host"] == "127.0.0.1"
     assert status["acl"] == ["user::rw-", "group::r--", "other::r--"] and status["mode"] == 0o644
     assert objects("fs", "stat", "/nope", code=FAILED) == [{"done": False, "message": 'Path "/nope" does not exist.'}]
+    assert objects("fs", "leader") == [{"host": "127.0.0.1"}]
+    assert objects("fs", "masterInfo") == [{"address": node.master_address, "leader": True}]
+    assert objects("fs", "getCapacityBytes") == [{"capacityBytes": 256 << 20}]
+    assert [(one["state"], one["leader"]) for one in objects("fsadmin", "journal", "quorum", "info")] == [("AVAILABLE", True)]
+    assert "Did you mean capacity?" in node.alluxio("fsadmin", "report", "capacty", check=False).stdout
     [report] = objects("fsadmin", "report")
     assert report["liveWorkers"] == 1 and report["capacityBytesOnTiers"] == {"MEM": 256 << 20}
     assert [worker["host"] for worker in objects("fsadmin", "report", "capacity")] == ["127.0.0.1"]
@@ -759,7 +767,7 @@ def test_help_names_the_options(node):
     def help_of(*command):
         return node.alluxio(*command, "--help").stdout
 
-    info = "alluxio fsadmin journal quorum info [-domain <MASTER|JOB_MASTER>]\n"
+    info = "alluxio fsadmin journal quorum info [-domain <MASTER|JOB_MASTER>] [--json]\n"
     elect = "alluxio fsadmin journal quorum elect -address <HostName:Port>\n"
     for family in ("fsadmin",), ("fsadmin", "journal"), ("fsadmin", "journal", "quorum"):
         assert info in help_of(*family) and elect in help_of(*family)
