@@ -54,7 +54,8 @@ const struct cli_command cli_alluxio = {"alluxio", .commands = root_commands};
 static const struct {
     const char *name, *reason;
 } absent[] = {
-    {"docGen", "the tables of properties and metrics are in the documentation"},
+    {"docGen", "'alluxio getConf' lists the properties, and /metrics/prometheus/ of a web port "
+               "describes the metrics"},
     {"extensions", "all stores are built in, there is nothing to install"},
     {"killAll", "alluxio-stop.sh ends the servers"},
     {"runHdfsMountTests", "'alluxio fs mount' makes these checks, and says what is wrong"},

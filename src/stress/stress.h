@@ -14,7 +14,8 @@
 /* Options that all benchmarks have, behind their own. */
 #define STRESS_PARAMS(P)                                                                           \
     P(SWITCH, "cluster", "", "mCluster", NULL,                                                     \
-      "on all hosts of conf/workers, which ssh reaches, as 'alluxio-workers.sh -h' says")          \
+      "on all hosts of conf/workers, which ssh reaches, as 'alluxio-workers.sh -h' says; client "  \
+      "runs on one alone")                                                                         \
     P(NUMBER, "cluster-limit", "=<n>", "mClusterLimit", "0",                                       \
       "on the first so many of them, below 0 on the last")                                         \
     P(MS, "cluster-start-delay", "=<duration>", "mClusterStartDelay", "10s",                       \
