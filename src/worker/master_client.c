@@ -11,6 +11,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "alluxd/master.pb-c.h"
 #include "alluxd/posix.pb-c.h"
 #include "alluxio/block_master.pb-c.h"
 #include "alluxio/file_system_master.pb-c.h"
@@ -370,13 +371,18 @@ static struct reader *reader_at(struct master_client *client, uint64_t file_id, 
     return &client->readers[(id_container(file_id) ^ hash_bytes(user, strlen(user))) % READERS_MAX];
 }
 
+/* "": without authentication all act as the masters' own user. */
+static bool may_do_all(const struct master_client *client, const char *user)
+{
+    return client->own_user == NULL || user[0] == '\0' || strcmp(user, client->own_user) == 0;
+}
+
 bool master_client_knows_reader(struct master_client *client, uint64_t file_id, const char *user)
 {
     const struct reader *reader = reader_at(client, file_id, user);
     bool known;
 
-    /* "": without authentication all act as the masters' own user. */
-    if (client->own_user == NULL || user[0] == '\0' || strcmp(user, client->own_user) == 0) {
+    if (may_do_all(client, user)) {
         return true;
     }
     (void)pthread_mutex_lock(&client->lock);
@@ -404,6 +410,29 @@ enum alx_code master_client_check_reader(struct master_client *client, uint64_t 
         memcpy(reader->user, user, strlen(user) + 1);
         (void)pthread_mutex_unlock(&client->lock);
     }
+    return code;
+}
+
+enum alx_code master_client_check_superuser(struct master_client *client, const char *user,
+                                            struct alx_error *err)
+{
+    Alluxd__Master__CheckSuperuserRequest request = ALLUXD__MASTER__CHECK_SUPERUSER_REQUEST__INIT;
+    ProtobufCMessage *reply;
+    struct arena *arena;
+    enum alx_code code;
+
+    if (may_do_all(client, user)) {
+        return ALX_OK;
+    }
+    arena = arena_new(REPLY_MAX_BYTES);
+    if (arena == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "CheckSuperuser: out of memory");
+    }
+    request.user = (char *)(uintptr_t)user;
+    code =
+        master_client_call(client, "/alluxd.master.MasterControl/CheckSuperuser", &request.base,
+                           &alluxd__master__check_superuser_reply__descriptor, arena, &reply, err);
+    arena_free(arena);
     return code;
 }
 

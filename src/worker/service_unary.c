@@ -409,15 +409,38 @@ static void move_block_unary(void *service, struct rpc_call *call, struct rpc_by
                 move_job, worker->disk_pool);
 }
 
-static void clear_metrics_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
+/* False: answered. */
+static bool is_of_superuser(const struct unary_call *unary)
 {
+    struct alx_error err;
+
+    if (master_client_check_superuser(unary->worker->master, rpc_call_user(unary->call), &err) !=
+        ALX_OK) {
+        rpc_call_fail(unary->call, &err);
+        return false;
+    }
+    return true;
+}
+
+static void clear_metrics_job(struct pool_job *job)
+{
+    struct unary_call *unary = container_of(job, struct unary_call, job);
     Alluxio__Grpc__Block__ClearMetricsResponse reply =
         ALLUXIO__GRPC__BLOCK__CLEAR_METRICS_RESPONSE__INIT;
 
-    (void)service;
-    (void)request;
-    metrics_clear();
-    rpc_call_reply(call, &reply.base);
+    if (is_of_superuser(unary)) {
+        metrics_clear();
+        LOG_INFO("event=metrics_cleared by=%s", log_text(rpc_call_user(unary->call)));
+        rpc_call_reply(unary->call, &reply.base);
+    }
+}
+
+static void clear_metrics_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
+{
+    struct worker *worker = service;
+
+    unary_start(worker, call, &alluxio__grpc__block__clear_metrics_request__descriptor, request,
+                clear_metrics_job, worker->disk_pool);
 }
 
 static void free_job(struct pool_job *job)
@@ -425,9 +448,12 @@ static void free_job(struct pool_job *job)
     struct unary_call *unary = container_of(job, struct unary_call, job);
     Alluxio__Grpc__Block__FreeWorkerResponse reply =
         ALLUXIO__GRPC__BLOCK__FREE_WORKER_RESPONSE__INIT;
+    size_t unsaved;
 
-    size_t unsaved = store_free_all(unary->worker->store);
-
+    if (!is_of_superuser(unary)) {
+        return;
+    }
+    unsaved = store_free_all(unary->worker->store);
     LOG_INFO("event=worker_freed by=%s unsaved_files_kept=%zu",
              log_text(rpc_call_user(unary->call)), unsaved);
     rpc_call_reply(unary->call, &reply.base);

@@ -554,6 +554,8 @@ def test_blocks_metrics_and_stores(node, fs, tree):
                        for whom in ("worker 127.0.0.1", "Alluxio leading master"))
     assert admin("metrics", "clear") == workers + leader
     assert admin("metrics", "clear", "--master") == leader
+    assert "user=nobody is not a super user" in admin(
+        "metrics", "clear", "--workers", "127.0.0.1", "-Dalluxio.security.login.username=nobody", code=FAILED)
     assert admin("metrics", "clear", "--workers", "127.0.0.1", "--parallelism", "2") == workers
     assert admin("metrics", "clear", "--workers", "nosuch", code=FAILED) == (
         "Cannot find workers of hostnames nosuch\nValid workers include [127.0.0.1]\n")

@@ -264,6 +264,25 @@ static void run_backup(struct call_job *job)
                   wire->applied_index);
 }
 
+static void run_check_superuser(struct call_job *job)
+{
+    const Alluxd__Master__CheckSuperuserRequest *wire = (const void *)job->request;
+    Alluxd__Master__CheckSuperuserReply reply = ALLUXD__MASTER__CHECK_SUPERUSER_REPLY__INIT;
+    struct alx_error err;
+
+    if (call_job_check_user(job, text_or_empty(wire->user), &err) != ALX_OK) {
+        rpc_call_fail(job->call, &err);
+    } else {
+        rpc_call_reply(job->call, &reply.base);
+    }
+}
+
+static void check_superuser(void *service, struct rpc_call *call, struct rpc_bytes request)
+{
+    call_job_start_for_all(service, call, &alluxd__master__check_superuser_request__descriptor,
+                           request, run_check_superuser);
+}
+
 /* One network callback for each method that changes something. */
 #define CHANGE(name, request_name, run)                                                            \
     static void name(void *service, struct rpc_call *call, struct rpc_bytes request)               \
@@ -287,6 +306,7 @@ const struct rpc_method control_methods[] = {
     {.path = PATH("SetPriority"), .on_unary = set_priority},
     {.path = PATH("TransferLeadership"), .on_unary = transfer_leadership},
     {.path = PATH("DecommissionWorker"), .on_unary = decommission_worker},
+    {.path = PATH("CheckSuperuser"), .on_unary = check_superuser},
     {.path = PATH("PauseElections"), .on_unary = pause_elections},
     {.path = PATH("TakeCheckpoint"), .on_unary = take_checkpoint},
     {.path = PATH("WriteBackup"), .on_unary = write_backup},

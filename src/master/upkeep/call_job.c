@@ -5,10 +5,10 @@
 #include "master/fs/audit.h"
 #include "master/parts.h"
 
-enum alx_code call_job_check_caller(const struct call_job *job, struct alx_error *err)
+enum alx_code call_job_check_user(const struct call_job *job, const char *user,
+                                  struct alx_error *err)
 {
     const struct permission *permission = &job->master->permission;
-    const char *user = rpc_call_user(job->call);
     const struct group_list *groups = groups_lookup(job->master->groups, user);
     struct caller caller;
     enum alx_code code;
@@ -20,6 +20,11 @@ enum alx_code call_job_check_caller(const struct call_job *job, struct alx_error
     code = permission_check_superuser(permission, &caller, err);
     group_list_unref(groups);
     return code;
+}
+
+enum alx_code call_job_check_caller(const struct call_job *job, struct alx_error *err)
+{
+    return call_job_check_user(job, rpc_call_user(job->call), err);
 }
 
 void call_job_tell(const struct call_job *job, const struct call_deed *deed)

@@ -33,6 +33,9 @@ void call_job_start_for_all(struct master *master, struct rpc_call *call,
 /* For a job of call_job_start_for_all() that tells of refusals by itself. PERMISSION_DENIED: the caller is
  * no superuser. */
 ALX_MUST_USE enum alx_code call_job_check_caller(const struct call_job *job, struct alx_error *err);
+/* The same of another. */
+ALX_MUST_USE enum alx_code call_job_check_user(const struct call_job *job, const char *user,
+                                               struct alx_error *err);
 
 struct call_deed {
     const char *command;          /* "updateConf" */
