@@ -455,11 +455,17 @@ def test_a_recursive_change_reaches_all_below(root):
         create(root, path, 0)
     root.fs("SetAttribute", path="/d", options={"mode": mode(0o700), "recursive": True})
     assert {info.mode for info in root.list("/d", recursive=True)} == {0o700}
-    root.fs("SetAttribute", path="/d", options={"pinned": True, "recursive": True})
+    # These two reach all without being told to; a mode and a time to live do not.
+    root.fs("SetAttribute", path="/d", options={"pinned": True, "replicationMax": 3, "mode": mode(0o750),
+                                                "commonOptions": {"ttl": 86400000}})
+    info = root.status("/d/e/f/c")
+    assert (info.pinned, info.replicationMax, info.mode, info.ttl) == (True, 3, 0o700, -1)
     create(root, "/d/new", 0)
     assert root.status("/d/new").pinned  # inherited
     pinned = root.call("FileSystemMasterWorkerService", "GetPinnedFileIds").pinnedFileIds
     assert len(pinned) == 4
+    root.fs("SetAttribute", path="/d", options={"pinned": False})
+    assert not any(info.pinned for info in root.list("/d", recursive=True))
 
 
 def test_workers_learn_what_they_may_evict(root):

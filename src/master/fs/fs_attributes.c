@@ -2,6 +2,9 @@
  * look() checks what the caller may, change_of() works out the change of an inode, the journal
  * makes it. Subtrees go page by page, and the named inode comes last.
  *
+ * As in Alluxio, the pin and the numbers of replicas of a directory reach all below it, also without "recursive", and
+ * then by the right to the directory alone. Nothing is loaded for that: what is listed later inherits the pin.
+ *
  * Owner, group, mode and times of what is persisted are carried to the UFS first, as far as it
  * takes them (set_in_ufs()). */
 #include "master/fs/fs_service.h"
@@ -29,6 +32,7 @@ struct setting {
     const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common;
     bool recursive, to_ufs; /* owner, group, mode or times are among it */
     bool owner_in_ufs;      /* an owner or group that the UFS does not take fails the call */
+    bool went_below;        /* inodes below the named one were changed */
     bool needs_superuser, needs_owner, needs_write;
     /* SetAcl. */
     bool acl;
@@ -283,7 +287,7 @@ static void attributes_set(struct fs_call *call)
     if (setting->kick) {
         persist_kick(call->master->persist);
     }
-    if (setting->recursive) {
+    if (setting->recursive || setting->went_below) {
         fs_when_all_told(call, fs_reply_empty);
     } else {
         fs_reply_empty(call);
@@ -291,6 +295,33 @@ static void attributes_set(struct fs_call *call)
 }
 
 /* --- Subtrees --- */
+
+static bool reaches_below(const struct setting *setting)
+{
+    return setting->recursive || setting->change.has_pinned ||
+           setting->change.has_replication_min || setting->change.has_replication_max;
+}
+
+/* What of the setting is for those below the named directory. */
+static struct setting setting_below(const struct setting *setting)
+{
+    const Alluxd__Journal__SetAttributes *change = &setting->change;
+    struct setting below = {.change = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT};
+
+    if (setting->recursive) {
+        return *setting;
+    }
+    below.change.has_pinned = change->has_pinned;
+    below.change.pinned = change->pinned;
+    below.change.has_set_pinned_media = below.change.set_pinned_media = change->set_pinned_media;
+    below.change.n_pinned_media = change->n_pinned_media;
+    below.change.pinned_media = change->pinned_media;
+    below.change.has_replication_min = change->has_replication_min;
+    below.change.replication_min = change->replication_min;
+    below.change.has_replication_max = change->has_replication_max;
+    below.change.replication_max = change->replication_max;
+    return below;
+}
 
 static enum alx_code check_permission(struct fs_call *call, const struct setting *setting,
                                       const struct inode_view *inode, const char *path)
@@ -337,7 +368,9 @@ static enum alx_code take_page(struct fs_call *call, uint64_t directory_id, stru
         if (views[i].mount_point || !path_join(directory, views[i].name, path)) {
             continue;
         }
-        code = check_permission(call, setting, &views[i], path);
+        if (setting->recursive) {
+            code = check_permission(call, setting, &views[i], path);
+        }
         if (code == ALX_OK && !target_take(call, &views[i], path, &page->targets[page->count++])) {
             code = alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
         }
@@ -357,6 +390,7 @@ static enum alx_code change_page(struct fs_call *call, const struct page *page)
         fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_UPDATE_FROM_UFS, NULL);
     Alluxd__Journal__UpdateFromUfs update = ALLUXD__JOURNAL__UPDATE_FROM_UFS__INIT;
     Alluxd__Journal__UfsChange *changes[PAGE];
+    const struct setting below = setting_below(call->state);
 
     if (page->count == 0) {
         return ALX_OK;
@@ -368,7 +402,7 @@ static enum alx_code change_page(struct fs_call *call, const struct page *page)
         if (changes[i] == NULL || set == NULL) {
             return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
         }
-        enum alx_code code = change_of(call, call->state, &page->targets[i], set);
+        enum alx_code code = change_of(call, &below, &page->targets[i], set);
         if (code != ALX_OK) {
             return code;
         }
@@ -486,7 +520,8 @@ static void change_waiting(struct fs_call *call)
         return;
     }
     fs_change_begin(call, call->path);
-    if (setting->recursive && target.directory && change_below(call, target.id) != ALX_OK) {
+    setting->went_below = reaches_below(setting) && target.directory;
+    if (setting->went_below && change_below(call, target.id) != ALX_OK) {
         fs_fail(call);
         return;
     }
@@ -511,7 +546,7 @@ static void attributes_fresh(struct fs_call *call)
         fs_change_alone(call, call->path, NULL, attributes_fresh);
     } else if (setting->to_ufs && (on_ufs || (setting->recursive && target.directory))) {
         fs_run_on_mount(call, call->path, true, change_waiting);
-    } else if (setting->recursive && target.directory) {
+    } else if (reaches_below(setting) && target.directory) {
         fs_run_in(call, call->master->lists, change_waiting);
     } else {
         change_one(call, &target);
