@@ -497,7 +497,7 @@ bool alx_fs_may_be_elsewhere(struct alx_fs *fs, const struct alx_status *status)
 /* For a reader who is still to come, the worker of this host brings these uncached files into its cache, as far as there
  * is room without evicting anything. Returns when they are there. A file that is gone or changed is left out.
  * RESOURCE_EXHAUSTED: no room to spare. UNAVAILABLE: the store is away, or alx_fs_can_fetch_ahead() is false: no worker
- * runs here, or the read type is NO_CACHE. */
+ * runs here, the read type is NO_CACHE, or the location policy is not local first. */
 bool alx_fs_can_fetch_ahead(struct alx_fs *fs);
 ALX_MUST_USE enum alx_code alx_fs_fetch_ahead(struct alx_fs *fs, struct alx_status *const *files,
                                               size_t count, struct alx_error *err);

@@ -40,7 +40,7 @@ bool alx_fs_can_fetch_ahead(struct alx_fs *fs)
     const char *type = conf_string(fs->conf, CONF_ALLUXIO_USER_FILE_READTYPE_DEFAULT);
 
     return fs->leases != NULL && (type == NULL || strcmp(type, "NO_CACHE") != 0) &&
-           lease_client_available(fs->leases);
+           fs_reads_stores_here(fs) && lease_client_available(fs->leases);
 }
 
 enum alx_code alx_fs_fetch_ahead(struct alx_fs *fs, struct alx_status *const *files, size_t count,

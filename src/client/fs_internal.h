@@ -43,6 +43,8 @@ ALX_MUST_USE enum alx_code fs_begin(struct alx_fs *fs, struct budget *budget,
                                     struct alx_error *err);
 /* The configuration says how long a master may take before its answer is logged. */
 void fs_log_slower(const struct alx_fs *fs);
+/* False: by the location policy others than this host's worker may be the ones to read a store for this client. */
+bool fs_reads_stores_here(const struct alx_fs *fs);
 /* A budget for something longer. */
 void fs_budget(struct alx_fs *fs, struct budget *budget, int64_t ms);
 /* Between fs_clean_up(true) and fs_clean_up(false) this thread removes what a failed operation

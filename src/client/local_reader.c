@@ -59,6 +59,7 @@ static enum alx_code take_lease(struct local_reader *reader, const struct budget
 {
     const struct alx_status *status = reader->status;
     bool elsewhere = status->block_count > 0 && status->blocks[0].location_count > 0;
+    bool only_cached = reader->read_type == ALX_READ_NO_CACHE || !fs_reads_stores_here(reader->fs);
     struct lease_file file = {
         .file_id = (uint64_t)status->file_id,
         .block_size_bytes = status->block_size_bytes,
@@ -66,8 +67,7 @@ static enum alx_code take_lease(struct local_reader *reader, const struct budget
         .ufs_path = status->persisted && status->ufs_path[0] != '\0' ? status->ufs_path : NULL,
         .mount_id = status->mount_id,
         .content_hash = fingerprint_content_hash(status->ufs_fingerprint),
-        .flags = (reader->read_type == ALX_READ_NO_CACHE ? LEASE_NO_CACHE : 0) |
-                 (elsewhere ? LEASE_ELSEWHERE : 0),
+        .flags = (only_cached ? LEASE_NO_CACHE : 0) | (elsewhere ? LEASE_ELSEWHERE : 0),
     };
     int ufs_fd = -1;
     enum alx_code code =

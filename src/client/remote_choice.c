@@ -71,6 +71,14 @@ static enum worker_policy store_policy(const struct conf *conf)
     return worker_policy_parse(conf_class(conf, CONF_ALLUXIO_USER_UFS_BLOCK_READ_LOCATION_POLICY));
 }
 
+bool fs_reads_stores_here(const struct alx_fs *fs)
+{
+    enum worker_policy policy = store_policy(fs->conf);
+
+    return policy == WORKER_POLICY_LOCAL_FIRST ||
+           policy == WORKER_POLICY_LOCAL_FIRST_AVOID_EVICTION;
+}
+
 enum alx_code remote_choose(struct remote_reader *reader, const struct budget *budget,
                             uint64_t block_index, const struct failed_tries *failed,
                             struct worker **out_worker, bool *out_from_ufs, struct alx_error *err)

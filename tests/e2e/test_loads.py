@@ -4,7 +4,7 @@ import json
 import os
 import subprocess
 
-from conftest import Daemon, cache_file_of, flip_bit, free_ports, wait_until, web_json
+from conftest import Daemon, cache_file_of, flip_bit, free_ports, wait_until, web_json, worker_metric
 from wire import ROOT, Channel, job_master_pb2
 
 FILES = 300
@@ -74,6 +74,15 @@ def copy_for_a_user(node):
     node.alluxio("fs", "mount", "/elsewhere", str(node.directory / "elsewhere"))
     node.alluxio("fs", "distributedMv", "/moved", "/elsewhere/moved")
     assert (node.directory / "elsewhere" / "moved").read_text() == "old" and not (node.ufs / "moved").exists()
+
+
+def read_by_a_policy(node):
+    """The worker of the client's host is not the only one that reads the store."""
+    (node.ufs / "spread").write_bytes(os.urandom(4 << 20))
+    before = worker_metric(node, "BytesReadUfsAll")
+    node.alluxio("-Dalluxio.user.ufs.block.read.location.policy=alluxio.client.block.policy.RoundRobinPolicy",
+                 "-Dalluxio.user.file.passive.cache.enabled=false", "fs", "checksum", "/spread")
+    assert worker_metric(node, "BytesReadUfsAll") - before < 4 << 20
 
 
 def leave(node):
@@ -165,6 +174,7 @@ def test_a_load_goes_on_when_the_master_is_killed_and_names_what_failed(make_nod
         copy_for_a_user(node)
         report = node.alluxio("fsadmin", "report", "jobservice").stdout
         assert "\nStatus: FAILED    Count: 5\nStatus: RUNNING   Count: 0\nStatus: COMPLETED Count: 6\n" in report
+        read_by_a_policy(node)
         leave(node)
     finally:
         second.kill()
