@@ -2,8 +2,7 @@
  * file: in the pool of its mount) works through it and gives the window back, one job at a time.
  * Only that job touches the target, and it alone ends the call.
  *
- * A UFS file is written under a hidden name, and the master puts it in its place: it may have been
- * removed, replaced or renamed since. */
+ * A UFS file is written as ufs_file.h says. */
 #include <errno.h>
 #include <inttypes.h>
 #include <pthread.h>
@@ -19,9 +18,9 @@
 #include "common/base/log.h"
 #include "common/base/path.h"
 #include "common/base/times.h"
-#include "common/base/random.h"
 #include "worker/parts.h"
 #include "worker/services.h"
+#include "worker/ufs_file.h"
 #include "worker/whole_file.h"
 
 #define COPY_BYTES (1u << 20)
@@ -57,14 +56,7 @@ struct write_stream {
     uint64_t written_bytes; /* of a whole file: where the next go */
     struct whole_file *file;
     struct block_writer *block;
-    struct ufs_writer *ufs;
-    struct mount *mount;
-    char *ufs_path;     /* below the mount's root; of a UFS file as it was when last asked for */
-    uint64_t file_id;   /* of a UFS file */
-    bool completes;     /* our own client names the file, and is done with the end of the stream */
-    uint64_t temporary; /* under which it is written: for ufs_temporary_name() */
-    unsigned levels_up; /* that it is written above its directory */
-    struct ufs_attributes attributes;
+    struct ufs_file ufs; /* of a UFS block, too */
     char owner[UFS_USER_BYTES], group[UFS_USER_BYTES];
 };
 
@@ -130,24 +122,15 @@ static enum alx_code commit_whole_file(struct write_stream *stream, struct alx_e
 static enum alx_code open_ufs_path(struct write_stream *stream, int64_t mount_id,
                                    const char *ufs_path, struct alx_error *err)
 {
-    struct mounts *mounts = stream->worker->mounts;
     char path[PATH_BUFFER_BYTES];
     enum alx_code code;
 
     if (ufs_path != NULL) {
-        code = mount_locate(mounts, mount_id, ufs_path, &stream->mount, path, err);
-    } else {
-        fetch_ufs_block_path(stream->block_id, path);
-        code = mount_get(mounts, mount_id, &stream->mount, err);
+        return ufs_file_locate(&stream->ufs, mount_id, ufs_path, err);
     }
-    if (code != ALX_OK) {
-        return code;
-    }
-    free(stream->ufs_path);
-    stream->ufs_path = strdup(path);
-    return stream->ufs_path != NULL
-               ? ALX_OK
-               : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "WriteBlock: out of memory");
+    fetch_ufs_block_path(stream->block_id, path);
+    code = mount_get(stream->worker->mounts, mount_id, &stream->ufs.mount, err);
+    return code == ALX_OK ? ufs_file_set_path(&stream->ufs, path, err) : code;
 }
 
 static void copy_user(char *out, const char *name, const char **place)
@@ -165,9 +148,9 @@ static enum alx_code take_place(struct write_stream *stream, const struct file_i
 {
     if (info->completed) {
         return alx_fail(err, ALX_FAILED_PRECONDITION, "%s is complete: nobody writes it any more",
-                        stream->ufs_path);
+                        stream->ufs.path);
     }
-    stream->file_id = info->file_id;
+    stream->ufs.file_id = info->file_id;
     if (info->ufs_path[0] == '\0') { /* too long to be told: the writer's word */
         return ALX_OK;
     }
@@ -186,20 +169,20 @@ static enum alx_code open_ufs_file(struct write_stream *stream,
     if (options == NULL || options->ufs_path == NULL) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "WriteBlock: a UFS file without its path");
     }
-    copy_user(stream->owner, options->owner, &stream->attributes.owner);
-    copy_user(stream->group, options->group, &stream->attributes.group);
-    stream->attributes.mode = options->has_mode ? (options->mode & 07777) : -1;
-    stream->attributes.mtime_ns =
+    copy_user(stream->owner, options->owner, &stream->ufs.attributes.owner);
+    copy_user(stream->group, options->group, &stream->ufs.attributes.group);
+    stream->ufs.attributes.mode = options->has_mode ? (options->mode & 07777) : -1;
+    stream->ufs.attributes.mtime_ns =
         options->has_mtime_ms ? times_from_ms(options->mtime_ms, 0) : UFS_TIME_LEAVE;
     stream->target = TARGET_UFS_FILE;
     code = open_ufs_path(stream, options->mount_id, options->ufs_path, err);
     if (command->has_id && command->id > 0) {
-        stream->file_id = (uint64_t)command->id;
-        stream->completes = true;
+        stream->ufs.file_id = (uint64_t)command->id;
+        stream->ufs.completes = true;
         return code;
     }
     if (code == ALX_OK) {
-        code = master_client_file_at(stream->worker->master, options->mount_id, stream->ufs_path,
+        code = master_client_file_at(stream->worker->master, options->mount_id, stream->ufs.path,
                                      rpc_call_user(stream->call), &info, err);
     }
     return code == ALX_OK ? take_place(stream, &info, err) : code;
@@ -220,7 +203,7 @@ static enum alx_code copy_block(struct write_stream *stream, struct alx_error *e
 
         code = block_writer_read(stream->block, at, buffer, bytes, err);
         if (code == ALX_OK) {
-            code = ufs_write(stream->ufs, buffer, bytes, err);
+            code = ufs_write(stream->ufs.writer, buffer, bytes, err);
         }
     }
     free(buffer);
@@ -229,79 +212,21 @@ static enum alx_code copy_block(struct write_stream *stream, struct alx_error *e
     return code;
 }
 
-/* Where it is written: in the directory of the file, or above where there is none or its path is very
- * long. @path becomes the hidden one. */
-static struct ufs_hidden hidden_place(const struct write_stream *stream,
-                                      char directory[PATH_BUFFER_BYTES],
-                                      char path[PATH_BUFFER_BYTES])
-{
-    char name[UFS_TEMPORARY_BYTES];
-
-    ufs_temporary_name(stream->temporary, name);
-    path_parent(stream->ufs_path, directory);
-    for (unsigned i = 0; i < stream->levels_up || !path_join(directory, name, path); i++) {
-        path_parent(directory, directory);
-    }
-    return (struct ufs_hidden){.hidden = path, .path = stream->ufs_path};
-}
-
-/* A missing directory may have another name by now, or the UFS does not have it yet: the master, who knows,
- * makes it when the file gets its place. Made here, one that was renamed would come back. */
-static enum alx_code create_hidden(struct write_stream *stream, struct ufs *ufs,
-                                   struct alx_error *err)
-{
-    char directory[PATH_BUFFER_BYTES], path[PATH_BUFFER_BYTES];
-    struct ufs_hidden file;
-    enum alx_code code;
-
-    random_fill(&stream->temporary, sizeof(stream->temporary));
-    file = hidden_place(stream, directory, path);
-    code = ufs_create_hidden(ufs, &file, &stream->attributes, &stream->ufs, err);
-    while (code == ALX_NOT_FOUND && strcmp(directory, "/") != 0) {
-        alx_error_clear(err);
-        stream->levels_up++;
-        file = hidden_place(stream, directory, path);
-        code = ufs_create_hidden(ufs, &file, &stream->attributes, &stream->ufs, err);
-    }
-    return code;
-}
-
-/* Our own client names the file, and the path that it had when it was opened. That is good enough for a
- * store that renames. */
-static enum alx_code follow_file(struct write_stream *stream, struct ufs **ufs,
-                                 struct alx_error *err)
-{
-    struct file_info info;
-    enum alx_code code;
-
-    if (!stream->completes || ufs_abilities(*ufs)->renames) {
-        return ALX_OK;
-    }
-    code = master_client_file_info(stream->worker->master, stream->file_id, true, &info, err);
-    if (code != ALX_OK || info.ufs_path[0] == '\0') {
-        return code;
-    }
-    code = open_ufs_path(stream, info.mount_id, info.ufs_path, err);
-    return code == ALX_OK ? mount_open_ufs(stream->mount, ufs, err) : code;
-}
-
 /* The file itself is made with its first byte, or at the end. */
 static enum alx_code need_ufs_writer(struct write_stream *stream, struct alx_error *err)
 {
     struct ufs *ufs;
     enum alx_code code;
 
-    if (stream->ufs != NULL) {
+    if (stream->ufs.writer != NULL) {
         return ALX_OK;
     }
-    code = mount_open_ufs(stream->mount, &ufs, err);
-    if (code == ALX_OK && stream->target == TARGET_UFS_FILE) {
-        code = follow_file(stream, &ufs, err);
+    if (stream->target == TARGET_UFS_FILE) {
+        return ufs_file_create(&stream->ufs, err);
     }
+    code = mount_open_ufs(stream->ufs.mount, &ufs, err);
     if (code == ALX_OK) {
-        code = stream->target == TARGET_UFS_FILE
-                   ? create_hidden(stream, ufs, err)
-                   : ufs_create(ufs, stream->ufs_path, &stream->attributes, &stream->ufs, err);
+        code = ufs_create(ufs, stream->ufs.path, &stream->ufs.attributes, &stream->ufs.writer, err);
     }
     return code == ALX_OK && stream->block != NULL ? copy_block(stream, err) : code;
 }
@@ -309,7 +234,7 @@ static enum alx_code need_ufs_writer(struct write_stream *stream, struct alx_err
 /* No room for the block here: a file in the UFS takes it, with what was written so far. */
 static enum alx_code fall_back(struct write_stream *stream, int64_t mount_id, struct alx_error *err)
 {
-    stream->attributes = (struct ufs_attributes){.mode = -1, .mtime_ns = UFS_TIME_LEAVE};
+    stream->ufs.attributes = (struct ufs_attributes){.mode = -1, .mtime_ns = UFS_TIME_LEAVE};
     stream->target = TARGET_UFS_BLOCK;
     return open_ufs_path(stream, mount_id, NULL, err);
 }
@@ -368,7 +293,8 @@ static enum alx_code skip_to(struct write_stream *stream, uint64_t offset_bytes,
     enum alx_code code = need_ufs_writer(stream, err);
 
     if (code == ALX_OK) {
-        code = ufs_write(stream->ufs, NULL, (size_t)(offset_bytes - stream->written_bytes), err);
+        code = ufs_write(stream->ufs.writer, NULL, (size_t)(offset_bytes - stream->written_bytes),
+                         err);
     }
     if (code == ALX_OK) {
         stream->written_bytes = offset_bytes;
@@ -443,12 +369,12 @@ static enum alx_code take_chunk(struct write_stream *stream, ProtobufCBinaryData
     }
     code = need_ufs_writer(stream, err);
     if (code == ALX_OK) {
-        code = ufs_write(stream->ufs, data.data, data.len, err);
+        code = ufs_write(stream->ufs.writer, data.data, data.len, err);
     }
     if (code == ALX_OK) {
         stream->written_bytes += data.len;
         metric_add(metrics->bytes_written_ufs, (int64_t)data.len);
-        mount_count_written(stream->mount, data.len);
+        mount_count_written(stream->ufs.mount, data.len);
     }
     return code;
 }
@@ -497,61 +423,27 @@ static enum alx_code finish_block(struct write_stream *stream, struct alx_error 
     return code;
 }
 
-/* It is whole, and nobody sees it yet. */
-static enum alx_code place_ufs_file(struct write_stream *stream, const struct ufs_status *status,
-                                    const char *ticket, struct alx_error *err)
-{
-    char directory[PATH_BUFFER_BYTES], path[PATH_BUFFER_BYTES];
-    struct written_file file = {.file_id = stream->file_id,
-                                .directory = directory,
-                                .temporary = stream->temporary,
-                                .ticket = ticket,
-                                .length_bytes = status->length_bytes,
-                                .mtime_ms = times_to_ms(status->mtime_ns),
-                                .user = rpc_call_user(stream->call),
-                                .complete = stream->completes};
-    struct ufs_hidden hidden = hidden_place(stream, directory, path);
-    struct alx_error ignored;
-    struct ufs *ufs;
-    enum alx_code code;
-
-    hidden.ticket = ticket;
-    code = master_client_place_file(stream->worker->master, &file, err);
-    if (code != ALX_OK && mount_open_ufs(stream->mount, &ufs, &ignored) == ALX_OK) {
-        ufs_discard(ufs, &hidden);
-    }
-    if (code == ALX_ABORTED) {
-        err->code = code = ALX_UNAVAILABLE; /* so the writer sends it again */
-    }
-    return code;
-}
-
 static enum alx_code finish_ufs(struct write_stream *stream, struct alx_error *err)
 {
     Alluxio__Grpc__Block__WriteResponse reply = ALLUXIO__GRPC__BLOCK__WRITE_RESPONSE__INIT;
-    char written[32], ticket[UFS_TICKET_BYTES];
-    struct ufs_writer *ufs;
+    char written[32];
     struct ufs_status status;
     enum alx_code code = need_ufs_writer(stream, err); /* an empty file */
 
     if (code != ALX_OK) {
         return code;
     }
-    ufs = stream->ufs;
-    stream->ufs = NULL;
     if (stream->target == TARGET_UFS_BLOCK) {
-        code = ufs_commit(ufs, &status, err);
+        code = ufs_commit(stream->ufs.writer, &status, err);
+        stream->ufs.writer = NULL;
         return code != ALX_OK
                    ? code
                    : master_client_commit_in_ufs(stream->worker->master, stream->block_id,
                                                  stream->written_bytes, err);
     }
-    code = ufs_commit_hidden(ufs, &status, ticket, err);
+    code = ufs_file_commit(&stream->ufs, rpc_call_user(stream->call), err);
     if (code == ALX_OK) {
-        code = place_ufs_file(stream, &status, ticket, err);
-    }
-    if (code == ALX_OK) {
-        (void)snprintf(written, sizeof(written), ID_WRITTEN, stream->file_id);
+        (void)snprintf(written, sizeof(written), ID_WRITTEN, stream->ufs.file_id);
         reply.has_offset = true;
         reply.offset = (int64_t)stream->written_bytes;
         reply.contenthash = written;
@@ -569,10 +461,7 @@ static void drop_target(struct write_stream *stream)
     stream->file = NULL;
     block_writer_abort(stream->block);
     stream->block = NULL;
-    if (stream->ufs != NULL) {
-        ufs_abort(stream->ufs);
-        stream->ufs = NULL;
-    }
+    ufs_file_deinit(&stream->ufs);
 }
 
 static void end_write(struct write_stream *stream, enum alx_code code,
@@ -582,9 +471,6 @@ static void end_write(struct write_stream *stream, enum alx_code code,
 
     list_init(&items);
     drop_target(stream);
-    stream->mount = NULL;
-    free(stream->ufs_path);
-    stream->ufs_path = NULL;
     metric_add(stream->worker->metrics.active_writes, -1);
     worker_write_end(stream->worker);
     (void)pthread_mutex_lock(&stream->lock);
@@ -673,7 +559,7 @@ static void run_job(struct pool_job *job)
     more = !list_empty(&stream->items) || stream->half_closed || stream->cancelled ||
            stream->failed_memory;
     stream->running = more;
-    stream->pool = stream->mount != NULL ? mount_pool(stream->mount) : stream->pool;
+    stream->pool = stream->ufs.mount != NULL ? mount_pool(stream->ufs.mount) : stream->pool;
     (void)pthread_mutex_unlock(&stream->lock);
     if (more) {
         submit(stream);
@@ -706,7 +592,7 @@ void write_block_start(void *service, struct rpc_call *call)
         rpc_call_fail(call, &err);
         return;
     }
-    stream->worker = worker;
+    stream->worker = stream->ufs.worker = worker;
     stream->call = call;
     stream->pool = worker->write_pool;
     stream->job.run = run_job;
