@@ -1,6 +1,7 @@
 #include "worker/content.h"
 
 #include <inttypes.h>
+#include <semaphore.h>
 #include <stdlib.h>
 
 #include "alluxio/block_master.pb-c.h"
@@ -68,6 +69,53 @@ static enum alx_code read_cached(struct reading *reading, uint32_t sequence, str
         }
         at = data + want;
     }
+    return code;
+}
+
+struct awaited_read {
+    struct direct_read read;
+    sem_t done;
+};
+
+static void read_done(struct direct_read *read)
+{
+    (void)sem_post(&container_of(read, struct awaited_read, read)->done); /* it is 0 */
+}
+
+/* From the UFS, around the cache, up to byte @end. */
+static enum alx_code read_around(struct reading *reading, uint64_t end, struct alx_error *err)
+{
+    struct awaited_read awaited;
+    struct direct_read *read = &awaited.read;
+    enum alx_code code = ALX_OK;
+
+    (void)sem_init(&awaited.done, 0, 0); /* cannot fail so */
+    while (code == ALX_OK && reading->taken_bytes < end) {
+        uint64_t left = end - reading->taken_bytes;
+
+        *read = (struct direct_read){
+            .source = reading->content->source,
+            .same_as = reading->content->file,
+            .offset_bytes = reading->taken_bytes,
+            .data = reading->buffer,
+            .length_bytes = left < reading->buffer_bytes ? (size_t)left : reading->buffer_bytes,
+            .done = read_done,
+        };
+        direct_read_start(read);
+        while (sem_wait(&awaited.done) != 0) { /* a signal */
+        }
+        if (read->error.code != ALX_OK) {
+            *err = read->error;
+            code = err->code;
+        } else if (read->read_bytes < read->length_bytes) {
+            code = alx_fail(err, ALX_ABORTED, "file %" PRIu64 " has become shorter in its UFS",
+                            reading->content->facts.file_id);
+        } else {
+            code = take(reading, io_is_zeros(read->data, read->read_bytes) ? NULL : read->data,
+                        read->read_bytes, err);
+        }
+    }
+    (void)sem_destroy(&awaited.done); /* nobody waits */
     return code;
 }
 
@@ -171,6 +219,10 @@ enum alx_code content_read(struct worker *worker, const struct content *content,
             reading.taken_bytes == i * facts->block_size_bytes) {
             alx_error_clear(err);
             code = content_read_elsewhere(worker, &block, &reading.taken_bytes, err);
+        } else if (code == ALX_RESOURCE_EXHAUSTED && content->source != NULL &&
+                   reading.taken_bytes == i * facts->block_size_bytes) {
+            alx_error_clear(err);
+            code = read_around(&reading, reading.taken_bytes + block.length_bytes, err);
         }
     }
     free(reading.buffer);

@@ -1,5 +1,5 @@
 /* All bytes of a file, in their order: each block from this worker's cache, else from the file's UFS, else out of
- * another worker's cache. */
+ * another worker's cache. What comes from the UFS is cached where there is room. */
 #ifndef ALX_WORKER_CONTENT_H
 #define ALX_WORKER_CONTENT_H
 

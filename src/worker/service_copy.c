@@ -2,6 +2,8 @@
  * the namespace under a hidden name, by the same calls as a client's, and then gets its own name in one step. The
  * calls are made for the owner of the copy, who may do no more by them than he could himself.
  *
+ * Where the cache has no room for a copy that is to be persisted, that is written through instead.
+ *
  * The master may have given this copy up, and asked for another one of the same file, which runs at the same time.
  * So each has a hidden name of its own.
  *
@@ -23,11 +25,13 @@
 #include "worker/copy.h"
 #include "worker/parts.h"
 #include "worker/services.h"
+#include "worker/ufs_file.h"
 
 #define FS(name) "/alluxio.grpc.file.FileSystemMasterClientService/" name
 #define POSIX(name) "/alluxd.posix.PosixService/" name
 #define REPLIES_BYTES (4u << 20)
 #define PERSIST_WAIT_MS 300 /* by then the file has its name */
+#define ROOM_WAIT_MS 200u   /* for the evictor, where the copy can be written through */
 
 struct copy_call {
     struct worker *worker;
@@ -35,7 +39,9 @@ struct copy_call {
     const struct copy_front *front; /* and what it is given; else NULL */
     const Alluxd__Worker__CopyRequest *request;
     struct pool_job job;
-    int fd;
+    bool through;
+    int fd; /* of the private file; or, with @through, */
+    struct ufs_file ufs;
     uint64_t written_bytes;
     struct arena *arena;            /* of the master's answers */
     char hidden[PATH_BUFFER_BYTES]; /* a file's name until it is whole */
@@ -95,6 +101,9 @@ static Alluxio__Grpc__PMode mode_from(int32_t mode)
 
 static Alluxio__Grpc__File__WritePType write_type(const struct copy_call *copy)
 {
+    if (copy->through) {
+        return ALLUXIO__GRPC__FILE__WRITE_PTYPE__THROUGH;
+    }
     return copy->request->persist ? ALLUXIO__GRPC__FILE__WRITE_PTYPE__ASYNC_THROUGH
                                   : ALLUXIO__GRPC__FILE__WRITE_PTYPE__MUST_CACHE;
 }
@@ -135,7 +144,9 @@ static enum alx_code ask(struct copy_call *copy, const char *path, ProtobufCMess
                               out_reply, err);
 }
 
-static enum alx_code create_file(struct copy_call *copy, uint64_t *out_id, struct alx_error *err)
+static enum alx_code create_file(struct copy_call *copy,
+                                 const Alluxio__Grpc__File__FileInfo **out_info,
+                                 struct alx_error *err)
 {
     const Alluxd__Worker__CopyRequest *wanted = copy->request;
     Alluxio__Grpc__File__CreateFilePRequest request =
@@ -169,7 +180,7 @@ static enum alx_code create_file(struct copy_call *copy, uint64_t *out_id, struc
     if (response != NULL && (response->fileinfo == NULL || response->fileinfo->fileid <= 0)) {
         return alx_fail(err, ALX_INTERNAL, "CreateFile: an answer without the file");
     }
-    *out_id = response == NULL ? 0 : (uint64_t)response->fileinfo->fileid;
+    *out_info = response == NULL ? NULL : response->fileinfo;
     return code;
 }
 
@@ -271,15 +282,21 @@ static enum alx_code remove_wanted(struct copy_call *copy, struct alx_error *err
 
 /* --- A file --- */
 
-static enum alx_code write_private(void *context, const void *data, size_t bytes,
-                                   struct alx_error *err)
+static enum alx_code write_copy(void *context, const void *data, size_t bytes,
+                                struct alx_error *err)
 {
     struct copy_call *copy = context;
 
     if (check_wanted(copy, err) != ALX_OK) {
         return err->code;
     }
-    if (data != NULL && !io_write(copy->fd, data, bytes, copy->written_bytes)) {
+    if (copy->through) {
+        if (ufs_write(copy->ufs.writer, data, bytes, err) != ALX_OK) {
+            return err->code;
+        }
+        metric_add(copy->worker->metrics.bytes_written_ufs, (int64_t)bytes);
+        mount_count_written(copy->ufs.mount, bytes);
+    } else if (data != NULL && !io_write(copy->fd, data, bytes, copy->written_bytes)) {
         return alx_from_errno(err, errno, "writing to the cache");
     }
     copy->written_bytes += bytes;
@@ -293,7 +310,7 @@ static enum alx_code fill(struct copy_call *copy, struct alx_error *err)
         .facts = {.file_id = (uint64_t)wire->file_id,
                   .length_bytes = (uint64_t)wire->file_length,
                   .block_size_bytes = (uint64_t)wire->block_size},
-        .take = write_private,
+        .take = write_copy,
         .context = copy,
     };
     enum alx_code code = ALX_OK;
@@ -316,12 +333,41 @@ static enum alx_code fill(struct copy_call *copy, struct alx_error *err)
     if (code == ALX_OK) {
         code = content_read(copy->worker, &content, err);
     }
-    if (code == ALX_OK &&
+    if (code == ALX_OK && !copy->through &&
         ftruncate(copy->fd, (off_t)length_of(copy)) != 0) { /* it may end with a hole */
         code = alx_from_errno(err, errno, "writing to the cache");
     }
     store_put(content.file);
     fetch_source_unref(content.source);
+    return code;
+}
+
+static bool may_go_through(const struct copy_call *copy)
+{
+    return copy->request->persist && copy->front == NULL && !copy->through;
+}
+
+/* That completes it, too. Not in the pool of its mount: that may be the one which has to read the source meanwhile. */
+static enum alx_code write_through(struct copy_call *copy,
+                                   const Alluxio__Grpc__File__FileInfo *info, struct alx_error *err)
+{
+    const Alluxd__Worker__CopyRequest *wanted = copy->request;
+    enum alx_code code;
+
+    copy->ufs = (struct ufs_file){
+        .worker = copy->worker,
+        .file_id = (uint64_t)info->fileid,
+        .completes = true,
+        .attributes = {.owner = wanted->owner,
+                       .group = wanted->group[0] == '\0' ? NULL : wanted->group,
+                       .mode = info->mode,
+                       .mtime_ns = UFS_TIME_LEAVE},
+    };
+    code = ufs_file_locate(&copy->ufs, info->mountid, text_or_empty(info->ufspath), err);
+    code = code == ALX_OK ? ufs_file_create(&copy->ufs, err) : code;
+    code = code == ALX_OK ? fill(copy, err) : code;
+    code = code == ALX_OK ? ufs_file_commit(&copy->ufs, wanted->owner, err) : code;
+    ufs_file_deinit(&copy->ufs);
     return code;
 }
 
@@ -333,7 +379,7 @@ static enum alx_code cache_copy(struct copy_call *copy, uint64_t file_id,
     const struct private_options options = {
         .id = file_id,
         .reserve_bytes = length_of(copy),
-        .timeout_ms = worker_room_wait_ms(copy->worker),
+        .timeout_ms = may_go_through(copy) ? ROOM_WAIT_MS : worker_room_wait_ms(copy->worker),
     };
     const struct private_commit commit = {
         .facts = {.file_id = file_id,
@@ -373,22 +419,25 @@ static enum alx_code hide(struct copy_call *copy, struct alx_error *err)
                : alx_fail(err, ALX_INVALID_ARGUMENT, "its new path is too long");
 }
 
-static enum alx_code copy_file(struct copy_call *copy, struct alx_error *err)
+static enum alx_code try_copy(struct copy_call *copy, struct alx_error *err)
 {
     struct cache_file *file = NULL;
     struct alx_error ignored; /* where the master is away: it looks for what is left */
-    uint64_t file_id = 0;
+    const Alluxio__Grpc__File__FileInfo *info = NULL;
     enum alx_code code = hide(copy, err);
 
-    code = code == ALX_OK ? create_file(copy, &file_id, err) : code;
+    code = code == ALX_OK ? create_file(copy, &info, err) : code;
     if (code != ALX_OK) {
         return code;
     }
-    if (length_of(copy) > 0) {
-        code = cache_copy(copy, file_id, &file, err);
+    copy->written_bytes = 0;
+    if (copy->through) {
+        code = write_through(copy, info, err);
+    } else if (length_of(copy) > 0) {
+        code = cache_copy(copy, (uint64_t)info->fileid, &file, err);
     }
-    if (code == ALX_OK) {
-        code = complete_file(copy, file_id, file, err);
+    if (code == ALX_OK && !copy->through) {
+        code = complete_file(copy, (uint64_t)info->fileid, file, err);
     }
     if (code == ALX_OK) {
         if (file != NULL) {
@@ -404,6 +453,18 @@ static enum alx_code copy_file(struct copy_call *copy, struct alx_error *err)
      * still there. */
     if (code != ALX_OK || copy->request->has_operation) {
         (void)remove_path(copy, copy->hidden, &ignored);
+    }
+    return code;
+}
+
+static enum alx_code copy_file(struct copy_call *copy, struct alx_error *err)
+{
+    enum alx_code code = try_copy(copy, err);
+
+    if (code == ALX_RESOURCE_EXHAUSTED && may_go_through(copy)) {
+        alx_error_clear(err);
+        copy->through = true;
+        code = try_copy(copy, err);
     }
     return code;
 }

@@ -180,6 +180,21 @@ def test_a_load_goes_on_when_the_master_is_killed_and_names_what_failed(make_nod
         second.kill()
 
 
+def test_jobs_with_more_than_the_cache_holds(make_node):
+    node = make_node({"alluxio.worker.ramdisk.size": "8MB"}).start()
+    for path, megabytes in (("t/a/0", 6), ("t/b/0", 6), ("t/large", 12)):
+        (node.ufs / path).parent.mkdir(parents=True, exist_ok=True)
+        (node.ufs / path).write_bytes(os.urandom(megabytes << 20))
+    (node.ufs / "t" / "large").chmod(0o640)
+    (node.directory / "elsewhere").mkdir()
+    node.alluxio("fs", "mount", "/elsewhere", str(node.directory / "elsewhere"))
+    node.alluxio("fs", "distributedCp", "/t", "/copy")
+    node.alluxio("fs", "distributedMv", "/copy", "/elsewhere/t")
+    subprocess.run(["diff", "-r", node.ufs / "t", node.directory / "elsewhere" / "t"], check=True)
+    assert (node.directory / "elsewhere" / "t" / "large").stat().st_mode & 0o777 == 0o640
+    assert not (node.ufs / "copy").exists()
+
+
 def cached(node):
     return [line.split()[-1] for line in node.alluxio("fs", "ls", "-R", "/t").stdout.splitlines()
             if "100%" in line.split()]
