@@ -8,7 +8,8 @@
 #include "common/base/limits.h"
 
 #define INLINE_BYTES (1u << 20) /* a file up to here is read whole, on the thread of the load */
-#define ROOM_PAUSE_NS (50l * 1000 * 1000)
+#define PAUSE_NS (50l * 1000 * 1000)
+#define STEPS_A_SECOND 10u /* under a bandwidth */
 
 static void leave(struct load *load)
 {
@@ -52,13 +53,44 @@ static bool is_good(const struct load_piece *piece)
 /* Where room is short, the evictor has been told of it. */
 static bool wait_for_room(struct load *load)
 {
-    struct timespec pause = {.tv_nsec = ROOM_PAUSE_NS};
+    struct timespec pause = {.tv_nsec = PAUSE_NS};
 
     if (load->ahead || load->is_over(load) || clock_mono_ms(clock_real()) >= load->room_until_ms) {
         return false;
     }
     (void)nanosleep(&pause, NULL); /* woken early it only tries earlier */
     return true;
+}
+
+/* Wait until the bandwidth allows for all that was asked for before these @bytes. False: the load is over. */
+static bool await_turn(struct load *load, uint64_t bytes)
+{
+    struct timespec pause = {.tv_nsec = PAUSE_NS};
+    uint64_t due_ms = load->began_ms + load->paced_bytes * 1000 / load->bandwidth_bytes;
+
+    while (clock_mono_ms(clock_real()) < due_ms && !load->is_over(load)) {
+        (void)nanosleep(&pause, NULL); /* woken early it only looks earlier */
+    }
+    load->paced_bytes += bytes;
+    return !load->is_over(load);
+}
+
+/* Ask for the piece step by step, and wait for the turn of the last one. False: the load is over. */
+static bool pace(struct load_piece *piece)
+{
+    struct load *load = piece->load;
+    uint64_t page_bytes = cache_file_facts(piece->file).page_bytes;
+    uint64_t pages = load->bandwidth_bytes / STEPS_A_SECOND / page_bytes + 1;
+    uint64_t at = piece->offset_bytes, end = at + piece->length_bytes;
+
+    for (; end - at > pages * page_bytes; at += pages * page_bytes) {
+        if (!await_turn(load, pages * page_bytes)) {
+            return false;
+        }
+        fetch_ahead(load->worker->fetcher, piece->file, piece->source, (uint32_t)(at / page_bytes),
+                    (uint32_t)pages);
+    }
+    return await_turn(load, end - at);
 }
 
 /* False: somebody else brings it, or it is to be fetched. */
@@ -121,6 +153,11 @@ static void begin_piece(struct load_piece *piece)
         end_piece(piece, &err);
         return;
     }
+    if (piece->load->bandwidth_bytes > 0 && !pace(piece)) {
+        (void)alx_fail(&err, ALX_CANCELLED, "nobody waits for it any more");
+        end_piece(piece, &err);
+        return;
+    }
     if (piece->facts.length_bytes <= INLINE_BYTES && bring_here(piece)) {
         return;
     }
@@ -143,7 +180,8 @@ static void begin_pieces(struct pool_job *job)
 {
     struct load *load = container_of(job, struct load, job);
 
-    load->room_until_ms = clock_mono_ms(clock_real()) + worker_room_wait_ms(load->worker);
+    load->began_ms = clock_mono_ms(clock_real());
+    load->room_until_ms = load->began_ms + worker_room_wait_ms(load->worker);
     atomic_store(&load->running, load->count + 1);
     for (size_t i = 0; i < load->count; i++) {
         load->pieces[i].load = load;

@@ -30,6 +30,7 @@ struct load {
     int64_t mount_id;
     struct load_piece *pieces; /* the caller's */
     size_t count;
+    uint64_t bandwidth_bytes; /* a second; 0: no limit */
     /* For a reader who is still to come. Then nothing is evicted or waited for: a piece for which there is no room to
      * spare is RESOURCE_EXHAUSTED. Else the files stay in the cache, whatever is read more often. */
     bool ahead;
@@ -42,6 +43,8 @@ struct load {
     /* Private. */
     struct pool_job job;
     uint64_t room_until_ms; /* monotonic: how long to wait for the evictor */
+    uint64_t began_ms;      /* monotonic */
+    uint64_t paced_bytes;   /* were asked of the store since */
     uint64_t coming_bytes;  /* of the pieces that were only begun */
     _Atomic size_t running; /* pieces, and the thread that begins them */
 };

@@ -120,6 +120,7 @@ void load_pieces_unary(void *service, struct rpc_call *call, struct rpc_bytes me
                                 .mount_id = request->mount_id,
                                 .pieces = pieces,
                                 .count = request->n_pieces,
+                                .bandwidth_bytes = request->bandwidth,
                                 .is_over = is_cancelled,
                                 .ended = count_piece,
                                 .done = answer};

@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+import time
 
 from conftest import Daemon, cache_file_of, flip_bit, free_ports, wait_until, web_json, worker_metric
 from wire import ROOT, Channel, job_master_pb2
@@ -193,6 +194,11 @@ def test_jobs_with_more_than_the_cache_holds(make_node):
     subprocess.run(["diff", "-r", node.ufs / "t", node.directory / "elsewhere" / "t"], check=True)
     assert (node.directory / "elsewhere" / "t" / "large").stat().st_mode & 0o777 == 0o640
     assert not (node.ufs / "copy").exists()
+
+    (node.ufs / "block").write_bytes(os.urandom(3 << 20))
+    began = time.monotonic()
+    node.alluxio("fs", "distributedLoad", "--bandwidth", "4MB", "/block")
+    assert time.monotonic() - began >= 0.5  # all but its first page waits
 
 
 def cached(node):

@@ -338,6 +338,7 @@ static void ask(struct load *load, struct load_batch *batch, struct load_worker 
         load->send_ms = (load->send_ms > now_ms ? load->send_ms : now_ms) +
                         batch->bytes * 1000 / load->bandwidth;
     }
+    batch->bandwidth = load->bandwidth;
     batch->worker_id = worker->id;
     batch->host = worker->host;
     batch->port = worker->port;
@@ -507,11 +508,8 @@ static unsigned asks_beside(unsigned running)
     return asks == 0 ? 1 : asks < LOAD_ASKS_MAX ? asks : LOAD_ASKS_MAX;
 }
 
-static uint64_t stop(struct load *load)
+static void cancel_asked(struct load *load)
 {
-    if (load->asked_count == 0) {
-        return LOAD_ENDED;
-    }
     list_for_each (node, &load->window) {
         struct load_batch *batch = container_of(node, struct load_batch, link);
 
@@ -519,7 +517,12 @@ static uint64_t stop(struct load *load)
             load->means.cancel(load->means.context, batch);
         }
     }
-    return IDLE_MS;
+}
+
+static uint64_t stop(struct load *load)
+{
+    cancel_asked(load);
+    return load->asked_count == 0 ? LOAD_ENDED : IDLE_MS;
 }
 
 uint64_t load_step(struct load *load)
@@ -536,6 +539,9 @@ uint64_t load_step(struct load *load)
     load->verify = load->job->message->plan->load->verify;
     pthread_mutex_unlock(&load->job->lock);
     if (bandwidth != load->bandwidth) {
+        if (load->bandwidth > 0) { /* workers keep the old one: they are asked again */
+            cancel_asked(load);
+        }
         load->bandwidth = bandwidth;
         load->send_ms = 0; /* what was sent by the old one may have been long to wait for */
     }

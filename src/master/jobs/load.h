@@ -31,7 +31,8 @@ struct load_batch {
     struct load_piece **pieces;
     size_t count;
     uint64_t bytes;
-    const char *host; /* of the worker; valid in ask() */
+    uint64_t bandwidth; /* bytes a second at which the worker is to read it; 0: no limit */
+    const char *host;   /* of the worker; valid in ask() */
     int32_t port;
     void *asking; /* the asker's own: freed when the answer is dealt with */
     /* The answer, if there was none. */

@@ -613,7 +613,8 @@ void load_batch_settle(struct load_batch *batch, uint64_t now_ms, struct load_ba
     size_t again_count;
 
     *out_rest = NULL;
-    batch->attempts++;
+    batch->attempts +=
+        batch->error.code != ALX_CANCELLED || batch->bandwidth == batch->load->bandwidth;
     if (batch->error.code != ALX_OK) {
         struct alx_error error = batch->error;
 

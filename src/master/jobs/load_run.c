@@ -96,7 +96,8 @@ static struct asking *pack(const struct load_batch *batch)
     struct asking *asking = NULL;
     size_t bytes;
 
-    wire.has_mount_id = true;
+    wire.has_mount_id = wire.has_bandwidth = true;
+    wire.bandwidth = batch->bandwidth;
     wire.mount_id = batch->mount_id;
     wire.pieces = list_of;
     for (size_t i = 0; pieces != NULL && list_of != NULL && i < batch->count; i++) {
@@ -128,6 +129,14 @@ static struct asking *pack(const struct load_batch *batch)
     return asking;
 }
 
+static uint32_t timeout_ms(const struct load_batch *batch)
+{
+    uint64_t ms = job_ask_timeout_ms(batch->bytes) +
+                  (batch->bandwidth == 0 ? 0 : batch->bytes * 1000 / batch->bandwidth);
+
+    return ms < UINT32_MAX ? (uint32_t)ms : UINT32_MAX - 1;
+}
+
 static void ask(void *context, struct load_batch *batch)
 {
     struct master *master = ((struct run *)context)->job->master;
@@ -150,7 +159,7 @@ static void ask(void *context, struct load_batch *batch)
         return;
     }
     asking->request.path = "/alluxd.worker.WorkerControl/LoadPieces";
-    asking->request.timeout_ms = job_ask_timeout_ms(batch->bytes);
+    asking->request.timeout_ms = timeout_ms(batch);
     asking->request.done = answered;
     rpc_channel_call(asking->channel->rpc, &asking->request);
 }
