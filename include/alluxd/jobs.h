@@ -16,6 +16,8 @@ struct alx_load_options {
     /* NULL-terminated, each may be NULL: the workers that may have it, or may not. */
     const char *const *hosts, *const *localities;
     const char *const *excluded_hosts, *const *excluded_localities;
+    /* Not 0: load nothing. What is not cached at this time, the end_ms of a job, or later, has failed. */
+    int64_t look_at_ms;
 };
 /* Have all files at and below @path loaded. Returns as soon as the job is safe from the loss of a master.
  * *out_new false: one of this user with the same copies and workers runs there already, and takes over the bandwidth
@@ -56,6 +58,7 @@ struct alx_job {
     const char *reason;                     /* why it FAILED; "" */
     const struct alx_job_failure *failures; /* the first hundred */
     size_t failure_count;
+    bool crowded; /* of a load: what other loads have brought may have been evicted for it */
 };
 /* NOT_FOUND: no such job. alx_job_free() frees the struct and everything in it. */
 ALX_MUST_USE enum alx_code alx_job_get(struct alx_fs *fs, int64_t id, struct alx_job **out_job,

@@ -40,6 +40,8 @@ struct command {
     /* Of the jobs that have ended: */
     uint64_t files, bytes, failed, unnamed; /* the last: failures that are not listed */
     bool trouble;                           /* one did not end well */
+    bool crowded;                           /* one may have evicted what others have loaded */
+    int64_t end_ms;                         /* of the last one */
     json_t *failures;                       /* --json */
 };
 
@@ -383,6 +385,8 @@ static void take_end(struct command *command, struct running *running)
 {
     const struct alx_job *job = running->job;
 
+    command->crowded |= job->crowded;
+    command->end_ms = job->end_ms > command->end_ms ? job->end_ms : command->end_ms;
     command->files += job->files;
     command->bytes += job->bytes;
     command->failed += job->files_failed;
@@ -461,6 +465,14 @@ static void run_all(struct command *command)
     } while (running > 0 || next < command->paths.count);
 }
 
+/* Each job has answered for its own path, at its own end. */
+static void look_at_all(struct command *command)
+{
+    command->options.look_at_ms = command->end_ms;
+    command->files = 0;
+    run_all(command);
+}
+
 static void conclude(const struct command *command)
 {
     const struct sums sums = {.files = command->files,
@@ -490,6 +502,9 @@ static int run_distributed_load(struct cli *cli, int argc, char **argv)
     if (parse(&command, argc, argv) && cli_fs(cli) != NULL) {
         command.failures = json_array();
         run_all(&command);
+        if (command.paths.count > 1 && command.crowded && !command.trouble) {
+            look_at_all(&command);
+        }
         if (!command.async) {
             conclude(&command);
         }

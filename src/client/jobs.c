@@ -38,6 +38,8 @@ enum alx_code alx_job_load(struct alx_fs *fs, const char *path,
     load.verify = options->verify;
     load.partial_listing = options->partial_listing;
     load.replication = options->replication;
+    load.has_look_at_ms = options->look_at_ms != 0;
+    load.look_at_ms = options->look_at_ms;
     load.hosts = list_of(options->hosts, &load.n_hosts);
     load.localities = list_of(options->localities, &load.n_localities);
     load.excluded_hosts = list_of(options->excluded_hosts, &load.n_excluded_hosts);
@@ -146,6 +148,7 @@ static enum alx_code take_job(const Alluxd__Jobs__Job *wire, struct answer *out,
         .reason = progress->reason,
         .failures = failures,
         .failure_count = progress->n_failures,
+        .crowded = progress->crowded,
     };
     return ALX_OK;
 }

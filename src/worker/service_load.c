@@ -7,6 +7,8 @@
 #include "worker/services.h"
 
 #define PIECES_MAX 10000u
+#define SPARE_PART                                                                                 \
+    4u /* of a request: store_has_spare() wants room for many times what it is given */
 
 /* Lies in the call's arena. */
 struct load_call {
@@ -14,6 +16,7 @@ struct load_call {
     struct rpc_call *call;
     pthread_mutex_t lock; /* of the answer, and of the arena while pieces run */
     Alluxd__Worker__LoadPiecesResponse reply;
+    uint64_t bytes; /* of all pieces */
     bool memory_short;
 };
 
@@ -54,11 +57,19 @@ static void count_piece(struct load *load, size_t index, const struct alx_error 
     }
 }
 
+/* Before and after: what is evicted may leave much room. */
+static void note_room(struct load_call *asked)
+{
+    asked->reply.has_crowded = true;
+    asked->reply.crowded |= !store_has_spare(asked->load.worker->store, asked->bytes / SPARE_PART);
+}
+
 static void answer(struct load *load, const struct alx_error *error)
 {
     struct load_call *asked = container_of(load, struct load_call, load);
 
     pthread_mutex_destroy(&asked->lock);
+    note_room(asked);
     if (error != NULL) {
         rpc_call_fail(asked->call, error);
     } else if (asked->memory_short) {
@@ -113,6 +124,7 @@ void load_pieces_unary(void *service, struct rpc_call *call, struct rpc_bytes me
     }
     for (size_t i = 0; i < request->n_pieces; i++) {
         pieces[i] = piece_of(request->pieces[i]);
+        asked->bytes += pieces[i].length_bytes;
     }
     asked->call = call;
     pthread_mutex_init(&asked->lock, NULL);
@@ -125,5 +137,6 @@ void load_pieces_unary(void *service, struct rpc_call *call, struct rpc_bytes me
                                 .ended = count_piece,
                                 .done = answer};
     metric_add(worker->metrics.cache_requests, 1);
+    note_room(asked);
     load_start(&asked->load);
 }

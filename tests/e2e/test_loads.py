@@ -200,6 +200,10 @@ def test_jobs_with_more_than_the_cache_holds(make_node):
     node.alluxio("fs", "distributedLoad", "--bandwidth", "4MB", "/block")
     assert time.monotonic() - began >= 0.5  # all but its first page waits
 
+    (node.directory / "index").write_text("/t/a/0\n/t/b/0\n")  # each of them fits
+    refused = node.alluxio("fs", "distributedLoad", "--index", str(node.directory / "index"), check=False)
+    assert refused.returncode == 1 and ("evicted again" in refused.stdout or "no space" in refused.stdout)
+
 
 def cached(node):
     return [line.split()[-1] for line in node.alluxio("fs", "ls", "-R", "/t").stdout.splitlines()

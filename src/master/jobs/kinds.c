@@ -34,6 +34,7 @@ static bool is_same_load(const Alluxd__Jobs__Plan *running, const Alluxd__Jobs__
 
     return (a->replication == 0 ? 1 : a->replication) ==
                (b->replication == 0 ? 1 : b->replication) &&
+           a->look_at_ms == b->look_at_ms &&
            same_names(a->hosts, a->n_hosts, b->hosts, b->n_hosts) &&
            same_names(a->localities, a->n_localities, b->localities, b->n_localities) &&
            same_names(a->excluded_hosts, a->n_excluded_hosts, b->excluded_hosts,

@@ -11,16 +11,17 @@
 #include "common/metrics/metrics.h"
 #include "master/jobs/load_internal.h"
 
-#define WINDOW_MAX 256u     /* batches */
-#define AWAIT_MS 30000u     /* for the first worker */
-#define AWAIT_REST_MS 5000u /* for one that may have it, where others are there */
-#define REPORTS_MS 2000u    /* for what workers have loaded */
-#define LOOK_AGAIN_MS 200u  /* at what is waited for */
+#define WINDOW_MAX 256u      /* batches */
+#define AWAIT_MS 30000u      /* for the first worker */
+#define AWAIT_REST_MS 5000u  /* for one that may have it, where others are there */
+#define REPORTS_MS 2000u     /* for what workers have loaded */
+#define REPORTS_MAX_MS 8000u /* for the last word on that; less than makes a worker silent */
+#define LOOK_AGAIN_MS 200u   /* at what is waited for */
 #define IDLE_MS 1000u
 #define REST_MS 10000u       /* of a worker that did not answer */
 #define STORE_PAUSE_MS 1000u /* before a directory is asked for again */
 #define STORE_TRIES 30u
-#define PASSES_MAX 6u /* through the tree; after each one but the first a worker was lost */
+#define PASSES_MAX 6u /* through the tree; anew when a worker was lost, or room is short */
 
 /* --- Life --- */
 
@@ -45,6 +46,7 @@ struct load *load_new(struct job *job, const struct load_means *means)
         load->phase_ms = clock_mono_ms(job->master->clock);
         load->pass = progress->state == ALLUXD__JOBS__STATE__VERIFYING;
         load->anew = load->pass > 0 && plan->verify;
+        load->look_at_ms = plan->look_at_ms;
         load->resumed = job->ran_ms > 0;
         /* Nobody knows which workers were lost while no master led. */
         load->doubtful = text_or_empty(progress->cursor)[0] != '\0';
@@ -119,6 +121,30 @@ static void begin_walk(struct load *load, enum load_phase phase, const char *cur
     move_to(load, phase);
 }
 
+/* All is looked at anew, and counted anew: by the next leader, too. */
+static void begin_verifying(struct load *load)
+{
+    struct job *job = load->job;
+    Alluxd__Jobs__Progress *progress = job->message->progress;
+
+    pthread_mutex_lock(&job->lock);
+    progress->state = ALLUXD__JOBS__STATE__VERIFYING;
+    progress->files = progress->files_failed = progress->bytes_failed = 0;
+    for (size_t i = 0; i < progress->n_failures; i++) {
+        alluxd__jobs__failure__free_unpacked(progress->failures[i], NULL);
+    }
+    progress->n_failures = 0;
+    job_set_text(&progress->cursor, "");
+    pthread_mutex_unlock(&job->lock);
+    load->failed_file = 0;
+    load->pass++;
+    load->crowded = false;
+    load->former_pass_bytes = load->pass_bytes;
+    load->pass_bytes = 0;
+    load->anew = load->look_at_ms == 0 && (load->verify || load->outdated);
+    move_to(load, LOAD_REPORTS);
+}
+
 static uint64_t await_workers(struct load *load, uint64_t now_ms)
 {
     Alluxd__Jobs__Progress *progress = load->job->message->progress;
@@ -143,7 +169,10 @@ static uint64_t await_workers(struct load *load, uint64_t now_ms)
     }
     say(load, "");
     load->workers.enough_ms = now_ms;
-    if (text_or_empty(progress->cursor)[0] != '\0' || plan->partial_listing || load->pass > 0) {
+    if (load->look_at_ms != 0) {
+        begin_verifying(load);
+    } else if (text_or_empty(progress->cursor)[0] != '\0' || plan->partial_listing ||
+               load->pass > 0) {
         begin_walk(load, LOAD_LOADS, text_or_empty(progress->cursor));
     } else {
         pthread_mutex_lock(&load->job->lock);
@@ -157,12 +186,9 @@ static uint64_t await_workers(struct load *load, uint64_t now_ms)
 /* Everything that may have the copies, however full it is now: what is cached gives way. */
 static void check_room(struct load *load)
 {
-    uint64_t capacity_bytes = 0;
+    uint64_t capacity_bytes = load->workers.capacity_bytes;
     char text[256];
 
-    for (size_t i = 0; i < load->workers.count; i++) {
-        capacity_bytes += load->workers.all[i].capacity_bytes;
-    }
     if (load->replication > load->workers.count) {
         (void)snprintf(text, sizeof(text),
                        "%u copies are wanted, and %zu workers are there that may have one",
@@ -243,6 +269,7 @@ static void add_done(struct load *load, const struct load_batch *batch)
     const struct load_done *done = &batch->done;
     bool known = done->part_of != 0 && load->failed_file == done->part_of;
 
+    load->pass_bytes += done->bytes;
     progress->bytes += done->bytes;
     progress->blocks += done->blocks;
     progress->bytes_failed += done->bytes_failed;
@@ -302,6 +329,16 @@ static void settle(struct load *load, struct load_batch *batch, uint64_t now_ms)
     }
 }
 
+static void note_crowded(struct load *load)
+{
+    Alluxd__Jobs__Progress *progress = load->job->message->progress;
+
+    load->crowded = true;
+    pthread_mutex_lock(&load->job->lock);
+    progress->has_crowded = progress->crowded = true;
+    pthread_mutex_unlock(&load->job->lock);
+}
+
 static void take_answers(struct load *load, uint64_t now_ms)
 {
     struct list_node answers, *node;
@@ -326,6 +363,9 @@ static void take_answers(struct load *load, uint64_t now_ms)
             worker->rests_until_ms = now_ms + REST_MS;
             worker->failed_ms = now_ms;
             load->doubtful |= !load_workers_is_silent(&load->workers, worker->id);
+        }
+        if (batch->crowded) {
+            note_crowded(load);
         }
         settle(load, batch, now_ms);
     }
@@ -422,33 +462,36 @@ static bool add_batch(struct load *load, struct alx_error *err)
     return err->code == ALX_OK;
 }
 
-/* All is looked at anew, and counted anew: by the next leader, too. */
-static void begin_verifying(struct load *load)
+/* Could it end well, with less in the cache than it says? One block has not given way to itself. */
+static bool may_have_evicted(const struct load *load)
 {
-    struct job *job = load->job;
-    Alluxd__Jobs__Progress *progress = job->message->progress;
+    const Alluxd__Jobs__Progress *progress = load->job->message->progress;
 
-    pthread_mutex_lock(&job->lock);
-    progress->state = ALLUXD__JOBS__STATE__VERIFYING;
-    progress->files = progress->files_failed = progress->bytes_failed = 0;
-    for (size_t i = 0; i < progress->n_failures; i++) {
-        alluxd__jobs__failure__free_unpacked(progress->failures[i], NULL);
-    }
-    progress->n_failures = 0;
-    job_set_text(&progress->cursor, "");
-    pthread_mutex_unlock(&job->lock);
-    load->failed_file = 0;
-    load->pass++;
-    load->anew = load->verify || load->outdated;
-    move_to(load, LOAD_REPORTS);
+    return load->crowded && progress->files_failed == 0 &&
+           (progress->files > 1 || progress->blocks > 1);
+}
+
+/* What was cached of the tree long before may give way to the rest of it. Then each pass has less to load than the one
+ * before; where there is no room for all, it has not. */
+static bool gains_ground(const struct load *load)
+{
+    return load->pass + 2 < PASSES_MAX &&
+           (load->pass == 0 ? load->pass_bytes <= load->workers.capacity_bytes
+                            : load->pass_bytes < load->former_pass_bytes);
 }
 
 /* All that the walk has met is dealt with. */
 static void end_pass(struct load *load, uint64_t now_ms)
 {
+    bool evicted = may_have_evicted(load), again;
+
     load_workers_look(load, now_ms, 0);
-    if (!load->doubtful && (load->anew || !(load->verify || load->outdated))) {
+    again = load->doubtful || (!load->anew && (load->verify || load->outdated));
+    if (load->look_at_ms != 0 || (!again && !evicted)) {
         conclude(load, NULL);
+    } else if (!again && !gains_ground(load)) {
+        load->look_at_ms = clock_wall_ms(load->job->master->clock);
+        begin_verifying(load);
     } else if (load->pass + 1 < PASSES_MAX) {
         begin_verifying(load);
     } else {
@@ -486,11 +529,24 @@ static uint64_t load_on(struct load *load, uint64_t now_ms)
     return next_ms > now_ms ? next_ms - now_ms : 0;
 }
 
+/* Have all workers told what they had at load->look_at_ms, or had the time for that? */
+static bool is_reported(const struct load *load, uint64_t now_ms)
+{
+    const struct master *master = load->job->master;
+    int64_t ago_ms = clock_wall_ms(master->clock) - load->look_at_ms;
+
+    return ago_ms >= REPORTS_MAX_MS || now_ms >= load->phase_ms + REPORTS_MAX_MS ||
+           (ago_ms >= 0 && block_master_heard_ago_ms(master->blocks) <= (uint64_t)ago_ms);
+}
+
 /* Workers tell each second what they have by now, and that they live. Whatever is not known yet is asked for once
  * more, and is there. */
 static uint64_t await_reports(struct load *load, uint64_t now_ms)
 {
-    if (now_ms < load->phase_ms + REPORTS_MS) {
+    if (load->look_at_ms != 0 && !is_reported(load, now_ms)) {
+        return LOOK_AGAIN_MS;
+    }
+    if (load->look_at_ms == 0 && now_ms < load->phase_ms + REPORTS_MS) {
         return load->phase_ms + REPORTS_MS - now_ms;
     }
     load_workers_look(load, now_ms, 0);

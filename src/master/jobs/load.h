@@ -3,6 +3,9 @@
  *
  *   wait for the workers -> count what there is to do (unless partial_listing) -> load -> (verify: once more)
  *
+ * Where room was short it goes through the tree again, as long as ever less is missing. Else a last pass only looks:
+ * what is not cached then has failed.
+ *
  * What is under way lies in a window of batches, in the order of the walk. The progress counts them in that order.
  * So its cursor and its figures always fit together, and whoever goes on from there does nothing twice. Memory is
  * bounded by the window, however many files there are.
@@ -35,6 +38,7 @@ struct load_batch {
     const char *host;   /* of the worker; valid in ask() */
     int32_t port;
     void *asking; /* the asker's own: freed when the answer is dealt with */
+    bool crowded; /* set with the answer: the worker is short of room */
     /* The answer, if there was none. */
     struct alx_error error;
     /* Private to load.c. */

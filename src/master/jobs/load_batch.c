@@ -14,6 +14,7 @@
 #define BATCH_BYTES                                                                                \
     (64u << 20) /* then it is full; a larger file comes in pieces of about that size */
 #define BATCH_BYTES_MIN (1u << 20)
+#define CACHE_PART 8u    /* of the smallest cache: a batch is full then, too */
 #define LOOKED_MAX 2000u /* names, at a time and under one lock */
 #define ATTEMPTS_MAX 6u
 #define DELAY_MS 500u /* before the second attempt, doubled for each further one */
@@ -190,14 +191,15 @@ static unsigned look_for_copies(struct filling *filling, const struct inode_view
     return 0;
 }
 
-/* Less where the bandwidth is limited, so that it flows evenly. */
+/* Less where the bandwidth is limited, so that it flows evenly, and where caches are small, so that they fill evenly. */
 static uint64_t bytes_at_a_time(const struct load *load)
 {
-    uint64_t bandwidth = load->bandwidth;
+    uint64_t bytes = load->workers.capacity_min_bytes / CACHE_PART;
 
-    return bandwidth == 0 || bandwidth >= BATCH_BYTES ? BATCH_BYTES
-           : bandwidth < BATCH_BYTES_MIN              ? BATCH_BYTES_MIN
-                                                      : bandwidth;
+    if (load->bandwidth > 0 && load->bandwidth < bytes) {
+        bytes = load->bandwidth;
+    }
+    return bytes > BATCH_BYTES ? BATCH_BYTES : bytes < BATCH_BYTES_MIN ? BATCH_BYTES_MIN : bytes;
 }
 
 static bool is_full(const struct load_batch *batch)
@@ -338,6 +340,13 @@ static bool see_to_load(void *context, const struct inode_view *file, const char
                          : "it is not in its store yet, from where further copies come",
                      file->length_bytes);
         return true;
+    }
+    if (copies > 0 && load->look_at_ms != 0) {
+        note_failure(batch, path,
+                     "it was loaded, and evicted again: the workers have no room for all",
+                     file->length_bytes);
+        part.last = true; /* its other pieces are of no interest */
+        return pass(load, file, &part);
     }
     if (copies > 0 && !fits(batch, mount->id, copies, &holders)) {
         return false;

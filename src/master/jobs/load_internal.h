@@ -41,7 +41,8 @@ struct load_workers {
     /* Live ones, of any kind, of which nothing is heard. They may be dead, so what they have does not count. */
     int64_t *silent;
     size_t silent_count;
-    uint64_t losses;    /* of all workers, see struct block_totals */
+    uint64_t capacity_bytes, capacity_min_bytes; /* of all together, of the smallest */
+    uint64_t losses;                             /* of all workers, see struct block_totals */
     uint64_t enough_ms; /* when there were last as many as copies are wanted */
     bool others;        /* there are live ones that may not get it */
     uint64_t seen_ms;   /* monotonic; 0: never */
@@ -64,6 +65,10 @@ struct load {
     bool outdated;      /* the store has another content of a file than the namespace */
     bool waits;         /* the job's reason says for what */
     bool doubtful;      /* since this pass began a worker may have lost what it had */
+    bool crowded;       /* in this pass a worker may have evicted some of it */
+    int64_t
+        look_at_ms; /* wall clock; not 0: nothing is loaded, and what is missing by then has failed */
+    uint64_t pass_bytes, former_pass_bytes; /* that were loaded */
     struct load_walk walk;
     struct load_workers workers;
     struct list_node window; /* of struct load_batch */
@@ -87,8 +92,8 @@ struct load {
 #define LOAD_LOOK_MS 1000u
 /* Look which workers there are, if that was @age_ms ago. */
 void load_workers_look(struct load *load, uint64_t now_ms, uint64_t age_ms);
-/* Who gets it: the one that works on the fewest batches, then the one with the most room. NULL: nobody now.
- * *out_possible: somebody could, later. */
+/* Who gets it: one that need not evict for it, then the one that works on the fewest batches, then the one with the
+ * most room. NULL: nobody now. *out_possible: somebody could, later. */
 struct load_worker *load_workers_choose(struct load *load, const struct load_batch *batch,
                                         uint64_t now_ms, bool *out_possible);
 struct load_worker *load_workers_find(struct load *load, int64_t id);

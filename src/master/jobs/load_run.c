@@ -57,6 +57,7 @@ static enum alx_code take_reply(struct load_batch *batch, struct rpc_bytes reply
     enum alx_code code =
         response == NULL ? alx_fail(err, ALX_INTERNAL, "LoadPiecesResponse: malformed") : ALX_OK;
 
+    batch->crowded = code == ALX_OK && response->crowded;
     for (size_t i = 0; code == ALX_OK && i < response->n_failures; i++) {
         const Alluxd__Worker__PieceFailure *failure = response->failures[i];
 

@@ -91,6 +91,20 @@ static void find_silent(struct load *load, Alluxio__Grpc__Block__WorkerInfo *con
     workers->silent_count = found;
 }
 
+static void sum_up(struct load_workers *workers)
+{
+    workers->capacity_bytes = 0;
+    workers->capacity_min_bytes = UINT64_MAX;
+    for (size_t i = 0; i < workers->count; i++) {
+        uint64_t bytes = workers->all[i].capacity_bytes;
+
+        workers->capacity_bytes += bytes;
+        if (bytes < workers->capacity_min_bytes) {
+            workers->capacity_min_bytes = bytes;
+        }
+    }
+}
+
 static void take(struct load *load, Alluxio__Grpc__Block__WorkerInfo *const *infos, size_t count,
                  uint64_t now_ms)
 {
@@ -122,6 +136,7 @@ static void take(struct load *load, Alluxio__Grpc__Block__WorkerInfo *const *inf
     load->workers.all = all;
     load->workers.count = taken;
     load->workers.others = taken < count;
+    sum_up(&load->workers);
     list_for_each (node, &load->window) {
         const struct load_batch *batch = container_of(node, struct load_batch, link);
         struct load_worker *worker =
@@ -181,8 +196,12 @@ static bool has_it(const struct load_batch *batch, int64_t id)
     return false;
 }
 
-static bool is_better(const struct load_worker *worker, const struct load_worker *than)
+static bool is_better(const struct load_worker *worker, const struct load_worker *than,
+                      uint64_t bytes)
 {
+    if (than != NULL && (worker->free_bytes >= bytes) != (than->free_bytes >= bytes)) {
+        return worker->free_bytes >= bytes;
+    }
     return than == NULL || worker->asked < than->asked ||
            (worker->asked == than->asked && worker->free_bytes > than->free_bytes);
 }
@@ -205,7 +224,7 @@ struct load_worker *load_workers_choose(struct load *load, const struct load_bat
         }
         *out_possible = true;
         others |= !doubtful;
-        if (worker->asked < load->asks_max && is_better(worker, *among)) {
+        if (worker->asked < load->asks_max && is_better(worker, *among, batch->bytes)) {
             *among = worker;
         }
     }

@@ -25,16 +25,18 @@ struct world {
     const char *down;     /* this host answers nobody */
     const char *missing;  /* a file of this name is not in the store */
     const char *changed;  /* the namespace does not know what the store has by this name now */
+    const char *evicted;  /* room is short, and a file of this name does not stay */
     const char *unlisted; /* a directory that the store does not list, and why */
     enum alx_code unlisted_code;
-    bool holds_back; /* batches are answered when they are cancelled */
+    int64_t beating_id; /* of a worker that sends heartbeats; 0: none does */
+    bool holds_back;    /* batches are answered when they are cancelled */
     struct load_batch *held[64];
     unsigned held_count;
 };
 
 /* --- Workers --- */
 
-static void add_worker(struct world *world, const char *host, int64_t capacity_bytes)
+static int64_t add_worker(struct world *world, const char *host, int64_t capacity_bytes)
 {
     Alluxio__Grpc__WorkerNetAddress address = ALLUXIO__GRPC__WORKER_NET_ADDRESS__INIT;
     Alluxio__Grpc__Block__RegisterWorkerPRequest request =
@@ -61,6 +63,21 @@ static void add_worker(struct world *world, const char *host, int64_t capacity_b
     assert_int_equal(
         block_master_register_begin(world->master.blocks, &request, &registration, NULL), ALX_OK);
     assert_int_equal(block_registration_finish(registration, NULL), ALX_OK);
+    return id;
+}
+
+static void beat(struct world *world)
+{
+    Alluxio__Grpc__Block__BlockHeartbeatPRequest request =
+        ALLUXIO__GRPC__BLOCK__BLOCK_HEARTBEAT_PREQUEST__INIT;
+    struct arena *arena = arena_new(MIB);
+    Alluxio__Grpc__Command *command;
+
+    request.has_workerid = true;
+    request.workerid = world->beating_id;
+    assert_int_equal(block_master_heartbeat(world->master.blocks, &request, arena, &command, NULL),
+                     ALX_OK);
+    arena_free(arena);
 }
 
 static void note_cached(struct world *world, int64_t worker_id, const struct load_piece *piece)
@@ -110,10 +127,11 @@ static void answer(struct world *world, struct load_batch *batch)
         } else if (world->changed != NULL && strcmp(path_name(piece->path), world->changed) == 0) {
             (void)alx_fail(&err, ALX_ABORTED, "it changed there");
             load_piece_failed(batch, i, &err);
-        } else {
+        } else if (world->evicted == NULL || strcmp(path_name(piece->path), world->evicted) != 0) {
             note_cached(world, batch->worker_id, piece);
         }
     }
+    batch->crowded = world->evicted != NULL;
     load_answered(batch, NULL);
 }
 
@@ -275,6 +293,9 @@ static bool step(struct world *world)
 
     if (wait_ms != LOAD_ENDED && !world->job.news) {
         sim_clock_advance_ms(&world->clock, wait_ms);
+    }
+    if (world->beating_id != 0) {
+        beat(world);
     }
     world->job.news = false;
     return wait_ms != LOAD_ENDED;
@@ -735,6 +756,46 @@ static void a_load_that_does_not_fit_says_so_before_it_begins(void **state)
     assert_int_equal(world->batches, 0);
 }
 
+static void what_does_not_stay_in_the_cache_has_failed(void **state)
+{
+    struct world *world = *state;
+    Alluxd__Jobs__Load options = ALLUXD__JOBS__LOAD__INIT;
+    const Alluxd__Jobs__Progress *progress;
+
+    add_tree(world, 2, 10);
+    for (int verify = 0; verify < 2; verify++) {
+        world->beating_id = add_worker(world, "a", MIB);
+        world->evicted = "f007";
+        world->pieces = 0;
+        options.verify = verify;
+        plan_load(world, "/t", &options);
+        progress = run_to_the_end(world);
+        assert_state(progress, FAILED);
+        assert_int_equal(progress->files, 18);
+        assert_int_equal(progress->files_failed, 2);
+        assert_non_null(strstr(progress->failures[0]->reason, "evicted again"));
+        assert_int_equal(world->pieces, 20 + 2 + 2);
+        end_load(world);
+    }
+    add_worker(world, "a", MIB);
+    world->evicted = "another's";
+    plan_load(world, "/t", NULL);
+    assert_state(run_to_the_end(world), SUCCEEDED);
+}
+
+static void small_caches_get_their_shares(void **state)
+{
+    struct world *world = *state;
+
+    (void)add_file(world, INODE_ROOT_ID, "a", 40 * MIB);
+    (void)add_file(world, INODE_ROOT_ID, "b", 40 * MIB);
+    add_worker(world, "a", MIB * 64);
+    add_worker(world, "b", MIB * 64);
+    plan_load(world, "/", NULL);
+    assert_state(run_to_the_end(world), SUCCEEDED);
+    assert_int_equal(count_at(world, "a"), 1);
+}
+
 static void a_large_file_comes_in_pieces_and_counts_once(void **state)
 {
     struct world *world = *state;
@@ -1000,6 +1061,8 @@ int main(void)
         TEST(the_bandwidth_is_kept),
         TEST(a_new_bandwidth_holds_at_once),
         TEST(a_load_that_does_not_fit_says_so_before_it_begins),
+        TEST(what_does_not_stay_in_the_cache_has_failed),
+        TEST(small_caches_get_their_shares),
         TEST(a_large_file_comes_in_pieces_and_counts_once),
         TEST(a_failure_before_a_large_file_is_not_its_own),
         TEST(files_that_nobody_loads_are_passed_in_portions),
