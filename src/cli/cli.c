@@ -16,6 +16,8 @@
 #include "common/base/path.h"
 
 #define PROGRESS_INTERVAL_MS 200
+#define AWAY_MS 120000u /* so long a cluster may be without a leader */
+#define AWAY_PAUSE_US 50000u
 #define THREADS_MAX 256
 
 enum alx_code cli_configure(struct cli *cli, const struct conf_args *args, struct alx_error *err)
@@ -400,6 +402,22 @@ void cli_progress(const char *format, ...)
     (void)vfprintf(stderr, format, args);
     va_end(args);
     (void)fflush(stderr); /* a lost progress line is no loss */
+}
+
+bool cli_tries_on(const struct alx_error *err, uint64_t *since_ms)
+{
+    uint64_t now_ms = clock_mono_ms(clock_real());
+
+    if (err->code != ALX_UNAVAILABLE || (*since_ms != 0 && now_ms >= *since_ms + AWAY_MS)) {
+        return false;
+    }
+    if (*since_ms == 0) {
+        *since_ms = now_ms;
+        cli_progress_clear();
+        (void)fprintf(stderr, "%s; trying on for %u s\n", err->message, AWAY_MS / 1000);
+    }
+    (void)usleep(AWAY_PAUSE_US); /* a signal only makes it shorter */
+    return true;
 }
 
 void cli_progress_clear(void)

@@ -184,6 +184,10 @@ void cli_record_end(struct cli_record *record);
 void cli_progress(const char *format, ...) ALX_PRINTF(1, 2);
 void cli_progress_clear(void);
 
+/* A command that waits for a job outlasts the change of a leader. True, after a pause: the call that has failed with
+ * @err is to be repeated. *since_ms: 0, or since when calls fail; the caller clears it when one succeeds. */
+bool cli_tries_on(const struct alx_error *err, uint64_t *since_ms);
+
 /* Print "BlockInfo{...}", without the end of the line. */
 void cli_print_block(const struct alx_block *block);
 /* Print a mount table as `fs mount` and `fsadmin report ufs`. */

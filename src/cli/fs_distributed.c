@@ -16,7 +16,6 @@
 
 #define SOME_FAILED 1
 #define AT_ONCE 8u      /* jobs, where a file names many paths */
-#define AWAY_MS 120000u /* so long a cluster may be without a leader */
 #define PAUSE_MIN_MS 5u /* between two questions */
 #define PAUSE_MAX_MS 500u
 #define JSON_PAUSE_MS 1000u
@@ -37,6 +36,7 @@ struct command {
     struct names paths;
     struct alx_load_options options;
     bool index, async, json;
+    uint64_t away_ms; /* see cli_tries_on() */
     /* Of the jobs that have ended: */
     uint64_t files, bytes, failed, unnamed; /* the last: failures that are not listed */
     bool trouble;                           /* one did not end well */
@@ -48,7 +48,6 @@ struct command {
 struct running {
     int64_t id; /* 0: free */
     const char *path;
-    uint64_t heard_ms;
     struct alx_job *job; /* as it was last; NULL: not asked yet */
 };
 
@@ -360,10 +359,13 @@ static void tell_failure(struct command *command, const char *path, const char *
 static bool submit(struct command *command, const char *path, struct running *running)
 {
     struct alx_error err;
+    enum alx_code code;
     bool is_new;
 
-    if (alx_job_load(command->cli->fs, path, &command->options, &running->id, &is_new, &err) !=
-        ALX_OK) {
+    do {
+        code = alx_job_load(command->cli->fs, path, &command->options, &running->id, &is_new, &err);
+    } while (code != ALX_OK && cli_tries_on(&err, &command->away_ms));
+    if (code != ALX_OK) {
         running->id = 0;
         command->trouble = true;
         command->failed++;
@@ -371,7 +373,7 @@ static bool submit(struct command *command, const char *path, struct running *ru
         return false;
     }
     running->path = path;
-    running->heard_ms = clock_mono_ms(clock_real());
+    command->away_ms = 0;
     if (command->async && command->json) {
         cli_write_json(stdout, json_pack("{s:o, s:I}", "path", cli_text_json(path), "id",
                                          (json_int_t)running->id));
@@ -406,19 +408,18 @@ static void take_end(struct command *command, struct running *running)
 /* Does it still run? */
 static bool look(struct command *command, struct running *running)
 {
-    uint64_t now_ms = clock_mono_ms(clock_real());
     struct alx_job *job;
     struct alx_error err;
 
     if (alx_job_get(command->cli->fs, running->id, &job, &err) == ALX_OK) {
         alx_job_free(running->job);
         running->job = job;
-        running->heard_ms = now_ms;
+        command->away_ms = 0;
         if (job->state == ALX_JOB_RUNNING || job->state == ALX_JOB_VERIFYING) {
             return true;
         }
         take_end(command, running);
-    } else if (err.code == ALX_UNAVAILABLE && now_ms < running->heard_ms + AWAY_MS) {
+    } else if (cli_tries_on(&err, &command->away_ms)) {
         return true; /* another master goes on with it */
     } else {
         command->trouble = true;

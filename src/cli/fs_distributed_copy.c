@@ -8,11 +8,9 @@
 
 #include "alluxd/jobs.h"
 #include "cli/cli.h"
-#include "common/base/clock.h"
 #include "common/base/path.h"
 
 #define SOME_FAILED 1
-#define AWAY_MS 120000u /* so long a cluster may be without a leader */
 #define PAUSE_US 50000u
 #define LISTED_MAX 10000u /* files; an answer has all their paths */
 
@@ -61,7 +59,7 @@ static bool parse(struct copy *copy, int argc, char **argv)
 /* Until it has ended. NULL, after saying it: nobody knows. */
 static struct alx_job *await_end(struct copy *copy, int64_t id)
 {
-    uint64_t heard_ms = clock_mono_ms(clock_real());
+    uint64_t away_ms = 0;
     struct alx_error err;
 
     for (;;) {
@@ -74,11 +72,11 @@ static struct alx_job *await_end(struct copy *copy, int64_t id)
             return job;
         }
         if (code == ALX_OK) {
-            heard_ms = clock_mono_ms(clock_real());
+            away_ms = 0;
             cli_progress("%" PRIu64 " files, %s copied%s%s", job->files,
                          cli_size((int64_t)job->bytes, size), job->reason[0] == '\0' ? "" : "; it ",
                          job->reason);
-        } else if (code != ALX_UNAVAILABLE || clock_mono_ms(clock_real()) > heard_ms + AWAY_MS) {
+        } else if (!cli_tries_on(&err, &away_ms)) {
             (void)cli_fail(&err);
             return NULL;
         } /* else another master goes on with it */
@@ -131,12 +129,16 @@ static int copy_all(struct copy *copy)
     struct alx_fs *fs = copy->cli->fs;
     struct alx_job *job;
     struct alx_error err;
+    uint64_t away_ms = 0;
     int64_t id;
     int code;
 
-    if ((copy->move ? alx_job_move(fs, copy->from, copy->to, &id, &err)
-                    : alx_job_copy(fs, copy->from, copy->to, !copy->keep, &id, &err)) != ALX_OK) {
-        return cli_fail(&err);
+    while ((copy->move
+                ? alx_job_move(fs, copy->from, copy->to, &id, &err)
+                : alx_job_copy(fs, copy->from, copy->to, !copy->keep, &id, &err)) != ALX_OK) {
+        if (!cli_tries_on(&err, &away_ms)) {
+            return cli_fail(&err);
+        }
     }
     printf("Submitted successfully, jobControlId = %" PRId64 "\n", id);
     if (copy->async) {
@@ -183,14 +185,17 @@ static int run_move(struct cli *cli, int argc, char **argv)
 {
     struct copy copy = {.cli = cli, .move = true};
     int64_t from_id = 0, to_id = 0;
+    uint64_t away_ms = 0;
     struct alx_error err;
 
     if (!parse(&copy, argc, argv)) {
         return CLI_FAILED;
     }
-    if (mount_of(cli->fs, copy.from, &from_id, &err) != ALX_OK ||
-        mount_of(cli->fs, copy.to, &to_id, &err) != ALX_OK) {
-        return cli_fail(&err);
+    while (mount_of(cli->fs, copy.from, &from_id, &err) != ALX_OK ||
+           mount_of(cli->fs, copy.to, &to_id, &err) != ALX_OK) {
+        if (!cli_tries_on(&err, &away_ms)) {
+            return cli_fail(&err);
+        }
     }
     if (from_id != to_id) {
         return copy_all(&copy);

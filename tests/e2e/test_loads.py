@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+import threading
 import time
 
 from conftest import Daemon, cache_file_of, flip_bit, free_ports, wait_until, web_json, worker_metric
@@ -45,7 +46,12 @@ def copy_under_a_dying_master(node):
     assert "Submitted successfully" in node.alluxio("fs", "distributedCp", "--overwrite", "false", "--async",
                                                     "/t", "/copy").stdout
     node.master.kill()
-    node.start_master()
+    later = threading.Timer(0.3, node.start_master)
+    later.start()
+    waited = node.alluxio("-Dalluxio.user.rpc.retry.max.duration=100ms", "fs", "distributedCp", "/nothing", "/x",
+                          check=False)
+    later.join()
+    assert "does not exist" in waited.stdout  # so says the next master
     wait_until(lambda: "RUNNING" not in node.alluxio("job", "ls").stdout, "the next master ends it")
     assert "COMPLETED" in next(line for line in node.alluxio("job", "ls").stdout.splitlines() if "Migrate" in line)
     subprocess.run(["diff", "-r", "--no-dereference", node.ufs / "t", node.ufs / "copy"], check=True)  # all is persisted
