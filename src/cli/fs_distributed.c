@@ -36,7 +36,8 @@ struct command {
     struct names paths;
     struct alx_load_options options;
     bool index, async, json;
-    uint64_t away_ms; /* see cli_tries_on() */
+    uint64_t began_ms; /* monotonic */
+    uint64_t away_ms;  /* see cli_tries_on() */
     /* Of the jobs that have ended: */
     uint64_t files, bytes, failed, unnamed; /* the last: failures that are not listed */
     bool trouble;                           /* one did not end well */
@@ -480,7 +481,8 @@ static void conclude(const struct command *command)
                               .files_total = command->files + command->failed,
                               .bytes = command->bytes,
                               .bytes_total = command->bytes,
-                              .failed = command->failed};
+                              .failed = command->failed,
+                              .run_ms = clock_mono_ms(clock_real()) - command->began_ms};
     char size[32];
 
     cli_progress_clear();
@@ -497,7 +499,8 @@ static void conclude(const struct command *command)
 
 static int run_distributed_load(struct cli *cli, int argc, char **argv)
 {
-    struct command command = {.cli = cli, .json = cli_json()};
+    struct command command = {
+        .cli = cli, .json = cli_json(), .began_ms = clock_mono_ms(clock_real())};
     int code = CLI_FAILED;
 
     if (parse(&command, argc, argv) && cli_fs(cli) != NULL) {

@@ -6,6 +6,8 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include <jansson.h>
+
 #include "alluxd/jobs.h"
 #include "cli/cli.h"
 #include "common/base/path.h"
@@ -93,8 +95,26 @@ static void print_copied(void *context, const char *path, bool failed)
     }
 }
 
-/* The exit code. */
-static int report(struct copy *copy, const struct alx_job *job)
+/* As the last line of distributedLoad. */
+static void report_json(const struct alx_job *job)
+{
+    json_t *failures = json_array();
+
+    for (size_t i = 0; i < job->failure_count; i++) {
+        (void)json_array_append_new(
+            failures, json_pack("{s:o, s:o}", "path", cli_text_json(job->failures[i].path),
+                                "reason", cli_text_json(job->failures[i].reason)));
+    }
+    cli_write_json(stdout, json_pack("{s:s, s:I, s:I, s:I, s:o}", "state",
+                                     job->state == ALX_JOB_SUCCEEDED ? "SUCCEEDED"
+                                     : job->state == ALX_JOB_STOPPED ? "STOPPED"
+                                                                     : "FAILED",
+                                     "files", (json_int_t)job->files, "filesFailed",
+                                     (json_int_t)job->files_failed, "bytes", (json_int_t)job->bytes,
+                                     "failures", failures));
+}
+
+static void report(struct copy *copy, const struct alx_job *job)
 {
     struct alx_error err;
 
@@ -121,7 +141,6 @@ static int report(struct copy *copy, const struct alx_job *job)
     if (job->state == ALX_JOB_STOPPED) {
         printf("It was stopped\n");
     }
-    return job->state == ALX_JOB_SUCCEEDED ? 0 : SOME_FAILED;
 }
 
 static int copy_all(struct copy *copy)
@@ -140,13 +159,26 @@ static int copy_all(struct copy *copy)
             return cli_fail(&err);
         }
     }
-    printf("Submitted successfully, jobControlId = %" PRId64 "\n", id);
+    if (cli_json()) {
+        cli_write_json(stdout, json_pack("{s:o, s:I}", "path", cli_text_json(copy->from), "id",
+                                         (json_int_t)id));
+    } else {
+        printf("Submitted successfully, jobControlId = %" PRId64 "\n", id);
+    }
     if (copy->async) {
         return 0;
     }
     (void)fflush(stdout); /* whoever waits may want the number */
     job = await_end(copy, id);
-    code = job == NULL ? CLI_FAILED : report(copy, job);
+    if (job == NULL) {
+        return CLI_FAILED;
+    }
+    if (cli_json()) {
+        report_json(job);
+    } else {
+        report(copy, job);
+    }
+    code = job->state == ALX_JOB_SUCCEEDED ? 0 : SOME_FAILED;
     alx_job_free(job);
     return code;
 }
@@ -203,18 +235,24 @@ static int run_move(struct cli *cli, int argc, char **argv)
     if (alx_fs_rename(cli->fs, copy.from, copy.to, ALX_RENAME_NEW, &err) != ALX_OK) {
         return cli_fail(&err);
     }
-    printf("Renamed %s to %s\n", copy.from, copy.to);
+    if (cli_json()) {
+        cli_write_json(stdout, json_pack("{s:s, s:b, s:[]}", "state", "SUCCEEDED", "renamed", true,
+                                         "failures"));
+    } else {
+        printf("Renamed %s to %s\n", copy.from, copy.to);
+    }
     return 0;
 }
 
 const struct cli_command fs_distributed_copy_commands[] = {
     {"distributedCp",
      "distributedCp [--overwrite true|false] [--async|--wait true|false] [--active-jobs <n>] "
-     "[--batch-size <n>] <path> "
+     "[--batch-size <n>] [--json] <path> "
      "<path>",
-     "Has the workers copy a file or a tree, and waits. The last two options have no effect here.",
+     "Has the workers copy a file or a tree, and waits. --active-jobs and --batch-size have no "
+     "effect here.",
      run_copy},
-    {"distributedMv", "distributedMv <path> <path>",
+    {"distributedMv", "distributedMv [--json] <path> <path>",
      "Moves a file or a tree, between mounts by copying it.", run_move},
     {NULL, NULL, NULL, NULL},
 };

@@ -171,6 +171,7 @@ def test_a_load_goes_on_when_the_master_is_killed_and_names_what_failed(make_nod
                             str(node.directory / "index")).stdout
         last = json.loads(both.splitlines()[-1])
         assert (last["state"], last["files"], last["failures"]) == ("SUCCEEDED", FILES, [])
+        assert last["bytesPerSecond"] > 0
         wait_until(lambda: node.alluxio("fs", "location", "/t/b/007").stdout.count(node.host.address) == 2,
                    "two workers have it")
         refused = node.alluxio("fs", "distributedLoad", "--replication", "16", "/t/a", check=False)
@@ -196,7 +197,8 @@ def test_jobs_with_more_than_the_cache_holds(make_node):
     (node.directory / "elsewhere").mkdir()
     node.alluxio("fs", "mount", "/elsewhere", str(node.directory / "elsewhere"))
     node.alluxio("fs", "distributedCp", "/t", "/copy")
-    node.alluxio("fs", "distributedMv", "/copy", "/elsewhere/t")
+    last = json.loads(node.alluxio("fs", "distributedMv", "--json", "/copy", "/elsewhere/t").stdout.splitlines()[-1])
+    assert last == {"state": "SUCCEEDED", "files": 3, "filesFailed": 0, "bytes": 24 << 20, "failures": []}
     subprocess.run(["diff", "-r", node.ufs / "t", node.directory / "elsewhere" / "t"], check=True)
     assert (node.directory / "elsewhere" / "t" / "large").stat().st_mode & 0o777 == 0o640
     assert not (node.ufs / "copy").exists()
