@@ -435,18 +435,25 @@ static bool fits_one_worker(const struct writer *writer, enum alx_code code)
            code != ALX_INVALID_ARGUMENT /* an older worker */;
 }
 
-/* What Alluxio's call to complete a file has no fields for. */
+/* What Alluxio's call to complete a file has no fields for. Others may have moved the file since it was begun. */
 static void set_times(struct writer *writer, const struct writer_times *times)
 {
+    const struct alx_status *begun = writer->status;
     struct alx_attributes attributes = ALX_ATTRIBUTES_NONE;
+    struct alx_status *found = NULL;
     struct alx_error error;
 
+    if (times->modification_ns == ALX_TIME_LEAVE && times->access_ns == ALX_TIME_LEAVE) {
+        return;
+    }
     attributes.modification_time_ns = times->modification_ns;
     attributes.access_time_ns = times->access_ns;
-    if (alx_fs_set_attributes(writer->fs, writer->status->path, &attributes, &error) != ALX_OK) {
-        LOG_WARN("event=times_not_set path=%s error=\"%s\"", log_text(writer->status->path),
+    if (alx_fs_find(writer->fs, begun->file_id, &found, &error) != ALX_OK ||
+        alx_fs_set_attributes(writer->fs, found->path, &attributes, &error) != ALX_OK) {
+        LOG_WARN("event=times_not_set path=%s error=\"%s\"", log_text(begun->path),
                  log_text(error.message));
     }
+    alx_status_free(found);
 }
 
 /* The worker tells the masters now of what it has cached. */

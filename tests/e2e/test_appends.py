@@ -233,6 +233,18 @@ def test_who_has_a_file_open_never_gets_at_the_one_that_has_its_old_path(node):
             os.fchmod(log.fileno(), 0o400)
         assert [os.stat(f"{each}/log").st_mode & 0o200 for each in (f"{others}.1", others)] == [0, 0o200]
 
+        mine, others = stored("times")
+        with open(others / "new", "wb", buffering=0) as out:
+            out.write(b"one")
+            os.fsync(out.fileno())
+            (mine / "new").rename(mine / "new.1")
+            (mine / "new").write_bytes(b"next")
+            os.utime(out.fileno(), (1000, 1000))
+        with open(others / "log", "ab", buffering=0) as log:
+            log.write(b"one")
+            os.utime(log.fileno(), (1000, 1000))
+        assert [(mine / name).stat().st_mtime == 1000 for name in ("new.1", "log", "new")] == [True, True, False]
+
         mine, others = stored("emptied")
         with open(mine / "log", "ab", buffering=0) as log:
             append(others / "log", b"others")
