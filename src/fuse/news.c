@@ -171,6 +171,12 @@ static void changed(void *context, const struct watch_change *change)
         forget_all(mount);
         return;
     }
+    /* The root has no name that the kernel could forget, and with it all below. */
+    if (change->renamed && node_root_is_at(mount->nodes, change->path)) {
+        open_files_hold(mount->opens, NULL);
+        forget_all(mount);
+        return;
+    }
     if (change->renamed) {
         node = node_at(mount->nodes, change->path);
     }

@@ -162,6 +162,8 @@ struct node *node_lost(struct node_table *table, const char *path, fuse_ino_t *o
 /* The next name that the kernel may remember, once, in its directory; *@at begins with 0. */
 bool node_next_kept(struct node_table *table, size_t *at, fuse_ino_t *out_directory,
                     char out_name[LIMIT_NAME_BYTES + 1]);
+/* Does the root lie at or below @path in the namespace? */
+bool node_root_is_at(const struct node_table *table, const char *path);
 /* The node at @path in the namespace, held; NULL: there is none. */
 struct node *node_at(struct node_table *table, const char *path);
 /* Has the kernel looked it up? */

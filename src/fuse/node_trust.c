@@ -227,6 +227,11 @@ static struct node *find_path(struct node_table *table, const char *path)
     return node;
 }
 
+bool node_root_is_at(const struct node_table *table, const char *path)
+{
+    return path_has_prefix(table->root_path, path);
+}
+
 struct node *node_at(struct node_table *table, const char *path)
 {
     struct node *node;
@@ -337,7 +342,7 @@ static bool is_below(const struct node *node, const struct node *ancestor)
 /* Under table->lock. The table's root when that lies at or below @path. */
 static struct node *find_top(struct node_table *table, const char *path)
 {
-    return path_has_prefix(table->root_path, path) ? &table->root : find_path(table, path);
+    return node_root_is_at(table, path) ? &table->root : find_path(table, path);
 }
 
 /* Is there anything to forget? */

@@ -242,7 +242,9 @@ enum alx_code op_path(struct mount *mount, struct node *node, const char *name, 
         return alx_fail_posix(err, ALX_INVALID_ARGUMENT, ENAMETOOLONG,
                               "a name is longer than %u bytes", LIMIT_NAME_BYTES);
     }
-    if (name != NULL && node->file_id != 0 && node_path(mount->nodes, node, out)) {
+    /* The root is whatever directory lies at the mounted path. */
+    if (name != NULL && node != node_of(mount->nodes, FUSE_ROOT_ID) &&
+        node_path(mount->nodes, node, out)) {
         alx_fs_expect_directory(out, node->file_id);
     }
     built = name == NULL ? node_path(mount->nodes, node, out)

@@ -144,6 +144,23 @@ def test_who_has_a_file_open_keeps_it_when_a_directory_above_moves(node):
         assert (reader.point / "d/c/read").read_bytes() == b"x" * 50000
 
 
+def test_a_mount_of_a_directory_shows_the_one_that_takes_its_place(node):
+    for version in ("d", "next"):
+        (node.ufs / version / "below").mkdir(parents=True)
+        for name in ("f", "below/f"):
+            (node.ufs / version / name).write_text(version)
+    with mounted(node, path="/d", options=["ro"]) as one, mounted(node, path="/d", point="two") as two:
+        def contents():
+            return {(mount.point / name).read_text() for mount in (one, two) for name in ("f", "below/f")}
+
+        assert contents() == {"d"}
+        node.alluxio("fs", "mv", "/d", "/old")
+        node.alluxio("fs", "mv", "/next", "/d")
+        assert contents() == {"next"}
+        (two.point / "new").write_text("new")
+        assert (one.point / "new").read_text() == "new"
+
+
 def test_what_is_cached_is_read_without_the_mount_or_the_master(node):
     """A process stands still meanwhile: any request would wait for it. On a slow machine the mount may not have heard
     its master for a moment, and then it is asked."""
