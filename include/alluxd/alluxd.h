@@ -471,7 +471,8 @@ bool alx_file_fresh(struct alx_file *file);
  * true of what alx_file_open_so_far() opened before it was complete. */
 bool alx_file_evicted(struct alx_file *file);
 /* Reading: the same number as that of alx_fs_presence(), as long as the file has not left the cache of this host's
- * worker since it was opened. 0: nobody knows. */
+ * worker since it was opened, and is not about to. Else whoever keeps it open for later users should close it. 0: nobody
+ * knows. */
 uint64_t alx_file_presence(const struct alx_file *file);
 uint64_t alx_fs_presence(struct alx_fs *fs, int64_t file_id);
 /* Reading: bytes of the file were given out before, through another struct alx_file. So it stays this file: once

@@ -573,7 +573,17 @@ static void drop_surplus(struct open_files *files, unsigned kept_max)
     }
 }
 
-/* The worker hears what was read again, and what it evicted is closed; all, when it has lost a disk. Under
+/* The worker has evicted it, or waits for the lease to do so. What was opened ahead is kept for its reader. */
+static bool is_leaving(struct open_files *files, struct open_file *file)
+{
+    uint64_t presence = alx_file_presence(file->file);
+
+    return (presence != 0 && !atomic_load(&file->ahead) &&
+            presence != alx_fs_presence(files->fs, open_file_id(file))) ||
+           alx_file_evicted(file->file);
+}
+
+/* The worker hears what was read again, and what leaves its cache is closed; all, when it has lost a disk. Under
  * files->lock, which is given up meanwhile: looking at a file costs a system call. */
 static void drop_stale(struct open_files *files, uint64_t now_ns)
 {
@@ -597,7 +607,7 @@ static void drop_stale(struct open_files *files, uint64_t now_ns)
     broken = alx_fs_read_again(files->fs, files->again, files->again_count);
     files->again_count = 0;
     for (size_t i = 0; i < count; i++) {
-        if (broken || alx_file_evicted(seen[i]->file) ||
+        if (broken || is_leaving(files, seen[i]) ||
             clock_elapsed(now_ns, seen[i]->since_ns) > IDLE_MAX_NS) {
             drop_idle(files, seen[i]);
         } else {

@@ -2,7 +2,7 @@
  *
  * Large ones are read in passthrough, and kept for a while after the last close: the next open then asks nobody. The
  * number kept is bounded (each holds a descriptor and a lease); a thread gives back what was not used for long and what
- * the worker has evicted, since an evicted file frees its space only when nobody holds it.
+ * the worker has evicted or is about to, since an evicted file frees its space only when nobody holds it.
  *
  * Small ones are read through the kernel's page cache (OPEN_CACHED), and so is what cannot be in passthrough. Each new
  * content of a file has another file id. The pages of an inode, which all who have it open share, are those of one:

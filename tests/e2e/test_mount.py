@@ -422,17 +422,22 @@ def test_files_a_mount_keeps_open_make_room_for_a_load(make_node):
     """It keeps what it read open for the next time: that must not hold the cache for ever."""
     node = make_node({"alluxio.worker.tieredstore.level0.dirs.quota": 16 * PAGE,
                       "alluxio.worker.free.space.timeout": "60s"}).start()
-    for folder in ("old", "new"):
+    for folder, count in (("old", 15), ("new", 4)):
         (node.ufs / folder).mkdir()
-        for number in range(4):
-            (node.ufs / folder / str(number)).write_bytes(content(4 * PAGE, number))
+        for number in range(count):
+            (node.ufs / folder / str(number)).write_bytes(content(PAGE, number))
     with mounted(node) as mount:
-        for _ in range(3):
-            for number in range(4):
-                assert (mount.point / "old" / str(number)).read_bytes() == content(4 * PAGE, number)
-        node.alluxio("fs", "load", "/new", timeout=180)
+        for number in range(15):
+            assert (mount.point / "old" / str(number)).read_bytes() == content(PAGE, number)
+
+        def is_loaded():
+            cached = node.alluxio("fs", "ls", "/new").stdout.count("100%")
+            node.alluxio("fs", "load", "/new", timeout=180)  # again, where the mount was too slow for the worker
+            return cached == 4
+
+        wait_until(is_loaded, "all of the load being cached", pause_s=1.2)  # the master hears of evictions
         for number in range(4):
-            assert (mount.point / "new" / str(number)).read_bytes() == content(4 * PAGE, number)
+            assert (mount.point / "new" / str(number)).read_bytes() == content(PAGE, number)
 
 
 @pytest.mark.parametrize("write_type, pages, cached, expected", [

@@ -1,5 +1,5 @@
 /* Which files have left a cache, for processes that remember what they read from it: some counters in memory that they
- * share with it. A file's counter has grown when the file left, and now and then when another one did. */
+ * share with it. A file's counter has grown when the file left or is about to, and now and then for another one. */
 #ifndef ALX_BASE_DEPARTURES_H
 #define ALX_BASE_DEPARTURES_H
 

@@ -140,7 +140,8 @@ void store_detach(struct cache_file *file, const char *reason);
 /* The same of what nobody wants any more: its writer hears that it failed, or the master has removed it. */
 void store_discard(struct cache_file *file, const char *reason);
 
-/* A lease: like a use, but the file may be unlinked. While it lives the presence map is kept. */
+/* A lease: like a use, but the file may be unlinked. While it lives the presence map is kept. When the file is among the
+ * next to be evicted, it counts as departed (store_departures_fd()): who does not read it gives his lease back then. */
 void store_lease(struct cache_file *file);
 void store_unlease(struct cache_file *file); /* the use it was taken through may be over */
 /* Descriptor of the presence map, read-only, owned by the file, valid while leased; the length

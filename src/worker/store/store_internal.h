@@ -85,6 +85,8 @@ struct cache_file {
     struct list_node unsaved_link;
     struct list_node passing_link; /* passing, and in no use */
     struct list_node climb_link;
+    uint64_t
+        recall_until_ms; /* store_reaper.c waits so long for its leases; 0: not recalled since the last one began */
     uint64_t lower_read_ms; /* when it was first read in a lower tier; 0: not yet */
 };
 

@@ -423,6 +423,7 @@ static void lease_locked(struct cache_file *file)
     ALX_ASSERT(file->refs > 0); /* as in store_ref() */
     file->refs++;
     file->leases++;
+    file->recall_until_ms = 0;
     if (!file->foreseen) { /* else this read was noted when the file came */
         access_all_locked(file);
     }

@@ -2,8 +2,12 @@
  * batches, and looks after the directories. So no reader waits for any of it.
  *
  * A directory needs room when a reservation was refused, or a watermark was passed. Where nobody waits for that, the
- * coldest files move to a tier below (store_mover.c). Else, or when there is none with room, they are evicted; leased
- * ones last, whose room comes late. What the UFS has not is in no order of eviction: it can only move. */
+ * coldest files move to a tier below (store_mover.c). Else, or when there is none with room, they are evicted. What
+ * the UFS has not is in no order of eviction: it can only move.
+ *
+ * A mount keeps the leases of files that nobody has open any more. So a leased file whose turn has come is *recalled*, and
+ * nothing warmer goes in its place for a while. What is not given back by then is being read. That goes last: its room
+ * comes when its reader is done. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -23,6 +27,11 @@
 #define VICTIMS_PER_LOCK 64u
 #define RETRY_MS 50u /* when there was nothing to evict */
 #define AHEAD_BYTES_MAX (256ull << 20)
+#define RECALL_MS 2000u /* a mount looks once a second */
+/* So much of a quota, in so many extents at most, is recalled before its turn. Else each piece of room would be waited
+ * for by itself. */
+#define RECALL_PART 4u
+#define RECALL_EXTENTS_MAX 1024u
 
 /* --- Names and memory of files that are gone --- */
 
@@ -128,7 +137,7 @@ static bool only_extent_locked(const struct cache_file *file, uint32_t extent)
 }
 
 /* Give up @extent; a partial one is added to @punches. Returns the bytes that come free. */
-static uint64_t evict_locked(struct extent *extent, bool leased_too, struct list_node *punches)
+static uint64_t evict_locked(struct extent *extent, struct list_node *punches)
 {
     struct cache_file *file = extent->file;
     uint32_t index = (uint32_t)(extent - file->extents);
@@ -137,10 +146,6 @@ static uint64_t evict_locked(struct extent *extent, bool leased_too, struct list
     struct punch *punch = NULL;
     uint32_t first, end;
 
-    if (file_busy_locked(file) || (file->leases > 0 && !leased_too)) {
-        policy_set_aside(file_policy(file), &extent->node);
-        return 0;
-    }
     if (!only_extent_locked(file, index) && file->leases == 0 && !file->unpunched &&
         !file->undivided) {
         punch = calloc(1, sizeof(*punch));
@@ -163,43 +168,79 @@ static uint64_t evict_locked(struct extent *extent, bool leased_too, struct list
     return before - file->used_bytes;
 }
 
-/* What goes first: what other workers have, too, leased or not. */
-struct victims {
-    bool only_doubled, leased_too;
-};
-static const struct victims rounds_of_victims[] = {
-    {.only_doubled = true},
-    {.only_doubled = true, .leased_too = true},
-    {.leased_too = false},
-    {.leased_too = true},
-};
+/* True: it may still be given back. */
+static bool recall_locked(struct cache_file *file)
+{
+    uint64_t now_ms = clock_mono_ms(file->store->clock);
 
-/* Evict until @free_bytes are (or are about to be) free. False when nothing more can go. */
-static bool evict_some(struct store *store, unsigned dir_index, uint64_t free_bytes,
-                       const struct victims *which)
+    if (file->recall_until_ms == 0) {
+        file->recall_until_ms = now_ms + RECALL_MS;
+        departures_note(file->store->departures, file->file_id);
+    }
+    return now_ms < file->recall_until_ms;
+}
+
+/* The coldest of those that are not set aside yet. They are then. */
+static void recall_ahead_locked(struct policy *policy, const struct tier_dir *dir)
+{
+    uint64_t bytes = 0;
+
+    for (unsigned i = 0; i < RECALL_EXTENTS_MAX && bytes < dir->quota_bytes / RECALL_PART; i++) {
+        struct policy_node *node = policy_coldest(policy);
+        struct cache_file *file;
+
+        if (node == NULL) {
+            break;
+        }
+        file = container_of(node, struct extent, node)->file;
+        if (file->leases > 0) {
+            (void)recall_locked(file); /* nobody waits for these */
+        }
+        bytes += node->bytes;
+        policy_set_aside(policy, node);
+    }
+}
+
+enum evicted { EVICTED_ENOUGH, EVICTED_SOME, EVICTED_NONE };
+
+/* Some files go, so that @free_bytes are (or are about to be) free. @read_too: also those that were recalled in vain. */
+static enum evicted evict_some(struct store *store, unsigned dir_index, uint64_t free_bytes,
+                               bool read_too)
 {
     struct tier_dir *dir = store->tiers.dirs[dir_index];
     struct policy *policy = store->policies[dir_index];
     struct list_node punches;
-    bool enough = false, any = false;
+    uint64_t recalled_bytes = 0;
+    bool enough = false, any = false, recalls = false;
 
     list_init(&punches);
     store_lock(store);
     for (unsigned victims = 0; victims < VICTIMS_PER_LOCK;) {
         struct policy_node *node;
+        struct extent *extent;
 
-        enough = dir->lost || dir->limit_bytes + dir->leaving_bytes >= dir->used_bytes + free_bytes;
+        enough = dir->lost || dir->limit_bytes + dir->leaving_bytes + recalled_bytes >=
+                                  dir->used_bytes + free_bytes;
         node = enough ? NULL : policy_coldest(policy);
-        if (node == NULL || (which->only_doubled && !node->doubled)) {
+        if (node == NULL) {
             break;
         }
-        if (evict_locked(container_of(node, struct extent, node), which->leased_too, &punches) >
-            0) {
+        extent = container_of(node, struct extent, node);
+        recalls = recalls || (extent->file->leases > 0 && extent->file->recall_until_ms == 0);
+        if (extent->file->leases > 0 && recall_locked(extent->file)) {
+            recalled_bytes += node->bytes;
+            policy_set_aside(policy, node);
+        } else if (file_busy_locked(extent->file) || (extent->file->leases > 0 && !read_too)) {
+            policy_set_aside(policy, node);
+        } else if (evict_locked(extent, &punches) > 0) {
             victims++;
             any = true;
-        } else if (node->member && !node->aside) {
+        } else if (node->member) {
             policy_remove(policy, node); /* an extent without pages */
         }
+    }
+    if (recalls) {
+        recall_ahead_locked(policy, dir);
     }
     policy_restore_aside(policy);
     store_unlock(store);
@@ -208,7 +249,7 @@ static bool evict_some(struct store *store, unsigned dir_index, uint64_t free_by
         punch_hole(container_of(at, struct punch, link));
     }
     store_reap(store);
-    return any && !enough;
+    return enough ? EVICTED_ENOUGH : any ? EVICTED_SOME : EVICTED_NONE;
 }
 
 static uint64_t wanted_free_locked(struct store *store, struct tier_dir *dir)
@@ -243,6 +284,7 @@ static void make_room(struct store *store, unsigned dir_index)
 {
     struct tier_dir *dir = store->tiers.dirs[dir_index];
     uint64_t free_bytes;
+    enum evicted evicted;
     bool urgent;
 
     store_lock(store);
@@ -261,9 +303,10 @@ static void make_room(struct store *store, unsigned dir_index)
     if (free_bytes == 0) {
         return;
     }
-    for (size_t i = 0; i < sizeof(rounds_of_victims) / sizeof(rounds_of_victims[0]); i++) {
-        while (evict_some(store, dir_index, free_bytes, &rounds_of_victims[i])) {
-        }
+    while ((evicted = evict_some(store, dir_index, free_bytes, false)) == EVICTED_SOME) {
+    }
+    while (evicted != EVICTED_ENOUGH &&
+           evict_some(store, dir_index, free_bytes, true) == EVICTED_SOME) {
     }
     store_lock(store);
     if (tier_dir_free_bytes(dir) < free_bytes) {

@@ -677,6 +677,43 @@ static void a_path_gets_its_part_of_the_cache(void **state)
     end(&fixture);
 }
 
+static void leases_that_are_given_back_do_not_change_the_order(void **state)
+{
+    struct sim_clock clock;
+    struct fixture fixture;
+    struct cache_file *leased[2];
+
+    (void)state;
+    begin(&fixture, "8MB");
+    store_close(fixture.store);
+    sim_clock_init(&clock, 0);
+    fixture.clock = &clock.clock;
+    open_store(&fixture);
+    for (uint64_t i = 1; i <= 4; i++) {
+        assert_true(cache_whole(fixture.store, i, 2 * MIB));
+        if (i <= 2) {
+            leased[i - 1] = store_get(fixture.store, id_file(i));
+            store_lease(leased[i - 1]);
+            store_put(leased[i - 1]);
+        }
+    }
+    assert_false(cache_whole(fixture.store, 5, MIB));
+    store_run_once(fixture.store);
+    assert_int_equal(used(fixture.store), 8 * MIB); /* nothing warmer goes */
+    assert_true(departures_count(fixture.store->departures, id_file(1)) > 0);
+    assert_true(departures_count(fixture.store->departures, id_file(2)) > 0);
+    store_unlease(leased[0]);
+    store_run_once(fixture.store);
+    assert_false(store_has_block(fixture.store, id_block(1, 0)));
+    /* The other one is being read. */
+    sim_clock_advance_ms(&clock, 10000);
+    wait_until(cache_whole(fixture.store, 5, 3 * MIB));
+    assert_true(store_has_block(fixture.store, id_block(2, 0)));
+    assert_false(store_has_block(fixture.store, id_block(3, 0)));
+    store_unlease(leased[1]);
+    end(&fixture);
+}
+
 static void a_leased_file_is_unlinked_but_its_bytes_stay_and_count(void **state)
 {
     struct fixture fixture;
@@ -696,8 +733,8 @@ static void a_leased_file_is_unlinked_but_its_bytes_stay_and_count(void **state)
     fd = dup(fd); /* what a client gets */
     store_put(leased);
     assert_false(cache_whole(fixture.store, 2, 2 * MIB));
-    store_run_once(fixture.store);
-    assert_false(store_has_block(fixture.store, id_block(1, 0)));
+    wait_until(!cache_whole(fixture.store, 2, 2 * MIB) &&
+               !store_has_block(fixture.store, id_block(1, 0)));
     assert_int_equal(used(fixture.store), 3 * MIB); /* the disk has not got it back */
     assert_false(cache_whole(fixture.store, 2, 2 * MIB));
     fill_pattern(want, MIB, id_file(1) + 2);
@@ -3220,6 +3257,7 @@ int main(void)
         cmocka_unit_test(reads_are_counted_for_the_longest_path),
         cmocka_unit_test(half_a_dataset_in_the_cache_gives_half_of_the_hits),
         cmocka_unit_test(a_path_gets_its_part_of_the_cache),
+        cmocka_unit_test(leases_that_are_given_back_do_not_change_the_order),
         cmocka_unit_test(a_leased_file_is_unlinked_but_its_bytes_stay_and_count),
         cmocka_unit_test(a_leased_file_goes_when_all_its_blocks_shall),
         cmocka_unit_test(cold_parts_of_a_large_file_are_punched),
