@@ -377,6 +377,7 @@ static enum alx_code beat(struct standing *standing, struct alx_error *err)
         if (answer->has_configuration &&
             follow_conf(standing->options.conf, answer->updates, answer->n_updates)) {
             standing->configuration = answer->configuration;
+            store_follow_quotas(standing->options.store);
         }
         code = obey(standing, answer->command, err);
     } else {

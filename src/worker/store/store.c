@@ -1,4 +1,4 @@
-/* The store as a whole: opening and closing it, pins, numbers.
+/* The store as a whole: opening and closing it, quotas, pins, numbers.
  *
  * store_open() opens the directories and their indexes, adopts the files that these list
  * (store_load()), and starts the store's thread. store_close() ends the thread and writes the
@@ -261,6 +261,49 @@ void store_close(struct store *store)
     store_write_index(store);
     ALX_ASSERT(store->writing.count == 0);
     free_store(store);
+}
+
+/* --- Quotas --- */
+
+static void set_quota_locked(struct store *store, struct tier_dir *dir, uint64_t bytes)
+{
+    if (bytes == dir->quota_bytes) {
+        return;
+    }
+    LOG_INFO("event=quota_changed dir=%s bytes=%" PRIu64 " used=%" PRIu64, dir->root, bytes,
+             dir->used_bytes);
+    if (dir->limit_bytes == dir->quota_bytes || dir->limit_bytes > bytes) {
+        dir->limit_bytes = bytes; /* else its disk is full */
+    }
+    dir->quota_bytes = bytes;
+    dir->ahead_bytes = dir->retry_ms = 0;
+    if (dir->used_bytes > dir->limit_bytes) {
+        dir_is_short(dir, 0);
+        passing_give_up_locked(store, dir, 0, true);
+    }
+    (void)pthread_cond_signal(&store->wake);
+    (void)pthread_cond_broadcast(&store->changed);
+}
+
+void store_follow_quotas(struct store *store)
+{
+    for (unsigned level = 0; level < store->tiers.level_count; level++) {
+        uint64_t quotas[TIER_DIRS_MAX];
+        struct alx_error err = {0};
+        unsigned at = 0;
+
+        if (tier_read_quotas(store->conf, level, quotas, &err) != ALX_OK) {
+            LOG_WARN("event=quota_not_changed error=\"%s\"", log_text(err.message));
+            continue;
+        }
+        store_lock(store);
+        for (unsigned i = 0; i < store->tiers.dir_count; i++) {
+            if (store->tiers.dirs[i]->level == level) {
+                set_quota_locked(store, store->tiers.dirs[i], quotas[at++]);
+            }
+        }
+        store_unlock(store);
+    }
 }
 
 /* --- Pins --- */

@@ -44,7 +44,7 @@ struct store_observer {
 };
 
 struct store_options {
-    const struct conf *conf;        /* borrowed for store_open() */
+    const struct conf *conf;        /* outlives the store */
     const struct clock *clock;      /* outlives the store */
     struct store_observer observer; /* may be all zero */
 };
@@ -55,6 +55,10 @@ ALX_MUST_USE enum alx_code store_open(const struct store_options *options, struc
                                       struct alx_error *err);
 /* Nobody may use a file any more. Writes the index. NULL is a no-op. */
 void store_close(struct store *store);
+/* Take the quotas that the configuration has by now. What is beyond a lower one moves down or is evicted soon; what may
+ * not be evicted, and finds no room elsewhere, stays. A tier whose quotas are wrong keeps its old ones (a WARN line says
+ * why). Blocks. */
+void store_follow_quotas(struct store *store);
 
 /* --- Files --- */
 

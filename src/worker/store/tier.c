@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -72,32 +73,47 @@ static bool join_path(char *out, const char *dir, const char *name)
     return true;
 }
 
-static enum alx_code fill_dir(const struct conf *conf, unsigned level, size_t at,
-                              struct tier_dir *dir, struct alx_error *err)
+/* Of the level's directory number @at. */
+static enum alx_code read_quota(const struct conf *conf, unsigned level, size_t at,
+                                uint64_t *out_bytes, struct alx_error *err)
 {
     char key[KEY_BYTES], path_key[KEY_BYTES];
-    size_t paths_count, quota_count, medium_count;
-    const char *const *paths =
-        conf_list(conf, level_key(path_key, level, "dirs.path"), &paths_count);
-    const char *const *mediums =
-        conf_list(conf, level_key(key, level, "dirs.mediumtype"), &medium_count);
+    size_t paths_count, quota_count;
     const char *const *quotas = conf_list(conf, level_key(key, level, "dirs.quota"), &quota_count);
-    const char *medium;
     int64_t quota;
 
+    (void)conf_list(conf, level_key(path_key, level, "dirs.path"), &paths_count);
     if (quota_count != 1 && quota_count != paths_count) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
                         "%s has %zu values for the %zu directories of %s: give one for all or one "
                         "for each",
                         key, quota_count, paths_count, path_key);
     }
-    enum alx_code code = conf_parse_bytes(quotas[quota_count == 1 ? 0 : at], &quota, err);
-    if (code != ALX_OK) {
+    if (conf_parse_bytes(quotas[quota_count == 1 ? 0 : at], &quota, err) != ALX_OK) {
         return alx_wrap(err, "%s", key);
     }
     if (quota <= 0) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "%s=%s: want a size above 0", key,
                         quotas[quota_count == 1 ? 0 : at]);
+    }
+    *out_bytes = (uint64_t)quota;
+    return ALX_OK;
+}
+
+static enum alx_code fill_dir(const struct conf *conf, unsigned level, size_t at,
+                              struct tier_dir *dir, struct alx_error *err)
+{
+    char key[KEY_BYTES], path_key[KEY_BYTES];
+    size_t paths_count, medium_count;
+    const char *const *paths =
+        conf_list(conf, level_key(path_key, level, "dirs.path"), &paths_count);
+    const char *const *mediums =
+        conf_list(conf, level_key(key, level, "dirs.mediumtype"), &medium_count);
+    const char *medium;
+    enum alx_code code = read_quota(conf, level, at, &dir->limit_bytes, err);
+
+    if (code != ALX_OK) {
+        return code;
     }
     if (medium_count > 1 && medium_count != paths_count) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "%s has %zu values for %zu directories",
@@ -109,7 +125,7 @@ static enum alx_code fill_dir(const struct conf *conf, unsigned level, size_t at
                         level_key(key, level, "dirs.mediumtype"), TIER_NAME_BYTES - 1);
     }
     (void)snprintf(dir->medium, sizeof(dir->medium), "%s", medium);
-    dir->quota_bytes = dir->limit_bytes = (uint64_t)quota;
+    dir->quota_bytes = dir->limit_bytes;
     if (paths[at][0] != '/') {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "%s=%s: want an absolute path", path_key,
                         paths[at]);
@@ -309,19 +325,71 @@ static enum alx_code lock_dir(struct tier_dir *dir, struct alx_error *err)
 
 /* A quota that the disk can never hold would end in writes that fail. A file system that does not
  * know its size says 0 (ramfs). */
-static enum alx_code check_quota(const struct tier_dir *dir, uint64_t disk_bytes,
-                                 struct alx_error *err)
+static enum alx_code check_quota(unsigned level, const char *root, uint64_t quota_bytes,
+                                 uint64_t disk_bytes, struct alx_error *err)
 {
     char key[KEY_BYTES];
 
-    if (disk_bytes == 0 || dir->quota_bytes <= disk_bytes) {
+    if (disk_bytes == 0 || quota_bytes <= disk_bytes) {
         return ALX_OK;
     }
     return alx_fail(err, ALX_INVALID_ARGUMENT,
                     "%s: %" PRIu64 " bytes are more than the file system of %s has (%" PRIu64
                     "): lower it, or name another directory",
-                    level_key(key, dir->level, "dirs.quota"), dir->quota_bytes, dir->root,
-                    disk_bytes);
+                    level_key(key, level, "dirs.quota"), quota_bytes, root, disk_bytes);
+}
+
+/* Of the file system on which @root lies, or would be made. 0: not known. */
+static uint64_t disk_size_bytes(const char *root)
+{
+    char parent[PATH_MAX];
+    struct statfs disk;
+
+    (void)snprintf(parent, sizeof(parent), "%s", root);
+    return statfs(root, &disk) == 0 || (errno == ENOENT && statfs(dirname(parent), &disk) == 0)
+               ? (uint64_t)disk.f_blocks * (uint64_t)disk.f_frsize
+               : 0;
+}
+
+enum alx_code tier_read_quotas(const struct conf *conf, unsigned level,
+                               uint64_t out_bytes[TIER_DIRS_MAX], struct alx_error *err)
+{
+    char key[KEY_BYTES];
+    size_t count;
+    const char *const *paths = conf_list(conf, level_key(key, level, "dirs.path"), &count);
+    enum alx_code code = ALX_OK;
+
+    for (size_t i = 0; code == ALX_OK && i < count && i < TIER_DIRS_MAX; i++) {
+        code = read_quota(conf, level, i, &out_bytes[i], err);
+        if (code == ALX_OK) {
+            code = check_quota(level, paths[i], out_bytes[i], disk_size_bytes(paths[i]), err);
+        }
+    }
+    return code;
+}
+
+/* @key is what the quotas of @level may come from. */
+static void take_back_if_wrong(struct conf *conf, unsigned level, const char *key)
+{
+    uint64_t quotas[TIER_DIRS_MAX];
+    struct alx_error err = {0};
+
+    if (conf_source(conf, key) == CONF_SOURCE_CLUSTER_UPDATE &&
+        tier_read_quotas(conf, level, quotas, &err) != ALX_OK) {
+        LOG_WARN("event=conf_update_left_out key=%s error=\"%s\"", key, log_text(err.message));
+        (void)!conf_set(conf, key, NULL, CONF_SOURCE_CLUSTER_UPDATE,
+                        &err); /* else it is said again */
+    }
+}
+
+void tiers_take_back_wrong_quotas(struct conf *conf)
+{
+    char key[KEY_BYTES];
+
+    for (unsigned level = 0; level < TIER_LEVELS_MAX; level++) {
+        take_back_if_wrong(conf, level, level_key(key, level, "dirs.quota"));
+    }
+    take_back_if_wrong(conf, 0, CONF_ALLUXIO_WORKER_RAMDISK_SIZE);
 }
 
 static enum alx_code prepare_dir(struct tier_dir *dir, mode_t mode, struct alx_error *err)
@@ -359,7 +427,7 @@ static enum alx_code prepare_dir(struct tier_dir *dir, mode_t mode, struct alx_e
     }
     dir->memory_backed = (unsigned long)file_system.f_type == TMPFS_MAGIC ||
                          (unsigned long)file_system.f_type == RAMFS_MAGIC;
-    return check_quota(dir, (uint64_t)file_system.f_blocks * (uint64_t)file_system.f_frsize, err);
+    return check_quota(dir->level, dir->root, dir->quota_bytes, disk_size_bytes(dir->data), err);
 }
 
 bool tiers_can_spare(const struct tiers *tiers, const struct tier_dir *dir, enum alx_code code)

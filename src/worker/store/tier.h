@@ -39,8 +39,8 @@ struct tier_dir {
     char temp[PATH_MAX]; /* data + the folder of unfinished files */
     char left[PATH_MAX]; /* data + the folder of those that outlive this worker */
     char shared[PATH_MAX];
-    uint64_t quota_bytes;
-    bool memory_backed; /* tmpfs: reading it never waits for a disk */
+    _Atomic uint64_t quota_bytes; /* changed under the store's lock */
+    bool memory_backed;           /* tmpfs: reading it never waits for a disk */
     int lock_fd;
 
     /* Under the store's lock. */
@@ -83,6 +83,15 @@ ALX_MUST_USE enum alx_code tiers_open(const struct conf *conf, struct tiers *out
 /* @dir failed with @code as it was opened. Is it just out of order, as a dead disk, and is there another? */
 bool tiers_can_spare(const struct tiers *tiers, const struct tier_dir *dir, enum alx_code code);
 void tiers_close(struct tiers *tiers);
+
+/* What the configuration says now of the directories of @level, in their order. INVALID_ARGUMENT: as of tiers_open().
+ * Blocks. */
+ALX_MUST_USE enum alx_code tier_read_quotas(const struct conf *conf, unsigned level,
+                                            uint64_t out_bytes[TIER_DIRS_MAX],
+                                            struct alx_error *err);
+/* Before tiers_open(): quotas from `fsadmin updateConf` that are wrong for this host count no more (a WARN line says so).
+ * A worker that does not start could not be told better ones. */
+void tiers_take_back_wrong_quotas(struct conf *conf);
 
 /* Remove everything in the data folders (`alluxio formatWorker`). */
 ALX_MUST_USE enum alx_code tiers_format(const struct conf *conf, struct alx_error *err);

@@ -1045,6 +1045,40 @@ static void write_unsaved(struct store *store, uint64_t number, uint64_t length)
     free(data);
 }
 
+static void change_quota(struct fixture *fixture, const char *quota)
+{
+    assert_ok(conf_set(fixture->place.conf, CONF_ALLUXIO_WORKER_TIEREDSTORE_LEVEL0_DIRS_QUOTA,
+                       quota, CONF_SOURCE_RUNTIME, TEST_ERR));
+    store_follow_quotas(fixture->store);
+}
+
+static void a_quota_is_changed_while_the_store_runs(void **state)
+{
+    static const char *const wrong[] = {"1000PB", "1MB,1MB", "much", "0"};
+    struct fixture fixture;
+
+    (void)state;
+    begin(&fixture, "4MB");
+    write_unsaved(fixture.store, 1, 3 * MIB);
+    change_quota(&fixture, "16MB");
+    for (uint64_t i = 2; i < 12; i++) {
+        assert_true(cache_whole(fixture.store, i, MIB));
+    }
+    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+        change_quota(&fixture, wrong[i]);
+        assert_int_equal(store_tier_usage(fixture.store, 0).capacity_bytes, 16 * MIB);
+    }
+    change_quota(&fixture, "8MB");
+    wait_until(used(fixture.store) <= 8 * MIB);
+    assert_true(store_has_block(fixture.store, id_block(11, 0)));
+    change_quota(&fixture, "1MB");
+    wait_until(used(fixture.store) == 3 * MIB);
+    store_run_once(fixture.store);
+    assert_true(store_has_block(fixture.store, id_block(1, 0)));
+    assert_int_equal(store_tier_usage(fixture.store, 0).capacity_bytes, MIB);
+    end(&fixture);
+}
+
 static void a_flipped_byte_is_found_and_the_page_dropped(void **state)
 {
     struct fixture fixture;
@@ -3264,6 +3298,7 @@ int main(void)
         cmocka_unit_test(many_threads_never_see_wrong_bytes_or_more_than_the_quota),
         cmocka_unit_test(the_cache_is_warm_after_a_restart),
         cmocka_unit_test(a_lower_quota_drops_only_what_the_ufs_has),
+        cmocka_unit_test(a_quota_is_changed_while_the_store_runs),
         cmocka_unit_test(what_is_only_here_is_never_evicted),
         cmocka_unit_test(a_flipped_byte_is_found_and_the_page_dropped),
         cmocka_unit_test(a_change_is_noticed_before_all_pages_are_checked),
