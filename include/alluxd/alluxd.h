@@ -393,6 +393,8 @@ struct alx_create_options {
     /* When this process dies, the file is complete with what was written by then, as on a local disk, where this
      * host's worker has it. Else it stays unfinished. */
     bool outlives;
+    /* How long it will be, so that it is begun in a tier that can hold it; 0: not known. It may become longer. */
+    uint64_t expected_bytes;
 };
 /* Write once, in order: alx_file_write() appends. Nothing is visible as complete before
  * alx_file_close() returned OK. */
@@ -451,6 +453,9 @@ uint64_t alx_file_length(const struct alx_file *file);
  * verified; writing: the private file), or -1. Owned by the file. This is what a mount hands to the
  * kernel for passthrough. A file that becomes complete by reading may answer -1 first. */
 int alx_file_fd(struct alx_file *file);
+/* Writing: a copy of that descriptor, or a mapping, is in use from now on. Without this a write that makes the file too
+ * large for its tier has it copied to a lower one, and alx_file_fd() is of that copy then. */
+void alx_file_share_fd(struct alx_file *file);
 /* Writing: may the kernel write there by itself? Not on this host's own disk: see struct
  * alx_create_options.anywhere. */
 bool alx_file_is_lent(const struct alx_file *file);

@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/cli.h"
@@ -143,10 +144,23 @@ static enum alx_code copy_bytes(const struct source *source, struct target *targ
                           write_target, target, err);
 }
 
+/* 0: not known. */
+static uint64_t length_of(const struct source *source)
+{
+    struct stat status;
+
+    if (source->status != NULL) {
+        return source->status->length_bytes;
+    }
+    return fstat(source->fd, &status) == 0 && S_ISREG(status.st_mode) ? (uint64_t)status.st_size
+                                                                      : 0;
+}
+
 static enum alx_code copy_to_ours(const struct copy_job *job, const struct source *source,
                                   struct alx_error *err)
 {
-    struct alx_create_options options = {.mode = -1, .recursive = true};
+    struct alx_create_options options = {
+        .mode = -1, .recursive = true, .expected_bytes = length_of(source)};
     struct target target = {.copy = job->copy};
     enum alx_code code;
 

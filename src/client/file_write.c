@@ -428,6 +428,13 @@ bool alx_file_continue(struct alx_file *file, struct alx_file *old)
     return true;
 }
 
+void alx_file_share_fd(struct alx_file *file)
+{
+    if (file->writer != NULL) {
+        writer_share_fd(file->writer);
+    }
+}
+
 void alx_file_need_cache(struct alx_file *file, bool needed)
 {
     file->needs_cache = needed;

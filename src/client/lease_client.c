@@ -10,6 +10,7 @@
 #include "client/lease_client.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -21,6 +22,7 @@
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/assert.h"
@@ -697,7 +699,7 @@ static enum alx_code exchange_lease(struct lease *lease, const struct budget *bu
         code = exchange_on(conn, budget, exchange, err);
     }
     (void)pthread_mutex_unlock(&conn->lock);
-    if (code == ALX_OK) {
+    if (code == ALX_OK && (exchange->request.flags & LEASE_MAY_MOVE) == 0) {
         close_fds(exchange); /* these requests have none to give */
     }
     return code;
@@ -852,6 +854,7 @@ enum alx_code lease_take_again(struct lease_client *client, const struct budget 
 {
     struct exchange exchange = start_create(file);
     struct lease again = {.fd = -1};
+    struct stat status;
     enum alx_code code;
 
     exchange.request.flags |= LEASE_AGAIN;
@@ -860,7 +863,8 @@ enum alx_code lease_take_again(struct lease_client *client, const struct budget 
         return code;
     }
     again.id = exchange.reply.lease_id;
-    if (exchange.fd_count > 0) { /* an older worker has made another file */
+    /* An older worker has made another file; or the last one has moved it, and could not say so. */
+    if (exchange.fd_count > 0 || (fstat(lease->fd, &status) == 0 && status.st_nlink == 0)) {
         close_fds(&exchange);
         lease_close(&again);
         return alx_fail(err, ALX_NOT_FOUND, "the local worker lends no file again");
@@ -932,11 +936,21 @@ enum alx_code lease_fetch(struct lease *lease, const struct budget *budget, uint
 }
 
 enum alx_code lease_reserve(struct lease *lease, const struct budget *budget, uint64_t more_bytes,
-                            struct alx_error *err)
+                            bool may_move, struct alx_error *err)
 {
-    struct exchange exchange = {.request = {.op = LEASE_RESERVE, .length_bytes = more_bytes}};
+    struct exchange exchange = {.request = {.op = LEASE_RESERVE,
+                                            .length_bytes = more_bytes,
+                                            .flags = may_move ? LEASE_MAY_MOVE : 0}};
+    enum alx_code code = exchange_lease(lease, budget, &exchange, err);
 
-    return exchange_lease(lease, budget, &exchange, err);
+    if (code == ALX_OK && may_move && exchange.fd_count > 0) {
+        if (dup3(exchange.fds[0], lease->fd, O_CLOEXEC) < 0) {
+            code =
+                alx_fail(err, ALX_INTERNAL, "a private file was moved: %s", strerrordesc_np(errno));
+        }
+        close_fds(&exchange);
+    }
+    return code;
 }
 
 enum alx_code lease_keep(struct lease *lease, const struct budget *budget,

@@ -80,8 +80,10 @@ ALX_MUST_USE enum alx_code lease_departures(struct lease_client *client,
 ALX_MUST_USE enum alx_code lease_fetch(struct lease *lease, const struct budget *budget,
                                        uint64_t offset_bytes, uint64_t length_bytes,
                                        struct alx_error *err);
+/* @may_move: as LEASE_MAY_MOVE; the lease's descriptor keeps its number. After another error than RESOURCE_EXHAUSTED it
+ * may be of the wrong file then, so the lease must not be committed unless it was taken again. */
 ALX_MUST_USE enum alx_code lease_reserve(struct lease *lease, const struct budget *budget,
-                                         uint64_t more_bytes, struct alx_error *err);
+                                         uint64_t more_bytes, bool may_move, struct alx_error *err);
 
 /* As LEASE_KEEP. @file: id and path of the one to be replaced, and who writes. @continued: as of lease_commit().
  * UNIMPLEMENTED: an older worker. */

@@ -92,6 +92,7 @@ static enum alx_code open_local(struct writer *writer, const struct alx_create_o
     *file = (struct lease_file){
         .file_id = (uint64_t)writer->status->file_id,
         .block_size_bytes = writer->status->block_size_bytes,
+        .length_bytes = options->expected_bytes <= LIMIT_FILE_BYTES ? options->expected_bytes : 0,
         .flags = (writer_goes_to_ufs(writer->type) ? 0 : LEASE_UNSAVED) |
                  (writer_ufs(writer) == WRITER_NEVER ? LEASE_CACHED_ONLY : 0) |
                  (options->outlives ? LEASE_OUTLIVES : 0),
@@ -131,6 +132,7 @@ enum alx_code writer_open(struct alx_fs *fs, const struct alx_status *status,
     writer->type = type;
     writer->made = made;
     writer->caching = type_caches(type);
+    writer->may_move = true;
     writer->lease.fd = -1;
     if (type != ALLUXIO__GRPC__FILE__WRITE_PTYPE__NONE) {
         code = open_local(writer, options, err);
@@ -179,8 +181,9 @@ void writer_free(struct writer *writer)
 
 /* --- The private file --- */
 
-/* Room for @bytes more than the file takes. */
-static enum alx_code reserve(struct writer *writer, uint64_t bytes, struct alx_error *err)
+/* Room for @bytes more than the file takes. @may_move: as of lease_reserve(). */
+static enum alx_code reserve(struct writer *writer, uint64_t bytes, bool may_move,
+                             struct alx_error *err)
 {
     struct budget budget;
     uint64_t more_bytes, step_bytes;
@@ -206,14 +209,19 @@ static enum alx_code reserve(struct writer *writer, uint64_t bytes, struct alx_e
     if (step_bytes > RESERVE_MAX_BYTES) {
         step_bytes = RESERVE_MAX_BYTES;
     }
+    if (writer->lent.length_bytes > writer->reserved_bytes &&
+        step_bytes > writer->lent.length_bytes - writer->reserved_bytes) {
+        step_bytes = writer->lent.length_bytes - writer->reserved_bytes + DISK_BLOCK_BYTES;
+    }
     if (more_bytes < step_bytes) {
         more_bytes = step_bytes;
     }
     budget_for_room(writer->fs, &budget);
-    code = lease_reserve(&writer->lease, &budget, more_bytes, err);
+    code = lease_reserve(&writer->lease, &budget, more_bytes, may_move, err);
     if (code == ALX_UNAVAILABLE && !lease_holds(&writer->lease)) {
         /* What the worker lent takes the data while that is away. In the end it has them, or another one gets them. */
-        return writer_lend_again(writer, false, err) == ALX_OK ? reserve(writer, 0, err) : ALX_OK;
+        return writer_lend_again(writer, false, err) == ALX_OK ? reserve(writer, 0, may_move, err)
+                                                               : ALX_OK;
     }
     if (code == ALX_OK) {
         writer->reserved_bytes += more_bytes;
@@ -235,7 +243,7 @@ static enum alx_code take_old(struct writer *writer, uint64_t bytes, struct alx_
     if (fstat(writer->old_fd, &status) == 0 && (uint64_t)status.st_blocks * 512 < room) {
         room = (uint64_t)status.st_blocks * 512; /* it has holes, too */
     }
-    code = reserve(writer, room, err);
+    code = reserve(writer, room, false, err);
     if (code == ALX_OK && !io_copy_data(writer->old_fd, writer->lease.fd, 0, bytes)) {
         code = alx_from_errno(err, errno, "copying the cache file of %s", writer->status->path);
     }
@@ -258,7 +266,7 @@ static enum alx_code write_private(struct writer *writer, const uint8_t *data, s
         code = take_old(writer, writer->old.length_bytes, err);
     }
     if (code == ALX_OK) {
-        code = reserve(writer, (end - first) * DISK_BLOCK_BYTES, err);
+        code = reserve(writer, (end - first) * DISK_BLOCK_BYTES, writer->may_move, err);
     }
     if (code == ALX_OK && !io_write(writer->lease.fd, data, length_bytes, offset_bytes)) {
         code = alx_from_errno(err, errno, "cache file of %s", writer->status->path);
@@ -681,7 +689,7 @@ enum alx_code writer_account(struct writer *writer, struct alx_error *err)
         (void)!writer_lend_again(writer, false, err); /* if not now, the next time */
     }
     writer->taken_bytes = writer_measure_taken(writer);
-    code = reserve(writer, 0, err);
+    code = reserve(writer, 0, false, err);
     return code == ALX_RESOURCE_EXHAUSTED && writer_ufs(writer) != WRITER_NEVER ? ALX_OK : code;
 }
 
@@ -759,6 +767,11 @@ void writer_forget_old(struct writer *writer)
 void writer_fail(struct writer *writer, const struct alx_error *err)
 {
     (void)writer_note_failure(writer, err);
+}
+
+void writer_share_fd(struct writer *writer)
+{
+    writer->may_move = false;
 }
 
 void writer_sync_at_end(struct writer *writer)

@@ -79,6 +79,7 @@ ALX_MUST_USE enum alx_code writer_account(struct writer *writer, struct alx_erro
 struct writer_times {
     int64_t modification_ns, access_ns;
 };
+void writer_share_fd(struct writer *writer); /* as alx_file_share_fd() */
 /* writer_complete() is to return when the content is on the disk, whatever the write type. */
 void writer_sync_at_end(struct writer *writer);
 /* Where it can, writer_complete() lets the file take the place of another by the same change. */

@@ -20,6 +20,7 @@ struct writer {
     struct lease lease;
     struct lease_file lent;         /* as it was asked for */
     bool forgotten;                 /* the worker was restarted, and has the private file no more */
+    bool may_move;                  /* until writer_share_fd() */
     bool syncs;                     /* writer_sync_at_end() */
     struct writer_placing *placing; /* writer_place_at_end() */
     /* Room on the worker, and what the private file takes of it at most. On the disk: how long it may be, and what was

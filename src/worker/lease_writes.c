@@ -68,7 +68,8 @@ static enum alx_code make_private(struct lease_connection *connection, struct le
 {
     const struct lease_request *request = &connection->request;
     struct worker *worker = connection->server->worker;
-    struct private_options options = {.id = request->file_id, .timeout_ms = timeout_ms};
+    struct private_options options = {
+        .id = request->file_id, .expected_bytes = request->length_bytes, .timeout_ms = timeout_ms};
     char note[PRIVATE_NOTE_BYTES];
 
     if ((request->flags & LEASE_AGAIN) != 0) {
@@ -157,7 +158,6 @@ void lease_handle_create(struct lease_connection *connection)
     struct alx_error err = {0};
     enum alx_code code;
 
-    request->length_bytes = 0;
     if (!lease_good_open(request)) {
         lease_answer_fail(connection, ALX_INVALID_ARGUMENT, "CREATE: a number is out of its range");
         return;
@@ -175,13 +175,20 @@ static void reserve_job(struct pool_job *job)
 {
     struct lease_connection *connection = container_of(job, struct lease_connection, job);
     struct lease_reply reply = {.lease_id = connection->request.lease_id};
+    struct private_file *private = connection->lease->private;
+    uint64_t bytes = connection->request.length_bytes;
+    uint32_t timeout_ms = worker_room_wait_ms(connection->server->worker);
+    bool moves =
+        (connection->request.flags & LEASE_MAY_MOVE) != 0 && private_outgrows(private, bytes);
     struct alx_error err = {0};
-    enum alx_code code =
-        private_reserve(connection->lease->private, connection->request.length_bytes,
-                        worker_room_wait_ms(connection->server->worker), &err);
+    enum alx_code code = moves ? private_move(private, bytes, timeout_ms, &err)
+                               : private_reserve(private, bytes, timeout_ms, &err);
 
     if (code == ALX_OK) {
-        lease_answer(connection, &reply, NULL, NULL);
+        int fd = private_fd(private);
+
+        reply.fd_count = moves;
+        lease_answer(connection, &reply, NULL, &fd);
     }
     lease_finish_job(connection, code == ALX_OK ? NULL : &err);
 }

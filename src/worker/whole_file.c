@@ -76,6 +76,8 @@ static enum alx_code begin(struct whole_file *file, const Alluxd__Write__WholeFi
     uint64_t kept =
         (uint64_t)(wire->old_kept < wire->old_length ? wire->old_kept : wire->old_length);
     const struct private_options options = {.id = file->facts.file_id,
+                                            .expected_bytes =
+                                                wire->appends ? 0 : (uint64_t)wire->length,
                                             .timeout_ms = worker_room_wait_ms(file->worker)};
     enum alx_code code = private_create(file->worker->store, &options, &file->private, err);
 

@@ -32,7 +32,7 @@ enum lease_op {
      * gain LEASE_COMPLETE when the whole file is present. */
     LEASE_FETCH = 2,
     /* A private new cache file for writing file @file_id: descriptor 0, read-write, empty. With LEASE_OUTLIVES the
-     * path is that in the namespace.
+     * path is that in the namespace. @length: how long it will be; 0: not known.
      * RESOURCE_EXHAUSTED: no room. ALREADY_EXISTS: that file is cached or being written. */
     LEASE_CREATE = 3,
     /* The file written through lease @lease_id is complete, @length bytes: the worker checks its
@@ -95,6 +95,10 @@ enum lease_op {
  * cache, descriptor 2 = the file in its UFS, read-only, where that is a local one and has what the client means. */
 #define LEASE_HOLD 2048u
 
+/* Request RESERVE: the client alone has the private file open to write. Where that outgrows its storage directory, it is
+ * copied to another one. Reply: descriptor 0, if there is one, is the private file from now on. */
+#define LEASE_MAY_MOVE 4096u
+
 #define LEASE_AHEAD_MAX 64u
 #define LEASE_READ_AGAIN_MAX 500u
 
@@ -110,7 +114,7 @@ struct lease_request {
         uint64_t offset_bytes; /* FETCH; COMMIT and KEEP with @continued_id */
         uint64_t content_hash; /* OPEN with a UFS path: fingerprint_content_hash() */
     };
-    uint64_t length_bytes; /* OPEN: of the file; FETCH: of the range; COMMIT, RESERVE */
+    uint64_t length_bytes; /* OPEN, CREATE: of the file; FETCH: of the range; COMMIT, RESERVE */
     union {
         int64_t mount_id;  /* OPEN with a UFS path, AHEAD */
         int64_t client_id; /* CREATE, KEEP: as the master knows it; 0: it does not */

@@ -330,9 +330,10 @@ struct private_file;
 struct private_options {
     uint64_t id; /* file id, or block id: two at once of one id are refused */
     uint64_t reserve_bytes;
-    uint32_t timeout_ms; /* how long to wait for room */
-    const char *medium;  /* NULL or "": any */
-    bool shared;         /* the client opens it by path, as itself */
+    uint64_t expected_bytes; /* it is begun in a directory that can hold so much; 0: not known */
+    uint32_t timeout_ms;     /* how long to wait for room */
+    const char *medium;      /* NULL or "": any */
+    bool shared;             /* the client opens it by path, as itself */
     /* Should this worker end, the file stays for the next one, which store_take_left() tells this. Letters, digits,
      * dots. NULL: it goes. */
     const char *note;
@@ -351,7 +352,13 @@ void store_tell_writing(struct store *store);
 /* A descriptor for reading, the caller's, of what is being written as @id. NOT_FOUND: nothing is. */
 ALX_MUST_USE enum alx_code private_open_so_far(struct store *store, uint64_t id, int *out_fd,
                                                struct alx_error *err);
-/* RESOURCE_EXHAUSTED: no room within @timeout_ms. Blocks. */
+/* Would it be larger than its directory's quota with so much more? */
+bool private_outgrows(const struct private_file *private_file, uint64_t more_bytes);
+/* As private_reserve(), for one that does: it is copied to a larger directory. private_fd() is of that copy afterwards,
+ * and what is written by an older descriptor is no part of the file. On an error nothing has changed. */
+ALX_MUST_USE enum alx_code private_move(struct private_file *private_file, uint64_t more_bytes,
+                                        uint32_t timeout_ms, struct alx_error *err);
+/* RESOURCE_EXHAUSTED: no room within @timeout_ms; at once where it outgrows its directory. Blocks. */
 ALX_MUST_USE enum alx_code private_reserve(struct private_file *private_file, uint64_t more_bytes,
                                            uint32_t timeout_ms, struct alx_error *err);
 void private_abort(struct private_file *private_file); /* NULL is a no-op */
@@ -398,7 +405,8 @@ struct private_commit {
 };
 /* The whole file is there: it becomes the cache file. Takes @private_file, also on errors. @out_file
  * (may be NULL): a use of it. FAILED_PRECONDITION: it is shorter than @facts say. ALREADY_EXISTS.
- * RESOURCE_EXHAUSTED: it grew beyond what there is room for. Blocks. */
+ * RESOURCE_EXHAUSTED: it grew beyond what there is room for. One that has outgrown its directory is moved first
+ * (private_move()). Blocks. */
 ALX_MUST_USE enum alx_code private_commit_file(struct private_file *private_file,
                                                const struct private_commit *commit,
                                                struct cache_file **out_file, struct alx_error *err);

@@ -271,9 +271,16 @@ enum alx_code room_take_locked(struct store *store, struct tier_dir **dir_place,
     struct tier_dir *dir = *dir_place;
 
     if (dir == NULL) {
+        struct tier_dir *large =
+            dir_to_empty(store, whole_bytes > bytes ? whole_bytes : bytes, medium);
+
         dir = choose_dir(store, bytes > 0 ? bytes : 1, whole_bytes, medium);
         if (dir == NULL) {
-            return no_room(store, dir_to_empty(store, bytes, medium), bytes, err);
+            return no_room(store, large != NULL ? large : dir_to_empty(store, bytes, medium), bytes,
+                           err);
+        }
+        if (large != NULL && dir->quota_bytes < whole_bytes) {
+            dir = large; /* though something has to go there */
         }
     }
     if (dir->lost) {
@@ -291,6 +298,11 @@ enum alx_code room_take_locked(struct store *store, struct tier_dir **dir_place,
         *dir_place = dir; /* once: who uses a file reads it without the lock */
     }
     return ALX_OK;
+}
+
+bool room_exists_locked(struct store *store, uint64_t bytes)
+{
+    return dir_to_empty(store, bytes, NULL) != NULL;
 }
 
 void room_give_locked(struct store *store, struct tier_dir *dir, uint64_t bytes)

@@ -191,6 +191,8 @@ void private_for_each_told_locked(struct store *store, store_block_fn visit, voi
 /* store_left.c: find what is left in @dir, and count its room. The store's threads do not run yet. */
 ALX_MUST_USE enum alx_code left_load(struct store *store, struct tier_dir *dir,
                                      struct alx_error *err);
+/* What it is left with for the next worker. False: it goes. */
+bool left_note(const struct private_file *private_file, char out_note[PRIVATE_NOTE_BYTES]);
 void left_free(struct store *store); /* those that nobody took */
 
 /* The counters of the store. */
@@ -278,10 +280,11 @@ ALX_MUST_USE enum alx_code file_reserve_locked(struct cache_file *file, uint64_t
 /* A file without a directory gets the one in which @bytes would be reserved, unless that is full. No room is taken. */
 void file_choose_dir(struct cache_file *file, uint64_t bytes, const char *medium);
 void file_unreserve_locked(struct cache_file *file, uint64_t bytes);
-/* Take @bytes of *dir's quota, choosing a directory when it is NULL. */
+/* Take @bytes of *dir's quota, choosing a directory when it is NULL: if there is any, one that can hold @whole_bytes. */
 ALX_MUST_USE enum alx_code room_take_locked(struct store *store, struct tier_dir **dir_place,
                                             uint64_t bytes, uint64_t whole_bytes,
                                             const char *medium, struct alx_error *err);
+bool room_exists_locked(struct store *store, uint64_t bytes); /* is any directory so large? */
 void room_give_locked(struct store *store, struct tier_dir *dir, uint64_t bytes);
 /* Something may have become free: try again. False: the deadline passed, or the store closes. */
 bool room_wait_locked(struct store *store, uint64_t deadline_ns);

@@ -137,6 +137,14 @@ static bool has_note(const struct private_file *private_file)
     return left[0] != '\0' && strncmp(private_file->path, left, strlen(left)) == 0;
 }
 
+bool left_note(const struct private_file *private_file, char out_note[PRIVATE_NOTE_BYTES])
+{
+    uint64_t id, version;
+
+    return has_note(private_file) &&
+           read_name(strrchr(private_file->path, '/') + 1, &id, &version, out_note);
+}
+
 void private_leave(struct private_file *private_file)
 {
     if (private_file != NULL && has_note(private_file)) {

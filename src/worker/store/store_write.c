@@ -1,10 +1,11 @@
 /* Private files of local programs, and how they become cache files.
  *
  * private_create() takes room and makes a file in the folder of unfinished ones; the program writes
- * it by itself. At the commit its pages are summed, it enters the table as a cache file whose pages
- * are all claimed, it is renamed to its place, and its record is written before the program gets its
- * answer. One block of several is copied into its cache file instead. Whatever fails before the
- * rename leaves nothing behind; what fails after it drops the cache file. */
+ * it by itself. One that becomes larger than its directory is copied to another. At the commit its
+ * pages are summed, it enters the table as a cache file whose pages are all claimed, it is renamed to
+ * its place, and its record is written before the program gets its answer. One block of several is
+ * copied into its cache file instead. Whatever fails before the rename leaves nothing behind; what
+ * fails after it drops the cache file. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -74,12 +75,30 @@ void private_abort(struct private_file *private_file)
     give_back(private_file);
 }
 
+bool private_outgrows(const struct private_file *private_file, uint64_t more_bytes)
+{
+    return more_bytes > 0 && private_file->dir != NULL &&
+           private_file->reserved_bytes + more_bytes > private_file->dir->quota_bytes;
+}
+
+static enum alx_code too_large(const struct private_file *private_file, uint64_t more_bytes,
+                               struct alx_error *err)
+{
+    return alx_fail(err, ALX_RESOURCE_EXHAUSTED,
+                    "no space for a file of %" PRIu64 " bytes in %s, whose quota is %" PRIu64,
+                    private_file->reserved_bytes + more_bytes, private_file->dir->root,
+                    private_file->dir->quota_bytes);
+}
+
 static enum alx_code take_more(struct private_file *private_file, uint64_t more_bytes,
                                uint64_t deadline_ns, struct alx_error *err)
 {
     struct store *store = private_file->store;
     enum alx_code code;
 
+    if (private_outgrows(private_file, more_bytes)) {
+        return too_large(private_file, more_bytes, err);
+    }
     store_lock(store);
     do {
         code = room_take_locked(store, &private_file->dir, more_bytes, more_bytes, NULL, err);
@@ -130,6 +149,9 @@ static enum alx_code take_room(struct private_file *private_file,
 {
     struct store *store = private_file->store;
     uint64_t deadline_ns = cond_deadline_ns(options->timeout_ms);
+    uint64_t whole_bytes = options->expected_bytes > options->reserve_bytes
+                               ? options->expected_bytes
+                               : options->reserve_bytes;
     struct cache_file *beside;
     enum alx_code code;
 
@@ -138,8 +160,8 @@ static enum alx_code take_room(struct private_file *private_file,
     beside = map_get(&store->files, id_file_of_block(options->id));
     private_file->dir = beside != NULL ? beside->dir : NULL;
     do {
-        code = room_take_locked(store, &private_file->dir, options->reserve_bytes,
-                                options->reserve_bytes, options->medium, err);
+        code = room_take_locked(store, &private_file->dir, options->reserve_bytes, whole_bytes,
+                                options->medium, err);
     } while (code == ALX_RESOURCE_EXHAUSTED && room_wait_locked(store, deadline_ns));
     if (code == ALX_OK) {
         private_file->reserved_bytes = options->reserve_bytes;
@@ -285,6 +307,82 @@ enum alx_code private_open_so_far(struct store *store, uint64_t id, int *out_fd,
     return ALX_OK;
 }
 
+/* --- To a larger directory --- */
+
+/* @copy has its room. With a note it counts instead of @from at the next start, since it is the newer one. */
+static enum alx_code copy_private(const struct private_file *from, struct private_file *copy,
+                                  struct alx_error *err)
+{
+    const struct private_options options = {0};
+    char note[PRIVATE_NOTE_BYTES];
+    bool noted = left_note(from, note);
+    struct stat status;
+    enum alx_code code = make_private(copy, &options, err);
+
+    if (code != ALX_OK) {
+        return code;
+    }
+    if (fstat(from->fd, &status) != 0 || ftruncate(copy->fd, status.st_size) != 0 ||
+        !io_copy_data(from->fd, copy->fd, 0, (uint64_t)status.st_size) ||
+        (noted && fdatasync(copy->fd) != 0)) {
+        return alx_from_errno(err, errno, "copying %s to %s", from->path, copy->dir->root);
+    }
+    return noted ? private_keep(copy, note, err) : ALX_OK;
+}
+
+/* Each has the other's directory, room, name and descriptor afterwards. */
+static void change_places(struct private_file *private_file, struct private_file *copy)
+{
+    struct private_file old;
+
+    store_lock(private_file->store);
+    old = *private_file;
+    private_file->dir = copy->dir;
+    private_file->reserved_bytes = copy->reserved_bytes;
+    private_file->fd = copy->fd;
+    private_file->shared = false;
+    memcpy(private_file->path, copy->path, sizeof(copy->path));
+    store_unlock(private_file->store);
+    copy->dir = old.dir;
+    copy->reserved_bytes = old.reserved_bytes;
+    copy->fd = old.fd;
+    memcpy(copy->path, old.path, sizeof(old.path));
+}
+
+enum alx_code private_move(struct private_file *private_file, uint64_t more_bytes,
+                           uint32_t timeout_ms, struct alx_error *err)
+{
+    struct store *store = private_file->store;
+    uint64_t bytes = private_file->reserved_bytes + more_bytes;
+    struct private_file *copy;
+    enum alx_code code;
+    bool possible;
+
+    store_lock(store);
+    possible = more_bytes <= LIMIT_FILE_BYTES && private_file->older == NULL &&
+               room_exists_locked(store, bytes);
+    store_unlock(store);
+    if (!possible) {
+        return too_large(private_file, more_bytes, err);
+    }
+    copy = calloc(1, sizeof(*copy));
+    if (copy == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "private file: out of memory");
+    }
+    copy->store = store;
+    copy->id = private_file->id;
+    copy->fd = -1;
+    code = private_reserve(copy, bytes, timeout_ms, err);
+    if (code == ALX_OK) {
+        code = copy_private(private_file, copy, err);
+    }
+    if (code == ALX_OK) {
+        change_places(private_file, copy);
+    }
+    private_abort(copy);
+    return code;
+}
+
 /* --- Checksums of what others wrote --- */
 
 /* A hole may have millions of pages. The one before @at lies in it, as all that follow up to @data; the last
@@ -352,7 +450,6 @@ static enum alx_code settle_room(struct private_file *private_file,
                                  struct alx_error *err)
 {
     struct store *store = private_file->store;
-    uint64_t deadline_ns = cond_deadline_ns(commit->timeout_ms);
     struct stat status;
     uint64_t room;
     enum alx_code code;
@@ -369,19 +466,17 @@ static enum alx_code settle_room(struct private_file *private_file,
     if (private_file->older != NULL) { /* it comes with its room */
         room -= room < private_file->older->used_bytes ? room : private_file->older->used_bytes;
     }
-    if (room > private_file->reserved_bytes) {
-        do {
-            code = room_take_locked(store, &private_file->dir, room - private_file->reserved_bytes,
-                                    room, NULL, err);
-        } while (code == ALX_RESOURCE_EXHAUSTED && room_wait_locked(store, deadline_ns));
-    } else {
+    if (room <= private_file->reserved_bytes) {
         room_give_locked(store, private_file->dir, private_file->reserved_bytes - room);
-    }
-    if (code == ALX_OK) {
         private_file->reserved_bytes = room;
     }
     store_unlock(store);
-    return code;
+    room -= private_file->reserved_bytes;
+    if (private_outgrows(private_file, room)) {
+        return private_move(private_file, room, commit->timeout_ms, err);
+    }
+    return room > 0 ? take_more(private_file, room, cond_deadline_ns(commit->timeout_ms), err)
+                    : ALX_OK;
 }
 
 /* --- Becoming a cache file --- */

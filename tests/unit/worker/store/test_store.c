@@ -2419,6 +2419,67 @@ static void a_file_that_outgrows_its_tier_moves_down(void **state)
 }
 
 /* The index of the lower tier is slow: until it has the record, the name in the upper one stays. */
+static void a_file_is_begun_in_a_tier_that_can_hold_it(void **state)
+{
+    struct fixture fixture;
+    struct private_options options = {.id = id_file(2), .expected_bytes = 30 * MIB};
+    struct private_file *private;
+
+    (void)state;
+    begin_with_two_tiers(&fixture, "4MB");
+    assert_true(cache_whole(fixture.store, 1, 40 * MIB)); /* it has to go for that */
+    assert_ok(private_create(fixture.store, &options, &private, TEST_ERR));
+    assert_ok(private_reserve(private, 30 * MIB, DEADLINE_MS, TEST_ERR));
+    assert_int_equal(used(fixture.store), 0);
+    private_abort(private);
+    end(&fixture);
+}
+
+static void a_private_file_that_outgrows_its_tier_moves_down(void **state)
+{
+    struct fixture fixture;
+    struct private_options options = {.id = id_file(2), .reserve_bytes = MIB, .note = "a.1"};
+    struct private_file *private;
+    struct alx_error err = {0};
+    struct cache_file *file;
+    char note[PRIVATE_NOTE_BYTES], byte = 0;
+
+    (void)state;
+    begin_with_two_tiers(&fixture, "4MB");
+    assert_ok(private_create(fixture.store, &options, &private, TEST_ERR));
+    assert_int_equal(pwrite(private_fd(private), "x", 1, 7), 1);
+    assert_int_equal(private_reserve(private, 4 * MIB, UINT32_MAX, &err), ALX_RESOURCE_EXHAUSTED);
+    assert_int_equal(private_move(private, 64 * MIB, UINT32_MAX, &err), ALX_RESOURCE_EXHAUSTED);
+    assert_ok(private_move(private, 4 * MIB, 0, TEST_ERR));
+    assert_int_equal(used(fixture.store), 0);
+    assert_int_equal(store_tier_usage(fixture.store, 1).used_bytes, 5 * MIB);
+    private_leave(private);
+    store_close(fixture.store);
+    open_store(&fixture);
+    private = store_take_left_of(fixture.store, id_file(2), note);
+    assert_string_equal(note, "a.1");
+    assert_ok(private_open(private, TEST_ERR));
+    assert_int_equal(pread(private_fd(private), &byte, 1, 7), 1);
+    assert_int_equal(byte, 'x');
+    private_abort(private);
+    /* The kernel writes without asking. */
+    options = (struct private_options){.id = id_file(3)};
+    assert_ok(private_create(fixture.store, &options, &private, TEST_ERR));
+    for (uint32_t page = 0; page < 6; page++) {
+        static uint8_t data[MIB];
+
+        fill_pattern(data, MIB, id_file(3) + page);
+        assert_int_equal(pwrite(private_fd(private), data, MIB, (off_t)page * MIB), MIB);
+    }
+    assert_ok(private_commit_file(private, &(struct private_commit){.facts = facts_of(3, 6 * MIB)},
+                                  &file, TEST_ERR));
+    assert_int_equal(cache_file_facts(file).dir->level, 1);
+    check_page(file, 5);
+    store_put(file);
+    assert_int_equal(used(fixture.store), 0);
+    end(&fixture);
+}
+
 static void a_moved_file_leaves_its_successor_alone(void **state)
 {
     struct fixture fixture;
@@ -3335,6 +3396,8 @@ int main(void)
         cmocka_unit_test(files_move_between_tiers),
         cmocka_unit_test(what_is_written_during_a_move_is_kept_and_counted),
         cmocka_unit_test(a_file_that_outgrows_its_tier_moves_down),
+        cmocka_unit_test(a_file_is_begun_in_a_tier_that_can_hold_it),
+        cmocka_unit_test(a_private_file_that_outgrows_its_tier_moves_down),
         cmocka_unit_test(a_moved_file_leaves_its_successor_alone),
         cmocka_unit_test(a_directory_that_vanishes_is_lost_and_the_others_serve),
         cmocka_unit_test(blocks_that_are_in_one_directory_alone_are_kept),
