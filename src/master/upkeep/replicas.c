@@ -1,11 +1,15 @@
 /* Each file of the namespace's sets is looked at, block by block. block_master_need() says who could take a replica;
  * that worker is asked, and has it from one that holds the block, or from the under file system. It is noted at
  * once, so that the next round does not ask another one. A worker that is away or full is left alone for the rest of
- * the round; a block that cannot be had, too. */
+ * the round; a block that cannot be had, too.
+ *
+ * A file that is pinned to some media, and lies on another one, is moved by each worker that has it. */
 #include "master/upkeep/replicas.h"
 
 #include <inttypes.h>
+#include <string.h>
 
+#include "alluxio/block_worker.pb-c.h"
 #include "alluxd/worker.pb-c.h"
 #include "common/base/ids.h"
 #include "common/base/log.h"
@@ -181,6 +185,119 @@ void replicas_make(struct master *master, enum replicas_of which, const _Atomic 
     map_deinit(&round.avoided);
     arena_free(round.arena);
 }
+
+/* --- Media --- */
+
+/* What it is pinned to, in the round's arena. NULL: to no medium. */
+static const Alluxd__Journal__Rare *find_media(struct round *round, uint64_t file_id,
+                                               struct file *out)
+{
+    const Alluxd__Journal__Rare *rare;
+    struct near_read read = {0};
+    struct inode_view inode;
+
+    do {
+        rare = NULL;
+        arena_reset(round->arena);
+        near_read_begin(&read, round->master->ns);
+        if (namespace_get(round->master->ns, file_id, &inode) && !inode.directory &&
+            inode.completed) {
+            *out = (struct file){
+                .id = file_id, .block_bytes = inode.block_bytes, .block_count = inode.block_count};
+            rare = namespace_rare(&inode, round->arena);
+        }
+    } while (near_read_again(&read));
+    return rare != NULL && rare->n_pinned_media > 0 ? rare : NULL;
+}
+
+static enum alx_code ask_to_move(struct round *round, const struct file *file,
+                                 const Alluxio__Grpc__BlockLocation *at, char *medium,
+                                 struct alx_error *err)
+{
+    struct worker_channels *workers = round->master->workers;
+    Alluxio__Grpc__Block__MoveBlockRequest request = ALLUXIO__GRPC__BLOCK__MOVE_BLOCK_REQUEST__INIT;
+    uint64_t ms = COPY_MS_MIN + file->block_bytes / COPY_BYTES_PER_MS * file->block_count;
+    struct worker_channel *channel = NULL;
+    ProtobufCMessage *reply = NULL;
+    enum alx_code code = worker_channels_take(workers, at->workeraddress, &channel, err);
+
+    if (code != ALX_OK) {
+        return code;
+    }
+    request.has_block_id = 1;
+    request.block_id = (int64_t)id_block(id_container(file->id), 0);
+    request.medium_type = medium;
+    code = rpc_channel_unary(channel->rpc, "/alluxio.grpc.block.BlockWorker/MoveBlock",
+                             &request.base, ms < UINT32_MAX ? (uint32_t)ms : UINT32_MAX,
+                             &alluxio__grpc__block__move_block_response__descriptor, round->arena,
+                             &reply, err);
+    worker_channels_give_back(workers, channel);
+    return code;
+}
+
+/* To the first of the media that takes it. */
+static void move_replica(struct round *round, const struct file *file,
+                         const Alluxio__Grpc__BlockLocation *at, const Alluxd__Journal__Rare *rare)
+{
+    static _Atomic long long last_ms;
+    struct alx_error err = {0};
+
+    for (size_t i = 0; i < rare->n_pinned_media; i++) {
+        if (strcmp(rare->pinned_media[i], at->mediumtype) == 0) {
+            return;
+        }
+    }
+    for (size_t i = 0; i < rare->n_pinned_media; i++) {
+        if (ask_to_move(round, file, at, rare->pinned_media[i], &err) == ALX_OK) {
+            return;
+        }
+    }
+    if (err.code == ALX_DEADLINE_EXCEEDED) { /* without memory it is only asked again */
+        (void)!map_put(&round->avoided, (uint64_t)at->workerid, round);
+    }
+    if (log_every(&last_ms, 10000)) {
+        LOG_WARN("event=pinned_file_not_moved file=%" PRIu64 " worker=%" PRId64
+                 " error=\"%s\" action=retry_later",
+                 file->id, at->workerid, log_text(err.message));
+    }
+}
+
+/* A worker has all its blocks of a file in one directory, so the first one stands for them. */
+static void move_replicas(struct round *round, uint64_t file_id)
+{
+    struct file file = {0};
+    const Alluxd__Journal__Rare *rare = find_media(round, file_id, &file);
+    Alluxio__Grpc__BlockLocation **locations = NULL;
+    size_t count = 0;
+
+    if (rare != NULL) {
+        locations = block_master_locations(
+            round->master->blocks, id_block(id_container(file_id), 0), round->arena, &count);
+    }
+    for (size_t i = 0; locations != NULL && i < count; i++) {
+        if (map_get(&round->avoided, (uint64_t)locations[i]->workerid) == NULL) {
+            move_replica(round, &file, locations[i], rare);
+        }
+    }
+}
+
+void replicas_move_pinned(struct master *master, const _Atomic bool *stop)
+{
+    struct round round = {.master = master, .stop = stop, .arena = arena_new(ARENA_BYTES)};
+    uint64_t ids[PAGE], after = 0;
+    size_t count;
+
+    while (round.arena != NULL && !atomic_load(stop) &&
+           next_page(master, NAMESPACE_PINNED, &after, ids, &count)) {
+        for (size_t i = 0; i < count && !atomic_load(stop); i++) {
+            move_replicas(&round, ids[i]);
+        }
+    }
+    map_deinit(&round.avoided);
+    arena_free(round.arena);
+}
+
+/* --- Workers that leave --- */
 
 static bool is_only_on(struct master *master, int64_t worker_id, uint64_t file_id)
 {

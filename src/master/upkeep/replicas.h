@@ -18,6 +18,8 @@ enum replicas_of {
 /* Have workers copy what is missing, one block after the other. Ends early when *stop. Waits for the workers: call
  * it in a pool. */
 void replicas_make(struct master *master, enum replicas_of which, const _Atomic bool *stop);
+/* Have workers move the files that are pinned to media, and lie on others. As replicas_make(). */
+void replicas_move_pinned(struct master *master, const _Atomic bool *stop);
 
 /* How many files would be lost with this worker. Waits for the metastore. */
 uint64_t replicas_only_on(struct master *master, int64_t worker_id);

@@ -262,6 +262,7 @@ static void run_wanted(struct pool_job *job)
     struct upkeep *upkeep = container_of(job, struct upkeep, wanted_job);
 
     replicas_make(upkeep->master, REPLICAS_WANTED, &upkeep->stop);
+    replicas_move_pinned(upkeep->master, &upkeep->stop);
     atomic_store(&upkeep->wanted_running, false);
 }
 

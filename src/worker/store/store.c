@@ -312,6 +312,7 @@ static void set_pinned_locked(struct cache_file *file, bool pinned)
 {
     if (file->pinned != pinned) {
         file->pinned = pinned;
+        file->placed = false;
         if (pinned) {
             file_stay_locked(file);
         }

@@ -294,7 +294,7 @@ typedef bool (*store_block_fn)(void *context, uint64_t block_id, const struct ti
 void store_for_each_block(struct store *store, store_block_fn visit, void *context);
 
 /* Move a whole file to a directory of this medium (MoveBlock), or without one up to the top tier, unless no UFS has it.
- * Blocks.
+ * A pinned one stays on that medium, and room is made there for the next try. Blocks.
  * NOT_FOUND: no such medium here, or nothing cached. UNAVAILABLE: in use, or no room. */
 ALX_MUST_USE enum alx_code store_move(struct store *store, uint64_t file_id, const char *medium,
                                       struct alx_error *err);

@@ -360,7 +360,8 @@ void file_climb_locked(struct cache_file *file)
     uint64_t now_ms;
 
     if (file->dir == NULL || file->dir->level == 0 || file->passing || file->unsaved ||
-        file->detached || !list_empty(&file->climb_link) || store->climber_count == CLIMBERS_MAX ||
+        file->placed || file->detached || !list_empty(&file->climb_link) ||
+        store->climber_count == CLIMBERS_MAX ||
         !conf_bool(store->conf, CONF_ALLUXIO_WORKER_MANAGEMENT_TIER_PROMOTE_ENABLED)) {
         return;
     }

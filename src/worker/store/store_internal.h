@@ -46,6 +46,7 @@ struct cache_file {
     bool on_disk;
     bool dirty;    /* its record waits to be written */
     bool pinned;   /* by the master's list */
+    bool placed;   /* pinned, and moved to a medium that was asked for: it does not go up */
     bool unsaved;  /* written here, and not known to be in the UFS */
     bool restored; /* unsaved, and the master may have forgotten it: store_join.c */
     bool aside;    /* detached while it was: its name becomes a hidden one, instead of going */

@@ -381,7 +381,17 @@ enum alx_code store_move(struct store *store, uint64_t file_id, const char *medi
             target = dir;
         }
     }
-    there = there || (medium[0] == '\0' && file->unsaved); /* as in file_climb_locked() */
+    there = there ||
+            (medium[0] == '\0' && (file->unsaved || file->placed)); /* as in file_climb_locked() */
+    if (medium[0] != '\0' && target != NULL && file->pinned) {
+        struct alx_error ignored; /* room is made for the next try */
+
+        file->placed = true;
+        if (!there &&
+            room_take_locked(store, &target, file->used_bytes, 0, NULL, &ignored) == ALX_OK) {
+            room_give_locked(store, target, file->used_bytes); /* file_move() takes it */
+        }
+    }
     store_unlock(store);
     if (there) {
         code = ALX_OK;

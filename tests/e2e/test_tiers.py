@@ -1,0 +1,61 @@
+"""A worker with a small first tier: what is larger, other quotas, pins to a medium."""
+
+import os
+
+import pytest
+
+from conftest import wait_until
+from mounts import mounted
+
+MIB = 1 << 20
+TIERS = "alluxio.worker.tieredstore"
+
+
+@pytest.fixture
+def node(make_node, tmp_path):
+    return make_node({f"{TIERS}.levels": "2", f"{TIERS}.level0.dirs.quota": "4MB", f"{TIERS}.level1.alias": "SSD",
+                      f"{TIERS}.level1.dirs.path": tmp_path / "ssd", f"{TIERS}.level1.dirs.quota": "64MB",
+                      "alluxio.conf.dynamic.update.enabled": "true",
+                      "alluxio.master.replication.check.interval": "100ms",
+                      "alluxio.user.file.writetype.default": "MUST_CACHE"}).start()
+
+
+def lies_on(node, path, medium):
+    return f"mediumType={medium}" in node.alluxio("fs", "stat", path).stdout
+
+
+def test_a_file_is_larger_than_the_first_tier(node, tmp_path):
+    data = os.urandom(9 * MIB)
+    (tmp_path / "copied").write_bytes(data)
+    node.alluxio("fs", "copyFromLocal", str(tmp_path / "copied"), "/copied")
+    with mounted(node) as mount:
+        (mount.point / "new").write_bytes(data)
+        (mount.point / "again").write_bytes(b"old")
+        with open(mount.point / "again", "r+b", buffering=0) as file:  # not in passthrough
+            for at in range(0, len(data), MIB):
+                file.write(data[at:at + MIB])
+    with mounted(node) as mount:
+        for name in ("copied", "new", "again"):
+            assert (mount.point / name).read_bytes() == data
+            assert lies_on(node, f"/{name}", "SSD")
+
+
+def test_a_pinned_file_moves_to_its_medium(node, tmp_path):
+    (tmp_path / "f").write_bytes(b"x")
+    node.alluxio("fs", "copyFromLocal", str(tmp_path / "f"), "/f")
+    assert lies_on(node, "/f", "MEM")
+    node.alluxio("fs", "pin", "/f", "SSD")
+    wait_until(lambda: lies_on(node, "/f", "SSD"), "the file on its medium")
+
+
+def test_a_quota_is_changed_and_a_wrong_one_keeps_no_worker_from_starting(node):
+    def has(mib):
+        return str(mib * MIB) in node.alluxio("fs", "getCapacityBytes").stdout
+
+    node.alluxio("fsadmin", "updateConf", f"{TIERS}.level0.dirs.quota=8MB")
+    wait_until(lambda: has(72), "the new capacity")
+    node.alluxio("fsadmin", "updateConf", f"{TIERS}.level0.dirs.quota=1000PB")
+    wait_until(lambda: "event=quota_not_changed" in node.worker.text(), "the refusal")
+    node.worker.stop()
+    node.start_worker()
+    wait_until(lambda: has(68), "the capacity of the site file")
