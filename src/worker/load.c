@@ -11,15 +11,10 @@
 #define PAUSE_NS (50l * 1000 * 1000)
 #define STEPS_A_SECOND 10u /* under a bandwidth */
 
-static void leave(struct load *load)
-{
-    if (atomic_fetch_sub(&load->running, 1) == 1) {
-        load->done(load, NULL);
-    }
-}
+static void leave(struct load *load);
 
 /* @error NULL: it is there. */
-static void end_piece(struct load_piece *piece, const struct alx_error *error)
+static void release_piece(struct load_piece *piece, const struct alx_error *error)
 {
     struct load *load = piece->load;
     struct alx_error ignored; /* its reader will hear of that */
@@ -31,12 +26,39 @@ static void end_piece(struct load_piece *piece, const struct alx_error *error)
     store_put(piece->file);
     fetch_source_unref(piece->source);
     load->ended(load, (size_t)(piece - load->pieces), error);
-    leave(load);
+}
+
+static void end_piece(struct load_piece *piece, const struct alx_error *error)
+{
+    release_piece(piece, error);
+    leave(piece->load);
+}
+
+static bool may_wait(struct load *load)
+{
+    return !load->ahead && !load->is_over(load) &&
+           clock_mono_ms(clock_real()) < load->room_until_ms;
+}
+
+/* No eviction helps a file that fills its directory by itself. */
+static bool could_fit(const struct load_piece *piece)
+{
+    struct cache_facts cached = cache_file_facts(piece->file);
+
+    return cached.dir == NULL || cached.used_bytes + piece->length_bytes <= cached.dir->quota_bytes;
 }
 
 static void piece_fetched(struct fetch *fetch, const struct alx_error *error)
 {
-    end_piece(container_of(fetch, struct load_piece, fetch), error);
+    struct load_piece *piece = container_of(fetch, struct load_piece, fetch);
+
+    piece->refused = error != NULL && error->code == ALX_RESOURCE_EXHAUSTED &&
+                     may_wait(piece->load) && could_fit(piece);
+    if (piece->refused) {
+        leave(piece->load);
+    } else {
+        end_piece(piece, error);
+    }
 }
 
 static bool is_good(const struct load_piece *piece)
@@ -55,7 +77,7 @@ static bool wait_for_room(struct load *load)
 {
     struct timespec pause = {.tv_nsec = PAUSE_NS};
 
-    if (load->ahead || load->is_over(load) || clock_mono_ms(clock_real()) >= load->room_until_ms) {
+    if (!may_wait(load)) {
         return false;
     }
     (void)nanosleep(&pause, NULL); /* woken early it only tries earlier */
@@ -91,6 +113,45 @@ static bool pace(struct load_piece *piece)
                     (uint32_t)pages);
     }
     return await_turn(load, end - at);
+}
+
+/* In the pool of the mount. One thread waits for all of them. */
+static void fetch_refused(struct pool_job *job)
+{
+    struct load *load = container_of(job, struct load, job);
+
+    (void)wait_for_room(load); /* else they end with this try */
+    atomic_store(&load->running, 1);
+    for (size_t i = 0; i < load->count; i++) {
+        if (load->pieces[i].refused) {
+            atomic_fetch_add(&load->running, 1);
+            fetch_start(&load->pieces[i].fetch);
+        }
+    }
+    leave(load);
+}
+
+static void leave(struct load *load)
+{
+    struct alx_error err = {0};
+    bool refused = false;
+
+    if (atomic_fetch_sub(&load->running, 1) > 1) {
+        return;
+    }
+    for (size_t i = 0; i < load->count; i++) {
+        refused = refused || load->pieces[i].refused;
+    }
+    load->job.run = fetch_refused;
+    if (refused && pool_submit(load->pool, &load->job, &err) == ALX_OK) {
+        return;
+    }
+    for (size_t i = 0; i < load->count; i++) {
+        if (load->pieces[i].refused) {
+            release_piece(&load->pieces[i], &err);
+        }
+    }
+    load->done(load, NULL);
 }
 
 /* False: somebody else brings it, or it is to be fetched. */
@@ -185,6 +246,7 @@ static void begin_pieces(struct pool_job *job)
     atomic_store(&load->running, load->count + 1);
     for (size_t i = 0; i < load->count; i++) {
         load->pieces[i].load = load;
+        load->pieces[i].refused = false;
         load->pieces[i].facts.mount_id = load->mount_id;
         begin_piece(&load->pieces[i]);
     }
@@ -201,7 +263,8 @@ static void find_mount(struct pool_job *job)
 
     if (code == ALX_OK) {
         load->job.run = begin_pieces;
-        code = pool_submit(mount_pool(mount), &load->job, &err);
+        load->pool = mount_pool(mount);
+        code = pool_submit(load->pool, &load->job, &err);
     }
     if (code != ALX_OK) {
         load->done(load, &err);

@@ -22,6 +22,7 @@ struct load_piece {
     struct cache_file *file; /* a use */
     struct fetch_source *source;
     struct fetch fetch;
+    bool refused; /* for want of room: it is fetched again when the others have ended */
 };
 
 /* Embedded in the caller's struct, and all zero but for what he sets. */
@@ -42,6 +43,7 @@ struct load {
     void (*done)(struct load *load, const struct alx_error *error);
     /* Private. */
     struct pool_job job;
+    struct pool *pool;      /* of the mount */
     uint64_t room_until_ms; /* monotonic: how long to wait for the evictor */
     uint64_t began_ms;      /* monotonic */
     uint64_t paced_bytes;   /* were asked of the store since */

@@ -97,6 +97,7 @@ struct cache_facts {
     uint64_t file_id, block_size_bytes; /* fixed for life, as is the next */
     uint32_t page_bytes, page_count;
     uint64_t length_bytes; /* as far as it is known by now */
+    uint64_t used_bytes;   /* of its directory */
     bool whole;            /* the length is final and every page there */
     bool complete;         /* and ready */
     bool detached;

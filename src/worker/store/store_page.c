@@ -39,6 +39,7 @@ struct cache_facts cache_file_facts(struct cache_file *file)
     store_lock(file->store);
     facts.page_count = file->page_count;
     facts.length_bytes = file->length_bytes;
+    facts.used_bytes = file->used_bytes;
     facts.whole = file->length_exact && file->pages_present == file->page_count;
     facts.complete = complete_locked(file);
     facts.detached = file->detached;

@@ -980,6 +980,41 @@ static void pieces_of_many_files_are_loaded_at_once_and_failures_told(void **sta
     end(&fixture);
 }
 
+static void a_piece_of_a_large_file_waits_for_room(void **state)
+{
+    struct fixture fixture;
+    struct arena *arena = arena_new(MIB);
+    char path[128];
+
+    (void)state;
+    begin(&fixture, "6MB");
+    (void)add_persisted(&fixture, 5, "0", 4 * MIB);
+    (void)add_persisted(&fixture, 6, "1", 4 * MIB);
+    for (unsigned i = 0; i < 2; i++) {
+        Alluxd__Worker__LoadPiecesRequest request = ALLUXD__WORKER__LOAD_PIECES_REQUEST__INIT;
+        Alluxd__Worker__Piece piece = ALLUXD__WORKER__PIECE__INIT, *list = &piece;
+        ProtobufCMessage *message;
+
+        (void)snprintf(path, sizeof(path), "%s/%u", fixture.ufs, i);
+        piece.has_file_id = piece.has_file_length = piece.has_block_size = piece.has_length = true;
+        piece.file_id = (int64_t)id_file(5 + i);
+        piece.ufs_path = path;
+        piece.file_length = piece.length = 4 * MIB;
+        piece.block_size = BLOCK_BYTES;
+        request.has_mount_id = true;
+        request.mount_id = 1;
+        request.n_pieces = 1;
+        request.pieces = &list;
+        assert_ok(rpc_channel_unary(
+            fixture.channel, "/alluxd.worker.WorkerControl/LoadPieces", &request.base, CALL_MS,
+            &alluxd__worker__load_pieces_response__descriptor, arena, &message, TEST_ERR));
+        assert_int_equal(((Alluxd__Worker__LoadPiecesResponse *)message)->n_failures, 0);
+    }
+    assert_true(store_has_block(fixture.worker->store, id_block(6, 0)));
+    arena_free(arena);
+    end(&fixture);
+}
+
 /* --- Standing with the master --- */
 
 /* Nobody else gets the port while its master is away: that can listen on it again, for it sets
@@ -2143,6 +2178,7 @@ int main(void)
         cmocka_unit_test(a_flipped_byte_in_the_cache_is_fetched_again),
         cmocka_unit_test(another_worker_gets_no_damaged_page),
         cmocka_unit_test(pieces_of_many_files_are_loaded_at_once_and_failures_told),
+        cmocka_unit_test(a_piece_of_a_large_file_waits_for_room),
         cmocka_unit_test(clients_learn_what_leaves_the_cache),
         cmocka_unit_test(what_a_dead_disk_had_comes_from_the_ufs),
         cmocka_unit_test(a_worker_that_is_to_go_takes_no_writes),
