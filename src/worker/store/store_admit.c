@@ -15,7 +15,7 @@
 #include "worker/store/store_internal.h"
 
 #define AHEAD_PART 256u
-#define AHEAD_BYTES_MIN (1u << 20)
+#define AHEAD_BYTES_MIN (512u << 10)
 #define AHEAD_BYTES_MAX (256u << 20)
 #define AHEAD_FILES 4u        /* passing at a time, at least, if they are large */
 #define AHEAD_PART_MOST 16u   /* never more than this, whatever would be needed */

@@ -645,6 +645,16 @@ static void half_a_dataset_in_the_cache_gives_half_of_the_hits(void **state)
     end(&fixture);
 }
 
+/* Of each worker, so that it is not much of a dataset that several share. */
+static void little_of_a_small_cache_is_kept_free(void **state)
+{
+    struct tier_dir dir = {.quota_bytes = 20 * MIB};
+
+    (void)state;
+    dir_is_short(&dir, 12288);
+    assert_in_range(dir.ahead_bytes, 16 * 12288, MIB / 2);
+}
+
 /* Though what is cached is read again and again. */
 static void a_path_gets_its_part_of_the_cache(void **state)
 {
@@ -3351,6 +3361,7 @@ int main(void)
         cmocka_unit_test(what_is_opened_and_not_there_is_no_hit),
         cmocka_unit_test(reads_are_counted_for_the_longest_path),
         cmocka_unit_test(half_a_dataset_in_the_cache_gives_half_of_the_hits),
+        cmocka_unit_test(little_of_a_small_cache_is_kept_free),
         cmocka_unit_test(a_path_gets_its_part_of_the_cache),
         cmocka_unit_test(leases_that_are_given_back_do_not_change_the_order),
         cmocka_unit_test(a_leased_file_is_unlinked_but_its_bytes_stay_and_count),
