@@ -2,12 +2,14 @@
 """load.py [-r ROUNDS] [--files N] [--bytes N] [--large MIB]: distributedLoad from a local store, of many small files
 beside two processes of cp -r that share the tree, and of a large file beside dd, which reads it, and cp.
 
-All write to /dev/shm, but dd, which throws away what it reads. The kernel has the small files in memory, and nothing
+All write to /dev/shm, or to --cache DIR, but dd, which throws away what it reads. --peer COMMAND is run once a round with
+the store's path as its last argument: it has another system load "tree" there, and prints the seconds last. The kernel has the small files in memory, and nothing
 of the large one. The load begins without knowing the tree, and is over when the command ends. Medians; a ratio is the
 median of the rounds' ratios."""
 
 import argparse
 import os
+import shlex
 import shutil
 import statistics
 import subprocess
@@ -40,6 +42,14 @@ def make_tree(top, files, size):
     os.sync()  # who reads past the kernel's memory would wait for the disk
 
 
+def make_large(path, mib):
+    data = os.urandom(1 << 20)
+    with open(path, "wb") as file:
+        for _ in range(mib):
+            file.write(data)
+    os.sync()
+
+
 def copy(top, to):
     """Two processes, for the two processors."""
     halves = [sorted(top.iterdir())[half::2] for half in range(2)]
@@ -63,9 +73,9 @@ def timed(run):
     return time.monotonic() - begin
 
 
-def load(directory, ufs, size):
+def load(directory, ufs, size, properties):
     """Seconds for the tree and for the large file, and the memory that the servers have gained by the first."""
-    node = Node(directory, {"alluxio.master.mount.table.root.ufs": ufs, "alluxio.worker.ramdisk.size": size})
+    node = Node(directory, {"alluxio.master.mount.table.root.ufs": ufs, "alluxio.worker.ramdisk.size": size, **properties})
     try:
         node.start()
         before = resident_mib(node.master), resident_mib(node.worker)
@@ -88,14 +98,17 @@ def main():
     parser.add_argument("--files", type=int, default=20000)
     parser.add_argument("--bytes", type=int, default=12000)
     parser.add_argument("--large", type=int, default=2048, metavar="MIB")
+    parser.add_argument("--cache", default="/dev/shm", metavar="DIR")
+    parser.add_argument("--peer", metavar="COMMAND")
+    parser.add_argument("-D", action="append", default=[], metavar="KEY=VALUE", help="a property of the servers")
     args = parser.parse_args()
+    properties = dict(each.split("=", 1) for each in args.D)
     work = Path(tempfile.mkdtemp(prefix="alluxd-load-", dir="/var/tmp"))
-    memory = Path(tempfile.mkdtemp(prefix="alluxd-load-", dir="/dev/shm"))
-    rounds = []
+    memory = Path(tempfile.mkdtemp(prefix="alluxd-load-", dir=args.cache))
+    rounds, peers = [], []
     try:
         make_tree(work / "ufs" / "tree", args.files, args.bytes)
-        subprocess.run(["dd", "if=/dev/urandom", f"of={work}/ufs/large", "bs=1M", f"count={args.large}", "conv=fsync",
-                        "status=none"], check=True)
+        make_large(work / "ufs" / "large", args.large)
         room = f"{2 * args.files * max(args.bytes, 4096) // (1 << 20) + args.large + 256}MB"
         for number in range(args.r):
             copied = copy(work / "ufs" / "tree", memory / "copy")
@@ -104,10 +117,12 @@ def main():
             dd = run(large, "dd", f"if={large}", "of=/dev/null", "bs=1M", "status=none")
             cp = run(large, "cp", large, memory / "copy")
             (memory / "copy").unlink()
-            rounds.append((copied, dd, cp, *load(memory / f"node{number}", work / "ufs", room)))
+            rounds.append((copied, dd, cp, *load(memory / f"node{number}", work / "ufs", room, properties)))
             shutil.rmtree(memory / f"node{number}")
             print("  cp -r %.2f s, load %.2f s; dd %.2f s, cp %.2f s, load %.2f s" %
                   tuple(rounds[-1][each] for each in (0, 3, 1, 2, 4)))
+            if args.peer:
+                peers.append(float(subprocess.check_output([*shlex.split(args.peer), work / "ufs"]).split()[-1]))
     finally:
         shutil.rmtree(work)
         shutil.rmtree(memory)
@@ -119,6 +134,9 @@ def main():
     print("| what | distributedLoad | beside | ratio |\n|---|---|---|---|")
     print(f"| {args.files:,} files of {args.bytes:,} bytes | {args.files / tree:,.0f} /s "
           f"| {args.files / copied:,.0f} /s cp -r, two at a time | {ratio(0, 3):.2f} |")
+    if peers:
+        print(f"| the same | {args.files / tree:,.0f} /s | {args.files / statistics.median(peers):,.0f} /s the peer "
+              f"| {statistics.median(peer / each[3] for peer, each in zip(peers, rounds)):.2f} |")
     print(f"| one file of {args.large} MiB | {args.large / large:,.0f} MiB/s "
           f"| {args.large / dd:,.0f} MiB/s dd | {ratio(1, 4):.2f} |")
     print(f"| the same | {args.large / large:,.0f} MiB/s | {args.large / cp:,.0f} MiB/s cp | {ratio(2, 4):.2f} |")
