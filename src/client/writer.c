@@ -35,8 +35,7 @@
 
 static bool type_caches(Alluxio__Grpc__File__WritePType type)
 {
-    return type != ALLUXIO__GRPC__FILE__WRITE_PTYPE__THROUGH &&
-           type != ALLUXIO__GRPC__FILE__WRITE_PTYPE__NONE;
+    return type != ALLUXIO__GRPC__FILE__WRITE_PTYPE__THROUGH;
 }
 
 bool writer_goes_to_ufs(Alluxio__Grpc__File__WritePType type)
@@ -134,11 +133,9 @@ enum alx_code writer_open(struct alx_fs *fs, const struct alx_status *status,
     writer->caching = type_caches(type);
     writer->may_move = true;
     writer->lease.fd = -1;
-    if (type != ALLUXIO__GRPC__FILE__WRITE_PTYPE__NONE) {
-        code = open_local(writer, options, err);
-        if (code == ALX_OK && writer->lease.conn == NULL && options->anywhere) {
-            writer_open_on_disk(writer);
-        }
+    code = open_local(writer, options, err);
+    if (code == ALX_OK && writer->lease.conn == NULL && options->anywhere) {
+        writer_open_on_disk(writer);
     }
     if (code == ALX_OK && writer_goes_to_ufs(type) && writer_fd(writer) < 0) {
         code = writer_open_ufs(writer, err);

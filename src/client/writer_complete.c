@@ -510,9 +510,6 @@ enum alx_code writer_complete(struct writer *writer, const struct writer_times *
         *err = writer->error;
         return code;
     }
-    if (writer->type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__NONE) {
-        return ALX_OK; /* nothing is stored, and nothing is completed */
-    }
     if (writer->lease.conn != NULL && !writer_goes_to_ufs(writer->type)) {
         code = complete_local(writer, times, err);
     } else if (writer_is_on_disk(writer)) {

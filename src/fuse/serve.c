@@ -284,6 +284,9 @@ enum alx_code serve_mount(const struct serve_request *request, void (*ready)(voi
         alx_fs_set_links(mount.fs, ALX_LINKS_FOLLOWED);
         code = check_path(&mount, request->path, err);
     }
+    if (code == ALX_OK) { /* the cluster's defaults are known by now */
+        code = conf_check_value(mount.conf, CONF_ALLUXIO_USER_FILE_WRITETYPE_DEFAULT, err);
+    }
     if (code == ALX_OK) {
         code = start_session(&mount, request, err);
     }

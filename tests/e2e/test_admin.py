@@ -330,6 +330,7 @@ def test_properties_change_while_all_runs_and_stay_so(make_node):
     for wrong, reason in (("alluxio.master.network.max.inbound.message.size=10", "at least 2097152 bytes"),
                           ("alluxio.worker.network.flowcontrol.window=4GB", "at most 2147483647 bytes"),
                           ("alluxio.user.block.size.bytes.default=0", "at least 1024 bytes"),
+                          ("alluxio.user.file.writetype.default=NONE", "kept nowhere"),
                           ("alluxio.master.worker.timeout=0", "at least 1000 ms"),
                           ("alluxio.master.worker.register.lease.count=0", "at least 1"),
                           ("alluxio.master.daily.backup.time=25:99", "from 00:00 to 23:59"),
@@ -337,6 +338,11 @@ def test_properties_change_while_all_runs_and_stay_so(make_node):
         checked = node.alluxio("validateConf", f"-D{wrong}", check=False)
         for code, said in (update(wrong), (checked.returncode, checked.stdout)):
             assert code == 255 and f"{wrong}: " in said and reason in said
+    none = "alluxio.user.file.writetype.default=NONE"
+    for done in (node.alluxio("fsadmin", "pathConf", "add", "--property", none, "/", check=False),
+                 node.alluxio("fs", f"-D{none}", "touch", "/nowhere", check=False),
+                 node.run("alluxio-fuse", f"-D{none}", "mount", "-n", str(mount.point), "/", check=False)):
+        assert done.returncode != 0 and "kept nowhere" in done.stdout + done.stderr
     assert "put it into the site file" in update("alluxio.conf.dynamic.update.enabled=false")[1]
 
 

@@ -82,6 +82,10 @@ static enum alx_code check_text(const struct conf_property *row, const char *tex
         return alx_fail(err, ALX_INVALID_ARGUMENT, "%.*s stands for nothing",
                         (int)strcspn(open, "}") + 1, open);
     }
+    if (strcmp(row->name, CONF_ALLUXIO_USER_FILE_WRITETYPE_DEFAULT) == 0 &&
+        strcmp(text, "NONE") == 0) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "what is written would be kept nowhere");
+    }
     if (strcmp(row->name, CONF_ALLUXIO_MASTER_DAILY_BACKUP_TIME) == 0 &&
         (sscanf(text, "%2u:%2u%n", &hour, &minute, &end) != 2 || text[end] != '\0' || hour > 23 ||
          minute > 59)) {
