@@ -331,6 +331,9 @@ def test_properties_change_while_all_runs_and_stay_so(make_node):
                           ("alluxio.worker.network.flowcontrol.window=4GB", "at most 2147483647 bytes"),
                           ("alluxio.user.block.size.bytes.default=0", "at least 1024 bytes"),
                           ("alluxio.user.file.writetype.default=NONE", "kept nowhere"),
+                          ("alluxio.user.block.size.bytes.default=1PB", "at most 1099511627776 bytes"),
+                          ("alluxio.user.file.replication.min=-5", "at least 0"),
+                          ("alluxio.worker.tieredstore.level0.dirs.quota=1GB,bogus", "a size above 0"),
                           ("alluxio.master.worker.timeout=0", "at least 1000 ms"),
                           ("alluxio.master.worker.register.lease.count=0", "at least 1"),
                           ("alluxio.master.daily.backup.time=25:99", "from 00:00 to 23:59"),
@@ -343,7 +346,8 @@ def test_properties_change_while_all_runs_and_stay_so(make_node):
                  node.alluxio("fs", f"-D{none}", "touch", "/nowhere", check=False),
                  node.run("alluxio-fuse", f"-D{none}", "mount", "-n", str(mount.point), "/", check=False)):
         assert done.returncode != 0 and "kept nowhere" in done.stdout + done.stderr
-    assert "put it into the site file" in update("alluxio.conf.dynamic.update.enabled=false")[1]
+    for fixed in "alluxio.conf.dynamic.update.enabled=false", "alluxio.fuse.web.bind.host=no.such.host":
+        assert "put it into the site file" in update(fixed)[1]
 
 
 def test_the_doctor_names_servers_that_are_configured_differently(master_node):

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/limits.h"
 #include "common/conf/conf_internal.h"
 
 /* By the end of the name, so that masters', workers' and clients' keys of a kind have one row. In bytes,
@@ -13,7 +14,11 @@ static const struct range {
 } ranges[] = {
     {".max.inbound.message.size", 2 << 20, INT32_MAX}, /* a chunk of data, and what is around it */
     {".flowcontrol.window", 65535, INT32_MAX},         /* RFC 9113, 6.9.1 and 6.9.2 */
-    {".block.size.bytes.default", 1 << 10, INT64_MAX},
+    {".block.size.bytes.default", 1 << 10, LIMIT_BLOCK_BYTES},
+    {".file.reserved.bytes", 0, LIMIT_BLOCK_BYTES},
+    {".file.buffer.bytes", 1, INT32_MAX},
+    {".read.buffer.size.bytes", 1, INT32_MAX},
+    {".client.cache.page.size", 1, INT32_MAX},
     {".chunk.size.bytes", 1 << 10, INT32_MAX},
     {".reader.buffer.size", 1 << 10, INT64_MAX},
     {".ufs.flight.size", 1 << 20, INT64_MAX},
@@ -43,6 +48,16 @@ static const struct range {
     {".max.connections", 1, INT64_MAX},
     {".store.service.threads", 1, INT64_MAX},
     {".threads.max", 1, INT64_MAX},
+    {".manager.queue.max", 1, INT64_MAX},
+    {".logging.queue.capacity", 1, INT64_MAX},
+    {".client.pool.max", 1, INT64_MAX},
+    {".client.pool.size.max", 1, INT64_MAX},
+    {".buffer.size.messages", 1, INT64_MAX},
+    {".hash.shards", 1, INT64_MAX},
+    {".path.cache.capacity", 0, INT64_MAX},
+    {".path.cache.threads", 0, INT64_MAX},
+    {".file.replication.min", 0, INT64_MAX},
+    {".file.replication.max", -1, INT64_MAX}, /* -1: no limit */
 };
 
 static bool ends_with(const char *name, const char *ending)
@@ -94,6 +109,20 @@ static enum alx_code check_text(const struct conf_property *row, const char *tex
     return ALX_OK;
 }
 
+static enum alx_code check_quotas(const struct conf *conf, const char *key, struct alx_error *err)
+{
+    size_t count;
+    const char *const *quotas = conf_list(conf, key, &count);
+    int64_t bytes;
+
+    for (size_t i = 0; i < count; i++) {
+        if (conf_parse_bytes(quotas[i], &bytes, err) != ALX_OK || bytes <= 0) {
+            return alx_fail(err, ALX_INVALID_ARGUMENT, "each has to be a size above 0");
+        }
+    }
+    return ALX_OK;
+}
+
 enum alx_code conf_check_value(const struct conf *conf, const char *key, struct alx_error *err)
 {
     const struct conf_property *row = conf_property_find(key);
@@ -116,6 +145,9 @@ enum alx_code conf_check_value(const struct conf *conf, const char *key, struct 
         break;
     default:
         code = check_text(row, text, err);
+        if (code == ALX_OK && ends_with(row->name, ".dirs.quota")) {
+            code = check_quotas(conf, key, err);
+        }
     }
     return code == ALX_OK ? ALX_OK : alx_wrap(err, "%.255s=%.100s", key, text);
 }
