@@ -216,6 +216,7 @@ struct journal_member {
     bool reachable;        /* it answered within the last election timeout */
     uint64_t match_index;  /* it has the log up to here; 0: unknown */
     uint64_t lag;          /* entries that it is behind */
+    bool late;             /* it lacks what was committed about 3 s ago */
     bool wants_checkpoint; /* the leader's log does not reach back to what it lacks */
     bool no_room;          /* as leader it would refuse changes */
 };

@@ -115,6 +115,14 @@ struct journal_metrics {
     struct metric *snapshot_generate, *snapshot_install, *snapshot_replay; /* checkpoints */
 };
 
+/* How far the log was committed at each of the last half seconds, the oldest first. */
+#define COMMIT_MARKS 6u
+#define COMMIT_MARK_MS 500u
+struct commit_marks {
+    uint64_t indexes[COMMIT_MARKS];
+    uint64_t last_ms;
+};
+
 struct journal {
     struct journal_options options;
     struct journal_metrics metrics;
@@ -138,6 +146,7 @@ struct journal {
     struct journal_status status;      /* what the journal's thread last said */
     struct journal_member members[JOURNAL_MEMBERS_MAX]; /* likewise */
     size_t member_count;
+    struct commit_marks marks;
     struct wish *wish;        /* what somebody waits for: see journal_members.c */
     _Atomic int phase;        /* enum journal_phase */
     _Atomic uint64_t waiting; /* proposals accepted and not answered */

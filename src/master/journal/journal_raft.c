@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/statvfs.h>
 #include <time.h>
 #include <unistd.h>
@@ -38,6 +39,17 @@ uint64_t journal_now_ms(void)
 
 /* ---------------------------------------------------------------- status */
 
+static void mark_commit(struct commit_marks *marks, uint64_t commit_index)
+{
+    uint64_t now_ms = journal_now_ms();
+
+    if (now_ms - marks->last_ms >= COMMIT_MARK_MS) {
+        memmove(marks->indexes, marks->indexes + 1, (COMMIT_MARKS - 1) * sizeof(marks->indexes[0]));
+        marks->indexes[COMMIT_MARKS - 1] = commit_index;
+        marks->last_ms = now_ms;
+    }
+}
+
 static void publish_members(struct journal *journal)
 {
     const struct quorum *quorum = &journal->quorum;
@@ -60,6 +72,8 @@ static void publish_members(struct journal *journal)
             .reachable = quorum_reaches(quorum, peer) || member->id == quorum->leader_id,
             .match_index = match,
             .lag = match != 0 && match < last ? last - match : 0,
+            .late =
+                quorum->role == QUORUM_LEADER && match != 0 && match < journal->marks.indexes[0],
             .wants_checkpoint = quorum->role == QUORUM_LEADER && peer->wants_checkpoint,
             .no_room = quorum->role == QUORUM_LEADER && peer->no_room,
         };
@@ -87,6 +101,7 @@ void journal_publish_status(struct journal *journal)
         status->term = quorum->term;
         status->committed_index = quorum->commit_index;
         status->last_index = journal_log_last(&journal->log);
+        mark_commit(&journal->marks, quorum->commit_index);
         publish_members(journal);
     }
     status->checkpoint_index = journal->checkpoint.applied_index;

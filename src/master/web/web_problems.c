@@ -49,7 +49,7 @@ static void find_members(struct problems *problems, struct journal *journal)
         }
         if (!member->reachable) {
             add(problems, LEVEL_ERROR, "masters", "Master %s does not answer.", member->address);
-        } else if (member->lag > LAG_ENTRIES || member->wants_checkpoint) {
+        } else if (member->lag > LAG_ENTRIES || member->late || member->wants_checkpoint) {
             add(problems, LEVEL_WARNING, "masters", "Master %s is %llu changes behind.",
                 member->address, (unsigned long long)member->lag);
         }

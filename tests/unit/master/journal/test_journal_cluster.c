@@ -38,6 +38,41 @@ static void whoever_leads_may_go(void **state)
     cluster_end(&cluster);
 }
 
+/* As the leader sees it. */
+static size_t count_late(struct cluster *cluster)
+{
+    struct journal_member members[JOURNAL_MEMBERS_MAX];
+    size_t count = journal_members(wait_for_leader(cluster)->journal, members, JOURNAL_MEMBERS_MAX);
+    size_t late = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        late += members[i].late;
+    }
+    return late;
+}
+
+static void who_lacks_one_change_for_seconds_is_late(void **state)
+{
+    struct cluster cluster;
+    struct member *standby;
+    uint64_t term;
+
+    (void)state;
+    cluster_init(&cluster, 3);
+    cluster_start(&cluster);
+    term = status_of(wait_for_leader(&cluster)).term;
+    set_keys(&cluster, 5);
+    must_agree(&cluster);
+    standby = &cluster.members[wait_for_leader(&cluster) == &cluster.members[0]];
+    stop(standby);
+    set_keys(&cluster, 1);
+    /* A leader that was elected meanwhile knows nothing of the standby. */
+    WAIT_FOR(count_late(&cluster) == 1 || status_of(wait_for_leader(&cluster)).term != term);
+    start(standby);
+    WAIT_FOR(count_late(&cluster) == 0);
+    cluster_end(&cluster);
+}
+
 /* Removing segments below this folder takes its time. */
 static _Atomic(const char *) slow_folder;
 static _Atomic bool removing;
@@ -409,6 +444,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(three_masters_elect_one_and_have_the_same),
         cmocka_unit_test(whoever_leads_may_go),
+        cmocka_unit_test(who_lacks_one_change_for_seconds_is_late),
         cmocka_unit_test(a_master_may_go_while_its_log_is_truncated),
         cmocka_unit_test(a_leader_without_a_majority_gives_up),
         cmocka_unit_test(an_emptied_master_is_brought_up_to_date),
