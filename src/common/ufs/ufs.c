@@ -308,6 +308,9 @@ static enum alx_code end_call(struct ufs *ufs, enum ufs_work work, enum alx_code
                               struct alx_error *err)
 {
     atomic_store(&ufs->heard_ms, now_ms());
+    if (code != ALX_OK && (err->posix == EROFS || err->posix == ENOSPC || err->posix == EDQUOT)) {
+        atomic_store(&ufs->refused_ms, now_ms());
+    }
     atomic_fetch_sub(&ufs->calls, 1);
     ufs_meter_end(work, code);
     return alx_blame_store(code, err);
@@ -338,6 +341,13 @@ uint64_t ufs_silent_ms(struct ufs *ufs)
 bool ufs_is_asked(struct ufs *ufs)
 {
     return atomic_load(&ufs->calls) > 0;
+}
+
+bool ufs_has_refused(struct ufs *ufs, uint64_t within_ms)
+{
+    uint64_t refused_ms = atomic_load(&ufs->refused_ms);
+
+    return refused_ms != 0 && clock_elapsed(now_ms(), refused_ms) < within_ms;
 }
 
 int64_t ufs_failure_count(struct ufs *ufs)

@@ -73,6 +73,8 @@ uint64_t ufs_silent_ms(struct ufs *ufs);
 bool ufs_is_asked(struct ufs *ufs);
 /* Server.UfsErrors of its URI: it changes with each call that fails, of readers and writers too. */
 int64_t ufs_failure_count(struct ufs *ufs);
+/* Has a call failed within the last @within_ms since the store is read-only or full? Not those of writers. */
+bool ufs_has_refused(struct ufs *ufs, uint64_t within_ms);
 
 /* What a store can do, so that nobody has to try. Owners, modes and times that it does not keep are the
  * namespace's alone: the calls below leave them out, and its statuses always say the same of them. */

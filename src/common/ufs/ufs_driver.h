@@ -125,7 +125,8 @@ struct ufs {
     /* ufs_silent_ms() */
     _Atomic unsigned calls;
     _Atomic uint64_t heard_ms;
-    atomic_bool no_trees; /* set by a driver that can: ufs_lists_trees() */
+    _Atomic uint64_t refused_ms; /* see ufs_has_refused(); 0: never */
+    atomic_bool no_trees;        /* set by a driver that can: ufs_lists_trees() */
 };
 struct ufs_reader {
     const struct ufs_driver *driver;

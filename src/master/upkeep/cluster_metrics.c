@@ -68,10 +68,17 @@ struct client {
     char source[]; /* with its NUL */
 };
 
+/* The part of a sum that has one tag. */
+struct tagged {
+    char *name;                    /* owned: the whole name of the metric */
+    struct metric *_Atomic metric; /* NULL: nothing was added yet */
+    _Atomic uint64_t risen_ms;     /* monotonic: when something last was */
+};
+
 static struct {
     pthread_mutex_t lock; /* of the clients and the names with tags */
     struct map clients;
-    char *tagged_names[TAGGED_MAX]; /* owned: whole names of metrics */
+    struct tagged tagged[TAGGED_MAX];
     size_t tagged_count;
     const struct clock *clock;
     _Atomic uint64_t cleared_ms; /* monotonic */
@@ -157,12 +164,21 @@ int64_t cluster_metrics_ufs_calls(const char *uri)
     return calls != NULL ? metric_value(calls) : total_of("WorkerUfsCalls");
 }
 
-int64_t cluster_metrics_ufs_write_errors(const char *uri)
+bool cluster_metrics_ufs_write_failed(const char *uri, uint64_t within_ms)
 {
     const struct metric *errors =
         metric_counter_of("Cluster.WorkerUfsWriteErrorsPerUfs", "UFS", uri, TAGGED_HELP);
+    uint64_t now_ms = clock_mono_ms(cluster.clock);
+    bool failed = false;
 
-    return errors != NULL ? metric_value(errors) : 0;
+    pthread_mutex_lock(&cluster.lock);
+    for (size_t i = 0; errors != NULL && i < cluster.tagged_count; i++) {
+        if (cluster.tagged[i].metric == errors) {
+            failed = clock_elapsed(now_ms, cluster.tagged[i].risen_ms) < within_ms;
+        }
+    }
+    pthread_mutex_unlock(&cluster.lock);
+    return failed;
 }
 
 static double read_hit_rate(void *context)
@@ -228,26 +244,44 @@ static bool printable(const char *text)
     return length > 0;
 }
 
-/* NULL: one too many, or out of memory. */
-static struct metric *metric_of_tag(const struct sum *sum,
-                                    const Alluxio__Grpc__Metric__TagsEntry *tag)
+/* Under the lock. NULL: one too many, or out of memory. */
+static struct tagged *tagged_get(const char *name)
+{
+    struct tagged *tagged;
+
+    for (size_t i = 0; i < cluster.tagged_count; i++) {
+        if (strcmp(cluster.tagged[i].name, name) == 0) {
+            return &cluster.tagged[i];
+        }
+    }
+    if (cluster.tagged_count == TAGGED_MAX) {
+        return NULL;
+    }
+    tagged = &cluster.tagged[cluster.tagged_count];
+    tagged->name = strdup(name);
+    cluster.tagged_count += tagged->name != NULL;
+    return tagged->name != NULL ? tagged : NULL;
+}
+
+static void add_to_tag(const struct sum *sum, const Alluxio__Grpc__Metric__TagsEntry *tag,
+                       int64_t value)
 {
     char name[NAME_BYTES + TAG_BYTES_MAX];
-    bool known = false;
+    struct tagged *tagged;
+    struct metric *metric;
 
     (void)snprintf(name, sizeof(name), "Cluster.%s.%s:%s", sum->per_tag,
                    strcasecmp(tag->key, "UFS") == 0 ? "UFS" : "PATH", tag->value);
     pthread_mutex_lock(&cluster.lock);
-    for (size_t i = 0; !known && i < cluster.tagged_count; i++) {
-        known = strcmp(cluster.tagged_names[i], name) == 0;
-    }
-    if (!known && cluster.tagged_count < TAGGED_MAX) {
-        cluster.tagged_names[cluster.tagged_count] = strdup(name);
-        known = cluster.tagged_names[cluster.tagged_count] != NULL;
-        cluster.tagged_count += known;
-    }
+    tagged = tagged_get(name);
     pthread_mutex_unlock(&cluster.lock);
-    return known ? metric_counter(name, TAGGED_HELP) : NULL;
+    /* Not under the lock: who reads the metrics takes it, for the clients. */
+    metric = tagged != NULL ? metric_counter(name, TAGGED_HELP) : NULL;
+    if (metric != NULL && value > 0) {
+        metric_add(metric, value);
+        atomic_store(&tagged->risen_ms, clock_mono_ms(cluster.clock));
+        atomic_store(&tagged->metric, metric);
+    }
 }
 
 /* "Client.BytesReadLocal" or "BytesReadLocal", and no tags behind: "BytesReadLocal". */
@@ -271,11 +305,7 @@ static void add_one(struct sum *sum, const Alluxio__Grpc__Metric *metric)
     }
     metric_add(sum->metric, (int64_t)value);
     if (sum->per_tag != NULL && tag != NULL && printable(text_or_empty(tag->value))) {
-        struct metric *per_tag = metric_of_tag(sum, tag);
-
-        if (per_tag != NULL) {
-            metric_add(per_tag, (int64_t)value);
-        }
+        add_to_tag(sum, tag, (int64_t)value);
     }
 }
 

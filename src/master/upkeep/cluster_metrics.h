@@ -6,6 +6,7 @@
 #ifndef ALX_MASTER_CLUSTER_METRICS_H
 #define ALX_MASTER_CLUSTER_METRICS_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "alluxio/common.pb-c.h"
@@ -25,8 +26,8 @@ void cluster_metrics_client_seen(const char *source);
 double cluster_metrics_hit_rate(void);
 /* How many calls workers have begun of the store at @uri; without memory for that, of all stores. */
 int64_t cluster_metrics_ufs_calls(const char *uri);
-/* How many of them were to write a file, and have failed. */
-int64_t cluster_metrics_ufs_write_errors(const char *uri);
+/* Has a worker reported within the last @within_ms that it failed to write a file there? */
+bool cluster_metrics_ufs_write_failed(const char *uri, uint64_t within_ms);
 
 /* All metrics of this process become zero, rates begin anew. */
 void cluster_metrics_clear(void);

@@ -273,16 +273,12 @@ struct web_store {
      * again for long before theirs fail. How many there were when it was asked, and now. */
     int64_t sign_count, sign_count_now;
     bool spared; /* it charges, no call of this master waits for it, and there is no new sign */
-    /* Writes of workers that have failed: how many, when that was looked at, and until when the last one is shown. */
-    int64_t write_error_count;
-    uint64_t counted_ms, failing_until_ms;
     struct alx_error unwritten; /* why it does not take files, though it may answer */
 };
 
 struct web_stores {
     struct web_store *all;
     size_t count;
-    uint64_t now_ms; /* monotonic */
 };
 
 static void count_signs(void *context, struct ufs_mount *mount, struct ufs *ufs)
@@ -336,7 +332,7 @@ static bool ask_stores(const struct master *master, struct web_store *stores, si
     for (size_t i = 0; i < count; i++) {
         stores[i].spared = false; /* unless it is open */
     }
-    ufs_mounts_visit_open(master->mounts, count_signs, &(struct web_stores){stores, count, now_ms});
+    ufs_mounts_visit_open(master->mounts, count_signs, &(struct web_stores){stores, count});
     for (size_t i = 0; i < count; i++) {
         if (!is_fresh(&stores[i], now_ms, refresh_ms)) {
             found[asked++].mount_id = stores[i].found.mount_id;
@@ -363,19 +359,17 @@ static void note_write_errors(void *context, struct ufs_mount *mount, struct ufs
 
     for (size_t i = 0; i < stores->count; i++) {
         struct web_store *store = &stores->all[i];
-        int64_t count;
 
-        if (store->found.mount_id != mount->mount_id) {
+        if (store->found.mount_id != mount->mount_id || store->unwritten.code != ALX_OK) {
             continue;
         }
-        count = cluster_metrics_ufs_write_errors(ufs_uri(ufs));
-        /* What has failed while nobody looked may be long ago. */
-        if (count > store->write_error_count && store->counted_ms != 0 &&
-            stores->now_ms - store->counted_ms < STORES_WRITES_MS) {
-            store->failing_until_ms = stores->now_ms + STORES_WRITES_MS;
+        if (ufs_has_refused(ufs, STORES_WRITES_MS)) {
+            (void)alx_fail(&store->unwritten, ALX_UNAVAILABLE,
+                           "it has just refused a change: it is read-only or full");
+        } else if (cluster_metrics_ufs_write_failed(ufs_uri(ufs), STORES_WRITES_MS)) {
+            (void)alx_fail(&store->unwritten, ALX_UNAVAILABLE,
+                           "workers have just failed to write to it");
         }
-        store->write_error_count = count;
-        store->counted_ms = stores->now_ms;
     }
 }
 
@@ -396,19 +390,13 @@ static void note_refusal(void *context, int64_t mount_id, const char *reason)
 /* A store that is full or read-only answers as any other. Nothing is written to try it: those who write tell. */
 static void find_unwritten(const struct master *master, struct web_store *all, size_t count)
 {
-    struct web_stores stores = {all, count, clock_mono_ms(master->clock)};
+    struct web_stores stores = {all, count};
 
     for (size_t i = 0; i < count; i++) {
         alx_error_clear(&all[i].unwritten);
     }
     persist_visit_refusals(master->persist, note_refusal, &stores);
     ufs_mounts_visit_open(master->mounts, note_write_errors, &stores);
-    for (size_t i = 0; i < count; i++) {
-        if (all[i].unwritten.code == ALX_OK && stores.now_ms < all[i].failing_until_ms) {
-            (void)alx_fail(&all[i].unwritten, ALX_UNAVAILABLE,
-                           "workers have just failed to write to it");
-        }
-    }
 }
 
 /* NULL: out of memory. Under stores_lock. */

@@ -2,6 +2,7 @@
 #include "store_fixture.h"
 
 #include <arpa/inet.h>
+#include <errno.h>
 #include <jansson.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
@@ -198,6 +199,57 @@ static void a_store_that_charges_is_asked_each_minute_and_while_in_use(void **st
     expect_lists_after(2000, NULL, 6);
 }
 
+static void a_write_that_failed_before_anybody_looked_is_shown(void **state)
+{
+    Alluxio__Grpc__Metric failed = ALLUXIO__GRPC__METRIC__INIT, *reported = &failed;
+    Alluxio__Grpc__Metric__TagsEntry tag = ALLUXIO__GRPC__METRIC__TAGS_ENTRY__INIT, *tags = &tag;
+    char own[128];
+
+    (void)state;
+    (void)snprintf(own, sizeof(own), "%%2Ftmp%%2F%s%%2Fufs", strrchr(folder, '/') + 1);
+    tag.key = (char *)(uintptr_t) "UFS";
+    tag.value = own;
+    failed.tags = &tags;
+    failed.n_tags = 1;
+    failed.name = (char *)(uintptr_t) "UfsWriteErrors";
+    failed.metrictype = ALLUXIO__GRPC__METRIC_TYPE__COUNTER;
+    failed.has_value = true;
+    failed.value = 1;
+    cluster_metrics_add("Worker", &reported, 1);
+    sim_clock_advance_ms(&time_now, 29999);
+    expect_store("failed to write");
+    failed.value = 0;
+    cluster_metrics_add("Worker", &reported, 1);
+    sim_clock_advance_ms(&time_now, 1);
+    expect_store(NULL);
+}
+
+static int mkdir_errno;
+
+static enum alx_code mkdir_fails(struct ufs *ufs, const char *path,
+                                 const struct ufs_attributes *attributes, struct alx_error *err)
+{
+    (void)ufs;
+    (void)attributes;
+    return alx_from_errno(err, mkdir_errno, "making %s", path);
+}
+
+static void a_store_that_refuses_the_masters_changes_is_shown(void **state)
+{
+    struct alx_error err;
+    struct ufs *ufs;
+
+    (void)state;
+    driver.mkdir = mkdir_fails;
+    must(ufs_mount_open(mount, false, &ufs, &err), &err);
+    mkdir_errno = EEXIST;
+    assert_int_not_equal(ufs_mkdir(ufs, "/d", NULL, &err), ALX_OK);
+    expect_store(NULL);
+    mkdir_errno = EROFS;
+    assert_int_not_equal(ufs_mkdir(ufs, "/d", NULL, &err), ALX_OK);
+    expect_store("read-only");
+}
+
 static void expect_file(const char *name, const char *error)
 {
     json_t *page = get("/browse");
@@ -240,6 +292,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_store_that_fails_is_shown_with_the_next_refresh,
                                         set_up_web, tear_down_web),
         cmocka_unit_test_setup_teardown(a_store_that_charges_is_asked_each_minute_and_while_in_use,
+                                        set_up_web, tear_down_web),
+        cmocka_unit_test_setup_teardown(a_write_that_failed_before_anybody_looked_is_shown,
+                                        set_up_web, tear_down_web),
+        cmocka_unit_test_setup_teardown(a_store_that_refuses_the_masters_changes_is_shown,
                                         set_up_web, tear_down_web),
         cmocka_unit_test_setup_teardown(an_attempt_that_failed_is_no_error_of_the_next, set_up_web,
                                         tear_down_web),
