@@ -33,6 +33,8 @@ def test_a_store_that_answers_and_takes_no_files_is_shown(make_node):
         wait_until(lambda: "failed to write" in error(), "the write is shown")
         write("ASYNC_THROUGH")
         wait_until(lambda: "No space left" in error(), "the file that waits is shown")
+        node.alluxio("fs", "rm", "/small/ASYNC_THROUGH")
+        assert "files wait" not in error()
     finally:
         subprocess.run(["umount", "--lazy", store], check=True)
 

@@ -15,6 +15,7 @@
 #include "common/base/log.h"
 #include "common/base/map.h"
 #include "common/metrics/metrics.h"
+#include "master/namespace/near_read.h"
 #include "master/parts.h"
 #include "master/persist/persist_attempt.h"
 #include "master/persist/worker_channels.h"
@@ -524,25 +525,65 @@ static bool is_refusal(enum alx_code code)
            code != ALX_CANCELLED && code != ALX_NOT_FOUND && code != ALX_DATA_LOSS;
 }
 
-void persist_visit_refusals(struct persist *persist, persist_refusal_fn visit, void *context)
+struct refused {
+    uint64_t file_id;
+    int64_t mount_id;
+};
+
+/* Returns how many: at most REASONS_MAX. */
+static size_t list_refused(struct persist *persist, struct refused *out)
 {
     struct map_slot slot;
-    size_t cursor = 0;
+    size_t cursor = 0, count = 0;
 
-    if (persist == NULL) {
-        return;
-    }
     pthread_mutex_lock(&persist->lock);
     for (unsigned seen = 0; seen < REASONS_MAX && map_next(&persist->tasks, &cursor, &slot);
          seen++) {
         const struct task *task = slot.value;
 
         if (task->code != ALX_OK && is_refusal(task->code)) {
-            visit(context, task->mount_id,
-                  task->reason != NULL ? task->reason : alx_code_name((int)task->code));
+            out[count++] = (struct refused){task->file_id, task->mount_id};
         }
     }
     pthread_mutex_unlock(&persist->lock);
+    return count;
+}
+
+/* A task outlives its file: see forget_gone(). */
+static bool still_waits(struct namespace *ns, uint64_t file_id)
+{
+    struct near_read read = {0};
+    struct inode_view inode;
+    bool waits;
+
+    do {
+        near_read_begin(&read, ns);
+        waits = namespace_get(ns, file_id, &inode) && inode.persistence == INODE_TO_BE_PERSISTED;
+    } while (near_read_again(&read));
+    return waits || read.unread;
+}
+
+void persist_visit_refusals(struct persist *persist, persist_refusal_fn visit, void *context)
+{
+    struct refused *all = persist == NULL ? NULL : malloc(REASONS_MAX * sizeof(*all));
+    size_t count = all == NULL ? 0 : list_refused(persist, all);
+    const struct refused *told = NULL;
+
+    for (size_t i = 0; i < count; i++) {
+        if ((told != NULL && told->mount_id == all[i].mount_id) ||
+            !still_waits(persist->master->ns, all[i].file_id)) {
+            continue;
+        }
+        pthread_mutex_lock(&persist->lock);
+        const struct task *task = map_get(&persist->tasks, all[i].file_id);
+        if (task != NULL && task->code != ALX_OK) {
+            visit(context, task->mount_id,
+                  task->reason != NULL ? task->reason : alx_code_name((int)task->code));
+            told = &all[i];
+        }
+        pthread_mutex_unlock(&persist->lock);
+    }
+    free(all);
 }
 
 void persist_stop(struct persist *persist)

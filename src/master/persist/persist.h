@@ -44,8 +44,9 @@ enum persist_trouble {
 /* @out_error: how the last attempt has failed; OK: none has. */
 enum persist_trouble persist_get_trouble(struct persist *persist, uint64_t file_id,
                                          struct alx_error *out_error);
-/* The files that wait for another attempt since their store has not taken them; of very many, some thousand.
- * @visit runs under a lock, and only takes notes. A NULL @persist has none. */
+/* The mounts, each at least once, whose files wait for another attempt since the store has not taken them; of very
+ * many files some thousand are looked at. Without the namespace's lock. @visit runs under a lock, and only takes
+ * notes. A NULL @persist has none. */
 typedef void (*persist_refusal_fn)(void *context, int64_t mount_id, const char *reason);
 void persist_visit_refusals(struct persist *persist, persist_refusal_fn visit, void *context);
 /* Cancels what runs and waits for it; before the journal closes and the mounts are freed. NULL is a
