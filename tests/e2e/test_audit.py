@@ -73,13 +73,21 @@ def test_each_operation_is_a_line(make_node):
     root.fs("GetStatus", path="/d")
     root.call("MetaMasterConfigurationService", "UpdateConfiguration", properties={ENABLED: "true"})
     root.fs("Exists", path="/d")
+    root.fs("UpdateUfsMode", ufsPath="/")
+    node.alluxio("fsadmin", "backup", "/saved", "-Dalluxio.security.login.username=nobody", check=False)
+    node.alluxio("fsadmin", "backup", "/saved")
+    node.alluxio("fsadmin", "journal", "checkpoint")
     node.master.stop()  # writes what waits
     assert entries()[len(expected):] == [
         (f"false false nobody updateConf {ENABLED}=false null", "null"),
         (f"false true {me} updateConf aws.secretKey=****** null", "null"),
         (f"true true {me} updateConf {ENABLED}=false null", "null"),
         (f"true true {me} updateConf {ENABLED}=true null", "null"),
-        (f"true true {me} exists /d null", "rwxr-xr-x")]
+        (f"true true {me} exists /d null", "rwxr-xr-x"),
+        (f"true true {me} updateUfsMode / null", "null"),
+        ("false false nobody backup null null", "null"),
+        (f"true true {me} backup /saved null", "null"),
+        (f"true true {me} checkpoint null null", "null")]
     said = (node.directory / "master.log").read_text()
     assert f'command=updateConf subject="{ENABLED}=false" detail="" user={me} code=OK' in said and "hush" not in said
 

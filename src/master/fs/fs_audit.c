@@ -55,7 +55,7 @@ void fs_audit(struct fs_call *call, bool succeeded)
         .groups = call->caller.groups,
         .peer = rpc_call_peer(call->rpc),
         .command = command_of(call),
-        .source = call->path != NULL ? fs_asked(call, call->path) : NULL,
+        .source = call->path != NULL ? fs_asked(call, call->path) : call->subject,
         .target = call->target != NULL ? fs_asked(call, call->target) : NULL,
         .permission = call->permission,
         .took_us = call->took_ns / 1000u,

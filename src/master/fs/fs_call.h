@@ -44,6 +44,7 @@ struct fs_call {
     void *request; /* unpacked, of method->request's type */
     struct caller caller;
     const char *path;       /* what the handler works on; set by fs_take_path() */
+    const char *subject;    /* what the audit log names where there is no path; NULL: nothing */
     const char *target;     /* where it goes, for the audit log; NULL: nowhere */
     const char *permission; /* fs_audit_see() */
     bool unseen;            /* it is older than call->result */

@@ -755,6 +755,7 @@ void fs_update_ufs_mode(struct fs_call *call)
     Alluxd__Journal__KeyValue key = ALLUXD__JOURNAL__KEY_VALUE__INIT, *all[] = {&key};
     char uri[PATH_BUFFER_BYTES];
 
+    call->subject = request->ufspath;
     if (permission_check_superuser(&call->master->permission, &call->caller, &call->err) !=
         ALX_OK) {
         fs_fail(call);

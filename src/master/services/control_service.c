@@ -122,16 +122,6 @@ static enum alx_code check_address(const char *address, struct alx_error *err)
                : alx_fail(err, ALX_INVALID_ARGUMENT, "the request does not say which master");
 }
 
-static void answer(struct call_job *job, enum alx_code code, const struct alx_error *err,
-                   const ProtobufCMessage *reply)
-{
-    if (code == ALX_OK) {
-        rpc_call_reply(job->call, reply);
-    } else {
-        rpc_call_fail(job->call, err);
-    }
-}
-
 static void run_add(struct call_job *job)
 {
     const Alluxd__Master__MemberRequest *wire = (const void *)job->request;
@@ -142,7 +132,7 @@ static void run_add(struct call_job *job)
     if (code == ALX_OK) {
         code = journal_add_member(job->master->journal, wire->address, wire->force, &err);
     }
-    answer(job, code, &err, &reply.base);
+    call_job_finish(job, wire->address, code, &reply.base, &err);
 }
 
 static void run_remove(struct call_job *job)
@@ -155,7 +145,7 @@ static void run_remove(struct call_job *job)
     if (code == ALX_OK) {
         code = members_remove(job->master, wire->address, wire->force, &err);
     }
-    answer(job, code, &err, &reply.base);
+    call_job_finish(job, wire->address, code, &reply.base, &err);
 }
 
 static void run_priority(struct call_job *job)
@@ -168,7 +158,7 @@ static void run_priority(struct call_job *job)
     if (code == ALX_OK) {
         code = members_set_priority(job->master, wire->address, wire->priority, &err);
     }
-    answer(job, code, &err, &reply.base);
+    call_job_finish(job, wire->address, code, &reply.base, &err);
 }
 
 static void run_transfer(struct call_job *job)
@@ -188,7 +178,7 @@ static void run_transfer(struct call_job *job)
     reply.leader = status.leader_address;
     reply.has_priorities_reset = 1;
     reply.priorities_reset = reset;
-    answer(job, code, &err, &reply.base);
+    call_job_finish(job, wire->to, code, &reply.base, &err);
 }
 
 static enum alx_code set_leaving(struct call_job *job, const struct block_found *worker,
@@ -230,7 +220,12 @@ static void run_decommission(struct call_job *job)
         reply.idle = worker.idle; /* first: what was written by then is counted */
         reply.files_left = replicas_only_on(job->master, worker.id);
     }
-    answer(job, code, &err, &reply.base);
+    if (code == ALX_OK &&
+        !wire->back) { /* asked again and again until it is idle: too many lines */
+        rpc_call_reply(job->call, &reply.base);
+    } else {
+        call_job_finish(job, wire->host, code, &reply.base, &err);
+    }
 }
 
 static void run_checkpoint(struct call_job *job)
@@ -243,7 +238,7 @@ static void run_checkpoint(struct call_job *job)
     journal_status(job->master->journal, &status);
     reply.has_index = reply.has_bytes = 1;
     reply.bytes = status.checkpoint_bytes;
-    answer(job, code, &err, &reply.base);
+    call_job_finish(job, NULL, code, &reply.base, &err);
 }
 
 static void run_pause(struct call_job *job)
@@ -252,7 +247,7 @@ static void run_pause(struct call_job *job)
     Alluxd__Master__PauseReply reply = ALLUXD__MASTER__PAUSE_REPLY__INIT;
 
     journal_pause_elections(job->master->journal, wire->paused != 0);
-    rpc_call_reply(job->call, &reply.base);
+    call_job_finish(job, wire->paused ? "true" : "false", ALX_OK, &reply.base, NULL);
 }
 
 static void run_backup(struct call_job *job)
@@ -284,20 +279,20 @@ static void check_superuser(void *service, struct rpc_call *call, struct rpc_byt
 }
 
 /* One network callback for each method that changes something. */
-#define CHANGE(name, request_name, run)                                                            \
+#define CHANGE(name, command, request_name, run)                                                   \
     static void name(void *service, struct rpc_call *call, struct rpc_bytes request)               \
     {                                                                                              \
-        call_job_start(service, call, &alluxd__master__##request_name##__descriptor, request,      \
-                       run);                                                                       \
+        call_job_start(service, call, command, &alluxd__master__##request_name##__descriptor,      \
+                       request, run);                                                              \
     }
-CHANGE(add_member, member_request, run_add)
-CHANGE(remove_member, member_request, run_remove)
-CHANGE(set_priority, set_priority_request, run_priority)
-CHANGE(transfer_leadership, transfer_request, run_transfer)
-CHANGE(decommission_worker, decommission_request, run_decommission)
-CHANGE(pause_elections, pause_request, run_pause)
-CHANGE(take_checkpoint, take_checkpoint_request, run_checkpoint)
-CHANGE(write_backup, write_backup_request, run_backup)
+CHANGE(add_member, "addMaster", member_request, run_add)
+CHANGE(remove_member, "removeMaster", member_request, run_remove)
+CHANGE(set_priority, "setPriority", set_priority_request, run_priority)
+CHANGE(transfer_leadership, "transferLeadership", transfer_request, run_transfer)
+CHANGE(decommission_worker, "decommissionWorker", decommission_request, run_decommission)
+CHANGE(pause_elections, "pauseElections", pause_request, run_pause)
+CHANGE(take_checkpoint, "checkpoint", take_checkpoint_request, run_checkpoint)
+CHANGE(write_backup, "backup", write_backup_request, run_backup)
 
 const struct rpc_method control_methods[] = {
     {.path = PATH("GetMaster"), .on_unary = get_master},

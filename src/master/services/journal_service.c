@@ -114,21 +114,22 @@ static void run_remove(struct call_job *job)
     const Alluxio__Grpc__Journal__RemoveQuorumServerPRequest *wire = (const void *)job->request;
     Alluxio__Grpc__Journal__RemoveQuorumServerPResponse reply =
         ALLUXIO__GRPC__JOURNAL__REMOVE_QUORUM_SERVER_PRESPONSE__INIT;
-    char address[JOURNAL_ADDRESS_BYTES];
+    char address[JOURNAL_ADDRESS_BYTES] = "";
     struct alx_error err;
+    enum alx_code code = join_address(wire->serveraddress, address, &err);
 
-    if (join_address(wire->serveraddress, address, &err) != ALX_OK ||
-        check_is_away(job->master, address, &err) != ALX_OK ||
-        members_remove(job->master, address, false, &err) != ALX_OK) {
-        rpc_call_fail(job->call, &err);
-        return;
+    if (code == ALX_OK) {
+        code = check_is_away(job->master, address, &err);
     }
-    rpc_call_reply(job->call, &reply.base);
+    if (code == ALX_OK) {
+        code = members_remove(job->master, address, false, &err);
+    }
+    call_job_finish(job, address, code, &reply.base, &err);
 }
 
 static void remove_quorum_server(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
-    call_job_start(service, call,
+    call_job_start(service, call, "removeMaster",
                    &alluxio__grpc__journal__remove_quorum_server_prequest__descriptor, request,
                    run_remove);
 }
@@ -176,7 +177,7 @@ static void run_transfer(struct call_job *job)
     }
     uuid_new(id);
     reply.transferid = id;
-    rpc_call_reply(job->call, &reply.base); /* the job is gone with the call */
+    call_job_finish(job, address, ALX_OK, &reply.base, NULL); /* the job is gone with the call */
     if (members_transfer(master, address, &reset, &err) != ALX_OK) {
         LOG_WARN("event=transfer_failed to=%s error=\"%s\"", log_text(address),
                  log_text(err.message));
@@ -186,8 +187,9 @@ static void run_transfer(struct call_job *job)
 
 static void transfer_leadership(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
-    call_job_start(service, call, &alluxio__grpc__journal__transfer_leadership_prequest__descriptor,
-                   request, run_transfer);
+    call_job_start(service, call, "transferLeadership",
+                   &alluxio__grpc__journal__transfer_leadership_prequest__descriptor, request,
+                   run_transfer);
 }
 
 static void get_transfer_leader_message(void *service, struct rpc_call *call,
@@ -226,18 +228,16 @@ static void run_reset(struct call_job *job)
     Alluxio__Grpc__Journal__ResetPrioritiesPResponse reply =
         ALLUXIO__GRPC__JOURNAL__RESET_PRIORITIES_PRESPONSE__INIT;
     struct alx_error err;
+    enum alx_code code = members_set_priority(job->master, NULL, MEMBERS_PRIORITY, &err);
 
-    if (members_set_priority(job->master, NULL, MEMBERS_PRIORITY, &err) != ALX_OK) {
-        rpc_call_fail(job->call, &err);
-        return;
-    }
-    rpc_call_reply(job->call, &reply.base);
+    call_job_finish(job, NULL, code, &reply.base, &err);
 }
 
 static void reset_priorities(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
-    call_job_start(service, call, &alluxio__grpc__journal__reset_priorities_prequest__descriptor,
-                   request, run_reset);
+    call_job_start(service, call, "resetPriorities",
+                   &alluxio__grpc__journal__reset_priorities_prequest__descriptor, request,
+                   run_reset);
 }
 
 const struct rpc_method journal_methods[] = {

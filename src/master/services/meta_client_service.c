@@ -173,20 +173,19 @@ static void run_checkpoint(struct call_job *job)
         ALLUXIO__GRPC__META__CHECKPOINT_PRESPONSE__INIT;
     uint64_t index;
     struct alx_error err;
+    enum alx_code code = journal_checkpoint(job->master->journal, &index, &err);
 
-    if (journal_checkpoint(job->master->journal, &index, &err) != ALX_OK) {
-        rpc_call_fail(job->call, &err);
-        return;
+    if (code == ALX_OK) {
+        LOG_INFO("event=checkpoint_made index=%" PRIu64 " by=request", index);
     }
-    LOG_INFO("event=checkpoint_made index=%" PRIu64 " by=request", index);
     reply.masterhostname = job->master->host;
-    rpc_call_reply(job->call, &reply.base);
+    call_job_finish(job, NULL, code, &reply.base, &err);
 }
 
 static void make_checkpoint(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
-    call_job_start(service, call, &alluxio__grpc__meta__checkpoint_poptions__descriptor, request,
-                   run_checkpoint);
+    call_job_start(service, call, "checkpoint",
+                   &alluxio__grpc__meta__checkpoint_poptions__descriptor, request, run_checkpoint);
 }
 
 /* --- Backups --- */
@@ -235,19 +234,23 @@ static void run_backup(struct call_job *job)
         request.bypass = options->bypassdelegation;
     }
     if (backups_start(job->master->backups, &request, &status, &err) != ALX_OK) {
-        rpc_call_fail(job->call, &err);
+        call_job_finish(job, request.directory, err.code, NULL, &err);
         return;
     }
     if (options == NULL || !options->runasync) {
         backups_status(job->master->backups, status.id, true, &status);
     }
+    call_job_tell(job, &(struct call_deed){.command = job->command,
+                                           .subject = request.directory,
+                                           .code = status.state == BACKUP_FAILED ? status.error.code
+                                                                                 : ALX_OK});
     answer_backup(job->call, &status);
 }
 
 static void start_backup(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
-    call_job_start(service, call, &alluxio__grpc__meta__backup_prequest__descriptor, request,
-                   run_backup);
+    call_job_start(service, call, "backup", &alluxio__grpc__meta__backup_prequest__descriptor,
+                   request, run_backup);
 }
 
 static void get_backup_status(void *service, struct rpc_call *call, struct rpc_bytes request)

@@ -38,14 +38,14 @@ static void metrics_heartbeat(void *service, struct rpc_call *call, struct rpc_b
 static void run_clear(struct call_job *job)
 {
     cluster_metrics_clear();
-    call_job_tell(job, &(struct call_deed){.command = "clearMetrics"});
+    call_job_tell(job, &(struct call_deed){.command = job->command});
     reply_empty(job->call);
 }
 
 static void clear_metrics(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
-    call_job_start(service, call, &alluxio__grpc__metric__clear_metrics_prequest__descriptor,
-                   request, run_clear);
+    call_job_start(service, call, "clearMetrics",
+                   &alluxio__grpc__metric__clear_metrics_prequest__descriptor, request, run_clear);
 }
 
 /* --- GetMetrics --- */

@@ -57,6 +57,18 @@ void call_job_tell(const struct call_job *job, const struct call_deed *deed)
     }
 }
 
+void call_job_finish(const struct call_job *job, const char *subject, enum alx_code code,
+                     const ProtobufCMessage *reply, const struct alx_error *err)
+{
+    call_job_tell(job,
+                  &(struct call_deed){.command = job->command, .subject = subject, .code = code});
+    if (code == ALX_OK) {
+        rpc_call_reply(job->call, reply);
+    } else {
+        rpc_call_fail(job->call, err);
+    }
+}
+
 static void run_for_all(struct pool_job *pool_job)
 {
     struct call_job *job = container_of(pool_job, struct call_job, job);
@@ -70,15 +82,14 @@ static void run_for_superusers(struct pool_job *pool_job)
     struct alx_error err;
 
     if (call_job_check_caller(job, &err) != ALX_OK) {
-        call_job_tell(job, &(struct call_deed){.command = job->request->descriptor->short_name,
-                                               .code = err.code});
+        call_job_tell(job, &(struct call_deed){.command = job->command, .code = err.code});
         rpc_call_fail(job->call, &err);
         return;
     }
     job->run(job);
 }
 
-static void start(struct master *master, struct rpc_call *call,
+static void start(struct master *master, struct rpc_call *call, const char *command,
                   const ProtobufCMessageDescriptor *type, struct rpc_bytes request,
                   void (*run)(struct call_job *job), void (*run_checked)(struct pool_job *job))
 {
@@ -91,6 +102,7 @@ static void start(struct master *master, struct rpc_call *call,
     }
     *job = (struct call_job){.master = master,
                              .call = call,
+                             .command = command,
                              .run = run,
                              .job = {.run = run_checked},
                              .start_ns = clock_mono_ns(master->clock),
@@ -101,16 +113,16 @@ static void start(struct master *master, struct rpc_call *call,
     }
 }
 
-void call_job_start(struct master *master, struct rpc_call *call,
+void call_job_start(struct master *master, struct rpc_call *call, const char *command,
                     const ProtobufCMessageDescriptor *type, struct rpc_bytes request,
                     void (*run)(struct call_job *job))
 {
-    start(master, call, type, request, run, run_for_superusers);
+    start(master, call, command, type, request, run, run_for_superusers);
 }
 
 void call_job_start_for_all(struct master *master, struct rpc_call *call,
                             const ProtobufCMessageDescriptor *type, struct rpc_bytes request,
                             void (*run)(struct call_job *job))
 {
-    start(master, call, type, request, run, run_for_all);
+    start(master, call, NULL, type, request, run, run_for_all);
 }

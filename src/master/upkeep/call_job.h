@@ -12,6 +12,7 @@ struct call_job {
     struct master *master;
     struct rpc_call *call;           /* to be finished by @run */
     const ProtobufCMessage *request; /* unpacked; lives as long as the call */
+    const char *command;             /* as the logs name it; NULL of call_job_start_for_all() */
     /* Private. */
     void (*run)(struct call_job *job);
     struct pool_job job;
@@ -21,8 +22,8 @@ struct call_job {
 
 /* Unpack @request as a @type and run the job in the master's pool for long work. A failure before
  * that answers the call: PERMISSION_DENIED where the caller is no superuser, which is told as by
- * call_job_tell() with the name of @type. */
-void call_job_start(struct master *master, struct rpc_call *call,
+ * call_job_tell() with @command, a constant. */
+void call_job_start(struct master *master, struct rpc_call *call, const char *command,
                     const ProtobufCMessageDescriptor *type, struct rpc_bytes request,
                     void (*run)(struct call_job *job));
 /* The same of what every user may ask. */
@@ -45,5 +46,8 @@ struct call_deed {
 /* Who did it, or tried to: a line of the master's log, and one of the audit log if that is on, or was as the
  * call came. Before the call is answered. */
 void call_job_tell(const struct call_job *job, const struct call_deed *deed);
+/* Tells of a job of call_job_start(), and answers it: with @reply, or with @err unless @code is OK. */
+void call_job_finish(const struct call_job *job, const char *subject, enum alx_code code,
+                     const ProtobufCMessage *reply, const struct alx_error *err);
 
 #endif
