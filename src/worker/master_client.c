@@ -414,7 +414,7 @@ enum alx_code master_client_check_reader(struct master_client *client, uint64_t 
 }
 
 enum alx_code master_client_check_superuser(struct master_client *client, const char *user,
-                                            struct alx_error *err)
+                                            const char *command, struct alx_error *err)
 {
     Alluxd__Master__CheckSuperuserRequest request = ALLUXD__MASTER__CHECK_SUPERUSER_REQUEST__INIT;
     ProtobufCMessage *reply;
@@ -429,6 +429,7 @@ enum alx_code master_client_check_superuser(struct master_client *client, const 
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "CheckSuperuser: out of memory");
     }
     request.user = (char *)(uintptr_t)user;
+    request.command = (char *)(uintptr_t)command;
     code =
         master_client_call(client, "/alluxd.master.MasterControl/CheckSuperuser", &request.base,
                            &alluxd__master__check_superuser_reply__descriptor, arena, &reply, err);

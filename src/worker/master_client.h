@@ -70,9 +70,11 @@ ALX_MUST_USE enum alx_code master_client_grown_file(struct master_client *client
 ALX_MUST_USE enum alx_code master_client_file_at(struct master_client *client, int64_t mount_id,
                                                  const char *ufs_path, const char *user,
                                                  struct file_info *out, struct alx_error *err);
-/* PERMISSION_DENIED: @user is neither this worker's own nor a superuser of the masters, who are asked. */
+/* PERMISSION_DENIED: @user is neither this worker's own nor a superuser of the masters, who are asked.
+ * They log a refusal as one of @command. */
 ALX_MUST_USE enum alx_code master_client_check_superuser(struct master_client *client,
-                                                         const char *user, struct alx_error *err);
+                                                         const char *user, const char *command,
+                                                         struct alx_error *err);
 /* PERMISSION_DENIED: @user may not read the file. The master is asked once in some seconds, and not at
  * all for this worker's own user, as whom other workers come, or where permissions are off. */
 ALX_MUST_USE enum alx_code master_client_check_reader(struct master_client *client,

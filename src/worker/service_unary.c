@@ -410,12 +410,12 @@ static void move_block_unary(void *service, struct rpc_call *call, struct rpc_by
 }
 
 /* False: answered. */
-static bool is_of_superuser(const struct unary_call *unary)
+static bool is_of_superuser(const struct unary_call *unary, const char *command)
 {
     struct alx_error err;
 
-    if (master_client_check_superuser(unary->worker->master, rpc_call_user(unary->call), &err) !=
-        ALX_OK) {
+    if (master_client_check_superuser(unary->worker->master, rpc_call_user(unary->call), command,
+                                      &err) != ALX_OK) {
         rpc_call_fail(unary->call, &err);
         return false;
     }
@@ -428,7 +428,7 @@ static void clear_metrics_job(struct pool_job *job)
     Alluxio__Grpc__Block__ClearMetricsResponse reply =
         ALLUXIO__GRPC__BLOCK__CLEAR_METRICS_RESPONSE__INIT;
 
-    if (is_of_superuser(unary)) {
+    if (is_of_superuser(unary, "clearMetrics")) {
         metrics_clear();
         LOG_INFO("event=metrics_cleared by=%s", log_text(rpc_call_user(unary->call)));
         rpc_call_reply(unary->call, &reply.base);
@@ -450,7 +450,7 @@ static void free_job(struct pool_job *job)
         ALLUXIO__GRPC__BLOCK__FREE_WORKER_RESPONSE__INIT;
     size_t unsaved;
 
-    if (!is_of_superuser(unary)) {
+    if (!is_of_superuser(unary, "freeWorker")) {
         return;
     }
     unsaved = store_free_all(unary->worker->store);

@@ -556,6 +556,8 @@ def test_blocks_metrics_and_stores(node, fs, tree):
     assert admin("metrics", "clear", "--master") == leader
     assert "user=nobody is not a super user" in admin(
         "metrics", "clear", "--workers", "127.0.0.1", "-Dalluxio.security.login.username=nobody", code=FAILED)
+    assert re.search("command=clearMetrics .* user=nobody code=PERMISSION_DENIED",
+                     (node.directory / "master.log").read_text())
     assert admin("metrics", "clear", "--workers", "127.0.0.1", "--parallelism", "2") == workers
     assert admin("metrics", "clear", "--workers", "nosuch", code=FAILED) == (
         "Cannot find workers of hostnames nosuch\nValid workers include [127.0.0.1]\n")

@@ -34,7 +34,7 @@ void call_job_tell(const struct call_job *job, const struct call_deed *deed)
     struct audit_entry entry = {
         .succeeded = deed->code == ALX_OK,
         .allowed = deed->code != ALX_PERMISSION_DENIED,
-        .user = rpc_call_user(job->call),
+        .user = deed->user != NULL ? deed->user : rpc_call_user(job->call),
         .peer = rpc_call_peer(job->call),
         .command = deed->command,
         .source = deed->subject,
@@ -44,7 +44,7 @@ void call_job_tell(const struct call_job *job, const struct call_deed *deed)
 
     if (entry.allowed || log_some(&denied_rate)) {
         LOG_INFO("event=administered command=%s subject=\"%s\" detail=\"%s\" user=%s code=%s",
-                 deed->command, log_text(text_or_empty(deed->subject)),
+                 log_text(deed->command), log_text(text_or_empty(deed->subject)),
                  log_text(text_or_empty(deed->detail)), log_text(entry.user),
                  alx_code_name(deed->code));
     }

@@ -41,6 +41,7 @@ ALX_MUST_USE enum alx_code call_job_check_user(const struct call_job *job, const
 struct call_deed {
     const char *command;          /* "updateConf" */
     const char *subject, *detail; /* no secrets; NULL: none */
+    const char *user;             /* for whom a worker asks; NULL: the caller */
     enum alx_code code;           /* how it went */
 };
 /* Who did it, or tried to: a line of the master's log, and one of the audit log if that is on, or was as the
