@@ -18,6 +18,17 @@ struct load {
     bool failed;
 };
 
+static void say_loaded(const char *path, bool before)
+{
+    cli_progress_clear();
+    if (cli_json()) {
+        cli_write_json(stdout,
+                       json_pack("{s:o, s:b}", "path", cli_text_json(path), "loaded", !before));
+    } else {
+        printf("%s %s\n", path, before ? "already in Alluxio fully" : "loaded");
+    }
+}
+
 static bool load_visit(void *context, const struct alx_status *status)
 {
     struct load *load = context;
@@ -28,7 +39,7 @@ static bool load_visit(void *context, const struct alx_status *status)
         return true;
     }
     if (status->in_alluxio_percentage == 100) {
-        printf("%s already in Alluxio fully\n", status->path);
+        say_loaded(status->path, true);
         return true;
     }
     cli_progress("%llu files, %s loaded; now %s", (unsigned long long)load->files,
@@ -41,8 +52,7 @@ static bool load_visit(void *context, const struct alx_status *status)
     }
     load->files++;
     load->bytes += status->length_bytes;
-    cli_progress_clear();
-    printf("%s loaded\n", status->path);
+    say_loaded(status->path, false);
     return true;
 }
 
@@ -77,8 +87,13 @@ static int submit(struct cli *cli, const char *path, const struct load_command *
     bool is_new;
 
     if (alx_job_load(cli->fs, path, options, &id, &is_new, &err) != ALX_OK) {
-        printf("Failed to submit load job %s: %s\n", path, err.message);
-        return CLI_FAILED;
+        (void)alx_wrap(&err, "Failed to submit load job %s", path);
+        return cli_fail(&err);
+    }
+    if (cli_json()) {
+        cli_write_json(stdout, json_pack("{s:o, s:I, s:b}", "path", cli_text_json(path), "id",
+                                         (json_int_t)id, "new", is_new));
+        return 0;
     }
     if (is_new) {
         printf("Load '%s' is successfully submitted. JobId: %" PRId64 "\n", path, id);
@@ -98,10 +113,13 @@ static int stop(struct cli *cli, const char *path)
     bool stopped;
 
     if (alx_job_load_stop(cli->fs, path, &stopped, &err) != ALX_OK) {
-        printf("Failed to stop load job %s: %s\n", path, err.message);
-        return CLI_FAILED;
+        (void)alx_wrap(&err, "Failed to stop load job %s", path);
+        return cli_fail(&err);
     }
-    if (stopped) {
+    if (cli_json()) {
+        cli_write_json(stdout,
+                       json_pack("{s:o, s:b}", "path", cli_text_json(path), "stopped", stopped));
+    } else if (stopped) {
         printf("Load '%s' is successfully stopped.\n", path);
     } else {
         printf("Cannot find load job for path %s, it might have already been stopped or finished\n",

@@ -573,6 +573,8 @@ def test_blocks_metrics_and_stores(node, fs, tree):
     assert "no path" in admin("ufs", "--mode", "readOnly", str(node.ufs), code=FAILED)
     assert fs("freeWorker", "127.0.0.1", code=FAILED) == (
         "Worker 127.0.0.1 is not found in decommissioned worker set.\n")
+    assert json.loads(fs("load", "/t", "--submit", "--json"))["new"]
+    assert json.loads(fs("load", "/t", "--stop", "--json"))["path"] == "/t"
     assert fs("freeWorker", "nosuch", code=FAILED) == "Worker nosuch is not found in Alluxio.\n"
 
 
