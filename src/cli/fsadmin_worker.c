@@ -106,7 +106,7 @@ static int wait_for_all(struct cli *cli, struct one *all, size_t count, int64_t 
 static void say_what_is_left(const struct one *all, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        if (!all[i].done && !all[i].lost) {
+        if (all[i].sent && !all[i].done && !all[i].lost) {
             printf("Worker %s must not be stopped yet: %llu files are only there%s\n", all[i].host,
                    (unsigned long long)all[i].left.files_left,
                    all[i].left.idle ? "" : ", and it is being written to");

@@ -386,6 +386,7 @@ CHANGES = (["raft", "stepdown"], ["raft", "transfer", "{}"], ["raft", "pause", "
            ["fsadmin", "journal", "checkpoint"],
            ["fsadmin", "journal", "quorum", "elect", "-address", "{}"],
            ["fsadmin", "journal", "quorum", "remove", "-domain", "MASTER", "-address", "{}"],
+           ["fsadmin", "decommissionWorker", "--addresses", "127.0.0.1"],
            ["fsadmin", "backup"], ["fsadmin", "metrics", "clear", "--master"],
            ["fsadmin", "updateConf", "alluxio.master.worker.timeout=1min"],
            ["fsadmin", "pathConf", "add", "--property", "alluxio.user.file.writetype.default=MUST_CACHE", "/"],
@@ -403,7 +404,7 @@ def test_only_superusers_change_the_masters(master_node):
                                    check=False)
         said = done.stdout + done.stderr
         assert done.returncode != 0, (change, said)
-        assert "user=nobody is not a super user" in said, (change, said)
+        assert "user=nobody is not a super user" in said and "must not be stopped" not in said, (change, said)
         assert f"the master's own user, {SUPERUSER}, or a member of the group supergroup" in said
     assert master_node.alluxio("raft", "info", as_user("nobody")).returncode == 0
     master_node.alluxio("fsadmin", "journal", "quorum", "info", "-domain", "MASTER",
