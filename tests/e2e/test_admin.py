@@ -195,14 +195,15 @@ def test_a_stopped_journal_is_read_as_json(master_node):
     inodes = {line["inode"]["path"]: line["inode"] for line in lines if "inode" in line}
     assert inodes["/a/b/f7"]["length_bytes"] == 7
     assert inodes["/only-here"]["mode"] == "0700" and "/afterwards" not in inodes
-    changes = [line for line in lines if "command" in line]
+    changes = [line for line in lines if "create_inodes" in line.get("command", {})]  # the master makes others itself
     assert changes[-1]["command"]["create_inodes"]["inodes"][0]["name"] == "afterwards"
 
     last = changes[-1]["index"]
     out = node.alluxio("readJournal", "-start", str(last), "-outputDir", str(node.directory / "new")).stdout
     assert out.startswith(f"Dumping journal of type EMBEDDED to {node.directory}/new/journal_dump-")
     (dumped,) = node.directory.glob("new/journal_dump-*")
-    assert [json.loads(line)["index"] for line in dumped.read_text().splitlines()] == [last]
+    assert [json.loads(line)["index"] for line in dumped.read_text().splitlines()] == [
+        line["index"] for line in lines if "command" in line and line["index"] >= last]
 
     for option, value in (("-start", "abc"), ("-end", "-1")):
         refused = node.alluxio("readJournal", option, value, check=False)
