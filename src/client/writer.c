@@ -240,7 +240,7 @@ static enum alx_code take_old(struct writer *writer, uint64_t bytes, struct alx_
     if (fstat(writer->old_fd, &status) == 0 && (uint64_t)status.st_blocks * 512 < room) {
         room = (uint64_t)status.st_blocks * 512; /* it has holes, too */
     }
-    code = reserve(writer, room, false, err);
+    code = reserve(writer, room, writer->may_move, err);
     if (code == ALX_OK && !io_copy_data(writer->old_fd, writer->lease.fd, 0, bytes)) {
         code = alx_from_errno(err, errno, "copying the cache file of %s", writer->status->path);
     }

@@ -142,9 +142,6 @@ void writer_take_file(struct writer_handle *handle, struct alx_file *file)
         handle->backing_id = passthrough_open_to_write(handle->writers->passthrough, fd);
         handle->backing_fd = handle->backing_id > 0 ? dup(fd) : -1;
         (void)pthread_mutex_unlock(&handle->writers->lock);
-        if (handle->backing_id > 0) {
-            alx_file_share_fd(file);
-        }
     }
     if (node != NULL) {
         node_lock(handle->writers->nodes, node);

@@ -399,6 +399,8 @@ enum open_mode writer_attach(struct writer_handle *handle, struct node *node)
     node_unlock(nodes, node);
     if (mode != OPEN_PASSTHROUGH) { /* who reads it already kept the kernel from it */
         writer_forgo_passthrough(handle);
+    } else if (handle->file != NULL) {
+        alx_file_share_fd(handle->file);
     }
     (void)pthread_mutex_lock(&handle->writers->lock);
     list_push_back(&handle->writers->handles, &handle->link);
@@ -659,7 +661,9 @@ enum alx_code writer_handle_write(struct writer_handle *handle, const void *data
 void writer_handle_fail(struct writer_handle *handle, const struct alx_error *err)
 {
     lock_always(handle);
-    if (handle->error.code == ALX_OK) {
+    if (handle->error.code == ALX_OK) { /* there may be no close(2) any more */
+        LOG_ERROR("event=mapping_not_kept path=%s error=\"%s\"", log_text(handle->path),
+                  log_text(err->message));
         writer_note_error(handle, err);
     }
     writer_unlock(handle);

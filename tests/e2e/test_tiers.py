@@ -34,8 +34,13 @@ def test_a_file_is_larger_than_the_first_tier(node, tmp_path):
         with open(mount.point / "again", "r+b", buffering=0) as file:  # not in passthrough
             for at in range(0, len(data), MIB):
                 file.write(data[at:at + MIB])
+        with open(mount.point / "log", "ab", buffering=0) as file:  # nor is this, though it is new
+            for at in range(0, len(data), MIB):
+                file.write(data[at:at + MIB])
+        with open(mount.point / "new", "r+b", buffering=0) as file:  # that makes a copy
+            file.write(data[:5])
     with mounted(node) as mount:
-        for name in ("copied", "new", "again"):
+        for name in ("copied", "new", "again", "log"):
             assert (mount.point / name).read_bytes() == data
             assert lies_on(node, f"/{name}", "SSD")
 
