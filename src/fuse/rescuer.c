@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "fuse/proc.h"
 
 #define CONNECTIONS "/sys/fs/fuse/connections"
 #define STUCK_MS 1000 /* the threads of a killed process end within some ms */
@@ -61,21 +62,6 @@ static bool abort_connection(const char *connection)
             mount("fusectl", CONNECTIONS, "fusectl", 0, NULL) == 0 && write_abort(connection));
 }
 
-/* Has it crashed? Then its threads wait for each other, whether a core is written or not, and none has died. */
-static bool is_dumping(pid_t pid)
-{
-    char path[32], text[4096];
-    int fd;
-    ssize_t got;
-
-    (void)snprintf(path, sizeof(path), "/proc/%d/status", (int)pid);
-    fd = open(path, O_RDONLY | O_CLOEXEC);
-    got = fd < 0 ? -1 : read(fd, text, sizeof(text) - 1);
-    (void)close(fd); /* nothing was written */
-    text[got > 0 ? got : 0] = '\0';
-    return strstr(text, "CoreDumping:\t1") != NULL;
-}
-
 int rescuer_main(const char *connection, const char *served_pid)
 {
     pid_t served = (pid_t)strtol(served_pid, NULL, 10);
@@ -97,7 +83,7 @@ int rescuer_main(const char *connection, const char *served_pid)
         return 0; /* it has ended already, and its number may be another one's */
     }
     /* The signal comes when the thread dies that began this process, the other event when all have. */
-    while (poll(events, 2, LOOK_MS) <= 0 && !is_dumping(served)) {
+    while (poll(events, 2, LOOK_MS) <= 0 && !proc_is_dumping(served)) {
     }
     if (poll(events, 1, STUCK_MS) == 0) {
         bool done = abort_connection(connection);

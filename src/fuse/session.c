@@ -27,6 +27,7 @@
 #include "common/base/log.h"
 #include "common/base/trace.h"
 #include "fuse/handshake.h"
+#include "fuse/proc.h"
 #include "fuse/ring.h"
 
 #define THREADS_MAX 512u
@@ -94,6 +95,8 @@ struct session {
 static _Thread_local uint64_t my_turn; /* 0: never the reader */
 static _Thread_local fuse_req_t current_request;
 static _Thread_local uint64_t interrupted_ns; /* since when we know of it; 0: it was not */
+static _Thread_local pid_t ring_caller;       /* who waits for this thread of the ring; 0: nobody */
+static _Thread_local uint64_t caller_seen_ns; /* when he was last taken to be alive; 0: not yet */
 static _Thread_local uint64_t give_up_ns;     /* session_give_up_after(); 0: never */
 static _Thread_local unsigned must_finish;    /* how often it was said */
 static _Thread_local int64_t written_bytes;
@@ -156,10 +159,27 @@ static void answer_early(void)
     was_answered = true;
 }
 
+/* An interrupt that overtakes a request on its way to the ring is lost, and the kernel sends no second one. So an
+ * operation that takes long looks by itself whether its caller was killed. */
+static bool is_caller_killed(void)
+{
+    if (ring_caller == 0) {
+        return false;
+    }
+    if (caller_seen_ns == 0) {
+        caller_seen_ns = now_ns();
+    }
+    if (now_ns() - caller_seen_ns < PATIENCE_NS) {
+        return false;
+    }
+    caller_seen_ns = now_ns();
+    return proc_is_killed(ring_caller);
+}
+
 static bool is_interrupted_for(uint64_t patience_ns)
 {
     if (interrupted_ns == 0 && current_request != NULL && !was_answered &&
-        fuse_req_interrupted(current_request) != 0) {
+        (fuse_req_interrupted(current_request) != 0 || is_caller_killed())) {
         interrupted_ns = now_ns();
     }
     return interrupted_ns != 0 && now_ns() - interrupted_ns >= patience_ns;
@@ -563,12 +583,23 @@ static fuse_ino_t ino_of(const struct fuse_buf *buffer)
     return ino;
 }
 
+static pid_t caller_of(const struct fuse_buf *buffer)
+{
+    uint32_t thread = 0;
+
+    if (buffer->size >= 36) {
+        memcpy(&thread, (const char *)buffer->mem + 32, sizeof(thread));
+    }
+    return (pid_t)thread;
+}
+
 enum {
     OPCODE_FORGET = 2,
     OPCODE_GETATTR = 3,
     OPCODE_SETATTR = 4,
     OPCODE_LOOKUP = 1,
     OPCODE_OPEN = 14,
+    OPCODE_WRITE = 16,
     OPCODE_STATFS = 17,
     OPCODE_RELEASE = 18,
     OPCODE_FLUSH = 25,
@@ -616,9 +647,14 @@ static void process(struct session *session, const struct fuse_buf *buffer)
 
 static void serve_from_ring(void *context, const struct fuse_buf *request)
 {
-    if (!is_cheap(opcode_of(request))) {
+    uint32_t opcode = opcode_of(request);
+
+    if (!is_cheap(opcode)) {
         ring_may_wait();
     }
+    /* What the kernel writes back of a mapping is not its caller's alone. */
+    ring_caller = is_one_way(opcode) || opcode == OPCODE_WRITE ? 0 : caller_of(request);
+    caller_seen_ns = 0;
     process(context, request);
     session_set_request(NULL);
 }

@@ -8,30 +8,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fuse/proc.h"
 #include "fuse/write_internal.h"
 
 #define FDS_LOOKED_AT 256u
 #define SINGLE_MAX 8u /* closes in a row after which a process is taken at its word */
-
-/* The process of a thread; 0: it has ended. */
-static pid_t process_of(pid_t pid)
-{
-    char path[32], line[128];
-    FILE *file;
-    int process = 0;
-
-    (void)snprintf(path, sizeof(path), "/proc/%d/status", (int)pid);
-    file = fopen(path, "re");
-    while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
-        if (sscanf(line, "Tgid: %d", &process) == 1) {
-            break;
-        }
-    }
-    if (file != NULL) {
-        (void)fclose(file);
-    }
-    return (pid_t)process;
-}
 
 /* The number that the kernel shows for the inode of a descriptor for writing; 0: it is not for
  * writing, or nothing is shown (before Linux 5.14). */
@@ -115,12 +96,12 @@ bool writer_completes(const struct writer_handle *handle, pid_t pid)
 {
     bool private = !handle->completed && alx_file_fd(handle->file) >= 0;
     bool others = !handle->completed && !handle->shared && pid != handle->opener;
-    pid_t opener = others ? process_of(handle->opener) : 0;
+    pid_t opener = others ? proc_process_of(handle->opener) : 0;
 
     /* Children close what they inherit, while their parent goes on writing. But who writes after the
      * parent has closed, or opened the file himself, is done with it. Whose thread it was that has ended
      * since, nobody knows. */
-    if (opener != 0 && process_of(pid) != opener) {
+    if (opener != 0 && proc_process_of(pid) != opener) {
         return false;
     }
     /* A private file with data can be written on at a price, so it is not looked for others before

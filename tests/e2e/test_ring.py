@@ -118,6 +118,11 @@ def test_who_waits_holds_up_nobody_and_can_be_interrupted(make_node):
                                stdout=subprocess.DEVNULL, timeout=40, check=True)  # readers wait longer
             for reader in readers:
                 reader.send_signal(signal.SIGTERM)
+            for late in range(30):  # the signal meets their requests on the way
+                readers.append(subprocess.Popen(["cat", str(mount.point / "f")], stdout=subprocess.DEVNULL,
+                                                stderr=subprocess.DEVNULL))
+                time.sleep(late / 10_000)
+                readers[-1].send_signal(signal.SIGTERM)
             for reader in readers:
                 reader.wait(40)
         finally:
