@@ -507,6 +507,10 @@ bool alx_fs_may_be_elsewhere(struct alx_fs *fs, const struct alx_status *status)
 bool alx_fs_can_fetch_ahead(struct alx_fs *fs);
 ALX_MUST_USE enum alx_code alx_fs_fetch_ahead(struct alx_fs *fs, struct alx_status *const *files,
                                               size_t count, struct alx_error *err);
+/* Open for reading those of @files that the worker of this host has whole, with one request for many: each has an
+ * alx_file_fd(). The others of @out_files are NULL; all are unless alx_fs_can_fetch_ahead(). */
+void alx_fs_open_cached(struct alx_fs *fs, struct alx_status *const *files, size_t count,
+                        struct alx_file **out_files);
 /* Writing through the descriptor: claims room on the worker for what the file has grown by. Call it
  * now and then. RESOURCE_EXHAUSTED: the worker is full, and nobody else will take the data. */
 ALX_MUST_USE enum alx_code alx_file_account(struct alx_file *file, struct alx_error *err);

@@ -2,10 +2,11 @@
 #include <string.h>
 
 #include "client/block_ref.h"
-#include "client/fs_internal.h"
+#include "client/file_internal.h"
 #include "common/base/fingerprint.h"
 
-#define WORKERS_MS 1000 /* to ask the master who they are */
+#define NO_HURRY_BYTES (128u << 10) /* nobody waits for the room of such a file */
+#define WORKERS_MS 1000             /* to ask the master who they are */
 
 bool alx_status_is_uncached(const struct alx_status *status)
 {
@@ -43,38 +44,94 @@ bool alx_fs_can_fetch_ahead(struct alx_fs *fs)
            fs_reads_stores_here(fs) && lease_client_available(fs->leases);
 }
 
+/* The first of some files, for one request to the worker: they are of one store. */
+struct some {
+    size_t count; /* 0: the path of the first is too long, and its reader will hear of that */
+    size_t text_bytes;
+    char text[LEASE_PACKET_MAX_BYTES - sizeof(struct lease_request)];
+    struct budget budget;
+};
+
+static void take_some(struct alx_fs *fs, struct alx_status *const *files, size_t count,
+                      size_t count_max, struct some *some)
+{
+    some->text_bytes = 0;
+    for (some->count = 0; some->count < count && some->count < count_max; some->count++) {
+        const struct alx_status *file = files[some->count];
+
+        if (file->mount_id != files[0]->mount_id ||
+            !lease_put_file(some->text, sizeof(some->text), &some->text_bytes,
+                            &(struct lease_ahead_file){
+                                .file_id = (uint64_t)file->file_id,
+                                .length_bytes = file->length_bytes,
+                                .block_size_bytes = file->block_size_bytes,
+                                .content_hash = fingerprint_content_hash(file->ufs_fingerprint),
+                                .ufs_path = file->persisted ? file->ufs_path : ""})) {
+            break;
+        }
+    }
+    fs_budget(fs, &some->budget,
+              conf_ms(fs->conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION));
+}
+
+static enum alx_code check_worker(struct alx_fs *fs, struct alx_error *err)
+{
+    return alx_fs_can_fetch_ahead(fs)
+               ? ALX_OK
+               : alx_fail(err, ALX_UNAVAILABLE, "no worker of this host caches what is read");
+}
+
 enum alx_code alx_fs_fetch_ahead(struct alx_fs *fs, struct alx_status *const *files, size_t count,
                                  struct alx_error *err)
 {
-    char text[LEASE_PACKET_MAX_BYTES - sizeof(struct lease_request)];
-    enum alx_code code = ALX_OK;
+    enum alx_code code = check_worker(fs, err);
+    struct some some;
 
-    if (!alx_fs_can_fetch_ahead(fs)) {
-        return alx_fail(err, ALX_UNAVAILABLE, "no worker of this host caches what is read");
-    }
-    for (size_t next = 0; code == ALX_OK && next < count;) {
-        int64_t mount_id = files[next]->mount_id;
-        size_t first = next, used = 0;
-        struct budget budget;
-
-        while (next < count && next - first < LEASE_AHEAD_MAX &&
-               files[next]->mount_id == mount_id &&
-               lease_put_file(
-                   text, sizeof(text), &used,
-                   &(struct lease_ahead_file){
-                       .file_id = (uint64_t)files[next]->file_id,
-                       .length_bytes = files[next]->length_bytes,
-                       .block_size_bytes = files[next]->block_size_bytes,
-                       .content_hash = fingerprint_content_hash(files[next]->ufs_fingerprint),
-                       .ufs_path = files[next]->ufs_path})) {
-            next++;
+    for (size_t next = 0; code == ALX_OK && next < count; next += some.count + (some.count == 0)) {
+        take_some(fs, files + next, count - next, LEASE_AHEAD_MAX, &some);
+        if (some.count > 0) {
+            code = lease_ahead(fs->leases, &some.budget, files[next]->mount_id, some.text,
+                               some.text_bytes, err);
         }
-        if (next == first) { /* its path is too long: its reader will hear of that */
-            next++;
-            continue;
-        }
-        fs_budget(fs, &budget, conf_ms(fs->conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION));
-        code = lease_ahead(fs->leases, &budget, mount_id, text, used, err);
     }
     return code;
+}
+
+static enum alx_code open_some(struct alx_fs *fs, struct alx_status *const *files,
+                               const struct some *some, struct alx_file **out_files,
+                               struct alx_error *err)
+{
+    struct lease leases[LEASE_MANY_MAX] = {0};
+    uint64_t presences[LEASE_MANY_MAX];
+    enum alx_code code;
+
+    presence_learn(fs->presence, fs->leases, &some->budget);
+    for (size_t i = 0; i < some->count; i++) {
+        presences[i] = presence_of(fs->presence, (uint64_t)files[i]->file_id);
+    }
+    code = lease_open_many(fs->leases, &some->budget, files[0]->mount_id, some->text,
+                           some->text_bytes, leases, some->count, err);
+    for (size_t i = 0; i < some->count; i++) {
+        if (leases[i].conn != NULL) {
+            leases[i].in_no_hurry = files[i]->length_bytes <= NO_HURRY_BYTES;
+            out_files[i] = file_of_lease(fs, files[i], &leases[i], presences[i]);
+        }
+    }
+    return code;
+}
+
+void alx_fs_open_cached(struct alx_fs *fs, struct alx_status *const *files, size_t count,
+                        struct alx_file **out_files)
+{
+    struct alx_error ignored; /* who opens them alone will hear */
+    enum alx_code code = check_worker(fs, &ignored);
+    struct some some;
+
+    memset(out_files, 0, count * sizeof(*out_files));
+    for (size_t next = 0; code == ALX_OK && next < count; next += some.count + (some.count == 0)) {
+        take_some(fs, files + next, count - next, LEASE_MANY_MAX, &some);
+        if (some.count > 0) {
+            code = open_some(fs, files + next, &some, out_files + next, &ignored);
+        }
+    }
 }

@@ -279,6 +279,29 @@ enum alx_code alx_file_open(struct alx_fs *fs, const char *path, const struct al
     return ALX_OK;
 }
 
+struct alx_file *file_of_lease(struct alx_fs *fs, const struct alx_status *status,
+                               struct lease *lease, uint64_t presence)
+{
+    char normal[PATH_BUFFER_BYTES];
+    struct alx_error ignored; /* who opens it alone will hear */
+    struct alx_file *file;
+
+    if (file_new(fs, status->path, normal, &file, &ignored) != ALX_OK) {
+        lease_close(lease);
+        return NULL;
+    }
+    file->read_type = ALX_READ_NO_CACHE;
+    file->presence = presence;
+    file->status = alx_status_ref(status);
+    file->local = local_reader_new(fs, file->status, lease);
+    if (file->local == NULL || check_readable(status, &ignored) != ALX_OK ||
+        check_granted(file, normal, &ignored) != ALX_OK) {
+        file_free(file);
+        return NULL;
+    }
+    return file;
+}
+
 /* A worker has found it changed in its store: the master looks there. False: it is another file by now, or none. */
 static bool is_same_to_master(struct alx_file *file)
 {

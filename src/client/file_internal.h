@@ -39,6 +39,9 @@ struct alx_file {
 ALX_MUST_USE enum alx_code file_new(struct alx_fs *fs, const char *path,
                                     char out_normal[PATH_BUFFER_BYTES], struct alx_file **out_file,
                                     struct alx_error *err);
+/* Open for reading by a complete @lease, which it takes. NULL: this user may not read it, or memory ran out. */
+struct alx_file *file_of_lease(struct alx_fs *fs, const struct alx_status *status,
+                               struct lease *lease, uint64_t presence);
 /* What a reader waits for, and how long. */
 void file_start_reading(const struct alx_file *file, struct budget *budget);
 /* From copy_fd. */

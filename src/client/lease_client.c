@@ -49,6 +49,7 @@
 #define AVOID_NS 5000000000ull
 #define REVIVE_MS 100
 #define TIDY_EVERY_MS 2000
+#define CLOSE_MORE_MAX 127u
 #define LATE_CLOSES_MAX 64u /* the worker hangs up on a client that reads no replies */
 
 struct lease_conn {
@@ -59,6 +60,7 @@ struct lease_conn {
     uint32_t late_op;     /* a reply to this request is still to come; 0: none */
     unsigned late_closes; /* and after it to so many LEASE_CLOSEs */
     struct buf unsent;    /* ids of leases to give back once the worker takes requests again */
+    bool closes_many;     /* the worker has answered LEASE_OPEN_MANY */
     _Atomic bool dead;
     _Atomic unsigned references; /* the client's list, each lease, each user */
 };
@@ -287,28 +289,71 @@ static enum alx_code dial(struct lease_client *client, struct lease_conn **out_c
     return ALX_OK;
 }
 
+static uint64_t take_unsent(struct lease_conn *conn)
+{
+    uint64_t id;
+
+    memcpy(&id, conn->unsent.data, sizeof(id));
+    buf_consume(&conn->unsent, sizeof(id));
+    return id;
+}
+
 /* Ask for what is to be given back, as far as the worker takes requests. */
 static void send_unsent(struct lease_conn *conn)
 {
-    struct lease_request request = {.magic = LEASE_MAGIC, .op = LEASE_CLOSE};
+    struct {
+        struct lease_request head;
+        char more[CLOSE_MORE_MAX * LEASE_ID_DIGITS];
+    } packet;
     struct pollfd ready = {.fd = conn->fd, .events = POLLOUT};
     struct alx_error ignored; /* a broken connection gives the leases back by itself */
 
     while (conn->unsent.length_bytes > 0 && conn->late_closes < LATE_CLOSES_MAX &&
            poll(&ready, 1, 0) > 0) {
-        memcpy(&request.lease_id, conn->unsent.data, sizeof(request.lease_id));
-        buf_consume(&conn->unsent, sizeof(request.lease_id));
-        if (lease_send(conn->fd, &request, sizeof(request), NULL, 0, &ignored) == ALX_OK) {
+        packet.head = (struct lease_request){
+            .magic = LEASE_MAGIC, .op = LEASE_CLOSE, .lease_id = take_unsent(conn)};
+        while (conn->closes_many && conn->unsent.length_bytes > 0 &&
+               packet.head.path_bytes < sizeof(packet.more)) {
+            lease_put_id(packet.more + packet.head.path_bytes, take_unsent(conn));
+            packet.head.path_bytes += LEASE_ID_DIGITS;
+        }
+        if (lease_send(conn->fd, &packet, sizeof(packet.head) + packet.head.path_bytes, NULL, 0,
+                       &ignored) == ALX_OK) {
             conn->late_closes++;
         }
     }
 }
 
-/* Without waiting for the reply, nor for a worker that does not take the request. */
-static void give_back_late(struct lease_conn *conn, uint64_t lease_id)
+static void add_unsent(struct lease_conn *conn, uint64_t lease_id)
 {
     /* Without memory the worker takes it back with the connection. */
     (void)!buf_append(&conn->unsent, &lease_id, sizeof(lease_id));
+}
+
+/* The lease and the flags of a file in the text of a reply to OPEN_MANY. False: it has no such file. */
+static bool get_one_of_many(const char *text, size_t text_bytes, size_t index, uint64_t *out_id,
+                            uint64_t *out_flags)
+{
+    return 2 * (index + 1) * LEASE_ID_DIGITS <= text_bytes &&
+           lease_get_id(text + 2 * index * LEASE_ID_DIGITS, out_id) &&
+           lease_get_id(text + (2 * index + 1) * LEASE_ID_DIGITS, out_flags);
+}
+
+/* What has come with a successful reply to @op that nobody has a use for. */
+static void give_back_all(struct lease_conn *conn, uint32_t op, const struct lease_reply *reply,
+                          const char *text, size_t text_bytes)
+{
+    uint64_t id, flags;
+
+    if (op == LEASE_OPEN || op == LEASE_CREATE) {
+        add_unsent(conn, reply->lease_id);
+    }
+    for (size_t i = 0; op == LEASE_OPEN_MANY && get_one_of_many(text, text_bytes, i, &id, &flags);
+         i++) {
+        if (id != 0) {
+            add_unsent(conn, id);
+        }
+    }
     send_unsent(conn);
 }
 
@@ -340,9 +385,8 @@ static bool drain(struct lease_conn *conn)
         for (size_t i = 0; i < fd_count; i++) {
             (void)close(fds[i]);
         }
-        if (bytes >= sizeof(packet.head) && packet.head.code == ALX_OK &&
-            (op == LEASE_OPEN || op == LEASE_CREATE)) {
-            give_back_late(conn, packet.head.lease_id);
+        if (bytes >= sizeof(packet.head) && packet.head.code == ALX_OK) {
+            give_back_all(conn, op, &packet.head, packet.text, bytes - sizeof(packet.head));
         }
         send_unsent(conn);
     }
@@ -466,7 +510,8 @@ static enum alx_code fail_silent(struct alx_error *err)
 static bool has_another_way(uint32_t op)
 {
     return op == LEASE_OPEN || op == LEASE_FETCH || op == LEASE_CREATE || op == LEASE_CLOSE ||
-           op == LEASE_READ_AGAIN || op == LEASE_DEPARTURES || op == LEASE_AHEAD;
+           op == LEASE_READ_AGAIN || op == LEASE_DEPARTURES || op == LEASE_AHEAD ||
+           op == LEASE_OPEN_MANY;
 }
 
 static enum alx_code wait_reply(struct lease_conn *conn, uint32_t op, const struct budget *budget,
@@ -535,7 +580,7 @@ struct exchange {
     const void *path; /* or other data that follow the request */
     size_t path_bytes;
     struct lease_reply reply;
-    char text[512]; /* of the reply, cut */
+    char text[LEASE_TEXT_MAX_BYTES + 1]; /* of the reply, cut */
     int fds[LEASE_FDS_MAX];
     size_t fd_count;
 };
@@ -575,6 +620,7 @@ static enum alx_code receive(struct lease_conn *conn, struct exchange *exchange,
     memcpy(exchange->text, packet.text, text_bytes);
     exchange->text[text_bytes] = '\0';
     exchange->reply = packet.head;
+    conn->closes_many |= exchange->request.op == LEASE_OPEN_MANY && packet.head.code == ALX_OK;
     return ALX_OK;
 }
 
@@ -628,7 +674,8 @@ static enum alx_code exchange_on(struct lease_conn *conn, const struct budget *b
                         "%s", exchange->text);
     }
     if (exchange->fd_count < exchange->reply.fd_count) {
-        give_back_late(conn, exchange->reply.lease_id);
+        give_back_all(conn, exchange->request.op, &exchange->reply, exchange->text,
+                      strlen(exchange->text));
         return alx_fail_posix(
             err, ALX_RESOURCE_EXHAUSTED, EMFILE,
             "this process has too many open files for one more of the local worker");
@@ -836,6 +883,40 @@ enum alx_code lease_ahead(struct lease_client *client, const struct budget *budg
     return code;
 }
 
+enum alx_code lease_open_many(struct lease_client *client, const struct budget *budget,
+                              int64_t mount_id, const char *files, size_t files_bytes,
+                              struct lease *out_leases, size_t count, struct alx_error *err)
+{
+    struct exchange exchange = {.request = {.op = LEASE_OPEN_MANY, .mount_id = mount_id},
+                                .path = files,
+                                .path_bytes = files_bytes};
+    struct lease_conn *conn = NULL;
+    enum alx_code code = exchange_any(client, budget, &exchange, &conn, err);
+    size_t text_bytes = strlen(exchange.text), taken = 0;
+    uint64_t id, flags;
+
+    if (code != ALX_OK) {
+        return code;
+    }
+    for (size_t i = 0; i < count && taken < exchange.fd_count &&
+                       get_one_of_many(exchange.text, text_bytes, i, &id, &flags);
+         i++) {
+        if (id != 0) {
+            atomic_fetch_add(&conn->references, 1);
+            out_leases[i] = (struct lease){.conn = conn,
+                                           .id = id,
+                                           .fd = exchange.fds[taken++],
+                                           .complete = true,
+                                           .passing = (flags & LEASE_PASSING) != 0};
+        }
+    }
+    while (taken < exchange.fd_count) { /* of a worker that is mistaken */
+        (void)close(exchange.fds[taken++]);
+    }
+    unref_conn(conn);
+    return ALX_OK;
+}
+
 static struct exchange start_create(const struct lease_file *file)
 {
     struct exchange exchange = start_exchange(LEASE_CREATE, file);
@@ -1014,7 +1095,12 @@ static void give_back(struct lease *lease)
     struct alx_error ignored; /* the worker takes it back with the connection, at the latest */
 
     (void)pthread_mutex_lock(&conn->lock);
-    give_back_late(conn, lease->id);
+    add_unsent(conn, lease->id);
+    if (lease->in_no_hurry && conn->unsent.length_bytes < LEASE_MANY_MAX * sizeof(lease->id)) {
+        (void)pthread_mutex_unlock(&conn->lock);
+        return;
+    }
+    send_unsent(conn);
     if (conn->unsent.length_bytes > 0 && conn->late_op == 0) {
         /* Too many at a time: perhaps no other request follows. */
         budget_start(&budget, CLOSE_TIMEOUT_MS, NULL);

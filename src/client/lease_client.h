@@ -29,6 +29,7 @@ struct lease {
     uint32_t page_bytes;
     const uint8_t *map; /* presence map; NULL when complete at open or created */
     size_t map_bytes;
+    bool in_no_hurry;      /* it is given back together with others, two seconds later at most */
     _Atomic bool complete; /* every byte is there */
     _Atomic bool passing;  /* as LEASE_PASSING */
 };
@@ -70,6 +71,12 @@ ALX_MUST_USE enum alx_code lease_read_again(struct lease_client *client,
 ALX_MUST_USE enum alx_code lease_ahead(struct lease_client *client, const struct budget *budget,
                                        int64_t mount_id, const char *files, size_t files_bytes,
                                        struct alx_error *err);
+
+/* As LEASE_OPEN_MANY, of @count @files. Those of @out_leases that the worker does not give stay as they are. */
+ALX_MUST_USE enum alx_code lease_open_many(struct lease_client *client, const struct budget *budget,
+                                           int64_t mount_id, const char *files, size_t files_bytes,
+                                           struct lease *out_leases, size_t count,
+                                           struct alx_error *err);
 
 /* As LEASE_DEPARTURES: @lease has the descriptor, and lives as long as the worker. */
 ALX_MUST_USE enum alx_code lease_departures(struct lease_client *client,

@@ -91,22 +91,46 @@ static bool is_unchanged(struct local_reader *reader)
     return atomic_compare_exchange_strong(&reader->mtime_ns, &first, now) || first == now;
 }
 
+static struct local_reader *new_reader(struct alx_fs *fs, const struct alx_status *status,
+                                       enum alx_read_type read_type)
+{
+    struct local_reader *reader = calloc(1, sizeof(*reader));
+
+    if (reader != NULL) {
+        reader->fs = fs;
+        reader->status = status;
+        reader->read_type = read_type;
+        reader->lease.fd = -1;
+        reader->ufs_fd = -1;
+        (void)pthread_rwlock_init(&reader->lock, NULL);
+    }
+    return reader;
+}
+
+struct local_reader *local_reader_new(struct alx_fs *fs, const struct alx_status *status,
+                                      struct lease *lease)
+{
+    struct local_reader *reader = new_reader(fs, status, ALX_READ_NO_CACHE);
+
+    if (reader == NULL) {
+        lease_close(lease);
+        return NULL;
+    }
+    reader->lease = *lease;
+    (void)is_unchanged(reader); /* remembers how it is */
+    return reader;
+}
+
 enum alx_code local_reader_open(struct alx_fs *fs, const struct budget *budget,
                                 const struct alx_status *status, enum alx_read_type read_type,
                                 struct local_reader **out_reader, struct alx_error *err)
 {
-    struct local_reader *reader = calloc(1, sizeof(*reader));
+    struct local_reader *reader = new_reader(fs, status, read_type);
     enum alx_code code;
 
     if (reader == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "reading %s: out of memory", status->path);
     }
-    reader->fs = fs;
-    reader->status = status;
-    reader->read_type = read_type;
-    reader->lease.fd = -1;
-    reader->ufs_fd = -1;
-    (void)pthread_rwlock_init(&reader->lock, NULL);
     code = take_lease(reader, budget, err);
     if (code != ALX_OK) {
         local_reader_free(reader);

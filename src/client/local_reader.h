@@ -14,6 +14,9 @@ ALX_MUST_USE enum alx_code local_reader_open(struct alx_fs *fs, const struct bud
                                              enum alx_read_type read_type,
                                              struct local_reader **out_reader,
                                              struct alx_error *err);
+/* The same with a complete @lease, which it takes. NULL: memory ran out, and the lease was given back. */
+struct local_reader *local_reader_new(struct alx_fs *fs, const struct alx_status *status,
+                                      struct lease *lease);
 void local_reader_free(struct local_reader *reader); /* NULL is a no-op */
 
 /* All of [offset, offset + length), within the file. RESOURCE_EXHAUSTED, UNAVAILABLE, NOT_FOUND:

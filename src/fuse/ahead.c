@@ -349,15 +349,20 @@ static enum alx_code fetch(struct batch *batch, struct alx_error *err)
     return code;
 }
 
-/* What the namespace says of the file. NULL: its reader will not have to ask the worker, or it is being written. */
+/* What the namespace says of the file. NULL: its reader will not have to ask the worker, or it is being written, or it
+ * was moved since. */
 static struct alx_status *status_to_open(struct node_table *nodes, struct node *node,
                                          uint64_t *out_version)
 {
     struct alx_status *status = NULL;
+    char path[PATH_BUFFER_BYTES];
 
+    if (!node_path(nodes, node, path)) {
+        return NULL;
+    }
     node_lock(nodes, node);
     if (node->current == NULL && node->writer == NULL && node->status != NULL &&
-        !node_is_paged(node)) {
+        !node_is_paged(node) && strcmp(node->status->path, path) == 0) {
         status = alx_status_ref(node->status);
         *out_version = node->page_version;
     }
@@ -365,25 +370,17 @@ static struct alx_status *status_to_open(struct node_table *nodes, struct node *
     return status;
 }
 
-/* The file is kept for the next open, if the worker has all of it, and it has not changed meanwhile. */
-static void open_cached(struct ahead *ahead, struct node *node)
+/* Takes @file, which is kept for the next open unless the node has changed since @version. */
+static void keep_open(struct ahead *ahead, struct node *node, uint64_t version,
+                      struct alx_file *file)
 {
     const struct ahead_options *options = &ahead->options;
-    uint64_t version = 0;
-    struct alx_status *status = status_to_open(options->nodes, node, &version);
-    char path[PATH_BUFFER_BYTES];
-    struct alx_file *file = NULL;
     struct open_file *opened;
-    struct alx_error ignored; /* its reader will hear */
     enum open_mode mode;
-    bool usable =
-        status != NULL && node_path(options->nodes, node, path) &&
-        alx_file_open(options->fs, path, status, ALX_READ_NO_CACHE, &file, &ignored) == ALX_OK &&
-        alx_file_fd(file) >= 0 && alx_file_status(file) == status;
+    bool usable;
 
-    alx_status_free(status);
     node_lock(options->nodes, node);
-    usable = usable && node->writer == NULL && node->page_version == version;
+    usable = node->writer == NULL && node->page_version == version;
     node_unlock(options->nodes, node);
     if (!usable) {
         alx_file_cancel(file);
@@ -400,6 +397,30 @@ static void open_cached(struct ahead *ahead, struct node *node)
     open_files_release(options->opens, opened, mode);
 }
 
+/* Those of the batch that the worker has whole. */
+static void open_cached(struct batch *batch)
+{
+    const struct ahead_options *options = &batch->ahead->options;
+    struct alx_status *statuses[AHEAD_BATCH_FILES];
+    struct alx_file *files[AHEAD_BATCH_FILES];
+    struct node *nodes[AHEAD_BATCH_FILES];
+    uint64_t versions[AHEAD_BATCH_FILES];
+    size_t count = 0;
+
+    for (size_t i = 0; i < batch->node_count; i++) {
+        nodes[count] = batch->nodes[i];
+        statuses[count] = status_to_open(options->nodes, nodes[count], &versions[count]);
+        count += statuses[count] != NULL;
+    }
+    alx_fs_open_cached(options->fs, statuses, count, files);
+    for (size_t i = 0; i < count; i++) {
+        if (files[i] != NULL) {
+            keep_open(batch->ahead, nodes[i], versions[i], files[i]);
+        }
+        alx_status_free(statuses[i]);
+    }
+}
+
 static void run_fetch(struct pool_job *job)
 {
     struct batch *batch = container_of(job, struct batch, job);
@@ -408,10 +429,8 @@ static void run_fetch(struct pool_job *job)
     struct alx_error err;
     enum alx_code code = fetch(batch, &err);
 
-    for (size_t i = 0;
-         code == ALX_OK && i < batch->node_count && alx_fs_can_fetch_ahead(ahead->options.fs);
-         i++) {
-        open_cached(ahead, batch->nodes[i]);
+    if (code == ALX_OK) {
+        open_cached(batch);
     }
     clear_batch(batch);
     (void)pthread_mutex_lock(&ahead->lock);

@@ -95,6 +95,11 @@ void lease_answer_fail(struct lease_connection *connection, enum alx_code code, 
 void lease_answer_error(struct lease_connection *connection, const struct alx_error *error);
 /* A new one, counted. */
 struct lease *lease_take(struct lease_connection *connection, struct alx_error *err);
+/* A lease of a file that is all here, and what OPEN answers with it. The caller has a use of lease->file, for as long as
+ * he needs *out_fd. NULL: it cannot be had without waiting. */
+struct lease *lease_take_complete(struct lease_connection *connection,
+                                  const struct file_facts *facts, struct lease_reply *out_reply,
+                                  int *out_fd);
 /* @run ends with lease_finish_job(), which answers an @error. */
 void lease_start_job(struct lease_connection *connection, struct pool *pool,
                      void (*run)(struct pool_job *job));
@@ -104,6 +109,7 @@ bool lease_good_open(const struct lease_request *request);
 
 /* lease_ahead.c */
 void lease_handle_ahead(struct lease_connection *connection);
+void lease_handle_open_many(struct lease_connection *connection);
 
 /* lease_writes.c */
 void lease_handle_create(struct lease_connection *connection);

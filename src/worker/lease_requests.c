@@ -55,9 +55,9 @@ static void count(const struct lease_connection *connection, enum alx_code code)
 void lease_answer(struct lease_connection *connection, const struct lease_reply *reply,
                   const char *text, const int *fds)
 {
-    uint8_t packet[sizeof(*reply) + ALX_ERROR_MESSAGE_MAX];
+    uint8_t packet[sizeof(*reply) + LEASE_TEXT_MAX_BYTES];
     struct lease_reply head = *reply;
-    size_t text_bytes = text != NULL ? strnlen(text, ALX_ERROR_MESSAGE_MAX) : 0;
+    size_t text_bytes = text != NULL ? strnlen(text, LEASE_TEXT_MAX_BYTES) : 0;
     struct alx_error err = {0};
 
     count(connection, (enum alx_code)reply->code);
@@ -177,51 +177,58 @@ bool lease_good_open(const struct lease_request *request)
 }
 
 /* What was fetched ahead for this reader is no hit. */
-static void count_open(struct lease_connection *connection, struct cache_file *file, bool cached)
+static void count_open(struct worker *worker, const struct file_facts *facts,
+                       struct cache_file *file, bool cached)
 {
-    struct worker *worker = connection->server->worker;
-    const struct file_facts facts = facts_of(connection);
     bool foreseen = store_take_foreseen(file);
 
     metric_add(worker->metrics.leases_opened, 1);
     metric_add(worker->metrics.leases_foreseen, foreseen);
-    store_count_read(worker->store, facts.mount_id, facts.ufs_path, cached && !foreseen);
+    store_count_read(worker->store, facts->mount_id, facts->ufs_path, cached && !foreseen);
+}
+
+struct lease *lease_take_complete(struct lease_connection *connection,
+                                  const struct file_facts *facts, struct lease_reply *out_reply,
+                                  int *out_fd)
+{
+    struct worker *worker = connection->server->worker;
+    struct cache_file *file = store_lease_complete(worker->store, facts, out_fd);
+    struct alx_error ignored; /* who asks for the file alone will hear */
+    struct lease *lease = file == NULL ? NULL : lease_take(connection, &ignored);
+
+    if (lease != NULL) {
+        struct cache_facts cached = cache_file_facts(file);
+
+        lease->file = file;
+        lease->file_id = facts->file_id;
+        lease->complete = true;
+        *out_reply = (struct lease_reply){
+            .lease_id = lease_id_of(connection, lease),
+            .flags = LEASE_COMPLETE | (cached.passing ? LEASE_PASSING : 0),
+            .page_bytes = cached.page_bytes,
+            .fd_count = 1,
+        };
+        count_open(worker, facts, file, true);
+    } else if (file != NULL) {
+        store_unlease(file);
+        store_put(file);
+    }
+    return lease;
 }
 
 /* The file is all here: true, and answered, without any waiting. */
 static bool open_fast(struct lease_connection *connection)
 {
-    struct worker *worker = connection->server->worker;
-    struct file_facts facts = facts_of(connection);
-    struct alx_error err = {0};
-    struct lease *lease;
+    const struct file_facts facts = facts_of(connection);
+    struct lease_reply reply;
     int fd;
-    struct cache_file *file = store_lease_complete(worker->store, &facts, &fd);
+    struct lease *lease = lease_take_complete(connection, &facts, &reply, &fd);
 
-    if (file == NULL) {
-        return false;
+    if (lease != NULL) {
+        lease_answer(connection, &reply, NULL, &fd);
+        store_put(lease->file);
     }
-    lease = lease_take(connection, &err);
-    if (lease == NULL) {
-        store_unlease(file);
-        store_put(file);
-        lease_answer_error(connection, &err);
-        return true;
-    }
-    lease->file = file;
-    lease->file_id = facts.file_id;
-    lease->complete = true;
-    struct cache_facts cached = cache_file_facts(file);
-    struct lease_reply reply = {
-        .lease_id = lease_id_of(connection, lease),
-        .flags = LEASE_COMPLETE | (cached.passing ? LEASE_PASSING : 0),
-        .page_bytes = cached.page_bytes,
-        .fd_count = 1,
-    };
-    lease_answer(connection, &reply, NULL, &fd);
-    count_open(connection, file, true);
-    store_put(file);
-    return true;
+    return lease != NULL;
 }
 
 static void open_failed(struct lease_connection *connection, struct alx_error *err);
@@ -233,6 +240,7 @@ static void grant(struct lease_connection *connection)
     struct alx_error err = {0};
     struct lease *lease = lease_take(connection, &err);
     struct cache_facts cached = cache_file_facts(file);
+    const struct file_facts facts = facts_of(connection);
     struct lease_reply reply = {.page_bytes = cached.page_bytes, .fd_count = 1};
     int fds[LEASE_FDS_MAX] = {-1, -1, -1};
     enum alx_code code = ALX_OK;
@@ -276,7 +284,7 @@ static void grant(struct lease_connection *connection)
     if (fds[2] >= 0) {
         (void)close(fds[2]); /* it was sent, or not */
     }
-    count_open(connection, file, connection->cached);
+    count_open(connection->server->worker, &facts, file, connection->cached);
     lease_finish_job(connection, NULL);
 }
 
@@ -639,8 +647,15 @@ static void handle_departures(struct lease_connection *connection)
 static void handle_close(struct lease_connection *connection, struct lease *lease)
 {
     struct lease_reply reply = {.lease_id = connection->request.lease_id};
+    uint64_t id;
 
     lease_release(connection, lease);
+    for (const char *at = connection->path; lease_get_id(at, &id); at += LEASE_ID_DIGITS) {
+        lease = lease_find(connection, id);
+        if (lease != NULL) {
+            lease_release(connection, lease);
+        }
+    }
     lease_answer(connection, &reply, NULL, NULL);
 }
 
@@ -663,6 +678,10 @@ void lease_handle(struct lease_connection *connection)
     }
     if (request->op == LEASE_AHEAD) {
         lease_handle_ahead(connection);
+        return;
+    }
+    if (request->op == LEASE_OPEN_MANY) {
+        lease_handle_open_many(connection);
         return;
     }
     if (request->op == LEASE_DEPARTURES) {

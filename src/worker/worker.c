@@ -178,7 +178,8 @@ const char *const worker_lease_names[] = {[LEASE_OPEN] = "LeaseOpen",
                                           [LEASE_READ_AGAIN] = "LeaseReadAgain",
                                           [LEASE_KEEP] = "LeaseKeep",
                                           [LEASE_DEPARTURES] = "LeaseDepartures",
-                                          [LEASE_AHEAD] = "LeaseAhead"};
+                                          [LEASE_AHEAD] = "LeaseAhead",
+                                          [LEASE_OPEN_MANY] = "LeaseOpenMany"};
 
 /* Beside the worker's other calls. */
 static void make_lease_metrics(struct worker_metrics *metrics)

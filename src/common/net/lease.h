@@ -17,7 +17,9 @@
 
 #define LEASE_MAGIC 0x31584c41u /* "ALX1" */
 #define LEASE_PACKET_MAX_BYTES 8192u
-#define LEASE_FDS_MAX 3u
+#define LEASE_MANY_MAX 32u
+#define LEASE_FDS_MAX LEASE_MANY_MAX
+#define LEASE_TEXT_MAX_BYTES 1024u /* of a reply */
 
 enum lease_op {
     /* Read a complete file. Reply: descriptor 0 = the cache file, read-only; descriptor 1 = the
@@ -43,7 +45,8 @@ enum lease_op {
      * file has a hole there. The worker takes them as they lie. The lease's descriptor is no longer of
      * the file then. FAILED_PRECONDITION: it cannot, and the lease is as before: fill the hole. */
     LEASE_COMMIT = 4,
-    /* Give a lease back. A lease of LEASE_CREATE that was not committed is thrown away. */
+    /* Give a lease back. A lease of LEASE_CREATE that was not committed is thrown away. In place of the path there may be
+     * the ids of further ones, as of lease_put_id(), if the worker knows OPEN_MANY. */
     LEASE_CLOSE = 5,
     /* Reserve @length more bytes for a lease of LEASE_CREATE before writing them.
      * RESOURCE_EXHAUSTED: no room. */
@@ -63,8 +66,12 @@ enum lease_op {
      * changed or closed to the worker is left out. Nothing is evicted for them: RESOURCE_EXHAUSTED, there is no room to
      * spare. FAILED_PRECONDITION as of READ_AGAIN. */
     LEASE_AHEAD = 10,
+    /* OPEN those of up to LEASE_MANY_MAX files, given as in AHEAD, that are all in the cache. No store is asked. The reply's
+     * text has two ids for each file: its lease (0: none) and the flags. The descriptors are those of the leases, in
+     * order. FAILED_PRECONDITION as of READ_AGAIN. */
+    LEASE_OPEN_MANY = 11,
 };
-#define LEASE_OPS (LEASE_AHEAD + 1) /* the length of a table of them */
+#define LEASE_OPS (LEASE_OPEN_MANY + 1) /* the length of a table of them */
 
 #define LEASE_COMPLETE 1u /* reply of OPEN and FETCH */
 /* Reply of OPEN: the file is not worth its room in the cache, and goes when that is needed. So give this one back as
@@ -116,7 +123,7 @@ struct lease_request {
     };
     uint64_t length_bytes; /* OPEN, CREATE: of the file; FETCH: of the range; COMMIT, RESERVE */
     union {
-        int64_t mount_id;  /* OPEN with a UFS path, AHEAD */
+        int64_t mount_id;  /* OPEN with a UFS path, AHEAD, OPEN_MANY */
         int64_t client_id; /* CREATE, KEEP: as the master knows it; 0: it does not */
     };
     uint64_t continued_id; /* COMMIT, KEEP; 0: none */
@@ -150,7 +157,7 @@ void lease_put_id(char out_digits[LEASE_ID_DIGITS], uint64_t id);
 /* False: that is no id. */
 ALX_MUST_USE bool lease_get_id(const char digits[LEASE_ID_DIGITS], uint64_t *out_id);
 
-/* A file of AHEAD as text: its four numbers and the length of its path as ids, then the path and a line feed. */
+/* A file of AHEAD or OPEN_MANY as text: its four numbers and the length of its path as ids, then the path and a line feed. */
 struct lease_ahead_file {
     uint64_t file_id, length_bytes, block_size_bytes;
     uint64_t content_hash; /* as in OPEN */

@@ -103,6 +103,7 @@ struct fake_counts {
     unsigned lease_opens, lease_fetches, reads, leases_open, read_again, unknown_requests;
     unsigned lease_misses;                /* of @lease_opens those of what was not cached */
     unsigned ahead_requests, ahead_files; /* LEASE_AHEAD */
+    unsigned many_requests;               /* LEASE_OPEN_MANY */
     unsigned synced;                      /* by LEASE_COMMIT with LEASE_SYNC */
 };
 struct fake_counts fake_cluster_counts(struct fake_cluster *cluster);

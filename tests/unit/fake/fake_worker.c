@@ -340,8 +340,8 @@ struct lease_session {
 
 struct answer {
     struct lease_reply head;
-    char text[256];
-    int fds[2];
+    char text[LEASE_TEXT_MAX_BYTES + 1];
+    int fds[LEASE_FDS_MAX];
     size_t fd_count;
 };
 
@@ -380,6 +380,29 @@ static void answer_ahead(struct fake_cluster *cluster, const struct lease_reques
             refuse(answer, ALX_RESOURCE_EXHAUSTED, "no room to spare");
         } else if (node != NULL && node->has_ufs && node->ufs_length == file.length_bytes) {
             (void)fake_fetch(cluster, node, 0, node->length);
+        }
+    }
+}
+
+/* Under the lock. */
+static void answer_open_many(struct lease_session *session, const struct lease_request *request,
+                             struct answer *answer)
+{
+    char files[LEASE_PACKET_MAX_BYTES] = "", *text = files, path[PATH_BUFFER_BYTES];
+    struct lease_ahead_file file;
+
+    memcpy(files, request + 1, request->path_bytes);
+    session->cluster->counts.many_requests++;
+    for (char *at = answer->text; lease_get_file(&text, &file); at += 2 * LEASE_ID_DIGITS) {
+        struct fake_node *node = fake_find_id(session->cluster, (int64_t)file.file_id);
+        bool cached = node != NULL && node->cached;
+
+        lease_put_id(at, cached ? add_lease(session, node->id, false) : 0);
+        lease_put_id(at + LEASE_ID_DIGITS, cached ? LEASE_COMPLETE : 0);
+        if (cached) {
+            session->cluster->counts.lease_opens++;
+            fake_cache_path(session->cluster, node->id, path, sizeof(path));
+            answer->fds[answer->fd_count++] = open(path, O_RDONLY | O_CLOEXEC);
         }
     }
 }
@@ -522,6 +545,12 @@ static void answer_request(struct lease_session *session, const struct lease_req
         break;
     case LEASE_CLOSE:
         close_lease(session, request->lease_id);
+        for (size_t at = 0; at < request->path_bytes; at += LEASE_ID_DIGITS) {
+            uint64_t id = 0;
+
+            ALX_ASSERT(lease_get_id((const char *)(request + 1) + at, &id));
+            close_lease(session, id);
+        }
         break;
     case LEASE_RESERVE:
         if (atomic_load(&cluster->trouble.worker_full)) {
@@ -543,6 +572,9 @@ static void answer_request(struct lease_session *session, const struct lease_req
         break;
     case LEASE_AHEAD:
         answer_ahead(cluster, request, answer);
+        break;
+    case LEASE_OPEN_MANY:
+        answer_open_many(session, request, answer);
         break;
     case LEASE_KEEP: /* nobody dies here */
         if (atomic_load(&cluster->trouble.worker_old)) {

@@ -197,6 +197,14 @@ static void who_reads_in_order_finds_files_cached(void **state)
     assert_int_equal(counts(&reading).lease_misses, 4);
     assert_int_equal(counts(&reading).ahead_files, 396); /* none twice */
     assert_in_range(counts(&reading).ahead_requests, 1, 40);
+    assert_in_range(counts(&reading).many_requests, 1, 40);
+    open_files_free(reading.opens);
+    reading.opens = NULL;
+    for (long waited = 0; counts(&reading).leases_open > 0;
+         waited++) { /* the last are in no hurry */
+        assert_true(waited < PATIENCE_MS);
+        (void)nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+    }
     end(&reading);
 }
 

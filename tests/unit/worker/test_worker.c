@@ -1416,7 +1416,7 @@ static int lease_connect(struct fixture *fixture)
 struct leased {
     struct lease_reply reply;
     int fds[LEASE_FDS_MAX];
-    char text[ALX_ERROR_MESSAGE_MAX + 1];
+    char text[LEASE_TEXT_MAX_BYTES + 1];
 };
 
 static struct leased ask(int socket_fd, struct lease_request request, const char *path)
@@ -1562,7 +1562,8 @@ static void a_small_file_comes_complete_with_its_first_lease(void **state)
     end(&fixture);
 }
 
-static struct leased ask_ahead(int socket_fd, struct fake_file *const *files, size_t count)
+static struct leased ask_many(int socket_fd, enum lease_op op, struct fake_file *const *files,
+                              size_t count)
 {
     char text[4096] = "";
     size_t used = 0;
@@ -1575,7 +1576,7 @@ static struct leased ask_ahead(int socket_fd, struct fake_file *const *files, si
                                                       .block_size_bytes = BLOCK_BYTES,
                                                       .ufs_path = files[i]->ufs_path}));
     }
-    return ask(socket_fd, (struct lease_request){.op = LEASE_AHEAD, .mount_id = 1}, text);
+    return ask(socket_fd, (struct lease_request){.op = op, .mount_id = 1}, text);
 }
 
 /* For a reader who is still to come: larger files whole, and none for which something had to go. */
@@ -1597,8 +1598,9 @@ static void files_are_fetched_ahead_while_there_is_room_to_spare(void **state)
     files[2] = add_persisted(&fixture, 5, "a", 5 * MIB + 7);
     files[3] = add_persisted(&fixture, 6, "b", 12 * MIB);
     assert_int_equal(unlink(files[0]->ufs_path), 0);
-    assert_int_equal(ask_ahead(socket_fd, files, 3).reply.code, ALX_OK);
-    assert_int_equal(ask_ahead(socket_fd, files + 3, 1).reply.code, ALX_RESOURCE_EXHAUSTED);
+    assert_int_equal(ask_many(socket_fd, LEASE_AHEAD, files, 3).reply.code, ALX_OK);
+    assert_int_equal(ask_many(socket_fd, LEASE_AHEAD, files + 3, 1).reply.code,
+                     ALX_RESOURCE_EXHAUSTED);
     assert_int_equal(store_tier_usage(fixture.worker->store, 0).used_bytes, 5 * MIB + 7 + 1000);
     assert_int_equal(metric_value(fixture.worker->metrics.leases_now), 0);
     for (int i = 0; i < 2; i++) {
@@ -1609,6 +1611,54 @@ static void files_are_fetched_ahead_while_there_is_room_to_spare(void **state)
     }
     assert_int_equal(ask(socket_fd, bad, "no file").reply.code, ALX_INVALID_ARGUMENT);
     assert_int_equal(metric_value(fixture.worker->metrics.leases_foreseen), foreseen + 1);
+    (void)close(socket_fd);
+    end(&fixture);
+}
+
+/* No store is asked for it. What an earlier life has left is checked first. */
+static void many_cached_files_are_leased_and_given_back_at_once(void **state)
+{
+    struct lease_request close_all = {.op = LEASE_CLOSE};
+    struct fixture fixture;
+    struct fake_file *files[4], none = {.length_bytes = 1};
+    uint64_t ids[4];
+    char more[LEASE_ID_DIGITS + 1] = "";
+    int socket_fd;
+
+    (void)state;
+    begin(&fixture, "128MB");
+    socket_fd = lease_connect(&fixture);
+    files[0] = add_persisted(&fixture, 4, "a", 1000);
+    files[1] = add_persisted(&fixture, 5, "uncached", 1000);
+    files[2] = add_persisted(&fixture, 6, "b", 2 * MIB + 7);
+    files[3] = &none;
+    assert_int_equal(ask_many(socket_fd, LEASE_AHEAD, files, 1).reply.code, ALX_OK);
+    assert_int_equal(ask_many(socket_fd, LEASE_AHEAD, files + 2, 1).reply.code, ALX_OK);
+    for (int life = 0; life < 2; life++) {
+        struct leased leased = ask_many(socket_fd, LEASE_OPEN_MANY, files, 4);
+
+        assert_int_equal(leased.reply.fd_count, 2);
+        for (size_t i = 0; i < 4; i++) {
+            assert_true(lease_get_id(leased.text + 2 * i * LEASE_ID_DIGITS, &ids[i]));
+            assert_int_equal(ids[i] != 0, i % 2 == 0);
+        }
+        check_fd(leased.fds[0], 4, 1000, 0, 1000);
+        check_fd(leased.fds[1], 6, 2 * MIB + 7, 0, 2 * MIB + 7);
+        (void)close(leased.fds[0]);
+        (void)close(leased.fds[1]);
+        assert_int_equal(metric_value(fixture.worker->metrics.leases_now), 2);
+        close_all.lease_id = ids[0];
+        lease_put_id(more, ids[2]);
+        assert_int_equal(ask(socket_fd, close_all, more).reply.code, ALX_OK);
+        assert_int_equal(metric_value(fixture.worker->metrics.leases_now), 0);
+        (void)close(socket_fd);
+        stop_worker(&fixture);
+        start_worker(&fixture);
+        socket_fd = lease_connect(&fixture);
+    }
+    assert_int_equal(
+        ask(socket_fd, (struct lease_request){.op = LEASE_OPEN_MANY}, "no file").reply.code,
+        ALX_INVALID_ARGUMENT);
     (void)close(socket_fd);
     end(&fixture);
 }
@@ -2186,6 +2236,7 @@ int main(void)
         cmocka_unit_test(a_cached_file_is_persisted_for_the_master),
         cmocka_unit_test(a_small_file_comes_complete_with_its_first_lease),
         cmocka_unit_test(files_are_fetched_ahead_while_there_is_room_to_spare),
+        cmocka_unit_test(many_cached_files_are_leased_and_given_back_at_once),
         cmocka_unit_test(what_another_worker_has_is_not_fetched_from_the_ufs),
         cmocka_unit_test(a_large_file_is_leased_in_part_and_fetched_as_it_is_read),
         cmocka_unit_test(a_path_is_not_cached_for_the_file_that_had_it_before),
