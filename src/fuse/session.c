@@ -37,8 +37,8 @@
 #define SPIN_NS 60000u /* longest wait without sleeping */
 #define HOT_MAX 16u
 #define BRIEF_NS 1000000 /* an operation that waits longer does not hold the reading */
-/* A request that is there so soon after an answer is another caller's: the one that was answered
- * cannot have come back yet. */
+/* Several callers are at work when a request is there so soon after an answer, and not of him who was answered. He can
+ * have come back by then only where his waking has put us off the processor. */
 #define OTHERS_NS 4000u
 #define OTHERS_KEEP_NS 5000000u /* how long we count on them */
 #define WATCH_QUIET 100u
@@ -69,6 +69,7 @@ struct session {
     /* Of the reader alone. */
     unsigned hot;             /* how sure we are that the next request comes soon */
     uint64_t answered_ns;     /* when it last answered somebody who waited */
+    pid_t answered;           /* and whom; 0: he cannot be seen from here */
     uint64_t others_until_ns; /* several callers are at work */
     pthread_mutex_t lock;
     pthread_cond_t wake;     /* reading is free, or the session ends */
@@ -664,9 +665,11 @@ static void serve(struct session *session, const struct fuse_buf *buffer)
 {
     uint32_t opcode = opcode_of(buffer);
     bool one_way = is_one_way(opcode);
+    pid_t caller = caller_of(buffer);
     uint64_t at_ns = now_ns();
 
-    if (!one_way && at_ns - session->answered_ns < OTHERS_NS) {
+    if (!one_way && at_ns - session->answered_ns < OTHERS_NS &&
+        (caller == 0 || caller != session->answered)) {
         session->others_until_ns = at_ns + OTHERS_KEEP_NS;
     }
     if (!is_cheap(opcode)) {
@@ -678,6 +681,7 @@ static void serve(struct session *session, const struct fuse_buf *buffer)
     if (is_reader(session)) { /* still */
         session->waits_since_ns = 0;
         session->answered_ns = one_way ? session->answered_ns : now_ns();
+        session->answered = one_way ? session->answered : caller;
     }
     (void)pthread_mutex_unlock(&session->lock);
 }
