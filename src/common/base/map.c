@@ -31,86 +31,122 @@ uint64_t hash_bytes(const void *data, size_t bytes)
     return hash_u64(hash ^ word);
 }
 
+struct map_pair {
+    uint64_t key;
+    void *value; /* NULL: free */
+};
+
+struct map_text {
+    const char *text;
+    size_t bytes;
+};
+
+#define NOWHERE SIZE_MAX
+
 void map_deinit(struct map *map)
 {
-    free(map->slots);
+    free(map->pairs);
+    free(map->texts);
     *map = (struct map){0};
 }
 
-static bool same_key(const struct map_slot *slot, uint64_t key, const char *text, size_t bytes)
+static struct map_slot slot_at(const struct map *map, size_t at)
 {
-    return slot->key == key && slot->text_bytes == bytes &&
-           (text == NULL || memcmp(slot->text, text, bytes) == 0);
+    struct map_slot slot = {.key = map->pairs[at].key, .value = map->pairs[at].value};
+
+    if (map->texts != NULL) {
+        slot.text = map->texts[at].text;
+        slot.text_bytes = map->texts[at].bytes;
+    }
+    return slot;
 }
 
-static size_t home_of(const struct map *map, const struct map_slot *slot)
+static void set_slot(struct map *map, size_t at, struct map_slot slot)
 {
-    return (slot->text != NULL ? slot->key : hash_u64(slot->key)) & (map->capacity - 1);
+    map->pairs[at] = (struct map_pair){slot.key, slot.value};
+    if (map->texts != NULL) {
+        map->texts[at] = (struct map_text){slot.text, slot.text_bytes};
+    }
 }
 
-static struct map_slot *find(const struct map *map, uint64_t hash, uint64_t key, const char *text,
-                             size_t bytes)
+static size_t home_of(const struct map *map, struct map_slot slot)
+{
+    return (slot.text != NULL ? slot.key : hash_u64(slot.key)) & (map->capacity - 1);
+}
+
+static bool same_text(struct map_slot slot, struct map_slot wanted)
+{
+    return (slot.text == NULL) == (wanted.text == NULL) && slot.text_bytes == wanted.text_bytes &&
+           (wanted.text == NULL || memcmp(slot.text, wanted.text, wanted.text_bytes) == 0);
+}
+
+static size_t find(const struct map *map, struct map_slot wanted)
 {
     if (map->capacity == 0) {
-        return NULL;
+        return NOWHERE;
     }
-    for (size_t i = hash & (map->capacity - 1);; i = (i + 1) & (map->capacity - 1)) {
-        struct map_slot *slot = &map->slots[i];
+    for (size_t i = home_of(map, wanted);; i = (i + 1) & (map->capacity - 1)) {
+        if (map->pairs[i].value == NULL) {
+            return NOWHERE;
+        }
+        if (map->pairs[i].key == wanted.key && same_text(slot_at(map, i), wanted)) {
+            return i;
+        }
+    }
+}
 
-        if (slot->value == NULL) {
-            return NULL;
-        }
-        if (same_key(slot, key, text, bytes)) {
-            return slot;
-        }
-    }
+static void *get(const struct map *map, struct map_slot wanted)
+{
+    size_t at = find(map, wanted);
+
+    return at != NOWHERE ? map->pairs[at].value : NULL;
 }
 
 static void insert(struct map *map, struct map_slot entry)
 {
-    size_t mask = map->capacity - 1;
-    size_t i = home_of(map, &entry);
+    size_t i = home_of(map, entry);
 
-    while (map->slots[i].value != NULL) {
-        i = (i + 1) & mask;
+    while (map->pairs[i].value != NULL) {
+        i = (i + 1) & (map->capacity - 1);
     }
-    map->slots[i] = entry;
+    set_slot(map, i, entry);
     map->count++;
 }
 
 /* At most three quarters full, so that linear probes stay short. */
-static bool grow(struct map *map)
+static bool make_room(struct map *map, bool for_text)
 {
-    struct map old = *map;
+    bool full = (map->count + 1) * 4 > map->capacity * 3, texts = for_text || map->texts != NULL;
+    struct map made = {.capacity = map->capacity == 0 ? CAPACITY_MIN : map->capacity << full};
 
-    if (map->capacity != 0 && (map->count + 1) * 4 <= map->capacity * 3) {
+    if (!full && texts == (map->texts != NULL)) {
         return true;
     }
-    map->capacity = old.capacity == 0 ? CAPACITY_MIN : old.capacity * 2;
-    map->slots = calloc(map->capacity, sizeof(*map->slots));
-    if (map->slots == NULL) {
-        *map = old;
+    made.pairs = calloc(made.capacity, sizeof(*made.pairs));
+    made.texts = texts ? calloc(made.capacity, sizeof(*made.texts)) : NULL;
+    if (made.pairs == NULL || (texts && made.texts == NULL)) {
+        map_deinit(&made);
         return false;
     }
-    map->count = 0;
-    for (size_t i = 0; i < old.capacity; i++) {
-        if (old.slots[i].value != NULL) {
-            insert(map, old.slots[i]);
+    for (size_t i = 0; i < map->capacity; i++) {
+        if (map->pairs[i].value != NULL) {
+            insert(&made, slot_at(map, i));
         }
     }
-    free(old.slots);
+    map_deinit(map);
+    *map = made;
     return true;
 }
 
-static bool put(struct map *map, uint64_t hash, struct map_slot entry)
+static bool put(struct map *map, struct map_slot entry)
 {
-    struct map_slot *slot = find(map, hash, entry.key, entry.text, entry.text_bytes);
+    size_t at = find(map, entry);
 
-    if (slot != NULL) {
-        *slot = entry;
+    if (at != NOWHERE) {
+        set_slot(map, at, entry);
         return true;
     }
-    if (!grow(map)) {
+    if (!make_room(map, entry.text != NULL)) {
         return false;
     }
     insert(map, entry);
@@ -118,75 +154,68 @@ static bool put(struct map *map, uint64_t hash, struct map_slot entry)
 }
 
 /* Backward shift: no tombstones, so a map that lives for years does not slow down. */
-static void *remove_slot(struct map *map, struct map_slot *slot)
+static void *take(struct map *map, struct map_slot wanted)
 {
-    size_t mask = map->capacity - 1;
-    size_t hole, i;
+    size_t mask = map->capacity - 1, hole = find(map, wanted);
     void *value;
 
-    if (slot == NULL) {
+    if (hole == NOWHERE) {
         return NULL;
     }
-    value = slot->value;
-    hole = (size_t)(slot - map->slots);
-    for (i = (hole + 1) & mask; map->slots[i].value != NULL; i = (i + 1) & mask) {
-        size_t home = home_of(map, &map->slots[i]);
+    value = map->pairs[hole].value;
+    for (size_t i = (hole + 1) & mask; map->pairs[i].value != NULL; i = (i + 1) & mask) {
+        struct map_slot slot = slot_at(map, i);
 
-        if (((i - home) & mask) >= ((i - hole) & mask)) {
-            map->slots[hole] = map->slots[i];
+        if (((i - home_of(map, slot)) & mask) >= ((i - hole) & mask)) {
+            set_slot(map, hole, slot);
             hole = i;
         }
     }
-    map->slots[hole] = (struct map_slot){0};
+    set_slot(map, hole, (struct map_slot){0});
     map->count--;
     return value;
 }
 
+static struct map_slot of_text(const char *text, size_t bytes, void *value)
+{
+    return (struct map_slot){hash_bytes(text, bytes), text, bytes, value};
+}
+
 void *map_get(const struct map *map, uint64_t key)
 {
-    struct map_slot *slot = find(map, hash_u64(key), key, NULL, 0);
-
-    return slot != NULL ? slot->value : NULL;
+    return get(map, (struct map_slot){.key = key});
 }
 
 bool map_put(struct map *map, uint64_t key, void *value)
 {
-    return put(map, hash_u64(key), (struct map_slot){.key = key, .value = value});
+    return put(map, (struct map_slot){.key = key, .value = value});
 }
 
 void *map_remove(struct map *map, uint64_t key)
 {
-    return remove_slot(map, find(map, hash_u64(key), key, NULL, 0));
+    return take(map, (struct map_slot){.key = key});
 }
 
 void *map_get_text(const struct map *map, const char *text, size_t bytes)
 {
-    uint64_t hash = hash_bytes(text, bytes);
-    struct map_slot *slot = find(map, hash, hash, text, bytes);
-
-    return slot != NULL ? slot->value : NULL;
+    return get(map, of_text(text, bytes, NULL));
 }
 
 bool map_put_text(struct map *map, const char *text, size_t bytes, void *value)
 {
-    uint64_t hash = hash_bytes(text, bytes);
-
-    return put(map, hash,
-               (struct map_slot){.key = hash, .text = text, .text_bytes = bytes, .value = value});
+    return put(map, of_text(text, bytes, value));
 }
 
 void *map_remove_text(struct map *map, const char *text, size_t bytes)
 {
-    uint64_t hash = hash_bytes(text, bytes);
-
-    return remove_slot(map, find(map, hash, hash, text, bytes));
+    return take(map, of_text(text, bytes, NULL));
 }
 
 bool map_next(const struct map *map, size_t *cursor, struct map_slot *out_slot)
 {
     for (; *cursor < map->capacity; (*cursor)++) {
-        if (map->slots[*cursor].value != NULL) {
-            *out_slot = map->slots[(*cursor)++];
+        if (map->pairs[*cursor].value != NULL) {
+            *out_slot = slot_at(map, (*cursor)++);
             return true;
         }
     }

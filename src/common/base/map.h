@@ -15,12 +15,13 @@ struct map_slot {
     uint64_t key; /* the number, or the hash of the text */
     const char *text;
     size_t text_bytes;
-    void *value; /* NULL: free */
+    void *value;
 };
 
 struct map {
-    struct map_slot *slots;
-    size_t capacity; /* power of two, or 0 */
+    struct map_pair *pairs; /* private */
+    struct map_text *texts; /* private: beside them; NULL while all keys are numbers */
+    size_t capacity;        /* power of two, or 0 */
     size_t count;
 };
 
