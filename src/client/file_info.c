@@ -372,31 +372,48 @@ void alx_status_free(struct alx_status *status)
     }
 }
 
-struct alx_status *alx_status_with(const struct alx_status *status,
-                                   const struct alx_attributes *attributes)
+struct alx_status *status_derive(const struct alx_status *base, size_t own_bytes, void **out_own)
 {
-    const char *owner = attributes->owner != NULL ? attributes->owner : status->owner;
-    const char *group = attributes->group != NULL ? attributes->group : status->group;
-    struct packed_status *packed = malloc(sizeof(*packed) + strlen(owner) + strlen(group) + 2);
+    struct packed_status *packed = malloc(sizeof(*packed) + own_bytes);
 
     if (packed == NULL) {
         return NULL;
     }
     atomic_init(&packed->references, 1);
-    packed->base = alx_status_ref(status);
-    packed->status = *status;
-    packed->status.owner = (char *)(packed + 1);
-    packed->status.group = stpcpy((char *)(packed + 1), owner) + 1;
-    (void)stpcpy((char *)(uintptr_t)packed->status.group, group);
+    packed->base = alx_status_ref(base);
+    packed->status = *base;
+    *out_own = packed + 1;
+    return &packed->status;
+}
+
+const struct alx_status *status_base(const struct alx_status *status)
+{
+    return packed_of(status)->base;
+}
+
+struct alx_status *alx_status_with(const struct alx_status *status,
+                                   const struct alx_attributes *attributes)
+{
+    const char *owner = attributes->owner != NULL ? attributes->owner : status->owner;
+    const char *group = attributes->group != NULL ? attributes->group : status->group;
+    void *own;
+    struct alx_status *changed = status_derive(status, strlen(owner) + strlen(group) + 2, &own);
+
+    if (changed == NULL) {
+        return NULL;
+    }
+    changed->owner = own;
+    own = stpcpy(own, owner) + 1;
+    changed->group = strcpy(own, group);
     if (attributes->mode >= 0) {
-        packed->status.mode = (uint32_t)attributes->mode;
+        changed->mode = (uint32_t)attributes->mode;
     }
     if (attributes->modification_time_ns != ALX_TIME_LEAVE) {
-        packed->status.modification_time_ns = attributes->modification_time_ns;
+        changed->modification_time_ns = attributes->modification_time_ns;
     }
     if (attributes->access_time_ns != ALX_TIME_LEAVE) {
-        packed->status.access_time_ns = attributes->access_time_ns;
+        changed->access_time_ns = attributes->access_time_ns;
     }
-    packed->status.change_time_ns = times_from_ms(clock_wall_ms(clock_real()), 0);
-    return &packed->status;
+    changed->change_time_ns = times_from_ms(clock_wall_ms(clock_real()), 0);
+    return changed;
 }

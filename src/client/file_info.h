@@ -24,4 +24,10 @@ struct made_facts {
 ALX_MUST_USE enum alx_code file_info_of_made(const struct made_facts *facts,
                                              struct alx_status **out_status, struct alx_error *err);
 
+/* A copy of @base that the caller may change before anybody else sees it, with @own_bytes for what he adds (*out_own).
+ * Its texts and arrays are those of @base, which it references. NULL when memory runs out. */
+struct alx_status *status_derive(const struct alx_status *base, size_t own_bytes, void **out_own);
+/* What it was derived from; else NULL. */
+const struct alx_status *status_base(const struct alx_status *status);
+
 #endif

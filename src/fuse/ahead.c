@@ -232,11 +232,11 @@ static void add_file(struct batch *batch, struct node *node)
     struct node_table *nodes = batch->ahead->options.nodes;
 
     node_lock(nodes, node);
-    if (!node->fetched && !node->granted && node->writer == NULL && node->status != NULL &&
-        alx_status_is_uncached(node->status)) {
+    if (!node->fetched && !node->granted && node->writer == NULL && node_status(node) != NULL &&
+        alx_status_is_uncached(node_status(node))) {
         node->fetched = true;
-        batch->bytes += node->status->length_bytes;
-        batch->files[batch->count++] = alx_status_ref(node->status);
+        batch->bytes += node_status(node)->length_bytes;
+        batch->files[batch->count++] = alx_status_ref(node_status(node));
     }
     node_unlock(nodes, node);
 }
@@ -361,9 +361,9 @@ static struct alx_status *status_to_open(struct node_table *nodes, struct node *
         return NULL;
     }
     node_lock(nodes, node);
-    if (node->current == NULL && node->writer == NULL && node->status != NULL &&
-        !node_is_paged(node) && strcmp(node->status->path, path) == 0) {
-        status = alx_status_ref(node->status);
+    if (node->current == NULL && node->writer == NULL && node_status(node) != NULL &&
+        !node_is_paged(node) && strcmp(node_status(node)->path, path) == 0) {
+        status = alx_status_ref(node_status(node));
         *out_version = node->page_version;
     }
     node_unlock(nodes, node);
@@ -734,8 +734,8 @@ static bool has_to_be_fetched(struct node_table *nodes, struct node *node)
     bool missing;
 
     node_lock(nodes, node);
-    missing = !node->fetched && !node->granted && node->status != NULL &&
-              alx_status_is_uncached(node->status);
+    missing = !node->fetched && !node->granted && node_status(node) != NULL &&
+              alx_status_is_uncached(node_status(node));
     node_unlock(nodes, node);
     return missing;
 }

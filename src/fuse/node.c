@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/file_info.h"
+#include "client/brief.h"
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/map.h"
@@ -26,7 +26,9 @@ struct node_table *node_table_new(const char *path, uint64_t trust_ns)
     }
     table->buckets = calloc(BUCKETS_MIN, sizeof(*table->buckets));
     table->numbers = numbers_new();
-    if (table->buckets == NULL || table->numbers == NULL) {
+    table->briefs = briefs_new();
+    if (table->buckets == NULL || table->numbers == NULL || table->briefs == NULL) {
+        briefs_free(table->briefs);
         free(table->buckets);
         numbers_free(table->numbers);
         free(table);
@@ -48,7 +50,8 @@ struct node_table *node_table_new(const char *path, uint64_t trust_ns)
 
 static void free_node(struct node *node)
 {
-    alx_status_free(node->status);
+    alx_status_free(node->whole);
+    brief_free(node->brief);
     free(node->name);
     free(node);
 }
@@ -66,7 +69,9 @@ void node_table_free(struct node_table *table)
             free_node(node);
         }
     }
-    alx_status_free(table->root.status);
+    alx_status_free(table->root.whole);
+    brief_free(table->root.brief);
+    briefs_free(table->briefs);
     free(table->buckets);
     numbers_free(table->numbers);
     for (unsigned i = 0; i < NODE_LOCKS; i++) {
@@ -96,6 +101,38 @@ void node_lock(struct node_table *table, const struct node *node)
     (void)pthread_mutex_lock(&table->locks[hash_u64((uintptr_t)node) % NODE_LOCKS]);
 }
 
+const struct alx_status *node_status(const struct node *node)
+{
+    if (node->whole == NULL && node->brief != NULL) { /* nothing changes for who looks */
+        ((struct node *)(uintptr_t)node)->whole = brief_status(node->brief);
+    }
+    return node->whole;
+}
+
+void node_set_attributes(struct node *node, struct alx_status *status)
+{
+    alx_status_free(node->whole);
+    brief_free(node->brief);
+    node->whole = status;
+    node->brief = NULL;
+}
+
+/* The kernel may know millions of files that nobody uses. */
+static void make_brief(const struct node_table *table, struct node *node)
+{
+    if (node->whole == NULL || node->writer != NULL || node->current != NULL ||
+        node->plain_opens + node->passthrough_opens > 0) {
+        return;
+    }
+    if (node->brief == NULL) {
+        node->brief = brief_new(table->briefs, node->whole);
+    }
+    if (node->brief != NULL) {
+        alx_status_free(node->whole);
+        node->whole = NULL;
+    }
+}
+
 /* Whoever changes a node comes by here. */
 void node_unlock(struct node_table *table, struct node *node)
 {
@@ -103,6 +140,7 @@ void node_unlock(struct node_table *table, struct node *node)
         (node->outdated || node->gone || node->asked_ns == 0 || node->writer != NULL)) {
         node_lapse(table, node);
     }
+    make_brief(table, node);
     (void)pthread_mutex_unlock(&table->locks[hash_u64((uintptr_t)node) % NODE_LOCKS]);
 }
 
@@ -289,7 +327,8 @@ static struct node *new_node(const struct node_table *table, struct node *parent
     node->parent = parent;
     node->is_directory = status->folder;
     node->file_id = node->pages_id = status->file_id; /* the kernel has none yet */
-    node->status = alx_status_ref(status);
+    node->whole = alx_status_ref(status);
+    make_brief(table, node);
     node->last_bytes = -1;
     node_trust_from(table, node, asked_ns);
     return node;
@@ -304,7 +343,7 @@ void node_disown_pages(struct node *node)
 
 bool node_grows(const struct node *node, const struct alx_status *status)
 {
-    const struct alx_status *old = node->status;
+    const struct alx_status *old = node_status(node);
 
     return old != NULL && node->writer == NULL && !node->unlinked && !node->gone &&
            node->passthrough_opens == 0 && status->completed && status->grown_id == old->grown_id &&
@@ -314,7 +353,7 @@ bool node_grows(const struct node *node, const struct alx_status *status)
 /* Not together with other rights: the kernel has to take those from the very next answer. */
 static bool is_lengthened(const struct node *node, const struct alx_status *status)
 {
-    const struct alx_status *old = node->status;
+    const struct alx_status *old = node_status(node);
     int64_t written_bytes = node->last_bytes;
 
     return old != NULL && node->writer == NULL && !status->folder && status->completed &&
@@ -327,7 +366,7 @@ static bool is_lengthened(const struct node *node, const struct alx_status *stat
 
 static bool take_status(struct node *node, const struct alx_status *status)
 {
-    struct alx_status *old = node->status;
+    const struct alx_status *old = node_status(node);
 
     if (node->number == 0 && node->plain_opens > 0 && old != NULL && node_grows(node, status)) {
         node->number = old->file_id;
@@ -345,7 +384,6 @@ static bool take_status(struct node *node, const struct alx_status *status)
     if (old != NULL && status->length_bytes != old->length_bytes) {
         node_disown_pages(node); /* the same file while others write it: its end was elsewhere */
     }
-    node->status = alx_status_ref(status);
     node->file_id = status->file_id;
     node->last_bytes = -1;
     node->fetched = node->fetched && !changed && alx_status_is_uncached(status);
@@ -354,7 +392,7 @@ static bool take_status(struct node *node, const struct alx_status *status)
 
     node->granted = node->granted && same;
     node->outdated = node->outdated || !same;
-    alx_status_free(old);
+    node_set_attributes(node, alx_status_ref(status));
     return changed;
 }
 
@@ -376,7 +414,7 @@ void node_note_pages(struct node *node, int64_t file_id, uint64_t offset_bytes, 
 
 bool node_is_paged(const struct node *node)
 {
-    const struct alx_status *status = node->status;
+    const struct alx_status *status = node_status(node);
 
     return node->granted && node->writer == NULL && status != NULL && status->completed &&
            status->length_bytes <= NODE_PAGED_BYTES_MAX && status->file_id == node->file_id &&
@@ -395,12 +433,13 @@ static bool is_within(int64_t time_ns, int64_t ns)
 bool node_is_unsettled(const struct node *node)
 {
     return node->writer != NULL || node->resized ||
-           (node->status != NULL && is_within(node->status->change_time_ns, NODE_UNSETTLED_NS));
+           (node_status(node) != NULL &&
+            is_within(node_status(node)->change_time_ns, NODE_UNSETTLED_NS));
 }
 
 bool node_is_log(const struct node *node)
 {
-    const struct alx_status *status = node->status;
+    const struct alx_status *status = node_status(node);
 
     return status != NULL && status->grown_id != status->file_id &&
            is_within(status->modification_time_ns, NODE_LOG_NS);
@@ -449,9 +488,9 @@ static bool stays(struct node_table *table, struct node *node, const struct alx_
     /* A file this mount is writing becomes another one in the namespace when it is completed, of the same origin. */
     same = node->file_id == status->file_id ||
            (node->writer != NULL && !made &&
-            (node->status == NULL || node->status->origin_id == status->origin_id)) ||
+            (node_status(node) == NULL || node_status(node)->origin_id == status->origin_id)) ||
            (!made && node_grows(node, status));
-    same = same && (node->status == NULL || node->status->folder == status->folder);
+    same = same && (node_status(node) == NULL || node_status(node)->folder == status->folder);
     if (!same) {
         node->gone = true; /* it lives as long as it is held */
         /* The name was free: another client has removed the file, or moved it. Who writes it has to find out which. */
@@ -630,7 +669,7 @@ struct node *node_look_up_known(struct node_table *table, struct node *parent, c
         node_lock(table, node);
         known = node->writer == NULL && node_is_fresh(table, node, now_ns);
         if (known) {
-            *out_status = alx_status_ref(node->status);
+            *out_status = alx_status_ref(node_status(node));
         }
         node_unlock(table, node);
     }

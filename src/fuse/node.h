@@ -18,7 +18,7 @@
 #include "common/base/list.h"
 #include "common/base/path.h"
 
-#define NODE_FORESEEN_MAX 50000u      /* some 30 MB */
+#define NODE_FORESEEN_MAX 50000u      /* some 20 MB */
 #define NODE_KEPT_NS 3600000000000ull /* so long the kernel may remember what is known of a node */
 /* The longest file of which it is noted whether the kernel's page cache has all. */
 #define NODE_PAGED_BYTES_MAX (32u * NODE_PAGE_BYTES)
@@ -26,6 +26,7 @@
 #define NODE_UNSETTLED_NS 3000000000ll
 #define NODE_LOG_NS 3600000000000ll
 
+struct brief;
 struct node_table;
 struct open_file;
 struct writer_handle; /* write_file.h */
@@ -37,18 +38,18 @@ struct node {
     struct node *parent; /* held; NULL: the root */
     char *name;
     uint64_t lookups;
-    unsigned holds;
     struct list_node foreseen; /* in the table's list, which then holds it */
-    bool is_directory;         /* for its life, and for everybody */
-    bool untold;               /* the kernel shall forget its attributes, but did not know it yet */
+    unsigned holds;
+    bool is_directory; /* for its life, and for everybody */
+    bool untold;       /* the kernel shall forget its attributes, but did not know it yet */
     bool gone; /* its name means something else now, or nothing; changed under node_lock(), too */
     /* The kernel still has it by some name, though it is gone: this mount renamed that. Changed as @gone is. */
     bool misnamed;
-    bool
-        grown; /* others have appended to it, so that it has another file id by now; under node_lock() */
     /* Under node_lock(). */
-    _Atomic int64_t file_id;     /* also read without it */
-    struct alx_status *status;   /* may be NULL */
+    _Atomic int64_t file_id; /* also read without it */
+    /* Private: node_status(). While nobody uses the node it has @brief alone, where there can be one. */
+    struct alx_status *whole;
+    struct brief *brief;
     _Atomic uint64_t asked_ns;   /* when the master was asked for it; 0: it is not to be trusted */
     _Atomic uint64_t changed_ns; /* when this mount last changed it, or heard of a change */
     struct open_file *current;   /* for the next open (open_file.h) */
@@ -67,6 +68,7 @@ struct node {
     /* Which of the first 32 (NODE_PAGE_BYTES) it has read since, of node->file_id; and whether it has read any. */
     uint32_t pages;
     bool has_pages;
+    bool grown;   /* others have appended to it, so that it has another file id by now */
     bool fetched; /* for a reader who is still to come (ahead.h); the status names no worker yet */
     bool lengthened; /* by others, and the kernel may not have taken that: op_tell_length() */
     bool granted;    /* it was opened for reading since its owner, mode or ACL changed */
@@ -235,6 +237,10 @@ bool node_is_below(struct node_table *table, struct node *node, struct node *anc
 void node_lock(struct node_table *table, const struct node *node);
 void node_unlock(struct node_table *table, struct node *node);
 
+/* Under node_lock(): what the master said of it last, until node_unlock(). NULL: nothing, or memory ran out. */
+const struct alx_status *node_status(const struct node *node);
+/* Under node_lock(): the same file with other attributes, which only this mount knows. Takes @status. */
+void node_set_attributes(struct node *node, struct alx_status *status);
 /* Under node_lock(): take what the master said (referenced), unless it is out of date. True: the
  * content has changed. */
 bool node_update(const struct node_table *table, struct node *node, const struct alx_status *status,

@@ -12,6 +12,7 @@
 
 struct node_table {
     struct numbers *numbers;
+    struct briefs *briefs;
     pthread_mutex_t lock; /* of the tree and the hash */
     struct node **buckets;
     size_t bucket_count; /* a power of two */

@@ -78,8 +78,8 @@ static uint64_t trusted_until(const struct node_table *table, const struct node 
 bool node_is_fresh(const struct node_table *table, const struct node *node, uint64_t now_ns)
 {
     /* Nobody tells of a file that is being written: it changes all the time. */
-    return node->status != NULL &&
-           (node->status->folder || node->status->completed || node->writer != NULL) &&
+    return node_status(node) != NULL &&
+           (node_status(node)->folder || node_status(node)->completed || node->writer != NULL) &&
            now_ns < trusted_until(table, node, node->asked_ns, table->trust_ns);
 }
 
@@ -116,6 +116,17 @@ void node_table_entrust(struct node_table *table, bool on)
     atomic_store(&table->entrusts, on);
 }
 
+/* To the kernel. @known may be NULL. */
+static bool looks_the_same(const struct alx_status *told, const struct alx_status *known)
+{
+    return known != NULL && told->file_id == known->file_id && told->mode == known->mode &&
+           told->completed == known->completed && told->length_bytes == known->length_bytes &&
+           told->modification_time_ns == known->modification_time_ns &&
+           told->access_time_ns == known->access_time_ns &&
+           told->change_time_ns == known->change_time_ns &&
+           strcmp(told->owner, known->owner) == 0 && strcmp(told->group, known->group) == 0;
+}
+
 /* node_lapse_all() comes after what it is called for, and takes the lock: it finds this, or this finds that. */
 uint64_t node_entrust(struct node_table *table, struct node *node, const struct alx_status *status)
 {
@@ -126,7 +137,7 @@ uint64_t node_entrust(struct node_table *table, struct node *node, const struct 
     }
     now_ns = clock_mono_ns(clock_real());
     node_lock(table, node);
-    if (atomic_load(&table->entrusts) && status == node->status && !node->gone &&
+    if (atomic_load(&table->entrusts) && looks_the_same(status, node_status(node)) && !node->gone &&
         node_is_fresh(table, node, now_ns) && is_settled(table, node, node->asked_ns) &&
         !node_is_unsettled(node)) {
         node->entrusted = true;

@@ -192,11 +192,11 @@ static struct awaited *awaited_of(struct open_files *files, int64_t origin_id)
 void open_files_await_writer(struct open_files *files, struct node *node, bool awaits)
 {
     node_lock(files->nodes, node);
-    if (node->status != NULL) {
-        struct awaited *awaited = awaited_of(files, node->status->origin_id);
+    if (node_status(node) != NULL) {
+        struct awaited *awaited = awaited_of(files, node_status(node)->origin_id);
 
-        if (awaits || awaited->origin_id == node->status->origin_id) {
-            awaited->origin_id = node->status->origin_id;
+        if (awaits || awaited->origin_id == node_status(node)->origin_id) {
+            awaited->origin_id = node_status(node)->origin_id;
             awaited->until_ns = awaits ? clock_mono_ns(clock_real()) + AWAITED_NS : 0;
         }
     }
@@ -208,11 +208,11 @@ static bool awaits_writer(struct open_files *files, const struct node *node)
 {
     const struct awaited *awaited;
 
-    if (node->status == NULL) {
+    if (node_status(node) == NULL) {
         return false;
     }
-    awaited = awaited_of(files, node->status->origin_id);
-    return awaited->origin_id == node->status->origin_id &&
+    awaited = awaited_of(files, node_status(node)->origin_id);
+    return awaited->origin_id == node_status(node)->origin_id &&
            clock_mono_ns(clock_real()) < awaited->until_ns;
 }
 
@@ -341,7 +341,7 @@ struct open_file *open_files_add(struct open_files *files, struct node *node, st
 /* Under node_lock(): @file stands for the node's present content. */
 static void expect_content(struct open_files *files, struct node *node, struct open_file *file)
 {
-    file->status = alx_status_ref(node->status);
+    file->status = alx_status_ref(node_status(node));
     make_current(node, file);
     if (file->status->length_bytes > 0) {
         (void)pthread_mutex_lock(&files->lock);
@@ -439,8 +439,8 @@ struct open_file *open_files_newest(struct open_files *files, struct node *node,
     node_lock(files->nodes, node);
     file = ref(find_newest(node, own));
     /* It stays as long as somebody has the node open: see open_files_rest(). */
-    if (file == NULL && node->plain_opens > 0 && node->status != NULL && node->status->completed &&
-        node->status->file_id == node->file_id) {
+    if (file == NULL && node->plain_opens > 0 && node_status(node) != NULL &&
+        node_status(node)->completed && node_status(node)->file_id == node->file_id) {
         open_files_forget(files, node);
         expect_content(files, node, added);
         file = ref(added);

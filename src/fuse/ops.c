@@ -284,9 +284,9 @@ struct alx_status *op_last_known(struct mount *mount, struct node *node)
 
     node_lock(mount->nodes, node);
     /* Where the kernel opens files by itself it was told to forget the name: who asks has it open. */
-    if (node->status != NULL &&
+    if (node_status(node) != NULL &&
         (node->passthrough_opens + node->plain_opens > 0 || (mount->kernel_opens && node->gone))) {
-        status = alx_status_ref(node->status);
+        status = alx_status_ref(node_status(node));
     }
     node_unlock(mount->nodes, node);
     return status;
@@ -404,10 +404,10 @@ enum alx_code op_status(fuse_req_t request, struct node *node, bool fresh,
     bool late = true;
 
     node_lock(mount->nodes, node);
-    if (node->status != NULL &&
+    if (node_status(node) != NULL &&
         (node->unlinked ||
          (!fresh && node_is_fresh(mount->nodes, node, clock_mono_ns(clock_real()))))) {
-        status = alx_status_ref(node->status);
+        status = alx_status_ref(node_status(node));
     }
     node_unlock(mount->nodes, node);
     if (status != NULL) {

@@ -351,8 +351,9 @@ void op_opendir(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
     }
     code = op_status(request, node, false, &directory->status, &err);
     node_lock(mount->nodes, node);
-    if (code == ALX_NOT_FOUND && node->status != NULL) { /* it was moved, and somebody is in it */
-        directory->status = alx_status_ref(node->status);
+    if (code == ALX_NOT_FOUND &&
+        node_status(node) != NULL) { /* it was moved, and somebody is in it */
+        directory->status = alx_status_ref(node_status(node));
         code = ALX_OK;
     }
     node_unlock(mount->nodes, node);

@@ -203,7 +203,8 @@ static void forget_if_moved(struct mount *mount, struct node *node)
         strcmp(alx_file_status(kept->file)->path, path) != 0) {
         open_files_forget(mount->opens, node);
     }
-    if (!node->unlinked && node->status != NULL && strcmp(node->status->path, path) != 0) {
+    if (!node->unlinked && node_status(node) != NULL &&
+        strcmp(node_status(node)->path, path) != 0) {
         node->asked_ns = 0;
     }
     node_unlock(mount->nodes, node);
@@ -355,8 +356,8 @@ static bool becomes_another(struct mount *mount, struct node *node)
     bool becomes;
 
     node_lock(mount->nodes, node);
-    if (node->gone && node->status != NULL) {
-        old = alx_status_ref(node->status);
+    if (node->gone && node_status(node) != NULL) {
+        old = alx_status_ref(node_status(node));
     }
     node_unlock(mount->nodes, node);
     if (old == NULL || !node_rejoin(mount->nodes, node)) {
@@ -546,8 +547,8 @@ static enum alx_code take_set_ids(fuse_req_t request, struct node *node, struct 
         return ALX_OK;
     }
     node_lock(mount->nodes, node);
-    if (node->status != NULL) {
-        mode = node->status->mode;
+    if (node_status(node) != NULL) {
+        mode = node_status(node)->mode;
     }
     node_unlock(mount->nodes, node);
     taken = S_ISUID | ((mode & S_IXGRP) != 0 ? S_ISGID : 0u);

@@ -391,13 +391,12 @@ static enum alx_code set_known(struct mount *mount, struct node *node,
     bool known;
 
     node_lock(mount->nodes, node);
-    known = node->status != NULL;
+    known = node_status(node) != NULL;
     if (known) {
-        changed = alx_status_with(node->status, change);
+        changed = alx_status_with(node_status(node), change);
     }
     if (changed != NULL) {
-        alx_status_free(node->status);
-        node->status = changed;
+        node_set_attributes(node, changed);
     }
     node_unlock(mount->nodes, node);
     return changed != NULL ? ALX_OK
@@ -443,8 +442,8 @@ static struct alx_status *known_without_name(struct mount *mount, struct node *n
         doubtful || node->gone || node->displaced ||
         (node->writer == NULL && !node_is_fresh(mount->nodes, node, clock_mono_ns(clock_real())));
     if (doubtful && !node->is_directory && !node->unlinked &&
-        node->passthrough_opens + node->plain_opens > 0 && node->status != NULL) {
-        known = alx_status_ref(node->status);
+        node->passthrough_opens + node->plain_opens > 0 && node_status(node) != NULL) {
+        known = alx_status_ref(node_status(node));
     }
     node_unlock(mount->nodes, node);
     return known;
@@ -456,8 +455,8 @@ static bool may_close(struct mount *mount, struct node *node, const struct alx_a
     bool closes = change->owner != NULL || change->group != NULL;
 
     node_lock(mount->nodes, node);
-    if (change->mode >= 0 && node->status != NULL) {
-        closes = closes || (node->status->mode & ~(uint32_t)change->mode & 0111u) != 0;
+    if (change->mode >= 0 && node_status(node) != NULL) {
+        closes = closes || (node_status(node)->mode & ~(uint32_t)change->mode & 0111u) != 0;
     }
     node_unlock(mount->nodes, node);
     return closes && node->is_directory;
@@ -514,7 +513,7 @@ static enum alx_code status_after(fuse_req_t request, struct node *node,
 
     if (code == ALX_NOT_FOUND) {
         node_lock(mount->nodes, node);
-        changed = node->status == NULL ? NULL : alx_status_with(node->status, change);
+        changed = node_status(node) == NULL ? NULL : alx_status_with(node_status(node), change);
         node_unlock(mount->nodes, node);
     }
     if (changed == NULL) {

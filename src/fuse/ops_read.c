@@ -57,8 +57,8 @@ static uint64_t end_of(struct mount *mount, struct node *node, struct alx_file *
     node_lock(mount->nodes, node);
     if (node->gone) { /* others have appended that: add_appended() */
         newest = (uint64_t)status.st_size;
-    } else if (node->status != NULL && !node->unlinked) {
-        newest = node->status->length_bytes;
+    } else if (node_status(node) != NULL && !node->unlinked) {
+        newest = node_status(node)->length_bytes;
     }
     node_unlock(mount->nodes, node);
     return newest > opened && (uint64_t)status.st_size >= newest ? newest : opened;
@@ -232,7 +232,7 @@ static bool has_grown(struct mount *mount, struct node *node, const struct alx_s
     bool grown;
 
     node_lock(mount->nodes, node);
-    newest = node->status;
+    newest = node_status(node);
     grown = !node->gone && !node->unlinked && newest != NULL && newest->completed &&
             newest->file_id != content->file_id && newest->grown_id == content->grown_id &&
             newest->length_bytes > content->length_bytes;
@@ -250,7 +250,8 @@ static void look_for_more(fuse_req_t request, struct node *node, uint64_t end)
     bool beyond;
 
     node_lock(mount->nodes, node);
-    beyond = node->writer == NULL && node->status != NULL && end > node->status->length_bytes;
+    beyond =
+        node->writer == NULL && node_status(node) != NULL && end > node_status(node)->length_bytes;
     node_unlock(mount->nodes, node);
     if (beyond && op_status(request, node, false, &status, &ignored) == ALX_OK) {
         alx_status_free(status);

@@ -580,8 +580,8 @@ static struct alx_status *newest_status(const struct writer_handle *handle, stru
         return alx_status_ref(newest);
     }
     node_lock(handle->writers->nodes, handle->node);
-    if (node->status != NULL && node->status->file_id == newest->file_id) {
-        newest = node->status;
+    if (node_status(node) != NULL && node_status(node)->file_id == newest->file_id) {
+        newest = node_status(node);
     }
     status = alx_status_ref(newest);
     node_unlock(handle->writers->nodes, handle->node);

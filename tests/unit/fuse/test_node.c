@@ -259,8 +259,10 @@ static void a_file_is_paged_with_its_last_page(void **state)
         struct node_table *table = new_table("/");
         struct node *node = look_up(table, node_of(table, FUSE_ROOT_ID), "f", 7);
         uint64_t last = (lengths[i] - 1) / NODE_PAGE_BYTES * NODE_PAGE_BYTES;
+        struct alx_status *status = make(7, false);
 
-        node->status->length_bytes = lengths[i];
+        status->length_bytes = lengths[i];
+        node_set_attributes(node, status);
         node->granted = true;
         node_note_pages(node, 7, 0, last);
         assert_false(node_is_paged(node));
@@ -616,33 +618,37 @@ static void an_entrusted_file_lapses_when_it_changes(void **state)
     struct node *root = root_of(table), *f = look_up(table, root, "f", 1),
                 *g = look_up(table, root, "g", 2);
     char name[LIMIT_NAME_BYTES + 1];
+    struct alx_status *of_f = make(1, false), *of_g = make(2, false);
     fuse_ino_t directory = 0;
 
     (void)state;
+    assert_null(f->whole); /* nobody uses it */
     node_table_keep(table, NODE_TRUSTED_LONG);
-    assert_int_equal(node_entrust(table, f, f->status), 0);
+    assert_int_equal(node_entrust(table, f, of_f), 0);
     node_table_entrust(table, true);
-    assert_int_equal(node_entrust(table, f, g->status), 0); /* not what is known by now */
-    assert_in_range(node_entrust(table, f, f->status), 2 * TRUST_NS, NODE_KEPT_NS);
+    assert_int_equal(node_entrust(table, f, of_g), 0); /* not what is known by now */
+    assert_in_range(node_entrust(table, f, of_f), 2 * TRUST_NS, NODE_KEPT_NS);
     assert_int_equal(count_lapsed(table, f), 0);
     node_lapse_all(table);
     node_lapse_all(table);
     assert_int_equal(count_lapsed(table, f), 1);
 
-    assert_true(node_entrust(table, f, f->status) > 0);
+    assert_true(node_entrust(table, f, of_f) > 0);
     node_lock(table, f);
     node_changed(f, NULL);
     node_unlock(table, f);
     assert_int_equal(count_lapsed(table, f), 1);
-    assert_int_equal(node_entrust(table, f, f->status), 0);
+    assert_int_equal(node_entrust(table, f, of_f), 0);
 
-    assert_true(node_entrust(table, g, g->status) > 0);
+    assert_true(node_entrust(table, g, of_g) > 0);
     (void)look_up(table, root, "g", 3); /* another file has the name */
     assert_int_equal(count_lapsed(table, g), 1);
-    assert_int_equal(node_entrust(table, g, g->status), 0);
+    assert_int_equal(node_entrust(table, g, of_g), 0);
     assert_true(node_kernel_name(table, g->ino, &directory, name));
     assert_string_equal(name, "g");
     assert_int_equal(directory, FUSE_ROOT_ID);
+    alx_status_free(of_f);
+    alx_status_free(of_g);
     node_table_free(table);
 }
 
