@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""epochs.py [--files N] [--bytes N] [--epochs N] [--workers N] [--shares 10,25,...] [--policies AUTO,LRUAnnotator]
+"""epochs.py [--files N] [--bytes N] [--epochs N] [--workers N] [--shares 10,25,...] [--policies auto,epoch,s3fifo,lru,lrfu]
 
 Reads a dataset once an epoch, each time in another order, from workers which together have room for a share of it
 only. Prints the part of the files that came from a cache, epoch by epoch, and how many a second were read in the first
@@ -36,7 +36,7 @@ def make_dataset(folder, files, file_bytes):
 class Host:
     """A worker and a mount; the first one has the master, too."""
 
-    def __init__(self, home, number, store, quota, policy):
+    def __init__(self, home, number, store, quota):
         self.name = f"127.0.0.{number + 1}"
         self.root = f"{home}/{number}"
         self.web_port = PORT + 10 * number + 4
@@ -57,7 +57,7 @@ alluxio.master.web.port={PORT + 1}
 alluxio.master.embedded.journal.port={PORT + 2}
 alluxio.worker.rpc.port={self.web_port - 1}
 alluxio.worker.web.port={self.web_port}
-""" + (f"alluxio.worker.block.annotator.class={policy}\n" if policy != "AUTO" else ""))
+""")
 
     def run(self, program, *arguments, check=True):
         subprocess.run([f"{BIN}/{program}", *arguments], env=self.environment, check=check,
@@ -85,10 +85,12 @@ def read_epoch(hosts, files, file_bytes, seed):
 def measure(store, arguments, share, policy):
     home = tempfile.mkdtemp(prefix="alluxd-epochs.", dir="/dev/shm")
     quota = arguments.files * arguments.bytes * share // 100 // arguments.workers
-    hosts = [Host(home, number, store, quota, policy) for number in range(arguments.workers)]
+    hosts = [Host(home, number, store, quota) for number in range(arguments.workers)]
     try:
         hosts[0].run("alluxio", "format")
         hosts[0].run("alluxio-start.sh", "master")
+        if policy != "auto":
+            hosts[0].run("alluxio", "fsadmin", "pathConf", "add", "--property", f"alluxd.worker.cache.policy={policy}", "/")
         for host in hosts:
             host.run("alluxio-start.sh", "worker")
             host.run("alluxio-fuse", "mount", f"{host.root}/mount", "/")
@@ -110,7 +112,7 @@ def main():
     parser.add_argument("--epochs", type=int, default=5)
     parser.add_argument("--workers", type=int, default=1)
     parser.add_argument("--shares", default="10,25,50,75,90")
-    parser.add_argument("--policies", default="AUTO,LRUAnnotator")
+    parser.add_argument("--policies", default="auto,lru", help="as alluxd.worker.cache.policy; auto: nothing is set")
     arguments = parser.parse_args()
     store = tempfile.mkdtemp(prefix="alluxd-dataset.", dir="/dev/shm")
     try:

@@ -457,7 +457,11 @@ static enum alx_code take_datasets(struct standing *standing, struct arena *aren
             .ufs_path = text_or_empty(wire->ufs_path),
             .part_path = text_or_empty(wire->part_path),
             .percent = wire->part_percent,
+            .policy_path = text_or_empty(wire->policy_path),
         };
+        if (!policy_kind_find(text_or_empty(wire->policy), &places[i].policy)) {
+            places[i].policy_path = ""; /* none, or one of a later release */
+        }
     }
     return store_set_datasets(standing->options.store, places, reply->n_datasets, err);
 }

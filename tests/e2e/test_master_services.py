@@ -206,11 +206,19 @@ def test_path_defaults_are_kept_and_change_the_hash(node, root):
 
 
 def test_workers_are_told_which_paths_have_parts_of_the_cache(root):
-    root.call(CONF, "SetPathConfiguration", path="/parted", properties={"alluxd.worker.cache.percent": "25"})
-    told = {one.path: one for one in root.call("FileSystemMasterWorkerService", "GetPinnedFileIds").datasets}
-    root.call(CONF, "RemovePathConfiguration", path="/parted")
-    assert {path: (one.part_path, one.part_percent) for path, one in told.items()} == {
-        "/": ("", 0), "/parted": ("/parted", 25)}
+    policy = "alluxd.worker.cache.policy"
+    root.call(CONF, "SetPathConfiguration", path="/parted",
+              properties={"alluxd.worker.cache.percent": "25", policy: "lru"})
+    root.call(CONF, "SetPathConfiguration", path="/parted/a", properties={policy: "epoch"})
+    assert "auto, epoch, s3fifo, lru, lrfu" in fails(INVALID_ARGUMENT, root.call, CONF, "SetPathConfiguration",
+                                                     path="/parted", properties={policy: "fifo"})
+    datasets = root.call("FileSystemMasterWorkerService", "GetPinnedFileIds").datasets
+    told = {one.path: one for one in datasets}
+    for path in ("/parted", "/parted/a"):
+        root.call(CONF, "RemovePathConfiguration", path=path)
+    assert sorted((one.path, one.part_path, one.part_percent, one.policy_path, one.policy) for one in datasets) == [
+        ("/", "", 0, "", ""), ("/parted", "/parted", 25, "/parted", "lru"),
+        ("/parted/a", "/parted", 25, "/parted/a", "epoch")]
     assert told["/parted"].ufs_path == told["/"].ufs_path + "/parted"
 
 

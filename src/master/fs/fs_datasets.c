@@ -1,5 +1,6 @@
 /* The paths that workers tell apart: each mount point, since it is counted how much of what is read there is cached, and
- * each path that has a part of the cache (fsadmin pathConf add --property alluxd.worker.cache.percent=N). */
+ * each path that has a part of the cache or a policy of eviction (fsadmin pathConf add --property
+ * alluxd.worker.cache.percent=N, alluxd.worker.cache.policy=NAME). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,25 +15,45 @@ struct datasets {
     bool failed; /* out of memory */
 };
 
-/* The path itself or the next one above it that has a part of the cache. */
-static void find_part(struct fs_call *call, const char *path, Alluxd__Dataset__Dataset *dataset)
+struct path_default {
+    char *path, *value; /* in the call's arena; NULL: there is none */
+};
+
+/* Of the path itself, or of the next one above it that has @key. */
+static struct path_default find_default(const char *key, struct datasets *all, const char *path)
 {
     char at[PATH_BUFFER_BYTES], space[sizeof(PATH_CONF_SPACE) + PATH_BUFFER_BYTES];
+    struct path_default found = {0};
     const char *value;
 
     (void)snprintf(at, sizeof(at), "%s", path);
     for (;; path_parent(at, at)) {
         (void)snprintf(space, sizeof(space), PATH_CONF_SPACE "%s", at);
-        value = namespace_key(call->master->ns, space, CONF_ALLUXD_WORKER_CACHE_PERCENT);
+        value = namespace_key(all->call->master->ns, space, key);
         if (value != NULL || strcmp(at, "/") == 0) {
             break;
         }
     }
     if (value != NULL) {
-        dataset->part_path = arena_strdup(call->arena, at);
-        dataset->has_part_percent = true;
-        dataset->part_percent = (uint32_t)strtoul(value, NULL, 10);
+        found.path = arena_strdup(all->call->arena, at);
+        found.value = arena_strdup(all->call->arena, value);
+        all->failed = all->failed || found.path == NULL || found.value == NULL;
     }
+    return found;
+}
+
+static void add_rules(struct datasets *all, const char *path, Alluxd__Dataset__Dataset *dataset)
+{
+    struct path_default percent = find_default(CONF_ALLUXD_WORKER_CACHE_PERCENT, all, path);
+    struct path_default policy = find_default(CONF_ALLUXD_WORKER_CACHE_POLICY, all, path);
+
+    if (percent.value != NULL) {
+        dataset->part_path = percent.path;
+        dataset->has_part_percent = true;
+        dataset->part_percent = (uint32_t)strtoul(percent.value, NULL, 10);
+    }
+    dataset->policy_path = policy.path;
+    dataset->policy = policy.value;
 }
 
 static void add_dataset(struct datasets *all, const char *path)
@@ -57,7 +78,7 @@ static void add_dataset(struct datasets *all, const char *path)
     dataset->path = arena_strdup(arena, path);
     dataset->ufs_path = arena_printf(arena, "%.*s%s", length, mount.ufs_uri,
                                      strcmp(rest, "/") != 0 ? rest : (length == 0 ? "/" : ""));
-    find_part(all->call, path, dataset);
+    add_rules(all, path, dataset);
     all->failed = all->failed || dataset->path == NULL || dataset->ufs_path == NULL;
     all->list[all->count++] = dataset;
 }
@@ -66,7 +87,16 @@ static void count_key(void *context, const char *space, const char *key, const c
 {
     (void)space;
     (void)value;
-    *(size_t *)context += strcmp(key, CONF_ALLUXD_WORKER_CACHE_PERCENT) == 0;
+    *(size_t *)context += strcmp(key, CONF_ALLUXD_WORKER_CACHE_PERCENT) == 0 ||
+                          strcmp(key, CONF_ALLUXD_WORKER_CACHE_POLICY) == 0;
+}
+
+/* Once for a path that has both keys. */
+static bool makes_dataset(struct namespace *ns, const char *space, const char *key)
+{
+    return strcmp(key, CONF_ALLUXD_WORKER_CACHE_PERCENT) == 0 ||
+           (strcmp(key, CONF_ALLUXD_WORKER_CACHE_POLICY) == 0 &&
+            namespace_key(ns, space, CONF_ALLUXD_WORKER_CACHE_PERCENT) == NULL);
 }
 
 static void add_parted(void *context, const char *space, const char *key, const char *value)
@@ -77,7 +107,7 @@ static void add_parted(void *context, const char *space, const char *key, const 
     const char *rest;
 
     (void)value;
-    if (strcmp(key, CONF_ALLUXD_WORKER_CACHE_PERCENT) == 0 &&
+    if (makes_dataset(all->call->master->ns, space, key) &&
         namespace_mount_of(all->call->master->ns, path, &mount, &rest) && strcmp(rest, "/") != 0) {
         add_dataset(all, path); /* else it is a mount point, and there already */
     }

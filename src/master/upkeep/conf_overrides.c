@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <pthread.h>
 #include <semaphore.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -211,6 +212,21 @@ static bool value_fits(const struct conf_property *property, const char *value,
     return false;
 }
 
+static enum alx_code refuse_name(const struct conf_property *property, const char *value,
+                                 struct alx_error *err)
+{
+    char names[256] = "";
+    size_t length = 0;
+
+    for (const char *const *name = property->enum_values; *name != NULL && length < sizeof(names);
+         name++) {
+        length += (size_t)snprintf(names + length, sizeof(names) - length, "%s%s",
+                                   length > 0 ? ", " : "", *name);
+    }
+    return alx_fail(err, ALX_INVALID_ARGUMENT, "%.64s is no value of %s: want one of %s", value,
+                    property->name, names);
+}
+
 enum alx_code path_conf_check(const char *key, const char *value, struct alx_error *err)
 {
     const struct conf_property *property = conf_property_find(key);
@@ -221,6 +237,9 @@ enum alx_code path_conf_check(const char *key, const char *value, struct alx_err
     if (conf_key_is_credential(key)) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
                         "%.255s is secret, path defaults are shown to everybody", key);
+    }
+    if (property->type == CONF_TYPE_ENUM && !is_one_of(value, property->enum_values)) {
+        return refuse_name(property, value, err);
     }
     if (!value_fits(property, value, err) ||
         (strcmp(key, CONF_ALLUXD_WORKER_CACHE_PERCENT) == 0 && !is_whole_number(value, 0, 100))) {

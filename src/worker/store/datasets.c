@@ -14,7 +14,7 @@ struct counts {
 
 struct share {
     char *path; /* owned */
-    unsigned percent;
+    struct part_rule rule;
 };
 
 struct place {
@@ -25,15 +25,21 @@ struct place {
 struct datasets {
     struct counts counts[DATASETS_MAX + 1]; /* from 1 on */
     unsigned count;
-    struct share parts[POLICY_PARTS_MAX]; /* from 1 on */
-    unsigned part_count;                  /* without 0 */
+    enum policy_kind usual;
+    struct share parts[CACHE_PARTS_MAX]; /* 0 has no path */
+    unsigned part_count;                 /* without 0 */
     struct place *places;
     size_t place_count;
 };
 
-struct datasets *datasets_new(void)
+struct datasets *datasets_new(enum policy_kind usual)
 {
-    return calloc(1, sizeof(struct datasets));
+    struct datasets *datasets = calloc(1, sizeof(*datasets));
+
+    if (datasets != NULL) {
+        datasets->usual = datasets->parts[0].rule.kind = usual;
+    }
+    return datasets;
 }
 
 static void free_places(struct place *places, size_t count)
@@ -42,6 +48,7 @@ static void free_places(struct place *places, size_t count)
         free((char *)(uintptr_t)places[i].is.path);
         free((char *)(uintptr_t)places[i].is.ufs_path);
         free((char *)(uintptr_t)places[i].is.part_path);
+        free((char *)(uintptr_t)places[i].is.policy_path);
     }
     free(places);
 }
@@ -99,28 +106,47 @@ static unsigned part_of(struct datasets *datasets, const char *path)
             return i;
         }
     }
-    kept = path[0] == '\0' || datasets->part_count + 1 == POLICY_PARTS_MAX ? NULL : strdup(path);
+    kept = path[0] == '\0' || datasets->part_count + 1 == CACHE_PARTS_MAX ? NULL : strdup(path);
     if (kept == NULL) {
         return 0;
     }
-    datasets->parts[++datasets->part_count] = (struct share){.path = kept};
+    datasets->part_count++;
+    datasets->parts[datasets->part_count] =
+        (struct share){.path = kept, .rule.pool = datasets->part_count};
     return datasets->part_count;
+}
+
+/* The innermost path with a percent or a policy. The root's policy is that of all the rest: so it holds at once for
+ * what is cached, and for what has no path here. */
+static const char *part_path_of(const struct dataset_place *place)
+{
+    bool inner = strlen(place->policy_path) > strlen(place->part_path);
+
+    return inner && strcmp(place->policy_path, "/") != 0 ? place->policy_path : place->part_path;
 }
 
 static void set_parts(struct datasets *datasets)
 {
-    for (unsigned i = 1; i <= datasets->part_count; i++) {
-        datasets->parts[i].percent = 0;
+    for (unsigned i = 0; i <= datasets->part_count; i++) {
+        datasets->parts[i].rule = (struct part_rule){.kind = datasets->usual, .pool = i};
     }
     for (size_t i = 0; i < datasets->place_count; i++) {
-        const struct place *place = &datasets->places[i];
-        unsigned part = part_of(datasets, place->is.part_path);
+        const struct dataset_place *place = &datasets->places[i].is;
+        unsigned pool = part_of(datasets, place->part_path);
+        unsigned part = part_of(datasets, part_path_of(place));
 
-        datasets->parts[part].percent = place->is.percent;
-        datasets->counts[place->dataset].part = part;
+        if (part > 0) {
+            datasets->parts[part].rule = (struct part_rule){
+                .kind = place->policy_path[0] != '\0' ? place->policy : datasets->usual,
+                .pool = pool,
+                .percent = place->percent};
+        }
+        if (strcmp(place->policy_path, "/") == 0) {
+            datasets->parts[0].rule.kind = place->policy;
+        }
+        datasets->counts[datasets->places[i].dataset].part = part > 0 ? part : pool;
     }
-    datasets->parts[0].percent = 0; /* for those that are too many */
-    datasets->counts[0].part = 0;
+    datasets->counts[0].part = 0; /* for those that are too many */
 }
 
 static bool is_same(const struct datasets *datasets, const struct dataset_place *places,
@@ -134,7 +160,9 @@ static bool is_same(const struct datasets *datasets, const struct dataset_place 
         same = now->mount_id == places[i].mount_id && now->percent == places[i].percent &&
                strcmp(now->path, places[i].path) == 0 &&
                strcmp(now->ufs_path, places[i].ufs_path) == 0 &&
-               strcmp(now->part_path, places[i].part_path) == 0;
+               strcmp(now->part_path, places[i].part_path) == 0 &&
+               now->policy == places[i].policy &&
+               strcmp(now->policy_path, places[i].policy_path) == 0;
     }
     return same;
 }
@@ -156,9 +184,11 @@ bool datasets_set(struct datasets *datasets, const struct dataset_place *places,
             .ufs_path = strdup(places[i].ufs_path),
             .part_path = strdup(places[i].part_path),
             .percent = places[i].percent,
+            .policy_path = strdup(places[i].policy_path),
+            .policy = places[i].policy,
         };
         ok = taken[i].is.path != NULL && taken[i].is.ufs_path != NULL &&
-             taken[i].is.part_path != NULL;
+             taken[i].is.part_path != NULL && taken[i].is.policy_path != NULL;
         taken[i].dataset = ok ? number_of(datasets, places[i].path) : 0;
     }
     if (!ok) {
@@ -182,9 +212,9 @@ unsigned datasets_part_count(const struct datasets *datasets)
     return datasets->part_count + 1;
 }
 
-unsigned datasets_percent(const struct datasets *datasets, unsigned part)
+struct part_rule datasets_rule(const struct datasets *datasets, unsigned part)
 {
-    return datasets->parts[part].percent;
+    return datasets->parts[part].rule;
 }
 
 unsigned datasets_find(const struct datasets *datasets, int64_t mount_id, const char *ufs_path)

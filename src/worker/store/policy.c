@@ -1,32 +1,58 @@
 #include "worker/store/policy.h"
 
+#include <assert.h>
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/assert.h"
+#include "common/base/map.h"
 
-struct part {
-    struct list_node order;   /* LRU, AUTO: coldest first */
-    struct list_node doubled; /* AUTO: the same for what others have, too */
-    uint64_t bytes;
+#define SMALL_PART 10u
+#define FREQUENCY_MAX 3u
+/* Of one search in s3fifo's queues. All their members may have been read again, and readers wait for the lock. */
+#define STEPS_MAX 4096u
+
+static_assert(CACHE_PARTS_MAX <= UINT8_MAX + 1, "a node has one byte for its part");
+
+/* Where a member is, or returns to when it is set aside. */
+enum place {
+    IN_MAIN,    /* all but lrfu */
+    IN_DOUBLED, /* epoch, auto: what others have, too */
+    IN_SMALL,   /* s3fifo */
+    IN_HEAP,    /* lrfu */
+};
+
+/* The score at a common time is what orders; instead of fading all of them with every access, an
+ * access at time t adds exp(rate x t): the same order, and the logarithm of the sum never overflows. */
+struct heap {
+    struct policy_node **nodes; /* coldest first */
+    size_t count, capacity;
+    size_t members; /* also those that are set aside: there is room for all */
+};
+
+/* The members of one part. */
+struct order {
+    struct list_node queues[IN_HEAP]; /* coldest first */
+    struct heap heap;
+    uint64_t small_bytes;
 };
 
 struct policy {
-    enum policy_kind kind;
-    const struct policy_parts *options;
+    struct cache_parts *parts;
     size_t count;
-    uint64_t bytes;
-    struct part parts[POLICY_PARTS_MAX];
+    struct order orders[CACHE_PARTS_MAX];
+    uint64_t bytes[CACHE_PARTS_MAX];
     struct list_node aside; /* coldest first */
-    /* LRFU. The score at a common time is what orders; instead of fading all of them with every
-     * access, an access at time t adds exp(rate x t): the same order, and the logarithm of the sum
-     * never overflows. */
-    double rate;
-    double time;               /* accesses so far */
-    struct policy_node **heap; /* coldest first */
-    size_t heap_count, heap_capacity;
+    double rate;            /* lrfu */
+    double time;            /* lrfu: accesses so far */
 };
+
+uint32_t policy_key(uint64_t id)
+{
+    /* The lower half chooses the sample of reads. */
+    return (uint32_t)(hash_u64(id) >> 32) | 1u;
+}
 
 struct policy *policy_new(const struct policy_options *options)
 {
@@ -35,12 +61,12 @@ struct policy *policy_new(const struct policy_options *options)
     if (policy == NULL) {
         return NULL;
     }
-    policy->kind = options->kind;
-    policy->options = options->parts;
+    policy->parts = options->parts;
     policy->rate = options->step_factor * log(fmax(options->attenuation_factor, 2.0));
-    for (unsigned i = 0; i < POLICY_PARTS_MAX; i++) {
-        list_init(&policy->parts[i].order);
-        list_init(&policy->parts[i].doubled);
+    for (unsigned i = 0; i < CACHE_PARTS_MAX; i++) {
+        for (unsigned place = 0; place < IN_HEAP; place++) {
+            list_init(&policy->orders[i].queues[place]);
+        }
     }
     list_init(&policy->aside);
     return policy;
@@ -51,97 +77,181 @@ void policy_free(struct policy *policy)
     if (policy == NULL) {
         return;
     }
-    free(policy->heap);
+    for (unsigned i = 0; i < CACHE_PARTS_MAX; i++) {
+        free(policy->orders[i].heap.nodes);
+    }
     free(policy);
 }
 
-static void heap_place(struct policy *policy, struct policy_node *node, size_t position)
+/* --- The heap --- */
+
+static void heap_place(struct heap *heap, struct policy_node *node, size_t position)
 {
-    policy->heap[position] = node;
+    heap->nodes[position] = node;
     node->position = position;
 }
 
-static void heap_up(struct policy *policy, struct policy_node *node, size_t position)
+static void heap_up(struct heap *heap, struct policy_node *node, size_t position)
 {
     while (position > 0) {
         size_t parent = (position - 1) / 2;
 
-        if (policy->heap[parent]->score <= node->score) {
+        if (heap->nodes[parent]->score <= node->score) {
             break;
         }
-        heap_place(policy, policy->heap[parent], position);
+        heap_place(heap, heap->nodes[parent], position);
         position = parent;
     }
-    heap_place(policy, node, position);
+    heap_place(heap, node, position);
 }
 
-static void heap_down(struct policy *policy, struct policy_node *node, size_t position)
+static void heap_down(struct heap *heap, struct policy_node *node, size_t position)
 {
     for (;;) {
         size_t child = 2 * position + 1;
 
-        if (child + 1 < policy->heap_count &&
-            policy->heap[child + 1]->score < policy->heap[child]->score) {
+        if (child + 1 < heap->count && heap->nodes[child + 1]->score < heap->nodes[child]->score) {
             child++;
         }
-        if (child >= policy->heap_count || policy->heap[child]->score >= node->score) {
+        if (child >= heap->count || heap->nodes[child]->score >= node->score) {
             break;
         }
-        heap_place(policy, policy->heap[child], position);
+        heap_place(heap, heap->nodes[child], position);
         position = child;
     }
-    heap_place(policy, node, position);
+    heap_place(heap, node, position);
 }
 
-/* There is always room for all members: policy_insert() made it. */
-static void heap_push(struct policy *policy, struct policy_node *node)
+/* For one more member. */
+static bool heap_make_room(struct heap *heap)
 {
-    policy->heap_count++;
-    heap_up(policy, node, policy->heap_count - 1);
+    size_t capacity = heap->capacity == 0 ? 64 : 2 * heap->capacity;
+    struct policy_node **nodes;
+
+    if (heap->members < heap->capacity) {
+        return true;
+    }
+    nodes = realloc(heap->nodes, capacity * sizeof(struct policy_node *));
+    if (nodes != NULL) {
+        heap->nodes = nodes;
+        heap->capacity = capacity;
+    }
+    return nodes != NULL;
 }
 
-static void heap_take(struct policy *policy, struct policy_node *node)
+static void heap_push(struct heap *heap, struct policy_node *node)
+{
+    ALX_ASSERT(heap->count < heap->capacity);
+    heap->count++;
+    heap_up(heap, node, heap->count - 1);
+}
+
+static void heap_take(struct heap *heap, struct policy_node *node)
 {
     size_t position = node->position;
-    struct policy_node *last = policy->heap[policy->heap_count - 1];
+    struct policy_node *last = heap->nodes[heap->count - 1];
 
-    ALX_ASSERT(policy->heap[position] == node);
-    policy->heap_count--;
+    ALX_ASSERT(heap->nodes[position] == node);
+    heap->count--;
     if (last == node) {
         return;
     }
-    if (position > 0 && policy->heap[(position - 1) / 2]->score > last->score) {
-        heap_up(policy, last, position);
+    if (position > 0 && heap->nodes[(position - 1) / 2]->score > last->score) {
+        heap_up(heap, last, position);
     } else {
-        heap_down(policy, last, position);
+        heap_down(heap, last, position);
     }
 }
 
-/* One more member, or one less. */
-static void count(struct policy *policy, const struct policy_node *node, int change)
-{
-    uint64_t bytes = change > 0 ? node->bytes : 0 - node->bytes;
+/* --- Members --- */
 
-    policy->count += (size_t)change;
-    policy->bytes += bytes;
-    policy->parts[node->part].bytes += bytes;
-    reuse_count_cached(policy->options->reuse[node->part], change);
+static struct cache_part *part_of(const struct policy *policy, const struct policy_node *node)
+{
+    return &policy->parts->at[node->part];
 }
 
-void policy_resize(struct policy *policy, struct policy_node *node, int64_t change)
+static bool may_keep(enum policy_kind kind)
 {
-    node->bytes += (uint64_t)change;
-    if (node->member) {
-        policy->bytes += (uint64_t)change;
-        policy->parts[node->part].bytes += (uint64_t)change;
+    return kind == POLICY_AUTO || kind == POLICY_EPOCH;
+}
+
+/* As the hottest there. If the heap has no memory it waits in the main queue for its next access. */
+static void enter(struct policy *policy, struct policy_node *node, enum place place)
+{
+    struct order *order = &policy->orders[node->part];
+
+    if (place == IN_HEAP && heap_make_room(&order->heap)) {
+        node->place = IN_HEAP;
+        node->score = policy->rate * policy->time;
+        policy->time += 1;
+        order->heap.members++;
+        heap_push(&order->heap, node);
+        return;
+    }
+    node->place = (uint8_t)(place == IN_HEAP ? IN_MAIN : place);
+    node->frequency = 0;
+    order->small_bytes += place == IN_SMALL ? node->bytes : 0;
+    list_push_back(&order->queues[node->place], &node->link);
+}
+
+static void unlink_node(struct policy *policy, struct policy_node *node)
+{
+    if (node->place == IN_HEAP && !node->aside) {
+        heap_take(&policy->orders[node->part].heap, node);
+    } else {
+        list_remove(&node->link);
     }
 }
 
-static struct list_node *order_of(struct policy *policy, const struct policy_node *node)
+static void leave(struct policy *policy, struct policy_node *node)
 {
-    struct part *part = &policy->parts[node->part];
+    struct order *order = &policy->orders[node->part];
 
-    return node->doubled ? &part->doubled : &part->order;
+    unlink_node(policy, node);
+    node->aside = false;
+    order->heap.members -= node->place == IN_HEAP;
+    order->small_bytes -= node->place == IN_SMALL ? node->bytes : 0;
+}
+
+static void move(struct policy *policy, struct policy_node *node, enum place place)
+{
+    leave(policy, node);
+    enter(policy, node, place);
+}
+
+/* Where its part's policy wants it, once it has shown its worth. */
+static enum place usual_place(const struct policy *policy, const struct policy_node *node)
+{
+    enum policy_kind kind = part_of(policy, node)->rule.kind;
+
+    return kind == POLICY_LRFU ? IN_HEAP : node->doubled && may_keep(kind) ? IN_DOUBLED : IN_MAIN;
+}
+
+static void join(struct policy *policy, struct policy_node *node, enum place place)
+{
+    enter(policy, node, place);
+    node->member = true;
+    policy->count++;
+    policy->bytes[node->part] += node->bytes;
+    reuse_count_cached(part_of(policy, node)->reuse, 1);
+}
+
+/* As many as the main queue has room for. */
+static uint64_t ghost_count(const struct cache_part *part)
+{
+    return reuse_cached(part->reuse) - reuse_cached(part->reuse) / SMALL_PART;
+}
+
+void policy_insert(struct policy *policy, struct policy_node *node)
+{
+    struct cache_part *part = part_of(policy, node);
+    bool waits;
+
+    ALX_ASSERT(!node->member && node->part < policy->parts->count);
+    waits = part->rule.kind == POLICY_S3FIFO &&
+            !ghosts_take(&part->ghosts, node->key, ghost_count(part));
+    node->time = reuse_now(part->reuse);
+    join(policy, node, waits ? IN_SMALL : usual_place(policy, node));
 }
 
 static double log_sum(double a, double b)
@@ -149,53 +259,30 @@ static double log_sum(double a, double b)
     return fmax(a, b) + log1p(exp(-fabs(a - b)));
 }
 
-bool policy_insert(struct policy *policy, struct policy_node *node)
-{
-    ALX_ASSERT(!node->member && node->part < policy->options->count);
-    node->doubled = node->doubled && policy->kind == POLICY_AUTO;
-    if (policy->kind != POLICY_LRFU) {
-        list_push_back(order_of(policy, node), &node->link);
-        node->time = reuse_now(policy->options->reuse[node->part]);
-    } else {
-        if (policy->count == policy->heap_capacity) {
-            size_t capacity = policy->heap_capacity == 0 ? 64 : 2 * policy->heap_capacity;
-            struct policy_node **heap =
-                realloc(policy->heap, capacity * sizeof(struct policy_node *));
-
-            if (heap == NULL) {
-                return false;
-            }
-            policy->heap = heap;
-            policy->heap_capacity = capacity;
-        }
-        list_init(&node->link);
-        node->score = policy->rate * policy->time;
-        policy->time += 1;
-        heap_push(policy, node);
-    }
-    node->member = true;
-    node->aside = false;
-    count(policy, node, 1);
-    return true;
-}
-
 void policy_access(struct policy *policy, struct policy_node *node)
 {
+    const struct cache_part *part = part_of(policy, node);
+
     if (!node->member) {
         return;
     }
-    if (policy->kind != POLICY_LRFU) {
-        node->time = reuse_now(policy->options->reuse[node->part]);
-        if (!node->aside) {
-            list_remove(&node->link);
-            list_push_back(order_of(policy, node), &node->link);
+    if (part->rule.kind == POLICY_S3FIFO && (node->place == IN_SMALL || node->place == IN_MAIN)) {
+        /* One reader comes for each page. If that counted, nothing would be read only once. */
+        if (!reuse_is_same_read(part->reuse, node->time)) {
+            node->frequency += node->frequency < FREQUENCY_MAX;
+            node->time = reuse_now(part->reuse);
         }
         return;
     }
-    node->score = log_sum(node->score, policy->rate * policy->time);
-    policy->time += 1;
-    if (!node->aside) {
-        heap_down(policy, node, node->position);
+    node->time = reuse_now(part->reuse);
+    if (part->rule.kind == POLICY_LRFU && node->place == IN_HEAP) {
+        node->score = log_sum(node->score, policy->rate * policy->time);
+        policy->time += 1;
+        if (!node->aside) {
+            heap_down(&policy->orders[node->part].heap, node, node->position);
+        }
+    } else if (!node->aside) {
+        move(policy, node, usual_place(policy, node));
     }
 }
 
@@ -204,59 +291,140 @@ void policy_remove(struct policy *policy, struct policy_node *node)
     if (!node->member) {
         return;
     }
-    if (policy->kind != POLICY_LRFU || node->aside) {
-        list_remove(&node->link);
-    } else {
-        heap_take(policy, node);
+    leave(policy, node);
+    node->member = false;
+    policy->count--;
+    policy->bytes[node->part] -= node->bytes;
+    reuse_count_cached(part_of(policy, node)->reuse, -1);
+}
+
+void policy_evict(struct policy *policy, struct policy_node *node)
+{
+    struct cache_part *part = part_of(policy, node);
+
+    if (node->member && node->place == IN_SMALL && part->rule.kind == POLICY_S3FIFO) {
+        ghosts_add(&part->ghosts, node->key, ghost_count(part));
     }
-    node->member = node->aside = false;
-    count(policy, node, -1);
+    policy_remove(policy, node);
 }
 
-static struct policy_node *first(const struct list_node *order)
+void policy_resize(struct policy *policy, struct policy_node *node, int64_t change)
 {
-    return list_empty(order) ? NULL : container_of(order->next, struct policy_node, link);
+    node->bytes += (uint64_t)change;
+    if (node->member) {
+        policy->bytes[node->part] += (uint64_t)change;
+        policy->orders[node->part].small_bytes += node->place == IN_SMALL ? (uint64_t)change : 0;
+    }
 }
 
-static struct policy_node *coldest_of(const struct policy *policy, unsigned index)
+void policy_hand_over(struct policy *from, struct policy *to, struct policy_node *node)
 {
-    const struct part *part = &policy->parts[index];
-    struct policy_node *node = first(&part->order), *doubled = first(&part->doubled);
+    unsigned frequency = node->place == IN_HEAP ? 0 : node->frequency;
+
+    if (!node->member) {
+        return;
+    }
+    policy_remove(from, node);
+    join(to, node, (enum place)node->place);
+    if (node->place != IN_HEAP) {
+        node->frequency = frequency;
+    }
+}
+
+/* --- Victims --- */
+
+static struct policy_node *first(const struct order *order, enum place place)
+{
+    if (place == IN_HEAP) {
+        return order->heap.count > 0 ? order->heap.nodes[0] : NULL;
+    }
+    return list_empty(&order->queues[place])
+               ? NULL
+               : container_of(order->queues[place].next, struct policy_node, link);
+}
+
+/* Of the first ones in some places, the one that was read longest ago. @places: a bit for each. */
+static struct policy_node *oldest(const struct order *order, unsigned places)
+{
+    struct policy_node *found = NULL;
+
+    for (unsigned place = 0; place <= IN_HEAP; place++) {
+        struct policy_node *node = (places >> place & 1) != 0 ? first(order, place) : NULL;
+
+        found = node != NULL && (found == NULL || node->time < found->time) ? node : found;
+    }
+    return found;
+}
+
+static struct policy_node *coldest_by_age(const struct order *order, const struct reuse *reuse)
+{
+    struct policy_node *node = first(order, IN_MAIN), *doubled = first(order, IN_DOUBLED);
 
     if (node == NULL || doubled == NULL) {
         return node != NULL ? node : doubled;
     }
-    return node->time < doubled->time && !reuse_keeps(policy->options->reuse[index], node->time)
-               ? node
-               : doubled;
+    return node->time < doubled->time && !reuse_keeps(reuse, node->time) ? node : doubled;
 }
 
-/* Of what is cached this much is for the part. */
-static double own_bytes(const struct policy *policy, unsigned index)
+/* What was read again is moved on meanwhile. The victim stays first until it is removed or read. */
+static struct policy_node *coldest_by_s3fifo(struct policy *policy, unsigned index)
 {
-    unsigned all = 0, percent = policy->options->percent[index];
+    struct order *order = &policy->orders[index];
 
-    for (unsigned i = 1; i < policy->options->count; i++) {
-        all += policy->options->percent[i];
+    for (unsigned steps = 0;; steps++) {
+        struct policy_node *small = first(order, IN_SMALL), *node = first(order, IN_MAIN);
+        unsigned frequency;
+
+        if (small != NULL &&
+            (node == NULL || order->small_bytes >= policy->bytes[index] / SMALL_PART)) {
+            node = small;
+        }
+        if (node == NULL || node->frequency == 0 || steps == STEPS_MAX) {
+            return node;
+        }
+        frequency = node == small ? 0 : node->frequency - 1;
+        move(policy, node, IN_MAIN);
+        node->frequency = frequency;
     }
-    if (index == 0) {
-        percent = all < 100 ? 100 - all : 0;
-    }
-    return (double)policy->bytes * percent / (all > 100 ? all : 100);
 }
 
-/* The part that has most beyond its own, of those with members that can go. */
-static unsigned fullest_part(const struct policy *policy)
+/* Before all others goes what is still where a former policy had it. */
+static struct policy_node *coldest_of(struct policy *policy, unsigned index)
 {
-    unsigned fullest = 0;
-    double most = -INFINITY;
+    const struct cache_part *part = &policy->parts->at[index];
+    const struct order *order = &policy->orders[index];
+    struct policy_node *left;
 
-    for (unsigned i = 0; i < policy->options->count; i++) {
-        double beyond = (double)policy->parts[i].bytes - own_bytes(policy, i);
+    switch (part->rule.kind) {
+    case POLICY_LRFU:
+        left = oldest(order, ~(1u << IN_HEAP));
+        return left != NULL ? left : first(order, IN_HEAP);
+    case POLICY_S3FIFO:
+        left = oldest(order, 1u << IN_HEAP | 1u << IN_DOUBLED);
+        return left != NULL ? left : coldest_by_s3fifo(policy, index);
+    default:
+        left = oldest(order, 1u << IN_HEAP | 1u << IN_SMALL);
+        return left != NULL ? left : coldest_by_age(order, part->reuse);
+    }
+}
 
-        if (beyond > most && coldest_of(policy, i) != NULL) {
+#define ANY_POOL CACHE_PARTS_MAX
+
+/* Of the parts with members that can go: in the pool that is furthest beyond its room, the one that is furthest beyond
+ * its own. CACHE_PARTS_MAX: there is none. */
+static unsigned fullest_part(const struct policy *policy, const struct part_excess *excess,
+                             unsigned pool)
+{
+    unsigned fullest = CACHE_PARTS_MAX;
+
+    for (unsigned i = 0; i < policy->parts->count; i++) {
+        if ((pool != ANY_POOL && policy->parts->at[i].rule.pool != pool) ||
+            oldest(&policy->orders[i], ~0u) == NULL) {
+            continue;
+        }
+        if (fullest == CACHE_PARTS_MAX || excess[i].pool > excess[fullest].pool ||
+            (excess[i].pool >= excess[fullest].pool && excess[i].part > excess[fullest].part)) {
             fullest = i;
-            most = beyond;
         }
     }
     return fullest;
@@ -264,50 +432,46 @@ static unsigned fullest_part(const struct policy *policy)
 
 struct policy_node *policy_coldest(struct policy *policy)
 {
-    if (policy->kind == POLICY_LRFU) {
-        return policy->heap_count > 0 ? policy->heap[0] : NULL;
-    }
-    return coldest_of(policy, fullest_part(policy));
+    struct part_excess excess[CACHE_PARTS_MAX];
+    unsigned fullest;
+
+    cache_parts_weigh(policy->parts, policy->bytes, excess);
+    fullest = fullest_part(policy, excess, ANY_POOL);
+    return fullest == CACHE_PARTS_MAX ? NULL : coldest_of(policy, fullest);
 }
 
 bool policy_replaces(struct policy *policy, const struct policy_node *added)
 {
-    const struct policy_node *node = policy_coldest(policy);
+    const struct cache_part *part = part_of(policy, added);
+    struct part_excess excess[CACHE_PARTS_MAX];
+    const struct policy_node *node;
+    unsigned fullest;
 
-    if (node == NULL || policy->kind != POLICY_AUTO) {
-        return node != NULL;
+    cache_parts_weigh(policy->parts, policy->bytes, excess);
+    fullest = fullest_part(policy, excess, ANY_POOL);
+    if (fullest == CACHE_PARTS_MAX || !may_keep(part->rule.kind)) {
+        return fullest != CACHE_PARTS_MAX;
     }
-    if (node->part != added->part) {
-        if ((double)(policy->parts[added->part].bytes + added->bytes) <=
-            own_bytes(policy, added->part)) {
+    /* Others give way as long as it stays within its room. */
+    if (policy->parts->at[fullest].rule.pool != part->rule.pool) {
+        if (excess[added->part].pool + (double)added->bytes <= 0) {
             return true;
         }
-        node = coldest_of(policy, added->part);
+        fullest = fullest_part(policy, excess, part->rule.pool);
     }
-    return node != NULL && ((node->doubled && !added->doubled) ||
-                            !reuse_keeps(policy->options->reuse[node->part], node->time));
-}
-
-void policy_hand_over(struct policy *from, struct policy *to, struct policy_node *node)
-{
-    uint64_t time = node->time;
-
-    if (node->member) {
-        policy_remove(from, node);
-        /* Out of memory here only means that it is not evicted before its next access. */
-        (void)!policy_insert(to, node);
-        node->time = time;
+    if (fullest != CACHE_PARTS_MAX && fullest != added->part &&
+        excess[added->part].part + (double)added->bytes <= 0) {
+        return true;
     }
+    node = coldest_of(policy, added->part);
+    return node != NULL &&
+           ((node->doubled && !added->doubled) || !reuse_keeps(part->reuse, node->time));
 }
 
 void policy_set_aside(struct policy *policy, struct policy_node *node)
 {
     ALX_ASSERT(node->member && !node->aside);
-    if (policy->kind != POLICY_LRFU) {
-        list_remove(&node->link);
-    } else {
-        heap_take(policy, node);
-    }
+    unlink_node(policy, node);
     node->aside = true;
     list_push_back(&policy->aside, &node->link);
 }
@@ -316,13 +480,14 @@ void policy_restore_aside(struct policy *policy)
 {
     while (!list_empty(&policy->aside)) {
         struct policy_node *hottest = container_of(policy->aside.prev, struct policy_node, link);
+        struct order *order = &policy->orders[hottest->part];
 
         list_remove(&hottest->link);
         hottest->aside = false;
-        if (policy->kind == POLICY_LRFU) {
-            heap_push(policy, hottest);
+        if (hottest->place == IN_HEAP) {
+            heap_push(&order->heap, hottest);
         } else {
-            list_push_front(order_of(policy, hottest), &hottest->link);
+            list_push_front(&order->queues[hottest->place], &hottest->link);
         }
     }
 }

@@ -51,6 +51,8 @@ struct reuse {
     uint64_t noted;             /* reads of the sample so far */
     uint64_t distances[WINDOW]; /* of the last ones, since the same key was read before; 0: never */
     uint64_t keep_distance;     /* what came of it; 0: replace */
+    uint64_t again_distance; /* within which things are read again; 0: too many are new to tell */
+    enum reuse_keeping keeping;
     struct reuse_hits hits;
     struct refused refused[REFUSED_MAX];
 };
@@ -90,6 +92,11 @@ void reuse_free(struct reuse *reuse)
     free(reuse);
 }
 
+void reuse_set_keeping(struct reuse *reuse, enum reuse_keeping keeping)
+{
+    reuse->keeping = keeping;
+}
+
 /* --- The sample --- */
 
 static bool is_sampled(const struct reuse *reuse, uint64_t key)
@@ -113,6 +120,11 @@ void reuse_count_cached(struct reuse *reuse, int64_t change)
     } else if (reuse->shift > 0 && reuse->cached >> reuse->shift < SAMPLE_CACHED / 4) {
         reuse->shift--;
     }
+}
+
+uint64_t reuse_cached(const struct reuse *reuse)
+{
+    return reuse->cached;
 }
 
 /* --- Judging --- */
@@ -154,13 +166,14 @@ static void judge(struct reuse *reuse)
         }
     }
     if (again <= count / 16) {
-        reuse->keep_distance = 0; /* all that comes is new */
+        reuse->keep_distance = reuse->again_distance = 0; /* all that comes is new */
         reuse->hits.expected = 0;
         return;
     }
     qsort(distances, again, sizeof(distances[0]), compare);
     longest = distances[again - 1 - again / 128]; /* not by chance */
     longest += longest / 8;
+    reuse->again_distance = again >= count - count / 4 ? longest : 0;
     share = (double)(reuse->cached >> reuse->shift) / (double)count_live(reuse, longest, &lifetime);
     while (soon < again && distances[soon] <= lifetime) {
         soon++;
@@ -194,8 +207,8 @@ uint64_t reuse_note(struct reuse *reuse, uint64_t key, bool hit)
         return 0;
     }
     seen = map_get(&reuse->seen, key);
-    if (seen != NULL && reuse->now - seen->time <= reuse->cached / 64) {
-        return 0; /* the same read */
+    if (seen != NULL && reuse_is_same_read(reuse, seen->time)) {
+        return 0;
     }
     if (seen != NULL) {
         distance = reuse->now - seen->time;
@@ -268,7 +281,16 @@ uint64_t reuse_now(const struct reuse *reuse)
     return reuse->now;
 }
 
+bool reuse_is_same_read(const struct reuse *reuse, uint64_t read)
+{
+    return reuse->now - read <= reuse->cached / 64;
+}
+
 bool reuse_keeps(const struct reuse *reuse, uint64_t read)
 {
-    return reuse->keep_distance > 0 && reuse->now - read <= reuse->keep_distance;
+    if (reuse->keeping == REUSE_KEEP_ALWAYS) {
+        return reuse->again_distance == 0 || reuse->now - read <= reuse->again_distance;
+    }
+    return reuse->keeping == REUSE_KEEP_IF_BETTER && reuse->keep_distance > 0 &&
+           reuse->now - read <= reuse->keep_distance;
 }

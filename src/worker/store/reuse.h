@@ -22,8 +22,13 @@ struct reuse;
 struct reuse *reuse_new(void);
 void reuse_free(struct reuse *reuse); /* NULL is a no-op */
 
+/* Who knows how it will be read need not wait for the judgement. The reads are followed all the same. */
+enum reuse_keeping { REUSE_KEEP_IF_BETTER, REUSE_KEEP_ALWAYS, REUSE_KEEP_NEVER };
+void reuse_set_keeping(struct reuse *reuse, enum reuse_keeping keeping); /* at first: if better */
+
 /* So many more, or fewer, are cached now. */
 void reuse_count_cached(struct reuse *reuse, int64_t change);
+uint64_t reuse_cached(const struct reuse *reuse);
 /* @key was read; @hit: it was cached. For how many reads does this one stand? 0: it is not in the sample, or goes
  * on with the one before. */
 uint64_t reuse_note(struct reuse *reuse, uint64_t key, bool hit);
@@ -38,6 +43,8 @@ struct reuse_hits reuse_hits(const struct reuse *reuse);
 bool reuse_is_favourite(struct reuse *reuse, uint64_t key);
 
 uint64_t reuse_now(const struct reuse *reuse);
+/* Would a read now only go on with that of the same thing at the time @read? */
+bool reuse_is_same_read(const struct reuse *reuse, uint64_t read);
 /* Is what was last read at the time @read to be kept? */
 bool reuse_keeps(const struct reuse *reuse, uint64_t read);
 

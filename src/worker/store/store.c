@@ -21,19 +21,24 @@
 /* Cache files whose descriptors are kept open, at most. */
 #define OPEN_FILES_MAX 100000u
 
+/* Where no path has one. The older key wins, as in Alluxio. */
+static enum policy_kind usual_policy(const struct conf *conf)
+{
+    const char *annotator = conf_class(conf, CONF_ALLUXIO_WORKER_BLOCK_ANNOTATOR_CLASS);
+    const char *evictor = conf_class(conf, CONF_ALLUXIO_WORKER_EVICTOR_CLASS);
+
+    return policy_kind_parse(evictor != NULL ? evictor : annotator);
+}
+
 static enum alx_code read_settings(struct store *store, const struct conf *conf,
                                    struct policy_options *policy, struct alx_error *err)
 {
     const char *allocator = conf_class(conf, CONF_ALLUXIO_WORKER_ALLOCATOR_CLASS);
-    const char *annotator = conf_class(conf, CONF_ALLUXIO_WORKER_BLOCK_ANNOTATOR_CLASS);
-    const char *evictor = conf_class(conf, CONF_ALLUXIO_WORKER_EVICTOR_CLASS);
     int64_t page_bytes = conf_bytes(conf, CONF_ALLUXIO_WORKER_PAGE_STORE_PAGE_SIZE);
     int64_t percent, bandwidth;
     char key[96];
 
     store->allocator = tier_allocator_parse(allocator);
-    policy->kind = policy_kind_parse(
-        evictor != NULL ? evictor : annotator); /* the older key wins, as in Alluxio */
     policy->step_factor = conf_double(conf, CONF_ALLUXIO_WORKER_BLOCK_ANNOTATOR_LRFU_STEP_FACTOR);
     policy->attenuation_factor =
         conf_double(conf, CONF_ALLUXIO_WORKER_BLOCK_ANNOTATOR_LRFU_ATTENUATION_FACTOR);
@@ -120,9 +125,7 @@ static void free_store(struct store *store)
     (void)pthread_cond_destroy(&store->wake);
     (void)pthread_cond_destroy(&store->mover_wake);
     (void)pthread_cond_destroy(&store->changed);
-    for (unsigned i = 0; i < store->parts.count; i++) {
-        reuse_free(store->parts.reuse[i]);
-    }
+    cache_parts_deinit(&store->parts);
     datasets_free(store->datasets);
     free(store);
 }
@@ -182,14 +185,20 @@ static enum alx_code start_threads(struct store *store, struct alx_error *err)
     return error == 0 ? ALX_OK : alx_from_errno(err, error, "starting the store's threads");
 }
 
-static bool add_part(struct store *store)
+/* As the datasets have them. False when memory runs out: the rules stay as they were. */
+static bool set_parts(struct store *store)
 {
-    struct reuse *reuse = reuse_new();
-
-    if (reuse != NULL) {
-        store->parts.reuse[store->parts.count++] = reuse;
+    while (store->parts.count < datasets_part_count(store->datasets)) {
+        if (!cache_parts_add(&store->parts)) {
+            return false;
+        }
     }
-    return reuse != NULL;
+    for (unsigned i = 0; i < store->parts.count; i++) {
+        const struct part_rule rule = datasets_rule(store->datasets, i);
+
+        cache_parts_set_rule(&store->parts, i, &rule);
+    }
+    return true;
 }
 
 enum alx_code store_open(const struct store_options *options, struct store **out_store,
@@ -209,8 +218,8 @@ enum alx_code store_open(const struct store_options *options, struct store **out
     }
     if (code == ALX_OK) {
         policy.parts = &store->parts;
-        store->datasets = datasets_new();
-        if (store->datasets == NULL || !add_part(store)) {
+        store->datasets = datasets_new(usual_policy(options->conf));
+        if (store->datasets == NULL || !set_parts(store)) {
             code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "cache store: out of memory");
         }
     }
@@ -503,13 +512,7 @@ enum alx_code store_set_datasets(struct store *store, const struct dataset_place
     bool ok;
 
     store_lock(store);
-    ok = datasets_set(store->datasets, places, count);
-    while (ok && store->parts.count < datasets_part_count(store->datasets)) {
-        ok = add_part(store);
-    }
-    for (unsigned i = 1; i < store->parts.count; i++) {
-        store->parts.percent[i] = datasets_percent(store->datasets, i);
-    }
+    ok = datasets_set(store->datasets, places, count) && set_parts(store);
     store_unlock(store);
     return ok ? ALX_OK : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "cached paths: out of memory");
 }
@@ -521,8 +524,8 @@ struct reuse_hits store_hits(struct store *store)
 
     store_lock(store);
     for (unsigned i = 0; i < store->parts.count; i++) {
-        struct reuse_hits part = reuse_hits(store->parts.reuse[i]);
-        double part_reads = (double)reuse_now(store->parts.reuse[i]);
+        struct reuse_hits part = reuse_hits(store->parts.at[i].reuse);
+        double part_reads = (double)reuse_now(store->parts.at[i].reuse);
 
         all.found += part.found * part_reads;
         all.expected += part.expected * part_reads;

@@ -499,7 +499,7 @@ struct reuse_hits store_hits(struct store *store);
 /* Somebody began to read what lies there; @hit: all that he asks for is cached. Counted for its dataset; without a path
  * nowhere: what no UFS has is always cached. */
 void store_count_read(struct store *store, int64_t mount_id, const char *ufs_path, bool hit);
-/* The paths below which reads are counted apart, and those with parts of the cache of their own, as datasets_set().
+/* The paths below which reads are counted apart, and those with a percent or a policy, as datasets_set().
  * What is cached already belongs to its part from the next read on. */
 ALX_MUST_USE enum alx_code store_set_datasets(struct store *store,
                                               const struct dataset_place *places, size_t count,

@@ -54,11 +54,11 @@ uint64_t dir_lacks_bytes(const struct tier_dir *dir)
 }
 
 /* The master may have named it a moment ago. */
-static unsigned part_of_locked(const struct store *store, unsigned dataset)
+static uint8_t part_of_locked(const struct store *store, unsigned dataset)
 {
     unsigned part = datasets_part(store->datasets, dataset);
 
-    return part < store->parts.count ? part : 0;
+    return part < store->parts.count ? (uint8_t)part : 0;
 }
 
 static void rank_anew_locked(struct cache_file *file)
@@ -66,27 +66,31 @@ static void rank_anew_locked(struct cache_file *file)
     for (uint32_t i = 0; i < file->extent_count; i++) {
         if (file->extents[i].node.member) {
             policy_remove(file_policy(file), &file->extents[i].node);
-            extent_rank_locked(&file->extents[i]);
+            extent_rank_locked(file, i);
         }
     }
 }
 
-void file_set_dataset_locked(struct cache_file *file, const struct file_facts *facts)
+void file_set_part_locked(struct cache_file *file)
 {
-    if (facts->ufs_path == NULL) {
-        return;
-    }
-    file->dataset = datasets_find(file->store->datasets, facts->mount_id, facts->ufs_path);
     if (part_of_locked(file->store, file->dataset) != file->part) {
         file->part = part_of_locked(file->store, file->dataset);
         rank_anew_locked(file);
     }
 }
 
+void file_set_dataset_locked(struct cache_file *file, const struct file_facts *facts)
+{
+    if (facts->ufs_path != NULL) {
+        file->dataset = datasets_find(file->store->datasets, facts->mount_id, facts->ufs_path);
+        file_set_part_locked(file);
+    }
+}
+
 void file_note_read_locked(struct cache_file *file, uint32_t page, bool cached)
 {
-    uint64_t reads = reuse_note(
-        file_reuse(file), id_block(id_container(file->file_id), page / file->extent_pages), cached);
+    uint64_t key = id_block(id_container(file->file_id), page / file->extent_pages);
+    uint64_t reads = cache_parts_note_read(&file->store->parts, file->part, key, cached);
 
     metric_add(cached ? store_metrics()->hits : store_metrics()->misses, (int64_t)reads);
 }
@@ -123,7 +127,7 @@ enum store_place store_admits(struct store *store, const struct store_ask *ask)
             part_of_locked(store, datasets_find(store->datasets, ask->mount_id, ask->ufs_path));
     }
     if (id_sequence(ask->block_id) == 0) {
-        often = reuse_is_favourite(store->parts.reuse[added.part], file_id);
+        often = reuse_is_favourite(store->parts.at[added.part].reuse, file_id);
     } else { /* a read of many blocks is one read: they follow the first one */
         file = map_get(&store->files, file_id);
         often = file != NULL && file->wanted;

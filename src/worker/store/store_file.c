@@ -179,11 +179,19 @@ void file_path(const struct cache_file *file, const struct tier_dir *dir, char o
     file_version_path(file, file->version, dir, out);
 }
 
-void extent_rank_locked(struct extent *extent)
+static void rank_locked(struct extent *extent, uint32_t index)
 {
-    extent->node.doubled = extent->file->doubled;
-    extent->node.part = extent->file->part;
-    (void)!policy_insert(file_policy(extent->file), &extent->node);
+    const struct cache_file *file = extent->file;
+
+    extent->node.key = policy_key(id_block(id_container(file->file_id), index));
+    extent->node.doubled = file->doubled;
+    extent->node.part = file->part;
+    policy_insert(file_policy(file), &extent->node);
+}
+
+void extent_rank_locked(struct cache_file *file, uint32_t extent)
+{
+    rank_locked(&file->extents[extent], extent);
 }
 
 static bool grow_extents(struct cache_file *file, uint32_t page_count)
@@ -206,7 +214,7 @@ static bool grow_extents(struct cache_file *file, uint32_t page_count)
         extents[i].node.bytes = i < file->extent_count ? file->extents[i].node.bytes : 0;
         if (member) {
             policy_remove(file_policy(file), &file->extents[i].node);
-            extent_rank_locked(&extents[i]);
+            rank_locked(&extents[i], i);
         }
     }
     if (file->extents != &file->one_extent) {
@@ -318,7 +326,7 @@ void file_rank_locked(struct cache_file *file)
         if (file->pinned || file->unsaved || file->passing) {
             policy_remove(file_policy(file), node);
         } else if (!node->member) {
-            extent_rank_locked(&file->extents[i]);
+            extent_rank_locked(file, i);
         }
     }
 }

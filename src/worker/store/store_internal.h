@@ -38,7 +38,7 @@ struct cache_file {
     uint32_t refs; /* uses + leases + the table's + the reaper's; freed at 0 */
     uint32_t uses, leases;
     unsigned dataset; /* as datasets_find() */
-    unsigned part;    /* of the cache, that it belongs to */
+    uint8_t part;     /* of the cache, that it belongs to */
     bool length_exact;
     bool detached;  /* in no table; its name is gone or going */
     bool unpunched; /* somebody may read it without a lease: from an earlier life, or so far */
@@ -125,7 +125,7 @@ struct store {
     unsigned promote_percent;               /* of a quota, to be filled so without a swap */
     uint64_t move_bandwidth;                /* bytes a second */
     struct policy *policies[TIER_DIRS_MAX]; /* of each directory */
-    struct policy_parts parts;              /* of the cache */
+    struct cache_parts parts;               /* of the cache */
     struct datasets *datasets;
     struct map files;              /* file id -> cache_file */
     struct departures *departures; /* from these */
@@ -219,7 +219,7 @@ struct policy *file_policy(const struct cache_file *file);
 /* What is known of the reads in its part of the cache. */
 static inline struct reuse *file_reuse(const struct cache_file *file)
 {
-    return file->store->parts.reuse[file->part];
+    return file->store->parts.at[file->part].reuse;
 }
 void mark_dirty_locked(struct cache_file *file);
 
@@ -246,8 +246,8 @@ void file_set_unsaved_locked(struct cache_file *file, bool unsaved);
 bool file_busy_locked(const struct cache_file *file);
 /* A use or a lease is over, perhaps the last one. */
 void file_use_ended_locked(struct cache_file *file);
-/* It can be evicted from now on. Out of memory only means that it is not before its next access. */
-void extent_rank_locked(struct extent *extent);
+/* It can be evicted from now on. */
+void extent_rank_locked(struct cache_file *file, uint32_t extent);
 /* Tell the observer of all blocks that are there. */
 void file_tell_locked(struct cache_file *file);
 void file_touch_open_locked(struct cache_file *file);
@@ -310,6 +310,8 @@ uint64_t dir_lacks_bytes(const struct tier_dir *dir);
 void file_admit_locked(struct cache_file *file, uint64_t bytes);
 /* The asker may know where it lies. */
 void file_set_dataset_locked(struct cache_file *file, const struct file_facts *facts);
+/* That of its dataset may be another one by now. */
+void file_set_part_locked(struct cache_file *file);
 /* Somebody reads it there. @cached: he need not wait for the under file system. */
 void file_note_read_locked(struct cache_file *file, uint32_t page, bool cached);
 /* Nobody uses a passing file just now: it goes when its room is needed. */

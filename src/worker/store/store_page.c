@@ -154,7 +154,7 @@ void page_commit_locked(struct cache_file *file, uint32_t page, uint32_t crc, bo
     if (extent->node.member) {
         policy_access(file_policy(file), &extent->node);
     } else if (!file->pinned && !file->unsaved && !file->passing) {
-        extent_rank_locked(extent);
+        extent_rank_locked(file, page / file->extent_pages);
     }
     mark_dirty_locked(file);
     if (!arrived || !block_present_locked(file, sequence)) {
@@ -475,6 +475,7 @@ bool store_note_read(struct store *store, uint64_t file_id)
     store_lock(store);
     file = map_get(&store->files, file_id);
     if (file != NULL) {
+        file_set_part_locked(file);
         access_all_locked(file);
         datasets_count(store->datasets, file->dataset, true);
     }

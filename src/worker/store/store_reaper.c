@@ -150,6 +150,7 @@ static uint64_t evict_locked(struct extent *extent, struct list_node *punches)
         !file->undivided) {
         punch = calloc(1, sizeof(*punch));
     }
+    policy_evict(file_policy(file), &extent->node);
     if (punch == NULL) {
         metric_add(store_metrics()->blocks_evicted, blocks);
         file_detach_locked(file, true);
@@ -161,7 +162,6 @@ static uint64_t evict_locked(struct extent *extent, struct list_node *punches)
     for (uint32_t page = first; page < end; page++) {
         page_clear_locked(file, page);
     }
-    policy_remove(file_policy(file), &extent->node);
     metric_add(store_metrics()->blocks_evicted, blocks - blocks_present_locked(file));
     claim_begin_locked(file, first, end - first, &punch->claim);
     list_push_back(punches, &punch->link);
@@ -235,9 +235,7 @@ static enum evicted evict_some(struct store *store, unsigned dir_index, uint64_t
         } else if (evict_locked(extent, &punches) > 0) {
             victims++;
             any = true;
-        } else if (node->member) {
-            policy_remove(policy, node); /* an extent without pages */
-        }
+        } /* else it was an extent without pages */
     }
     if (recalls) {
         recall_ahead_locked(policy, dir);

@@ -11,7 +11,7 @@
 
 struct cache {
     struct reuse *reuse; /* of all that has no part of its own */
-    struct policy_parts parts;
+    struct cache_parts parts;
     struct policy *policy;
     size_t capacity;
     uint64_t random;
@@ -22,11 +22,15 @@ struct cache {
 static struct cache *cache_new(enum policy_kind kind, size_t capacity)
 {
     struct cache *cache = calloc(1, sizeof(*cache));
-    struct policy_options options = {.kind = kind, .attenuation_factor = 2};
+    struct policy_options options = {.step_factor = 0.25, .attenuation_factor = 2};
 
     assert_non_null(cache);
-    cache->parts.reuse[0] = cache->reuse = reuse_new();
-    cache->parts.count = 1;
+    assert_true(cache_parts_add(&cache->parts));
+    cache_parts_set_rule(&cache->parts, 0, &(struct part_rule){.kind = kind});
+    cache->reuse = cache->parts.at[0].reuse;
+    for (uint32_t i = 0; i < FILES; i++) {
+        cache->nodes[i] = (struct policy_node){.key = policy_key(i), .bytes = 1000};
+    }
     options.parts = &cache->parts;
     cache->policy = policy_new(&options);
     cache->capacity = capacity;
@@ -36,9 +40,7 @@ static struct cache *cache_new(enum policy_kind kind, size_t capacity)
 static void cache_free(struct cache *cache)
 {
     policy_free(cache->policy);
-    for (unsigned i = 0; i < cache->parts.count; i++) {
-        reuse_free(cache->parts.reuse[i]);
-    }
+    cache_parts_deinit(&cache->parts);
     free(cache);
 }
 
@@ -51,10 +53,9 @@ static uint64_t next_random(struct cache *cache)
 static bool read_file(struct cache *cache, uint32_t file)
 {
     struct policy_node *node = &cache->nodes[file];
+    struct reuse *reuse = cache->parts.at[node->part].reuse;
 
-    struct reuse *reuse = cache->parts.reuse[node->part];
-
-    (void)reuse_note(reuse, file, node->member);
+    (void)cache_parts_note_read(&cache->parts, node->part, file, node->member);
     if (node->member) {
         policy_access(cache->policy, node);
         return true;
@@ -63,9 +64,9 @@ static bool read_file(struct cache *cache, uint32_t file)
         if (!policy_replaces(cache->policy, node) && !reuse_is_favourite(reuse, file)) {
             return false;
         }
-        policy_remove(cache->policy, policy_coldest(cache->policy));
+        policy_evict(cache->policy, policy_coldest(cache->policy));
     }
-    assert_true(policy_insert(cache->policy, node));
+    policy_insert(cache->policy, node);
     return false;
 }
 
@@ -188,7 +189,7 @@ static void two_datasets_share(void **state)
 /* Three datasets, read in one order. The second and the third have parts of the cache of their own. */
 struct parted {
     uint32_t files[3];
-    unsigned percent[3];
+    struct part_rule rules[3];
     double hits[3]; /* out, in percent */
 };
 
@@ -197,13 +198,11 @@ static void read_parted(struct parted *parted)
     struct cache *cache = cache_new(POLICY_AUTO, DATASET);
     uint32_t all = 0, hits[3] = {0}, reads[3] = {0};
 
-    cache->parts.count = 3;
+    assert_true(cache_parts_add(&cache->parts) && cache_parts_add(&cache->parts));
     for (uint32_t part = 0; part < 3; part++) {
-        cache->parts.reuse[part] = part > 0 ? reuse_new() : cache->reuse;
-        cache->parts.percent[part] = parted->percent[part];
+        cache_parts_set_rule(&cache->parts, part, &parted->rules[part]);
         for (uint32_t i = 0; i < parted->files[part]; i++) {
-            cache->nodes[all].part = part;
-            cache->nodes[all++].bytes = 1000;
+            cache->nodes[all++].part = (uint8_t)part;
         }
     }
     for (uint32_t epoch = 0; epoch < 6; epoch++) {
@@ -224,7 +223,9 @@ static void read_parted(struct parted *parted)
 /* Each as if it had a cache for itself, however large the others are. */
 static void datasets_get_their_parts(void **state)
 {
-    struct parted parted = {.files = {2 * DATASET, DATASET, DATASET}, .percent = {0, 20, 50}};
+    struct parted parted = {
+        .files = {2 * DATASET, DATASET, DATASET},
+        .rules = {{POLICY_AUTO, 0, 0}, {POLICY_AUTO, 1, 20}, {POLICY_AUTO, 2, 50}}};
 
     (void)state;
     read_parted(&parted);
@@ -235,7 +236,9 @@ static void datasets_get_their_parts(void **state)
 
 static void what_a_dataset_leaves_of_its_part_is_for_the_others(void **state)
 {
-    struct parted parted = {.files = {DATASET, DATASET / 10, DATASET / 10}, .percent = {0, 20, 50}};
+    struct parted parted = {
+        .files = {DATASET, DATASET / 10, DATASET / 10},
+        .rules = {{POLICY_AUTO, 0, 0}, {POLICY_AUTO, 1, 20}, {POLICY_AUTO, 2, 50}}};
 
     (void)state;
     read_parted(&parted);
@@ -273,10 +276,10 @@ static void take_copy(struct cache *cache, uint32_t file)
         if (!often && !policy_replaces(cache->policy, &cache->nodes[file])) {
             return;
         }
-        policy_remove(cache->policy, policy_coldest(cache->policy));
+        policy_evict(cache->policy, policy_coldest(cache->policy));
     }
     cache->nodes[file].doubled = !often;
-    assert_true(policy_insert(cache->policy, &cache->nodes[file]));
+    policy_insert(cache->policy, &cache->nodes[file]);
 }
 
 /* Returns the percentage that no worker had. */
@@ -354,8 +357,8 @@ static void copies_make_room_for_another_dataset(void **state)
     cluster_deinit(&cluster);
 }
 
-/* Few files are read often, most seldom: LRU is good at that. */
-static double read_by_zipf(enum policy_kind kind, size_t capacity)
+/* Few files are read often, most seldom: LRU is good at that. @wonders: between them others are read, each once. */
+static double read_by_zipf(enum policy_kind kind, size_t capacity, bool wonders)
 {
     struct cache *cache = cache_new(kind, capacity);
     double *sums = calloc(ZIPF_FILES, sizeof(*sums));
@@ -378,6 +381,9 @@ static double read_by_zipf(enum policy_kind kind, size_t capacity)
                 high = middle;
             }
         }
+        if (wonders && i % 6 == 0) {
+            (void)read_file(cache, ZIPF_FILES + i / 6);
+        }
         hit = read_file(cache, low);
         hits += hit && i >= 100000;
         count += i >= 100000;
@@ -391,7 +397,8 @@ static void favourites_are_found_as_by_lru(void **state)
 {
     (void)state;
     for (size_t capacity = 1000; capacity <= 16000; capacity *= 4) {
-        assert_near(read_by_zipf(POLICY_AUTO, capacity), read_by_zipf(POLICY_LRU, capacity), 1);
+        assert_near(read_by_zipf(POLICY_AUTO, capacity, false),
+                    read_by_zipf(POLICY_LRU, capacity, false), 1);
     }
 }
 
@@ -440,6 +447,120 @@ static void new_favourites_find_room_in_the_midst_of_epochs(void **state)
     cache_free(cache);
 }
 
+static void s3fifo_beats_lru_among_what_is_read_once(void **state)
+{
+    (void)state;
+    for (size_t capacity = 1000; capacity <= 4000; capacity *= 4) {
+        double lru = read_by_zipf(POLICY_LRU, capacity, true);
+
+        assert_near(read_by_zipf(POLICY_S3FIFO, capacity, true), lru + 11, 3);
+    }
+}
+
+/* Also of a dataset that is too large to be known again, where auto finds nothing. */
+static void epoch_gets_the_share_from_the_second_epoch_on(void **state)
+{
+    static const uint32_t sizes[][2] = {{2000, DATASET}, {18000, DATASET}, {2000, 100000}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+        struct cache *cache = cache_new(POLICY_EPOCH, sizes[i][0]);
+
+        (void)read_epoch(cache, 0, sizes[i][1]);
+        for (int epoch = 2; epoch <= 4; epoch++) {
+            assert_near(read_epoch(cache, 0, sizes[i][1]), 100.0 * sizes[i][0] / sizes[i][1], 0.2);
+        }
+        cache_free(cache);
+    }
+}
+
+static void epoch_gives_up_a_finished_dataset(void **state)
+{
+    struct cache *cache = cache_new(POLICY_EPOCH, DATASET / 2);
+
+    (void)state;
+    for (uint32_t epoch = 0; epoch < 5; epoch++) {
+        (void)read_epoch(cache, epoch < 2 ? 0 : DATASET, DATASET);
+    }
+    assert_near(read_epoch(cache, DATASET, DATASET), 50, 1);
+    cache_free(cache);
+}
+
+/* In the same order each time, which is the worst for lru. */
+static double read_cycle(struct cache *cache)
+{
+    uint32_t hits = 0;
+
+    for (uint32_t i = 0; i < DATASET; i++) {
+        hits += read_file(cache, i);
+    }
+    return 100.0 * hits / DATASET;
+}
+
+static void a_full_cache_follows_a_change_of_policy(void **state)
+{
+    (void)state;
+    for (unsigned kind = POLICY_S3FIFO; kind <= POLICY_LRFU; kind++) {
+        struct cache *cache = cache_new(kind, DATASET / 2);
+
+        (void)read_cycle(cache);
+        assert_near(read_cycle(cache), 0, kind == POLICY_S3FIFO ? 10 : 0);
+        cache_parts_set_rule(&cache->parts, 0, &(struct part_rule){.kind = POLICY_EPOCH});
+        assert_near(read_cycle(cache), 50, 1);
+        assert_near(read_cycle(cache), 50, 1);
+        cache_parts_set_rule(&cache->parts, 0, &(struct part_rule){.kind = POLICY_LRU});
+        (void)read_cycle(cache);
+        assert_near(read_cycle(cache), 0, 0);
+        cache_free(cache);
+    }
+}
+
+static void each_part_has_its_policy(void **state)
+{
+    struct parted parted = {
+        .files = {DATASET, DATASET / 5 - 100, DATASET},
+        .rules = {{POLICY_LRU, 0, 0}, {POLICY_LRFU, 1, 20}, {POLICY_EPOCH, 2, 30}}};
+
+    (void)state;
+    read_parted(&parted);
+    assert_near(parted.hits[0], 15.3, 1);
+    assert_near(parted.hits[1], 100, 0.1);
+    assert_near(parted.hits[2], 30, 1);
+}
+
+/* The third lies in the second one's path, and takes nothing from the first. */
+static void without_a_percent_room_is_shared_as_the_reads_are(void **state)
+{
+    struct parted parted = {
+        .files = {DATASET, DATASET / 2, DATASET / 2},
+        .rules = {{POLICY_AUTO, 0, 0}, {POLICY_EPOCH, 1, 50}, {POLICY_LRU, 1, 50}}};
+
+    (void)state;
+    read_parted(&parted);
+    assert_near(parted.hits[0], 50, 1);
+    assert_near(parted.hits[1], 50, 2);
+    assert_near(parted.hits[2], 15.3, 2);
+}
+
+static void what_epoch_keeps_gives_way_when_nobody_reads_it(void **state)
+{
+    struct cache *cache = cache_new(POLICY_AUTO, DATASET / 2);
+
+    (void)state;
+    assert_true(cache_parts_add(&cache->parts));
+    cache_parts_set_rule(&cache->parts, 1, &(struct part_rule){.kind = POLICY_EPOCH});
+    for (uint32_t i = 0; i < DATASET; i++) {
+        cache->nodes[i].part = 1;
+    }
+    (void)read_epoch(cache, 0, DATASET);
+    assert_near(read_epoch(cache, 0, DATASET), 50, 0.2);
+    for (int epoch = 0; epoch < 3; epoch++) {
+        (void)read_epoch(cache, DATASET, DATASET);
+    }
+    assert_near(read_epoch(cache, DATASET, DATASET), 50, 1);
+    cache_free(cache);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -448,6 +569,13 @@ int main(void)
         cmocka_unit_test(a_finished_dataset_makes_room_for_the_next),
         cmocka_unit_test(a_small_dataset_finds_room_after_a_large_one),
         cmocka_unit_test(two_datasets_share),
+        cmocka_unit_test(s3fifo_beats_lru_among_what_is_read_once),
+        cmocka_unit_test(epoch_gets_the_share_from_the_second_epoch_on),
+        cmocka_unit_test(epoch_gives_up_a_finished_dataset),
+        cmocka_unit_test(a_full_cache_follows_a_change_of_policy),
+        cmocka_unit_test(each_part_has_its_policy),
+        cmocka_unit_test(without_a_percent_room_is_shared_as_the_reads_are),
+        cmocka_unit_test(what_epoch_keeps_gives_way_when_nobody_reads_it),
         cmocka_unit_test(datasets_get_their_parts),
         cmocka_unit_test(what_a_dataset_leaves_of_its_part_is_for_the_others),
         cmocka_unit_test(workers_together_get_the_share_of_their_caches),

@@ -1,23 +1,35 @@
 #include "support.h"
 
+#include "common/base/map.h"
+#include "common/conf/conf.h"
 #include "worker/store/policy.h"
 
 #define NODES 100
 
 struct fixture {
     struct reuse *reuse;
-    struct policy_parts parts;
+    struct cache_parts parts;
     struct policy *policy;
+    uint64_t reads;
     struct policy_node nodes[NODES];
 };
 
+static void change(struct fixture *fixture, enum policy_kind kind)
+{
+    cache_parts_set_rule(&fixture->parts, 0, &(struct part_rule){.kind = kind});
+}
+
 static void begin(struct fixture *fixture, enum policy_kind kind, double step)
 {
-    struct policy_options options = {.kind = kind, .step_factor = step, .attenuation_factor = 2.0};
+    struct policy_options options = {.step_factor = step, .attenuation_factor = 2.0};
 
     memset(fixture, 0, sizeof(*fixture));
-    fixture->parts.count = 1;
-    fixture->parts.reuse[0] = fixture->reuse = reuse_new();
+    assert_true(cache_parts_add(&fixture->parts));
+    fixture->reuse = fixture->parts.at[0].reuse;
+    change(fixture, kind);
+    for (unsigned i = 0; i < NODES; i++) {
+        fixture->nodes[i] = (struct policy_node){.key = policy_key(i), .bytes = 1000};
+    }
     options.parts = &fixture->parts;
     fixture->policy = policy_new(&options);
     assert_non_null(fixture->policy);
@@ -26,7 +38,7 @@ static void begin(struct fixture *fixture, enum policy_kind kind, double step)
 static void end(struct fixture *fixture)
 {
     policy_free(fixture->policy);
-    reuse_free(fixture->reuse);
+    cache_parts_deinit(&fixture->parts);
 }
 
 static int coldest(struct fixture *fixture)
@@ -43,7 +55,7 @@ static void lru_gives_up_what_was_accessed_longest_ago(void **state)
     (void)state;
     begin(&fixture, POLICY_LRU, 0);
     for (int i = 0; i < 3; i++) {
-        assert_true(policy_insert(fixture.policy, &fixture.nodes[i]));
+        policy_insert(fixture.policy, &fixture.nodes[i]);
     }
     assert_int_equal(coldest(&fixture), 0);
     policy_access(fixture.policy, &fixture.nodes[0]);
@@ -62,7 +74,7 @@ static void lrfu_of_step_zero_counts_accesses(void **state)
     (void)state;
     begin(&fixture, POLICY_LRFU, 0);
     for (int i = 0; i < NODES; i++) {
-        assert_true(policy_insert(fixture.policy, &fixture.nodes[i]));
+        policy_insert(fixture.policy, &fixture.nodes[i]);
     }
     for (int i = 0; i < NODES; i++) {
         for (int times = 0; times < (i * 37) % NODES; times++) {
@@ -86,7 +98,7 @@ static void lrfu_of_step_one_is_nearly_lru(void **state)
     (void)state;
     begin(&fixture, POLICY_LRFU, 1);
     for (int i = 0; i < 4; i++) {
-        assert_true(policy_insert(fixture.policy, &fixture.nodes[i]));
+        policy_insert(fixture.policy, &fixture.nodes[i]);
     }
     for (int i = 0; i < 20; i++) {
         policy_access(fixture.policy, &fixture.nodes[0]);
@@ -101,15 +113,15 @@ static void lrfu_of_step_one_is_nearly_lru(void **state)
 
 static void what_is_set_aside_comes_back_in_its_rank(void **state)
 {
-    static const enum policy_kind kinds[] = {POLICY_LRU, POLICY_LRFU};
+    static const enum policy_kind kinds[] = {POLICY_LRU, POLICY_LRFU, POLICY_S3FIFO};
 
     (void)state;
-    for (size_t k = 0; k < 2; k++) {
+    for (size_t k = 0; k < 3; k++) {
         struct fixture fixture;
 
         begin(&fixture, kinds[k], 0.25);
         for (int i = 0; i < 6; i++) {
-            assert_true(policy_insert(fixture.policy, &fixture.nodes[i]));
+            policy_insert(fixture.policy, &fixture.nodes[i]);
         }
         policy_set_aside(fixture.policy, &fixture.nodes[0]);
         policy_set_aside(fixture.policy, &fixture.nodes[1]);
@@ -141,7 +153,7 @@ static void nothing_is_replaced_where_nothing_can_go(void **state)
     (void)state;
     begin(&fixture, POLICY_AUTO, 0);
     assert_false(policy_replaces(fixture.policy, &added));
-    assert_true(policy_insert(fixture.policy, &fixture.nodes[0]));
+    policy_insert(fixture.policy, &fixture.nodes[0]);
     assert_true(policy_replaces(fixture.policy, &added));
     end(&fixture);
 }
@@ -149,7 +161,7 @@ static void nothing_is_replaced_where_nothing_can_go(void **state)
 static void what_goes_to_another_tier_stays_as_old_as_it_is(void **state)
 {
     struct fixture fixture;
-    struct policy_options options = {.kind = POLICY_AUTO};
+    struct policy_options options = {0};
     struct policy *below;
 
     (void)state;
@@ -157,7 +169,7 @@ static void what_goes_to_another_tier_stays_as_old_as_it_is(void **state)
     options.parts = &fixture.parts;
     below = policy_new(&options);
     assert_non_null(below);
-    assert_true(policy_insert(fixture.policy, &fixture.nodes[0]));
+    policy_insert(fixture.policy, &fixture.nodes[0]);
     assert_int_equal(reuse_note(fixture.reuse, 7, false), 1); /* time passes */
     policy_hand_over(fixture.policy, below, &fixture.nodes[0]);
     assert_int_equal(policy_count(fixture.policy), 0);
@@ -165,6 +177,171 @@ static void what_goes_to_another_tier_stays_as_old_as_it_is(void **state)
     assert_int_equal(fixture.nodes[0].time, 0);
     policy_free(below);
     end(&fixture);
+}
+
+static void insert_all(struct fixture *fixture, int count)
+{
+    for (int i = 0; i < count; i++) {
+        policy_insert(fixture->policy, &fixture->nodes[i]);
+    }
+}
+
+/* After other things were read. */
+static void read_again(struct fixture *fixture, int node)
+{
+    for (int i = 0; i < 2; i++) {
+        (void)cache_parts_note_read(&fixture->parts, 0, ++fixture->reads, false);
+    }
+    policy_access(fixture->policy, &fixture->nodes[node]);
+}
+
+static int evict(struct fixture *fixture)
+{
+    int node = coldest(fixture);
+
+    assert_true(node >= 0);
+    policy_evict(fixture->policy, &fixture->nodes[node]);
+    return node;
+}
+
+static void s3fifo_gives_up_what_was_read_once(void **state)
+{
+    struct fixture fixture;
+
+    (void)state;
+    begin(&fixture, POLICY_S3FIFO, 0);
+    insert_all(&fixture, 20);
+    policy_access(fixture.policy, &fixture.nodes[1]); /* its next page */
+    read_again(&fixture, 0);
+    read_again(&fixture, 2);
+    assert_int_equal(evict(&fixture), 1);
+    for (int i = 3; i < 20; i++) {
+        assert_int_equal(evict(&fixture), i);
+    }
+    read_again(&fixture, 0); /* one more round in the main queue */
+    assert_int_equal(evict(&fixture), 2);
+    assert_int_equal(evict(&fixture), 0);
+    end(&fixture);
+}
+
+static void s3fifo_knows_what_it_has_evicted(void **state)
+{
+    struct fixture fixture;
+
+    (void)state;
+    begin(&fixture, POLICY_S3FIFO, 0);
+    insert_all(&fixture, 5);
+    assert_int_equal(evict(&fixture), 0);
+    policy_remove(fixture.policy, &fixture.nodes[1]); /* freed, or pinned */
+    insert_all(&fixture, 2);
+    for (int i = 2; i <= 4; i++) {
+        assert_int_equal(evict(&fixture), i);
+    }
+    assert_int_equal(evict(&fixture), 1);
+    assert_int_equal(evict(&fixture), 0);
+    end(&fixture);
+}
+
+static void ghosts_are_the_last_ones_and_not_too_many(void **state)
+{
+    struct ghosts ghosts = {0};
+    unsigned known = 0;
+
+    (void)state;
+    for (uint64_t i = 0; i < 2000; i++) {
+        ghosts_add(&ghosts, policy_key(i), 600);
+    }
+    for (uint64_t i = 0; i < 2000; i++) {
+        known += ghosts_take(&ghosts, policy_key(i), 600);
+        assert_true(i >= 1400 || known == 0);
+        assert_false(ghosts_take(&ghosts, policy_key(i), 600));
+    }
+    assert_in_range(known, 570, 600);
+    for (uint64_t i = 0; i < 100; i++) {
+        ghosts_add(&ghosts, policy_key(i), UINT64_MAX);
+    }
+    assert_int_equal(ghosts.capacity, GHOSTS_MAX);
+    ghosts_deinit(&ghosts);
+}
+
+static void what_is_read_after_a_change_goes_last(void **state)
+{
+    (void)state;
+    for (unsigned pair = 0; pair < POLICY_KINDS * POLICY_KINDS; pair++) {
+        struct fixture fixture;
+
+        begin(&fixture, pair / POLICY_KINDS, 0.25);
+        insert_all(&fixture, 4);
+        change(&fixture, pair % POLICY_KINDS);
+        read_again(&fixture, 0);
+        for (int i = 1; i <= 4; i++) {
+            assert_int_equal(evict(&fixture), i % 4);
+        }
+        end(&fixture);
+    }
+}
+
+static void do_something(struct fixture *fixture, uint64_t random)
+{
+    int number = (int)((random >> 8) % NODES);
+    struct policy_node *node = &fixture->nodes[number];
+
+    if (random % 64 == 0) {
+        change(fixture, (unsigned)number % POLICY_KINDS);
+    } else if (!node->member) {
+        node->doubled = number % 3 == 0;
+        policy_insert(fixture->policy, node);
+    } else if (random % 8 == 1) {
+        policy_remove(fixture->policy, node);
+    } else if (random % 8 == 2 && coldest(fixture) >= 0) {
+        (void)evict(fixture);
+    } else if (random % 8 == 3 && !node->aside) {
+        policy_set_aside(fixture->policy, node);
+    } else if (random % 8 == 4) {
+        policy_restore_aside(fixture->policy);
+    } else if (random % 8 == 5) {
+        policy_resize(fixture->policy, node, 10);
+    } else {
+        read_again(fixture, number);
+    }
+}
+
+static void no_member_is_lost_however_the_policy_changes(void **state)
+{
+    struct fixture fixture;
+
+    (void)state;
+    begin(&fixture, POLICY_AUTO, 0.25);
+    for (uint64_t step = 1; step <= 50000; step++) {
+        do_something(&fixture, hash_u64(step));
+        if (step % 1000 != 0) {
+            continue;
+        }
+        policy_restore_aside(fixture.policy);
+        while (policy_count(fixture.policy) > 0) {
+            (void)evict(&fixture);
+        }
+        assert_int_equal(coldest(&fixture), -1);
+        for (int i = 0; i < NODES; i++) {
+            assert_false(fixture.nodes[i].member);
+        }
+    }
+    end(&fixture);
+}
+
+static void the_property_takes_the_name_of_each_policy(void **state)
+{
+    const char *const *names = conf_property_find(CONF_ALLUXD_WORKER_CACHE_POLICY)->enum_values;
+    enum policy_kind kind;
+
+    (void)state;
+    for (unsigned i = 0; i < POLICY_KINDS; i++) {
+        assert_string_equal(names[i], policy_kind_name(i));
+    }
+    assert_null(names[POLICY_KINDS]);
+    assert_true(policy_kind_find("S3FIFO", &kind));
+    assert_int_equal(kind, POLICY_S3FIFO);
+    assert_false(policy_kind_find("", &kind));
 }
 
 int main(void)
@@ -176,6 +353,12 @@ int main(void)
         cmocka_unit_test(what_is_set_aside_comes_back_in_its_rank),
         cmocka_unit_test(nothing_is_replaced_where_nothing_can_go),
         cmocka_unit_test(what_goes_to_another_tier_stays_as_old_as_it_is),
+        cmocka_unit_test(s3fifo_gives_up_what_was_read_once),
+        cmocka_unit_test(s3fifo_knows_what_it_has_evicted),
+        cmocka_unit_test(ghosts_are_the_last_ones_and_not_too_many),
+        cmocka_unit_test(what_is_read_after_a_change_goes_last),
+        cmocka_unit_test(no_member_is_lost_however_the_policy_changes),
+        cmocka_unit_test(the_property_takes_the_name_of_each_policy),
         cmocka_unit_test(class_names_of_all_releases_are_known),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

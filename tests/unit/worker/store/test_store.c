@@ -457,9 +457,9 @@ static int64_t reads_below(const char *name, const char *path)
 static void reads_are_counted_for_the_longest_path(void **state)
 {
     static const struct dataset_place places[] = {
-        {"/", 1, "/ufs", "", 0},
-        {"/data", 2, "s3://bucket/data", "", 0},
-        {"/data/a", 2, "s3://bucket/data/a", "/data/a", 50}};
+        {"/", 1, "/ufs", "", 0, "", POLICY_AUTO},
+        {"/data", 2, "s3://bucket/data", "", 0, "", POLICY_AUTO},
+        {"/data/a", 2, "s3://bucket/data/a", "/data/a", 50, "", POLICY_AUTO}};
     struct file_facts facts = facts_of(1, SMALL_BYTES);
     struct cache_file *file = NULL;
     struct fixture fixture;
@@ -658,8 +658,8 @@ static void little_of_a_small_cache_is_kept_free(void **state)
 /* Though what is cached is read again and again. */
 static void a_path_gets_its_part_of_the_cache(void **state)
 {
-    static const struct dataset_place places[] = {{"/", 1, "/ufs", "", 0},
-                                                  {"/a", 1, "/ufs/a", "/a", 25}};
+    static const struct dataset_place places[] = {{"/", 1, "/ufs", "", 0, "", POLICY_AUTO},
+                                                  {"/a", 1, "/ufs/a", "/a", 25, "", POLICY_AUTO}};
     struct fixture fixture;
     unsigned cached = 0;
 
@@ -1053,6 +1053,69 @@ static void write_unsaved(struct store *store, uint64_t number, uint64_t length)
     }
     assert_ok(private_commit_file(private, &commit, NULL, TEST_ERR));
     free(data);
+}
+
+static void set_policy(struct store *store, enum policy_kind kind)
+{
+    const struct dataset_place place = {"/", 1, "/ufs", "", 0, "/", kind};
+
+    assert_ok(store_set_datasets(store, &place, 1, TEST_ERR));
+}
+
+/* The policy changes while the cache is full, and while a file is being read. */
+static void no_policy_evicts_what_is_pinned_unsaved_or_used(void **state)
+{
+    const int64_t pin = (int64_t)id_file(FILES + 1);
+    struct cache_file *reader;
+    struct fixture fixture;
+
+    (void)state;
+    begin(&fixture, "8MB");
+    assert_true(cache_whole(fixture.store, FILES + 1, SMALL_BYTES));
+    assert_ok(store_set_pinned(fixture.store, &pin, 1, TEST_ERR));
+    write_unsaved(fixture.store, FILES + 2, SMALL_BYTES);
+    assert_true(cache_whole(fixture.store, FILES + 3, SMALL_BYTES));
+    reader = store_get(fixture.store, id_file(FILES + 3));
+    for (unsigned turn = 0; turn < 2 * POLICY_KINDS; turn++) {
+        set_policy(fixture.store, turn < POLICY_KINDS ? turn : 2 * POLICY_KINDS - 1 - turn);
+        (void)read_epoch(fixture.store, turn);
+        for (uint64_t i = 1; i <= 3; i++) {
+            assert_true(store_has_block(fixture.store, id_block(FILES + i, 0)));
+        }
+        check_page(reader, 0);
+        assert_in_range(used(fixture.store), 6 * MIB, 8 * MIB);
+    }
+    store_put(reader);
+    end(&fixture);
+}
+
+static struct part_rule rule_of(const struct datasets *datasets, const char *ufs_path)
+{
+    return datasets_rule(datasets, datasets_part(datasets, datasets_find(datasets, 1, ufs_path)));
+}
+
+static void a_file_has_the_innermost_policy_and_the_innermost_percent(void **state)
+{
+    static const struct dataset_place places[] = {
+        {"/", 1, "/ufs", "", 0, "/", POLICY_LRFU},
+        {"/a", 1, "/ufs/a", "/a", 25, "/", POLICY_LRFU},
+        {"/a/b", 1, "/ufs/a/b", "/a", 25, "/a/b", POLICY_EPOCH},
+        {"/c", 1, "/ufs/c", "", 0, "/c", POLICY_S3FIFO}};
+    static const struct dataset_place plain = {"/", 1, "/ufs", "", 0, "", POLICY_AUTO};
+    struct datasets *datasets = datasets_new(POLICY_LRU);
+
+    (void)state;
+    assert_true(datasets_set(datasets, places, 4));
+    assert_int_equal(datasets_rule(datasets, 0).kind, POLICY_LRFU);
+    assert_int_equal(rule_of(datasets, "/ufs/a/f").kind, POLICY_LRFU);
+    assert_int_equal(rule_of(datasets, "/ufs/a/f").percent, 25);
+    assert_int_equal(rule_of(datasets, "/ufs/a/b/f").kind, POLICY_EPOCH);
+    assert_int_equal(rule_of(datasets, "/ufs/a/b/f").pool, rule_of(datasets, "/ufs/a/f").pool);
+    assert_int_equal(rule_of(datasets, "/ufs/c/f").kind, POLICY_S3FIFO);
+    assert_int_equal(rule_of(datasets, "/ufs/c/f").pool, 0);
+    assert_true(datasets_set(datasets, &plain, 1));
+    assert_int_equal(rule_of(datasets, "/ufs/c/f").kind, POLICY_LRU);
+    datasets_free(datasets);
 }
 
 static void change_quota(struct fixture *fixture, const char *quota)
@@ -3361,6 +3424,8 @@ int main(void)
         cmocka_unit_test(what_is_opened_and_not_there_is_no_hit),
         cmocka_unit_test(reads_are_counted_for_the_longest_path),
         cmocka_unit_test(half_a_dataset_in_the_cache_gives_half_of_the_hits),
+        cmocka_unit_test(no_policy_evicts_what_is_pinned_unsaved_or_used),
+        cmocka_unit_test(a_file_has_the_innermost_policy_and_the_innermost_percent),
         cmocka_unit_test(little_of_a_small_cache_is_kept_free),
         cmocka_unit_test(a_path_gets_its_part_of_the_cache),
         cmocka_unit_test(leases_that_are_given_back_do_not_change_the_order),

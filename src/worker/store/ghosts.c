@@ -1,0 +1,77 @@
+#include "worker/store/ghosts.h"
+
+#include <stdlib.h>
+
+#define PLACES 8u /* where a key may be: one line of the processor's cache */
+
+struct ghost {
+    uint32_t key; /* 0: free */
+    uint32_t turn;
+};
+
+void ghosts_deinit(struct ghosts *ghosts)
+{
+    free(ghosts->table);
+    *ghosts = (struct ghosts){0};
+}
+
+static uint32_t age(const struct ghosts *ghosts, const struct ghost *ghost)
+{
+    return ghost->key == 0 ? UINT32_MAX : ghosts->turn - ghost->turn;
+}
+
+/* Of @key, or else the oldest in its places. */
+static struct ghost *find(const struct ghosts *ghosts, uint32_t key)
+{
+    struct ghost *first = &ghosts->table[key & (ghosts->capacity - PLACES)];
+    struct ghost *oldest = first;
+
+    for (struct ghost *at = first; at < first + PLACES; at++) {
+        if (at->key == key) {
+            return at;
+        }
+        oldest = age(ghosts, at) > age(ghosts, oldest) ? at : oldest;
+    }
+    return oldest;
+}
+
+static void grow(struct ghosts *ghosts)
+{
+    struct ghosts larger = {.capacity = ghosts->capacity == 0 ? PLACES : 2 * ghosts->capacity,
+                            .turn = ghosts->turn};
+
+    larger.table = calloc(larger.capacity, sizeof(*larger.table));
+    if (larger.table == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < ghosts->capacity; i++) {
+        if (ghosts->table[i].key != 0) {
+            *find(&larger, ghosts->table[i].key) = ghosts->table[i];
+        }
+    }
+    free(ghosts->table);
+    *ghosts = larger;
+}
+
+void ghosts_add(struct ghosts *ghosts, uint32_t key, uint64_t length)
+{
+    if (ghosts->capacity < length && ghosts->capacity < GHOSTS_MAX) {
+        grow(ghosts);
+    }
+    if (ghosts->table != NULL) {
+        struct ghost *ghost = find(ghosts, key);
+
+        *ghost = (struct ghost){.key = key, .turn = ++ghosts->turn};
+    }
+}
+
+bool ghosts_take(struct ghosts *ghosts, uint32_t key, uint64_t length)
+{
+    struct ghost *ghost = ghosts->table != NULL ? find(ghosts, key) : NULL;
+
+    if (ghost == NULL || ghost->key != key) {
+        return false;
+    }
+    ghost->key = 0;
+    return ghosts->turn - ghost->turn < length;
+}
