@@ -5,6 +5,7 @@
 
 #include "alluxd/admin.h"
 #include "cli/cli.h"
+#include "common/base/eviction.h"
 #include "common/base/nearest.h"
 #include "common/base/format.h"
 
@@ -350,12 +351,18 @@ static void print_metric(void *context, const struct alx_metric *metric)
 
 /* --- report cache --- */
 
-#define HITS_NAME "Cluster.CacheHitsPerPath.PATH:"
-#define MISSES_NAME "Cluster.CacheMissesPerPath.PATH:"
+enum path_figure { PATH_HITS, PATH_MISSES, PATH_EXPECTED, PATH_POLICY, PATH_FIGURES };
+
+static const char *const path_metrics[PATH_FIGURES] = {
+    [PATH_HITS] = "Cluster.CacheHitsPerPath.PATH:",
+    [PATH_MISSES] = "Cluster.CacheMissesPerPath.PATH:",
+    [PATH_EXPECTED] = "Cluster.CacheHitsExpectedPerPath.PATH:",
+    [PATH_POLICY] = "Cluster.CachePolicyPerPath.PATH:",
+};
 
 struct path_reads {
     char *path; /* owned */
-    double hits, misses;
+    double figures[PATH_FIGURES];
 };
 
 struct cache_report {
@@ -408,17 +415,44 @@ static struct path_reads *reads_of(struct cache_report *report, const char *esca
 
 static void note_reads(void *context, const struct alx_metric *metric)
 {
-    const char *name = metric->name;
-    bool hits = strncmp(name, HITS_NAME, strlen(HITS_NAME)) == 0;
-    struct path_reads *reads;
+    for (unsigned i = 0; i < PATH_FIGURES; i++) {
+        size_t length = strlen(path_metrics[i]);
+        struct path_reads *reads = strncmp(metric->name, path_metrics[i], length) == 0
+                                       ? reads_of(context, metric->name + length)
+                                       : NULL;
 
-    if (!hits && strncmp(name, MISSES_NAME, strlen(MISSES_NAME)) != 0) {
+        if (reads != NULL) {
+            reads->figures[i] = metric->value;
+        }
+    }
+}
+
+/* A path of which nothing was read is left out. */
+static void print_reads(const struct path_reads *reads)
+{
+    const double *figures = reads->figures;
+    struct policy_names names = policy_state_names((int64_t)figures[PATH_POLICY]);
+    double all = figures[PATH_HITS] + figures[PATH_MISSES];
+    char policy[32] = "-";
+
+    if (all <= 0) {
         return;
     }
-    reads = reads_of(context, strchr(name, ':') + 1);
-    if (reads != NULL) {
-        *(hits ? &reads->hits : &reads->misses) = metric->value;
+    if (cli_json()) {
+        cli_write_json(stdout,
+                       json_pack("{s:o, s:f, s:f, s:f, s:s?, s:s?}", "path",
+                                 cli_text_json(reads->path), "hits", figures[PATH_HITS], "misses",
+                                 figures[PATH_MISSES], "expectedHits", figures[PATH_EXPECTED],
+                                 "policy", names.set, "policyInForce", names.in_force));
+        return;
     }
+    if (names.set != NULL && strcmp(names.set, names.in_force) != 0) {
+        (void)snprintf(policy, sizeof(policy), "%s (%s)", names.set, names.in_force);
+    } else if (names.set != NULL) {
+        (void)snprintf(policy, sizeof(policy), "%s", names.set);
+    }
+    printf("%5.1f %%  %6.1f %%  %-14.0f %-13s %s\n", 100 * figures[PATH_HITS] / all,
+           100 * figures[PATH_EXPECTED] / all, all, policy, reads->path);
 }
 
 static int compare_paths(const void *a, const void *b)
@@ -440,19 +474,13 @@ static int report_cache(struct cli *cli)
         qsort(report.paths, report.count, sizeof(report.paths[0]), compare_paths);
     }
     if (code == ALX_OK && !cli_json()) {
-        printf("%-8s %-14s %s\n", "Hits", "Reads", "Path");
+        printf("%-8s %-9s %-14s %-13s %s\n", "Hits", "Expected", "Reads", "Policy", "Path");
     }
     for (size_t i = 0; i < report.count; i++) {
-        const struct path_reads *reads = &report.paths[i];
-        double all = reads->hits + reads->misses;
-
-        if (code == ALX_OK && all > 0 && cli_json()) {
-            cli_write_json(stdout, json_pack("{s:o, s:f, s:f}", "path", cli_text_json(reads->path),
-                                             "hits", reads->hits, "misses", reads->misses));
-        } else if (code == ALX_OK && all > 0) {
-            printf("%5.1f %%  %-14.0f %s\n", 100 * reads->hits / all, all, reads->path);
+        if (code == ALX_OK) {
+            print_reads(&report.paths[i]);
         }
-        free(reads->path);
+        free(report.paths[i].path);
     }
     free(report.paths);
     return code == ALX_OK ? 0 : cli_fail(&err);
@@ -517,8 +545,9 @@ const struct cli_command cli_fsadmin_commands[] = {
     {"report",
      "report [summary|capacity [-live|-lost|-decommissioned|-workers "
      "<hosts>]|jobservice|metrics|ufs|cache] [--json]",
-     "Reports on the cluster; cache: what part of the reads the workers' caches answered, for each "
-     "mount point and each path with a part of the cache (alluxd.worker.cache.percent).",
+     "Reports on the cluster; cache: what part of the reads the workers' caches answered, what was "
+     "to be expected, and by which policy they evict, for each mount point and each path with an "
+     "alluxd.worker.cache.percent or an alluxd.worker.cache.policy.",
      run_report},
     {"decommissionWorker", "decommissionWorker --addresses <host[:webPort],...> [--wait <5m>]",
      "Prepares workers for being stopped, and says when they can be.", cli_decommission},

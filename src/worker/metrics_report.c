@@ -5,17 +5,28 @@
 
 #include "common/metrics/metrics.h"
 
-#define REPORTED_MAX 1664u /* the fixed ones, three of each UFS and two of each dataset */
+#define REPORTED_MAX 2176u /* the fixed ones, three of each UFS and four of each dataset */
 
 static const char *const tags[] = {"UFS", "PATH"};
 
-/* Those that the master adds up under Cluster.*; the last five for each UFS and path. */
-static const char *const names[] = {
-    "Worker.BytesReadDirect",     "Worker.BytesReadDomain",    "Worker.BytesReadRemote",
-    "Worker.BytesWrittenDomain",  "Worker.BytesWrittenRemote", "Worker.ActiveRpcReadCount",
-    "Worker.ActiveRpcWriteCount", "Worker.BytesReadPerUfs",    "Worker.BytesWrittenPerUfs",
-    "Worker.CacheHitsPerPath",    "Worker.CacheMissesPerPath", "Server.UfsCalls",
-    "Server.UfsWriteErrors"};
+/* Those that the master adds up under Cluster.*; the last six for each UFS and path. */
+static const char *const names[] = {"Worker.BytesReadDirect",
+                                    "Worker.BytesReadDomain",
+                                    "Worker.BytesReadRemote",
+                                    "Worker.BytesWrittenDomain",
+                                    "Worker.BytesWrittenRemote",
+                                    "Worker.ActiveRpcReadCount",
+                                    "Worker.ActiveRpcWriteCount",
+                                    "Worker.BytesReadPerUfs",
+                                    "Worker.BytesWrittenPerUfs",
+                                    "Worker.CacheHitsPerPath",
+                                    "Worker.CacheMissesPerPath",
+                                    "Worker.CacheHitsExpectedPerPath",
+                                    "Server.UfsCalls",
+                                    "Server.UfsWriteErrors"};
+
+/* No sum: it is told as it is. */
+#define POLICY_NAME "Worker.CachePolicyPerPath."
 
 struct reported {
     char *name; /* whole, owned */
@@ -43,6 +54,11 @@ void metrics_report_free(struct metrics_report *report)
     }
 }
 
+static bool is_policy(const char *name)
+{
+    return strncmp(name, POLICY_NAME, strlen(POLICY_NAME)) == 0;
+}
+
 static bool is_reported(const char *name)
 {
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
@@ -52,7 +68,7 @@ static bool is_reported(const char *name)
             return true;
         }
     }
-    return false;
+    return is_policy(name);
 }
 
 static void note(void *context, const char *name, enum metric_kind kind, double value)
@@ -111,9 +127,10 @@ static Alluxio__Grpc__Metric *build(struct arena *arena, const struct reported *
     }
     alluxio__grpc__metric__init(metric);
     metric->instance = (char *)(uintptr_t) "Worker";
-    metric->metrictype = ALLUXIO__GRPC__METRIC_TYPE__COUNTER;
+    metric->metrictype = is_policy(entry->name) ? ALLUXIO__GRPC__METRIC_TYPE__GAUGE
+                                                : ALLUXIO__GRPC__METRIC_TYPE__COUNTER;
     metric->has_value = true;
-    metric->value = entry->now - entry->taken;
+    metric->value = is_policy(entry->name) ? entry->now : entry->now - entry->taken;
     metric->name = arena_strndup(arena, short_name,
                                  tag == NULL ? strlen(short_name) : (size_t)(tag - short_name));
     if (metric->name != NULL && tag != NULL) {
@@ -135,6 +152,22 @@ static Alluxio__Grpc__Metric *build(struct arena *arena, const struct reported *
     return metric->name == NULL ? NULL : metric;
 }
 
+/* A policy is told with the reads of its path, too. So a master that has started anew hears it, and the word of a
+ * worker that has no such reads does not stand. */
+static bool is_due(const struct metrics_report *report, const struct reported *entry)
+{
+    if (entry->now != entry->taken || !is_policy(entry->name)) {
+        return entry->now != entry->taken;
+    }
+    for (const struct reported *at = report->entries; at < report->entries + report->count; at++) {
+        if (at->now != at->taken &&
+            strcmp(strrchr(at->name, '.'), strrchr(entry->name, '.')) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool metrics_report_take(struct metrics_report *report, struct arena *arena,
                          Alluxio__Grpc__Metric ***out_metrics, size_t *out_count)
 {
@@ -150,7 +183,7 @@ bool metrics_report_take(struct metrics_report *report, struct arena *arena,
     for (size_t i = 0; i < report->count; i++) {
         struct reported *entry = &report->entries[i];
 
-        if (entry->now == entry->taken) {
+        if (!is_due(report, entry)) {
             continue;
         }
         metrics[count] = build(arena, entry);

@@ -1,5 +1,6 @@
 /* Tells the master what was added to each of this worker's counters since it last took a report
- * (alluxio.grpc.Metric of BlockHeartbeatPOptions; Alluxio's workers report differences, too).
+ * (alluxio.grpc.Metric of BlockHeartbeatPOptions; Alluxio's workers report differences, too). And which
+ * policy of eviction is in force for each path.
  * Thread: one at a time. */
 #ifndef ALX_WORKER_METRICS_REPORT_H
 #define ALX_WORKER_METRICS_REPORT_H

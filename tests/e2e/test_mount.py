@@ -487,8 +487,9 @@ def test_the_cluster_counts_what_a_mount_reads_and_writes(node, options):
             assert (mount.point / "f").read_bytes() == content(size)
             counted("BytesReadLocal", reads * size)
         counted("CacheHitRate", 0.75)  # of four readings the first one came from the under file system
-        wait_until(lambda: re.search(r"^ *[1-9][\d.]* %  [2-9] +/$", node.alluxio("fsadmin", "report", "cache").stdout,
-                                     re.MULTILINE), "the reads of / are counted, and hits among them")
+        wait_until(lambda: re.search(r"^ *[1-9][\d.]* % +[\d.]+ %  [2-9] +auto \(\w+\) +/$",
+                                     node.alluxio("fsadmin", "report", "cache").stdout, re.MULTILINE),
+                   "the reads of / are counted, and hits among them")
         (mount.point / "new").write_bytes(content(size))
         counted("BytesWrittenLocal", size)
         assert (mount.point / "f").read_bytes() == content(size)

@@ -1,5 +1,6 @@
-"""A worker with a small first tier: what is larger, other quotas, pins to a medium."""
+"""A worker with a small first tier: what is larger, other quotas, pins to a medium, policies of eviction."""
 
+import json
 import os
 
 import pytest
@@ -64,3 +65,23 @@ def test_a_quota_is_changed_and_a_wrong_one_keeps_no_worker_from_starting(node):
     node.worker.stop()
     node.start_worker()
     wait_until(lambda: has(68), "the capacity of the site file")
+
+
+def test_the_policy_of_a_path_changes_while_the_cache_is_full(make_node):
+    node = make_node({f"{TIERS}.level0.dirs.quota": "1MB",
+                      "alluxio.worker.block.heartbeat.interval": "100ms"}).start()
+    texts = [f"{number:03d}\n" * 4096 for number in range(128)]  # twice the cache
+    (node.ufs / "data").mkdir()
+    for number, text in enumerate(texts):
+        (node.ufs / "data" / f"{number:03d}").write_text(text)
+
+    def read_and_report():
+        assert node.alluxio("fs", "cat", "/data/*").stdout == "".join(texts)
+        lines = node.alluxio("fsadmin", "report", "cache", "--json").stdout.splitlines()
+        return {row["path"]: row for row in map(json.loads, lines)}
+
+    for policy in ("s3fifo", "lrfu", "epoch"):
+        node.alluxio("fsadmin", "pathConf", "add", "--property", f"alluxd.worker.cache.policy={policy}", "/data")
+        wait_until(lambda: read_and_report().get("/data", {}).get("policyInForce") == policy, f"{policy} is in force")
+    wait_until(lambda: all(read_and_report()["/data"][key] > 0 for key in ("hits", "expectedHits")),
+               "hits are expected, and found")

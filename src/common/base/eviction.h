@@ -3,6 +3,7 @@
 #define ALX_BASE_EVICTION_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 enum policy_kind { POLICY_AUTO, POLICY_EPOCH, POLICY_S3FIFO, POLICY_LRU, POLICY_LRFU };
 #define POLICY_KINDS 5u
@@ -10,5 +11,24 @@ enum policy_kind { POLICY_AUTO, POLICY_EPOCH, POLICY_S3FIFO, POLICY_LRU, POLICY_
 const char *policy_kind_name(enum policy_kind kind);
 /* In any case of letters. False: there is none of this name. */
 bool policy_kind_find(const char *name, enum policy_kind *out_kind);
+
+/* What is in force for a path, as the value of Worker.CachePolicyPerPath. Workers of other releases send these
+ * numbers, too. */
+enum policy_state {
+    POLICY_STATE_NONE = 0, /* the path is not told apart any more */
+    POLICY_STATE_EPOCH = 1,
+    POLICY_STATE_S3FIFO = 2,
+    POLICY_STATE_LRU = 3,
+    POLICY_STATE_LRFU = 4,
+    POLICY_STATE_AUTO_EPOCH = 5,
+    POLICY_STATE_AUTO_LRU = 6,
+};
+
+/* @keeps: auto does as epoch just now. */
+enum policy_state policy_state_of(enum policy_kind kind, bool keeps);
+struct policy_names {
+    const char *set, *in_force; /* they differ for auto; NULL: none, or none that is known here */
+};
+struct policy_names policy_state_names(int64_t state);
 
 #endif

@@ -144,8 +144,8 @@ static bool add_tag(struct buf *name, const char *tag, const char *of)
     return ok;
 }
 
-struct metric *metric_counter_of(const char *name, const char *tag, const char *of,
-                                 const char *help)
+static struct metric *tagged_metric(enum metric_kind kind, const char *name, const char *tag,
+                                    const char *of, const char *help)
 {
     struct buf text = {0};
     const char *whole =
@@ -155,11 +155,22 @@ struct metric *metric_counter_of(const char *name, const char *tag, const char *
     (void)pthread_mutex_lock(&registry.lock);
     if (whole != NULL && (registry.metrics.count < METRICS_MAX ||
                           map_get_text(&registry.metrics, whole, strlen(whole)) != NULL)) {
-        metric = need_metric(whole, help, METRIC_COUNTER);
+        metric = need_metric(whole, help, kind);
     }
     (void)pthread_mutex_unlock(&registry.lock);
     buf_deinit(&text);
     return metric;
+}
+
+struct metric *metric_counter_of(const char *name, const char *tag, const char *of,
+                                 const char *help)
+{
+    return tagged_metric(METRIC_COUNTER, name, tag, of, help);
+}
+
+struct metric *metric_gauge_of(const char *name, const char *tag, const char *of, const char *help)
+{
+    return tagged_metric(METRIC_GAUGE, name, tag, of, help);
 }
 
 struct metric *metric_gauge(const char *name, const char *help)

@@ -24,6 +24,8 @@ struct metric *metric_counter_of(const char *name, const char *tag, const char *
 /* A counter that Prometheus is told under one name only, Alluxio's: for dashboards that ask for it by a pattern. */
 struct metric *metric_counter_once(const char *name, const char *help);
 struct metric *metric_gauge(const char *name, const char *help);
+/* As metric_counter_of(). */
+struct metric *metric_gauge_of(const char *name, const char *tag, const char *of, const char *help);
 /* A timer counts events, sums nanoseconds and keeps quantiles in a log-scaled histogram. */
 struct metric *metric_timer(const char *name, const char *help);
 /* A part of the timer @whole, such as one of its operations: what is recorded in it counts for @whole, too. It is

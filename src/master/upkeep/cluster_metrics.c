@@ -16,11 +16,12 @@
 
 #define NAME_BYTES 96u
 #define TAG_BYTES_MAX 512u
-#define TAGGED_MAX 1024u   /* distinct ones: metrics are never removed */
+#define TAGGED_MAX 2048u   /* distinct ones: metrics are never removed */
 #define CLIENTS_MAX 65536u /* remembered at once */
 #define SOURCE_BYTES_MAX 255u
 #define CLIENT_SILENT_MS 60000u /* clients report every 10 s */
 #define COUNT_MAX 1e15          /* no peer adds so much between two reports */
+#define POLICY_NAME "CachePolicyPerPath"
 #define TAGGED_HELP "Sum of what workers reported for one tag"
 
 enum sum_kind {
@@ -55,6 +56,8 @@ static struct sum {
      "BytesWrittenPerUfs", SUM_COUNTER},
     {"Worker", "CacheHitsPerPath", "CacheHits", NULL, "CacheHitsPerPath", SUM_COUNTER},
     {"Worker", "CacheMissesPerPath", "CacheMisses", NULL, "CacheMissesPerPath", SUM_COUNTER},
+    {"Worker", "CacheHitsExpectedPerPath", "CacheHitsExpected", NULL, "CacheHitsExpectedPerPath",
+     SUM_COUNTER},
     {"Worker", "UfsCalls", "WorkerUfsCalls", NULL, "WorkerUfsCallsPerUfs", SUM_COUNTER},
     {"Worker", "UfsWriteErrors", "WorkerUfsWriteErrors", NULL, "WorkerUfsWriteErrorsPerUfs",
      SUM_COUNTER},
@@ -309,12 +312,37 @@ static void add_one(struct sum *sum, const Alluxio__Grpc__Metric *metric)
     }
 }
 
+/* No sum: workers that choose by themselves may differ, and the last word counts. */
+static void take_policy(const Alluxio__Grpc__Metric *metric)
+{
+    const Alluxio__Grpc__Metric__TagsEntry *tag = find_tag(metric);
+    char name[NAME_BYTES + TAG_BYTES_MAX];
+    bool known;
+
+    if (tag == NULL || !printable(text_or_empty(tag->value)) || !isfinite(metric->value) ||
+        fabs(metric->value) > COUNT_MAX) {
+        return;
+    }
+    (void)snprintf(name, sizeof(name), "Cluster." POLICY_NAME ".PATH:%s", tag->value);
+    pthread_mutex_lock(&cluster.lock);
+    known = tagged_get(name) != NULL;
+    pthread_mutex_unlock(&cluster.lock);
+    if (known) {
+        metric_set(metric_gauge(name, "What a worker reported last for one path"),
+                   (int64_t)metric->value);
+    }
+}
+
 void cluster_metrics_add(const char *instance, Alluxio__Grpc__Metric *const *metrics, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         const Alluxio__Grpc__Metric *metric = metrics[i];
         const char *of = metric->instance != NULL ? metric->instance : instance;
 
+        if (metric->has_value && strcasecmp(of, "Worker") == 0 &&
+            strcmp(text_or_empty(metric->name), POLICY_NAME) == 0) {
+            take_policy(metric);
+        }
         if (metric->metrictype != ALLUXIO__GRPC__METRIC_TYPE__COUNTER || metric->name == NULL ||
             !metric->has_value) {
             continue;

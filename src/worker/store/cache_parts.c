@@ -63,14 +63,15 @@ static void count_reads(struct cache_parts *parts, struct cache_part *part, doub
     }
 }
 
-uint64_t cache_parts_note_read(struct cache_parts *parts, unsigned index, uint64_t key, bool hit)
+struct reuse_read cache_parts_note_read(struct cache_parts *parts, unsigned index, uint64_t key,
+                                        bool hit)
 {
-    uint64_t reads = reuse_note(parts->at[index].reuse, key, hit);
+    struct reuse_read read = reuse_note(parts->at[index].reuse, key, hit);
 
-    if (reads > 0) {
-        count_reads(parts, &parts->at[index], (double)reads);
+    if (read.reads > 0) {
+        count_reads(parts, &parts->at[index], (double)read.reads);
     }
-    return reads;
+    return read;
 }
 
 void cache_parts_weigh(const struct cache_parts *parts, const uint64_t *bytes,

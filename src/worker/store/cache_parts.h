@@ -44,7 +44,8 @@ ALX_MUST_USE bool cache_parts_add(struct cache_parts *parts);
 /* At any time. It takes no longer with a full cache, and evicts nothing. */
 void cache_parts_set_rule(struct cache_parts *parts, unsigned index, const struct part_rule *rule);
 /* As reuse_note(), in a part. */
-uint64_t cache_parts_note_read(struct cache_parts *parts, unsigned index, uint64_t key, bool hit);
+struct reuse_read cache_parts_note_read(struct cache_parts *parts, unsigned index, uint64_t key,
+                                        bool hit);
 
 /* How far each part is beyond its room, and its pool beyond that one's, in bytes; below 0: it has less. */
 struct part_excess {

@@ -6,10 +6,16 @@
 #include "common/base/path.h"
 #include "common/metrics/metrics.h"
 
+#define EXPECT_OVER 64u /* reads of the sample */
+
 struct counts {
     char *path; /* owned */
-    struct metric *hits, *misses;
+    struct metric *hits, *misses, *expected, *policy;
+    double chance;    /* of a hit, lately */
+    unsigned samples; /* that it is of, up to EXPECT_OVER */
+    double fraction;  /* of a hit that is expected, and not counted yet */
     unsigned part;
+    bool named; /* by the master, still */
 };
 
 struct share {
@@ -87,8 +93,14 @@ static unsigned number_of(struct datasets *datasets, const char *path)
                                   "reads below one path of what is cached"),
         .misses = metric_counter_of("Worker.CacheMissesPerPath", "PATH", path,
                                     "reads below one path of what is not"),
+        .expected = metric_counter_of("Worker.CacheHitsExpectedPerPath", "PATH", path,
+                                      "reads below one path that should have been hits"),
+        .policy =
+            metric_gauge_of("Worker.CachePolicyPerPath", "PATH", path,
+                            "1 epoch, 2 s3fifo, 3 lru, 4 lrfu, 5 auto as epoch, 6 auto as lru"),
     };
-    if (made.path == NULL || made.hits == NULL || made.misses == NULL) {
+    if (made.path == NULL || made.hits == NULL || made.misses == NULL || made.expected == NULL ||
+        made.policy == NULL) {
         free(made.path);
         return 0;
     }
@@ -130,6 +142,9 @@ static void set_parts(struct datasets *datasets)
     for (unsigned i = 0; i <= datasets->part_count; i++) {
         datasets->parts[i].rule = (struct part_rule){.kind = datasets->usual, .pool = i};
     }
+    for (unsigned i = 1; i <= datasets->count; i++) {
+        datasets->counts[i].named = false;
+    }
     for (size_t i = 0; i < datasets->place_count; i++) {
         const struct dataset_place *place = &datasets->places[i].is;
         unsigned pool = part_of(datasets, place->part_path);
@@ -145,6 +160,7 @@ static void set_parts(struct datasets *datasets)
             datasets->parts[0].rule.kind = place->policy;
         }
         datasets->counts[datasets->places[i].dataset].part = part > 0 ? part : pool;
+        datasets->counts[datasets->places[i].dataset].named = true;
     }
     datasets->counts[0].part = 0; /* for those that are too many */
 }
@@ -237,7 +253,35 @@ unsigned datasets_find(const struct datasets *datasets, int64_t mount_id, const 
 
 void datasets_count(struct datasets *datasets, unsigned dataset, bool hit)
 {
-    if (dataset != 0) {
-        metric_add(hit ? datasets->counts[dataset].hits : datasets->counts[dataset].misses, 1);
+    struct counts *counts = &datasets->counts[dataset];
+
+    if (dataset == 0) {
+        return;
+    }
+    metric_add(hit ? counts->hits : counts->misses, 1);
+    counts->fraction += counts->chance;
+    if (counts->fraction >= 0.5) {
+        counts->fraction -= 1;
+        metric_add(counts->expected, 1);
+    }
+}
+
+void datasets_expect(struct datasets *datasets, unsigned dataset, double chance)
+{
+    struct counts *counts = &datasets->counts[dataset];
+
+    counts->samples += counts->samples < EXPECT_OVER;
+    counts->chance += (chance - counts->chance) / counts->samples;
+}
+
+void datasets_show_policies(struct datasets *datasets, const struct cache_parts *parts)
+{
+    for (unsigned i = 1; i <= datasets->count; i++) {
+        const struct counts *counts = &datasets->counts[i];
+        const struct cache_part *part = &parts->at[counts->part < parts->count ? counts->part : 0];
+
+        metric_set(counts->policy,
+                   counts->named ? policy_state_of(part->rule.kind, reuse_is_keeping(part->reuse))
+                                 : POLICY_STATE_NONE);
     }
 }

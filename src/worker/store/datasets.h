@@ -40,7 +40,12 @@ unsigned datasets_part_count(const struct datasets *datasets); /* with 0 */
 struct part_rule datasets_rule(const struct datasets *datasets, unsigned part);
 /* The number of the one that a file belongs to; the same for ever. 0: none. */
 unsigned datasets_find(const struct datasets *datasets, int64_t mount_id, const char *ufs_path);
-/* Somebody read something of it. Worker.CacheHitsPerPath, Worker.CacheMissesPerPath. 0: no-op. */
+/* Somebody read something of it. Worker.CacheHitsPerPath, Worker.CacheMissesPerPath, and what was to be expected:
+ * Worker.CacheHitsExpectedPerPath. 0: no-op. */
 void datasets_count(struct datasets *datasets, unsigned dataset, bool hit);
+/* A read of it was in the sample, and had this @chance of a hit. The last ones say what is expected. */
+void datasets_expect(struct datasets *datasets, unsigned dataset, double chance);
+/* Set Worker.CachePolicyPerPath to what is in force now. */
+void datasets_show_policies(struct datasets *datasets, const struct cache_parts *parts);
 
 #endif

@@ -1,5 +1,6 @@
 #include "worker/store/reuse.h"
 
+#include <math.h>
 #include <stddef.h>
 #include <stdlib.h>
 
@@ -33,6 +34,7 @@ struct seen {
 #define AGAIN 3u
 #define AGAIN_AT_ONCE 1u
 #define FAVOURITE (2 * AGAIN)
+#define FAVOURITE_PART 8u /* of what is cached: no more is read between two reads of one */
 struct refused {
     uint64_t key, time;
     unsigned again;
@@ -52,6 +54,8 @@ struct reuse {
     uint64_t distances[WINDOW]; /* of the last ones, since the same key was read before; 0: never */
     uint64_t keep_distance;     /* what came of it; 0: replace */
     uint64_t again_distance; /* within which things are read again; 0: too many are new to tell */
+    uint64_t lifetime;       /* how long LRU keeps what is not read again */
+    double share;            /* of all that is being read again, what is cached */
     enum reuse_keeping keeping;
     struct reuse_hits hits;
     struct refused refused[REFUSED_MAX];
@@ -63,6 +67,8 @@ struct reuse *reuse_new(void)
 
     if (reuse != NULL) {
         list_init(&reuse->order);
+        reuse->lifetime = UINT64_MAX;
+        reuse->share = 1;
     }
     return reuse;
 }
@@ -157,8 +163,8 @@ static void judge(struct reuse *reuse)
 {
     size_t count = reuse->noted < WINDOW ? (size_t)reuse->noted : WINDOW, again = 0, soon = 0;
     uint64_t distances[WINDOW];
-    uint64_t longest, lifetime;
-    double share, keeping, now;
+    uint64_t longest, live;
+    double keeping;
 
     for (size_t i = 0; i < count; i++) {
         if (reuse->distances[i] > 0) {
@@ -167,20 +173,18 @@ static void judge(struct reuse *reuse)
     }
     if (again <= count / 16) {
         reuse->keep_distance = reuse->again_distance = 0; /* all that comes is new */
-        reuse->hits.expected = 0;
         return;
     }
     qsort(distances, again, sizeof(distances[0]), compare);
     longest = distances[again - 1 - again / 128]; /* not by chance */
     longest += longest / 8;
     reuse->again_distance = again >= count - count / 4 ? longest : 0;
-    share = (double)(reuse->cached >> reuse->shift) / (double)count_live(reuse, longest, &lifetime);
-    while (soon < again && distances[soon] <= lifetime) {
+    live = count_live(reuse, longest, &reuse->lifetime);
+    reuse->share = fmin((double)(reuse->cached >> reuse->shift) / (double)live, 1);
+    while (soon < again && distances[soon] <= reuse->lifetime) {
         soon++;
     }
-    keeping = (double)again * (share < 1 ? share : 1);
-    now = (keeping > (double)soon ? keeping : (double)soon) / (double)count;
-    reuse->hits.expected += (now - reuse->hits.expected) * JUDGE_EVERY / HITS_OVER;
+    keeping = (double)again * reuse->share;
     /* Where one gives as much as the other, as at the beginning of an epoch, nothing is replaced; and the sample
      * is small. */
     keeping = reuse->keep_distance > 0 ? 2 * keeping + WINDOW / 32 : 1.25 * keeping;
@@ -198,17 +202,30 @@ static void begin_slot(struct reuse *reuse, uint64_t slot)
     reuse->slots[slot % SLOTS].since = reuse->now;
 }
 
-uint64_t reuse_note(struct reuse *reuse, uint64_t key, bool hit)
+/* Of a read, @distance after the last one of its key. */
+static double hit_chance(const struct reuse *reuse, uint64_t distance)
 {
+    if (distance == 0) {
+        return 0;
+    }
+    if (!reuse_is_keeping(reuse)) {
+        return distance <= reuse->lifetime ? 1 : 0;
+    }
+    return distance <= reuse->cached / FAVOURITE_PART ? 1 : reuse->share;
+}
+
+struct reuse_read reuse_note(struct reuse *reuse, uint64_t key, bool hit)
+{
+    struct reuse_read read = {0};
     struct seen *seen;
     uint64_t distance = 0, slot = reuse->noted / SLOT_READS;
 
     if (!is_sampled(reuse, key)) {
-        return 0;
+        return read;
     }
     seen = map_get(&reuse->seen, key);
     if (seen != NULL && reuse_is_same_read(reuse, seen->time)) {
-        return 0;
+        return read;
     }
     if (seen != NULL) {
         distance = reuse->now - seen->time;
@@ -218,7 +235,7 @@ uint64_t reuse_note(struct reuse *reuse, uint64_t key, bool hit)
         seen = calloc(1, sizeof(*seen));
         if (seen == NULL || !map_put(&reuse->seen, key, seen)) {
             free(seen);
-            return 0; /* a smaller sample */
+            return read; /* a smaller sample */
         }
         seen->key = key;
     }
@@ -232,11 +249,14 @@ uint64_t reuse_note(struct reuse *reuse, uint64_t key, bool hit)
     list_push_front(&reuse->order, &seen->link);
     reuse->distances[reuse->noted % WINDOW] = distance;
     reuse->hits.found += ((hit ? 1 : 0) - reuse->hits.found) / HITS_OVER;
+    read =
+        (struct reuse_read){.reads = 1ull << reuse->shift, .chance = hit_chance(reuse, distance)};
+    reuse->hits.expected += (read.chance - reuse->hits.expected) / HITS_OVER;
     reuse->noted++;
     if (reuse->noted % JUDGE_EVERY == 0) {
         judge(reuse);
     }
-    return 1ull << reuse->shift;
+    return read;
 }
 
 struct reuse_hits reuse_hits(const struct reuse *reuse)
@@ -265,7 +285,7 @@ bool reuse_is_favourite(struct reuse *reuse, uint64_t key)
     struct refused *refused = find_refused(reuse, key);
     uint64_t distance = reuse->now - refused->time;
 
-    if (refused->key != key || distance > reuse->cached / 8) {
+    if (refused->key != key || distance > reuse->cached / FAVOURITE_PART) {
         *refused = (struct refused){.key = key, .time = reuse->now};
     } else if (distance > reuse->cached / 64) {
         refused->again += AGAIN;
@@ -281,6 +301,12 @@ uint64_t reuse_now(const struct reuse *reuse)
     return reuse->now;
 }
 
+bool reuse_is_keeping(const struct reuse *reuse)
+{
+    return reuse->keeping == REUSE_KEEP_ALWAYS ||
+           (reuse->keeping == REUSE_KEEP_IF_BETTER && reuse->keep_distance > 0);
+}
+
 bool reuse_is_same_read(const struct reuse *reuse, uint64_t read)
 {
     return reuse->now - read <= reuse->cached / 64;
@@ -291,6 +317,5 @@ bool reuse_keeps(const struct reuse *reuse, uint64_t read)
     if (reuse->keeping == REUSE_KEEP_ALWAYS) {
         return reuse->again_distance == 0 || reuse->now - read <= reuse->again_distance;
     }
-    return reuse->keeping == REUSE_KEEP_IF_BETTER && reuse->keep_distance > 0 &&
-           reuse->now - read <= reuse->keep_distance;
+    return reuse_is_keeping(reuse) && reuse->now - read <= reuse->keep_distance;
 }

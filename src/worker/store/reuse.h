@@ -29,9 +29,14 @@ void reuse_set_keeping(struct reuse *reuse, enum reuse_keeping keeping); /* at f
 /* So many more, or fewer, are cached now. */
 void reuse_count_cached(struct reuse *reuse, int64_t change);
 uint64_t reuse_cached(const struct reuse *reuse);
-/* @key was read; @hit: it was cached. For how many reads does this one stand? 0: it is not in the sample, or goes
- * on with the one before. */
-uint64_t reuse_note(struct reuse *reuse, uint64_t key, bool hit);
+struct reuse_read {
+    uint64_t
+        reads; /* that it stands for; 0: it is not in the sample, or goes on with the one before */
+    double
+        chance; /* that it was a hit, by when it was read before: with keeping, or else as by LRU */
+};
+/* @key was read; @hit: it was cached. */
+struct reuse_read reuse_note(struct reuse *reuse, uint64_t key, bool hit);
 /* The part of the last thousands of reads that were hits, and that should have been: 0 to 1. */
 struct reuse_hits {
     double found, expected;
@@ -43,6 +48,7 @@ struct reuse_hits reuse_hits(const struct reuse *reuse);
 bool reuse_is_favourite(struct reuse *reuse, uint64_t key);
 
 uint64_t reuse_now(const struct reuse *reuse);
+bool reuse_is_keeping(const struct reuse *reuse);
 /* Would a read now only go on with that of the same thing at the time @read? */
 bool reuse_is_same_read(const struct reuse *reuse, uint64_t read);
 /* Is what was last read at the time @read to be kept? */

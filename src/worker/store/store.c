@@ -513,6 +513,7 @@ enum alx_code store_set_datasets(struct store *store, const struct dataset_place
 
     store_lock(store);
     ok = datasets_set(store->datasets, places, count) && set_parts(store);
+    datasets_show_policies(store->datasets, &store->parts);
     store_unlock(store);
     return ok ? ALX_OK : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "cached paths: out of memory");
 }

@@ -500,7 +500,8 @@ struct reuse_hits store_hits(struct store *store);
  * nowhere: what no UFS has is always cached. */
 void store_count_read(struct store *store, int64_t mount_id, const char *ufs_path, bool hit);
 /* The paths below which reads are counted apart, and those with a percent or a policy, as datasets_set().
- * What is cached already belongs to its part from the next read on. */
+ * What is cached already belongs to its part from the next read on. To be called with each heartbeat: it also renews
+ * the metrics of which policy is in force. */
 ALX_MUST_USE enum alx_code store_set_datasets(struct store *store,
                                               const struct dataset_place *places, size_t count,
                                               struct alx_error *err);

@@ -90,9 +90,12 @@ void file_set_dataset_locked(struct cache_file *file, const struct file_facts *f
 void file_note_read_locked(struct cache_file *file, uint32_t page, bool cached)
 {
     uint64_t key = id_block(id_container(file->file_id), page / file->extent_pages);
-    uint64_t reads = cache_parts_note_read(&file->store->parts, file->part, key, cached);
+    struct reuse_read read = cache_parts_note_read(&file->store->parts, file->part, key, cached);
 
-    metric_add(cached ? store_metrics()->hits : store_metrics()->misses, (int64_t)reads);
+    metric_add(cached ? store_metrics()->hits : store_metrics()->misses, (int64_t)read.reads);
+    if (read.reads > 0) {
+        datasets_expect(file->store->datasets, file->dataset, read.chance);
+    }
 }
 
 /* Will a file that becomes @added be cached? */

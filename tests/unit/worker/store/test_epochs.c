@@ -126,6 +126,8 @@ static void epochs_get_little_of_lru(void **state)
     (void)state;
     (void)read_epoch(cache, 0, DATASET);
     assert_near(read_epoch(cache, 0, DATASET), 15.3, 1);
+    /* Of the end of the epoch, where lru finds least. */
+    assert_near(100 * reuse_hits(cache->reuse).expected, 100 * reuse_hits(cache->reuse).found, 2);
     cache_free(cache);
 }
 

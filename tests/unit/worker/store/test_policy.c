@@ -170,7 +170,7 @@ static void what_goes_to_another_tier_stays_as_old_as_it_is(void **state)
     below = policy_new(&options);
     assert_non_null(below);
     policy_insert(fixture.policy, &fixture.nodes[0]);
-    assert_int_equal(reuse_note(fixture.reuse, 7, false), 1); /* time passes */
+    assert_int_equal(reuse_note(fixture.reuse, 7, false).reads, 1); /* time passes */
     policy_hand_over(fixture.policy, below, &fixture.nodes[0]);
     assert_int_equal(policy_count(fixture.policy), 0);
     assert_ptr_equal(policy_coldest(below), &fixture.nodes[0]);
@@ -337,6 +337,7 @@ static void the_property_takes_the_name_of_each_policy(void **state)
     (void)state;
     for (unsigned i = 0; i < POLICY_KINDS; i++) {
         assert_string_equal(names[i], policy_kind_name(i));
+        assert_string_equal(names[i], policy_state_names(policy_state_of(i, true)).set);
     }
     assert_null(names[POLICY_KINDS]);
     assert_true(policy_kind_find("S3FIFO", &kind));

@@ -1089,6 +1089,49 @@ static void no_policy_evicts_what_is_pinned_unsaved_or_used(void **state)
     end(&fixture);
 }
 
+static int64_t figure_of(const char *name)
+{
+    return metric_value(metric_counter_of(name, "PATH", "/expected", ""));
+}
+
+/* Over eight epochs, each of twice of what is cached. */
+static void hits_are_expected_for_each_dataset(void **state)
+{
+    static const struct dataset_place place = {"/expected", 1, "/ufs", "", 0, "", POLICY_AUTO};
+    struct metric *policy = metric_gauge_of("Worker.CachePolicyPerPath", "PATH", "/expected", "");
+    struct fixture fixture;
+    int64_t hits;
+
+    (void)state;
+    begin(&fixture, "8MB");
+    assert_ok(store_set_datasets(fixture.store, &place, 1, TEST_ERR));
+    assert_int_equal(metric_value(policy), POLICY_STATE_AUTO_LRU);
+    for (uint64_t i = 0; i < 8 * FILES; i++) {
+        struct file_facts facts = facts_of(1 + i % FILES, SMALL_BYTES);
+        struct cache_file *file = NULL;
+        bool there;
+
+        facts.mount_id = 1;
+        facts.ufs_path = "/ufs/f";
+        assert_ok(store_obtain(fixture.store, &facts, &file, TEST_ERR));
+        there = store_ready_bytes(file, 0, 1) > 0;
+        store_count_read(fixture.store, 1, facts.ufs_path, there);
+        if (!there && !fill(file, 0, 1)) {
+            store_run_once(fixture.store);
+        }
+        store_put(file);
+    }
+    hits = figure_of("Worker.CacheHitsPerPath");
+    assert_in_range(hits, 2 * FILES, 4 * FILES);
+    assert_in_range(figure_of("Worker.CacheHitsExpectedPerPath"), hits - FILES / 2,
+                    hits + FILES / 2);
+    assert_ok(store_set_datasets(fixture.store, &place, 1, TEST_ERR));
+    assert_int_equal(metric_value(policy), POLICY_STATE_AUTO_EPOCH);
+    assert_ok(store_set_datasets(fixture.store, &place, 0, TEST_ERR));
+    assert_int_equal(metric_value(policy), POLICY_STATE_NONE);
+    end(&fixture);
+}
+
 static struct part_rule rule_of(const struct datasets *datasets, const char *ufs_path)
 {
     return datasets_rule(datasets, datasets_part(datasets, datasets_find(datasets, 1, ufs_path)));
@@ -3424,6 +3467,7 @@ int main(void)
         cmocka_unit_test(what_is_opened_and_not_there_is_no_hit),
         cmocka_unit_test(reads_are_counted_for_the_longest_path),
         cmocka_unit_test(half_a_dataset_in_the_cache_gives_half_of_the_hits),
+        cmocka_unit_test(hits_are_expected_for_each_dataset),
         cmocka_unit_test(no_policy_evicts_what_is_pinned_unsaved_or_used),
         cmocka_unit_test(a_file_has_the_innermost_policy_and_the_innermost_percent),
         cmocka_unit_test(little_of_a_small_cache_is_kept_free),
