@@ -82,7 +82,8 @@ void file_set_part_locked(struct cache_file *file)
 void file_set_dataset_locked(struct cache_file *file, const struct file_facts *facts)
 {
     if (facts->ufs_path != NULL) {
-        file->dataset = datasets_find(file->store->datasets, facts->mount_id, facts->ufs_path);
+        file->dataset =
+            (uint16_t)datasets_find(file->store->datasets, facts->mount_id, facts->ufs_path);
         file_set_part_locked(file);
     }
 }

@@ -276,7 +276,7 @@ void file_free(struct cache_file *file)
         (void)close(file->map_fd);
     }
     if (file->map != NULL) {
-        (void)munmap(file->map, file->map_bytes);
+        (void)munmap(file->map, record_bitmap_bytes(file->page_count));
     }
     if (file->crcs != &file->one_crc) {
         free(file->crcs);

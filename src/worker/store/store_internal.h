@@ -25,6 +25,7 @@ struct extent {
     struct cache_file *file;
 };
 
+/* A worker has millions of them: small members stand together, so that nothing is padded. */
 struct cache_file {
     struct store *store;
     uint64_t file_id;
@@ -37,8 +38,9 @@ struct cache_file {
     uint32_t page_bytes, page_count, pages_present, pages_verified;
     uint32_t refs; /* uses + leases + the table's + the reaper's; freed at 0 */
     uint32_t uses, leases;
-    unsigned dataset; /* as datasets_find() */
-    uint8_t part;     /* of the cache, that it belongs to */
+    uint8_t one_bits[2]; /* what @present and @verified point to, in a file of one page */
+    uint16_t dataset;    /* as datasets_find() */
+    uint8_t part;        /* of the cache, that it belongs to */
     bool length_exact;
     bool detached;  /* in no table; its name is gone or going */
     bool unpunched; /* somebody may read it without a lease: from an earlier life, or so far */
@@ -61,21 +63,19 @@ struct cache_file {
     /* Its room is not that of its pages, since it has holes, or its bytes are also those of another
      * file: so it goes only as a whole. */
     bool undivided;
+    bool continued; /* by a newer one, now or before: nobody else may write behind its end */
+    bool surplus;   /* what lies on the disk may be longer than the file: see file_cut() */
+    bool stamped;   /* mtime_ns is of the file on the disk as its pages were checked or written */
     /* store_append.c: the files that this one continues, and that continues this one. They have the
      * same bytes on the disk, and the newest has the room for them. */
     struct cache_file *older, *newer;
     uint64_t older_bytes; /* the room that came from the older one */
-    bool continued;       /* it is being, or was: nobody else may write behind its end */
-    bool surplus;         /* what lies on the disk may be longer than the file: see file_cut() */
-    bool stamped; /* mtime_ns is of the file on the disk as its pages were checked or written */
     int64_t mtime_ns;
     int fd_read, fd_write, map_fd;
-    uint8_t *map; /* mapped presence map, then verified points to it */
-    size_t map_bytes;
+    uint32_t one_crc;            /* what @crcs points to, in a file of one page */
+    uint8_t *map;                /* mapped presence map, then verified points to it */
     uint8_t *present, *verified; /* bitmaps */
     uint32_t *crcs;
-    uint32_t one_crc;
-    uint8_t one_bits[2];
     uint32_t extent_pages, extent_count;
     struct extent *extents; /* of a large file, else &one_extent */
     struct extent one_extent;

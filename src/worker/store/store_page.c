@@ -527,7 +527,6 @@ enum alx_code store_lease_map(struct cache_file *file, int *out_fd, struct alx_e
         memcpy(map, file->verified, bytes);
         file->verified = map;
         file->map = map;
-        file->map_bytes = bytes;
         file->map_fd = read_fd;
         map = NULL;
     } else {
