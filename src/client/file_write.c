@@ -182,16 +182,17 @@ enum alx_code alx_file_create(struct alx_fs *fs, const char *path,
     struct alx_create_options with_ttl = *wanted, *options = &with_ttl;
     char normal[PATH_BUFFER_BYTES];
     struct alx_file *file;
-    Alluxio__Grpc__File__WritePType type = fs_write_type(fs, options->write_type);
-    enum alx_code code;
+    Alluxio__Grpc__File__WritePType type;
+    enum alx_code code = file_new(fs, path, normal, &file, err); /* loads the cluster's defaults */
 
-    if (type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__NONE) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "%s=NONE: what is written would be kept nowhere",
-                        CONF_ALLUXIO_USER_FILE_WRITETYPE_DEFAULT);
-    }
-    code = file_new(fs, path, normal, &file, err);
     if (code != ALX_OK) {
         return code;
+    }
+    type = fs_write_type(fs, options->write_type);
+    if (type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__NONE) {
+        file_free(file);
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "%s=NONE: what is written would be kept nowhere",
+                        CONF_ALLUXIO_USER_FILE_WRITETYPE_DEFAULT);
     }
     take_default_ttl(fs, options);
     file->times = (struct writer_times){ALX_TIME_LEAVE, ALX_TIME_LEAVE};

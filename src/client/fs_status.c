@@ -122,6 +122,13 @@ static enum alx_code get_status(struct alx_fs *fs, const char *path, int64_t syn
             return code;
         }
     }
+    if (!connected) { /* the options come from the merged configuration */
+        struct budget budget;
+
+        if (fs_begin(fs, &budget, err) != ALX_OK) {
+            return err->code;
+        }
+    }
     fs_common_options(fs, sync_interval_ms, NULL, &common);
     fill_reader(fs, &reader, &common);
     options.commonoptions = &common;

@@ -60,7 +60,7 @@ enum alx_code alx_job_load(struct alx_fs *fs, const char *path,
     return code;
 }
 
-/* @options: all but the target. */
+/* @options: all but the target, and whether it is persisted. */
 static enum alx_code submit_copy(struct alx_fs *fs, const char *source, const char *target,
                                  const Alluxd__Jobs__Copy *options, int64_t *out_id,
                                  struct alx_error *err)
@@ -71,20 +71,27 @@ static enum alx_code submit_copy(struct alx_fs *fs, const char *source, const ch
     char from[PATH_BUFFER_BYTES], to[PATH_BUFFER_BYTES];
     struct arena *arena = NULL;
     ProtobufCMessage *reply;
+    struct budget budget;
     enum alx_code code = uri_path(fs->conf, source, from, err);
 
     if (code == ALX_OK) {
         code = uri_path(fs->conf, target, to, err);
     }
+    if (code == ALX_OK) {
+        code = fs_begin(fs, &budget, err); /* the write type may be the cluster's */
+    }
+    if (code != ALX_OK) {
+        return code;
+    }
+    copy.persist = copy.move || fs_write_type(fs, ALX_WRITE_DEFAULT) !=
+                                    ALLUXIO__GRPC__FILE__WRITE_PTYPE__MUST_CACHE;
     copy.target = to;
     plan.path = from;
     plan.kind_case = ALLUXD__JOBS__PLAN__KIND_COPY;
     plan.copy = &copy;
     request.plan = &plan;
-    if (code == ALX_OK) {
-        code = fs_call(fs, SERVICE "Submit", &request.base,
-                       &alluxd__jobs__submit_response__descriptor, &arena, &reply, err);
-    }
+    code = fs_call(fs, SERVICE "Submit", &request.base, &alluxd__jobs__submit_response__descriptor,
+                   &arena, &reply, err);
     if (code == ALX_OK) {
         *out_id = ((Alluxd__Jobs__SubmitResponse *)reply)->id;
         arena_free(arena);
@@ -98,8 +105,6 @@ enum alx_code alx_job_copy(struct alx_fs *fs, const char *source, const char *ta
     Alluxd__Jobs__Copy copy = ALLUXD__JOBS__COPY__INIT;
 
     copy.overwrite = overwrite;
-    copy.persist =
-        strcmp(conf_string(fs->conf, CONF_ALLUXIO_USER_FILE_WRITETYPE_DEFAULT), "MUST_CACHE") != 0;
     return submit_copy(fs, source, target, &copy, out_id, err);
 }
 
@@ -108,7 +113,7 @@ enum alx_code alx_job_move(struct alx_fs *fs, const char *source, const char *ta
 {
     Alluxd__Jobs__Copy copy = ALLUXD__JOBS__COPY__INIT;
 
-    copy.has_move = copy.move = copy.persist = true;
+    copy.has_move = copy.move = true;
     return submit_copy(fs, source, target, &copy, out_id, err);
 }
 

@@ -319,6 +319,10 @@ def test_properties_change_while_all_runs_and_stay_so(make_node):
                        in (node.directory / log).read_text(), f"{log} tells of it")
         (mount.point / "after").write_text("x")
         assert stays_here("after")
+        # Also where it is the first thing that a program does.
+        node.alluxio("fs", "touch", "/first")
+        node.alluxio("fs", "distributedCp", "/after", "/copied")
+        assert stays_here("first") and stays_here("copied")
         change_everything_under_load(node, mount.point, update)
     code, said = update("alluxio.user.file.writetype.default=NO", "alluxio.user.file.wrong=1")
     assert code == 255
