@@ -5,6 +5,7 @@
 
 #include "alluxd/admin.h"
 #include "cli/cli.h"
+#include "client/path_defaults.h"
 #include "common/base/path.h"
 
 #define PROPERTIES_MAX 128u
@@ -169,9 +170,15 @@ static int run_add(struct cli *cli, int argc, char **argv)
     if (!cli_check_arguments(cli, argc - optind, 1, 1) || cli_fs(cli) == NULL) {
         return CLI_FAILED;
     }
-    return alx_admin_set_path_properties(cli->fs, argv[optind], properties, count, &err) == ALX_OK
-               ? 0
-               : cli_fail(&err);
+    if (alx_admin_set_path_properties(cli->fs, argv[optind], properties, count, &err) != ALX_OK) {
+        return cli_fail(&err);
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (!path_defaults_have_effect(properties[i].key)) {
+            printf("Only Alluxio's Java clients may heed %s for a path\n", properties[i].key);
+        }
+    }
+    return 0;
 }
 
 static int remove_below(struct cli *cli, const char *path, const char *const *keys, size_t count)

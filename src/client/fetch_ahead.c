@@ -46,7 +46,8 @@ bool alx_fs_can_fetch_ahead(struct alx_fs *fs)
 
 /* The first of some files, for one request to the worker: they are of one store. */
 struct some {
-    size_t count; /* 0: the path of the first is too long, and its reader will hear of that */
+    size_t
+        count; /* 0: the first is not to be cached, or its path is too long: left to its reader */
     size_t text_bytes;
     char text[LEASE_PACKET_MAX_BYTES - sizeof(struct lease_request)];
     struct budget budget;
@@ -60,6 +61,7 @@ static void take_some(struct alx_fs *fs, struct alx_status *const *files, size_t
         const struct alx_status *file = files[some->count];
 
         if (file->mount_id != files[0]->mount_id ||
+            fs_read_type(fs, file->path, ALX_READ_DEFAULT) == ALX_READ_NO_CACHE ||
             !lease_put_file(some->text, sizeof(some->text), &some->text_bytes,
                             &(struct lease_ahead_file){
                                 .file_id = (uint64_t)file->file_id,

@@ -43,19 +43,6 @@ void file_free(struct alx_file *file)
 
 /* --- Reading --- */
 
-static enum alx_read_type resolve_read_type(const struct alx_fs *fs, enum alx_read_type type)
-{
-    const char *text = conf_string(fs->conf, CONF_ALLUXIO_USER_FILE_READTYPE_DEFAULT);
-
-    if (type != ALX_READ_DEFAULT || text == NULL) {
-        return type == ALX_READ_DEFAULT ? ALX_READ_CACHE : type;
-    }
-    if (strcmp(text, "NO_CACHE") == 0) {
-        return ALX_READ_NO_CACHE;
-    }
-    return strcmp(text, "CACHE_PROMOTE") == 0 ? ALX_READ_CACHE_PROMOTE : ALX_READ_CACHE;
-}
-
 static enum alx_code check_readable(const struct alx_status *status, struct alx_error *err)
 {
     if (status->folder) {
@@ -250,7 +237,7 @@ enum alx_code alx_file_open(struct alx_fs *fs, const char *path, const struct al
     if (code != ALX_OK) {
         return code;
     }
-    file->read_type = resolve_read_type(fs, same ? ALX_READ_DEFAULT : read_type);
+    file->read_type = fs_read_type(fs, normal, same ? ALX_READ_DEFAULT : read_type);
     if (same) {
         alx_file_pin(file);
     }
@@ -447,7 +434,7 @@ enum alx_code alx_file_open_so_far(struct alx_fs *fs, const char *path,
     if (code != ALX_OK) {
         return code;
     }
-    file->read_type = resolve_read_type(fs, ALX_READ_DEFAULT);
+    file->read_type = fs_read_type(fs, normal, ALX_READ_DEFAULT);
     file->unfinished = true;
     if (status != NULL) {
         file->status = alx_status_ref(status);

@@ -38,7 +38,7 @@ static enum alx_code create_file(struct alx_fs *fs, char *path,
     if (code != ALX_OK) {
         return code;
     }
-    fs_create_options(fs, options, type, &operation, &wire);
+    fs_create_options(fs, path, options, type, &operation, &wire);
     creation.path = rewriting.path = path;
     creation.options = rewriting.options = &wire.options;
     rewriting.has_existing_id = options->existing_id != 0;
@@ -161,15 +161,18 @@ static void undo(struct alx_file *file)
 }
 
 /* A file that is rewritten keeps its own. */
-static void take_default_ttl(const struct alx_fs *fs, struct alx_create_options *options)
+static void take_default_ttl(const struct alx_fs *fs, const char *path,
+                             struct alx_create_options *options)
 {
     static const char *const actions[] = {"DELETE", "FREE", "DELETE_ALLUXIO"};
-    const char *action = conf_string(fs->conf, CONF_ALLUXIO_USER_FILE_CREATE_TTL_ACTION);
+    const char *action =
+        path_defaults_word(fs->path_defaults, path, CONF_ALLUXIO_USER_FILE_CREATE_TTL_ACTION);
 
     if (options->ttl_ms != 0 || options->rewrite) {
         return;
     }
-    options->ttl_ms = conf_ms(fs->conf, CONF_ALLUXIO_USER_FILE_CREATE_TTL);
+    options->ttl_ms =
+        path_defaults_number(fs->path_defaults, path, CONF_ALLUXIO_USER_FILE_CREATE_TTL);
     for (int32_t i = 0; action != NULL && i < 3; i++) {
         options->ttl_action = strcmp(action, actions[i]) == 0 ? i : options->ttl_action;
     }
@@ -188,13 +191,13 @@ enum alx_code alx_file_create(struct alx_fs *fs, const char *path,
     if (code != ALX_OK) {
         return code;
     }
-    type = fs_write_type(fs, options->write_type);
+    type = fs_write_type(fs, normal, options->write_type);
     if (type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__NONE) {
         file_free(file);
         return alx_fail(err, ALX_INVALID_ARGUMENT, "%s=NONE: what is written would be kept nowhere",
                         CONF_ALLUXIO_USER_FILE_WRITETYPE_DEFAULT);
     }
-    take_default_ttl(fs, options);
+    take_default_ttl(fs, normal, options);
     file->times = (struct writer_times){ALX_TIME_LEAVE, ALX_TIME_LEAVE};
     if (fs->leases != NULL && lease_client_available(fs->leases)) {
         file->made = delegations_make(fs->delegations, normal, options, type, &file->status);

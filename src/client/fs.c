@@ -67,7 +67,10 @@ enum alx_code alx_fs_open(struct alx_conf *conf, struct alx_fs **out_fs, struct 
     atomic_init(&fs->interrupted, NULL);
     random_fill(&fs->client_id, sizeof(fs->client_id));
     random_fill(&fs->operations, sizeof(fs->operations));
-    code = connect_masters(fs, err);
+    fs->path_defaults = path_defaults_new(fs->conf);
+    code = fs->path_defaults == NULL
+               ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "path defaults: out of memory")
+               : connect_masters(fs, err);
     if (code != ALX_OK) {
         alx_fs_close(fs);
         return code;
@@ -85,6 +88,7 @@ void alx_fs_close(struct alx_fs *fs)
         lease_client_free(fs->leases);
         disconnect(fs);
         meta_cache_free(fs->cache);
+        path_defaults_free(fs->path_defaults);
         (void)pthread_mutex_destroy(&fs->connect_lock);
         free(fs);
     }
@@ -171,7 +175,7 @@ static bool merge_defaults(struct conf *conf,
     return anew;
 }
 
-static enum alx_code load_defaults(struct alx_fs *fs, const struct budget *budget,
+static enum alx_code load_defaults(struct alx_fs *fs, const struct budget *budget, bool only_paths,
                                    struct alx_error *err)
 {
     Alluxio__Grpc__Meta__GetConfigurationPOptions message =
@@ -186,12 +190,15 @@ static enum alx_code load_defaults(struct alx_fs *fs, const struct budget *budge
     }
     message.has_rawvalue = true;
     message.rawvalue = true;
+    message.has_ignoreclusterconf = message.ignoreclusterconf = only_paths;
     code = master_call_open(fs->master, budget, GET_CONFIGURATION_PATH, &message.base,
                             &alluxio__grpc__meta__get_configuration_presponse__descriptor, arena,
                             &reply, err);
     if (code == ALX_OK) {
-        anew =
-            merge_defaults(fs->conf, (const Alluxio__Grpc__Meta__GetConfigurationPResponse *)reply);
+        const Alluxio__Grpc__Meta__GetConfigurationPResponse *answer = (const void *)reply;
+
+        code = path_defaults_take(fs->path_defaults, answer, err);
+        anew = code == ALX_OK && !only_paths && merge_defaults(fs->conf, answer);
     }
     arena_free(arena);
     if (code != ALX_OK) {
@@ -202,6 +209,14 @@ static enum alx_code load_defaults(struct alx_fs *fs, const struct budget *budge
         code = connect_masters(fs, err);
     }
     return code;
+}
+
+enum alx_code fs_load_path_defaults(struct alx_fs *fs, const struct budget *budget,
+                                    struct alx_error *err)
+{
+    return conf_bool(fs->conf, CONF_ALLUXIO_USER_CONF_CLUSTER_DEFAULT_ENABLED)
+               ? load_defaults(fs, budget, true, err)
+               : ALX_OK;
 }
 
 /* What depends on the merged configuration. */
@@ -248,7 +263,7 @@ static enum alx_code connect_once(struct alx_fs *fs, const struct budget *budget
             code = connect_masters(fs, err);
         }
         if (code == ALX_OK && conf_bool(fs->conf, CONF_ALLUXIO_USER_CONF_CLUSTER_DEFAULT_ENABLED)) {
-            code = load_defaults(fs, budget, err);
+            code = load_defaults(fs, budget, false, err);
         }
         if (code == ALX_OK) {
             code = start_rest(fs, err);
@@ -433,11 +448,12 @@ uint32_t fs_default_mode(const struct alx_fs *fs, int32_t mode, uint32_t all)
     return all & ~(uint32_t)strtoul(umask_text == NULL ? "022" : umask_text, NULL, 8);
 }
 
-void fs_create_options(const struct alx_fs *fs, const struct alx_create_options *options,
+void fs_create_options(const struct alx_fs *fs, const char *path,
+                       const struct alx_create_options *options,
                        Alluxio__Grpc__File__WritePType type,
                        Alluxio__Grpc__File__FsOpPId *operation, struct create_wire *out)
 {
-    const struct conf *conf = fs->conf;
+    struct path_defaults *defaults = fs->path_defaults;
     Alluxio__Grpc__File__CreateFilePOptions wire = ALLUXIO__GRPC__FILE__CREATE_FILE_POPTIONS__INIT;
 
     fs_common_options(fs, ALX_SYNC_DEFAULT, operation, &out->common);
@@ -448,9 +464,10 @@ void fs_create_options(const struct alx_fs *fs, const struct alx_create_options 
     out->mode = fs_mode(fs_default_mode(fs, options->mode, 0666));
     wire.commonoptions = &out->common;
     wire.has_blocksizebytes = true;
-    wire.blocksizebytes = options->block_size_bytes != 0
-                              ? (int64_t)options->block_size_bytes
-                              : conf_bytes(conf, CONF_ALLUXIO_USER_BLOCK_SIZE_BYTES_DEFAULT);
+    wire.blocksizebytes =
+        options->block_size_bytes != 0
+            ? (int64_t)options->block_size_bytes
+            : path_defaults_number(defaults, path, CONF_ALLUXIO_USER_BLOCK_SIZE_BYTES_DEFAULT);
     wire.has_recursive = true;
     wire.recursive = options->recursive;
     wire.mode = &out->mode;
@@ -461,19 +478,25 @@ void fs_create_options(const struct alx_fs *fs, const struct alx_create_options 
     wire.has_overwrite = true;
     wire.overwrite = options->overwrite;
     wire.has_replicationmin = true;
-    wire.replicationmin = (int32_t)conf_int(conf, CONF_ALLUXIO_USER_FILE_REPLICATION_MIN);
+    wire.replicationmin =
+        (int32_t)path_defaults_number(defaults, path, CONF_ALLUXIO_USER_FILE_REPLICATION_MIN);
     wire.has_replicationmax = true;
-    wire.replicationmax = (int32_t)conf_int(conf, CONF_ALLUXIO_USER_FILE_REPLICATION_MAX);
+    wire.replicationmax =
+        (int32_t)path_defaults_number(defaults, path, CONF_ALLUXIO_USER_FILE_REPLICATION_MAX);
     wire.has_replicationdurable = true;
-    wire.replicationdurable = (int32_t)conf_int(conf, CONF_ALLUXIO_USER_FILE_REPLICATION_DURABLE);
+    wire.replicationdurable =
+        (int32_t)path_defaults_number(defaults, path, CONF_ALLUXIO_USER_FILE_REPLICATION_DURABLE);
     wire.has_writetier = true;
-    wire.writetier = (int32_t)conf_int(conf, CONF_ALLUXIO_USER_FILE_WRITE_TIER_DEFAULT);
+    wire.writetier =
+        (int32_t)path_defaults_number(defaults, path, CONF_ALLUXIO_USER_FILE_WRITE_TIER_DEFAULT);
     wire.has_persistencewaittime = true;
-    wire.persistencewaittime = conf_ms(conf, CONF_ALLUXIO_USER_FILE_PERSISTENCE_INITIAL_WAIT_TIME);
+    wire.persistencewaittime =
+        path_defaults_number(defaults, path, CONF_ALLUXIO_USER_FILE_PERSISTENCE_INITIAL_WAIT_TIME);
     out->options = wire;
 }
 
-Alluxio__Grpc__File__WritePType fs_write_type(const struct alx_fs *fs, enum alx_write_type type)
+Alluxio__Grpc__File__WritePType fs_write_type(const struct alx_fs *fs, const char *path,
+                                              enum alx_write_type type)
 {
     static const struct {
         const char *name;
@@ -486,7 +509,8 @@ Alluxio__Grpc__File__WritePType fs_write_type(const struct alx_fs *fs, enum alx_
         {"ASYNC_THROUGH", ALLUXIO__GRPC__FILE__WRITE_PTYPE__ASYNC_THROUGH},
         {"NONE", ALLUXIO__GRPC__FILE__WRITE_PTYPE__NONE},
     };
-    const char *text = conf_string(fs->conf, CONF_ALLUXIO_USER_FILE_WRITETYPE_DEFAULT);
+    const char *text =
+        path_defaults_word(fs->path_defaults, path, CONF_ALLUXIO_USER_FILE_WRITETYPE_DEFAULT);
 
     if (type != ALX_WRITE_DEFAULT) {
         return names[(int)type - 1].type; /* in the order of enum alx_write_type */
@@ -497,6 +521,20 @@ Alluxio__Grpc__File__WritePType fs_write_type(const struct alx_fs *fs, enum alx_
         }
     }
     return ALLUXIO__GRPC__FILE__WRITE_PTYPE__ASYNC_THROUGH;
+}
+
+enum alx_read_type fs_read_type(const struct alx_fs *fs, const char *path, enum alx_read_type type)
+{
+    const char *text =
+        path_defaults_word(fs->path_defaults, path, CONF_ALLUXIO_USER_FILE_READTYPE_DEFAULT);
+
+    if (type != ALX_READ_DEFAULT || text == NULL) {
+        return type == ALX_READ_DEFAULT ? ALX_READ_CACHE : type;
+    }
+    if (strcmp(text, "NO_CACHE") == 0) {
+        return ALX_READ_NO_CACHE;
+    }
+    return strcmp(text, "CACHE_PROMOTE") == 0 ? ALX_READ_CACHE_PROMOTE : ALX_READ_CACHE;
 }
 
 void fs_changed(struct alx_fs *fs, const char *path, bool subtree)

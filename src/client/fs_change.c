@@ -21,7 +21,7 @@ struct mkdir_wire {
 };
 
 /* Filled in place: the options point at the others, and at @operation. */
-static void fill_mkdir(struct alx_fs *fs, const struct alx_mkdir_options *options,
+static void fill_mkdir(struct alx_fs *fs, const char *path, const struct alx_mkdir_options *options,
                        Alluxio__Grpc__File__FsOpPId *operation, struct mkdir_wire *out)
 {
     out->options = (Alluxio__Grpc__File__CreateDirectoryPOptions)
@@ -34,7 +34,7 @@ static void fill_mkdir(struct alx_fs *fs, const struct alx_mkdir_options *option
     out->options.allowexists = options->allow_exists;
     out->options.mode = &out->mode;
     out->options.has_writetype = true;
-    out->options.writetype = fs_write_type(fs, options->write_type);
+    out->options.writetype = fs_write_type(fs, path, options->write_type);
     out->options.commonoptions = &out->common;
     out->options.owner = (char *)(uintptr_t)options->owner;
     out->options.group = (char *)(uintptr_t)options->group;
@@ -67,7 +67,7 @@ enum alx_code alx_fs_mkdir(struct alx_fs *fs, const char *path,
     if (code != ALX_OK) {
         return code;
     }
-    fill_mkdir(fs, options, &operation, &wire);
+    fill_mkdir(fs, normal, options, &operation, &wire);
     request.path = normal;
     request.options = &wire.options;
     directory = delegations_begin_add(fs->delegations, normal);
@@ -118,7 +118,7 @@ enum alx_code alx_fs_make_directory(struct alx_fs *fs, const char *path,
     if (code != ALX_OK) {
         return code;
     }
-    fill_mkdir(fs, options, &operation, &wire);
+    fill_mkdir(fs, normal, options, &operation, &wire);
     request.path = normal;
     request.options = &wire.options;
     request.delegation = delegations_wish(fs->delegations, normal, true, &wish);
@@ -157,7 +157,7 @@ enum alx_code alx_fs_make_link(struct alx_fs *fs, const char *target, const char
     request.path = normal;
     request.target = (char *)(uintptr_t)target;
     request.has_write_type = true;
-    request.write_type = fs_write_type(fs, options->write_type);
+    request.write_type = fs_write_type(fs, normal, options->write_type);
     request.owner = (char *)(uintptr_t)options->owner;
     request.group = (char *)(uintptr_t)options->group;
     request.operation_id = &operation;

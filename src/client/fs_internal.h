@@ -10,6 +10,7 @@
 #include "client/lease_client.h"
 #include "common/rpc/client/master_link.h"
 #include "client/meta_cache.h"
+#include "client/path_defaults.h"
 #include "client/presence.h"
 #include "client/traffic.h"
 #include "client/uri.h"
@@ -21,6 +22,7 @@
 
 struct alx_fs {
     struct conf *conf;
+    struct path_defaults *path_defaults;
     _Atomic(alx_interrupted_fn) interrupted;
     _Atomic int links; /* enum alx_links */
     pthread_mutex_t connect_lock;
@@ -41,6 +43,9 @@ struct alx_fs {
 /* Start the budget of a metadata operation and, the first time, load the cluster's defaults. */
 ALX_MUST_USE enum alx_code fs_begin(struct alx_fs *fs, struct budget *budget,
                                     struct alx_error *err);
+/* Ask the leader again what holds for paths, unless this client takes no defaults from the cluster. */
+ALX_MUST_USE enum alx_code fs_load_path_defaults(struct alx_fs *fs, const struct budget *budget,
+                                                 struct alx_error *err);
 /* The configuration says how long a master may take before its answer is logged. */
 void fs_log_slower(const struct alx_fs *fs);
 /* False: by the location policy others than this host's worker may be the ones to read a store for this client. */
@@ -84,10 +89,13 @@ struct create_wire {
     Alluxio__Grpc__File__FileSystemMasterCommonPOptions common;
     Alluxio__Grpc__PMode mode;
 };
-void fs_create_options(const struct alx_fs *fs, const struct alx_create_options *options,
+void fs_create_options(const struct alx_fs *fs, const char *path,
+                       const struct alx_create_options *options,
                        Alluxio__Grpc__File__WritePType type,
                        Alluxio__Grpc__File__FsOpPId *operation, struct create_wire *out);
-Alluxio__Grpc__File__WritePType fs_write_type(const struct alx_fs *fs, enum alx_write_type type);
+Alluxio__Grpc__File__WritePType fs_write_type(const struct alx_fs *fs, const char *path,
+                                              enum alx_write_type type);
+enum alx_read_type fs_read_type(const struct alx_fs *fs, const char *path, enum alx_read_type type);
 
 /* This client changed the path: the metadata cache forgets it. */
 void fs_changed(struct alx_fs *fs, const char *path, bool subtree);

@@ -83,7 +83,7 @@ static enum alx_code submit_copy(struct alx_fs *fs, const char *source, const ch
     if (code != ALX_OK) {
         return code;
     }
-    copy.persist = copy.move || fs_write_type(fs, ALX_WRITE_DEFAULT) !=
+    copy.persist = copy.move || fs_write_type(fs, to, ALX_WRITE_DEFAULT) !=
                                     ALLUXIO__GRPC__FILE__WRITE_PTYPE__MUST_CACHE;
     copy.target = to;
     plan.path = from;

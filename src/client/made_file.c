@@ -146,7 +146,8 @@ static enum alx_code make_status(const struct delegated *directory, const char *
         .block_size_bytes =
             options->block_size_bytes != 0
                 ? options->block_size_bytes
-                : (uint64_t)conf_bytes(fs->conf, CONF_ALLUXIO_USER_BLOCK_SIZE_BYTES_DEFAULT),
+                : (uint64_t)path_defaults_number(fs->path_defaults, path,
+                                                 CONF_ALLUXIO_USER_BLOCK_SIZE_BYTES_DEFAULT),
         .now_ms = now_ms,
         .ttl_ms = options->ttl_ms > 0 ? options->ttl_ms : -1,
         .ttl_action = options->ttl_action,
@@ -198,7 +199,8 @@ static struct made_file *make(struct delegations *delegations, struct delegated 
     file->directory_id = directory->id;
     file->options = *options;
     file->options.mode = (int32_t)file->status->mode;
-    file->options.recursive = false; /* its directory is there */
+    file->options.block_size_bytes = file->status->block_size_bytes; /* the default may change */
+    file->options.recursive = false;                                 /* its directory is there */
     file->options.owner = file->options.group = NULL;
     file->for_others = options->owner != NULL || options->group != NULL;
     file->type = type;
@@ -282,7 +284,7 @@ static enum alx_code send(struct made_file *file, const struct alx_status *statu
         options.owner = status->owner;
         options.group = status->group;
     }
-    fs_create_options(delegations->fs, &options, file->type, operation, &wire);
+    fs_create_options(delegations->fs, status->path, &options, file->type, operation, &wire);
     request.has_directory_id = request.has_file_id = true;
     request.directory_id = file->directory_id;
     request.file_id = status->file_id;

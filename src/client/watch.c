@@ -86,6 +86,17 @@ static void note_failure(struct watch *watch, const struct alx_error *err)
     }
 }
 
+static void follow_path_defaults(struct watch *watch, const char *hash)
+{
+    struct budget budget;
+    struct alx_error ignored; /* the next answer has the hash again */
+
+    if (hash != NULL && !path_defaults_are(watch->fs->path_defaults, hash)) {
+        budget_start(&budget, CALL_MS, NULL);
+        (void)!fs_load_path_defaults(watch->fs, &budget, &ignored);
+    }
+}
+
 static void ask(struct watch *watch)
 {
     struct arena *arena = arena_new(ARENA_BYTES);
@@ -112,6 +123,7 @@ static void ask(struct watch *watch)
         watch->trusted_until_ns = sent_ns + (uint64_t)reply->trust_ms * 1000000u;
         watch->listener.trusted(watch->listener.context, watch->trusted_until_ns, reply->may_keep);
         atomic_store(&watch->failing, false);
+        follow_path_defaults(watch, reply->path_config_hash);
     }
     arena_free(arena);
 }

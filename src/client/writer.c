@@ -408,7 +408,8 @@ static enum alx_code open_block(struct writer *writer, struct alx_error *err)
     command.type = ALLUXIO__GRPC__BLOCK__REQUEST_TYPE__ALLUXIO_BLOCK;
     command.has_id = true;
     command.has_tier = true;
-    command.tier = (int32_t)conf_int(conf, CONF_ALLUXIO_USER_FILE_WRITE_TIER_DEFAULT);
+    command.tier = (int32_t)path_defaults_number(writer->fs->path_defaults, writer->status->path,
+                                                 CONF_ALLUXIO_USER_FILE_WRITE_TIER_DEFAULT);
     command.medium_type = (char *)(uintptr_t)(medium == NULL ? "" : medium);
     command.has_pin_on_create = true;
     command.pin_on_create = writer->type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__ASYNC_THROUGH;

@@ -32,8 +32,8 @@ static enum alx_code complete_file(struct writer *writer, struct alx_error *err)
         ALLUXIO__GRPC__FILE__SCHEDULE_ASYNC_PERSISTENCE_POPTIONS__INIT;
     Alluxio__Grpc__File__FileSystemMasterCommonPOptions common;
     Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(writer->fs);
-    int64_t wait_ms =
-        conf_ms(writer->fs->conf, CONF_ALLUXIO_USER_FILE_PERSISTENCE_INITIAL_WAIT_TIME);
+    int64_t wait_ms = path_defaults_number(writer->fs->path_defaults, writer->status->path,
+                                           CONF_ALLUXIO_USER_FILE_PERSISTENCE_INITIAL_WAIT_TIME);
     char which[32];
 
     (void)snprintf(which, sizeof(which), ID_WRITTEN, (uint64_t)writer->status->file_id);
@@ -165,7 +165,8 @@ static enum alx_code commit_file(struct writer *writer, const struct writer_time
     request.medium_type = place->medium[0] == '\0' ? NULL : (char *)(uintptr_t)place->medium;
     request.has_async_persist = request.has_persist_wait_ms = true;
     request.persist_wait_ms =
-        conf_ms(writer->fs->conf, CONF_ALLUXIO_USER_FILE_PERSISTENCE_INITIAL_WAIT_TIME);
+        path_defaults_number(writer->fs->path_defaults, writer->status->path,
+                             CONF_ALLUXIO_USER_FILE_PERSISTENCE_INITIAL_WAIT_TIME);
     request.async_persist = writer->type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__ASYNC_THROUGH &&
                             request.persist_wait_ms >= 0;
     /* It is persisted whole. For each line of a log that would be all that the worker does: so it is busy

@@ -2,6 +2,7 @@
 formatMasters, and the commands of `alluxio raft` on three masters."""
 
 import gzip
+import itertools
 import json
 import os
 import pwd
@@ -295,6 +296,39 @@ def change_everything_under_load(node, folder, update):
 
 
 @needs_fuse
+def follow_path_defaults(node, point):
+    """The cluster's write type is MUST_CACHE."""
+    numbers = itertools.count()
+
+    def add(path, *pairs):
+        options = [word for pair in pairs for word in ("--property", f"alluxio.user.{pair}")]
+        return node.alluxio("fsadmin", "pathConf", "add", *options, path).stdout
+
+    def status(path):
+        return json.loads(node.alluxio("fs", "stat", "--json", path).stdout)
+
+    def written(directory):
+        name = f"{directory}/{next(numbers)}"
+        (point / name).write_text("x")
+        return status(f"/{name}")
+
+    (point / "own/sub").mkdir(parents=True)
+    (point / "owner").mkdir()
+    assert add("/own", "file.writetype.default=through", "file.create.ttl=1h", "file.replication.max=2") == ""
+    assert add("/own/sub", "file.writetype.default=MUST_CACHE", "block.size.bytes.default=2MB", "app.id=a") == \
+        "Only Alluxio's Java clients may heed alluxio.user.app.id for a path\n"
+    wait_until(lambda: written("own/sub")["blockSizeBytes"] == 2 << 20, "the mount knows of it")
+    node.alluxio("fs", "touch", "/own/touched")
+    for file, persisted in (written("own"), True), (status("/own/touched"), True), (written("own/sub"), False):
+        assert (file["persisted"], file["ttl"], file["replicationMax"]) == (persisted, 3600000, 2)
+    assert not written("owner")["persisted"]
+    add("/own", "file.readtype.default=NO_CACHE")
+    cold = written("own")["path"]
+    assert node.alluxio("fs", "cat", cold).stdout == "x" and status(cold)["inAlluxioPercentage"] == 0
+    node.alluxio("fsadmin", "pathConf", "remove", "-R", "/own")
+    wait_until(lambda: not written("own")["persisted"], "the mount knows that it is taken back")
+
+
 def test_properties_change_while_all_runs_and_stay_so(make_node):
     node = make_node({"alluxio.conf.dynamic.update.enabled": "true"})
     node.start()
@@ -323,6 +357,7 @@ def test_properties_change_while_all_runs_and_stay_so(make_node):
         node.alluxio("fs", "touch", "/first")
         node.alluxio("fs", "distributedCp", "/after", "/copied")
         assert stays_here("first") and stays_here("copied")
+        follow_path_defaults(node, mount.point)
         change_everything_under_load(node, mount.point, update)
     code, said = update("alluxio.user.file.writetype.default=NO", "alluxio.user.file.wrong=1")
     assert code == 255

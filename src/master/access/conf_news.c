@@ -1,5 +1,7 @@
 #include "master/access/conf_news.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "common/base/map.h"
@@ -65,4 +67,27 @@ bool conf_news_since(struct namespace *ns, uint64_t known, struct arena *arena,
     }
     namespace_rdunlock(ns);
     return out->number != known && !search.failed;
+}
+
+static void hash_text(uint64_t lanes[2], const char *text)
+{
+    uint64_t hash = hash_bytes(text, strlen(text));
+
+    lanes[0] = hash_u64(lanes[0] ^ hash);
+    lanes[1] = hash_u64(lanes[1] + hash);
+}
+
+static void hash_path_key(void *lanes, const char *space, const char *key, const char *value)
+{
+    hash_text(lanes, space);
+    hash_text(lanes, key);
+    hash_text(lanes, value);
+}
+
+void conf_news_hash_paths(const struct namespace *ns, char out_hash[CONF_NEWS_HASH_BYTES])
+{
+    uint64_t lanes[2] = {0};
+
+    namespace_keys(ns, PATH_CONF_SPACE, hash_path_key, lanes);
+    (void)snprintf(out_hash, CONF_NEWS_HASH_BYTES, "%016" PRIx64 "%016" PRIx64, lanes[0], lanes[1]);
 }

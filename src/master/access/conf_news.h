@@ -17,4 +17,8 @@ struct conf_news {
 bool conf_news_since(struct namespace *ns, uint64_t known, struct arena *arena,
                      struct conf_news *out);
 
+#define CONF_NEWS_HASH_BYTES 33u
+/* Of all path defaults (`fsadmin pathConf`): it changes with them only. Under the namespace's lock. */
+void conf_news_hash_paths(const struct namespace *ns, char out_hash[CONF_NEWS_HASH_BYTES]);
+
 #endif

@@ -96,6 +96,7 @@ struct asking {
     struct watch_question question;
     struct conf_news
         conf; /* number 0: none. Found out before, since answers are given under a lock */
+    char path_hash[CONF_NEWS_HASH_BYTES];
 };
 
 /* False: no memory. */
@@ -148,6 +149,8 @@ static void answer(struct watch_question *question, const struct list_node *news
         reply.everything = question->everything;
         reply.has_may_keep = 1;
         reply.may_keep = question->keeps && !ufs_sync_waits_for_questions(call->master->sync);
+        reply.path_config_hash =
+            (char *)(uintptr_t)asking->path_hash; /* protobuf-c knows no const */
         if (asking->conf.number != 0) {
             reply.has_configuration = 1;
             reply.configuration = asking->conf.number;
@@ -200,6 +203,9 @@ void fs_watch_changes(struct fs_call *call)
                              &asking->conf)) {
             asking->conf.number = 0;
         }
+        namespace_rdlock(call->master->ns);
+        conf_news_hash_paths(call->master->ns, asking->path_hash);
+        namespace_rdunlock(call->master->ns);
         if (!watchers_ask(call->master->watchers, &asking->question)) {
             write_client(call, client);
         }

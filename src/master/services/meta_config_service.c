@@ -4,12 +4,10 @@
  * GetConfiguration serves two kinds of callers. A client asks for raw values to merge into its own
  * configuration: it gets what this cluster sets for clients, and nothing that only this machine
  * means. A person (rawValue false) gets everything with its source, credentials masked. */
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "alluxio/meta_master.pb-c.h"
-#include "common/base/map.h"
 #include "common/base/messages.h"
 #include "common/base/path.h"
 #include "master/services/services.h"
@@ -18,7 +16,7 @@
 
 #define PATH(method) "/alluxio.grpc.meta.MetaMasterConfigurationService/" method
 
-#define HASH_BYTES 33
+#define HASH_BYTES CONF_NEWS_HASH_BYTES
 #define SPACE_BYTES (PATH_BUFFER_BYTES + sizeof(PATH_CONF_SPACE))
 
 /* The list of pointers, with room for another; without memory it stays full. */
@@ -111,7 +109,6 @@ struct path_confs {
     Alluxio__Grpc__Meta__GetConfigurationPResponse__PathConfigsEntry **list;
     size_t count, capacity;
     struct properties current; /* of the last path */
-    uint64_t lanes[2];         /* of the hash */
     bool failed;
 };
 
@@ -146,14 +143,6 @@ static void open_path(struct path_confs *all, const char *path)
     all->list[all->count++] = entry;
 }
 
-static void hash_text(uint64_t lanes[2], const char *text)
-{
-    uint64_t hash = hash_bytes(text, strlen(text));
-
-    lanes[0] = hash_u64(lanes[0] ^ hash);
-    lanes[1] = hash_u64(lanes[1] + hash);
-}
-
 static void visit_path_key(void *context, const char *space, const char *key, const char *value)
 {
     struct path_confs *all = context;
@@ -168,9 +157,6 @@ static void visit_path_key(void *context, const char *space, const char *key, co
     if (!all->failed) {
         add_property(&all->current, key, value, "PATH_DEFAULT");
     }
-    hash_text(all->lanes, space);
-    hash_text(all->lanes, key);
-    hash_text(all->lanes, value);
 }
 
 /* False: out of memory. @out_hash changes with what is in the list only. */
@@ -179,9 +165,9 @@ static bool collect_paths(struct master *master, struct path_confs *all, char ou
     all->current = (struct properties){.arena = all->arena};
     namespace_rdlock(master->ns);
     namespace_keys(master->ns, PATH_CONF_SPACE, visit_path_key, all);
+    conf_news_hash_paths(master->ns, out_hash);
     namespace_rdunlock(master->ns);
     close_path(all);
-    (void)snprintf(out_hash, HASH_BYTES, "%016" PRIx64 "%016" PRIx64, all->lanes[0], all->lanes[1]);
     return !all->failed;
 }
 
