@@ -1,4 +1,5 @@
 /* `alluxio getConf` and `validateConf`. */
+#include <ctype.h>
 #include <errno.h>
 #include <getopt.h>
 #include <limits.h>
@@ -135,47 +136,86 @@ struct validation {
     size_t wrong_count;
 };
 
+/* One line. @key NULL: it is about all of them together. */
+static void say_finding(const char *key, const char *source, bool wrong, const char *message)
+{
+    if (cli_json()) {
+        cli_write_json(stdout, json_pack("{s:o, s:o, s:b, s:o}", "key", cli_text_json(key),
+                                         "source", cli_text_json(source), "wrong", wrong, "message",
+                                         cli_text_json(message)));
+    } else if (wrong) {
+        printf("%s: %s\n", source, message);
+    } else {
+        printf("%s\n", message);
+    }
+}
+
 static void check_property(void *context, const char *key, const char *value, const char *source)
 {
     struct validation *validation = context;
     const char *reason = conf_no_effect(validation->conf, key);
     const char *nearest;
+    char message[2048]; /* cutting is meant */
     struct alx_error err;
 
     if (reason != NULL) {
-        printf("%s=%s has no effect here%s %s\n", key, value,
-               strncmp(reason, "unless ", 7) == 0 ? "" : ":", reason);
+        (void)snprintf(message, sizeof(message), "%s=%.1000s has no effect here%s %s", key, value,
+                       strncmp(reason, "unless ", 7) == 0 ? "" : ":", reason);
+        say_finding(key, source, false, message);
     }
     if (conf_is_set(validation->conf, key) &&
         conf_check_value(validation->conf, key, &err) != ALX_OK) {
         validation->wrong_count++;
-        printf("%s: %s\n", source, err.message);
+        say_finding(key, source, true, err.message);
     }
     if (conf_key_known(key) || (strncmp(key, "alluxio.", 8) != 0 && strncmp(key, "alluxd.", 7))) {
         return;
     }
     validation->wrong_count++;
     nearest = conf_nearest_key(key);
-    printf("%s: %s is not a valid configuration key%s%s%s\n", source, key,
-           nearest != NULL ? ", did you mean " : "", nearest != NULL ? nearest : "",
-           nearest != NULL ? "?" : "");
+    (void)snprintf(message, sizeof(message), "%s is not a valid configuration key%s%s%s", key,
+                   nearest != NULL ? ", did you mean " : "", nearest != NULL ? nearest : "",
+                   nearest != NULL ? "?" : "");
+    say_finding(key, source, true, message);
+}
+
+/* A master knows what keeps it from starting. False: something does. */
+static bool ask_master(const struct cli *cli)
+{
+    static const char *const arguments[] = {"--validate-conf", NULL};
+    FILE *said = cli_json() ? tmpfile() : NULL; /* without one it prints text */
+    bool valid = cli_run_program(cli, "alluxio-master", arguments, said) == 0;
+    char line[2 * ALX_ERROR_MESSAGE_MAX];
+
+    if (said == NULL) {
+        return valid;
+    }
+    rewind(said);
+    while (fgets(line, sizeof(line), said) != NULL) {
+        line[strcspn(line, "\n")] = '\0';
+        if (!isdigit((unsigned char)line[0])) { /* lines of its log begin with the year */
+            say_finding(NULL, NULL, !valid, line);
+        }
+    }
+    (void)fclose(said); /* it was only read */
+    return valid;
 }
 
 static int run_validate_conf(struct cli *cli, int argc, char **argv)
 {
-    static const char *const arguments[] = {"--validate-conf", NULL};
     struct validation validation = {.conf = cli->conf};
     bool valid;
 
     (void)argv;
     if (argc > 1) {
-        printf("Usage: alluxio validateConf\n");
+        printf("Usage: alluxio %s\n", cli->command->usage);
         return 1;
     }
     conf_for_each(cli->conf, true, check_property, &validation);
-    valid =
-        cli_run_program(cli, "alluxio-master", arguments, NULL) == 0 && validation.wrong_count == 0;
-    if (valid) {
+    valid = ask_master(cli) && validation.wrong_count == 0;
+    if (cli_json()) {
+        cli_write_json(stdout, json_pack("{s:b}", "valid", valid));
+    } else if (valid) {
         printf("Configuration is valid.\n");
     }
     return valid ? 0 : CLI_FAILED;
@@ -220,11 +260,9 @@ const struct cli_command cli_conf_commands[] = {
      "getConf [--all|--master|--source|--unit <B|KB|MB|GB|TB|PB|MS|S|M|H|D>] [--json] [<key>]",
      "Shows the configuration of this host, or with --master that of the leading master.",
      run_get_conf},
-    {"validateConf", "validateConf",
+    {"validateConf", "validateConf [--json]",
      "Tells of keys that nothing understands, of those that have no effect here, of values that no "
-     "cluster works with, and of what keeps "
-     "a master from "
-     "starting.",
+     "cluster works with, and of what keeps a master from starting.",
      run_validate_conf},
     {"validateEnv",
      "validateEnv [local|master|worker|masters|workers|all|list] [<beginning of a name>]",

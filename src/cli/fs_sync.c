@@ -100,6 +100,7 @@ struct repair {
     struct pool_job job;
     struct check *check;
     char *path; /* owned */
+    bool repaired;
 };
 
 struct check {
@@ -139,14 +140,17 @@ static void repair_path(struct pool_job *job)
     struct alx_error err;
     enum alx_code code;
 
-    printf("repairing path: %s\n", repair->path);
+    if (!cli_json()) {
+        printf("repairing path: %s\n", repair->path);
+    }
     code = alx_fs_get_status(repair->check->fs, repair->path, 0, &status, &err);
     alx_status_free(status);
-    if (code == ALX_OK || code == ALX_NOT_FOUND) {
-        printf("%s repaired\n\n", repair->path);
-    } else {
+    repair->repaired = code == ALX_OK || code == ALX_NOT_FOUND;
+    if (!repair->repaired) {
         repair->check->failed = true;
         (void)cli_fail(&err);
+    } else if (!cli_json()) {
+        printf("%s repaired\n\n", repair->path);
     }
 }
 
@@ -170,6 +174,28 @@ static void repair_all(struct check *check)
     pool_free(pool); /* waits for all */
 }
 
+static void say_count(const struct check *check, const char *path)
+{
+    if (check->count == 0) {
+        printf("%s is consistent with the under storage system.\n", path);
+    } else if (check->repairing) {
+        printf("%s has: %zu inconsistent files. Repairing with %u threads.\n", path, check->count,
+               check->threads);
+    } else {
+        printf("The following files are inconsistent:\n");
+    }
+}
+
+static void say_found(const struct repair *found)
+{
+    if (cli_json()) {
+        cli_write_json(stdout, json_pack("{s:o, s:b}", "path", cli_text_json(found->path),
+                                         "repaired", found->repaired));
+    } else if (!found->check->repairing) {
+        printf("%s\n", found->path);
+    }
+}
+
 static int check_path(struct cli *cli, const char *path, void *context)
 {
     struct check *check = context;
@@ -180,20 +206,20 @@ static int check_path(struct cli *cli, const char *path, void *context)
         return cli_fail(&err);
     }
     if (check->out_of_memory) {
-        printf("out of memory\n");
+        (void)alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "out of memory");
+        (void)cli_fail(&err);
         check->failed = true;
-    } else if (check->count == 0) {
-        printf("%s is consistent with the under storage system.\n", path);
-    } else if (check->repairing) {
-        printf("%s has: %zu inconsistent files. Repairing with %u threads.\n", path, check->count,
-               check->threads);
-        repair_all(check);
     } else {
-        printf("The following files are inconsistent:\n");
+        if (!cli_json()) {
+            say_count(check, path);
+        }
+        if (check->repairing && check->count > 0) {
+            repair_all(check);
+        }
     }
     for (size_t i = 0; i < check->count; i++) {
-        if (!check->repairing && check->found[i].path != NULL) {
-            printf("%s\n", check->found[i].path);
+        if (check->found[i].path != NULL) {
+            say_found(&check->found[i]);
         }
         free(check->found[i].path);
     }
@@ -287,7 +313,7 @@ static int run_list(struct cli *cli, int argc, char **argv)
 }
 
 const struct cli_command fs_sync_commands[] = {
-    {"checkConsistency", "checkConsistency [-r] [-t <n>] <path>",
+    {"checkConsistency", "checkConsistency [-r] [-t <n>] [--json] <path>",
      "Compares a path, and all below it, with the under file system; -r repairs what differs, -t "
      "paths at a time.",
      run_check_consistency},

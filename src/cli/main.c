@@ -22,6 +22,7 @@ static int run(const struct conf_args *args, const struct cli_command *command, 
     int result;
 
     if (!command->without_conf && cli_configure(&cli, args, &err) != ALX_OK) {
+        cli_take_json(&argc, argv); /* a program is told in JSON, whatever the command */
         return cli_fail(&err);
     }
     bytes = readlink("/proc/self/exe", self, sizeof(self) - 1);

@@ -1,6 +1,7 @@
 """What others change in a store: found by commands, and by masters that keep directories as their stores
 have them (active sync)."""
 
+import json
 import os
 import shutil
 
@@ -66,6 +67,10 @@ def test_check_consistency_finds_and_repairs_what_differs(fs, store):
     assert fs("cat", f"{path}/a") == "changed"
     shutil.rmtree(store / "sub")
     assert fs("checkConsistency", path).splitlines()[1:] == [f"{path}/sub", f"{path}/sub/c"]
+    for options, repaired in ([], False), (["-r"], True):
+        assert list(map(json.loads, fs("checkConsistency", "--json", *options, path).splitlines())) == [
+            {"path": f"{path}/{name}", "repaired": repaired} for name in ("sub", "sub/c")]
+    assert fs("checkConsistency", "--json", path) == ""
     assert fs("checkConsistency", f"{path}/absent", code=FAILED) == \
         f'Path "{path}/absent" does not exist.\n'
 
