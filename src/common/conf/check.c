@@ -6,6 +6,8 @@
 #include "common/base/limits.h"
 #include "common/conf/conf_internal.h"
 
+#define QUOTA_BYTES_MIN (1 << 20) /* less is a size whose unit was forgotten */
+
 /* By the end of the name, so that masters', workers' and clients' keys of a kind have one row. In bytes,
  * milliseconds or pieces. */
 static const struct range {
@@ -22,6 +24,7 @@ static const struct range {
     {".chunk.size.bytes", 1 << 10, INT32_MAX},
     {".reader.buffer.size", 1 << 10, INT64_MAX},
     {".ufs.flight.size", 1 << 20, INT64_MAX},
+    {".ramdisk.size", QUOTA_BYTES_MIN, INT64_MAX},
 
     {".master.worker.timeout", 1000, INT64_MAX},
     {".register.lease.ttl", 1000, INT64_MAX},
@@ -116,8 +119,8 @@ static enum alx_code check_quotas(const struct conf *conf, const char *key, stru
     int64_t bytes;
 
     for (size_t i = 0; i < count; i++) {
-        if (conf_parse_bytes(quotas[i], &bytes, err) != ALX_OK || bytes <= 0) {
-            return alx_fail(err, ALX_INVALID_ARGUMENT, "each has to be a size above 0");
+        if (conf_parse_bytes(quotas[i], &bytes, err) != ALX_OK || bytes < QUOTA_BYTES_MIN) {
+            return alx_fail(err, ALX_INVALID_ARGUMENT, "each has to be a size of at least 1MB");
         }
     }
     return ALX_OK;
