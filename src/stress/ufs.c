@@ -6,6 +6,7 @@
 
 #include "client/client_conf.h"
 #include "common/base/clock.h"
+#include "common/base/io.h"
 #include "common/base/io_memory.h"
 #include "common/base/list.h"
 #include "common/base/path.h"
@@ -197,6 +198,14 @@ static enum alx_code use_mount_options(struct stress *stress, struct alx_error *
 
 /* --- The run --- */
 
+/* A local store is not opened without its root. A prefix in a bucket need not be there. */
+static enum alx_code make_local_root(const char *uri, struct alx_error *err)
+{
+    const char *path = strncmp(uri, "file://", 7) == 0 ? uri + 7 : uri;
+
+    return path[0] == '/' ? io_make_directories(path, err) : ALX_OK;
+}
+
 static enum alx_code begin(struct stress *stress, struct ufs_run *run, struct alx_error *err)
 {
     const struct params *params = &stress->params;
@@ -216,7 +225,10 @@ static enum alx_code begin(struct stress *stress, struct ufs_run *run, struct al
         return code;
     }
     ufs_set_site(stress->conf);
-    code = ufs_open(params_text(params, "path"), NULL, 0, &run->ufs, err);
+    code = make_local_root(params_text(params, "path"), err);
+    if (code == ALX_OK) {
+        code = ufs_open(params_text(params, "path"), NULL, 0, &run->ufs, err);
+    }
     if (code != ALX_OK) {
         run->ufs = NULL;
         return code;

@@ -677,9 +677,10 @@ def test_what_a_cluster_can_do(node, fs, tmp_path):
     assert "no benchmark has made mine there" in stress("worker", "--file-size=1m", *short, code=FAILED)
     fs("rm", "-R", "/stress-client-io-base", "/stress-worker-base")
 
-    done = stress("ufs", f"--path={node.ufs}", "--io-size=1m", "--threads=2", "--use-mount-conf")
+    done = stress("ufs", f"--path={node.ufs}/new", "--io-size=1m", "--threads=2", "--use-mount-conf")
     assert [point["mMode"] for point in done["points"]] == ["WRITE"] * 2 + ["READ"] * 2
-    assert done["readSpeedStat"]["mTotalSizeBytes"] == 2 << 20 and not list(node.ufs.glob("stress*"))
+    assert done["readSpeedStat"]["mTotalSizeBytes"] == 2 << 20 and not list((node.ufs / "new").iterdir())
+    (node.ufs / "new").rmdir()
 
     done = stress("rpc", "getPinnedFileIds", "--num-files=3", "--duration=50ms")
     assert done["mCount"] > 0 and not done["errors"]
