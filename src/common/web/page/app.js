@@ -121,18 +121,19 @@ function chart(line) {
     const text = (value) => line.unit === "bytes" ? `${bytes(value)}/s`
         : line.unit === "percent" ? `${Math.round(value)} %` : `${number(value)}/s`;
     if (points.length === 0) return card(line.id, h("p", {class: "faint"}, "The first figures come in a moment."));
-    const top = line.unit === "percent" ? 100 : Math.max(...points.map((point) => point.y), 1e-9);
+    const highest = Math.max(...points.map((point) => point.y));
+    const top = line.unit === "percent" ? 100 : Math.max(highest, 1); // what is written as 0 does not fill the chart
     const first = points[0].x, span = Math.max(points[points.length - 1].x - first, 1);
     const place = ({x, y}) => `${((x - first) / span * 600).toFixed(1)} ${(118 - y / top * 112).toFixed(1)}`;
     const way = points.length > 1 ? "M" + points.map(place).join("L") : `M0 ${place(points[0]).split(" ")[1]}H600`;
     const last = points[points.length - 1];
     const value = h("span", {class: "figure"}, text(last.y));
     const when = h("span", {class: "faint small"},
-        line.unit === "percent" ? `last ${lasting(span) === "0 min" ? "minute" : lasting(span)}` : `at most ${text(top)}`);
+        line.unit === "percent" ? `last ${lasting(span) === "0 min" ? "minute" : lasting(span)}` : `at most ${text(highest)}`);
     return h("section", {class: "card chart"}, h("h2", null, line.id), h("div", {class: "split"}, value, when),
         h("svg", {
             viewBox: "0 0 600 120", preserveAspectRatio: "none", role: "img",
-            "aria-label": `${line.id}: ${text(last.y)} now, at most ${text(Math.max(...points.map((p) => p.y)))}`,
+            "aria-label": `${line.id}: ${text(last.y)} now, at most ${text(highest)}`,
             onpointermove: (event) => {
                 const box = event.currentTarget.getBoundingClientRect();
                 const near = points[Math.round((event.clientX - box.left) / box.width * (points.length - 1))] || last;
