@@ -14,6 +14,7 @@
  * longer. */
 #define WINDOW 256u
 #define JUDGE_EVERY 16u
+#define HITS_MIN 4u
 #define HITS_OVER 1024.0 /* reads of the sample */
 /* Reads of the sample that are remembered: datasets of up to 32 times the cache are known again. They are counted
  * in slots, so that judging need not look at each. */
@@ -52,6 +53,7 @@ struct reuse {
     } slots[SLOTS];
     uint64_t noted;             /* reads of the sample so far */
     uint64_t distances[WINDOW]; /* of the last ones, since the same key was read before; 0: never */
+    bool found[WINDOW];         /* whether those were hits */
     uint64_t keep_distance;     /* what came of it; 0: replace */
     uint64_t again_distance; /* within which things are read again; 0: too many are new to tell */
     uint64_t lifetime;       /* how long LRU keeps what is not read again */
@@ -159,11 +161,32 @@ static uint64_t count_live(const struct reuse *reuse, uint64_t distance, uint64_
     return count;
 }
 
+/* One of several workers sees each read of what it has, but few of the others. So LRU seems better than it is, and the
+ * less of a dataset it has, the less seems to be read again at all. What can be trusted are the hits: if those that lie long
+ * in the cache have as many as the new ones, it gains nothing by replacing. Returns for how long they have; 0: not so. */
+static uint64_t judge_by_hits(const struct reuse *reuse, size_t count)
+{
+    uint64_t longest = 0, half = reuse->cached / 2;
+    size_t young = 0, old = 0, missed = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        uint64_t distance = reuse->distances[i];
+
+        if (distance > 0 && reuse->found[i]) {
+            young += distance <= half;
+            old += distance > half;
+            longest = distance > longest ? distance : longest;
+        }
+        missed += distance > 0 && distance <= reuse->cached && !reuse->found[i];
+    }
+    return old >= HITS_MIN && 3 * old >= 2 * young && 2 * missed <= old ? longest + longest / 4 : 0;
+}
+
 static void judge(struct reuse *reuse)
 {
     size_t count = reuse->noted < WINDOW ? (size_t)reuse->noted : WINDOW, again = 0, soon = 0;
     uint64_t distances[WINDOW];
-    uint64_t longest, live;
+    uint64_t longest, live, by_hits = judge_by_hits(reuse, count);
     double keeping;
 
     for (size_t i = 0; i < count; i++) {
@@ -172,7 +195,8 @@ static void judge(struct reuse *reuse)
         }
     }
     if (again <= count / 16) {
-        reuse->keep_distance = reuse->again_distance = 0; /* all that comes is new */
+        reuse->keep_distance = by_hits;
+        reuse->again_distance = 0; /* all that comes is new */
         return;
     }
     qsort(distances, again, sizeof(distances[0]), compare);
@@ -188,7 +212,7 @@ static void judge(struct reuse *reuse)
     /* Where one gives as much as the other, as at the beginning of an epoch, nothing is replaced; and the sample
      * is small. */
     keeping = reuse->keep_distance > 0 ? 2 * keeping + WINDOW / 32 : 1.25 * keeping;
-    reuse->keep_distance = keeping > (double)soon ? longest : 0;
+    reuse->keep_distance = keeping > (double)soon && longest > by_hits ? longest : by_hits;
 }
 
 /* --- Reads --- */
@@ -248,6 +272,7 @@ struct reuse_read reuse_note(struct reuse *reuse, uint64_t key, bool hit)
     reuse->slots[slot % SLOTS].count++;
     list_push_front(&reuse->order, &seen->link);
     reuse->distances[reuse->noted % WINDOW] = distance;
+    reuse->found[reuse->noted % WINDOW] = hit;
     reuse->hits.found += ((hit ? 1 : 0) - reuse->hits.found) / HITS_OVER;
     read =
         (struct reuse_read){.reads = 1ull << reuse->shift, .chance = hit_chance(reuse, distance)};

@@ -7,7 +7,8 @@
  *   replacing  reads that LRU would answer: of what was read again before the cache was filled with other things
  *   keeping    reads of what was read before, times the cache's share of all that is being read again
  * Where keeping gives more, nothing is given up that was read as recently as things are read again here. What was
- * not belongs to a dataset that nobody reads any more.
+ * not belongs to a dataset that nobody reads any more. Nor is anything given up while what has lain long in the cache is
+ * found as often as what is new there: that holds also where other workers get most reads of what is not cached.
  *
  * The unit of time is a read of anything. Pure: no clock, no I/O. Thread: one at a time; the owner locks. */
 #ifndef ALX_WORKER_REUSE_H

@@ -251,16 +251,17 @@ static void what_a_dataset_leaves_of_its_part_is_for_the_others(void **state)
 
 /* --- Several workers, each with a part of the readers --- */
 
-#define WORKERS 3u
+#define WORKERS_MAX 24u
 
 struct cluster {
-    struct cache *caches[WORKERS];
+    struct cache *caches[WORKERS_MAX];
+    unsigned count;
     uint64_t random;
 };
 
 static struct cache *holder(const struct cluster *cluster, uint32_t file)
 {
-    for (uint32_t i = 0; i < WORKERS; i++) {
+    for (uint32_t i = 0; i < cluster->count; i++) {
         if (cluster->caches[i]->nodes[file].member) {
             return cluster->caches[i];
         }
@@ -293,7 +294,7 @@ static double read_epoch_together(struct cluster *cluster, uint32_t first, uint3
     shuffle(order, first, count);
     for (uint32_t i = 0; i < count; i++) {
         uint32_t file = order->order[i];
-        struct cache *cache = cluster->caches[hash_u64(++cluster->random) % WORKERS];
+        struct cache *cache = cluster->caches[hash_u64(++cluster->random) % cluster->count];
         struct cache *other = cache->nodes[file].member ? NULL : holder(cluster, file);
 
         if (other == NULL) {
@@ -307,10 +308,11 @@ static double read_epoch_together(struct cluster *cluster, uint32_t first, uint3
     return 100.0 * hits / count;
 }
 
-static void cluster_init(struct cluster *cluster, uint32_t capacity)
+static void cluster_init(struct cluster *cluster, unsigned count, uint32_t capacity)
 {
-    for (uint32_t i = 0; i < WORKERS; i++) {
-        cluster->caches[i] = cache_new(POLICY_AUTO, capacity / WORKERS);
+    cluster->count = count;
+    for (uint32_t i = 0; i < cluster->count; i++) {
+        cluster->caches[i] = cache_new(POLICY_AUTO, capacity / count);
         cluster->caches[i]->random = i;
     }
     cluster->random = 7;
@@ -318,7 +320,7 @@ static void cluster_init(struct cluster *cluster, uint32_t capacity)
 
 static void cluster_deinit(struct cluster *cluster)
 {
-    for (uint32_t i = 0; i < WORKERS; i++) {
+    for (uint32_t i = 0; i < cluster->count; i++) {
         cache_free(cluster->caches[i]);
     }
 }
@@ -331,7 +333,7 @@ static void workers_together_get_the_share_of_their_caches(void **state)
     for (size_t i = 0; i < sizeof(shares) / sizeof(shares[0]); i++) {
         struct cluster cluster;
 
-        cluster_init(&cluster, DATASET * shares[i] / 100);
+        cluster_init(&cluster, 3, DATASET * shares[i] / 100);
         (void)read_epoch_together(&cluster, 0, DATASET);
         (void)read_epoch_together(&cluster, 0, DATASET);
         for (int epoch = 3; epoch <= 6; epoch++) {
@@ -342,13 +344,31 @@ static void workers_together_get_the_share_of_their_caches(void **state)
     }
 }
 
+/* Each sees all reads of what it has, and hardly any of the rest. */
+static void many_workers_get_their_share_too(void **state)
+{
+    const uint32_t files = FILES / 2;
+    struct cluster cluster;
+
+    (void)state;
+    cluster_init(&cluster, WORKERS_MAX, files / 2);
+    for (uint32_t first = 0; first < FILES; first += files) { /* one dataset after the other */
+        (void)read_epoch_together(&cluster, first, files);
+        assert_near(read_epoch_together(&cluster, first, files), 50, 2);
+        for (int epoch = 3; epoch <= 5; epoch++) {
+            assert_near(read_epoch_together(&cluster, first, files), 50, 1);
+        }
+    }
+    cluster_deinit(&cluster);
+}
+
 /* The room that copies have is there for others. */
 static void copies_make_room_for_another_dataset(void **state)
 {
     struct cluster cluster;
 
     (void)state;
-    cluster_init(&cluster, DATASET * 11 / 10);
+    cluster_init(&cluster, 3, DATASET * 11 / 10);
     for (int epoch = 1; epoch <= 4; epoch++) {
         (void)read_epoch_together(&cluster, 0, DATASET / 2);
     }
@@ -581,6 +601,7 @@ int main(void)
         cmocka_unit_test(datasets_get_their_parts),
         cmocka_unit_test(what_a_dataset_leaves_of_its_part_is_for_the_others),
         cmocka_unit_test(workers_together_get_the_share_of_their_caches),
+        cmocka_unit_test(many_workers_get_their_share_too),
         cmocka_unit_test(copies_make_room_for_another_dataset),
         cmocka_unit_test(favourites_are_found_as_by_lru),
         cmocka_unit_test(new_favourites_find_room_in_the_midst_of_epochs),
