@@ -248,6 +248,7 @@ void s3_place_deinit(struct s3_place *place)
     free(place->prefix);
     free(place->endpoint);
     (void)pthread_mutex_destroy(&place->lock);
+    *place = (struct s3_place){0};
 }
 
 bool s3_place_locate(struct s3_place *place, const char *key, struct buf *out_host,

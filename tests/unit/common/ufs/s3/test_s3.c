@@ -98,6 +98,10 @@ static void a_server_that_is_not_there_is_named(void **state)
     assert_int_equal(ufs_open("s3://bucket", options, 2, &ufs, &err), ALX_INVALID_ARGUMENT);
     assert_string_equal(err.message, "s3a.accessKeyId is set, and s3a.secretKey is not");
     assert_int_equal(ufs_open("s3:///x", options, 3, &ufs, &err), ALX_INVALID_ARGUMENT);
+    assert_int_equal(ufs_open("s3://bucket",
+                              &(struct ufs_option){options[0].key, "http://host/path"}, 1, &ufs,
+                              &err),
+                     ALX_INVALID_ARGUMENT);
 }
 
 static bool answer_in_region(void *context, struct server_request *request)
