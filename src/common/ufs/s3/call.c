@@ -175,6 +175,20 @@ static enum alx_code fail_as_said(const struct s3_call *call, const char *name,
                : err->code;
 }
 
+/* A proxy whose server is away says 404, too. That something is not there is believed only of a store: it names the
+ * error, or at least the request. Nor does a store say so of anything but a key. */
+static bool is_absent(const struct s3_call *call, const char *name)
+{
+    static const char *const ids[] = {"x-amz-request-id", "x-guploader-uploadid",
+                                      "x-oss-request-id", "x-cos-request-id", "x-obs-request-id"};
+    bool of_store = strcmp(name, "NoSuchKey") == 0 || strcmp(name, "NoSuchUpload") == 0;
+
+    for (size_t i = 0; !of_store && i < sizeof(ids) / sizeof(ids[0]); i++) {
+        of_store = http_headers_get(&call->http.answer_headers, ids[i]) != NULL;
+    }
+    return of_store && (call->key != NULL || call->http.status / 100 == 2); /* or one of many */
+}
+
 /* Whose keys were refused, and which property holds them. */
 static void add_advice(const struct s3_call *call, struct alx_error *err)
 {
@@ -203,6 +217,11 @@ enum alx_code s3_call_check(const struct s3_call *call, struct alx_error *err)
         }
         if (fail_as_said(call, name, &own) == ALX_PERMISSION_DENIED) {
             add_advice(call, &own);
+        } else if (own.code == ALX_NOT_FOUND && !is_absent(call, name)) {
+            (void)alx_fail(&own, ALX_UNAVAILABLE,
+                           "%s was answered with status %d, but not as a store does: a proxy may "
+                           "have lost its server",
+                           http->method, http->status);
         }
     }
     (void)alx_wrap(&own, "%s://%s%s%.200s", place->dialect->scheme, place->bucket,

@@ -58,17 +58,43 @@ void s3_entry_status(const struct s3 *s3, const struct s3_entry *entry, struct u
     }
 }
 
+/* As HEAD, but an error comes with its name. */
+static enum alx_code ask_first_byte(struct s3 *s3, const char *key, struct ufs_status *out,
+                                    struct alx_error *err)
+{
+    struct s3_call call;
+    enum alx_code code;
+
+    s3_call_init(&call, s3, "GET", key);
+    call.http.ranged = true;
+    call.http.data_bytes = 1;
+    code = s3_call_run(&call, err);
+    if (code == ALX_OK) {
+        s3_call_status(&call, out);
+    } else if (call.http.status == 416) { /* it is empty, and its version is not told */
+        code = alx_fail(err, ALX_UNAVAILABLE, "%.300s: GET finds it, and HEAD does not", key);
+    }
+    s3_call_deinit(&call);
+    return code;
+}
+
 enum alx_code s3_head(struct s3 *s3, const char *key, struct ufs_status *out, struct alx_error *err)
 {
     struct s3_call call;
     enum alx_code code;
+    bool doubtful;
 
     s3_call_init(&call, s3, "HEAD", key);
     code = s3_call_run(&call, err);
     if (code == ALX_OK) {
         s3_call_status(&call, out);
     }
+    doubtful = code == ALX_UNAVAILABLE && call.http.status == 404; /* nothing says whose it is */
     s3_call_deinit(&call);
+    if (doubtful) {
+        alx_error_clear(err);
+        code = ask_first_byte(s3, key, out, err);
+    }
     return code;
 }
 

@@ -38,7 +38,7 @@ static bool note_any(void *context, const struct s3_entry *entries, size_t count
     return false;
 }
 
-/* OK: there is a key that begins with @prefix. NOT_FOUND: none, or not even the bucket. */
+/* OK: there is a key that begins with @prefix. NOT_FOUND: a whole listing has none. */
 static enum alx_code find_any(struct s3 *s3, const char *prefix, struct alx_error *err)
 {
     const struct s3_listing one = {.prefix = prefix, .page_entries = 1};

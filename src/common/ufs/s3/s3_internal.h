@@ -102,7 +102,7 @@ ALX_MUST_USE enum alx_code s3_call_run(struct s3_call *call, struct alx_error *e
 /* On an error @done never runs. */
 ALX_MUST_USE enum alx_code s3_call_start(struct s3_call *call, struct alx_error *err);
 /* In @done: OK for a success, else what the server says, as ufs.h has its errors. A bucket that is not
- * there is UNAVAILABLE. */
+ * there is UNAVAILABLE, and so is a 404 that may be a proxy's: NOT_FOUND is the store's own word. */
 ALX_MUST_USE enum alx_code s3_call_check(const struct s3_call *call, struct alx_error *err);
 /* What an answer to GET, HEAD or PUT says of the object. */
 void s3_call_status(const struct s3_call *call, struct ufs_status *out);
@@ -249,7 +249,7 @@ enum alx_code s3_copy_all(struct ufs *ufs, const char *from, const char *to, str
 enum alx_code s3_end_copy(struct ufs *ufs, const char *from, const char *to, bool moved,
                           struct alx_error *err);
 
-/* Is there a directory? @key ends in '/'. NOT_FOUND: no, or not even the bucket. */
+/* Is there a directory? @key ends in '/'. NOT_FOUND: no. */
 ALX_MUST_USE enum alx_code s3_find_directory(struct s3 *s3, const char *key, struct alx_error *err);
 /* A directory without a marker would go with its last file: see to it that the one around @path stays. */
 ALX_MUST_USE enum alx_code s3_keep_parent(struct s3 *s3, const char *path, struct alx_error *err);

@@ -47,8 +47,8 @@ static bool answer(void *context, struct server_request *request)
     while (rule->request != NULL && strncmp(line, rule->request, strlen(rule->request)) != 0) {
         rule++;
     }
-    (void)snprintf(headers, sizeof(headers), "Server: %s\r\n%s", dialect->server,
-                   rule->request != NULL ? rule->headers : "");
+    (void)snprintf(headers, sizeof(headers), "Server: %s\r\nx-amz-request-id: 1\r\n%s",
+                   dialect->server, rule->request != NULL ? rule->headers : "");
     if (rule->request != NULL) {
         server_answer_text(request, rule->status, headers, rule->body);
     } else {

@@ -199,6 +199,96 @@ static void half_a_listing_is_an_error(void **state)
     buf_deinit(&names);
 }
 
+/* --- Who says that something is not there --- */
+
+/* Each is the answer to some requests; NULL: a listing without keys, or the object "x". */
+struct absence {
+    _Atomic(const char *) listing, head, object; /* bodies of a 404 */
+    const char *headers;
+};
+
+#define PROXY_PAGE "<html>404</html>"
+#define NO_SUCH_KEY "<Error><Code>NoSuchKey</Code></Error>"
+
+static bool answer_absent(void *context, struct server_request *request)
+{
+    struct absence *absence = context;
+    bool listing = strstr(request->target, "list-type") != NULL;
+    const char *body = listing                                ? absence->listing
+                       : strcmp(request->method, "HEAD") == 0 ? absence->head
+                                                              : absence->object;
+
+    if (body != NULL) {
+        server_answer_text(request, "404 Not Found", absence->headers, body);
+    } else if (listing) {
+        answer_listing(request, "");
+    } else {
+        server_answer_text(request, "200 OK", "ETag: \"e\"\r\n", "x");
+    }
+    return true;
+}
+
+static void the_404_of_a_proxy_is_a_store_that_is_away(void **state)
+{
+    struct absence absence = {PROXY_PAGE, PROXY_PAGE, PROXY_PAGE, ""};
+    struct ufs_reader *reader;
+    struct ufs_status status;
+    struct buf names = {0};
+    struct store store;
+    char data[4];
+    size_t got;
+
+    (void)state;
+    assert_int_equal(open_store(&store, answer_absent, &absence), ALX_UNAVAILABLE);
+    close_store(&store);
+    absence.listing = NULL;
+    assert_ok(open_store(&store, answer_absent, &absence), &store.err);
+    assert_int_equal(ufs_stat(store.ufs, "/a", &status, &store.err), ALX_UNAVAILABLE);
+    absence.listing = PROXY_PAGE;
+    assert_int_equal(ufs_stat(store.ufs, "/", &status, &store.err), ALX_UNAVAILABLE);
+    assert_int_equal(ufs_list(store.ufs, "/d", note_name, &names, &store.err), ALX_UNAVAILABLE);
+    assert_int_equal(ufs_delete(store.ufs, "/a", UFS_FILE, &store.err), ALX_UNAVAILABLE);
+    assert_ok(ufs_open_reader(store.ufs, "/a", &reader, &store.err), &store.err);
+    assert_int_equal(ufs_pread(reader, data, 4, 0, &got, &store.err), ALX_UNAVAILABLE);
+    assert_int_equal(ufs_reader_stat(reader, &status, &store.err), ALX_UNAVAILABLE);
+    ufs_reader_close(reader);
+    close_store(&store);
+}
+
+static void no_404_ends_a_listing(void **state)
+{
+    struct absence absence = {.headers = "x-amz-request-id: 1\r\n"};
+    struct buf names = {0};
+    struct store store;
+
+    (void)state;
+    assert_ok(open_store(&store, answer_absent, &absence), &store.err);
+    absence.listing = NO_SUCH_KEY;
+    assert_int_equal(ufs_list(store.ufs, "/d", note_name, &names, &store.err), ALX_UNAVAILABLE);
+    close_store(&store);
+}
+
+static void a_head_without_a_sender_is_asked_again_by_get(void **state)
+{
+    struct absence absence = {NULL, "", NO_SUCH_KEY, "x-amz-request-id: 1\r\n"};
+    struct absence unsigned_absence = {NULL, "", NO_SUCH_KEY, ""};
+    struct ufs_status status;
+    struct store store;
+
+    (void)state;
+    assert_ok(open_store(&store, answer_absent, &absence), &store.err);
+    assert_int_equal(ufs_stat(store.ufs, "/a", &status, &store.err), ALX_NOT_FOUND);
+    assert_int_equal(store.server->requests, 1 + 2); /* HEAD, and a listing */
+    close_store(&store);
+    assert_ok(open_store(&store, answer_absent, &unsigned_absence), &store.err);
+    assert_int_equal(ufs_stat(store.ufs, "/a", &status, &store.err), ALX_NOT_FOUND);
+    assert_int_equal(store.server->requests, 1 + 3);
+    unsigned_absence.object = NULL;
+    assert_ok(ufs_stat(store.ufs, "/a", &status, &store.err), &store.err);
+    assert_int_equal(status.length_bytes, 1);
+    close_store(&store);
+}
+
 /* --- Reading --- */
 
 /* Ignores If-Match, and has another object after two reads. */
@@ -351,6 +441,9 @@ int main(void)
         cmocka_unit_test(a_reader_reads_one_version),
         cmocka_unit_test(an_error_behind_status_200_is_an_error),
         cmocka_unit_test(old_uploads_are_given_up),
+        cmocka_unit_test(the_404_of_a_proxy_is_a_store_that_is_away),
+        cmocka_unit_test(no_404_ends_a_listing),
+        cmocka_unit_test(a_head_without_a_sender_is_asked_again_by_get),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
