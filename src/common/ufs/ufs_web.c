@@ -42,6 +42,7 @@ struct web_request {
     struct web_ufs *ufs;
     void (*done)(struct web_request *request); /* http.error: no answer, or redirects without end */
     bool is_directory;                         /* the server wants a slash at the end */
+    bool any_length;                           /* of a HEAD: the status is all that counts */
     unsigned redirects;
     struct buf url;
     char first_byte;
@@ -119,7 +120,7 @@ static void take_answer(struct http_request *http)
         request->is_directory = adds_slash(http->url, location);
         again = !request->is_directory;
         code = again ? start_again(request, location, &err) : ALX_OK;
-    } else if (code == ALX_OK && is_head && http->status == 200 &&
+    } else if (code == ALX_OK && is_head && !request->any_length && http->status == 200 &&
                http->whole_bytes == HTTP_LENGTH_UNKNOWN) {
         again = true;
         code = ask_for_first_byte(request, &err);
@@ -206,6 +207,41 @@ static void wait_for_all(struct waiter *waiter)
         PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, 0                                     \
     }
 
+/* --- What is not there --- */
+
+/* A proxy whose server is away says 404 of everything. So that is believed only while the root is there. @root: the
+ * answer to a HEAD of it. NOT_FOUND: it is, and @err stays. */
+static enum alx_code judge_absence(const struct http_request *root, struct alx_error *err)
+{
+    struct alx_error own = root->error;
+    enum alx_code code = own.code != ALX_OK ? own.code : http_check(root, &own);
+
+    if (root->error.code != ALX_OK) {
+        *err = own;
+        return code;
+    }
+    if (code == ALX_NOT_FOUND || (code == ALX_UNAVAILABLE && root->status / 100 != 3)) {
+        return alx_fail(err, ALX_UNAVAILABLE,
+                        "the server answers with status %d for the mounted directory itself",
+                        root->status);
+    }
+    return ALX_NOT_FOUND;
+}
+
+static enum alx_code confirm_absence(struct web_ufs *ufs, struct alx_error *err)
+{
+    struct waiter waiter = WAITER_INIT;
+    struct waited_request request = {.web = {.http.method = "HEAD", .any_length = true}};
+    enum alx_code code = start_waited(ufs, &waiter, &request, "", "/", err);
+
+    if (code == ALX_OK) {
+        wait_for_all(&waiter);
+        code = judge_absence(&request.web.http, err);
+    }
+    deinit_request(&request.web);
+    return code;
+}
+
 /* --- Statuses --- */
 
 static const struct ufs_status directory_status = {.type = UFS_DIRECTORY, .mode = 0555};
@@ -274,6 +310,9 @@ static enum alx_code web_stat(struct ufs *base, const char *path, struct ufs_sta
         code = judge_head(&request.web, out, err);
     }
     deinit_request(&request.web);
+    if (code == ALX_NOT_FOUND) {
+        code = confirm_absence(ufs, err);
+    }
     return code == ALX_OK ? ALX_OK : alx_wrap(err, "%.200s", path);
 }
 
@@ -412,6 +451,19 @@ static enum alx_code ask_for_heads(struct heads *heads, struct alx_error *err)
     return code;
 }
 
+/* The server may have gone since it sent the page. */
+static enum alx_code confirm_heads(const struct heads *heads, struct alx_error *err)
+{
+    for (size_t i = 0; i < heads->count; i++) {
+        struct alx_error own;
+
+        if (http_check(&heads->requests[i].web.http, &own) == ALX_NOT_FOUND) {
+            return confirm_absence(heads->ufs, err) == ALX_NOT_FOUND ? ALX_OK : err->code;
+        }
+    }
+    return ALX_OK;
+}
+
 /* NOT_FOUND: it is left out. */
 static enum alx_code judge_child(const struct heads *heads, size_t i, struct ufs_status *out,
                                  struct alx_error *err)
@@ -475,6 +527,9 @@ static enum alx_code visit_children(struct web_ufs *ufs, const char *path,
 
         code = ask_for_heads(&heads, err);
         if (code == ALX_OK) {
+            code = confirm_heads(&heads, err);
+        }
+        if (code == ALX_OK) {
             code = visit_heads(&heads, visit, context, &stopped, err);
         }
         for (size_t k = 0; k < heads.count; k++) {
@@ -494,6 +549,8 @@ static enum alx_code web_list(struct ufs *base, const char *path, ufs_visit_fn v
 
     if (code == ALX_OK) {
         code = visit_children(ufs, path, &listing, visit, context, err);
+    } else if (code == ALX_NOT_FOUND) {
+        code = confirm_absence(ufs, err);
     }
     deinit_listing(&listing);
     return code == ALX_OK ? ALX_OK : alx_wrap(err, "listing %.200s", path);
@@ -588,6 +645,26 @@ struct web_read {
     struct ufs_read *read;
 };
 
+static void finish_read(struct web_read *own)
+{
+    struct ufs_read *read = own->read;
+
+    if (read->error.code != ALX_OK) {
+        (void)alx_wrap(&read->error, "reading %.200s", reader_of(read->reader)->path);
+    }
+    deinit_request(&own->web);
+    free(own);
+    ufs_read_done(read);
+}
+
+static void end_absent_read(struct web_request *request)
+{
+    struct web_read *own = container_of(request, struct web_read, web);
+
+    (void)judge_absence(&request->http, &own->read->error); /* an error in either case */
+    finish_read(own);
+}
+
 static void end_read(struct web_request *request)
 {
     struct web_read *own = container_of(request, struct web_read, web);
@@ -604,12 +681,15 @@ static void end_read(struct web_request *request)
                http_check(http, err) == ALX_OK && check_version(reader, http, err) == ALX_OK) {
         read->read_bytes = (size_t)http->received_bytes;
     }
-    if (err->code != ALX_OK) {
-        (void)alx_wrap(err, "reading %.200s", reader->path);
+    if (err->code == ALX_NOT_FOUND) {
+        deinit_request(request);
+        *request = (struct web_request){
+            .http.method = "HEAD", .any_length = true, .done = end_absent_read};
+        if (start_request(reader->ufs, request, "", "/", err) == ALX_OK) {
+            return;
+        }
     }
-    deinit_request(request);
-    free(own);
-    ufs_read_done(read);
+    finish_read(own);
 }
 
 static enum alx_code web_read_start(struct ufs_read *read, struct alx_error *err)

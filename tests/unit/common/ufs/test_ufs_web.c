@@ -45,10 +45,67 @@ static void a_check_asks_for_no_file_of_the_root(void **state)
     server_stop(server);
 }
 
+/* Has nothing but the page of its root, and that for so many more requests. */
+static bool serve_root(void *context, struct server_request *request)
+{
+    atomic_int *pages = context;
+
+    if (strcmp(request->target, "/") == 0 && atomic_fetch_sub(pages, 1) > 0) {
+        server_answer_text(request, "200 OK", "",
+                           "<title>Index of /</title><a href=\"one\">one</a>");
+    } else {
+        server_answer_text(request, "404 Not Found", "", "");
+    }
+    return true;
+}
+
+static bool see_nothing(void *context, const char *name, const struct ufs_status *status)
+{
+    (void)context;
+    (void)status;
+    fail_msg("%s is listed", name);
+    return false;
+}
+
+static void expect_absent(struct ufs *ufs, enum alx_code code)
+{
+    struct ufs_reader *reader;
+    struct ufs_status status;
+    struct alx_error err;
+    char data[4];
+    size_t got;
+
+    assert_int_equal(ufs_stat(ufs, "/one", &status, &err), code);
+    assert_int_equal(ufs_list(ufs, "/d", see_nothing, NULL, &err), code);
+    assert_int_equal(ufs_open_reader(ufs, "/one", &reader, &err), ALX_OK);
+    assert_int_equal(ufs_pread(reader, data, sizeof(data), 0, &got, &err), code);
+    ufs_reader_close(reader);
+}
+
+static void nothing_is_absent_while_the_root_is(void **state)
+{
+    atomic_int pages = 100;
+    struct server *server = server_start(serve_root, &pages);
+    struct alx_error err;
+    struct ufs *ufs;
+
+    (void)state;
+    assert_int_equal(ufs_open(server->url, NULL, 0, &ufs, &err), ALX_OK);
+    expect_absent(ufs, ALX_NOT_FOUND);
+    assert_int_equal(ufs_list(ufs, "/", see_nothing, NULL, &err), ALX_OK);
+    pages = 1; /* it goes in the middle of the listing */
+    assert_int_equal(ufs_list(ufs, "/", see_nothing, NULL, &err), ALX_UNAVAILABLE);
+    assert_int_equal(ufs_list(ufs, "/", see_nothing, NULL, &err), ALX_UNAVAILABLE);
+    expect_absent(ufs, ALX_UNAVAILABLE);
+    ufs_close(ufs);
+    server_stop(server);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_check_asks_for_no_file_of_the_root),
+        cmocka_unit_test(nothing_is_absent_while_the_root_is),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
