@@ -67,6 +67,7 @@ static bool parse_content_range(const char *text, uint64_t *out_first, uint64_t 
 static enum alx_code check_piece(struct http_transfer *transfer, const char *range)
 {
     struct http_request *request = transfer->request;
+    const char *length = http_headers_get(&request->answer_headers, "Content-Length");
     uint64_t first, last, whole, end = request->offset_bytes + request->data_bytes;
 
     if (range == NULL || !parse_content_range(range, &first, &last, &whole)) {
@@ -82,7 +83,21 @@ static enum alx_code check_piece(struct http_transfer *transfer, const char *ran
                         request->data_bytes, request->offset_bytes);
     }
     transfer->piece_bytes = last + 1 - first;
+    if (length != NULL && strtoull(length, NULL, 10) != transfer->piece_bytes) {
+        return alx_fail(&request->error, ALX_UNAVAILABLE, "it sent %.20s bytes as \"%.60s\"",
+                        length, range);
+    }
     return ALX_OK;
+}
+
+/* Some servers send a piece with status 200. */
+static bool is_piece(long status, const char *range)
+{
+    uint64_t first, last, whole;
+
+    return status == 206 ||
+           (status == 200 && range != NULL && parse_content_range(range, &first, &last, &whole) &&
+            (first > 0 || last + 1 != whole));
 }
 
 /* False ends the transfer. */
@@ -97,7 +112,7 @@ static bool end_headers(struct http_transfer *transfer)
     (void)curl_easy_getinfo(transfer->easy, CURLINFO_RESPONSE_CODE, &status);
     request->status = (int)status;
     transfer->headers_end = true;
-    if (request->ranged && status == 206) {
+    if (request->ranged && is_piece(status, range)) {
         return check_piece(transfer, range) == ALX_OK;
     }
     if (status == 416 && range != NULL) {
@@ -172,6 +187,12 @@ static bool take_content(struct http_transfer *transfer, const char *data, size_
     struct http_request *request = transfer->request;
     uint64_t room = request->data_bytes - request->received_bytes;
 
+    if (transfer->piece_bytes != HTTP_LENGTH_UNKNOWN &&
+        bytes > transfer->piece_bytes - request->received_bytes) {
+        (void)alx_fail(&request->error, ALX_UNAVAILABLE,
+                       "more came than the %" PRIu64 " bytes of its piece", transfer->piece_bytes);
+        return false;
+    }
     if (request->ranged && bytes > room) {
         transfer->enough = true;
         bytes = room;

@@ -228,6 +228,21 @@ static bool answer_range(void *context, struct server_request *request)
         server_answer_text(request, "206 Partial Content", "", "abc");
         return true;
     }
+    if (strcmp(request->target, "/long") == 0) {
+        server_answer_text(request, "206 Partial Content", "Content-Range: bytes 3-6/26\r\n",
+                           "xxdefg");
+        return true;
+    }
+    if (strcmp(request->target, "/long-chunks") == 0) {
+        server_send_text(request,
+                         "HTTP/1.1 206 Partial Content\r\nContent-Range: bytes 3-6/26\r\n"
+                         "Transfer-Encoding: chunked\r\n\r\n4\r\nxxde\r\n2\r\nfg\r\n0\r\n\r\n");
+        return true;
+    }
+    if (strcmp(request->target, "/piece-as-200") == 0) {
+        server_answer_text(request, "200 OK", "Content-Range: bytes 3-6/26\r\n", "defg");
+        return true;
+    }
     if (strcmp(request->target, "/other") == 0) {
         first++;
     }
@@ -284,6 +299,9 @@ static void only_the_range_that_was_asked_for_is_taken(void **state)
     expect_range(&f, "/unsaid", 0, 3, NULL);
     expect_range(&f, "/other", 3, 4, NULL);
     expect_range(&f, "/short", 3, 4, NULL);
+    expect_range(&f, "/long", 3, 4, NULL);
+    expect_range(&f, "/long-chunks", 3, 4, NULL);
+    expect_range(&f, "/piece-as-200", 3, 4, "defg");
     close_fixture(&f);
 }
 
