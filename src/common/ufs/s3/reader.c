@@ -1,10 +1,19 @@
 /* The first answer says which version of the object a reader reads, so that opening asks nothing. Later
- * requests want that version, and each answer is compared with it: some servers ignore If-Match. */
+ * requests want that version, and each answer is compared with it: some servers ignore If-Match.
+ *
+ * An answer that has a whole object is compared with its checksum, and fetched again if that is another. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/log.h"
+#include "common/ufs/s3/checksum.h"
 #include "common/ufs/s3/s3_internal.h"
+
+#define FETCHES_MAX 4u /* of an object that does not match its checksum */
+/* After so many objects in a row whose ETags are no MD5, those of the store are taken to be none: each is fetched
+ * twice to find that out. */
+#define ODD_ETAGS_MAX 16u
 
 struct reader {
     struct ufs_reader base;
@@ -19,6 +28,10 @@ struct object_read {
     struct s3_call call;
     struct reader *reader;
     struct ufs_read *read;
+    struct sink sink; /* before that of @read */
+    struct s3_checksum checksum;
+    unsigned mismatches;
+    char last_sum[S3_CHECKSUM_BYTES]; /* of what came the last time */
 };
 
 static struct reader *reader_of(struct ufs_reader *reader)
@@ -73,6 +86,109 @@ static enum alx_code take_version(struct reader *reader, const struct ufs_status
                            reader->key.text);
 }
 
+/* --- Checksums --- */
+
+/* The headers have come. */
+static void begin_checksum(struct object_read *own)
+{
+    const struct http_request *http = &own->call.http;
+    struct s3 *s3 = own->reader->s3;
+
+    s3_checksum_deinit(&own->checksum);
+    if (s3->verifies && http->offset_bytes == 0 && http->whole_bytes <= http->data_bytes) {
+        s3_checksum_begin(&own->checksum, &http->answer_headers,
+                          atomic_load(&s3->odd_etags) < ODD_ETAGS_MAX);
+    }
+}
+
+static bool take_bytes(struct sink *sink, uint64_t at, const void *data, size_t bytes)
+{
+    struct object_read *own = container_of(sink, struct object_read, sink);
+
+    if (at == 0) {
+        begin_checksum(own);
+    }
+    s3_checksum_add(&own->checksum, data, bytes);
+    return own->read->sink->take(own->read->sink, at, data, bytes);
+}
+
+static void note_odd_etag(const struct reader *reader)
+{
+    static _Atomic long long last_ms;
+    struct s3 *s3 = reader->s3;
+
+    if (log_every(&last_ms, 60000)) {
+        LOG_WARN("event=etag_differs ufs=%s key=\"%s\" reason=\"it is no MD5, or the object is "
+                 "damaged\" "
+                 "action=take_what_came_twice",
+                 log_text(s3->base.uri), log_text(reader->key.text));
+    }
+    if (atomic_fetch_add(&s3->odd_etags, 1) + 1 == ODD_ETAGS_MAX) {
+        LOG_INFO("event=etags_no_md5 ufs=%s action=compare_no_more", log_text(s3->base.uri));
+    }
+}
+
+/* UNAVAILABLE: it may have been damaged on the way. */
+static enum alx_code verify(struct object_read *own, struct alx_error *err)
+{
+    struct s3_checksum *checksum = &own->checksum;
+    char sum[S3_CHECKSUM_BYTES];
+    bool again;
+
+    if (own->read->data != NULL ||
+        own->call.http.received_bytes == 0) { /* else it was taken on the way */
+        begin_checksum(own);
+        s3_checksum_add(checksum, own->read->data, own->call.http.received_bytes);
+    }
+    if (checksum->kind == NULL) {
+        return ALX_OK;
+    }
+    s3_checksum_end(checksum, sum);
+    if (strcmp(sum, checksum->said) == 0) {
+        if (s3_checksum_is_etag(checksum)) {
+            atomic_store(&own->reader->s3->odd_etags, 0);
+        }
+        return ALX_OK;
+    }
+    again = strcmp(sum, own->last_sum) == 0; /* so that is what the store has */
+    if (again && s3_checksum_is_etag(checksum)) {
+        note_odd_etag(own->reader);
+        return ALX_OK;
+    }
+    memcpy(own->last_sum, sum, sizeof(sum));
+    return alx_fail_posix(err, again ? ALX_FAILED_PRECONDITION : ALX_UNAVAILABLE, EIO,
+                          "%.200s is damaged %s: its %s is %s, and what came has %s "
+                          "(%s=false takes it as it is)",
+                          own->reader->key.text, again ? "in the store" : "on the way",
+                          s3_checksum_name(checksum), log_text(checksum->said), sum,
+                          CONF_ALLUXD_UNDERFS_S3_CHECKSUM_ENABLED);
+}
+
+/* --- Reading --- */
+
+static void free_read(struct object_read *own)
+{
+    s3_checksum_deinit(&own->checksum);
+    s3_call_deinit(&own->call);
+    free(own);
+}
+
+/* True: it is on its way once more. */
+static bool take_content(struct object_read *own)
+{
+    struct ufs_read *read = own->read;
+    enum alx_code code = verify(own, &read->error);
+
+    if (code == ALX_UNAVAILABLE && ++own->mismatches < FETCHES_MAX) {
+        alx_error_clear(&read->error);
+        return s3_call_start(&own->call, &read->error) == ALX_OK;
+    }
+    if (code == ALX_OK) {
+        read->read_bytes = own->call.http.received_bytes;
+    }
+    return false;
+}
+
 static void end_read(struct s3_call *call)
 {
     struct object_read *own = container_of(call, struct object_read, call);
@@ -82,13 +198,23 @@ static void end_read(struct s3_call *call)
     /* 416: there is nothing from there on. */
     if (call->http.status != 416 && s3_call_check(call, &read->error) == ALX_OK) {
         s3_call_status(call, &status);
-        if (take_version(own->reader, &status, &read->error) == ALX_OK) {
-            read->read_bytes = call->http.received_bytes;
+        if (take_version(own->reader, &status, &read->error) == ALX_OK && take_content(own)) {
+            return;
         }
     }
-    s3_call_deinit(call);
-    free(own);
+    free_read(own);
     ufs_read_done(read);
+}
+
+/* False when memory runs out. */
+static bool add_headers(struct object_read *own, const char *etag)
+{
+    struct http_headers *headers = &own->call.headers;
+    const struct s3 *s3 = own->reader->s3;
+    bool maybe_whole = s3->verifies && s3->place.dialect->aws && own->read->offset_bytes == 0;
+
+    return (etag[0] == '\0' || http_headers_add(headers, "If-Match", "\"%s\"", etag)) &&
+           (!maybe_whole || http_headers_add(headers, "x-amz-checksum-mode", "ENABLED"));
 }
 
 enum alx_code s3_read_start(struct ufs_read *read, struct alx_error *err)
@@ -106,7 +232,8 @@ enum alx_code s3_read_start(struct ufs_read *read, struct alx_error *err)
     own->read = read;
     s3_call_init(&own->call, reader->s3, "GET", reader->key.text);
     own->call.http.data = read->data;
-    own->call.http.sink = read->sink;
+    own->sink.take = take_bytes;
+    own->call.http.sink = read->sink != NULL ? &own->sink : NULL;
     own->call.http.data_bytes = read->length_bytes;
     own->call.http.ranged = true;
     own->call.http.offset_bytes = read->offset_bytes;
@@ -116,13 +243,11 @@ enum alx_code s3_read_start(struct ufs_read *read, struct alx_error *err)
         memcpy(etag, reader->version.content_hash, sizeof(etag));
     }
     (void)pthread_mutex_unlock(&reader->lock);
-    code = etag[0] == '\0' || http_headers_add(&own->call.headers, "If-Match", "\"%s\"", etag)
-               ? s3_call_start(&own->call, err)
-               : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "reading %.300s: out of memory",
-                          reader->key.text);
+    code = add_headers(own, etag) ? s3_call_start(&own->call, err)
+                                  : alx_fail(err, ALX_RESOURCE_EXHAUSTED,
+                                             "reading %.300s: out of memory", reader->key.text);
     if (code != ALX_OK) {
-        s3_call_deinit(&own->call);
-        free(own);
+        free_read(own);
     }
     return code;
 }

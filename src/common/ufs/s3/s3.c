@@ -123,6 +123,7 @@ static void take_limits(struct s3 *s3)
     s3->parallel = parallel > 0 ? (unsigned)parallel : 1;
     s3->parallel_parts = parts > 0 ? (unsigned)parts : 1;
     s3->mode = (uint32_t)strtoul(mode != NULL ? mode : "0700", NULL, 8) & 0777;
+    s3->verifies = conf_bool(conf, CONF_ALLUXD_UNDERFS_S3_CHECKSUM_ENABLED);
     s3->part_bytes =
         conf_is_set(conf, CONF_ALLUXIO_UNDERFS_S3_STREAMING_UPLOAD_PARTITION_SIZE)
             ? (uint64_t)conf_bytes(conf, CONF_ALLUXIO_UNDERFS_S3_STREAMING_UPLOAD_PARTITION_SIZE)

@@ -60,6 +60,8 @@ struct s3 {
     unsigned page_entries;
     unsigned parallel, parallel_parts; /* requests for one rename or removal, and for one upload */
     uint64_t part_bytes;
+    bool verifies;         /* whole objects that are read */
+    atomic_uint odd_etags; /* objects in a row whose ETags look like an MD5, and are none */
     /* It has real directories: HEAD finds "a/" where only "a/b" was made, and for some time, or for good, after that
      * was deleted. */
     atomic_bool seaweedfs;

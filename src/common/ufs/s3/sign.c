@@ -22,8 +22,8 @@ static void digest(const EVP_MD *kind, const void *data, size_t bytes, uint8_t *
     ALX_ASSERT(done == 1); /* both digests are part of every OpenSSL */
 }
 
-/* Two digits a byte, and a NUL. Each request has 64 bytes of them: printf() takes a tenth of its time. */
-static void write_hex(const uint8_t *data, size_t bytes, char *out)
+/* Each request has 64 bytes to write so: printf() takes a tenth of its time. */
+void s3_write_hex(const uint8_t *data, size_t bytes, char *out)
 {
     static const char digits[] = "0123456789abcdef";
 
@@ -39,7 +39,7 @@ void s3_sha256_hex(const void *data, size_t bytes, char out[S3_SHA256_HEX_BYTES]
     uint8_t hash[S3_SHA256_BYTES];
 
     digest(EVP_sha256(), data, bytes, hash);
-    write_hex(hash, S3_SHA256_BYTES, out);
+    s3_write_hex(hash, S3_SHA256_BYTES, out);
 }
 
 void s3_md5(const void *data, size_t bytes, uint8_t out[S3_MD5_BYTES])
@@ -205,7 +205,7 @@ bool s3_sign(const struct s3_signing *signing, struct buf *out)
             buf_printf(out, "AWS4-HMAC-SHA256 Credential=%s/%.*s/%s/%s/aws4_request,SignedHeaders=",
                        signing->key_id, DATE_BYTES, time, signing->region, signing->service) &&
             append_names(out, headers, count) && buf_append_text(out, ",Signature=");
-        write_hex(key, S3_SHA256_BYTES, hash);
+        s3_write_hex(key, S3_SHA256_BYTES, hash);
         ok = ok && buf_append_text(out, hash);
     }
     buf_deinit(&text);

@@ -10,6 +10,8 @@
 #define S3_MD5_BYTES 16u
 #define S3_SHA256_BYTES 32u
 
+/* Two digits a byte, and a NUL. */
+void s3_write_hex(const uint8_t *data, size_t bytes, char *out);
 void s3_sha256_hex(const void *data, size_t bytes, char out[S3_SHA256_HEX_BYTES]);
 void s3_md5(const void *data, size_t bytes, uint8_t out[S3_MD5_BYTES]);
 /* As a Content-MD5 header has it. */

@@ -2,6 +2,9 @@
  * in test_ufs_suite.c. */
 #include "ufs_fixture.h"
 
+#include <semaphore.h>
+
+#include "common/base/list.h"
 #include "common/ufs/ufs_driver.h"
 #include "unit/common/http/http_server.h"
 
@@ -23,18 +26,25 @@ static void answer_listing(struct server_request *request, const char *content)
     buf_deinit(&text);
 }
 
-static enum alx_code open_store(struct store *store, server_handler_fn handler, void *context)
+static enum alx_code open_store_with(struct store *store, server_handler_fn handler, void *context,
+                                     struct ufs_option option)
 {
     struct ufs_option options[] = {
         {CONF_ALLUXIO_UNDERFS_S3_ENDPOINT, NULL},
         {CONF_S3A_ACCESSKEYID, "id"},
         {CONF_S3A_SECRETKEY, "secret"},
         {CONF_ALLUXIO_UNDERFS_S3_REQUEST_TIMEOUT, "2s"},
+        option,
     };
 
     *store = (struct store){.server = server_start(handler, context)};
     options[0].value = store->server->url;
-    return ufs_open("s3://bucket/p", options, 4, &store->ufs, &store->err);
+    return ufs_open("s3://bucket/p", options, option.key != NULL ? 5 : 4, &store->ufs, &store->err);
+}
+
+static enum alx_code open_store(struct store *store, server_handler_fn handler, void *context)
+{
+    return open_store_with(store, handler, context, (struct ufs_option){0});
 }
 
 static void close_store(struct store *store)
@@ -342,6 +352,164 @@ static void a_reader_reads_one_version(void **state)
     close_store(&store);
 }
 
+#define DIGITS "123456789"
+#define DIGITS_ETAG "ETag: \"25f9e794323b453885f5181f1b624d0b\"\r\n"
+
+struct copies {
+    const char *headers;
+    const char *bodies[5]; /* the last one answers all further requests */
+    atomic_uint next;
+};
+
+static bool answer_copies(void *context, struct server_request *request)
+{
+    struct copies *copies = context;
+    unsigned copy = copies->next;
+
+    if (strstr(request->target, "list-type") != NULL) {
+        answer_listing(request, ONE_KEY);
+        return true;
+    }
+    copies->next += copies->bodies[copy + 1] != NULL;
+    server_answer_text(request, "200 OK",
+                       strstr(copies->headers, "checksum") == NULL ||
+                               strstr(request->head, "x-amz-checksum-mode: ENABLED") != NULL
+                           ? copies->headers
+                           : "",
+                       copies->bodies[copy]);
+    return true;
+}
+
+struct poured {
+    struct ufs_read read;
+    struct sink sink;
+    sem_t ended;
+    char text[16];
+};
+
+static bool pour(struct sink *sink, uint64_t at, const void *data, size_t bytes)
+{
+    memcpy(container_of(sink, struct poured, sink)->text + at, data, bytes);
+    return true;
+}
+
+static void end_pouring(struct ufs_read *read)
+{
+    (void)sem_post(&container_of(read, struct poured, read)->ended);
+}
+
+/* The first @bytes of "/a" take so many @requests. @text NULL: it fails with @code. */
+struct fetch {
+    size_t bytes;
+    unsigned requests;
+    const char *text;
+    enum alx_code code;
+};
+
+static void expect_fetch(struct store *store, bool by_sink, struct fetch fetch)
+{
+    struct poured poured = {.read = {.length_bytes = fetch.bytes, .done = end_pouring},
+                            .sink = {pour}};
+    unsigned before = store->server->requests;
+
+    poured.read.sink = by_sink ? &poured.sink : NULL;
+    poured.read.data = by_sink ? NULL : poured.text;
+    (void)sem_init(&poured.ended, 0, 0);
+    assert_ok(ufs_open_reader(store->ufs, "/a", &poured.read.reader, &store->err), &store->err);
+    assert_ok(ufs_read_start(&poured.read, &store->err), &store->err);
+    while (sem_wait(&poured.ended) != 0) {
+    }
+    ufs_reader_close(poured.read.reader);
+    assert_int_equal(poured.read.error.code, fetch.code);
+    assert_int_equal(store->server->requests - before, fetch.requests);
+    if (fetch.text != NULL) {
+        assert_string_equal(poured.text, fetch.text);
+        assert_int_equal(poured.read.read_bytes, strlen(fetch.text));
+    }
+}
+
+/* Into memory, and by pieces. */
+static void expect_copies(struct copies *copies, struct fetch fetch)
+{
+    struct store store;
+
+    assert_ok(open_store(&store, answer_copies, copies), &store.err);
+    expect_fetch(&store, false, fetch);
+    copies->next = 0;
+    expect_fetch(&store, true, fetch);
+    close_store(&store);
+}
+
+static void an_object_that_was_damaged_on_the_way_is_fetched_again(void **state)
+{
+    static const char *const headers[] = {
+        DIGITS_ETAG,
+        "ETag: 25F9E794323B453885F5181F1B624D0B\r\nx-amz-server-side-encryption: AES256\r\n",
+        "x-amz-checksum-crc32: y/Q5Jg==\r\n",
+        "x-amz-checksum-crc32c: 4waSgw==\r\n",
+        "x-amz-checksum-crc64nvme: rosUhgp5mIg=\r\nx-amz-checksum-type: FULL_OBJECT\r\n",
+        "x-amz-checksum-sha1: 98O8HYCOBHMq32eZZczDTKeuNEE=\r\n",
+        "x-amz-checksum-sha256: FeKw08M4keuw8e9gnsQZQgwg4yDOlMZfvIwzEkSOsiU=\r\n",
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(headers) / sizeof(headers[0]); i++) {
+        expect_copies(&(struct copies){headers[i], {DIGITS}, 0},
+                      (struct fetch){9, 1, DIGITS, ALX_OK});
+        expect_copies(&(struct copies){headers[i], {"023456789", DIGITS}, 0},
+                      (struct fetch){12, 2, DIGITS, ALX_OK});
+    }
+    expect_copies(&(struct copies){DIGITS_ETAG, {"a", "b", "c", "d"}, 0},
+                  (struct fetch){9, 4, NULL, ALX_UNAVAILABLE});
+}
+
+static void an_object_that_is_damaged_in_the_store_is_read_only_on_demand(void **state)
+{
+    struct copies copies = {"x-amz-checksum-crc32: y/Q5Jg==\r\n" DIGITS_ETAG, {"other"}, 0};
+    struct store store;
+
+    (void)state;
+    expect_copies(&copies, (struct fetch){9, 2, NULL, ALX_FAILED_PRECONDITION});
+    copies.headers = DIGITS_ETAG;
+    assert_ok(
+        open_store_with(&store, answer_copies, &copies,
+                        (struct ufs_option){CONF_ALLUXD_UNDERFS_S3_CHECKSUM_ENABLED, "false"}),
+        &store.err);
+    expect_fetch(&store, true, (struct fetch){9, 1, "other", ALX_OK});
+    close_store(&store);
+}
+
+static void what_is_no_checksum_of_the_answer_is_passed_over(void **state)
+{
+    static const char *const headers[] = {
+        "ETag: \"25f9e794323b453885f5181f1b624d0b-2\"\r\n",
+        DIGITS_ETAG "x-amz-server-side-encryption: aws:kms\r\n",
+        DIGITS_ETAG "x-amz-server-side-encryption-customer-algorithm: AES256\r\n",
+        "x-amz-checksum-crc32: y/Q5Jg==-2\r\n",
+        "x-amz-checksum-crc32: y/Q5Jg==\r\nx-amz-checksum-type: COMPOSITE\r\n",
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(headers) / sizeof(headers[0]); i++) {
+        expect_copies(&(struct copies){headers[i], {"other"}, 0},
+                      (struct fetch){9, 1, "other", ALX_OK});
+    }
+    expect_copies(&(struct copies){DIGITS_ETAG, {DIGITS}, 0}, (struct fetch){4, 1, "1234", ALX_OK});
+}
+
+static void a_store_whose_etags_are_no_md5_is_read_and_soon_believed(void **state)
+{
+    struct copies copies = {DIGITS_ETAG, {"other"}, 0};
+    struct store store;
+
+    (void)state;
+    assert_ok(open_store(&store, answer_copies, &copies), &store.err);
+    for (unsigned i = 0; i < 18; i++) {
+        expect_fetch(&store, i % 2 == 0, (struct fetch){9, i < 16 ? 2 : 1, "other", ALX_OK});
+    }
+    close_store(&store);
+}
+
 /* --- Writing --- */
 
 /* Copies fail in an answer with status 200, after SlowDown. */
@@ -444,6 +612,10 @@ int main(void)
         cmocka_unit_test(the_404_of_a_proxy_is_a_store_that_is_away),
         cmocka_unit_test(no_404_ends_a_listing),
         cmocka_unit_test(a_head_without_a_sender_is_asked_again_by_get),
+        cmocka_unit_test(an_object_that_was_damaged_on_the_way_is_fetched_again),
+        cmocka_unit_test(an_object_that_is_damaged_in_the_store_is_read_only_on_demand),
+        cmocka_unit_test(what_is_no_checksum_of_the_answer_is_passed_over),
+        cmocka_unit_test(a_store_whose_etags_are_no_md5_is_read_and_soon_believed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
