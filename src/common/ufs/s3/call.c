@@ -60,7 +60,7 @@ static enum alx_code prepare(struct http_request *request, struct alx_error *err
                                                  .query = call->query,
                                                  .region = region,
                                                  .service = "s3"},
-                             &request->headers);
+                             &request->headers, &call->keys);
     request->url = (const char *)call->url.data;
     buf_deinit(&host);
     buf_deinit(&path);
@@ -100,6 +100,7 @@ static bool is_transient(const struct http_request *request)
     static const char *const later[] = {"InternalError", "SlowDown", "ServiceUnavailable",
                                         "RequestTimeout", "OperationAborted"};
     struct s3_call *call = call_of(request);
+    bool refused, too_old;
     char name[64];
 
     if (http_is_transient(request)) {
@@ -113,11 +114,14 @@ static bool is_transient(const struct http_request *request)
             return true;
         }
     }
-    if (strcmp(name, "ExpiredToken") == 0 || strcmp(name, "TokenRefreshRequired") == 0) {
-        return s3_credentials_renew(call->s3->credentials);
+    refused = request->status == 400 || request->status == 403;
+    too_old = strcmp(name, "ExpiredToken") == 0 || strcmp(name, "TokenRefreshRequired") == 0;
+    if ((refused || request->status / 100 == 3) && take_region(call)) {
+        return true;
     }
-    return (request->status / 100 == 3 || request->status == 400 || request->status == 403) &&
-           take_region(call);
+    /* Servers have many names for keys that have run out, and an answer to HEAD has none. */
+    return (refused || too_old) &&
+           s3_credentials_renew(call->s3->credentials, &call->keys, too_old);
 }
 
 /* --- Errors --- */
@@ -290,6 +294,7 @@ enum alx_code s3_call_run(struct s3_call *call, struct alx_error *err)
 {
     enum alx_code code;
 
+    s3_credentials_await(call->s3->credentials);
     hash_payload(call);
     code = http_run(call->s3->http, &call->http, err);
     return code == ALX_OK || call->http.error.code != ALX_OK ? s3_call_check(call, err) : code;

@@ -1,5 +1,6 @@
 /* Each source is asked in turn, until one has keys. That one is asked again, on a thread of its own, when
- * its keys have less than five minutes left; until it answers the old ones are used. */
+ * its keys have less than five minutes left, or a server has refused them; until it answers the old ones are used.
+ * A profile does not say when its keys end, and others write new ones into it: it is read again each minute. */
 #include "common/ufs/s3/credentials.h"
 
 #include <inttypes.h>
@@ -18,7 +19,9 @@
 #include "common/ufs/s3/xml.h"
 
 #define RENEW_BEFORE_S 300
-#define RENEW_AGAIN_S 10 /* after a failure */
+#define RENEW_AGAIN_S 10 /* after the last try */
+#define REREAD_S 60
+#define REFUSED_WAITS_MAX 4u /* of one request, for keys that may turn out to be the same */
 #define FILE_BYTES_MAX (1u << 20)
 #define KEY_BYTES 8192u /* session tokens have some 1,000 */
 #define METADATA_CONNECT_MS 1000u
@@ -34,6 +37,7 @@ struct source {
     enum alx_code (*ask)(const struct s3_credentials *credentials, struct keys *out,
                          struct alx_error *err);
     const char *name;
+    bool file; /* it costs nothing to ask, and may have other keys at any time */
 };
 
 struct s3_credentials {
@@ -44,7 +48,9 @@ struct s3_credentials {
     struct pool_job job;
     pthread_mutex_t lock; /* of what follows */
     struct keys keys;
+    unsigned generation; /* grows when they are others */
     bool renewing;
+    pthread_cond_t renewed;
     int64_t renewed_s; /* when it was last tried */
 };
 
@@ -398,12 +404,23 @@ static enum alx_code ask_machine(const struct s3_credentials *credentials, struc
 static const struct source sources[] = {
     {ask_variables, "the variable AWS_ACCESS_KEY_ID"},
     {ask_web_identity, "the web identity of AWS_ROLE_ARN"},
-    {ask_profile, "the AWS profile"},
+    {ask_profile, "the AWS profile", true},
     {ask_container, "the container's role"},
     {ask_machine, "the machine's role"},
 };
 
 /* --- Keys --- */
+
+static bool are_same(const struct keys *a, const struct keys *b)
+{
+    return strcmp(a->id, b->id) == 0 && strcmp(a->secret, b->secret) == 0 &&
+           strcmp(a->token, b->token) == 0;
+}
+
+static bool have_expired(const struct keys *keys)
+{
+    return keys->expires_s != 0 && keys->expires_s <= now_s();
+}
 
 static void renew(struct pool_job *job)
 {
@@ -413,35 +430,60 @@ static void renew(struct pool_job *job)
     enum alx_code code = credentials->source->ask(credentials, &keys, &err);
 
     if (code != ALX_OK) {
-        LOG_WARN("event=keys_not_renewed source=\"%s\" error=\"%s\" retry_s=%d",
-                 credentials->source->name, log_text(err.message), RENEW_AGAIN_S);
+        LOG_WARN("event=keys_not_renewed source=\"%s\" error=\"%s\" action=use_the_old_ones",
+                 credentials->source->name, log_text(err.message));
     }
     (void)pthread_mutex_lock(&credentials->lock);
     if (code == ALX_OK) {
+        credentials->generation += !are_same(&credentials->keys, &keys);
         credentials->keys = keys;
     }
     credentials->renewing = false;
     credentials->renewed_s = now_s();
+    (void)pthread_cond_broadcast(&credentials->renewed);
     (void)pthread_mutex_unlock(&credentials->lock);
 }
 
-/* The caller locks. */
-static void start_renewing(struct s3_credentials *credentials)
+/* Unless that was tried within @pause_s. The caller locks. */
+static void start_renewing(struct s3_credentials *credentials, int64_t pause_s)
 {
-    if (!credentials->renewing && now_s() - credentials->renewed_s >= RENEW_AGAIN_S) {
+    if (!credentials->renewing && now_s() - credentials->renewed_s >= pause_s) {
         credentials->renewing = pool_submit(credentials->pool, &credentials->job, NULL) == ALX_OK;
     }
 }
 
-bool s3_credentials_renew(struct s3_credentials *credentials)
+void s3_credentials_await(struct s3_credentials *credentials)
 {
+    if (credentials->pool == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&credentials->lock);
+    if (have_expired(&credentials->keys)) {
+        start_renewing(credentials, RENEW_AGAIN_S);
+        while (credentials->renewing) { /* its requests have time limits */
+            (void)pthread_cond_wait(&credentials->renewed, &credentials->lock);
+        }
+    }
+    (void)pthread_mutex_unlock(&credentials->lock);
+}
+
+bool s3_credentials_renew(struct s3_credentials *credentials, struct s3_keys_use *use, bool too_old)
+{
+    bool again;
+
     if (credentials->pool == NULL) {
         return false;
     }
     (void)pthread_mutex_lock(&credentials->lock);
-    start_renewing(credentials);
+    too_old = (too_old && !credentials->source->file) || have_expired(&credentials->keys);
+    again = use->generation != credentials->generation;
+    if (!again && (too_old || !use->refused)) { /* most refusals are meant: once is enough */
+        start_renewing(credentials, credentials->source->file ? 0 : RENEW_AGAIN_S);
+        use->refused = true;
+    }
+    again = again || too_old || (credentials->renewing && use->waits++ < REFUSED_WAITS_MAX);
     (void)pthread_mutex_unlock(&credentials->lock);
-    return true;
+    return again;
 }
 
 static enum alx_code find_keys(struct s3_credentials *credentials, struct alx_error *err)
@@ -452,7 +494,8 @@ static enum alx_code find_keys(struct s3_credentials *credentials, struct alx_er
         if (code == ALX_OK) {
             credentials->source = &sources[i];
             credentials->name = sources[i].name;
-            return credentials->keys.expires_s == 0
+            credentials->renewed_s = sources[i].file ? now_s() : 0;
+            return credentials->keys.expires_s == 0 && !sources[i].file
                        ? ALX_OK
                        : pool_new("s3-keys", 1, 1, &credentials->pool, err);
         }
@@ -476,6 +519,7 @@ enum alx_code s3_credentials_open(const struct s3_credentials_options *options,
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
     (void)pthread_mutex_init(&credentials->lock, NULL); /* cannot fail with default attributes */
+    (void)pthread_cond_init(&credentials->renewed, NULL);
     credentials->job.run = renew;
     (void)snprintf(credentials->region, sizeof(credentials->region), "%s", options->region);
     if (options->key_id != NULL) {
@@ -501,6 +545,7 @@ void s3_credentials_close(struct s3_credentials *credentials)
     if (credentials != NULL) {
         pool_free(credentials->pool);
         (void)pthread_mutex_destroy(&credentials->lock);
+        (void)pthread_cond_destroy(&credentials->renewed);
         explicit_bzero(&credentials->keys, sizeof(credentials->keys));
         free(credentials);
     }
@@ -512,7 +557,7 @@ const char *s3_credentials_source(const struct s3_credentials *credentials)
 }
 
 bool s3_credentials_sign(struct s3_credentials *credentials, struct s3_signing signing,
-                         struct http_headers *headers)
+                         struct http_headers *headers, struct s3_keys_use *use)
 {
     struct keys *keys = &credentials->keys;
     struct buf value = {0};
@@ -523,8 +568,9 @@ bool s3_credentials_sign(struct s3_credentials *credentials, struct s3_signing s
     }
     (void)pthread_mutex_lock(&credentials->lock);
     if (credentials->pool != NULL && keys->expires_s - now_s() < RENEW_BEFORE_S) {
-        start_renewing(credentials);
+        start_renewing(credentials, credentials->source->file ? REREAD_S : RENEW_AGAIN_S);
     }
+    use->generation = credentials->generation;
     ok = keys->token[0] == '\0' ||
          http_headers_add(headers, "x-amz-security-token", "%s", keys->token);
     signing.headers = headers;

@@ -28,12 +28,22 @@ ALX_MUST_USE enum alx_code s3_credentials_open(const struct s3_credentials_optio
                                                struct alx_error *err);
 void s3_credentials_close(struct s3_credentials *credentials); /* NULL is a no-op */
 
+/* Which keys one request was last signed with. Zeroed at first; private. */
+struct s3_keys_use {
+    unsigned generation, waits;
+    bool refused;
+};
+
+/* Keys may have run out while nobody used them: then this blocks until their source has answered. */
+void s3_credentials_await(struct s3_credentials *credentials);
 /* Add to @headers what says who asks. @signing has all but the keys and the headers. False when memory runs
  * out. */
 ALX_MUST_USE bool s3_credentials_sign(struct s3_credentials *credentials, struct s3_signing signing,
-                                      struct http_headers *headers);
-/* The server says that the keys are too old. Starts renewing them; false: these cannot be renewed. */
-bool s3_credentials_renew(struct s3_credentials *credentials);
+                                      struct http_headers *headers, struct s3_keys_use *use);
+/* The server has refused a request, perhaps for its keys; @too_old: it says so. Starts renewing them. True: there are
+ * other keys by now, or may be soon, so that the request is worth repeating. */
+bool s3_credentials_renew(struct s3_credentials *credentials, struct s3_keys_use *use,
+                          bool too_old);
 /* Where the keys come from, for messages; NULL: requests are anonymous. */
 const char *s3_credentials_source(const struct s3_credentials *credentials);
 

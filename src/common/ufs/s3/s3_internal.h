@@ -95,6 +95,7 @@ struct s3_call {
     struct buf url;
     char payload[S3_SHA256_HEX_BYTES];
     unsigned moves;
+    struct s3_keys_use keys;
 };
 
 void s3_call_init(struct s3_call *call, struct s3 *s3, const char *method, const char *key);

@@ -2,6 +2,7 @@
 #include "ufs_fixture.h"
 
 #include "common/ufs/s3/credentials.h"
+#include "common/ufs/ufs_driver.h"
 #include "unit/common/http/http_server.h"
 
 static const char *const variables[] = {
@@ -48,7 +49,7 @@ static const char *sign(struct s3_credentials *credentials)
         credentials,
         (struct s3_signing){
             .method = "GET", .host = "h", .path = "/", .query = "", .region = "r", .service = "s3"},
-        &headers));
+        &headers, &(struct s3_keys_use){0}));
     out[0] = '\0';
     for (size_t i = 2; i < headers.count; i++) {
         (void)strcat(strcat(out, headers.items[i].value), "\n");
@@ -81,7 +82,7 @@ static void without_keys_requests_are_anonymous(void **state)
     assert_ok(s3_credentials_open(&of_aws, &credentials, &err), &err);
     assert_null(s3_credentials_source(credentials));
     assert_string_equal(sign(credentials), "");
-    assert_false(s3_credentials_renew(credentials));
+    assert_false(s3_credentials_renew(credentials, &(struct s3_keys_use){0}, true));
     s3_credentials_close(credentials);
 }
 
@@ -224,6 +225,112 @@ static void keys_of_a_machines_role_are_renewed(void **state)
     server_stop(server);
 }
 
+/* --- Keys that a bucket refuses --- */
+
+struct bucket {
+    _Atomic(const char *) token; /* the only one that counts */
+    atomic_uint refused, roles;
+    const char *first_end; /* of the role's keys */
+};
+
+/* A bucket that gives no reasons, and the role of a container. */
+static bool answer_bucket(void *context, struct server_request *request)
+{
+    struct bucket *bucket = context;
+    char text[256] = "";
+
+    if (strcmp(request->target, "/role") == 0) {
+        bool first = atomic_fetch_add(&bucket->roles, 1) == 0;
+
+        (void)snprintf(text, sizeof(text),
+                       "{\"AccessKeyId\": \"i\", \"SecretAccessKey\": \"s\", \"Token\": \"%s\", "
+                       "\"Expiration\": \"%s\"}",
+                       first ? "old" : "new", first ? bucket->first_end : "2999-01-01T00:00:00Z");
+        server_answer_text(request, "200 OK", "", text);
+    } else if (server_header(request, "x-amz-security-token", text, sizeof(text)) &&
+               strcmp(text, bucket->token) == 0) {
+        server_answer_text(request, "200 OK", "", "<ListBucketResult></ListBucketResult>");
+    } else {
+        atomic_fetch_add(&bucket->refused, 1);
+        server_answer_text(request, "400 Bad Request", "", "");
+    }
+    return true;
+}
+
+static struct ufs *open_bucket(const struct server *server)
+{
+    const struct ufs_option option = {CONF_ALLUXIO_UNDERFS_S3_ENDPOINT, server->url};
+    struct alx_error err;
+    struct ufs *ufs;
+
+    assert_ok(ufs_open("s3://bucket", &option, 1, &ufs, &err), &err);
+    return ufs;
+}
+
+static struct server *start_role(struct bucket *bucket)
+{
+    struct server *server = server_start(answer_bucket, bucket);
+    char url[128];
+
+    (void)snprintf(url, sizeof(url), "%s/role", server->url);
+    (void)setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", url, 1);
+    return server;
+}
+
+static void a_request_waits_for_keys_that_have_run_out(void **state)
+{
+    struct bucket bucket = {.token = "new", .first_end = "2020-01-01T00:00:00Z"};
+    struct server *server = start_role(&bucket);
+
+    (void)state;
+    ufs_close(open_bucket(server));
+    assert_int_equal(bucket.refused, 0);
+    server_stop(server);
+}
+
+static void keys_that_are_refused_before_their_end_are_renewed(void **state)
+{
+    struct bucket bucket = {.token = "old", .first_end = "2999-01-01T00:00:00Z"};
+    struct server *server = start_role(&bucket);
+    struct ufs *ufs = open_bucket(server);
+    struct ufs_status status;
+    struct alx_error err;
+
+    (void)state;
+    bucket.token = "new";
+    assert_ok(ufs_stat(ufs, "/a", &status, &err), &err);
+    ufs_close(ufs);
+    server_stop(server);
+}
+
+static void a_profile_is_read_again_when_its_keys_are_refused(void **state)
+{
+    char path[] = "/tmp/alx-keys-XXXXXX";
+    int fd = mkstemp(path);
+    struct bucket bucket = {.token = "old"};
+    struct server *server = server_start(answer_bucket, &bucket);
+    struct ufs_status status;
+    struct alx_error err;
+    struct ufs *ufs;
+
+    (void)state;
+    assert_true(fd >= 0 && close(fd) == 0);
+    (void)setenv("AWS_SHARED_CREDENTIALS_FILE", path, 1);
+    write_file(path,
+               "[default]\naws_access_key_id=i\naws_secret_access_key=s\naws_session_token=old\n");
+    ufs = open_bucket(server);
+    bucket.token = "new";
+    assert_int_equal(ufs_stat(ufs, "/a", &status, &err),
+                     ALX_INVALID_ARGUMENT); /* and not for ever */
+    assert_in_range(bucket.refused, 2, 5);
+    write_file(path,
+               "[default]\naws_access_key_id=i\naws_secret_access_key=s\naws_session_token=new\n");
+    assert_ok(ufs_stat(ufs, "/a", &status, &err), &err);
+    ufs_close(ufs);
+    server_stop(server);
+    (void)unlink(path);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -233,6 +340,10 @@ int main(void)
         cmocka_unit_test_setup(a_web_identity_becomes_keys, forget_variables),
         cmocka_unit_test_setup(a_containers_role_has_keys, forget_variables),
         cmocka_unit_test_setup(keys_of_a_machines_role_are_renewed, forget_variables),
+        cmocka_unit_test_setup(a_request_waits_for_keys_that_have_run_out, forget_variables),
+        cmocka_unit_test_setup(keys_that_are_refused_before_their_end_are_renewed,
+                               forget_variables),
+        cmocka_unit_test_setup(a_profile_is_read_again_when_its_keys_are_refused, forget_variables),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
