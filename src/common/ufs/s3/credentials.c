@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include <jansson.h>
 
@@ -119,7 +120,7 @@ static bool read_profile(const char *path, const char *section, const char *key,
             value += strspn(value, " \t");
             value[strcspn(value, " \t")] = '\0';
             text[strcspn(text, " \t")] = '\0';
-            found = strcmp(text, key) == 0 && copy(out, out_bytes, value);
+            found = strcasecmp(text, key) == 0 && copy(out, out_bytes, value);
         }
     }
     free(line);
@@ -129,49 +130,107 @@ static bool read_profile(const char *path, const char *section, const char *key,
     return found;
 }
 
-/* In the file for credentials, or else in that for all settings. */
-static bool profile_value(const char *key, char *out, size_t out_bytes)
-{
-    const char *profile = variable("AWS_PROFILE"), *home = variable("HOME");
-    const char *credentials = variable("AWS_SHARED_CREDENTIALS_FILE");
-    const char *config = variable("AWS_CONFIG_FILE");
-    char path[4096], section[256];
+struct profile {
+    const char *name;
+    char credentials[4096], config[4096]; /* paths */
+};
 
-    profile = profile != NULL ? profile : "default";
-    home = home != NULL ? home : "/root";
-    (void)snprintf(path, sizeof(path), "%s/.aws/credentials", home);
-    if (read_profile(credentials != NULL ? credentials : path, profile, key, out, out_bytes)) {
-        return true;
+static void find_file(const char *set_by, const char *name, char *out, size_t out_bytes)
+{
+    const char *home = variable("HOME");
+
+    if (!copy(out, out_bytes, variable(set_by))) {
+        (void)snprintf(out, out_bytes, "%s/.aws/%s", home != NULL ? home : "/root", name);
     }
-    (void)snprintf(path, sizeof(path), "%s/.aws/config", home);
+}
+
+static void find_profile(struct profile *out)
+{
+    out->name = variable("AWS_PROFILE") != NULL ? variable("AWS_PROFILE") : "default";
+    find_file("AWS_SHARED_CREDENTIALS_FILE", "credentials", out->credentials,
+              sizeof(out->credentials));
+    find_file("AWS_CONFIG_FILE", "config", out->config, sizeof(out->config));
+}
+
+/* In the file for credentials, or else in that for all settings. */
+static bool profile_value(const struct profile *profile, const char *key, char *out,
+                          size_t out_bytes)
+{
+    char section[256];
+
     (void)snprintf(section, sizeof(section), "%s%s",
-                   strcmp(profile, "default") == 0 ? "" : "profile ", profile);
-    return read_profile(config != NULL ? config : path, section, key, out, out_bytes);
+                   strcmp(profile->name, "default") == 0 ? "" : "profile ", profile->name);
+    return read_profile(profile->credentials, profile->name, key, out, out_bytes) ||
+           read_profile(profile->config, section, key, out, out_bytes);
+}
+
+/* A way to keys that we do not go; NULL: the profile has none. To pass over it would be to ask as somebody else. A
+ * credential_process is a command that may wait for a human, which a server must not. */
+static const char *find_other_way(const struct profile *profile)
+{
+    static const char *const ways[] = {"credential_process", "source_profile",
+                                       "credential_source",  "web_identity_token_file",
+                                       "sso_session",        "sso_start_url"};
+    char value[4096];
+
+    for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++) {
+        if (profile_value(profile, ways[i], value, sizeof(value))) {
+            return ways[i];
+        }
+    }
+    return NULL;
 }
 
 static enum alx_code ask_profile(const struct s3_credentials *credentials, struct keys *out,
                                  struct alx_error *err)
 {
-    const char *profile = variable("AWS_PROFILE");
+    struct profile profile;
+    const char *way;
 
     (void)credentials;
-    if (profile_value("aws_access_key_id", out->id, sizeof(out->id)) &&
-        profile_value("aws_secret_access_key", out->secret, sizeof(out->secret))) {
-        (void)profile_value("aws_session_token", out->token, sizeof(out->token));
+    find_profile(&profile);
+    if (profile_value(&profile, "aws_access_key_id", out->id, sizeof(out->id)) &&
+        profile_value(&profile, "aws_secret_access_key", out->secret, sizeof(out->secret))) {
+        (void)profile_value(&profile, "aws_session_token", out->token, sizeof(out->token));
         return ALX_OK;
     }
-    return profile == NULL ? alx_fail(err, ALX_NOT_FOUND, "no profile")
-                           : alx_fail(err, ALX_PERMISSION_DENIED,
-                                      "AWS_PROFILE is \"%.100s\", and ~/.aws/credentials has no "
-                                      "aws_access_key_id and aws_secret_access_key for it",
-                                      profile);
+    way = find_other_way(&profile);
+    if (way != NULL) {
+        return alx_fail(
+            err, ALX_PERMISSION_DENIED,
+            "\"%.60s\" gets its keys by %s, which is not supported: write them into %.150s, or set "
+            "s3a.accessKeyId and s3a.secretKey",
+            profile.name, way, profile.credentials);
+    }
+    return variable("AWS_PROFILE") == NULL
+               ? alx_fail(err, ALX_NOT_FOUND, "no profile")
+               : alx_fail(err, ALX_PERMISSION_DENIED,
+                          "AWS_PROFILE is \"%.100s\", and %.150s has no aws_access_key_id and "
+                          "aws_secret_access_key for it",
+                          profile.name, profile.credentials);
+}
+
+const char *s3_endpoint_variable(const char *of_service)
+{
+    const char *ignore = variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS");
+
+    if (ignore != NULL && strcasecmp(ignore, "true") == 0) {
+        return NULL;
+    }
+    if (variable(of_service) != NULL) {
+        return of_service;
+    }
+    return variable("AWS_ENDPOINT_URL") != NULL ? "AWS_ENDPOINT_URL" : NULL;
 }
 
 bool s3_region_of_environment(char *out, size_t out_bytes)
 {
+    struct profile profile;
+
+    find_profile(&profile);
     return copy(out, out_bytes, variable("AWS_REGION")) ||
            copy(out, out_bytes, variable("AWS_DEFAULT_REGION")) ||
-           profile_value("region", out, out_bytes);
+           profile_value(&profile, "region", out, out_bytes);
 }
 
 /* --- Services --- */
@@ -280,7 +339,7 @@ static enum alx_code ask_web_identity(const struct s3_credentials *credentials, 
                                       struct alx_error *err)
 {
     const char *path = variable("AWS_WEB_IDENTITY_TOKEN_FILE"), *role = variable("AWS_ROLE_ARN");
-    const char *endpoint = variable("AWS_ENDPOINT_URL_STS");
+    const char *endpoint = s3_endpoint_variable("AWS_ENDPOINT_URL_STS");
     struct buf token = {0};
     char url[512];
     enum alx_code code;
@@ -289,7 +348,7 @@ static enum alx_code ask_web_identity(const struct s3_credentials *credentials, 
         return alx_fail(err, ALX_NOT_FOUND, "not set");
     }
     if (endpoint != NULL) {
-        (void)snprintf(url, sizeof(url), "%s/", endpoint);
+        (void)snprintf(url, sizeof(url), "%s/", variable(endpoint));
     } else {
         (void)snprintf(url, sizeof(url), "https://sts.%s.amazonaws.com%s/", credentials->region,
                        strncmp(credentials->region, "cn-", 3) == 0 ? ".cn" : "");

@@ -49,5 +49,7 @@ const char *s3_credentials_source(const struct s3_credentials *credentials);
 
 /* The region that the variables or the profile of AWS name. False: none. */
 bool s3_region_of_environment(char *out, size_t out_bytes);
+/* The name of the variable that has an endpoint: @of_service, or else the one for all services. NULL: neither. */
+const char *s3_endpoint_variable(const char *of_service);
 
 #endif

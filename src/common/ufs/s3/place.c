@@ -146,7 +146,7 @@ static enum alx_code take_endpoint(struct s3_place *place, const char *text, str
         if (!place->tls && strncmp(text, "http://", 7) != 0) {
             return alx_fail(err, ALX_INVALID_ARGUMENT,
                             "%s=%.200s: write http://HOST:PORT or https://HOST:PORT",
-                            place->dialect->endpoint, text);
+                            place->endpoint_source, text);
         }
     }
     host = host != NULL ? host + 3 : text;
@@ -154,7 +154,7 @@ static enum alx_code take_endpoint(struct s3_place *place, const char *text, str
     if (bytes == 0 || host[bytes + strspn(host + bytes, "/")] != '\0') {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
                         "%s=%.200s: an endpoint is a host and perhaps a port, without a path",
-                        place->dialect->endpoint, text);
+                        place->endpoint_source, text);
     }
     region_of_host(host, place->region);
     if (place->dialect->aws && is_regional(host)) {
@@ -171,6 +171,21 @@ static enum alx_code take_endpoint(struct s3_place *place, const char *text, str
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
     return ALX_OK;
+}
+
+/* NULL: nobody names one. */
+static const char *find_endpoint(struct s3_place *place, const struct conf *conf)
+{
+    const char *property = place->dialect->endpoint;
+    const char *endpoint = property != NULL ? conf_string(conf, property) : NULL;
+
+    if (endpoint != NULL && endpoint[0] != '\0') {
+        place->endpoint_source = property;
+        return endpoint;
+    }
+    place->endpoint_source =
+        place->dialect->aws ? s3_endpoint_variable("AWS_ENDPOINT_URL_S3") : NULL;
+    return place->endpoint_source != NULL ? getenv(place->endpoint_source) : NULL;
 }
 
 static void take_region(struct s3_place *place, const struct conf *conf)
@@ -217,8 +232,7 @@ enum alx_code s3_place_init(struct s3_place *place, const char *scheme, const ch
     }
     *place = (struct s3_place){.dialect = dialect};
     (void)pthread_mutex_init(&place->lock, NULL); /* cannot fail with default attributes */
-    endpoint = dialect->endpoint != NULL ? conf_string(conf, dialect->endpoint) : NULL;
-    endpoint = endpoint != NULL && endpoint[0] != '\0' ? endpoint : NULL;
+    endpoint = find_endpoint(place, conf);
     /* Alluxio talks to Amazon in the clear, too, unless it is told otherwise. */
     place->tls = conf_is_set(conf, CONF_ALLUXIO_UNDERFS_S3_SECURE_HTTP_ENABLED)
                      ? conf_bool(conf, CONF_ALLUXIO_UNDERFS_S3_SECURE_HTTP_ENABLED)

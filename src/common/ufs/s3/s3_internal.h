@@ -31,8 +31,9 @@ struct s3_dialect {
 struct s3_place {
     const struct s3_dialect *dialect;
     char *bucket;
-    char *prefix;   /* "", or keys' beginning with the '/' at its end */
-    char *endpoint; /* "host" or "host:port"; NULL: dialect->host with the region */
+    char *prefix;                /* "", or keys' beginning with the '/' at its end */
+    char *endpoint;              /* "host" or "host:port"; NULL: dialect->host with the region */
+    const char *endpoint_source; /* the property or variable that names one; NULL: none does */
     bool tls, path_style;
     pthread_mutex_t lock;         /* of the region */
     char region[S3_REGION_BYTES]; /* for signatures; "": nobody said, and the server has to */

@@ -14,7 +14,10 @@ static const char *const variables[] = {
     "AWS_CONFIG_FILE",
     "AWS_ROLE_ARN",
     "AWS_WEB_IDENTITY_TOKEN_FILE",
+    "AWS_ENDPOINT_URL",
+    "AWS_ENDPOINT_URL_S3",
     "AWS_ENDPOINT_URL_STS",
+    "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS",
     "AWS_CONTAINER_CREDENTIALS_FULL_URI",
     "AWS_CONTAINER_AUTHORIZATION_TOKEN",
     "AWS_EC2_METADATA_SERVICE_ENDPOINT",
@@ -114,8 +117,9 @@ static void a_profile_has_keys_and_region(void **state)
     (void)state;
     assert_true(fd >= 0 && close(fd) == 0);
     write_file(path, "[default]\naws_access_key_id = ONE\naws_secret_access_key=x\n\n"
-                     "[other]\naws_access_key_id=TWO\n aws_secret_access_key = y \n"
-                     "aws_session_token=t\nregion=far\n");
+                     "[other]\nAWS_ACCESS_KEY_ID=TWO\n aws_secret_access_key = y \n"
+                     "aws_session_token=t\nregion=far\n"
+                     "[program]\ncredential_process = some program\n");
     (void)setenv("AWS_SHARED_CREDENTIALS_FILE", path, 1);
     assert_keys_of("ONE", NULL, "profile");
     assert_false(s3_region_of_environment(region, sizeof(region)));
@@ -126,6 +130,10 @@ static void a_profile_has_keys_and_region(void **state)
     (void)setenv("AWS_PROFILE", "absent", 1);
     assert_int_equal(s3_credentials_open(&of_aws, &credentials, &err), ALX_PERMISSION_DENIED);
     assert_non_null(strstr(err.message, "AWS_PROFILE is \"absent\""));
+    assert_non_null(strstr(err.message, path));
+    (void)setenv("AWS_PROFILE", "program", 1);
+    assert_int_equal(s3_credentials_open(&of_aws, &credentials, &err), ALX_PERMISSION_DENIED);
+    assert_non_null(strstr(err.message, "by credential_process, which is not supported"));
     (void)unlink(path);
 }
 
@@ -331,6 +339,29 @@ static void a_profile_is_read_again_when_its_keys_are_refused(void **state)
     (void)unlink(path);
 }
 
+static void variables_name_the_endpoint_where_no_property_does(void **state)
+{
+    struct bucket bucket = {.token = "old", .first_end = "2999-01-01T00:00:00Z"};
+    struct server *server = server_start(answer_bucket, &bucket);
+    struct alx_error err;
+    struct ufs *ufs;
+
+    (void)state;
+    (void)setenv("AWS_ACCESS_KEY_ID", "i", 1);
+    (void)setenv("AWS_SECRET_ACCESS_KEY", "s", 1);
+    (void)setenv("AWS_SESSION_TOKEN", "old", 1);
+    (void)setenv("AWS_ENDPOINT_URL", "ftp://all", 1);
+    assert_int_equal(ufs_open("s3://bucket", NULL, 0, &ufs, &err), ALX_INVALID_ARGUMENT);
+    assert_non_null(strstr(err.message, "AWS_ENDPOINT_URL=ftp://all"));
+    ufs_close(open_bucket(server));
+    (void)setenv("AWS_ENDPOINT_URL_S3", server->url, 1);
+    assert_ok(ufs_open("s3://bucket", NULL, 0, &ufs, &err), &err);
+    ufs_close(ufs);
+    (void)setenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true", 1);
+    assert_null(s3_endpoint_variable("AWS_ENDPOINT_URL_S3"));
+    server_stop(server);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -344,6 +375,8 @@ int main(void)
         cmocka_unit_test_setup(keys_that_are_refused_before_their_end_are_renewed,
                                forget_variables),
         cmocka_unit_test_setup(a_profile_is_read_again_when_its_keys_are_refused, forget_variables),
+        cmocka_unit_test_setup(variables_name_the_endpoint_where_no_property_does,
+                               forget_variables),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -131,5 +131,6 @@ int main(void)
         cmocka_unit_test(what_names_no_bucket_is_refused),
     };
 
+    (void)setenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true", 1);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
