@@ -1,7 +1,11 @@
 /* One walk through the answer by expat, which hands on each element as it ends: small enough to need no
- * tree. */
+ * tree.
+ *
+ * Keys may have bytes that XML cannot carry, and Ceph writes them into tokens and prefixes all the same. Expat would
+ * refuse the whole answer. So they pass it masked, as MASK and two hexadecimal digits. */
 #include "common/ufs/s3/xml.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,12 +17,113 @@
 
 #define DEPTH_MAX 16u
 #define NAME_BYTES 64u
+#define MASK "\xef\xb7\x90" /* U+FDD0, which Unicode leaves to programs for their own use */
+#define MASK_BYTES (sizeof(MASK) - 1)
+
+/* --- What XML cannot carry --- */
+
+static bool is_forbidden(unsigned long code)
+{
+    return (code < ' ' && code != '\t' && code != '\n' && code != '\r') ||
+           (code >= 0xd800 && code <= 0xdfff) || code == 0xfffe || code == 0xffff ||
+           code > 0x10ffff;
+}
+
+/* The bytes of the character of several at @text; 0: it is no UTF-8, or cannot stay. */
+static size_t measure_character(const uint8_t *text, size_t bytes)
+{
+    static const unsigned long least[] = {0, 0, 0x80, 0x800, 0x10000};
+    size_t count = text[0] >= 0xf0 ? 4 : text[0] >= 0xe0 ? 3 : 2;
+    unsigned long code = text[0] & (0xffu >> (count + 1));
+
+    if (text[0] < 0xc0 || text[0] >= 0xf8 || count > bytes) {
+        return 0;
+    }
+    for (size_t i = 1; i < count; i++) {
+        if ((text[i] & 0xc0) != 0x80) {
+            return 0;
+        }
+        code = code << 6 | (text[i] & 0x3fu);
+    }
+    return code < least[count] || is_forbidden(code) || code == 0xfdd0 ? 0 : count;
+}
+
+/* The bytes of the "&#x01;" or "&#1;" at @text, if it names a control character that cannot stay; else 0. */
+static size_t measure_reference(const uint8_t *text, size_t bytes, unsigned *out_byte)
+{
+    char copy[12] = "", *end;
+    unsigned long code;
+    bool hex;
+
+    if (bytes < 4 || text[1] != '#') {
+        return 0;
+    }
+    memcpy(copy, text, bytes < sizeof(copy) - 1 ? bytes : sizeof(copy) - 1);
+    hex = copy[2] == 'x';
+    code = strtoul(copy + 2 + hex, &end, hex ? 16 : 10);
+    if (*end != ';' || code == 0 || code >= ' ' || !is_forbidden(code)) {
+        return 0;
+    }
+    *out_byte = (unsigned)code;
+    return (size_t)(end + 1 - copy);
+}
+
+/* @out stays empty where nothing has to be masked. A NUL stays the error that it is. False: out of memory. */
+static bool mask(const struct buf *xml, struct buf *out)
+{
+    const uint8_t *text = xml->data;
+    size_t at = 0, copied = 0, bytes = xml->length_bytes;
+
+    while (at < bytes) {
+        unsigned byte = text[at];
+        size_t plain = 1, masked = 0;
+
+        if (byte >= 0x80) {
+            plain = measure_character(text + at, bytes - at);
+            masked = plain == 0;
+        } else if (byte == '&') {
+            masked = measure_reference(text + at, bytes - at, &byte);
+        } else if (byte < ' ') {
+            masked = byte != 0 && is_forbidden(byte);
+        }
+        if (masked == 0) {
+            at += plain;
+        } else if (buf_append(out, text + copied, at - copied) &&
+                   buf_printf(out, MASK "%02x", byte)) {
+            copied = at += masked;
+        } else {
+            return false;
+        }
+    }
+    return copied == 0 || buf_append(out, text + copied, bytes - copied);
+}
+
+static void unmask(char *text)
+{
+    char *to = text;
+
+    while (*text != '\0') {
+        if (strncmp(text, MASK, MASK_BYTES) == 0 && isxdigit((unsigned char)text[MASK_BYTES]) &&
+            isxdigit((unsigned char)text[MASK_BYTES + 1])) {
+            const char digits[] = {text[MASK_BYTES], text[MASK_BYTES + 1], '\0'};
+
+            *to++ = (char)strtoul(digits, NULL, 16);
+            text += MASK_BYTES + 2;
+        } else {
+            *to++ = *text++;
+        }
+    }
+    *to = '\0';
+}
+
+/* --- Elements --- */
 
 struct walk {
     s3_xml_fn element;
     void *context;
     XML_Parser parser;
     struct buf text;
+    struct buf masked; /* the answer, if anything in it had to be */
     bool no_memory;
     unsigned depth;
     char names[DEPTH_MAX + 1][NAME_BYTES]; /* [0] is "" */
@@ -55,6 +160,9 @@ static void end_element(void *context, const char *name)
     char *text = (char *)(uintptr_t)buf_text(&walk->text);
 
     (void)name;
+    if (text != NULL && walk->masked.length_bytes > 0) {
+        unmask(text);
+    }
     if (text == NULL || !walk->element(walk->context, walk->names[walk->depth - 1],
                                        walk->names[walk->depth], text)) {
         walk->no_memory = true;
@@ -70,8 +178,10 @@ enum alx_code s3_xml_parse(const struct buf *xml, s3_xml_fn element, void *conte
     struct walk walk = {.element = element, .context = context};
     enum alx_code code = ALX_OK;
 
-    walk.parser = XML_ParserCreate(NULL);
+    walk.parser = mask(xml, &walk.masked) ? XML_ParserCreate(NULL) : NULL;
+    xml = walk.masked.length_bytes > 0 ? &walk.masked : xml;
     if (walk.parser == NULL) {
+        buf_deinit(&walk.masked);
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "reading an answer: out of memory");
     }
     XML_SetUserData(walk.parser, &walk);
@@ -88,6 +198,7 @@ enum alx_code s3_xml_parse(const struct buf *xml, s3_xml_fn element, void *conte
     }
     XML_ParserFree(walk.parser);
     buf_deinit(&walk.text);
+    buf_deinit(&walk.masked);
     return code;
 }
 
@@ -254,15 +365,18 @@ static bool is_ordered(const struct reading *reading)
  * left out. */
 static void unescape_all(struct reading *reading)
 {
+    const char *last = "";
     size_t kept = 0;
 
     for (size_t i = 0; i < reading->count; i++) {
         if (s3_unescape_key((char *)(uintptr_t)reading->entries[i].key)) {
+            last = strcmp(reading->entries[i].key, last) > 0 ? reading->entries[i].key : last;
             reading->entries[kept++] = reading->entries[i];
         }
     }
     reading->count = kept;
-    if (reading->marker != NULL) {
+    /* Ceph leaves the marker plain: "a%7A" must not become "az", behind the keys between the two. */
+    if (reading->marker != NULL && strcmp(reading->marker, last) != 0) {
         (void)!s3_unescape_key((char *)(uintptr_t)reading->marker);
     }
 }

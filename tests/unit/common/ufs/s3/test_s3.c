@@ -5,6 +5,7 @@
 #include <semaphore.h>
 
 #include "common/base/list.h"
+#include "common/ufs/s3/xml.h"
 #include "common/ufs/ufs_driver.h"
 #include "unit/common/http/http_server.h"
 
@@ -206,6 +207,44 @@ static void half_a_listing_is_an_error(void **state)
                      ALX_UNAVAILABLE);
     assert_non_null(strstr(store.err.message, "same page"));
     assert_int_equal(list_pages("", NULL, &names, &store), ALX_NOT_FOUND);
+    buf_deinit(&names);
+}
+
+static void expect_next(const char *content, const char *next)
+{
+    struct arena *arena = arena_new(1u << 20);
+    struct buf xml = {0};
+    struct alx_error err;
+    struct s3_page page;
+
+    assert_true(buf_printf(
+        &xml, "<ListBucketResult><IsTruncated>true</IsTruncated>%s</ListBucketResult>", content));
+    assert_ok(s3_parse_page(&xml, arena, &page, &err), &err);
+    assert_string_equal(page.next, next);
+    buf_deinit(&xml);
+    arena_free(arena);
+}
+
+#define TOKEN(text) "<NextContinuationToken>" text "</NextContinuationToken>"
+#define ESCAPED "<EncodingType>url</EncodingType>"
+
+static void a_page_may_end_with_any_key(void **state)
+{
+    struct buf names = {0};
+    struct store store;
+
+    (void)state;
+    expect_next(TOKEN("a&#x01;b&#31;&#x41;&amp;#x01;&#9;"), "a\001b\037A&#x01;\t");
+    expect_next(TOKEN("\002 \303\251 \351 \357\277\277 \357\267\22041"),
+                "\002 \303\251 \351 \357\277\277 \357\267\22041");
+    expect_next(ESCAPED KEY("a%257A%2B", "1") "<NextMarker>p/d/a%7A+</NextMarker>", "p/d/a%7A+");
+    expect_next(ESCAPED KEY("a%257A%2B", "1") "<NextMarker>p/d/a%257A%2B</NextMarker>",
+                "p/d/a%7A+");
+    assert_ok(list_pages(ESCAPED "<IsTruncated>true</IsTruncated>" TOKEN("p/d/a&#x01;")
+                             KEY("a%01", "1"),
+                         KEY("b&#x02;", "1"), &names, &store),
+              &store.err);
+    assert_string_equal(buf_text(&names), "a\001 b\002 ");
     buf_deinit(&names);
 }
 
@@ -616,6 +655,7 @@ int main(void)
         cmocka_unit_test(an_object_that_is_damaged_in_the_store_is_read_only_on_demand),
         cmocka_unit_test(what_is_no_checksum_of_the_answer_is_passed_over),
         cmocka_unit_test(a_store_whose_etags_are_no_md5_is_read_and_soon_believed),
+        cmocka_unit_test(a_page_may_end_with_any_key),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
