@@ -31,7 +31,7 @@ struct names {
 static void leave_out(struct names *names, const char *text)
 {
     if (names->left_out++ == 0) {
-        (void)snprintf(names->first, sizeof(names->first), "%s", text);
+        (void)snprintf(names->first, sizeof(names->first), "%.*s", (int)LIMIT_NAME_BYTES, text);
     }
 }
 
@@ -71,45 +71,76 @@ static void meet_again(struct names *names, struct name *known, const struct ufs
     }
 }
 
-static bool push_name(struct names *names, const char *text, const struct ufs_status *status)
+/* Where a name of @bytes is, or belongs, among those with which the same text begins. */
+static struct name **find_name(struct names *names, size_t bytes)
 {
-    size_t bytes = strlen(text) + 1;
-    struct name *name;
+    struct name **at = &names->top;
+
+    while (*at != NULL && strlen((*at)->text) > bytes) {
+        at = &(*at)->below;
+    }
+    return at;
+}
+
+/* The name is the first @bytes of @text: all of it, but for a marker. */
+static bool push_name(struct names *names, const char *text, size_t bytes,
+                      const struct ufs_status *status)
+{
+    struct name *name, **at;
 
     pop_names(names, text);
-    if (names->top != NULL && strcmp(names->top->text, text) == 0) {
-        meet_again(names, names->top, status);
+    at = find_name(names, bytes);
+    if (*at != NULL && strlen((*at)->text) == bytes) {
+        meet_again(names, *at, status);
         return true;
     }
-    name = malloc(sizeof(*name) + bytes);
+    name = malloc(sizeof(*name) + bytes + 1);
     if (name == NULL) {
         return false;
     }
-    *name = (struct name){.below = names->top, .status = *status};
+    *name = (struct name){.below = *at, .status = *status};
     memcpy(name->text, text, bytes);
-    names->top = name;
+    name->text[bytes] = '\0';
+    *at = name;
     if (status->type == UFS_DIRECTORY || status->length_bytes > 0) {
         tell(names, name);
     }
     return true;
 }
 
-static bool is_name(const char *text)
+static bool is_name(const char *text, size_t bytes)
 {
-    size_t bytes = strlen(text);
-
-    return bytes > 0 && bytes <= LIMIT_NAME_BYTES && strcmp(text, ".") != 0 &&
-           strcmp(text, "..") != 0;
+    return bytes <= LIMIT_NAME_BYTES &&
+           (bytes > 2 || strspn(text, ".") < bytes); /* not "", "." or ".." */
 }
 
-/* What Hadoop's older drivers leave beside a directory. */
-static bool is_hadoop_marker(const char *text, const struct ufs_status *status)
+/* The bytes of the name of the directory that @text marks with @suffix; 0: it is no such marker. */
+static size_t marked_bytes(const char *text, const struct ufs_status *status, const char *suffix)
 {
-    static const char end[] = "_$folder$";
     size_t bytes = strlen(text);
 
-    return status->length_bytes == 0 && bytes > strlen(end) &&
-           strcmp(text + bytes - strlen(end), end) == 0;
+    return suffix != NULL && status->type == UFS_FILE && status->length_bytes == 0 &&
+                   bytes > strlen(suffix) && strcmp(text + bytes - strlen(suffix), suffix) == 0
+               ? bytes - strlen(suffix)
+               : 0;
+}
+
+/* What Hadoop's older drivers leave beside a directory. It is hidden; who loses an empty directory by that is told. */
+static bool hide_hadoop_marker(struct names *names, const char *text,
+                               const struct ufs_status *status)
+{
+    size_t bytes = marked_bytes(text, status, "_$folder$");
+    const struct name *known;
+
+    if (bytes == 0) {
+        return false;
+    }
+    pop_names(names, text);
+    known = *find_name(names, bytes); /* "a/" comes before "a_" */
+    if (known == NULL || strlen(known->text) != bytes) {
+        leave_out(names, text);
+    }
+    return true;
 }
 
 /* What @key has below the directory: a name, or the beginning of what lies in a directory of it. True: that
@@ -117,7 +148,7 @@ static bool is_hadoop_marker(const char *text, const struct ufs_status *status)
 static bool add_key(struct names *names, const struct s3_entry *entry)
 {
     const char *rest = entry->key + names->prefix_bytes;
-    size_t bytes = strcspn(rest, "/");
+    size_t bytes = strcspn(rest, "/"), marked;
     bool directory = rest[bytes] == '/';
     struct ufs_status status;
     char text[S3_KEY_BYTES_MAX + 2];
@@ -132,15 +163,20 @@ static bool add_key(struct names *names, const struct s3_entry *entry)
     } else {
         s3_entry_status(names->s3, entry, &status);
     }
-    if (!is_name(text)) {
+    marked = marked_bytes(text, &status, names->s3->suffix);
+    if (marked > 0) {
+        bytes = marked;
+        s3_directory_status(names->s3, &status);
+    }
+    if (!is_name(text, bytes)) {
         leave_out(names, entry->key);
         return false;
     }
     if (strncmp(text, UFS_TEMPORARY_PREFIX, strlen(UFS_TEMPORARY_PREFIX)) == 0 ||
-        is_hadoop_marker(text, &status)) {
+        hide_hadoop_marker(names, text, &status)) {
         return false;
     }
-    names->no_memory = !push_name(names, text, &status);
+    names->no_memory = !push_name(names, text, bytes, &status);
     return directory && !names->no_memory && names->top->status.type == UFS_DIRECTORY;
 }
 
@@ -148,9 +184,10 @@ static void warn_left_out(const struct names *names, const char *path)
 {
     if (names->left_out > 0) {
         LOG_WARN("event=objects_left_out directory=\"%s%s\" count=%u first=\"%s\" "
-                 "reason=\"no path can name them, or a file has the name\"",
+                 "reason=\"no path can name them, a file has the name, or they are markers with "
+                 "another suffix than %s\"",
                  log_text(names->s3->base.uri), log_text(path), names->left_out,
-                 log_text(names->first));
+                 log_text(names->first), names->s3->place.dialect->suffix);
     }
 }
 

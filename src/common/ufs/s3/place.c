@@ -13,7 +13,8 @@
         .scheme = name, .endpoint = CONF_ALLUXIO_UNDERFS_S3_ENDPOINT,                              \
         .region = CONF_ALLUXIO_UNDERFS_S3_REGION, .key_id = CONF_S3A_ACCESSKEYID,                  \
         .secret = CONF_S3A_SECRETKEY, .mode = CONF_ALLUXIO_UNDERFS_S3_DEFAULT_MODE,                \
-        .host = "s3.*.amazonaws.com", .aws = true, .copies_parts = true, .deletes_many = true      \
+        .suffix = CONF_ALLUXIO_UNDERFS_S3_DIRECTORY_SUFFIX, .host = "s3.*.amazonaws.com",          \
+        .aws = true, .copies_parts = true, .deletes_many = true                                    \
     }
 
 static const struct s3_dialect dialects[] = {
@@ -25,6 +26,7 @@ static const struct s3_dialect dialects[] = {
      .key_id = CONF_FS_OSS_ACCESSKEYID,
      .secret = CONF_FS_OSS_ACCESSKEYSECRET,
      .mode = CONF_ALLUXIO_UNDERFS_S3_DEFAULT_MODE,
+     .suffix = CONF_ALLUXIO_UNDERFS_S3_DIRECTORY_SUFFIX,
      .copies_parts = true,
      .deletes_many = true},
     {.scheme = "cos",
@@ -32,6 +34,7 @@ static const struct s3_dialect dialects[] = {
      .key_id = CONF_FS_COS_ACCESS_KEY,
      .secret = CONF_FS_COS_SECRET_KEY,
      .mode = CONF_ALLUXIO_UNDERFS_S3_DEFAULT_MODE,
+     .suffix = CONF_ALLUXIO_UNDERFS_S3_DIRECTORY_SUFFIX,
      .host = "cos.*.myqcloud.com",
      .copies_parts = true,
      .deletes_many = true},
@@ -40,12 +43,14 @@ static const struct s3_dialect dialects[] = {
      .key_id = CONF_FS_OBS_ACCESSKEY,
      .secret = CONF_FS_OBS_SECRETKEY,
      .mode = CONF_ALLUXIO_UNDERFS_S3_DEFAULT_MODE,
+     .suffix = CONF_ALLUXIO_UNDERFS_S3_DIRECTORY_SUFFIX,
      .copies_parts = true,
      .deletes_many = true},
     {.scheme = "gs",
      .key_id = CONF_FS_GCS_ACCESSKEYID,
      .secret = CONF_FS_GCS_SECRETACCESSKEY,
      .mode = CONF_ALLUXIO_UNDERFS_GCS_DEFAULT_MODE,
+     .suffix = CONF_ALLUXIO_UNDERFS_GCS_DIRECTORY_SUFFIX,
      .host = "storage.googleapis.com"},
 };
 

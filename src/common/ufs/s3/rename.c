@@ -202,7 +202,7 @@ static enum alx_code copy_tree(struct s3 *s3, const char *from, const char *to,
     }
     s3_batch_deinit(&copies->batch);
     free(copies);
-    return code;
+    return code == ALX_OK && s3->suffix != NULL ? s3_mark_beside(s3, to, true, err) : code;
 }
 
 enum alx_code s3_copy_all(struct ufs *ufs, const char *from, const char *to, struct alx_error *err)
@@ -371,6 +371,10 @@ static enum alx_code delete_tree(struct s3 *s3, const char *path, const char *tw
         qsort(deletion->twins, deletion->count, sizeof(*deletion->twins), compare_twins);
         s3_forget_marked(s3);
         code = visit_all(deletion, &deletion->trees.of, delete_page, err);
+    }
+    if (code == ALX_OK && s3->suffix != NULL) { /* its own marker lies outside of the tree */
+        code = s3_find_directory(s3, deletion->trees.twin.text, err);
+        code = code == ALX_OK ? s3_mark_beside(s3, path, false, err) : code;
     }
     free(deletion->twins);
     free(deletion);

@@ -1,7 +1,7 @@
 /* S3 and what speaks like it: a bucket, or the keys of one that begin alike, as a file system.
  *
  * S3 has no directories. One is there when a key begins with its name and a '/'; the key that is just that,
- * an empty object, is its marker and keeps it when nothing is in it. Owners, modes and times are the
+ * an empty object, is its marker and keeps it when nothing is in it. Where another suffix is configured, the marker has that in place of the '/'. Owners, modes and times are the
  * namespace's alone. What happens with the odd keys that others may write is told at s3_list(). */
 #include <stdio.h>
 #include <stdlib.h>
@@ -48,11 +48,52 @@ static enum alx_code find_any(struct s3 *s3, const char *prefix, struct alx_erro
     return code != ALX_OK || any ? code : alx_fail(err, ALX_NOT_FOUND, "%.300s: not found", prefix);
 }
 
+/* Of the key of a directory, with its '/': that of the marker that we write. */
+static enum alx_code to_marker(const struct s3 *s3, struct s3_key *key, struct alx_error *err)
+{
+    size_t bytes = strlen(key->text) - 1;
+
+    if (s3->suffix == NULL) {
+        return ALX_OK;
+    }
+    if (bytes + strlen(s3->suffix) > S3_KEY_BYTES_MAX) {
+        return alx_fail_posix(err, ALX_INVALID_ARGUMENT, ENAMETOOLONG,
+                              "%.200s...: its marker would have a name of more than %u bytes",
+                              key->text, S3_KEY_BYTES_MAX);
+    }
+    memcpy(key->text + bytes, s3->suffix, strlen(s3->suffix) + 1);
+    return ALX_OK;
+}
+
+static enum alx_code find_marker(struct s3 *s3, const char *key, struct alx_error *err)
+{
+    struct alx_error own = {0};
+    struct ufs_status status;
+    struct s3_key marker;
+    enum alx_code code;
+
+    (void)snprintf(marker.text, sizeof(marker.text), "%s", key);
+    code = to_marker(s3, &marker, &own);
+    if (code == ALX_OK) {
+        code = s3_head(s3, marker.text, &status, &own);
+    }
+    if (code == ALX_INVALID_ARGUMENT || (code == ALX_OK && status.length_bytes > 0)) {
+        return alx_fail(err, ALX_NOT_FOUND, "%.300s: not found", key);
+    }
+    return code == ALX_OK ? ALX_OK : fail_as(&own, err);
+}
+
 enum alx_code s3_find_directory(struct s3 *s3, const char *key, struct alx_error *err)
 {
     struct ufs_status status;
+    enum alx_code code =
+        atomic_load(&s3->seaweedfs) ? s3_head(s3, key, &status, err) : find_any(s3, key, err);
 
-    return atomic_load(&s3->seaweedfs) ? s3_head(s3, key, &status, err) : find_any(s3, key, err);
+    if (code == ALX_NOT_FOUND && s3->suffix != NULL && strcmp(key, s3->place.prefix) != 0) {
+        alx_error_clear(err);
+        code = find_marker(s3, key, err);
+    }
+    return code;
 }
 
 /* --- Open and close --- */
@@ -130,6 +171,21 @@ static void take_limits(struct s3 *s3)
             : PART_BYTES;
 }
 
+static enum alx_code take_suffix(struct s3 *s3, struct alx_error *err)
+{
+    const char *property = s3->place.dialect->suffix, *suffix = conf_string(s3->conf, property);
+
+    if (suffix == NULL || suffix[0] == '\0' || strcmp(suffix, "/") == 0) {
+        return ALX_OK;
+    }
+    if (strchr(suffix, '/') != NULL) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT,
+                        "%s=%.100s: write a slash alone, or a text without one", property, suffix);
+    }
+    s3->suffix = suffix;
+    return ALX_OK;
+}
+
 static void s3_close(struct ufs *ufs)
 {
     struct s3 *s3 = s3_of(ufs);
@@ -184,6 +240,9 @@ static enum alx_code s3_open(const char *scheme, const char *root, const struct 
     }
     if (code == ALX_OK) {
         take_limits(s3);
+        code = take_suffix(s3, err);
+    }
+    if (code == ALX_OK) {
         code = open_credentials(s3, err);
     }
     if (code == ALX_OK) {
@@ -308,6 +367,9 @@ enum alx_code s3_keep_parent(struct s3 *s3, const char *path, struct alx_error *
         return ALX_OK;
     }
     code = s3_key_of(s3, parent, true, &key, err);
+    if (code == ALX_OK && to_marker(s3, &key, NULL) != ALX_OK) {
+        return ALX_OK; /* it can have none */
+    }
     if (code != ALX_OK || is_marked(s3, key.text)) {
         return code;
     }
@@ -319,6 +381,21 @@ enum alx_code s3_keep_parent(struct s3 *s3, const char *path, struct alx_error *
     return code == ALX_NOT_FOUND || code == ALX_INVALID_ARGUMENT /* HEAD does not say why */
                ? keep_marker(s3, key.text, err)
                : code;
+}
+
+enum alx_code s3_mark_beside(struct s3 *s3, const char *path, bool there, struct alx_error *err)
+{
+    struct s3_key key;
+    enum alx_code code = s3_key_of(s3, path, true, &key, err);
+
+    if (code != ALX_OK || strcmp(path, "/") == 0 || to_marker(s3, &key, NULL) != ALX_OK) {
+        return code; /* it can have none */
+    }
+    if (there) {
+        return put_marker(s3, key.text, err);
+    }
+    s3_forget_marked(s3);
+    return s3_delete(s3, key.text, err);
 }
 
 /* --- Status --- */
@@ -378,7 +455,10 @@ static enum alx_code s3_mkdir(struct ufs *ufs, const char *path,
     if (code == ALX_OK && status.type == UFS_FILE) {
         return alx_fail(err, ALX_ALREADY_EXISTS, "%.300s: a file has this name", path);
     }
-    return code == ALX_OK || code == ALX_NOT_FOUND ? put_marker(s3, key.text, err) : code;
+    if (code == ALX_OK || code == ALX_NOT_FOUND) {
+        code = to_marker(s3, &key, err);
+    }
+    return code == ALX_OK ? put_marker(s3, key.text, err) : code;
 }
 
 struct content {
@@ -420,7 +500,7 @@ static enum alx_code remove_directory(struct s3 *s3, const char *path, struct al
             code = ALX_OK;
         }
     }
-    return code;
+    return code == ALX_OK && s3->suffix != NULL ? s3_mark_beside(s3, path, false, err) : code;
 }
 
 static enum alx_code s3_remove(struct ufs *ufs, const char *path, enum ufs_type type, bool lasting,

@@ -21,7 +21,7 @@ struct s3_dialect {
     const char *scheme;
     const char *endpoint; /* a property; NULL: it follows from the region */
     const char *region;   /* likewise; NULL: it follows from the endpoint */
-    const char *key_id, *secret, *mode;
+    const char *key_id, *secret, *mode, *suffix;
     const char *host; /* of a region: "cos.%s.myqcloud.com" */
     bool aws;         /* keys and region may come from AWS's variables, files and roles */
     bool copies_parts, deletes_many;
@@ -58,6 +58,8 @@ struct s3 {
     struct http *http;
     struct http_retry retry;
     uint32_t mode;
+    const char *
+        suffix; /* of markers, which lie beside their directories then; NULL: it is the '/'. Of @conf */
     unsigned page_entries;
     unsigned parallel, parallel_parts; /* requests for one rename or removal, and for one upload */
     uint64_t part_bytes;
@@ -255,6 +257,9 @@ enum alx_code s3_end_copy(struct ufs *ufs, const char *from, const char *to, boo
 
 /* Is there a directory? @key ends in '/'. NOT_FOUND: no. */
 ALX_MUST_USE enum alx_code s3_find_directory(struct s3 *s3, const char *key, struct alx_error *err);
+/* Write or delete the marker that lies beside the directory at @path. Only with s3->suffix. */
+ALX_MUST_USE enum alx_code s3_mark_beside(struct s3 *s3, const char *path, bool there,
+                                          struct alx_error *err);
 /* A directory without a marker would go with its last file: see to it that the one around @path stays. */
 ALX_MUST_USE enum alx_code s3_keep_parent(struct s3 *s3, const char *path, struct alx_error *err);
 void s3_forget_marked(struct s3 *s3);

@@ -248,6 +248,77 @@ static void a_page_may_end_with_any_key(void **state)
     buf_deinit(&names);
 }
 
+/* --- Markers with a suffix --- */
+
+#define SUFFIX(text) ((struct ufs_option){CONF_ALLUXIO_UNDERFS_S3_DIRECTORY_SUFFIX, text})
+
+static void expect_names(struct ufs_option suffix, const char *page, const char *expected)
+{
+    struct pages pages = {{ONE_KEY, page}, 0};
+    struct buf names = {0};
+    struct store store;
+
+    assert_ok(open_store_with(&store, answer_pages, &pages, suffix), &store.err);
+    assert_ok(ufs_list(store.ufs, "/d", note_name, &names, &store.err), &store.err);
+    assert_string_equal(buf_text(&names), expected);
+    buf_deinit(&names);
+    close_store(&store);
+}
+
+static void a_marker_with_the_suffix_is_listed_as_its_directory(void **state)
+{
+    (void)state;
+    expect_names(SUFFIX("_$folder$"),
+                 PREFIX("a/") KEY("a_", "0") KEY("a_$folder$", "0") PREFIX("a_/")
+                     KEY("full_$folder$", "1") KEY("lone_$folder$", "0") KEY(".._$folder$", "0"),
+                 "a/ a_/ full_$folder$ lone/ ");
+    expect_names(SUFFIX(".dir"), KEY("a.dir", "0") KEY("a.txt", "1") PREFIX("a/"), "a/ a.txt ");
+}
+
+/* Has the marker of "/old" alone, and notes the changes. */
+static bool answer_markers(void *context, struct server_request *request)
+{
+    if (strcmp(request->method, "GET") == 0) {
+        answer_listing(request, "");
+    } else if (strcmp(request->method, "HEAD") == 0) {
+        server_answer_text(
+            request, strcmp(request->target, "/bucket/p/old.dir") == 0 ? "200 OK" : "404 Not Found",
+            "x-amz-request-id: 1\r\n", "");
+    } else {
+        assert_true(
+            buf_printf(context, "%s %s ", request->method, request->target + strlen("/bucket/p")));
+        server_answer_text(request, "200 OK", "", "");
+    }
+    return true;
+}
+
+static void a_marker_with_the_suffix_is_found_made_moved_and_removed(void **state)
+{
+    struct buf changes = {0}, names = {0};
+    struct ufs_status status;
+    struct store store;
+
+    (void)state;
+    assert_int_equal(open_store_with(&store, answer_markers, &changes, SUFFIX("/x")),
+                     ALX_INVALID_ARGUMENT);
+    close_store(&store);
+    assert_ok(open_store_with(&store, answer_markers, &changes, SUFFIX(".dir")), &store.err);
+    assert_ok(ufs_stat(store.ufs, "/old", &status, &store.err), &store.err);
+    assert_int_equal(status.type, UFS_DIRECTORY);
+    assert_ok(ufs_list(store.ufs, "/old", note_name, &names, &store.err), &store.err);
+    assert_int_equal(ufs_stat(store.ufs, "/new", &status, &store.err), ALX_NOT_FOUND);
+    assert_ok(ufs_mkdir(store.ufs, "/new", &(struct ufs_attributes){.mode = -1}, &store.err),
+              &store.err);
+    assert_ok(ufs_copy(store.ufs, "/old", "/copy", &store.err), &store.err);
+    assert_ok(ufs_end_copy(store.ufs, "/old", "/copy", true, &store.err),
+              &store.err); /* no copy is found */
+    assert_ok(ufs_delete(store.ufs, "/old", UFS_DIRECTORY, &store.err), &store.err);
+    assert_string_equal(buf_text(&changes),
+                        "PUT /new.dir PUT /copy.dir DELETE /old/ DELETE /old.dir ");
+    buf_deinit(&changes);
+    close_store(&store);
+}
+
 /* --- Who says that something is not there --- */
 
 /* Each is the answer to some requests; NULL: a listing without keys, or the object "x". */
@@ -656,6 +727,8 @@ int main(void)
         cmocka_unit_test(what_is_no_checksum_of_the_answer_is_passed_over),
         cmocka_unit_test(a_store_whose_etags_are_no_md5_is_read_and_soon_believed),
         cmocka_unit_test(a_page_may_end_with_any_key),
+        cmocka_unit_test(a_marker_with_the_suffix_is_listed_as_its_directory),
+        cmocka_unit_test(a_marker_with_the_suffix_is_found_made_moved_and_removed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
