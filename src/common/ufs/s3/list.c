@@ -8,6 +8,8 @@
 #include "common/base/log.h"
 #include "common/ufs/s3/s3_internal.h"
 
+#define WARNED_MAX 10000u
+
 /* A name that may come once more: "a" is followed by "a-b", and then by "a/". They are kept as long as what
  * is listed begins with them, which bounds them by the length of a name. */
 struct name {
@@ -180,9 +182,24 @@ static bool add_key(struct names *names, const struct s3_entry *entry)
     return directory && !names->no_memory && names->top->status.type == UFS_DIRECTORY;
 }
 
+/* Is it news that so many are left out there? Of more than WARNED_MAX directories nobody wants to read. */
+static bool is_news(const struct names *names, const char *path)
+{
+    struct s3 *s3 = names->s3;
+    uint64_t hash = hash_u64(hash_bytes(path, strlen(path)) + names->left_out) ^
+                    hash_bytes(names->first, strlen(names->first));
+    bool news;
+
+    (void)pthread_mutex_lock(&s3->lock);
+    news = s3->warned.count < WARNED_MAX && map_get(&s3->warned, hash) == NULL &&
+           map_put(&s3->warned, hash, s3);
+    (void)pthread_mutex_unlock(&s3->lock);
+    return news;
+}
+
 static void warn_left_out(const struct names *names, const char *path)
 {
-    if (names->left_out > 0) {
+    if (names->left_out > 0 && is_news(names, path)) {
         LOG_WARN("event=objects_left_out directory=\"%s%s\" count=%u first=\"%s\" "
                  "reason=\"no path can name them, a file has the name, or they are markers with "
                  "another suffix than %s\"",

@@ -193,6 +193,7 @@ static void s3_close(struct ufs *ufs)
     http_close(s3->http);
     s3_credentials_close(s3->credentials);
     s3_forget_marked(s3);
+    map_deinit(&s3->warned);
     (void)pthread_mutex_destroy(&s3->lock);
     if (s3->place.dialect != NULL) {
         s3_place_deinit(&s3->place);

@@ -71,8 +71,9 @@ struct s3 {
     atomic_bool minio;
     atomic_bool versions; /* the bucket keeps them, when it was asked; only on MinIO */
     _Atomic uint64_t versions_asked_ms;
-    pthread_mutex_t lock; /* of @marked */
+    pthread_mutex_t lock; /* of the two below */
     struct map marked;    /* by key: directories that had a marker a moment ago; owned */
+    struct map warned;    /* by a hash: what the log has of objects that are left out */
 };
 
 /* The key of a path, without and with the '/' of a directory. INVALID_ARGUMENT: the server has none for it. */

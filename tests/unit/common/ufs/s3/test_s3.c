@@ -5,6 +5,7 @@
 #include <semaphore.h>
 
 #include "common/base/list.h"
+#include "common/base/log.h"
 #include "common/ufs/s3/xml.h"
 #include "common/ufs/ufs_driver.h"
 #include "unit/common/http/http_server.h"
@@ -316,6 +317,30 @@ static void a_marker_with_the_suffix_is_found_made_moved_and_removed(void **stat
     assert_string_equal(buf_text(&changes),
                         "PUT /new.dir PUT /copy.dir DELETE /old/ DELETE /old.dir ");
     buf_deinit(&changes);
+    close_store(&store);
+}
+
+static void what_is_left_out_is_told_once(void **state)
+{
+    struct pages pages = {{ONE_KEY, PREFIX("a/") KEY("a_$folder$", "0") KEY("lone_$folder$", "0")},
+                          0};
+    char path[] = "/tmp/alx-log-XXXXXX", text[4096] = "";
+    enum log_level level = log_get_level();
+    int fd = mkstemp(path);
+    struct buf names = {0};
+    struct store store;
+
+    (void)state;
+    assert_ok(open_store(&store, answer_pages, &pages), &store.err);
+    assert_ok(log_open(path, LOG_LEVEL_WARN, &store.err), &store.err);
+    for (unsigned i = 0; i < 2; i++) {
+        assert_ok(ufs_list(store.ufs, "/d", note_name, &names, &store.err), &store.err);
+    }
+    assert_ok(log_open(NULL, level, &store.err), &store.err);
+    assert_true(read(fd, text, sizeof(text) - 1) > 0 && close(fd) == 0 && unlink(path) == 0);
+    assert_non_null(strstr(text, "count=1 first=\"lone_$folder$\""));
+    assert_string_equal(strchr(text, '\n'), "\n");
+    buf_deinit(&names);
     close_store(&store);
 }
 
@@ -729,6 +754,7 @@ int main(void)
         cmocka_unit_test(a_page_may_end_with_any_key),
         cmocka_unit_test(a_marker_with_the_suffix_is_listed_as_its_directory),
         cmocka_unit_test(a_marker_with_the_suffix_is_found_made_moved_and_removed),
+        cmocka_unit_test(what_is_left_out_is_told_once),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
