@@ -384,6 +384,13 @@ static void note_server(struct s3 *s3, const struct s3_call *call)
     }
 }
 
+static void name_listing(const struct s3 *s3, const struct s3_listing *listing,
+                         struct alx_error *err)
+{
+    (void)alx_wrap(err, "listing %s://%s/%.200s", s3->place.dialect->scheme, s3->place.bucket,
+                   listing->prefix);
+}
+
 /* @from NULL: the first page. */
 static enum alx_code ask_page(struct s3 *s3, const struct s3_listing *listing, const char *from,
                               struct arena *arena, struct s3_page *out, struct alx_error *err)
@@ -405,7 +412,7 @@ static enum alx_code ask_page(struct s3 *s3, const struct s3_listing *listing, c
         if (code == ALX_OK) {
             leave_out_others(listing->prefix, out);
         } else {
-            (void)alx_wrap(err, "listing %s in bucket %s", listing->prefix, s3->place.bucket);
+            name_listing(s3, listing, err);
         }
     }
     s3_call_deinit(&call);
@@ -434,9 +441,9 @@ static enum alx_code fail_unordered(struct s3 *s3, const struct s3_listing *list
         LOG_INFO("event=keys_unordered ufs=%s action=list_directories_one_by_one",
                  log_text(s3->base.uri));
     }
-    return alx_fail(err, ALX_UNAVAILABLE,
-                    "listing %s in bucket %s: the server sends keys out of their order",
-                    listing->prefix, s3->place.bucket);
+    (void)alx_fail(err, ALX_UNAVAILABLE, "the server sends keys out of their order");
+    name_listing(s3, listing, err);
+    return ALX_UNAVAILABLE;
 }
 
 enum alx_code s3_list_keys(struct s3 *s3, const struct s3_listing *listing, s3_page_fn visit,
@@ -469,9 +476,8 @@ enum alx_code s3_list_keys(struct s3 *s3, const struct s3_listing *listing, s3_p
         }
         if (page.next[0] == '\0' ||
             (from.length_bytes > 0 && strcmp(page.next, (const char *)from.data) == 0)) {
-            code = alx_fail(err, ALX_UNAVAILABLE,
-                            "listing %s in bucket %s: the server sends the same page again",
-                            listing->prefix, s3->place.bucket);
+            code = alx_fail(err, ALX_UNAVAILABLE, "the server sends the same page again");
+            name_listing(s3, listing, err);
             break;
         }
         buf_clear(&from);

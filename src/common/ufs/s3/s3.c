@@ -225,6 +225,25 @@ static enum alx_code probe(struct s3 *s3, struct alx_error *err)
     return code;
 }
 
+/* No bucket has answered. */
+static void advise_endpoint(const struct s3_place *place, struct alx_error *err)
+{
+    size_t used = strlen(err->message), room = sizeof(err->message) - used;
+
+    if (strstr(err->message, "certificate") != NULL) {
+        (void)snprintf(err->message + used, room,
+                       "; AWS_CA_BUNDLE may name a file of those to trust");
+    } else if (strstr(err->message, "RequestTimeTooSkewed") != NULL) {
+        return; /* it has, and the message says what to do */
+    } else if (place->endpoint_source != NULL) {
+        (void)snprintf(err->message + used, room, "; check %s, and that the server runs",
+                       place->endpoint_source);
+    } else if (place->dialect->aws) {
+        (void)snprintf(err->message + used, room, "; for a server other than Amazon's set %s",
+                       place->dialect->endpoint);
+    }
+}
+
 static enum alx_code s3_open(const char *scheme, const char *root, const struct ufs_option *options,
                              size_t option_count, struct ufs **out_ufs, struct alx_error *err)
 {
@@ -251,6 +270,9 @@ static enum alx_code s3_open(const char *scheme, const char *root, const struct 
     }
     if (code == ALX_OK) {
         code = probe(s3, err);
+        if (code == ALX_UNAVAILABLE) {
+            advise_endpoint(&s3->place, err);
+        }
     }
     if (code != ALX_OK) {
         s3_close(&s3->base);

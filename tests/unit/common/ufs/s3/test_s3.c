@@ -107,6 +107,7 @@ static void a_server_that_is_not_there_is_named(void **state)
     (void)state;
     assert_int_equal(ufs_open("s3://bucket", options, 3, &ufs, &err), ALX_UNAVAILABLE);
     assert_non_null(strstr(err.message, "127.0.0.1:9"));
+    assert_non_null(strstr(err.message, "; check alluxio.underfs.s3.endpoint"));
     assert_int_equal(ufs_open("s3://bucket", options, 2, &ufs, &err), ALX_INVALID_ARGUMENT);
     assert_string_equal(err.message, "s3a.accessKeyId is set, and s3a.secretKey is not");
     assert_int_equal(ufs_open("s3:///x", options, 3, &ufs, &err), ALX_INVALID_ARGUMENT);
@@ -206,7 +207,8 @@ static void half_a_listing_is_an_error(void **state)
     assert_int_equal(list_pages(KEY("x", "1") "<Contents>", NULL, &names, &store), ALX_UNAVAILABLE);
     assert_int_equal(list_pages(MORE KEY("x", "1"), MORE KEY("x", "1"), &names, &store),
                      ALX_UNAVAILABLE);
-    assert_non_null(strstr(store.err.message, "same page"));
+    assert_non_null(
+        strstr(store.err.message, "listing s3://bucket/p/d/: the server sends the same page"));
     assert_int_equal(list_pages("", NULL, &names, &store), ALX_NOT_FOUND);
     buf_deinit(&names);
 }
