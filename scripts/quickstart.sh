@@ -54,6 +54,12 @@ case ${1:-} in
 --ceph) ceph=1; shift ;;
 *://*) uri=$1; shift ;;
 esac
+# Options may be secrets, and everybody can read a command line: begin again without them.
+if [ -n "$uri" ] && [ $# -gt 0 ]; then
+    ALLUXD_QUICKSTART_OPTIONS=$(printf 'alluxio.master.mount.table.root.option.%s\n' "$@") exec "$BASH" "$0" "$uri"
+fi
+store_options=${ALLUXD_QUICKSTART_OPTIONS:-}
+unset ALLUXD_QUICKSTART_OPTIONS
 [ -e "$home/conf" ] && fail "a node is running in $home: end it with scripts/quickstart.sh stop"
 if [ -z "$uri" ]; then
     data=${1:-/usr/share}
@@ -91,7 +97,7 @@ fill_ceph() {
     cp "$home/data/"* "$CEPHFS_DIR/data" && sync -f "$CEPHFS_DIR" || return
     files=$(cd "$home/data" && printf '%s,' *)
     s3() { curl -fsS --aws-sigv4 aws:amz:us-east-1:s3 -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
-        -u "$S3_ACCESS_KEY:$S3_SECRET_KEY" "$@" >>"$home/logs/s3.out" 2>&1; }
+        -K - "$@" <<<"user = \"$S3_ACCESS_KEY:$S3_SECRET_KEY\"" >>"$home/logs/s3.out" 2>&1; }
     s3 -X PUT "$S3_ENDPOINT/data" && (cd "$home/data" && s3 -Z -T "{${files%,}}" "$S3_ENDPOINT/data/")
 }
 
@@ -126,7 +132,7 @@ alluxio.user.metadata.cache.enabled=true
 CONF
 chmod 600 "$home/conf/alluxio-site.properties"
 if [ -n "$uri" ]; then
-    for option; do echo "alluxio.master.mount.table.root.option.$option"; done
+    echo "$store_options"
 elif [ -n "$ceph" ]; then
     cat <<CONF
 alluxio.underfs.cephfs.auth.id=$CEPHFS_ID

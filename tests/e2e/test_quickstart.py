@@ -99,6 +99,15 @@ class TestWithCeph:
         assert quickstart.run("stop")[0] == 0 and quickstart.nothing_left()
 
 
+def test_options_leave_the_command_line(quickstart, tmp_path):
+    (tmp_path / "alluxio").write_text('#!/bin/sh\ncat /proc/$PPID/cmdline "$3/alluxio-site.properties" >&2\nexit 1\n')
+    (tmp_path / "alluxio").chmod(0o755)
+    quickstart.environment["ALLUXD_BIN"] = str(tmp_path)
+    code, out = quickstart.run("s3://bucket", "s3a.secretKey=hush")
+    assert code == 1 and "quickstart.sh\0s3://bucket\0alluxio.master" in out, out
+    assert "\nalluxio.master.mount.table.root.option.s3a.secretKey=hush\n" in out
+
+
 def test_wrong_directories(quickstart, tmp_path):
     code, out = quickstart.run("/nosuch")
     assert code == 1 and out == "quickstart: /nosuch is not a directory that can be read\n"
