@@ -20,6 +20,7 @@
 #include "common/base/assert.h"
 #include "common/base/clock.h"
 #include "common/base/random.h"
+#include "common/http/failing.h"
 #include "common/http/http_internal.h"
 #include "common/http/retry.h"
 #include "common/http/silence.h"
@@ -51,6 +52,7 @@ struct http_loop {
     uint64_t renewed_ns; /* connections from before may be cut off: a host was silent */
     struct http_transfer *spare;
     struct http_silence silence;
+    struct http_failing failing;
     /* Of all, under @lock. */
     pthread_mutex_t lock;
     struct list_node inbox, signals;
@@ -147,8 +149,8 @@ static bool can_repeat(const struct http_request *request)
     return request->prepare != NULL || request->send == NULL;
 }
 
-/* True: there will be another try. */
-static bool delay(struct http_loop *loop, struct http_request *request)
+/* True: there will be another try, within @most_ms unless the server says when. */
+static bool delay(struct http_loop *loop, struct http_request *request, uint64_t most_ms)
 {
     uint64_t now_ns = clock_mono_ns(clock_real()), wait_ms = 0;
     struct http_retry_state state = {
@@ -166,11 +168,38 @@ static bool delay(struct http_loop *loop, struct http_request *request)
     if (request->status == 0 && wait_ms > RECONNECT_MS) {
         wait_ms = RECONNECT_MS;
     }
+    if (state.retry_after == NULL && wait_ms > most_ms) {
+        wait_ms = most_ms;
+    }
     request->due_ns = now_ns + wait_ms * NS_PER_MS;
     list_remove(&request->link);
     list_push_back(&loop->delayed, &request->link);
     look_at(loop, request->due_ns);
     return true;
+}
+
+/* After a try that may succeed later. True: there will be another one. Who gets no answer at all is left to silence.h. */
+static bool repeat(struct http_loop *loop, struct http_request *request)
+{
+    struct http_failure failure = {.request = request,
+                                   .now_ms = clock_mono_ms(clock_real()),
+                                   .patience_ms = loop->http->options.silent_ms};
+    uint64_t left_ms;
+
+    if (request->status == 0) {
+        return delay(loop, request, UINT64_MAX);
+    }
+    request->failed_ms = request->failed_ms != 0 ? request->failed_ms : failure.now_ms;
+    failure.first_ms = request->failed_ms;
+    left_ms = request->keeps_trying ? UINT64_MAX : http_failing_left_ms(&loop->failing, &failure);
+    if (left_ms > 0 && delay(loop, request, left_ms)) {
+        return true;
+    }
+    request->in_vain = http_failing_end(&loop->failing, &failure) || left_ms == 0;
+    if (request->in_vain && request->error.code != ALX_OK) {
+        request->error.posix = ALX_ERRNO_STORE_AWAY;
+    }
+    return false;
 }
 
 static void host_of(const struct http_request *request, char out[256])
@@ -346,6 +375,9 @@ static void end_try(struct http_loop *loop, struct http_request *request, CURLco
         probe_host(loop, request);
     }
 
+    if (!later && request->status != 0 && request->error.code == ALX_OK) {
+        http_failing_served(&loop->failing, request, clock_mono_ms(clock_real()));
+    }
     take_transfer(loop, request);
     request->fresh = request->fresh || stale || silent; /* other kept connections may be as dead */
     if (stale && can_repeat(request)) {
@@ -353,7 +385,7 @@ static void end_try(struct http_loop *loop, struct http_request *request, CURLco
         list_push_front(&loop->queued, &request->link);
         return;
     }
-    if (later && delay(loop, request)) {
+    if (later && repeat(loop, request)) {
         return;
     }
     if (request->error.code != ALX_OK && request->tries > 1) {
@@ -451,6 +483,9 @@ static void check_idle(struct http_loop *loop, struct http_request *request, uin
     host_of(request, host);
     if (idle_ns == 0 && request->status != 0) {
         http_silence_answered(&loop->silence, host, now_ns / NS_PER_MS);
+    }
+    if (idle_ns == 0 && request->status / 100 == 2 && request->failed_ms == 0) {
+        http_failing_served(&loop->failing, request, now_ns / NS_PER_MS);
     }
     heard = http_silence_heard_since(&loop->silence, host, request->transfer->moved_ns / NS_PER_MS);
     if (!heard && idle_ns >= silent_ns(loop) / 3) {
@@ -756,7 +791,8 @@ enum alx_code http_start(struct http *http, struct http_request *request, struct
     request->loop = loop;
     request->transfer = NULL;
     request->signals = request->tries = request->sent = 0;
-    request->finished = request->fresh = false;
+    request->finished = request->fresh = request->in_vain = false;
+    request->failed_ms = 0;
     request->begun_ns = clock_mono_ns(clock_real());
     list_init(&request->link);
     list_init(&request->signal);

@@ -3,7 +3,7 @@
  *
  * A struct http is for one store, so that a dead one holds up no other. Whatever goes wrong between
  * here and the server is UNAVAILABLE, and the message names the host and the cause. Its errno is
- * ALX_ERRNO_STORE_AWAY when the host has answered nobody for a while.
+ * ALX_ERRNO_STORE_AWAY when the host has answered nobody for a while, or has served nobody (failing.h).
  *
  * Redirects are answers like others: nobody follows them here. Nothing is asked for compressed. */
 #ifndef ALX_HTTP_HTTP_H
@@ -118,7 +118,8 @@ struct http_request {
     struct list_node link, signal;
     unsigned signals, tries;
     bool finished, fresh;
-    uint64_t begun_ns, due_ns;
+    bool in_vain; /* failing.h has given it up */
+    uint64_t begun_ns, due_ns, failed_ms;
 };
 
 /* Errors: INVALID_ARGUMENT (a URL that is none), UNAVAILABLE (closing), what @prepare returned. Then

@@ -226,6 +226,49 @@ static void time_that_the_client_stood_still_does_not_count(void **state)
     close_fixture(&f);
 }
 
+enum fault { FAULT_NONE, FAULT_ERROR, FAULT_CUT };
+
+static bool fail_as_told(void *context, struct server_request *request)
+{
+    enum fault fault = atomic_load((_Atomic enum fault *)context);
+
+    if (fault == FAULT_CUT) {
+        server_send_text(request, "HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nsome");
+        return false;
+    }
+    server_answer_text(request, fault == FAULT_ERROR ? "500 Failed" : "200 OK", "", "here");
+    return true;
+}
+
+static void a_server_that_only_fails_is_away(void **state)
+{
+    const struct http_retry for_ever = {.first_ms = 10, .most_ms = 10};
+
+    (void)state;
+    for (enum fault kind = FAULT_ERROR; kind <= FAULT_CUT; kind++) {
+        _Atomic enum fault fault = kind;
+        struct fixture f =
+            open_fixture(fail_as_told, &fault, &(struct http_options){.silent_ms = 300});
+        struct http_request request = {
+            .method = "GET", .url = url_of(&f, "/a"), .retry = &for_ever};
+
+        for (int i = 0; i < 3; i++) {
+            if (http_run(f.http, &request, &f.err) == ALX_OK) {
+                assert_int_equal(http_check(&request, &f.err), ALX_UNAVAILABLE);
+            }
+            assert_int_equal(f.err.posix, ALX_ERRNO_STORE_AWAY);
+            assert_true(i == 0 || request.sent <= 1); /* only the first waits */
+        }
+        atomic_store(&fault, FAULT_NONE);
+        while (http_run(f.http, &request, &f.err) != ALX_OK) {
+            (void)usleep(1000); /* the test's own machine may have stood still */
+        }
+        assert_int_equal(request.status, 200);
+        http_request_deinit(&request);
+        close_fixture(&f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -234,6 +277,7 @@ int main(void)
         cmocka_unit_test(a_connection_that_is_cut_off_is_told_from_a_slow_answer),
         cmocka_unit_test(a_server_that_says_later_is_there),
         cmocka_unit_test(time_that_the_client_stood_still_does_not_count),
+        cmocka_unit_test(a_server_that_only_fails_is_away),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

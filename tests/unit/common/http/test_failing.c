@@ -1,0 +1,82 @@
+/* For how long a request is repeated that gets nothing but errors. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "common/http/failing.h"
+
+#define PATIENCE_MS 15000u
+
+static const struct http_request one = {.method = "GET", .url = "http://h/one"};
+static const struct http_request two = {.method = "GET", .url = "http://h/two"};
+
+static struct http_failure failure(const struct http_request *request, uint64_t first_ms,
+                                   uint64_t now_ms)
+{
+    return (struct http_failure){
+        .request = request, .first_ms = first_ms, .now_ms = now_ms, .patience_ms = PATIENCE_MS};
+}
+
+static uint64_t left_ms(struct http_failing *failing, struct http_failure failed)
+{
+    return http_failing_left_ms(failing, &failed);
+}
+
+static void a_host_that_serves_nobody_is_waited_for_once(void **state)
+{
+    const struct http_request look = {.method = "HEAD", .url = "http://h/one"};
+    const struct http_request elsewhere = {.method = "GET", .url = "http://other/one"};
+    struct http_failing failing = {0};
+
+    (void)state;
+    assert_int_equal(left_ms(&failing, failure(&one, 1000, 1000)), PATIENCE_MS);
+    http_failing_served(&failing, &look, 9000);
+    http_failing_served(&failing, &elsewhere, 9000);
+    assert_int_equal(left_ms(&failing, failure(&one, 1000, 15999)), 1);
+    assert_int_equal(left_ms(&failing, failure(&one, 1000, 16000)), 0);
+    assert_int_equal(left_ms(&failing, failure(&two, 17000, 17000)), 0);
+    assert_int_equal(left_ms(&failing, failure(&elsewhere, 17000, 17000)), PATIENCE_MS);
+    http_failing_served(&failing, &one, 18000);
+    assert_int_equal(left_ms(&failing, failure(&two, 19000, 19000)), PATIENCE_MS);
+}
+
+static void what_was_given_up_long_ago_is_forgotten(void **state)
+{
+    const uint64_t later_ms = 16000 + HTTP_FAILING_KEPT_MS;
+    struct http_failing failing = {0};
+
+    (void)state;
+    assert_int_equal(left_ms(&failing, failure(&one, 1000, 16000)), 0);
+    assert_int_equal(left_ms(&failing, failure(&one, later_ms, later_ms)), PATIENCE_MS);
+}
+
+static void while_others_are_served_a_request_has_all_its_time_once(void **state)
+{
+    const struct http_failure brief = failure(&two, 1000, 2000), last = failure(&one, 1000, 60000);
+    struct http_failing failing = {0};
+
+    (void)state;
+    for (uint64_t now_ms = 10000; now_ms <= 60000; now_ms += 10000) {
+        http_failing_served(&failing, &two, now_ms - 1);
+        assert_int_equal(left_ms(&failing, failure(&one, 1000, now_ms)), PATIENCE_MS - 1);
+    }
+    assert_false(http_failing_end(&failing, &brief));
+    assert_true(http_failing_end(&failing, &last));
+    http_failing_served(&failing, &two, 60001);
+    assert_int_equal(left_ms(&failing, failure(&one, 60002, 60002)), 0);
+    assert_int_equal(left_ms(&failing, failure(&two, 60002, 60002)), PATIENCE_MS);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_host_that_serves_nobody_is_waited_for_once),
+        cmocka_unit_test(what_was_given_up_long_ago_is_forgotten),
+        cmocka_unit_test(while_others_are_served_a_request_has_all_its_time_once),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
