@@ -1003,11 +1003,13 @@ enum alx_code lease_create(struct lease_client *client, const struct budget *bud
     return ALX_OK;
 }
 
-enum alx_code lease_fetch(struct lease *lease, const struct budget *budget, uint64_t offset_bytes,
-                          uint64_t length_bytes, struct alx_error *err)
+enum alx_code lease_fetch(struct lease *lease, const struct budget *budget,
+                          struct lease_range range, struct alx_error *err)
 {
-    struct exchange exchange = {
-        .request = {.op = LEASE_FETCH, .offset_bytes = offset_bytes, .length_bytes = length_bytes}};
+    struct exchange exchange = {.request = {.op = LEASE_FETCH,
+                                            .offset_bytes = range.offset_bytes,
+                                            .length_bytes = range.length_bytes + range.more_bytes,
+                                            .needed_bytes = range.length_bytes}};
     enum alx_code code = exchange_lease(lease, budget, &exchange, err);
 
     if (code == ALX_OK && (exchange.reply.flags & LEASE_COMPLETE) != 0) {

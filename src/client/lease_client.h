@@ -84,9 +84,12 @@ ALX_MUST_USE enum alx_code lease_departures(struct lease_client *client,
                                             struct alx_error *err);
 
 /* As LEASE_FETCH. UNAVAILABLE: the worker is gone, and so is the lease. */
+struct lease_range {
+    uint64_t offset_bytes, length_bytes;
+    uint64_t more_bytes; /* behind it: they are brought, but need not be waited for */
+};
 ALX_MUST_USE enum alx_code lease_fetch(struct lease *lease, const struct budget *budget,
-                                       uint64_t offset_bytes, uint64_t length_bytes,
-                                       struct alx_error *err);
+                                       struct lease_range range, struct alx_error *err);
 /* @may_move: as LEASE_MAY_MOVE; the lease's descriptor keeps its number. After another error than RESOURCE_EXHAUSTED it
  * may be of the wrong file then, so the lease must not be committed unless it was taken again. */
 ALX_MUST_USE enum alx_code lease_reserve(struct lease *lease, const struct budget *budget,

@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client/block_ref.h"
 #include "common/base/fingerprint.h"
 #include "common/base/io.h"
 #include "common/base/log.h"
@@ -208,6 +209,38 @@ static bool has_range(const struct local_reader *reader, uint64_t offset_bytes, 
                                length_bytes);
 }
 
+static uint64_t count_pages(const struct local_reader *reader, struct lease_range range)
+{
+    uint64_t page_bytes = reader->lease.page_bytes, count = 0;
+
+    for (uint64_t at = range.offset_bytes - range.offset_bytes % page_bytes;
+         at < range.offset_bytes + range.length_bytes; at += page_bytes) {
+        count += has_range(reader, at, 1);
+    }
+    return count;
+}
+
+/* As long as pages of it come, the time begins anew. A worker that does not answer at all is UNAVAILABLE long before
+ * the time is over: so then it is the store. */
+static enum alx_code wait_for_range(struct local_reader *reader, const struct budget *budget,
+                                    struct lease_range range, struct alx_error *err)
+{
+    struct budget renewed = *budget;
+
+    for (;;) {
+        uint64_t before = count_pages(reader, range);
+        enum alx_code code = lease_fetch(&reader->lease, &renewed, range, err);
+
+        if (code != ALX_DEADLINE_EXCEEDED || !reader->status->persisted) {
+            return code;
+        }
+        if (count_pages(reader, range) == before) {
+            return block_ref_blame_store(reader->status, &renewed, err);
+        }
+        budget_start(&renewed, budget->total_ms, budget->interrupted);
+    }
+}
+
 static enum alx_code fetch(struct local_reader *reader, const struct budget *budget,
                            size_t length_bytes, uint64_t offset_bytes, struct alx_error *err)
 {
@@ -219,7 +252,11 @@ static enum alx_code fetch(struct local_reader *reader, const struct budget *bud
     if (end > reader->status->length_bytes) {
         end = reader->status->length_bytes;
     }
-    return lease_fetch(&reader->lease, budget, offset_bytes, end - offset_bytes, err);
+    return wait_for_range(reader, budget,
+                          (struct lease_range){.offset_bytes = offset_bytes,
+                                               .length_bytes = length_bytes,
+                                               .more_bytes = end - offset_bytes - length_bytes},
+                          err);
 }
 
 /* Have the worker bring what is missing of this range. Under the shared lock. */
@@ -238,7 +275,10 @@ static enum alx_code make_ready(struct local_reader *reader, const struct budget
                offset_bytes >= atomic_load(&reader->tell_at)) {
         /* All of it is here. The worker hears how far the reader is, and goes on ahead of it. */
         atomic_store(&reader->tell_at, offset_bytes + TELL_BYTES);
-        if (lease_fetch(&reader->lease, budget, offset_bytes, length_bytes, &ignored) != ALX_OK) {
+        if (lease_fetch(
+                &reader->lease, budget,
+                (struct lease_range){.offset_bytes = offset_bytes, .length_bytes = length_bytes},
+                &ignored) != ALX_OK) {
             LOG_DEBUG("event=worker_not_told path=%s error=\"%s\"", reader->status->path,
                       ignored.message);
         }

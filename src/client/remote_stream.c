@@ -217,15 +217,19 @@ enum alx_code remote_stream_receive(struct remote_reader *reader, struct block_s
     const char *path = reader->status->path;
     struct rpc_fill fill = fill_of(piece);
     uint64_t wait_ns = patience_ns(reader, stream), began_ns = clock_mono_ns(clock_real());
+    struct budget renewed = *budget;
     enum alx_code code;
     bool any;
 
     atomic_fetch_add(&stream->worker->reading, 1);
     do {
         code =
-            receive_some(stream, budget, clock_mono_ns(clock_real()) + wait_ns, &fill, &any, err);
+            receive_some(stream, &renewed, clock_mono_ns(clock_real()) + wait_ns, &fill, &any, err);
+        if (any && stream->from_ufs) { /* a slow store is read on as long as something comes */
+            budget_start(&renewed, budget->total_ms, budget->interrupted);
+        }
         if (!any && is_silence(code, err)) {
-            wait_ns = ask_another(reader, stream, piece, budget, &fill)
+            wait_ns = ask_another(reader, stream, piece, &renewed, &fill)
                           ? patience_ns(reader, stream)
                       : 2 * wait_ns < AGAIN_NS ? 2 * wait_ns
                                                : AGAIN_NS;
@@ -235,6 +239,9 @@ enum alx_code remote_stream_receive(struct remote_reader *reader, struct block_s
     atomic_fetch_sub(&stream->worker->reading, 1);
     call_log_slow("ReadBlock", began_ns);
     stream->at += fill.length_bytes;
+    if (code == ALX_DEADLINE_EXCEEDED && stream->from_ufs) {
+        code = block_ref_blame_store(reader->status, &renewed, err);
+    }
     if (code != ALX_OK) {
         return error_is_interrupt(err)
                    ? code

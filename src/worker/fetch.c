@@ -4,7 +4,8 @@
  * the error, for all who wait.
  *
  * From a store that can be read without a thread for each request, the job only asks for the run
- * (begin_flight()), and another one takes what has come (land()). */
+ * (begin_flight()), and another one takes what has come (land()). No page of it counts before all have come, since only
+ * the whole answer tells their version. So a run that comes slowly is broken off, and asked for page by page. */
 #include "worker/fetch.h"
 
 #include <errno.h>
@@ -33,6 +34,10 @@
 /* Claims a fetch starts ahead of its first missing page. */
 #define RUNS_AHEAD 4u
 #define AHEAD_BYTES (8u << 20)
+/* Where a page takes so long, a run is one page. Breaking one off loses what came in that time. */
+#define SLOW_PAGE_MS 2000u
+/* ... and nothing is fetched ahead: it may be the line, which the page that somebody waits for then has to itself. */
+#define CRAWLING_PAGE_MS 30000u
 /* At a UFS file that the namespace does not know like this. */
 #define LOOKS_MAX 5u
 #define LOOK_AGAIN_US 4000u
@@ -48,8 +53,9 @@ struct fetch_source {
     int64_t mount_id;
     uint64_t content_hash; /* of the file that is meant, 0: not known */
     bool for_load;
-    uint64_t ufs_block_id; /* not 0: a UFS block file, @ufs_path is "" */
-    pthread_mutex_t lock;  /* of what follows; held while the reader is opened */
+    _Atomic uint64_t page_ms; /* that a page took lately, or would have; 0: not known */
+    uint64_t ufs_block_id;    /* not 0: a UFS block file, @ufs_path is "" */
+    pthread_mutex_t lock;     /* of what follows; held while the reader is opened */
     struct mount *mount;
     struct ufs_reader *reader;
     char ufs_path[];
@@ -374,7 +380,11 @@ struct run {
     /* Of a run that keeps no thread waiting. */
     struct flight_pass pass;
     struct ufs_read read;
-    struct page_pour *pour; /* NULL: what comes is collected in read.data */
+    struct sink sink;
+    struct page_pour *pour; /* NULL: what comes is collected in @data */
+    uint8_t *data;
+    uint64_t page_began_ms; /* when the first bytes of the page came that is coming now */
+    bool too_slow;          /* it was broken off */
 };
 
 /* After each request: @code and @err tell how it went, @got of @bytes came from @offset_bytes on. */
@@ -496,6 +506,41 @@ static void finish_run(struct run *run, const struct alx_error *error)
     free(run);
 }
 
+/* Notes how long pages take. False: too long for a run of several. */
+static bool keeps_pace(struct run *run, uint64_t at, size_t bytes)
+{
+    uint64_t page_bytes = run->cached.page_bytes, got = at % page_bytes + bytes;
+    uint64_t now_ms = clock_mono_ms(clock_real());
+    uint64_t took_ms = at == 0 ? 0 : now_ms - run->page_began_ms;
+
+    if (got >= page_bytes || took_ms >= SLOW_PAGE_MS) {
+        atomic_store(&run->source->page_ms,
+                     got >= page_bytes ? took_ms : took_ms * page_bytes / got);
+    }
+    if (at == 0 || got >= page_bytes) {
+        run->page_began_ms = now_ms;
+    }
+    return took_ms < SLOW_PAGE_MS || run->claim.count == 1 || at + bytes == run->read.length_bytes;
+}
+
+/* On a thread of the store. */
+static bool take_bytes(struct sink *sink, uint64_t at, const void *data, size_t bytes)
+{
+    struct run *run = container_of(sink, struct run, sink);
+
+    if (!keeps_pace(run, at, bytes)) {
+        run->too_slow = true;
+        return false;
+    }
+    if (run->pour != NULL) {
+        sink = store_pour_sink(run->pour);
+        return sink->take(sink, at, data, bytes);
+    }
+    ALX_ASSERT(at + bytes <= run->read.length_bytes);
+    memcpy(run->data + at, data, bytes);
+    return true;
+}
+
 /* In the pool: what was asked for has come, or will not. */
 static void land(struct pool_job *job)
 {
@@ -509,14 +554,14 @@ static void land(struct pool_job *job)
     code = judge_read(run, code != ALX_OK ? code : err->code, run->read.read_bytes,
                       run->read.length_bytes, run->read.offset_bytes, err);
     if (code == ALX_OK) {
-        code = keep_pages(run, run->read.reader, run->claim.first, run->claim.count, run->read.data,
+        code = keep_pages(run, run->read.reader, run->claim.first, run->claim.count, run->data,
                           &done, err);
     }
-    free(run->read.data);
+    free(run->data);
     store_pour_free(run->pour);
     unreserve_missing(run, done);
     flight_leave(flight, bytes); /* first: others have waited longer than we need */
-    finish_run(run, code == ALX_OK ? NULL : err);
+    finish_run(run, code == ALX_OK || run->too_slow ? NULL : err); /* who waits looks again */
 }
 
 /* On a thread of the store. */
@@ -539,16 +584,14 @@ static bool begin_read(struct flight_pass *pass)
     enum alx_code code;
 
     run->pour = store_pour_new(&run->claim);
-    if (run->pour != NULL) {
-        run->read.sink = store_pour_sink(run->pour);
-    } else {
-        run->read.data = io_memory_new(run->read.length_bytes);
+    if (run->pour == NULL) {
+        run->data = io_memory_new(run->read.length_bytes);
     }
-    code = run->pour == NULL && run->read.data == NULL
+    code = run->pour == NULL && run->data == NULL
                ? alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "reading from the UFS: out of memory")
                : ufs_read_start(&run->read, &err);
     if (code != ALX_OK) {
-        free(run->read.data);
+        free(run->data);
         store_pour_free(run->pour);
         unreserve_missing(run, 0);
         finish_run(run, &err);
@@ -568,8 +611,10 @@ static enum alx_code begin_flight(struct run *run, struct ufs_reader *reader, st
     if (code != ALX_OK) {
         return code;
     }
+    run->sink.take = take_bytes;
     run->read = (struct ufs_read){
         .reader = reader,
+        .sink = &run->sink,
         .length_bytes = (size_t)bytes,
         .offset_bytes = run->claim.first * (uint64_t)run->cached.page_bytes,
         .done = end_flight,
@@ -640,6 +685,11 @@ static void submit_run(struct run *run)
     }
 }
 
+static bool is_slower(const struct fetch_source *source, uint64_t page_ms)
+{
+    return source != NULL && atomic_load(&source->page_ms) >= page_ms;
+}
+
 /* The next run of pages to bring or to check from @page on; NULL: it is ready, claimed, or there
  * is nowhere to bring it from. */
 static struct run *claim_run(struct fetcher *fetcher, struct cache_file *file,
@@ -652,7 +702,7 @@ static struct run *claim_run(struct fetcher *fetcher, struct cache_file *file,
     if (run == NULL) {
         return NULL;
     }
-    most = most == 0 ? 1 : most;
+    most = most == 0 || is_slower(source, SLOW_PAGE_MS) ? 1 : most;
     most = most < count ? most : count;
     run->fetcher = fetcher;
     claimed = store_claim(file, PAGE_UNVERIFIED, page, most, &run->claim);
@@ -683,7 +733,7 @@ void fetch_ahead(struct fetcher *fetcher, struct cache_file *file, struct fetch_
     uint32_t page_count = cache_file_facts(file).page_count;
     uint32_t end = first + count < page_count ? first + count : page_count;
 
-    for (uint32_t page = first; page < end;) {
+    for (uint32_t page = first; page < end && !is_slower(source, CRAWLING_PAGE_MS);) {
         struct run *run = claim_run(fetcher, file, source, page, end - page);
 
         if (run != NULL) {

@@ -570,6 +570,26 @@ static void fetch_on(struct lease_connection *connection, struct lease *lease, u
     lease->ahead_end = to;
 }
 
+/* Of the @count pages from @first on that a FETCH asks for: how many its answer waits for. Those of a local store come
+ * at once, and an answer for each would cost more than waiting for all. */
+static uint32_t pages_awaited(struct lease_connection *connection, struct lease *lease,
+                              uint32_t first, uint32_t count)
+{
+    const struct lease_request *request = &connection->request;
+    uint64_t page_bytes = cache_file_facts(lease->file).page_bytes;
+    struct mount *mount = lease->source != NULL ? fetch_source_mount_if_known(lease->source) : NULL;
+    uint64_t needed;
+
+    if (mount == NULL || mount_flight(mount) == NULL || request->needed_bytes == 0 ||
+        request->needed_bytes >= request->length_bytes ||
+        request->length_bytes > ORDER_SLACK_BYTES) {
+        return count;
+    }
+    fetch_ahead(connection->server->worker->fetcher, lease->file, lease->source, first, count);
+    needed = (request->offset_bytes + request->needed_bytes + page_bytes - 1) / page_bytes - first;
+    return needed < count ? (uint32_t)needed : count;
+}
+
 static void handle_fetch(struct lease_connection *connection, struct lease *lease)
 {
     const struct lease_request *request = &connection->request;
@@ -595,6 +615,7 @@ static void handle_fetch(struct lease_connection *connection, struct lease *leas
     first = (uint32_t)(request->offset_bytes / page_bytes);
     count = (uint32_t)((end + page_bytes - 1) / page_bytes) - first;
     fetch_on(connection, lease, request->offset_bytes, end);
+    count = pages_awaited(connection, lease, first, count);
     if (store_first_not_ready(lease->file, first, count) == first + count) {
         answer_fetched(connection, lease);
         return;

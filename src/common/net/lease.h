@@ -29,7 +29,8 @@ enum lease_op {
      * now (no space, read type NO_CACHE): read by gRPC instead. */
     LEASE_OPEN = 1,
     /* Bring [offset, offset+length) into the cache file of an opened lease; the reply comes when
-     * the pages are there. RESOURCE_EXHAUSTED: no room, read by gRPC instead. NOT_FOUND: the UFS
+     * the pages are there, or those of @needed_bytes.
+     * RESOURCE_EXHAUSTED: no room, read by gRPC instead. NOT_FOUND: the UFS
      * file is gone. ABORTED: the UFS file is no longer what the lease was opened for. Reply flags
      * gain LEASE_COMPLETE when the whole file is present. */
     LEASE_FETCH = 2,
@@ -126,7 +127,11 @@ struct lease_request {
         int64_t mount_id;  /* OPEN with a UFS path, AHEAD, OPEN_MANY */
         int64_t client_id; /* CREATE, KEEP: as the master knows it; 0: it does not */
     };
-    uint64_t continued_id; /* COMMIT, KEEP; 0: none */
+    union {
+        uint64_t continued_id; /* COMMIT, KEEP; 0: none */
+        uint64_t
+            needed_bytes; /* FETCH: it may be answered when so many of the range are there; 0: all */
+    };
     uint32_t flags;
     uint32_t path_bytes; /* behind this struct */
 };

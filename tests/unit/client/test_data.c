@@ -1130,6 +1130,34 @@ static void loading_brings_the_file_into_the_cache(void **state)
     fixture_stop(&fixture);
 }
 
+static void a_store_that_is_too_slow_is_named(void **state)
+{
+    static const char *const extra[] = {"alluxio.user.block.read.retry.max.duration=500ms", NULL};
+
+    (void)state;
+    for (int far = 0; far < 2; far++) {
+        struct fake_options options = far ? remote : local;
+        struct fixture fixture;
+        struct alx_file *file;
+        struct alx_error err;
+        uint8_t data[100];
+        size_t got;
+
+        options.extra = extra;
+        fixture = fixture_start(&options);
+        fake_cluster_add_file(fixture.cluster, "/f", 30 * MIB, 3);
+        file = open_file(&fixture, "/f");
+        atomic_store(&fixture.trouble->leases_stall, true);
+        atomic_store(&fixture.trouble->reads_silent, 1000);
+        assert_int_equal(alx_file_pread(file, data, sizeof(data), 20 * MIB, &got, &err),
+                         ALX_DEADLINE_EXCEEDED);
+        assert_non_null(strstr(err.message, "its store is too slow"));
+        atomic_store(&fixture.trouble->leases_stall, false);
+        close_reader(file);
+        fixture_stop(&fixture);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -1171,6 +1199,7 @@ int main(void)
         cmocka_unit_test(an_answer_lost_at_close_completes_once),
         cmocka_unit_test(threads_may_read_one_file_in_turns),
         cmocka_unit_test(loading_brings_the_file_into_the_cache),
+        cmocka_unit_test(a_store_that_is_too_slow_is_named),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -15,6 +15,7 @@
 #include "alluxio/block_worker.pb-c.h"
 #include "common/base/departures.h"
 #include "common/net/lease.h"
+#include "unit/common/http/http_server.h"
 
 /* --- The UFS and the namespace --- */
 
@@ -2202,9 +2203,102 @@ static void broken_packets_end_the_connection_and_nothing_else(void **state)
     end(&fixture);
 }
 
+/* --- A store that is far away --- */
+
+#define FAR_BYTES (6u * MIB)
+
+struct far_store {
+    uint8_t *data; /* of its one file */
+    atomic_bool refuses, released;
+};
+
+/* Until it is released only a trickle comes, unless the first page is asked for alone. */
+static bool serve_far(void *context, struct server_request *request)
+{
+    struct far_store *far = context;
+    size_t first = 0, last = FAR_BYTES - 1;
+    char text[200];
+    bool slow;
+    bool ranged = server_header(request, "Range", text, sizeof(text)) &&
+                  sscanf(text, "bytes=%zu-%zu", &first, &last) == 2;
+
+    if (strcmp(request->target, "/") == 0) {
+        server_answer_text(request, "200 OK", "", "<title>Index of /</title>");
+        return true;
+    }
+    if (atomic_load(&far->refuses)) {
+        server_answer_text(request, "403 Forbidden", "", "");
+        return true;
+    }
+    (void)snprintf(text, sizeof(text),
+                   "HTTP/1.1 %s\r\nContent-Length: %zu\r\nContent-Range: bytes %zu-%zu/%zu\r\n\r\n",
+                   ranged ? "206 Some" : "200 OK", last + 1 - first, first, last,
+                   (size_t)FAR_BYTES);
+    server_send_text(request, text);
+    slow = ranged && (first > 0 || last >= MIB);
+    while (slow && !atomic_load(&far->released)) {
+        server_send(request, far->data + first++, 1);
+        (void)usleep(20000);
+    }
+    server_send(request, far->data + first, ranged ? last + 1 - first : 0);
+    return true;
+}
+
+static struct fake_file *add_far_file(struct fixture *fixture, const struct server *server)
+{
+    struct fake_file *file = fake_add_file(&fixture->master, 5, FAR_BYTES, BLOCK_BYTES);
+
+    (void)pthread_mutex_lock(&fixture->master.lock);
+    (void)snprintf(fixture->master.ufs_uri, sizeof(fixture->master.ufs_uri), "%s", server->url);
+    file->persisted = true;
+    (void)snprintf(file->ufs_path, sizeof(file->ufs_path), "%s/a", server->url);
+    (void)pthread_mutex_unlock(&fixture->master.lock);
+    return file;
+}
+
+static void check_one_page_is_waited_for(struct fixture *fixture, const struct fake_file *file,
+                                         struct far_store *far)
+{
+    struct lease_request fetch = {.op = LEASE_FETCH, .length_bytes = 4 * MIB, .needed_bytes = 100};
+    int socket_fd = lease_connect(fixture);
+    struct leased leased = lease_open(socket_fd, file);
+
+    assert_int_equal(leased.reply.code, ALX_OK);
+    fetch.lease_id = leased.reply.lease_id;
+    assert_int_equal(ask(socket_fd, fetch, NULL).reply.code, ALX_OK);
+    check_fd(leased.fds[0], 5, FAR_BYTES, 0, MIB);
+    atomic_store(&far->released, true);
+    fetch.length_bytes = FAR_BYTES;
+    fetch.needed_bytes = 0;
+    assert_int_equal(ask(socket_fd, fetch, NULL).reply.flags, LEASE_COMPLETE);
+    check_fd(leased.fds[0], 5, FAR_BYTES, 0, FAR_BYTES);
+    (void)close(socket_fd);
+    (void)close(leased.fds[0]);
+    (void)close(leased.fds[1]);
+}
+
+/* The first test, and one for all: a worker that stops ends HTTP for its whole process. */
+static void a_store_that_refuses_or_is_slow_holds_no_reader_up(void **state)
+{
+    struct far_store far = {.data = malloc(FAR_BYTES)};
+    struct server *server = server_start(serve_far, &far);
+    struct fixture fixture;
+    struct fake_file *file;
+
+    (void)state;
+    fill_pattern(far.data, FAR_BYTES, 5);
+    begin(&fixture, "64MB");
+    file = add_far_file(&fixture, server);
+    check_one_page_is_waited_for(&fixture, file, &far);
+    end(&fixture);
+    server_stop(server);
+    free(far.data);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_store_that_refuses_or_is_slow_holds_no_reader_up),
         cmocka_unit_test(a_block_of_a_ufs_file_is_read_cached_and_reported),
         cmocka_unit_test(the_master_is_told_once_what_was_read),
         cmocka_unit_test(wrong_requests_are_refused_by_the_right_code),
