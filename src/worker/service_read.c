@@ -305,14 +305,32 @@ static void start_direct(struct read_stream *stream)
     direct_read_start(&stream->direct);
 }
 
-/* What a UFS says of a read, as Alluxio's workers put it. */
+/* What a UFS says of a read, as Alluxio's workers put it. A refusal is UNAVAILABLE, too: another worker may have other
+ * keys or rights. Our client hears that the store is to blame, and so asks around for seconds, not minutes. */
 static void fail_from_ufs(struct read_stream *stream, const struct alx_error *error)
 {
+    static _Atomic long long last_ms;
     struct alx_error mapped = *error;
 
-    if (mapped.code != ALX_NOT_FOUND && mapped.code != ALX_ABORTED &&
-        mapped.code != ALX_RESOURCE_EXHAUSTED && mapped.code != ALX_INVALID_ARGUMENT) {
+    switch (error->code) {
+    case ALX_NOT_FOUND:
+    case ALX_ABORTED:
+    case ALX_RESOURCE_EXHAUSTED:
+    case ALX_INVALID_ARGUMENT:
+        break;
+    case ALX_UNAVAILABLE: /* these say themselves whether it is the store, or the master */
+    case ALX_DEADLINE_EXCEEDED:
+    case ALX_CANCELLED:
+    case ALX_UNAUTHENTICATED:
         mapped.code = ALX_UNAVAILABLE;
+        break;
+    default:
+        mapped.code = alx_blame_store(ALX_UNAVAILABLE, &mapped);
+        break;
+    }
+    if (alx_error_is_of_store(&mapped) && log_every(&last_ms, 10000)) {
+        LOG_WARN("event=store_read_failed block=%" PRIu64 " code=%s error=\"%s\"", stream->block_id,
+                 alx_code_name((int)error->code), log_text(error->message));
     }
     end_call(stream, &mapped);
 }

@@ -2256,6 +2256,18 @@ static struct fake_file *add_far_file(struct fixture *fixture, const struct serv
     return file;
 }
 
+static void check_refusal_is_blamed(struct fixture *fixture, const struct fake_file *file)
+{
+    for (int no_cache = 0; no_cache < 2; no_cache++) {
+        struct read_result result = read_block(fixture, file, 0, 0, 100, no_cache);
+
+        assert_int_equal(result.code, ALX_UNAVAILABLE); /* another worker may be let in */
+        assert_true(alx_error_is_of_store(TEST_ERR));
+        assert_non_null(strstr(TEST_ERR->message, "403"));
+        free(result.data);
+    }
+}
+
 static void check_one_page_is_waited_for(struct fixture *fixture, const struct fake_file *file,
                                          struct far_store *far)
 {
@@ -2280,7 +2292,7 @@ static void check_one_page_is_waited_for(struct fixture *fixture, const struct f
 /* The first test, and one for all: a worker that stops ends HTTP for its whole process. */
 static void a_store_that_refuses_or_is_slow_holds_no_reader_up(void **state)
 {
-    struct far_store far = {.data = malloc(FAR_BYTES)};
+    struct far_store far = {.data = malloc(FAR_BYTES), .refuses = true};
     struct server *server = server_start(serve_far, &far);
     struct fixture fixture;
     struct fake_file *file;
@@ -2289,6 +2301,8 @@ static void a_store_that_refuses_or_is_slow_holds_no_reader_up(void **state)
     fill_pattern(far.data, FAR_BYTES, 5);
     begin(&fixture, "64MB");
     file = add_far_file(&fixture, server);
+    check_refusal_is_blamed(&fixture, file);
+    atomic_store(&far.refuses, false);
     check_one_page_is_waited_for(&fixture, file, &far);
     end(&fixture);
     server_stop(server);
