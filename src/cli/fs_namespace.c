@@ -9,6 +9,7 @@
 #include "cli/cli.h"
 #include "common/base/clock.h"
 #include "common/base/path.h"
+#include "common/conf/secret.h"
 
 #define FREE_HEARTBEATS 10u /* of a worker, until it should have dropped a file */
 #define FREE_PAUSE_US 50000u
@@ -505,7 +506,7 @@ static char *take_value(const char *key, char *value)
 {
     char *own = strdup(value);
 
-    if (conf_key_is_credential(key)) {
+    if (conf_is_secret(key, value)) {
         memset(value, '*', strlen(value));
     }
     return own;

@@ -161,7 +161,7 @@ static void look_at_mount(void *context, const struct alx_mount_point *mount)
         if (search->error.code != ALX_OK || is_given(&search->stress->params, option->key)) {
             continue;
         }
-        if (conf_key_is_credential(option->key)) {
+        if (strcmp(option->value, "******") == 0) {
             (void)alx_fail(&search->error, ALX_FAILED_PRECONDITION,
                            "nobody is told the %s of %s: say it with --conf", option->key,
                            mount->path);

@@ -11,6 +11,7 @@
 #include "common/base/assert.h"
 #include "common/base/log.h"
 #include "common/conf/conf_internal.h"
+#include "common/conf/secret.h"
 
 #define EXTRAS_MAX 65536u
 
@@ -372,7 +373,7 @@ void conf_for_each(const struct conf *conf, bool mask, conf_visit_fn visit, void
     for (size_t i = 0; i < count; i++) {
         const struct conf_value *value =
             atomic_load_explicit(&list[i]->value, memory_order_acquire);
-        bool hide = mask && value->text != NULL && conf_key_is_credential(list[i]->name);
+        bool hide = mask && value->text != NULL && conf_is_secret(list[i]->name, value->text);
 
         visit(context, list[i]->name, hide ? "******" : value->text, value->source_text);
     }

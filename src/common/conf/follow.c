@@ -12,6 +12,7 @@
 #include "common/base/io.h"
 #include "common/base/log.h"
 #include "common/conf/conf_internal.h"
+#include "common/conf/secret.h"
 
 /* One after the other, as the file is written; who reads the configuration does not wait for the disk. */
 static pthread_mutex_t following = PTHREAD_MUTEX_INITIALIZER;
@@ -120,9 +121,9 @@ static void follow_entry(struct conf *conf, const struct conf_entry *entry, cons
         const char *starting = conf_starting(entry->name);
 
         LOG_INFO("event=conf_updated key=%s value=\"%s\"%s%s%s", log_text(entry->name),
-                 value == NULL                         ? "as before"
-                 : conf_key_is_credential(entry->name) ? "******"
-                                                       : log_text(value),
+                 value == NULL                        ? "as before"
+                 : conf_is_secret(entry->name, value) ? "******"
+                                                      : log_text(value),
                  starting != NULL ? " needs_restart_of=\"" : "", starting != NULL ? starting : "",
                  starting != NULL ? "\"" : "");
     } else {

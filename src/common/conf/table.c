@@ -129,8 +129,9 @@ const char *conf_option_no_effect(const char *key)
 
 bool conf_key_is_credential(const char *key)
 {
-    static const char *const words[] = {"accesskey",  "secret",      "password",
-                                        "credential", "account.key", "token"};
+    static const char *const words[] = {
+        "accesskey",  "secret",     "password",       "credential",     "account.key", "token",
+        "access.key", "access_key", "encryption.key", "encryption-key", "passwd",      ".sas."};
     const struct conf_property *row = conf_property_find(key);
 
     if (row != NULL && strchr(row->name, '%') == NULL) {

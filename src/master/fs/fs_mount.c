@@ -13,6 +13,7 @@
 #include "common/base/messages.h"
 #include "common/base/random.h"
 #include "common/conf/conf.h"
+#include "common/conf/secret.h"
 #include "master/fs/fs_delegate.h"
 #include "master/namespace/near_read.h"
 #include "master/persist/persist.h"
@@ -708,7 +709,8 @@ static bool has_secrets(const struct mount_view *view)
     bool secret = false;
 
     for (size_t i = 0; i < view->info->n_options; i++) {
-        secret = secret || conf_key_is_credential(text_or_empty(view->info->options[i]->key));
+        secret = secret || conf_is_secret(text_or_empty(view->info->options[i]->key),
+                                          view->info->options[i]->value);
     }
     return secret;
 }

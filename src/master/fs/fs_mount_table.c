@@ -3,6 +3,7 @@
 
 #include "common/base/messages.h"
 #include "common/conf/conf.h"
+#include "common/conf/secret.h"
 #include "master/ufs/ufs_survey.h"
 
 #define SPACE_WAIT_MS 3000u /* who has not answered by then is shown without figures */
@@ -22,9 +23,10 @@ static bool fill_properties(struct fs_call *call, const struct mount_view *view,
             return false;
         }
         entry->key = arena_strdup(call->arena, text_or_empty(option->key));
-        entry->value = arena_strdup(call->arena, conf_key_is_credential(text_or_empty(option->key))
-                                                     ? "******"
-                                                     : text_or_empty(option->value));
+        entry->value =
+            arena_strdup(call->arena, conf_is_secret(text_or_empty(option->key), option->value)
+                                          ? "******"
+                                          : text_or_empty(option->value));
         if (entry->key == NULL || entry->value == NULL) {
             return false;
         }

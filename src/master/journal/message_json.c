@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/conf/conf.h"
+#include "common/conf/secret.h"
 
 static json_t *hex_json(uint64_t value)
 {
@@ -169,7 +170,7 @@ static void mask_secret(json_t *object)
     const char *key = json_string_value(json_object_get(object, "key"));
 
     if (key != NULL && strchr(key, '/') == NULL && json_object_get(object, "value") != NULL &&
-        conf_key_is_credential(key)) {
+        conf_is_secret(key, json_string_value(json_object_get(object, "value")))) {
         (void)json_object_set_new(object, "value", json_string("******"));
     }
 }

@@ -10,6 +10,7 @@
 #include "alluxio/meta_master.pb-c.h"
 #include "common/base/messages.h"
 #include "common/base/path.h"
+#include "common/conf/secret.h"
 #include "master/services/services.h"
 #include "master/upkeep/call_job.h"
 #include "master/upkeep/conf_overrides.h"
@@ -278,7 +279,7 @@ static void tell_key(const struct key_change *change, const char *key, const cha
 {
     char text[512];
 
-    if (value != NULL && (!conf_key_known(key) || conf_key_is_credential(key))) {
+    if (value != NULL && (!conf_key_known(key) || conf_is_secret(key, value))) {
         value = "******";
     }
     (void)snprintf(text, sizeof(text), "%s%s%s", text_or_empty(key), value != NULL ? "=" : "",

@@ -8,6 +8,7 @@
 
 #include "common/base/map.h"
 #include "common/base/messages.h"
+#include "common/conf/secret.h"
 
 #define SAID_BYTES_MAX (16u << 20)
 #define NOT_SET "__Optional__" /* as Alluxio writes it */
@@ -46,7 +47,7 @@ static bool take_item(struct conf_said *said, const Alluxio__Grpc__ConfigPropert
 
     if (property == NULL || property->level == CONF_LEVEL_IGNORE ||
         (property->scope & said->scope) == 0 || from->value == NULL ||
-        conf_key_is_credential(from->name)) {
+        conf_is_secret(from->name, from->value)) {
         return true;
     }
     *item = (struct item){.property = property,

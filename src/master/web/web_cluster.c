@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/messages.h"
+#include "common/conf/secret.h"
 #include "master/persist/persist.h"
 #include "master/ufs/ufs_survey.h"
 #include "master/upkeep/cluster_metrics.h"
@@ -238,7 +239,7 @@ static json_t *options_json(const struct mount_view *mount)
         const char *key = text_or_empty(mount->info->options[i]->key);
 
         (void)json_object_set_new(object, key,
-                                  conf_key_is_credential(key)
+                                  conf_is_secret(key, mount->info->options[i]->value)
                                       ? json_string("******")
                                       : web_text(mount->info->options[i]->value));
     }

@@ -84,8 +84,8 @@ static enum alx_code set_options(struct cephfs_connection *connection, const cha
         (void)snprintf(option, sizeof(option), "%.*s", (int)bytes, options);
         value = strchr(option, '=');
         if (value == NULL || bytes >= sizeof(option)) {
-            return alx_fail(err, ALX_INVALID_ARGUMENT, "%s: \"%.100s\" is not KEY=VALUE;KEY=VALUE",
-                            CONF_ALLUXIO_UNDERFS_CEPHFS_CONF_OPTIONS, option);
+            return alx_fail(err, ALX_INVALID_ARGUMENT, "%s is not KEY=VALUE;KEY=VALUE",
+                            CONF_ALLUXIO_UNDERFS_CEPHFS_CONF_OPTIONS); /* the text may be a key */
         }
         *value = '\0';
         code = set(connection, option, value + 1, err);

@@ -146,6 +146,10 @@ static enum alx_code take_endpoint(struct s3_place *place, const char *text, str
     const char *host = strstr(text, "://"), *port;
     size_t bytes;
 
+    if (strchr(text, '@') != NULL) { /* errors and logs name the endpoint */
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "%s: an endpoint has no user and no password",
+                        place->dialect->endpoint);
+    }
     if (host != NULL) {
         place->tls = strncmp(text, "https://", 8) == 0;
         if (!place->tls && strncmp(text, "http://", 7) != 0) {

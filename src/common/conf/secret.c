@@ -1,0 +1,24 @@
+#include "common/conf/secret.h"
+
+#include <string.h>
+
+#include "common/conf/conf.h"
+
+/* A password may have any sign, also a slash. So a URL with a port, and an @ in its path, is taken for one, too. */
+static bool has_password(const char *value)
+{
+    const char *at = strrchr(value, '@');
+
+    for (const char *colon = strchr(value, ':'); at != NULL && colon != NULL && colon < at;
+         colon = strchr(colon + 1, ':')) {
+        if (strncmp(colon, "://", 3) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool conf_is_secret(const char *key, const char *value)
+{
+    return conf_key_is_credential(key) || (value != NULL && has_password(value));
+}
