@@ -14,6 +14,7 @@
 #include "common/base/random.h"
 #include "common/conf/conf.h"
 #include "common/conf/secret.h"
+#include "common/ufs/ufs_overlap.h"
 #include "master/fs/fs_delegate.h"
 #include "master/namespace/near_read.h"
 #include "master/persist/persist.h"
@@ -182,12 +183,58 @@ static bool is_prefix(const char *prefix, const char *uri)
            (uri[bytes] == '\0' || uri[bytes] == '/' || prefix[bytes - 1] == '/');
 }
 
+/* The caller frees them. NULL: out of memory. */
+static struct ufs_option *plain_options(Alluxd__Journal__MountOption *const *options, size_t count)
+{
+    struct ufs_option *plain = calloc(count + 1, sizeof(*plain));
+
+    for (size_t i = 0; plain != NULL && i < count; i++) {
+        plain[i] = (struct ufs_option){.key = text_or_empty(options[i]->key),
+                                       .value = text_or_empty(options[i]->value)};
+    }
+    return plain;
+}
+
+/* Without memory: true. */
+static bool overlaps(const Alluxd__Journal__MountInfo *one, const Alluxd__Journal__MountInfo *other)
+{
+    struct ufs_option *ones = plain_options(one->options, one->n_options);
+    struct ufs_option *others = plain_options(other->options, other->n_options);
+    bool result = ones == NULL || others == NULL ||
+                  ufs_places_overlap(&(struct ufs_place){one->ufs_uri, ones, one->n_options},
+                                     &(struct ufs_place){other->ufs_uri, others, other->n_options});
+
+    free(ones);
+    free(others);
+    return result;
+}
+
+/* Under the lock: no UFS path may lie inside another's. An update of @old is refused only where it brings that about:
+ * older versions have let more pass. */
+static enum alx_code check_overlap(struct fs_call *call, const struct mount_view *old)
+{
+    struct mounting *mounting = call->state;
+    Alluxd__Journal__MountInfo wanted = ALLUXD__JOURNAL__MOUNT_INFO__INIT;
+    struct mount_view other;
+
+    wanted.ufs_uri = mounting->ufs_uri;
+    wanted.options = mounting->options;
+    wanted.n_options = mounting->option_count;
+    for (size_t i = 0; namespace_mount_at(call->master->ns, i, &other); i++) {
+        if (overlaps(&wanted, other.info) &&
+            (old == NULL || (other.id != old->id && !overlaps(old->info, other.info)))) {
+            return alx_fail(&call->err, ALX_INVALID_ARGUMENT,
+                            "the under file system path %.150s of %.100s is above, below or equal",
+                            other.ufs_uri, other.path);
+        }
+    }
+    return ALX_OK;
+}
+
 /* Under the lock: the place must be free, its parent there, and no UFS path inside another's. */
 static enum alx_code check_place(struct fs_call *call, uint64_t *out_parent_id)
 {
-    const struct mounting *mounting = call->state;
     struct namespace_lookup found;
-    struct mount_view other;
     enum alx_code code = fs_walk(call, call->path, FS_MEANT, &found);
 
     if (code != ALX_OK) {
@@ -200,15 +247,8 @@ static enum alx_code check_place(struct fs_call *call, uint64_t *out_parent_id)
     if (found.through_file || strchr(found.missing, '/') != NULL) {
         return alx_fail(&call->err, ALX_NOT_FOUND, "the parent of the path does not exist");
     }
-    for (size_t i = 0; namespace_mount_at(call->master->ns, i, &other); i++) {
-        char uri[PATH_BUFFER_BYTES];
-
-        if (take_uri(other.ufs_uri, uri, sizeof(uri)) &&
-            (is_prefix(uri, mounting->ufs_uri) || is_prefix(mounting->ufs_uri, uri))) {
-            return alx_fail(&call->err, ALX_INVALID_ARGUMENT,
-                            "the under file system path %.150s of %.100s is above, below or equal",
-                            uri, other.path);
-        }
+    if (check_overlap(call, NULL) != ALX_OK) {
+        return call->err.code;
     }
     *out_parent_id = found.inode.id;
     return permission_check(&call->caller, &found.inode, PERMISSION_WRITE, call->path, &call->err);
@@ -620,6 +660,7 @@ void fs_update_mount(struct fs_call *call)
         mounting->old_id = view.id;
         (void)snprintf(mounting->ufs_uri, sizeof(mounting->ufs_uri), "%s", view.ufs_uri);
         mounting->left_out = find_left_out(call, &view);
+        code = check_overlap(call, &view);
     }
     namespace_rdunlock(call->master->ns);
     if (code != ALX_OK) {
@@ -642,6 +683,7 @@ void fs_reverse_resolve(struct fs_call *call)
         ALLUXIO__GRPC__FILE__REVERSE_RESOLVE_PRESPONSE__INIT;
     char uri[PATH_BUFFER_BYTES], root[PATH_BUFFER_BYTES], path[2 * PATH_BUFFER_BYTES] = "";
     struct mount_view view;
+    unsigned found_count = 0;
 
     if (!take_uri(text_or_empty(request->ufsuri), uri, sizeof(uri))) {
         (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT, "the URI is empty or too long");
@@ -649,10 +691,11 @@ void fs_reverse_resolve(struct fs_call *call)
         return;
     }
     namespace_rdlock(call->master->ns);
-    for (size_t i = 0; path[0] == '\0' && namespace_mount_at(call->master->ns, i, &view); i++) {
+    for (size_t i = 0; namespace_mount_at(call->master->ns, i, &view); i++) {
         if (take_uri(view.ufs_uri, root, sizeof(root)) && is_prefix(root, uri)) {
             const char *rest = uri + strlen(root);
 
+            found_count++;
             (void)snprintf(path, sizeof(path), "%s%s%s",
                            strcmp(view.path, "/") == 0 ? "" : view.path,
                            rest[0] == '\0' || rest[0] == '/' ? "" : "/", rest);
@@ -662,8 +705,9 @@ void fs_reverse_resolve(struct fs_call *call)
         }
     }
     namespace_rdunlock(call->master->ns);
-    if (path[0] == '\0') {
-        (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT, "%.300s is not mounted", uri);
+    if (found_count != 1) {
+        (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT, "%.300s is %s", uri,
+                       found_count == 0 ? "not mounted" : "mounted from several servers");
         fs_fail(call);
         return;
     }

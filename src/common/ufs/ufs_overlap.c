@@ -1,0 +1,86 @@
+/* Schemes of one kind of store are spellings of each other. Where a URI does not name the server, a property does. */
+#include "common/ufs/ufs_overlap.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+
+#include "common/conf/conf.h"
+#include "common/ufs/ufs_driver.h"
+
+#define SERVER_BYTES 512u
+
+/* The buckets of the other clouds have names that are unique there, whatever the endpoint. */
+static const struct {
+    const char *type, *key;
+} servers[] = {
+    {"s3", CONF_ALLUXIO_UNDERFS_S3_ENDPOINT},
+    {"cephfs", CONF_ALLUXIO_UNDERFS_CEPHFS_MDS_NAMESPACE},
+};
+
+static const char *without_scheme(const char *uri)
+{
+    const char *colon = uri + strcspn(uri, ":/");
+
+    return *colon != ':' ? uri : strncmp(colon, "://", 3) == 0 ? colon + 3 : colon + 1;
+}
+
+static bool is_at_or_above(const char *upper, const char *lower)
+{
+    size_t bytes = strlen(upper);
+
+    while (bytes > 0 && upper[bytes - 1] == '/') {
+        bytes--;
+    }
+    return strncmp(upper, lower, bytes) == 0 && (lower[bytes] == '\0' || lower[bytes] == '/');
+}
+
+static void cut_end(char *text, const char *end)
+{
+    size_t bytes = strlen(text), end_bytes = strlen(end);
+
+    if (bytes >= end_bytes && strcmp(text + bytes - end_bytes, end) == 0) {
+        text[bytes - end_bytes] = '\0';
+    }
+}
+
+/* "": the usual one, which all of Amazon's endpoints are. False: the options are wrong, and it is not known. */
+static bool find_server(const struct ufs_place *place, const char *key, char out[SERVER_BYTES])
+{
+    struct conf *conf = NULL;
+    struct alx_error ignored; /* who opens it will hear */
+    const char *text, *host;
+
+    if (ufs_configure(place->options, place->option_count, &conf, &ignored) != ALX_OK) {
+        return false;
+    }
+    text = conf_string(conf, key);
+    text = text == NULL || strstr(text, ".amazonaws.com") != NULL ? "" : text;
+    host = strstr(text, "://");
+    host = host != NULL ? host + 3 : text;
+    (void)snprintf(out, SERVER_BYTES, "%.*s", (int)strcspn(host, "/"), host);
+    cut_end(out, ":80");
+    cut_end(out, ":443");
+    conf_free(conf);
+    return true;
+}
+
+bool ufs_places_overlap(const struct ufs_place *one, const struct ufs_place *other)
+{
+    const char *type = ufs_type_of_uri(one->uri);
+    const char *root = without_scheme(one->uri), *other_root = without_scheme(other->uri);
+    char server[SERVER_BYTES], other_server[SERVER_BYTES];
+
+    if (strcmp(type, ufs_type_of_uri(other->uri)) != 0 ||
+        (!is_at_or_above(root, other_root) && !is_at_or_above(other_root, root))) {
+        return false;
+    }
+    for (size_t i = 0; i < sizeof(servers) / sizeof(servers[0]); i++) {
+        if (strcmp(servers[i].type, type) == 0 && find_server(one, servers[i].key, server) &&
+            find_server(other, servers[i].key, other_server) &&
+            strcasecmp(server, other_server) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
