@@ -216,3 +216,22 @@ def test_a_wrong_key_or_bucket_is_told_and_no_secret_is(ceph, node):
     for log in node.directory.rglob("*.log"):
         told += log.read_text(errors="replace")
     assert secret.partition("=")[2] not in told
+
+
+def test_a_prefix_with_nothing_is_told_of_and_one_place_is_mounted_once(ceph, node, bucket):
+    given = [word for option in options(ceph) for word in ("--option", option)]
+    other = ceph.bucket()
+    ceph.s3("PUT", f"{other}/object", b"x")
+    ceph.s3("PUT", f"{other}/made/", b"")
+
+    def mount(path, uri):
+        done = node.alluxio("fs", "mount", *given, path, uri, check=False)
+        return done.returncode == 0, done.stdout + done.stderr
+
+    for path, uri, mounts, said in [("/typo", f"s3://{other}/typo", True, "is it spelled right?"),
+                                    ("/object", f"s3://{other}/object", False, "it is an object"),
+                                    ("/again", f"s3a://{bucket}/d", False, "above, below or equal")]:
+        done, text = mount(path, uri)
+        assert done == mounts and said in text, text
+    done, text = mount("/made", f"s3://{other}/made")
+    assert done and "spelled" not in text, text

@@ -280,6 +280,38 @@ static void check_effects(struct fs_call *call)
     }
 }
 
+/* In a bucket every prefix is there, also a mistyped one. Of one that has nothing, its parent knows more, if the key may
+ * look there. */
+static enum alx_code check_prefix(struct fs_call *call, struct ufs *ufs,
+                                  const struct ufs_option *options)
+{
+    const struct mounting *mounting = call->state;
+    const char *bucket = strstr(mounting->ufs_uri, "://");
+    const char *name = bucket == NULL ? NULL : strrchr(bucket + 3, '/');
+    char uri[PATH_BUFFER_BYTES];
+    struct alx_error ignored; /* then it is not known */
+    struct ufs_status status;
+    struct ufs *parent = NULL;
+    bool any, found;
+
+    if (name == NULL || ufs_mounts_look_inside(ufs, &any, &ignored) != ALX_OK || any) {
+        return ALX_OK;
+    }
+    (void)snprintf(uri, sizeof(uri), "%.*s", (int)(name - mounting->ufs_uri), mounting->ufs_uri);
+    found = ufs_open(uri, options, mounting->option_count, &parent, &ignored) == ALX_OK &&
+            ufs_stat(parent, name, &status, &ignored) == ALX_OK;
+    ufs_close(parent);
+    if (found && status.type != UFS_DIRECTORY) {
+        return alx_fail(&call->err, ALX_INVALID_ARGUMENT,
+                        "it is an object, not a directory: mount %.200s", uri);
+    }
+    if (!found) {
+        warn(call, "the bucket has nothing below %.200s yet: is it spelled right?",
+             mounting->ufs_uri);
+    }
+    return ALX_OK;
+}
+
 /* Can it be reached, and what is its root? */
 static enum alx_code probe(struct fs_call *call, struct ufs_status *out_status)
 {
@@ -303,6 +335,9 @@ static enum alx_code probe(struct fs_call *call, struct ufs_status *out_status)
     }
     mounting->warning_count = 0;
     check_effects(call);
+    if (code == ALX_OK && mounting->old_id == 0 && !ufs_abilities(ufs)->directories) {
+        code = check_prefix(call, ufs, options);
+    }
     if (code == ALX_OK && !mounting->read_only) {
         check_rights(call, ufs);
     }
