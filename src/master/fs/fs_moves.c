@@ -112,6 +112,18 @@ void fs_moves_end(struct fs_moves *moves, uint64_t id)
     }
 }
 
+void fs_moves_give_up(struct fs_moves *moves, uint64_t id, struct fs_move_paths paths,
+                      const struct alx_error *why)
+{
+    LOG_WARN("event=move_not_finished from=%s to=%s error=\"%s\" action=left_for_a_comparison",
+             log_text(paths.from), log_text(paths.to), log_text(why->message));
+    ufs_sync_forget_absent(moves->master->sync, paths.from, true);
+    ufs_sync_forget_absent(moves->master->sync, paths.to, true);
+    ufs_sync_mark_stale(moves->master->sync, paths.from);
+    ufs_sync_mark_stale(moves->master->sync, paths.to);
+    fs_moves_end(moves, id);
+}
+
 /* --- Finishing --- */
 
 static void drop(struct fs_moves *moves, struct unfinished *move)
@@ -532,15 +544,14 @@ static void end_attempt(struct unfinished *move, enum alx_code code, const struc
     if (code == ALX_OK && move->mount_id != 0) {
         LOG_INFO("event=move_finished from=%s to=%s outcome=%s", log_text(move->from),
                  log_text(move->to), move->moved ? "moved" : "not_moved");
-    } else if (code != ALX_OK && !later) {
-        LOG_WARN("event=move_not_finished from=%s to=%s error=\"%s\" "
-                 "action=left_for_a_comparison",
-                 log_text(move->from), log_text(move->to), log_text(err->message));
     }
     ufs_mount_unref(move->mount);
     move->mount = NULL;
-    if (!later) {
+    if (code == ALX_OK) {
         fs_moves_end(moves, move->move.id);
+    } else if (!later) {
+        fs_moves_give_up(moves, move->move.id,
+                         (struct fs_move_paths){.from = move->from, .to = move->to}, err);
     }
     pthread_mutex_lock(&moves->lock);
     if (later && move->office == moves->office) {

@@ -44,6 +44,12 @@ ALX_MUST_USE enum alx_code fs_moves_begin(struct fs_moves *moves, const struct f
 /* Nothing is left to do: the store has it at one path, where the namespace has it. If the journal does not take
  * that, the next leader looks at it. */
 void fs_moves_end(struct fs_moves *moves, uint64_t id);
+/* The store refuses what is left, for @why. The next access to either path takes over what the store has there. */
+struct fs_move_paths {
+    const char *from, *to;
+};
+void fs_moves_give_up(struct fs_moves *moves, uint64_t id, struct fs_move_paths paths,
+                      const struct alx_error *why);
 /* The store or the journal did not answer: fs_moves_finish() is to do what is left. */
 void fs_moves_later(struct fs_moves *moves, uint64_t id);
 

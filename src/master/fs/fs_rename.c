@@ -263,6 +263,15 @@ void rename_done(struct fs_call *call)
         (renaming->how.commit != NULL && renaming->how.commit->async_persist)) {
         persist_kick(call->master->persist);
     }
+    /* Who rewrites a file has what he wanted: the old name was only one for the time between. */
+    if (renaming->kept_because != NULL && renaming->how.existing_id == 0) {
+        (void)alx_fail(&call->err, ALX_PERMISSION_DENIED,
+                       "%.100s was copied to %.100s, and is at both now: its store does not delete "
+                       "it: %s",
+                       call->path, renaming->to, renaming->kept_because);
+        fs_fail(call);
+        return;
+    }
     fs_reply_empty(call);
 }
 
@@ -316,7 +325,7 @@ static void propose(struct fs_call *call)
 /* The UFS has copied, and the journal has decided: the originals go when it @moved, else the copies. */
 static void end_copy(struct fs_call *call, bool moved)
 {
-    const struct renaming *renaming = call->state;
+    struct renaming *renaming = call->state;
     struct alx_error err = {0};
     enum alx_code code = ALX_OK;
 
@@ -327,6 +336,13 @@ static void end_copy(struct fs_call *call, bool moved)
     }
     if (code == ALX_OK || code == ALX_NOT_FOUND) {
         fs_moves_end(call->master->moves, renaming->id);
+        return;
+    }
+    /* Waiting for the right to delete would keep both paths from everybody, perhaps for ever. */
+    if (code == ALX_PERMISSION_DENIED && moved) {
+        renaming->kept_because = arena_strdup(call->arena, err.message);
+        fs_moves_give_up(call->master->moves, renaming->id,
+                         (struct fs_move_paths){.from = call->path, .to = renaming->to}, &err);
         return;
     }
     LOG_WARN("event=move_not_finished from=%s to=%s error=\"%s\" action=retry",

@@ -50,9 +50,10 @@ struct renaming {
     struct ufs_attributes kept;  /* of the target */
     bool noted;                  /* the journal knows of the move */
     bool ufs_renamed, ufs_copied;
-    bool ufs_unsure;    /* it may have renamed it all the same, or do so later */
-    const char *hidden; /* in the UFS: what was at the target; NULL: nothing */
-    bool target_goes;   /* from the UFS, once the change is made */
+    bool ufs_unsure;          /* it may have renamed it all the same, or do so later */
+    const char *hidden;       /* in the UFS: what was at the target; NULL: nothing */
+    bool target_goes;         /* from the UFS, once the change is made */
+    const char *kept_because; /* the UFS has refused to delete the originals; NULL: it has not */
 };
 
 Alluxd__Journal__Command rename_command(struct fs_call *call, Alluxd__Journal__Rename *change);

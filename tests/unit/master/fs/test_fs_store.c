@@ -754,6 +754,33 @@ static void a_directory_that_a_client_removed_is_told_from_one_that_the_store_re
     }
 }
 
+static enum alx_code refuse_to_delete(struct ufs *ufs, const char *from, const char *to, bool moved,
+                                      struct alx_error *err)
+{
+    (void)ufs;
+    (void)to;
+    (void)moved;
+    return alx_fail(err, ALX_PERMISSION_DENIED, "%s: no right to delete", from);
+}
+
+static void originals_that_the_store_keeps_are_told_of_and_shown(void **state)
+{
+    uint64_t id;
+
+    (void)state;
+    shell("mkdir ufs/a && echo one >ufs/a/file");
+    compare();
+    id = id_of("/a");
+    only_copy(ALX_OK);
+    driver.end_copy = refuse_to_delete;
+    assert_int_equal(move(1, "/a", "/b", false), ALX_PERMISSION_DENIED);
+    assert_non_null(strstr(refused.message, "is at both now"));
+    assert_non_null(strstr(refused.message, "no right to delete"));
+    assert_int_equal(id_of("/b"), id);
+    assert_int_equal(look_at("/a/file"), ALX_OK);
+    assert_int_equal(look_at("/b/file"), ALX_OK);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -810,6 +837,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(
             a_directory_that_a_client_removed_is_told_from_one_that_the_store_renamed, set_up,
             tear_down),
+        cmocka_unit_test_setup_teardown(originals_that_the_store_keeps_are_told_of_and_shown,
+                                        set_up, tear_down),
     };
 
     log_set_level(LOG_LEVEL_WARN);
