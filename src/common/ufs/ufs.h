@@ -119,7 +119,9 @@ ALX_MUST_USE enum alx_code ufs_read_link(struct ufs *ufs, const char *path,
                                          char out[LIMIT_PATH_BYTES + 1], struct alx_error *err);
 
 /* Children of a directory, each once, in no order. @visit returns false to stop early (the call is still OK).
- * A child that vanishes meanwhile is left out; one that cannot be read is an error. */
+ * A child that vanishes meanwhile is left out; one that cannot be read is an error.
+ * PERMISSION_DENIED with UFS_ERRNO_UNLISTED: the store shows nobody what is in it, so no right would mend that. */
+#define UFS_ERRNO_UNLISTED EOPNOTSUPP
 typedef bool (*ufs_visit_fn)(void *context, const char *name, const struct ufs_status *status);
 ALX_MUST_USE enum alx_code ufs_list(struct ufs *ufs, const char *path, ufs_visit_fn visit,
                                     void *context, struct alx_error *err);

@@ -418,6 +418,10 @@ static enum alx_code list_names(struct web_ufs *ufs, const char *path, struct li
     if (code == ALX_OK) {
         code = read_page(ufs, http, listing, err);
     }
+    if (code ==
+        ALX_PERMISSION_DENIED) { /* a page of its own, or 403 where listings are turned off */
+        err->posix = UFS_ERRNO_UNLISTED;
+    }
     deinit_request(&request.web);
     return code;
 }

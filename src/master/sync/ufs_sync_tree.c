@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/log.h"
 #include "common/base/path.h"
 #include "master/namespace/near_read.h"
 #include "master/sync/ufs_sync_run.h"
@@ -68,6 +69,18 @@ static void go_up(struct sync_level **top)
     free(level);
 }
 
+/* What is known of it stays. */
+static void pass_over(struct sync_run *run, const char *path)
+{
+    static _Atomic long long last_ms;
+
+    if (log_every(&last_ms, 60000)) {
+        LOG_WARN("event=directory_left_out path=%s reason=\"%s\"", log_text(path),
+                 log_text(run->err->message));
+    }
+    alx_error_clear(run->err);
+}
+
 enum alx_code sync_settle_below(struct sync_run *run, const char *path, bool compare)
 {
     struct alx_error refused = {0};
@@ -90,7 +103,10 @@ enum alx_code sync_settle_below(struct sync_run *run, const char *path, bool com
         code = atomic_load_explicit(&run->sync->stopping, memory_order_relaxed)
                    ? alx_fail(run->err, ALX_UNAVAILABLE, "the master is stopping")
                    : sync_settle_directory(run, at, compare);
-        if (code == ALX_PERMISSION_DENIED) { /* the other directories are open */
+        if (code == ALX_PERMISSION_DENIED && run->err->posix == UFS_ERRNO_UNLISTED) {
+            pass_over(run, at);
+            code = ALX_OK;
+        } else if (code == ALX_PERMISSION_DENIED) { /* the other directories are open */
             refused = *run->err;
             code = ALX_OK;
         } else if (code == ALX_OK) {

@@ -101,11 +101,35 @@ static void nothing_is_absent_while_the_root_is(void **state)
     server_stop(server);
 }
 
+static bool serve_a_page(void *context, struct server_request *request)
+{
+    (void)context;
+    server_answer_text(request, "200 OK", "",
+                       strcmp(request->target, "/") == 0 ? "<title>Index of /</title>"
+                                                         : "<title>Hello</title>");
+    return true;
+}
+
+static void a_directory_with_a_page_of_its_own_is_unlisted(void **state)
+{
+    struct server *server = server_start(serve_a_page, NULL);
+    struct alx_error err;
+    struct ufs *ufs;
+
+    (void)state;
+    assert_int_equal(ufs_open(server->url, NULL, 0, &ufs, &err), ALX_OK);
+    assert_int_equal(ufs_list(ufs, "/own", NULL, NULL, &err), ALX_PERMISSION_DENIED);
+    assert_int_equal(err.posix, UFS_ERRNO_UNLISTED);
+    ufs_close(ufs);
+    server_stop(server);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_check_asks_for_no_file_of_the_root),
         cmocka_unit_test(nothing_is_absent_while_the_root_is),
+        cmocka_unit_test(a_directory_with_a_page_of_its_own_is_unlisted),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

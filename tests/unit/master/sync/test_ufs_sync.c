@@ -826,6 +826,32 @@ static void a_store_that_hangs_keeps_no_other_from_being_looked_at(void **state)
     ufs_mount_unref(other);
 }
 
+static enum alx_code list_but_one(struct ufs *of, const char *path, ufs_visit_fn visit,
+                                  void *context, struct alx_error *err)
+{
+    return strcmp(path, "/site/a") == 0
+               ? alx_fail_posix(err, ALX_PERMISSION_DENIED, UFS_ERRNO_UNLISTED, "only a page")
+               : ufs_local_driver.list(of, path, visit, context, err);
+}
+
+static void a_directory_that_is_listed_for_nobody_spoils_no_tree(void **state)
+{
+    struct sync_task task = {
+        .sync = master.sync, .path = "/site", .depth = SYNC_RECURSIVE, .load = SYNC_LOAD_ALWAYS};
+    struct alx_error err;
+    uint8_t persistence;
+
+    (void)state;
+    in_store("mkdir -p site/a site/b && touch site/a/known");
+    must(sync_task_run(&task, &err), &err);
+    in_store("touch site/b/new");
+    driver.list = list_but_one;
+    must(sync_task_run(&task, &err), &err);
+    driver.list = ufs_local_driver.list;
+    assert_int_not_equal(id_of("/site/a/known", &persistence), 0);
+    assert_int_not_equal(id_of("/site/b/new", &persistence), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -834,6 +860,7 @@ int main(void)
         cmocka_unit_test(a_run_that_holds_enough_leaves_threads_of_the_mount_to_others),
         cmocka_unit_test(nothing_is_settled_behind_a_directory_that_was_not_loaded),
         cmocka_unit_test(a_directory_that_was_away_is_not_taken_for_empty),
+        cmocka_unit_test(a_directory_that_is_listed_for_nobody_spoils_no_tree),
         cmocka_unit_test(a_mount_that_does_not_open_keeps_no_other_directory_from_being_loaded),
         cmocka_unit_test(one_at_a_time_deals_with_what_is_mounted_over_a_store),
         cmocka_unit_test(a_store_that_hangs_keeps_no_other_from_being_looked_at),
