@@ -297,6 +297,7 @@ enum alx_code hdfs_answer_fail(int http_status, struct hdfs_answer answer, struc
     const char *exception = text_at(reason, "exception"), *message = text_at(reason, "message");
     enum alx_code code = ALX_UNAVAILABLE; /* another trouble of the server */
     int posix = 0;
+    size_t line_bytes;
 
     if (exception[0] == '\0') {
         json_decref(whole);
@@ -310,7 +311,10 @@ enum alx_code hdfs_answer_fail(int http_status, struct hdfs_answer answer, struc
             break;
         }
     }
-    (void)alx_fail_posix(err, code, posix, "%.300s (%.60s)", message, exception);
+    /* A data node hands on what the name node said with all its stack, from the second line on. */
+    line_bytes = strcspn(message, "\r\n");
+    (void)alx_fail_posix(err, code, posix, "%.*s (%.60s)", line_bytes < 300 ? (int)line_bytes : 300,
+                         message, exception);
     json_decref(whole);
     return code;
 }

@@ -171,6 +171,17 @@ static void errors_are_what_the_server_calls_them(void **state)
     assert_false(hdfs_answer_is_transient(404, answer("<html>")));
 }
 
+static void an_error_has_no_stack_of_java(void **state)
+{
+    static const char text[] = "{\"RemoteException\":{\"exception\":\"AccessControlException\","
+                               "\"message\":\"Permission denied: user=a\\n\\tat org.apache\"}}";
+    struct alx_error err;
+
+    (void)state;
+    assert_int_equal(hdfs_answer_fail(403, answer(text), &err), ALX_PERMISSION_DENIED);
+    assert_string_equal(err.message, "Permission denied: user=a (AccessControlException)");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -180,6 +191,7 @@ int main(void)
         cmocka_unit_test(a_page_has_names_alone),
         cmocka_unit_test(a_visitor_may_stop),
         cmocka_unit_test(errors_are_what_the_server_calls_them),
+        cmocka_unit_test(an_error_has_no_stack_of_java),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
