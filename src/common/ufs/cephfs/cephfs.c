@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/base/clock.h"
 #include "common/base/list.h"
 #include "common/base/log.h"
 #include "common/base/random.h"
@@ -363,6 +364,20 @@ static int add_entry(struct cephfs_connection *connection, struct batch *batch, 
     return result == -ENOENT ? 0 : result;
 }
 
+/* By its ctime: the mtime is that of the file which it is to become. Failing, the next listing tries again. */
+static void sweep_old(const struct cephfs_operation *operation, struct Inode *directory,
+                      const char *name, struct Inode *inode)
+{
+    struct cephfs_connection *connection = operation->connection;
+    struct ceph_statx status;
+
+    if (operation->leftovers_ns > 0 && cephfs_is_temporary(name) &&
+        cephfs_look(connection, inode, &status) == 0 &&
+        times_from_timespec(&status.stx_ctime) < operation->leftovers_ns) {
+        (void)connection->ceph->ll_unlink(connection->mount, directory, name, connection->user);
+    }
+}
+
 static int run_list(struct cephfs_operation *operation)
 {
     struct cephfs_connection *connection = operation->connection;
@@ -381,6 +396,7 @@ static int run_list(struct cephfs_operation *operation)
         result = next_entry(connection, file->directory, &entry, &inode);
         batch->last = result == 0;
         if (result > 0) {
+            sweep_old(operation, file->inode, entry.d_name, inode);
             result =
                 is_hidden(entry.d_name) ? 0 : add_entry(connection, batch, entry.d_name, inode);
             cephfs_put(connection, inode);
@@ -410,6 +426,9 @@ static bool visit_all(const struct batch *batch, ufs_visit_fn visit, void *conte
 static enum alx_code cephfs_list(struct ufs *base, const char *path, ufs_visit_fn visit,
                                  void *context, struct alx_error *err)
 {
+    int64_t leftovers_ns = base->leftovers_ms == 0
+                               ? 0
+                               : times_from_ms(clock_wall_ms(clock_real()) - base->leftovers_ms, 0);
     struct cephfs_file *directory = NULL;
     enum alx_code code;
     bool more;
@@ -422,6 +441,7 @@ static enum alx_code cephfs_list(struct ufs *base, const char *path, ufs_visit_f
                                                          .verb = "listing",
                                                          .path = path,
                                                          .file = directory,
+                                                         .leftovers_ns = leftovers_ns,
                                                          .data_bytes = sizeof(struct batch)},
                               &done, err);
         if (code != ALX_OK) {

@@ -49,6 +49,8 @@ struct cephfs_operation {
     enum ufs_type type;
     bool lasting; /* it must survive a power cut when it returns */
     uint64_t offset_bytes;
+    int64_t
+        leftovers_ns; /* listing: a hidden file that did not change since is removed; 0: none is */
     const void *source; /* copied to @data; NULL: @data is room for results */
     size_t data_bytes;  /* 0: no data */
     /* Results. */

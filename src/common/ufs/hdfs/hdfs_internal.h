@@ -16,6 +16,14 @@ enum hdfs_renames {
     HDFS_RENAMES_REFUSE,  /* HttpFS, where something has the name */
 };
 
+#define HDFS_SIGHTINGS 256u
+
+/* A hidden file as it was first seen like this. */
+struct hdfs_sighting {
+    uint64_t hash; /* of its name, length and time */
+    uint64_t first_ms;
+};
+
 struct hdfs_ufs {
     struct ufs base;
     struct http *names; /* to the name nodes, and to HttpFS */
@@ -25,6 +33,7 @@ struct hdfs_ufs {
     char *creation;          /* "&replication=2", for new files; "": as the servers have it */
     _Atomic unsigned active; /* the name node that answered last */
     _Atomic int renames;     /* enum hdfs_renames */
+    struct hdfs_sighting sightings[HDFS_SIGHTINGS]; /* of look.c, under its lock */
 };
 
 static inline struct hdfs_ufs *hdfs_of(struct ufs *ufs)

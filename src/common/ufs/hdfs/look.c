@@ -1,6 +1,10 @@
 /* Looking up and listing what is in HDFS. */
+#include <pthread.h>
+#include <stdio.h>
 #include <string.h>
 
+#include "common/base/clock.h"
+#include "common/base/map.h"
 #include "common/ufs/hdfs/hdfs_internal.h"
 
 #define LISTING_BYTES_MAX                                                                          \
@@ -108,7 +112,28 @@ enum alx_code hdfs_list_all(struct hdfs_ufs *ufs, const char *path, ufs_visit_fn
     return code;
 }
 
+/* HDFS has no ctime, and the mtime of a hidden file is that of the file which it was, or is to become. So a leftover is
+ * what has stayed the same since we first saw it. A sighting takes the place of another one with a like hash. */
+static bool is_leftover(struct hdfs_ufs *ufs, const char *name, const struct ufs_status *status)
+{
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+    uint64_t hash = hash_bytes(name, strlen(name)), now_ms = clock_mono_ms(clock_real());
+    struct hdfs_sighting *seen = &ufs->sightings[hash % HDFS_SIGHTINGS];
+    bool old;
+
+    hash ^= status->length_bytes + (uint64_t)status->mtime_ns;
+    (void)pthread_mutex_lock(&lock);
+    if (seen->hash != hash) {
+        *seen = (struct hdfs_sighting){.hash = hash, .first_ms = now_ms};
+    }
+    old = now_ms >= seen->first_ms + ufs->base.leftovers_ms;
+    (void)pthread_mutex_unlock(&lock);
+    return old;
+}
+
 struct shown {
+    struct hdfs_ufs *ufs;
+    const char *path;
     ufs_visit_fn visit;
     void *context;
 };
@@ -116,14 +141,25 @@ struct shown {
 static bool show(void *context, const char *name, const struct ufs_status *status)
 {
     const struct shown *shown = context;
+    char file[LIMIT_PATH_BYTES + LIMIT_NAME_BYTES + 2];
+    struct alx_error ignored; /* the next listing tries again */
 
-    return hdfs_is_temporary(name) || shown->visit(shown->context, name, status);
+    if (!hdfs_is_temporary(name)) {
+        return shown->visit(shown->context, name, status);
+    }
+    if (shown->ufs->base.leftovers_ms > 0 && status->type == UFS_FILE &&
+        is_leftover(shown->ufs, name, status)) {
+        (void)snprintf(file, sizeof(file), "%s/%s", shown->path[1] == '\0' ? "" : shown->path,
+                       name);
+        (void)!hdfs_delete(shown->ufs, file, &ignored);
+    }
+    return true;
 }
 
 enum alx_code hdfs_list(struct ufs *base, const char *path, ufs_visit_fn visit, void *context,
                         struct alx_error *err)
 {
-    struct shown shown = {visit, context};
+    struct shown shown = {hdfs_of(base), path, visit, context};
 
     return hdfs_list_all(hdfs_of(base), path, show, &shown, err);
 }

@@ -952,6 +952,42 @@ static void a_hidden_file_is_seen_when_it_is_published(void **state)
     }
 }
 
+static bool pass_over(void *context, const char *name, const struct ufs_status *status)
+{
+    (void)context;
+    (void)name;
+    (void)status;
+    return true;
+}
+
+static void a_hidden_file_that_nobody_wants_goes_with_a_later_listing(void **state)
+{
+    struct ufs_hidden file = hidden_file();
+    char ticket[UFS_TICKET_BYTES];
+    struct ufs_status status;
+    struct ufs *master;
+
+    (void)state;
+    if (!ufs_abilities(suite.ufs)->renames) {
+        return; /* there it is an upload */
+    }
+    put("/d/a", 1, 1);
+    write_hidden(&file, 10, 1, ticket);
+    ASSERT_OK(ufs_open(suite.uri, suite.options, suite.option_count, &master, &suite.err));
+    ufs_remove_leftovers(master, 10 * 3600000u);
+    for (int i = 0; i < 2; i++) {
+        ASSERT_OK(ufs_list(master, at("/d"), pass_over, NULL, &suite.err));
+        ASSERT_OK(ufs_stat(master, file.hidden, &status, &suite.err));
+    }
+    ufs_remove_leftovers(master, 1);
+    for (int i = 0; ufs_stat(master, file.hidden, &status, &suite.err) != ALX_NOT_FOUND; i++) {
+        assert_in_range(i, 0, 1000);
+        (void)usleep(10000);
+        ASSERT_OK(ufs_list(master, at("/d"), pass_over, NULL, &suite.err));
+    }
+    ufs_close(master);
+}
+
 static void a_discarded_file_is_never_seen(void **state)
 {
     struct ufs_hidden file = hidden_file();
@@ -1077,6 +1113,7 @@ int main(int count, char **arguments)
         TEST(attributes_are_kept_or_stay),
         TEST(links_are_links),
         TEST(a_hidden_file_is_seen_when_it_is_published),
+        TEST(a_hidden_file_that_nobody_wants_goes_with_a_later_listing),
         TEST(a_discarded_file_is_never_seen),
         TEST(a_hidden_file_is_published_elsewhere_or_written_again),
     };
