@@ -622,11 +622,33 @@ static void propose_and_clean_up(struct fs_call *call)
     ufs_mount_unref(mount);
 }
 
+/* A directory is not copied where neither it nor its copy could be deleted. The store is asked to delete what is not
+ * there: it looks at the rights first. For a file that would be one request more of three. */
+static enum alx_code check_may_delete(struct fs_call *call)
+{
+    const struct renaming *renaming = call->state;
+    const struct ufs_abilities *can = ufs_abilities(call->ufs);
+    char name[UFS_TEMPORARY_BYTES], path[PATH_BUFFER_BYTES];
+    struct alx_error err; /* others are met again by the copy */
+
+    ufs_temporary_name(0, name);
+    if (!renaming->directory || can->renames || !can->refuses ||
+        !path_join(call->ufs_path, name, path) ||
+        ufs_delete_in_tree(call->ufs, path, UFS_FILE, &err) != ALX_PERMISSION_DENIED) {
+        return ALX_OK;
+    }
+    call->err = err;
+    return alx_wrap(&call->err, "%.200s stays where it is: its store does not delete", call->path);
+}
+
 static enum alx_code rename_source(struct fs_call *call)
 {
     struct renaming *renaming = call->state;
-    enum alx_code code = persist_ancestors(call->master, call->ufs, renaming->to, &call->err);
+    enum alx_code code = check_may_delete(call);
 
+    if (code == ALX_OK) {
+        code = persist_ancestors(call->master, call->ufs, renaming->to, &call->err);
+    }
     if (code == ALX_OK) {
         code = note_move(call);
     }

@@ -781,6 +781,29 @@ static void originals_that_the_store_keeps_are_told_of_and_shown(void **state)
     assert_int_equal(look_at("/b/file"), ALX_OK);
 }
 
+static enum alx_code refuse_to_remove(struct ufs *ufs, const char *path, enum ufs_type type,
+                                      bool lasting, struct alx_error *err)
+{
+    (void)ufs;
+    (void)type;
+    (void)lasting;
+    return alx_fail(err, ALX_PERMISSION_DENIED, "%s: no right to delete", path);
+}
+
+static void a_directory_is_not_copied_where_nothing_may_be_deleted(void **state)
+{
+    (void)state;
+    shell("mkdir ufs/a && echo one >ufs/a/file");
+    compare();
+    only_copy(ALX_OK);
+    driver.can.refuses = true;
+    driver.remove = refuse_to_remove;
+    assert_int_equal(move(1, "/a", "/b", false), ALX_PERMISSION_DENIED);
+    assert_non_null(strstr(refused.message, "stays where it is"));
+    assert_int_equal(id_of("/b"), 0);
+    shell("test -e ufs/a/file && ! test -e ufs/b");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -838,6 +861,8 @@ int main(void)
             a_directory_that_a_client_removed_is_told_from_one_that_the_store_renamed, set_up,
             tear_down),
         cmocka_unit_test_setup_teardown(originals_that_the_store_keeps_are_told_of_and_shown,
+                                        set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_directory_is_not_copied_where_nothing_may_be_deleted,
                                         set_up, tear_down),
     };
 
