@@ -96,8 +96,9 @@ static void begin_checksum(struct object_read *own)
 
     s3_checksum_deinit(&own->checksum);
     if (s3->verifies && http->offset_bytes == 0 && http->whole_bytes <= http->data_bytes) {
+        /* An ETag can only tell of damage on the way, which TLS finds at a fraction of the cost. */
         s3_checksum_begin(&own->checksum, &http->answer_headers,
-                          atomic_load(&s3->odd_etags) < ODD_ETAGS_MAX);
+                          !s3->place.tls && atomic_load(&s3->odd_etags) < ODD_ETAGS_MAX);
     }
 }
 
