@@ -7,10 +7,9 @@
  * cache file may be punched when nobody holds a lease of it.
  * One thread per client waits for hang-ups, so that asking whether a lease lives costs nothing. Now and
  * then it also drains the connections that nobody uses. */
-#include "client/lease_client.h"
+#include "client/lease_internal.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -22,7 +21,6 @@
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/un.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/assert.h"
@@ -37,7 +35,6 @@
 #define DIAL_SECONDS 1
 #define RETRY_AFTER_NS 1000000000ull /* a socket nobody listens on is not tried more often */
 #define CLOSE_TIMEOUT_MS 20          /* giving back is a courtesy: the worker sees hang-ups */
-#define PAGE_BYTES_MAX (1u << 30)
 /* After SILENCE_NS without a reply the client asks for a sign of life, and waits PROBE_MS for it. The
  * same holds for gRPC connections. */
 #define SILENCE_NS 2000000000ull
@@ -52,34 +49,7 @@
 #define CLOSE_MORE_MAX 127u
 #define LATE_CLOSES_MAX 64u /* the worker hangs up on a client that reads no replies */
 
-struct lease_conn {
-    struct lease_client *client;
-    struct list_node link; /* in client->conns; alone once dead */
-    pthread_mutex_t lock;  /* held from a request to its reply */
-    int fd;
-    uint32_t late_op;     /* a reply to this request is still to come; 0: none */
-    unsigned late_closes; /* and after it to so many LEASE_CLOSEs */
-    struct buf unsent;    /* ids of leases to give back once the worker takes requests again */
-    bool closes_many;     /* the worker has answered LEASE_OPEN_MANY */
-    _Atomic bool dead;
-    _Atomic unsigned references; /* the client's list, each lease, each user */
-};
-
-struct lease_client {
-    pthread_mutex_t lock; /* of the list and of dialling */
-    struct list_node conns;
-    unsigned count;
-    uint64_t failed_ns;               /* when the last dial failed, 0: it did not */
-    _Atomic uint64_t away_ns;         /* and the first of those in a row */
-    bool refused;                     /* this user may not connect; it was said */
-    _Atomic bool is_old;              /* the worker does not know LEASE_READ_AGAIN */
-    _Atomic uint64_t silent_until_ns; /* 0: the worker answers */
-    int epoll_fd, stop_fd;
-    pthread_t monitor;
-    struct sockaddr_un address;
-};
-
-static void unref_conn(struct lease_conn *conn)
+void lease_conn_unref(struct lease_conn *conn)
 {
     if (atomic_fetch_sub(&conn->references, 1) == 1) {
         (void)close(conn->fd);
@@ -106,7 +76,7 @@ static void kill_conn(struct lease_conn *conn)
     if (listed) {
         (void)epoll_ctl(client->epoll_fd, EPOLL_CTL_DEL, conn->fd, NULL);
         (void)shutdown(conn->fd, SHUT_RDWR);
-        unref_conn(conn);
+        lease_conn_unref(conn);
     }
 }
 
@@ -158,7 +128,7 @@ static void *monitor_connections(void *context)
         (void)pthread_mutex_unlock(&client->lock);
         if (found != NULL) {
             kill_conn(found);
-            unref_conn(found);
+            lease_conn_unref(found);
         }
     }
 }
@@ -330,9 +300,8 @@ static void add_unsent(struct lease_conn *conn, uint64_t lease_id)
     (void)!buf_append(&conn->unsent, &lease_id, sizeof(lease_id));
 }
 
-/* The lease and the flags of a file in the text of a reply to OPEN_MANY. False: it has no such file. */
-static bool get_one_of_many(const char *text, size_t text_bytes, size_t index, uint64_t *out_id,
-                            uint64_t *out_flags)
+bool lease_one_of_many(const char *text, size_t text_bytes, size_t index, uint64_t *out_id,
+                       uint64_t *out_flags)
 {
     return 2 * (index + 1) * LEASE_ID_DIGITS <= text_bytes &&
            lease_get_id(text + 2 * index * LEASE_ID_DIGITS, out_id) &&
@@ -348,7 +317,7 @@ static void give_back_all(struct lease_conn *conn, uint32_t op, const struct lea
     if (op == LEASE_OPEN || op == LEASE_CREATE) {
         add_unsent(conn, reply->lease_id);
     }
-    for (size_t i = 0; op == LEASE_OPEN_MANY && get_one_of_many(text, text_bytes, i, &id, &flags);
+    for (size_t i = 0; op == LEASE_OPEN_MANY && lease_one_of_many(text, text_bytes, i, &id, &flags);
          i++) {
         if (id != 0) {
             add_unsent(conn, id);
@@ -561,7 +530,7 @@ bool lease_client_available(struct lease_client *client)
     (void)pthread_mutex_unlock(&client->lock);
     if (conn != NULL) {
         (void)pthread_mutex_unlock(&conn->lock);
-        unref_conn(conn);
+        lease_conn_unref(conn);
     }
     return available;
 }
@@ -575,17 +544,7 @@ uint64_t lease_client_away_ms(struct lease_client *client)
 
 /* --- Requests --- */
 
-struct exchange {
-    struct lease_request request;
-    const void *path; /* or other data that follow the request */
-    size_t path_bytes;
-    struct lease_reply reply;
-    char text[LEASE_TEXT_MAX_BYTES + 1]; /* of the reply, cut */
-    int fds[LEASE_FDS_MAX];
-    size_t fd_count;
-};
-
-static void close_fds(struct exchange *exchange)
+void lease_close_fds(struct exchange *exchange)
 {
     for (size_t i = 0; i < exchange->fd_count; i++) {
         (void)close(exchange->fds[i]);
@@ -610,7 +569,7 @@ static enum alx_code receive(struct lease_conn *conn, struct exchange *exchange,
     if (bytes < sizeof(packet.head) || packet.head.magic != LEASE_MAGIC ||
         packet.head.message_bytes != bytes - sizeof(packet.head) ||
         (packet.head.fd_count != exchange->fd_count && exchange->fd_count != 0)) {
-        close_fds(exchange);
+        lease_close_fds(exchange);
         return alx_fail(err, ALX_UNAVAILABLE, "the local worker's lease reply is malformed");
     }
     text_bytes = packet.head.message_bytes;
@@ -666,7 +625,7 @@ static enum alx_code exchange_on(struct lease_conn *conn, const struct budget *b
         return alx_wrap(err, "the local worker");
     }
     if (exchange->reply.code != ALX_OK) {
-        close_fds(exchange);
+        lease_close_fds(exchange);
         return alx_fail(err,
                         exchange->reply.code <= ALX_UNAUTHENTICATED
                             ? (enum alx_code)exchange->reply.code
@@ -700,9 +659,9 @@ static enum alx_code drain_wait(struct lease_conn *conn, uint32_t op, const stru
     return ALX_OK;
 }
 
-static enum alx_code exchange_any(struct lease_client *client, const struct budget *budget,
-                                  struct exchange *exchange, struct lease_conn **out_conn,
-                                  struct alx_error *err)
+enum alx_code lease_exchange_any(struct lease_client *client, const struct budget *budget,
+                                 struct exchange *exchange, struct lease_conn **out_conn,
+                                 struct alx_error *err)
 {
     /* A connection may turn out to be dead just now: the worker was restarted. One more try. */
     for (unsigned attempt = 0;; attempt++) {
@@ -723,15 +682,15 @@ static enum alx_code exchange_any(struct lease_client *client, const struct budg
         }
         bool dead = atomic_load(&conn->dead);
 
-        unref_conn(conn);
+        lease_conn_unref(conn);
         if (!dead || attempt > 0) {
             return code;
         }
     }
 }
 
-static enum alx_code exchange_lease(struct lease *lease, const struct budget *budget,
-                                    struct exchange *exchange, struct alx_error *err)
+enum alx_code lease_exchange(struct lease *lease, const struct budget *budget,
+                             struct exchange *exchange, struct alx_error *err)
 {
     struct lease_conn *conn = lease->conn;
     enum alx_code code;
@@ -747,335 +706,12 @@ static enum alx_code exchange_lease(struct lease *lease, const struct budget *bu
     }
     (void)pthread_mutex_unlock(&conn->lock);
     if (code == ALX_OK && (exchange->request.flags & LEASE_MAY_MOVE) == 0) {
-        close_fds(exchange); /* these requests have none to give */
+        lease_close_fds(exchange); /* these requests have none to give */
     }
     return code;
 }
 
 /* --- Leases --- */
-
-static struct exchange start_exchange(uint32_t op, const struct lease_file *file)
-{
-    return (struct exchange){
-        .request = {.op = op,
-                    .file_id = file->file_id,
-                    .block_size_bytes = file->block_size_bytes,
-                    .length_bytes = file->length_bytes,
-                    .mount_id = file->mount_id,
-                    .content_hash = file->content_hash,
-                    .flags = file->flags},
-        .path = file->ufs_path,
-        .path_bytes = file->ufs_path == NULL ? 0 : strlen(file->ufs_path),
-    };
-}
-
-static enum alx_code map_presence(struct lease *lease, const struct exchange *exchange,
-                                  uint64_t file_bytes, struct alx_error *err)
-{
-    uint64_t pages;
-    void *map;
-
-    if (exchange->reply.page_bytes == 0 || exchange->reply.page_bytes > PAGE_BYTES_MAX) {
-        return alx_fail(err, ALX_INTERNAL, "the local worker's page size is %u",
-                        exchange->reply.page_bytes);
-    }
-    pages = (file_bytes + exchange->reply.page_bytes - 1) / exchange->reply.page_bytes;
-    lease->page_bytes = exchange->reply.page_bytes;
-    lease->map_bytes = (size_t)(pages + 7) / 8;
-    map = mmap(NULL, lease->map_bytes, PROT_READ, MAP_SHARED, exchange->fds[1], 0);
-    if (map == MAP_FAILED) {
-        return alx_from_errno(err, errno, "presence map of the local worker");
-    }
-    lease->map = map;
-    return ALX_OK;
-}
-
-enum alx_code lease_open(struct lease_client *client, const struct budget *budget,
-                         const struct lease_file *file, struct lease *lease, int *out_ufs_fd,
-                         struct alx_error *err)
-{
-    struct exchange exchange = start_exchange(LEASE_OPEN, file);
-    struct lease opened = {.fd = -1};
-    enum alx_code code;
-    bool complete;
-
-    exchange.request.flags |= out_ufs_fd != NULL ? LEASE_HOLD : 0;
-    code = exchange_any(client, budget, &exchange, &opened.conn, err);
-    if (code != ALX_OK) {
-        return code;
-    }
-    complete = (exchange.reply.flags & LEASE_COMPLETE) != 0;
-    opened.id = exchange.reply.lease_id;
-    if (exchange.fd_count < (complete ? 1u : 2u)) {
-        close_fds(&exchange);
-        lease_close(&opened);
-        return alx_fail(err, ALX_INTERNAL, "the local worker gave a lease without descriptors");
-    }
-    opened.fd = exchange.fds[0];
-    if (!complete && file->length_bytes > 0) {
-        code = map_presence(&opened, &exchange, file->length_bytes, err);
-    }
-    if (exchange.fd_count > 1) {
-        (void)close(exchange.fds[1]); /* the mapping keeps it */
-    }
-    if (exchange.fd_count > 2 && (code != ALX_OK || out_ufs_fd == NULL)) {
-        (void)close(exchange.fds[2]);
-    }
-    if (code != ALX_OK) {
-        lease_close(&opened);
-        return code;
-    }
-    lease->conn = opened.conn;
-    lease->id = opened.id;
-    lease->fd = opened.fd;
-    lease->page_bytes = opened.page_bytes;
-    lease->map = opened.map;
-    lease->map_bytes = opened.map_bytes;
-    atomic_store(&lease->passing, (exchange.reply.flags & LEASE_PASSING) != 0);
-    atomic_init(&lease->complete, complete || file->length_bytes == 0);
-    if (out_ufs_fd != NULL) {
-        *out_ufs_fd = exchange.fd_count > 2 ? exchange.fds[2] : -1;
-    }
-    return ALX_OK;
-}
-
-enum alx_code lease_read_again(struct lease_client *client, const struct budget *budget,
-                               const uint64_t *file_ids, size_t count, bool *out_broken,
-                               struct alx_error *err)
-{
-    char digits[LEASE_READ_AGAIN_MAX * LEASE_ID_DIGITS];
-    struct exchange exchange = {
-        .request = {.op = LEASE_READ_AGAIN}, .path = digits, .path_bytes = count * LEASE_ID_DIGITS};
-    struct lease_conn *conn = NULL;
-    enum alx_code code;
-
-    ALX_ASSERT(count <= LEASE_READ_AGAIN_MAX);
-    if (atomic_load(&client->is_old)) {
-        return alx_fail(err, ALX_FAILED_PRECONDITION,
-                        "the local worker is too old to hear what is read again");
-    }
-    for (size_t i = 0; i < count; i++) {
-        lease_put_id(digits + i * LEASE_ID_DIGITS, file_ids[i]);
-    }
-    code = exchange_any(client, budget, &exchange, &conn, err);
-    if (code == ALX_OK) {
-        *out_broken = (exchange.reply.flags & LEASE_BROKEN) != 0;
-        unref_conn(conn);
-    } else if (code == ALX_FAILED_PRECONDITION) {
-        atomic_store(&client->is_old, true);
-    }
-    return code;
-}
-
-enum alx_code lease_ahead(struct lease_client *client, const struct budget *budget,
-                          int64_t mount_id, const char *files, size_t files_bytes,
-                          struct alx_error *err)
-{
-    struct exchange exchange = {.request = {.op = LEASE_AHEAD, .mount_id = mount_id},
-                                .path = files,
-                                .path_bytes = files_bytes};
-    struct lease_conn *conn = NULL;
-    enum alx_code code = exchange_any(client, budget, &exchange, &conn, err);
-
-    if (code == ALX_OK) {
-        unref_conn(conn);
-    }
-    return code;
-}
-
-enum alx_code lease_open_many(struct lease_client *client, const struct budget *budget,
-                              int64_t mount_id, const char *files, size_t files_bytes,
-                              struct lease *out_leases, size_t count, struct alx_error *err)
-{
-    struct exchange exchange = {.request = {.op = LEASE_OPEN_MANY, .mount_id = mount_id},
-                                .path = files,
-                                .path_bytes = files_bytes};
-    struct lease_conn *conn = NULL;
-    enum alx_code code = exchange_any(client, budget, &exchange, &conn, err);
-    size_t text_bytes = strlen(exchange.text), taken = 0;
-    uint64_t id, flags;
-
-    if (code != ALX_OK) {
-        return code;
-    }
-    for (size_t i = 0; i < count && taken < exchange.fd_count &&
-                       get_one_of_many(exchange.text, text_bytes, i, &id, &flags);
-         i++) {
-        if (id != 0) {
-            atomic_fetch_add(&conn->references, 1);
-            out_leases[i] = (struct lease){.conn = conn,
-                                           .id = id,
-                                           .fd = exchange.fds[taken++],
-                                           .complete = true,
-                                           .passing = (flags & LEASE_PASSING) != 0};
-        }
-    }
-    while (taken < exchange.fd_count) { /* of a worker that is mistaken */
-        (void)close(exchange.fds[taken++]);
-    }
-    unref_conn(conn);
-    return ALX_OK;
-}
-
-static struct exchange start_create(const struct lease_file *file)
-{
-    struct exchange exchange = start_exchange(LEASE_CREATE, file);
-
-    exchange.request.client_id = file->client_id;
-    if ((file->flags & LEASE_OUTLIVES) != 0) {
-        exchange.path = file->path;
-        exchange.path_bytes = strlen(file->path);
-    }
-    return exchange;
-}
-
-enum alx_code lease_take_again(struct lease_client *client, const struct budget *budget,
-                               const struct lease_file *file, struct lease *lease,
-                               struct alx_error *err)
-{
-    struct exchange exchange = start_create(file);
-    struct lease again = {.fd = -1};
-    struct stat status;
-    enum alx_code code;
-
-    exchange.request.flags |= LEASE_AGAIN;
-    code = exchange_any(client, budget, &exchange, &again.conn, err);
-    if (code != ALX_OK) {
-        return code;
-    }
-    again.id = exchange.reply.lease_id;
-    /* An older worker has made another file; or the last one has moved it, and could not say so. */
-    if (exchange.fd_count > 0 || (fstat(lease->fd, &status) == 0 && status.st_nlink == 0)) {
-        close_fds(&exchange);
-        lease_close(&again);
-        return alx_fail(err, ALX_NOT_FOUND, "the local worker lends no file again");
-    }
-    unref_conn(lease->conn);
-    lease->conn = again.conn;
-    lease->id = again.id;
-    return ALX_OK;
-}
-
-enum alx_code lease_departures(struct lease_client *client, const struct budget *budget,
-                               struct lease *lease, struct alx_error *err)
-{
-    struct exchange exchange = {.request = {.op = LEASE_DEPARTURES}};
-    struct lease opened = {.fd = -1};
-    enum alx_code code = exchange_any(client, budget, &exchange, &opened.conn, err);
-
-    if (code != ALX_OK) {
-        return code;
-    }
-    if (exchange.fd_count != 1) {
-        close_fds(&exchange);
-        lease_close(&opened);
-        return alx_fail(err, ALX_INTERNAL, "the local worker does not say what leaves its cache");
-    }
-    lease->conn = opened.conn;
-    lease->fd = exchange.fds[0];
-    return ALX_OK;
-}
-
-enum alx_code lease_create(struct lease_client *client, const struct budget *budget,
-                           const struct lease_file *file, struct lease *lease,
-                           struct alx_error *err)
-{
-    struct exchange exchange = start_create(file);
-    struct lease created = {.fd = -1};
-    enum alx_code code = exchange_any(client, budget, &exchange, &created.conn, err);
-
-    if (code != ALX_OK) {
-        return code;
-    }
-    created.id = exchange.reply.lease_id;
-    if (exchange.fd_count != 1) {
-        close_fds(&exchange);
-        lease_close(&created);
-        return alx_fail(err, ALX_INTERNAL, "the local worker gave a lease without a descriptor");
-    }
-    lease->conn = created.conn;
-    lease->id = created.id;
-    lease->fd = exchange.fds[0];
-    lease->map = NULL;
-    lease->map_bytes = 0;
-    lease->page_bytes = 0;
-    atomic_init(&lease->complete, false);
-    return ALX_OK;
-}
-
-enum alx_code lease_fetch(struct lease *lease, const struct budget *budget,
-                          struct lease_range range, struct alx_error *err)
-{
-    struct exchange exchange = {.request = {.op = LEASE_FETCH,
-                                            .offset_bytes = range.offset_bytes,
-                                            .length_bytes = range.length_bytes + range.more_bytes,
-                                            .needed_bytes = range.length_bytes}};
-    enum alx_code code = exchange_lease(lease, budget, &exchange, err);
-
-    if (code == ALX_OK && (exchange.reply.flags & LEASE_COMPLETE) != 0) {
-        atomic_store(&lease->complete, true);
-    }
-    return code;
-}
-
-enum alx_code lease_reserve(struct lease *lease, const struct budget *budget, uint64_t more_bytes,
-                            bool may_move, struct alx_error *err)
-{
-    struct exchange exchange = {.request = {.op = LEASE_RESERVE,
-                                            .length_bytes = more_bytes,
-                                            .flags = may_move ? LEASE_MAY_MOVE : 0}};
-    enum alx_code code = exchange_lease(lease, budget, &exchange, err);
-
-    if (code == ALX_OK && may_move && exchange.fd_count > 0) {
-        if (dup3(exchange.fds[0], lease->fd, O_CLOEXEC) < 0) {
-            code =
-                alx_fail(err, ALX_INTERNAL, "a private file was moved: %s", strerrordesc_np(errno));
-        }
-        close_fds(&exchange);
-    }
-    return code;
-}
-
-enum alx_code lease_keep(struct lease *lease, const struct budget *budget,
-                         const struct lease_file *file, const struct lease_file *continued,
-                         struct alx_error *err)
-{
-    struct exchange exchange = {.request = {.op = LEASE_KEEP,
-                                            .file_id = file->file_id,
-                                            .client_id = file->client_id,
-                                            .continued_id = continued->file_id,
-                                            .offset_bytes = continued->length_bytes},
-                                .path = file->path,
-                                .path_bytes = strlen(file->path)};
-
-    return exchange_lease(lease, budget, &exchange, err);
-}
-
-enum alx_code lease_commit(struct lease *lease, const struct budget *budget, uint64_t length_bytes,
-                           const struct lease_file *continued, uint32_t flags,
-                           struct lease_place *out_place, struct alx_error *err)
-{
-    struct exchange exchange = {
-        .request = {.op = LEASE_COMMIT, .length_bytes = length_bytes, .flags = flags}};
-    long long worker_id = -1;
-    enum alx_code code;
-
-    if (continued != NULL) {
-        exchange.request.continued_id = continued->file_id;
-        exchange.request.offset_bytes = continued->length_bytes;
-    }
-    code = exchange_lease(lease, budget, &exchange, err);
-    if (code != ALX_OK) {
-        return code;
-    }
-    *out_place = (struct lease_place){.worker_id = -1};
-    if (sscanf(exchange.text, "%lld %63s %63s", &worker_id, out_place->tier, out_place->medium) >=
-        1) {
-        out_place->worker_id = worker_id;
-    }
-    atomic_store(&lease->complete, true);
-    return ALX_OK;
-}
 
 bool lease_alive(const struct lease *lease)
 {
@@ -1117,7 +753,7 @@ void lease_close(struct lease *lease)
         if (lease->id != 0 && !atomic_load(&lease->conn->dead)) {
             give_back(lease);
         }
-        unref_conn(lease->conn);
+        lease_conn_unref(lease->conn);
         lease->conn = NULL;
     }
     if (lease->fd >= 0) {
