@@ -13,6 +13,7 @@ import json
 import os
 import random
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -114,6 +115,7 @@ def main():
     parser.add_argument("--shares", default="10,25,50,75,90")
     parser.add_argument("--policies", default="auto,lru", help="as alluxd.worker.cache.policy; auto: nothing is set")
     arguments = parser.parse_args()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # the nodes are stopped then, too
     store = tempfile.mkdtemp(prefix="alluxd-dataset.", dir="/dev/shm")
     try:
         make_dataset(store, arguments.files, arguments.bytes)
