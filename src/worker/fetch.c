@@ -27,6 +27,7 @@
 #include "common/base/times.h"
 #include "common/base/trace.h"
 #include "common/metrics/metrics.h"
+#include "worker/inflow.h"
 
 /* Of one UFS request, and of one claim. */
 #define RUN_BYTES_MAX (4u << 20)
@@ -34,9 +35,8 @@
 /* Claims a fetch starts ahead of its first missing page. */
 #define RUNS_AHEAD 4u
 #define AHEAD_BYTES (8u << 20)
-/* Where a page takes so long, a run is one page. Breaking one off loses what came in that time. */
-#define SLOW_PAGE_MS 2000u
-/* ... and nothing is fetched ahead: it may be the line, which the page that somebody waits for then has to itself. */
+/* Where a page takes so long, nothing is fetched ahead: it may be the line, which the page that somebody waits for then
+ * has to itself. */
 #define CRAWLING_PAGE_MS 30000u
 /* At a UFS file that the namespace does not know like this. */
 #define LOOKS_MAX 5u
@@ -383,8 +383,7 @@ struct run {
     struct sink sink;
     struct page_pour *pour; /* NULL: what comes is collected in @data */
     uint8_t *data;
-    uint64_t page_began_ms; /* when the first bytes of the page came that is coming now */
-    bool too_slow;          /* it was broken off */
+    struct inflow inflow;
 };
 
 /* After each request: @code and @err tell how it went, @got of @bytes came from @offset_bytes on. */
@@ -506,30 +505,17 @@ static void finish_run(struct run *run, const struct alx_error *error)
     free(run);
 }
 
-/* Notes how long pages take. False: too long for a run of several. */
-static bool keeps_pace(struct run *run, uint64_t at, size_t bytes)
-{
-    uint64_t page_bytes = run->cached.page_bytes, got = at % page_bytes + bytes;
-    uint64_t now_ms = clock_mono_ms(clock_real());
-    uint64_t took_ms = at == 0 ? 0 : now_ms - run->page_began_ms;
-
-    if (got >= page_bytes || took_ms >= SLOW_PAGE_MS) {
-        atomic_store(&run->source->page_ms,
-                     got >= page_bytes ? took_ms : took_ms * page_bytes / got);
-    }
-    if (at == 0 || got >= page_bytes) {
-        run->page_began_ms = now_ms;
-    }
-    return took_ms < SLOW_PAGE_MS || run->claim.count == 1 || at + bytes == run->read.length_bytes;
-}
-
 /* On a thread of the store. */
 static bool take_bytes(struct sink *sink, uint64_t at, const void *data, size_t bytes)
 {
     struct run *run = container_of(sink, struct run, sink);
+    struct inflow_piece piece = {
+        .offset_bytes = at, .length_bytes = bytes, .now_ms = clock_mono_ms(clock_real())};
 
-    if (!keeps_pace(run, at, bytes)) {
-        run->too_slow = true;
+    if (inflow_note(&run->inflow, piece)) {
+        atomic_store(&run->source->page_ms, run->inflow.page_ms);
+    }
+    if (run->inflow.too_slow) {
         return false;
     }
     if (run->pour != NULL) {
@@ -561,7 +547,8 @@ static void land(struct pool_job *job)
     store_pour_free(run->pour);
     unreserve_missing(run, done);
     flight_leave(flight, bytes); /* first: others have waited longer than we need */
-    finish_run(run, code == ALX_OK || run->too_slow ? NULL : err); /* who waits looks again */
+    /* Who waits for a run that was broken off looks again. */
+    finish_run(run, code == ALX_OK || run->inflow.too_slow ? NULL : err);
 }
 
 /* On a thread of the store. */
@@ -612,6 +599,7 @@ static enum alx_code begin_flight(struct run *run, struct ufs_reader *reader, st
         return code;
     }
     run->sink.take = take_bytes;
+    run->inflow = (struct inflow){.page_bytes = run->cached.page_bytes, .length_bytes = bytes};
     run->read = (struct ufs_read){
         .reader = reader,
         .sink = &run->sink,
@@ -702,7 +690,7 @@ static struct run *claim_run(struct fetcher *fetcher, struct cache_file *file,
     if (run == NULL) {
         return NULL;
     }
-    most = most == 0 || is_slower(source, SLOW_PAGE_MS) ? 1 : most;
+    most = most == 0 || is_slower(source, INFLOW_SLOW_PAGE_MS) ? 1 : most;
     most = most < count ? most : count;
     run->fetcher = fetcher;
     claimed = store_claim(file, PAGE_UNVERIFIED, page, most, &run->claim);
