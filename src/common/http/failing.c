@@ -49,6 +49,7 @@ void http_failing_served(struct http_failing *failing, const struct http_request
 
     kind->served_ms = now_ms;
     kind->given_up_ms = 0;
+    kind->failed_count = 0;
 }
 
 uint64_t http_failing_left_ms(struct http_failing *failing, const struct http_failure *failure)
@@ -57,11 +58,13 @@ uint64_t http_failing_left_ms(struct http_failing *failing, const struct http_fa
     uint64_t hash = hash_of(failure->request), now_ms = failure->now_ms;
     struct http_failing_note *same = &failing->requests[hash % HTTP_FAILING_REQUESTS];
     uint64_t since_ms = kind->served_ms > failure->first_ms ? kind->served_ms : failure->first_ms;
+    bool overdue = now_ms - since_ms >= failure->patience_ms;
 
-    if (was_given_up(kind, now_ms) || now_ms - since_ms >= failure->patience_ms) {
+    kind->failed_count++;
+    if (was_given_up(kind, now_ms) || (overdue && kind->failed_count >= HTTP_FAILING_TRIES)) {
         kind->given_up_ms = now_ms;
     } else if (same->hash != hash || !was_given_up(same, now_ms)) {
-        return since_ms + failure->patience_ms - now_ms;
+        return overdue ? failure->patience_ms : since_ms + failure->patience_ms - now_ms;
     }
     return 0;
 }

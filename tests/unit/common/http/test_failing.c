@@ -25,6 +25,14 @@ static uint64_t left_ms(struct http_failing *failing, struct http_failure failed
     return http_failing_left_ms(failing, &failed);
 }
 
+/* All but one of the tries that it takes to give a host up. */
+static void fail_at_once(struct http_failing *failing, uint64_t now_ms)
+{
+    for (unsigned i = 1; i < HTTP_FAILING_TRIES; i++) {
+        assert_int_equal(left_ms(failing, failure(&one, now_ms, now_ms)), PATIENCE_MS);
+    }
+}
+
 static void a_host_that_serves_nobody_is_waited_for_once(void **state)
 {
     const struct http_request look = {.method = "HEAD", .url = "http://h/one"};
@@ -32,7 +40,7 @@ static void a_host_that_serves_nobody_is_waited_for_once(void **state)
     struct http_failing failing = {0};
 
     (void)state;
-    assert_int_equal(left_ms(&failing, failure(&one, 1000, 1000)), PATIENCE_MS);
+    fail_at_once(&failing, 1000);
     http_failing_served(&failing, &look, 9000);
     http_failing_served(&failing, &elsewhere, 9000);
     assert_int_equal(left_ms(&failing, failure(&one, 1000, 15999)), 1);
@@ -43,12 +51,27 @@ static void a_host_that_serves_nobody_is_waited_for_once(void **state)
     assert_int_equal(left_ms(&failing, failure(&two, 19000, 19000)), PATIENCE_MS);
 }
 
+static void a_few_long_tries_do_not_give_a_host_up(void **state)
+{
+    struct http_failing failing = {0};
+    uint64_t now_ms = 1000;
+
+    (void)state;
+    fail_at_once(&failing, 1);
+    http_failing_served(&failing, &two, 2);
+    for (unsigned i = 1; i < HTTP_FAILING_TRIES; i++, now_ms += PATIENCE_MS) {
+        assert_int_equal(left_ms(&failing, failure(&one, 1000, now_ms)), PATIENCE_MS);
+    }
+    assert_int_equal(left_ms(&failing, failure(&one, 1000, now_ms)), 0);
+}
+
 static void what_was_given_up_long_ago_is_forgotten(void **state)
 {
     const uint64_t later_ms = 16000 + HTTP_FAILING_KEPT_MS;
     struct http_failing failing = {0};
 
     (void)state;
+    fail_at_once(&failing, 1000);
     assert_int_equal(left_ms(&failing, failure(&one, 1000, 16000)), 0);
     assert_int_equal(left_ms(&failing, failure(&one, later_ms, later_ms)), PATIENCE_MS);
 }
@@ -74,6 +97,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_host_that_serves_nobody_is_waited_for_once),
+        cmocka_unit_test(a_few_long_tries_do_not_give_a_host_up),
         cmocka_unit_test(what_was_given_up_long_ago_is_forgotten),
         cmocka_unit_test(while_others_are_served_a_request_has_all_its_time_once),
     };
