@@ -43,9 +43,10 @@ struct policy {
     size_t count;
     struct order orders[CACHE_PARTS_MAX];
     uint64_t bytes[CACHE_PARTS_MAX];
-    struct list_node aside; /* coldest first */
-    double rate;            /* lrfu */
-    double time;            /* lrfu: accesses so far */
+    uint64_t held_bytes[CACHE_PARTS_MAX]; /* of these */
+    struct list_node aside;               /* coldest first */
+    double rate;                          /* lrfu */
+    double time;                          /* lrfu: accesses so far */
 };
 
 uint32_t policy_key(uint64_t id)
@@ -286,11 +287,20 @@ void policy_access(struct policy *policy, struct policy_node *node)
     }
 }
 
+void policy_hold(struct policy *policy, struct policy_node *node, bool held)
+{
+    ALX_ASSERT(node->member);
+    policy->held_bytes[node->part] -= node->held ? node->bytes : 0;
+    node->held = held;
+    policy->held_bytes[node->part] += node->held ? node->bytes : 0;
+}
+
 void policy_remove(struct policy *policy, struct policy_node *node)
 {
     if (!node->member) {
         return;
     }
+    policy_hold(policy, node, false);
     leave(policy, node);
     node->member = false;
     policy->count--;
@@ -313,6 +323,7 @@ void policy_resize(struct policy *policy, struct policy_node *node, int64_t chan
     node->bytes += (uint64_t)change;
     if (node->member) {
         policy->bytes[node->part] += (uint64_t)change;
+        policy->held_bytes[node->part] += node->held ? (uint64_t)change : 0;
         policy->orders[node->part].small_bytes += node->place == IN_SMALL ? (uint64_t)change : 0;
     }
 }
@@ -408,6 +419,16 @@ static struct policy_node *coldest_of(struct policy *policy, unsigned index)
     }
 }
 
+static void weigh(const struct policy *policy, struct part_excess *out_excess)
+{
+    uint64_t bytes[CACHE_PARTS_MAX];
+
+    for (unsigned i = 0; i < policy->parts->count; i++) {
+        bytes[i] = policy->bytes[i] - policy->held_bytes[i];
+    }
+    cache_parts_weigh(policy->parts, bytes, out_excess);
+}
+
 #define ANY_POOL CACHE_PARTS_MAX
 
 /* Of the parts with members that can go: in the pool that is furthest beyond its room, the one that is furthest beyond
@@ -435,7 +456,7 @@ struct policy_node *policy_coldest(struct policy *policy)
     struct part_excess excess[CACHE_PARTS_MAX];
     unsigned fullest;
 
-    cache_parts_weigh(policy->parts, policy->bytes, excess);
+    weigh(policy, excess);
     fullest = fullest_part(policy, excess, ANY_POOL);
     return fullest == CACHE_PARTS_MAX ? NULL : coldest_of(policy, fullest);
 }
@@ -447,7 +468,7 @@ bool policy_replaces(struct policy *policy, const struct policy_node *added)
     const struct policy_node *node;
     unsigned fullest;
 
-    cache_parts_weigh(policy->parts, policy->bytes, excess);
+    weigh(policy, excess);
     fullest = fullest_part(policy, excess, ANY_POOL);
     if (fullest == CACHE_PARTS_MAX || !may_keep(part->rule.kind)) {
         return fullest != CACHE_PARTS_MAX;

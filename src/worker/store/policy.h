@@ -55,6 +55,7 @@ struct policy_node {
     uint8_t place;  /* which queue, or the heap */
     bool member;
     bool aside : 1;
+    bool held : 1;    /* see policy_hold() */
     bool doubled : 1; /* another worker has it, too */
 };
 
@@ -73,6 +74,10 @@ void policy_remove(struct policy *policy, struct policy_node *node);
 void policy_evict(struct policy *policy, struct policy_node *node); /* removed for want of room */
 /* @node, a member or not, has so many bytes more, or fewer. */
 void policy_resize(struct policy *policy, struct policy_node *node, int64_t change);
+
+/* A member that was to go is @held by somebody who has it open, or not any more. Meanwhile it counts for no part's room:
+ * else others would admit new data in its place again and again, and lose their own for them. */
+void policy_hold(struct policy *policy, struct policy_node *node, bool held);
 
 /* The member that is to go next, of those that are not set aside, or NULL. */
 struct policy_node *policy_coldest(struct policy *policy);

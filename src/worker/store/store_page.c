@@ -462,6 +462,11 @@ void store_unlease(struct cache_file *file)
     store_lock(store);
     ALX_ASSERT(file->leases > 0);
     file->leases--;
+    for (uint32_t i = 0; file->leases == 0 && i < file->extent_count; i++) {
+        if (file->extents[i].node.held) {
+            policy_hold(file_policy(file), &file->extents[i].node, false);
+        }
+    }
     file_use_ended_locked(file);
     file_unref_locked(file);
     store_unlock(store);

@@ -231,6 +231,7 @@ static enum evicted evict_some(struct store *store, unsigned dir_index, uint64_t
             recalled_bytes += node->bytes;
             policy_set_aside(policy, node);
         } else if (file_busy_locked(extent->file) || (extent->file->leases > 0 && !read_too)) {
+            policy_hold(policy, node, extent->file->leases > 0);
             policy_set_aside(policy, node);
         } else if (evict_locked(extent, &punches) > 0) {
             victims++;

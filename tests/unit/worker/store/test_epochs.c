@@ -583,6 +583,28 @@ static void what_epoch_keeps_gives_way_when_nobody_reads_it(void **state)
     cache_free(cache);
 }
 
+static void nothing_is_admitted_in_the_place_of_what_is_open(void **state)
+{
+    struct cache *cache = cache_new(POLICY_AUTO, DATASET / 2);
+    const struct policy_node added = {.part = 1, .bytes = 1000};
+
+    (void)state;
+    assert_true(cache_parts_add(&cache->parts));
+    cache_parts_set_rule(&cache->parts, 1, &(struct part_rule){.kind = POLICY_EPOCH});
+    for (uint32_t i = 0; i < DATASET; i++) {
+        cache->nodes[i].part = 1;
+    }
+    (void)read_file(cache, DATASET);
+    policy_resize(cache->policy, &cache->nodes[DATASET], 100000);
+    policy_hold(cache->policy, &cache->nodes[DATASET], true);
+    (void)read_epoch(cache, 0, DATASET);
+    assert_false(policy_replaces(cache->policy, &added));
+    policy_hold(cache->policy, &cache->nodes[DATASET], false);
+    assert_true(policy_replaces(cache->policy, &added));
+    assert_ptr_equal(policy_coldest(cache->policy), &cache->nodes[DATASET]);
+    cache_free(cache);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -596,6 +618,7 @@ int main(void)
         cmocka_unit_test(epoch_gives_up_a_finished_dataset),
         cmocka_unit_test(a_full_cache_follows_a_change_of_policy),
         cmocka_unit_test(each_part_has_its_policy),
+        cmocka_unit_test(nothing_is_admitted_in_the_place_of_what_is_open),
         cmocka_unit_test(without_a_percent_room_is_shared_as_the_reads_are),
         cmocka_unit_test(what_epoch_keeps_gives_way_when_nobody_reads_it),
         cmocka_unit_test(datasets_get_their_parts),
