@@ -99,8 +99,11 @@ def leave(node):
         node.alluxio("-Dalluxio.user.file.writetype.default=MUST_CACHE", "fs", "copyFromLocal",
                      str(node.directory / "text"), path)
     node.alluxio("fs", "setReplication", "--min", "2", "/twice")
-    wait_until(lambda: node.alluxio("fs", "location", "/twice").stdout.count(node.host.address) == 4,
-               "a second worker has both blocks")
+    node.alluxio("-Dalluxio.user.file.replication.durable=2", "-Dalluxio.user.file.persistence.initial.wait.time=1h",
+                 "fs", "copyFromLocal", str(node.directory / "text"), "/durable")
+    for path in ("/twice", "/durable"):
+        wait_until(lambda path=path: node.alluxio("fs", "location", path).stdout.count(node.host.address) == 4,
+                   f"a second worker has both blocks of {path}")
     cached = cache_file_of(node, "/twice")
     flip_bit(cached, 1 << 20)
     wait_until(lambda: "from=\"another worker\"" in node.worker.text(), "what was damaged comes from there")

@@ -45,6 +45,21 @@ struct file {
     bool persisted;
 };
 
+/* What has a replication_min, and what has a replication_durable that counts. */
+static const enum namespace_set wanted_sets[] = {NAMESPACE_REPLICATION, NAMESPACE_TO_BE_PERSISTED};
+#define WANTED_SETS (sizeof(wanted_sets) / sizeof(wanted_sets[0]))
+
+static unsigned copies_wanted(const struct inode_view *inode, const Alluxd__Journal__Rare *rare)
+{
+    int32_t copies = rare != NULL && rare->replication_min > 0 ? rare->replication_min : 0;
+
+    if (rare != NULL && inode->persistence == INODE_TO_BE_PERSISTED &&
+        rare->replication_durable > 1 && rare->replication_durable > copies) {
+        copies = rare->replication_durable;
+    }
+    return (unsigned)copies < BLOCK_REPLICAS_MAX ? (unsigned)copies : BLOCK_REPLICAS_MAX;
+}
+
 /* False: it is gone, or wants none. */
 static bool look_up(struct round *round, uint64_t file_id, struct file *out)
 {
@@ -64,11 +79,7 @@ static bool look_up(struct round *round, uint64_t file_id, struct file *out)
                                  .persisted = inode.persistence == INODE_PERSISTED};
         }
         if (wanted && round->which == REPLICAS_WANTED) {
-            const Alluxd__Journal__Rare *rare = namespace_rare(&inode, round->arena);
-
-            out->copies =
-                rare != NULL && rare->replication_min > 0 ? (unsigned)rare->replication_min : 0;
-            out->copies = out->copies < BLOCK_REPLICAS_MAX ? out->copies : BLOCK_REPLICAS_MAX;
+            out->copies = copies_wanted(&inode, namespace_rare(&inode, round->arena));
             wanted = out->copies > 0 && inode.completed;
         }
     } while (near_read_again(&read));
@@ -164,10 +175,10 @@ void replicas_make(struct master *master, enum replicas_of which, const _Atomic 
 {
     struct round round = {
         .master = master, .stop = stop, .which = which, .arena = arena_new(ARENA_BYTES)};
-    size_t sets = which == REPLICAS_LEAVING ? CACHED_SETS : 1;
+    size_t sets = which == REPLICAS_LEAVING ? CACHED_SETS : WANTED_SETS;
 
     for (size_t i = 0; round.arena != NULL && i < sets; i++) {
-        enum namespace_set set = which == REPLICAS_LEAVING ? cached_sets[i] : NAMESPACE_REPLICATION;
+        enum namespace_set set = which == REPLICAS_LEAVING ? cached_sets[i] : wanted_sets[i];
         uint64_t ids[PAGE], after = 0;
         size_t count;
 

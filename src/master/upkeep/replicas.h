@@ -12,7 +12,7 @@
 struct master;
 
 enum replicas_of {
-    REPLICAS_WANTED,  /* of files with a replication_min */
+    REPLICAS_WANTED, /* of files with a replication_min or, until persisted, a replication_durable */
     REPLICAS_LEAVING, /* of files that no under file system has, on workers that leave */
 };
 /* Have workers copy what is missing, one block after the other. Ends early when *stop. Waits for the workers: call
