@@ -172,6 +172,15 @@ static enum alx_code create_file(struct copy_call *copy,
     options.group = wanted->group;
     options.has_copyof = wanted->has_version;
     options.copyof = wanted->version;
+    options.has_replicationmin = wanted->has_replication_min;
+    options.replicationmin = wanted->replication_min;
+    options.has_replicationmax = wanted->has_replication_max;
+    options.replicationmax = wanted->replication_max;
+    options.has_replicationdurable = wanted->has_replication_durable;
+    options.replicationdurable = wanted->replication_durable;
+    common.has_ttl = common.has_ttlaction = wanted->has_ttl_ms;
+    common.ttl = wanted->ttl_ms;
+    common.ttlaction = (Alluxio__Grpc__TtlAction)wanted->ttl_action;
     request.path = copy->hidden;
     request.options = &options;
     code = ask(copy, FS("CreateFile"), &request.base,

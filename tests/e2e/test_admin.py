@@ -319,7 +319,9 @@ def follow_path_defaults(node, point):
         "Only Alluxio's Java clients may heed alluxio.user.app.id for a path\n"
     wait_until(lambda: written("own/sub")["blockSizeBytes"] == 2 << 20, "the mount knows of it")
     node.alluxio("fs", "touch", "/own/touched")
-    for file, persisted in (written("own"), True), (status("/own/touched"), True), (written("own/sub"), False):
+    node.alluxio("fs", "distributedCp", "/after", "/own/copied")
+    for file, persisted in ((written("own"), True), (status("/own/touched"), True), (status("/own/copied"), True),
+                            (written("own/sub"), False)):
         assert (file["persisted"], file["ttl"], file["replicationMax"]) == (persisted, 3600000, 2)
     assert not written("owner")["persisted"]
     add("/own", "file.readtype.default=NO_CACHE")

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "common/base/fingerprint.h"
 #include "common/metrics/metrics.h"
@@ -29,6 +30,72 @@ char *copy_target_of(const struct copying *copying, const char *path)
     return arena_printf(copying->arena, "%s%s",
                         strcmp(copying->target, "/") == 0 && rest[0] != '\0' ? "" : copying->target,
                         rest);
+}
+
+/* --- The defaults of the target's path (fsadmin pathConf), under the namespace's lock --- */
+
+/* Of the nearest path that has @key; it was checked as it was set. NULL: none has. */
+static const char *default_of(const struct copying *copying, const struct copy_item *item,
+                              const char *key)
+{
+    char space[sizeof(PATH_CONF_SPACE) + PATH_BUFFER_BYTES] = PATH_CONF_SPACE;
+    char *at = space + strlen(PATH_CONF_SPACE);
+    const char *value;
+
+    (void)snprintf(at, PATH_BUFFER_BYTES, "%s", item->wire.target);
+    while ((value = namespace_key(copying->job->master->ns, space, key)) == NULL &&
+           strcmp(at, "/") != 0) {
+        path_parent(at, at);
+    }
+    return value;
+}
+
+/* False: @text is NULL. */
+static bool take_count(const char *text, int32_t *out)
+{
+    if (text != NULL) {
+        *out = (int32_t)strtol(text, NULL, 10);
+    }
+    return text != NULL;
+}
+
+static void take_ttl(const struct copying *copying, struct copy_item *item)
+{
+    static const char *const actions[] = {"DELETE", "FREE", "DELETE_ALLUXIO"}; /* as TtlAction */
+    const char *ttl = default_of(copying, item, CONF_ALLUXIO_USER_FILE_CREATE_TTL), *action;
+    struct alx_error ignored;
+
+    item->wire.has_ttl_ms = item->wire.has_ttl_action =
+        ttl != NULL && conf_parse_ms(ttl, &item->wire.ttl_ms, &ignored) == ALX_OK &&
+        item->wire.ttl_ms > 0;
+    if (!item->wire.has_ttl_ms) {
+        return;
+    }
+    action = default_of(copying, item, CONF_ALLUXIO_USER_FILE_CREATE_TTL_ACTION);
+    if (action == NULL) {
+        action = conf_string(copying->job->master->conf, CONF_ALLUXIO_USER_FILE_CREATE_TTL_ACTION);
+    }
+    item->wire.ttl_action = ALLUXD__JOURNAL__TTL_ACTION__TTL_FREE;
+    for (int32_t i = 0; action != NULL && i < 3; i++) {
+        item->wire.ttl_action = strcasecmp(action, actions[i]) == 0 ? i : item->wire.ttl_action;
+    }
+}
+
+/* What the plan wants persisted is so in any case: its source may be removed afterwards. */
+static void take_defaults(const struct copying *copying, struct copy_item *item)
+{
+    Alluxd__Worker__CopyRequest *wire = &item->wire;
+    const char *type = default_of(copying, item, CONF_ALLUXIO_USER_FILE_WRITETYPE_DEFAULT);
+
+    wire->persist = wire->persist || (type != NULL && strcasestr(type, "THROUGH") != NULL);
+    wire->has_replication_min = take_count(
+        default_of(copying, item, CONF_ALLUXIO_USER_FILE_REPLICATION_MIN), &wire->replication_min);
+    wire->has_replication_max = take_count(
+        default_of(copying, item, CONF_ALLUXIO_USER_FILE_REPLICATION_MAX), &wire->replication_max);
+    wire->has_replication_durable =
+        take_count(default_of(copying, item, CONF_ALLUXIO_USER_FILE_REPLICATION_DURABLE),
+                   &wire->replication_durable);
+    take_ttl(copying, item);
 }
 
 /* --- What there is to copy --- */
@@ -214,6 +281,7 @@ static bool see_file(void *context, const struct inode_view *file, const char *p
         item->wire.version = inode_version(file);
         item->wire.has_operation = !copying->overwrite; /* else repeating it brings new content */
         item->wire.operation = (int64_t)file->id;
+        take_defaults(copying, item);
         (void)(file->link ? describe_link(copying, file, item, err)
                           : describe_file(copying, file, mount, ufs_path, item, err));
     }
