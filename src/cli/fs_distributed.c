@@ -441,26 +441,41 @@ static void pause_after(uint64_t ms)
     (void)usleep((unsigned)pause_ms * 1000); /* a signal only makes it shorter */
 }
 
+static bool is_throttled(const struct command *command)
+{
+    return command->options.bandwidth_bytes > 0 && command->options.look_at_ms == 0;
+}
+
+/* The master keeps the bandwidth within a job, whose first bytes do not wait. So the next job does, for them. */
+static bool is_next_due(const struct command *command)
+{
+    uint64_t ms = clock_mono_ms(clock_real()) - command->began_ms;
+
+    return !is_throttled(command) ||
+           (double)command->bytes * 1000 <= (double)command->options.bandwidth_bytes * (double)ms;
+}
+
 static void run_all(struct command *command)
 {
     struct running all[AT_ONCE] = {0};
+    size_t at_once = is_throttled(command) ? 1 : AT_ONCE; /* each has the whole bandwidth */
     size_t next = 0, running;
     uint64_t begin_ms = clock_mono_ms(clock_real());
 
     do {
         running = 0;
-        for (size_t i = 0; i < AT_ONCE; i++) {
+        for (size_t i = 0; i < at_once; i++) {
             if (all[i].id != 0 && !look(command, &all[i])) {
                 begin_ms = clock_mono_ms(clock_real());
             }
-            while (all[i].id == 0 && next < command->paths.count) {
+            while (all[i].id == 0 && next < command->paths.count && is_next_due(command)) {
                 if (submit(command, command->paths.names[next++], &all[i]) && command->async) {
                     all[i].id = 0;
                 }
             }
             running += all[i].id != 0;
         }
-        if (running > 0) {
+        if (running > 0 || next < command->paths.count) {
             show(command, all);
             pause_after(clock_mono_ms(clock_real()) - begin_ms);
         }

@@ -193,6 +193,12 @@ def test_a_load_goes_on_when_the_master_is_killed_and_names_what_failed(make_nod
 
 def test_jobs_with_more_than_the_cache_holds(make_node):
     node = make_node({"alluxio.worker.ramdisk.size": "8MB"}).start()
+    for name in "xyz":
+        (node.ufs / name).write_bytes(os.urandom(1 << 20))
+    (node.directory / "index").write_text("/x\n/y\n/z\n")
+    last = node.alluxio("fs", "distributedLoad", "--bandwidth", "8MB", "--json", "--index",
+                        str(node.directory / "index")).stdout.splitlines()[-1]
+    assert json.loads(last)["bytesPerSecond"] <= 13 << 20  # for all together; only the first page does not wait
     for path, megabytes in (("t/a/0", 6), ("t/b/0", 6), ("t/large", 12)):
         (node.ufs / path).parent.mkdir(parents=True, exist_ok=True)
         (node.ufs / path).write_bytes(os.urandom(megabytes << 20))
