@@ -11,6 +11,7 @@
 
 #define WORKERS_MAX 1024u
 #define ASK_EVERY_NS (500l * 1000 * 1000)
+#define REGISTER_MS 15000u /* by then a master that has begun to lead knows a worker that lives */
 
 /* As Alluxio's command. */
 enum exit_code { ALL_IDLE = 0, NOT_SENT = 1, MASTER_LOST = 2, NOT_IN_TIME = 3, WORKER_LOST = 10 };
@@ -19,6 +20,7 @@ struct one {
     const char *host;
     int32_t web_port; /* 0: any */
     bool sent, done, lost;
+    uint64_t unknown_since_ms; /* to the master, monotonic; 0: it is known */
     struct alx_decommission left;
 };
 
@@ -47,6 +49,16 @@ static size_t parse_workers(char *text, struct one out[WORKERS_MAX])
     return count;
 }
 
+static bool may_register(struct one *one)
+{
+    uint64_t now_ms = clock_mono_ms(clock_real());
+
+    if (one->unknown_since_ms == 0) {
+        one->unknown_since_ms = now_ms;
+    }
+    return clock_elapsed(now_ms, one->unknown_since_ms) < REGISTER_MS;
+}
+
 /* What is left to be done there. Returns an exit code, or -1: go on. */
 static int ask(struct cli *cli, struct one *one)
 {
@@ -59,10 +71,14 @@ static int ask(struct cli *cli, struct one *one)
             printf("Decommissioning worker %s\n", one->host);
         }
         one->sent = true;
+        one->unknown_since_ms = 0;
         one->done = one->left.idle && one->left.files_left == 0;
         if (one->done) {
             printf("Worker %s is idle, and nothing is only there: it can be stopped\n", one->host);
         }
+        return -1;
+    }
+    if (one->sent && code == ALX_NOT_FOUND && may_register(one)) {
         return -1;
     }
     if (one->sent && (code == ALX_NOT_FOUND || code == ALX_DEADLINE_EXCEEDED)) {
