@@ -274,7 +274,9 @@ struct open_file *open_files_reuse(struct open_files *files, struct node *node, 
     if (file->backing_id == 0 && node->passthrough == NULL) {
         file->backing_id = backing_of(files, file->file); /* it became complete while it was read */
     }
-    atomic_store(&file->again, true);
+    if (!atomic_load(&file->ahead)) { /* else the worker has counted it already */
+        atomic_store(&file->again, true);
+    }
     if (file->opens == 0) {
         (void)pthread_mutex_lock(&files->lock);
         leave_idle(files, file);
@@ -533,8 +535,10 @@ void open_files_release(struct open_files *files, struct open_file *file, enum o
 
 static void close_file(struct open_files *files, struct open_file *file)
 {
-    if (file->file == NULL && file->status != NULL && files->again_count < AGAIN_MAX) {
-        files->again[files->again_count++] = (uint64_t)file->status->file_id;
+    bool untold = file->file == NULL ? file->status != NULL : atomic_load(&file->again);
+
+    if (untold && files->again_count < AGAIN_MAX) {
+        files->again[files->again_count++] = (uint64_t)open_file_id(file);
     }
     passthrough_close(files->passthrough, file->backing_id);
     alx_file_cancel(file->file);

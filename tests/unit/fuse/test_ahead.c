@@ -178,6 +178,28 @@ static void read_files(struct reading *reading, const char *directory, unsigned 
     }
 }
 
+/* Else the worker takes it for cold, and evicts it. */
+static void what_is_read_again_and_closed_at_once_is_told(void **state)
+{
+    struct reading reading;
+    struct node *node;
+
+    (void)state;
+    begin(&reading, 0);
+    add_files(&reading, "/d", 1);
+    read_files(&reading, "/d", 0, 1);
+    read_files(&reading, "/d", 0, 1);
+    node = look_up(&reading, "/d/000");
+    node_lock(reading.nodes, node);
+    open_files_forget(reading.opens, node);
+    node_unlock(reading.nodes, node);
+    for (long waited = 0; counts(&reading).read_again == 0; waited++) {
+        assert_true(waited < PATIENCE_MS);
+        (void)nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+    }
+    end(&reading);
+}
+
 static void who_reads_in_order_finds_files_cached(void **state)
 {
     struct reading reading;
@@ -361,6 +383,7 @@ static void what_changes_is_not_taken_for_the_old(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(what_is_read_again_and_closed_at_once_is_told),
         cmocka_unit_test(who_reads_in_order_finds_files_cached),
         cmocka_unit_test(the_next_directories_are_fetched_too),
         cmocka_unit_test(a_few_files_in_no_order_bring_no_others),
