@@ -34,6 +34,9 @@ static void count(const struct lease_connection *connection, enum alx_code code)
     struct trace_waits waits = {0};
     char waited[TRACE_TEXT_BYTES], file[32] = "";
     bool known = request->op >= LEASE_OPEN && request->op < LEASE_OPS;
+    bool has_path =
+        connection->path[0] != '\0' && /* others have lists in its place */
+        (request->op == LEASE_OPEN || request->op == LEASE_CREATE || request->op == LEASE_KEEP);
 
     if (known) {
         metric_record_ns(worker->metrics.leases[request->op], ns);
@@ -46,9 +49,8 @@ static void count(const struct lease_connection *connection, enum alx_code code)
         }
         LOG_WARN("event=slow_lease operation=%s%s%s%s code=%s ms=%" PRIu64 "%s",
                  known ? worker_lease_names[request->op] : "unknown", file,
-                 connection->path[0] != '\0' ? " path=" : "",
-                 connection->path[0] != '\0' ? log_text(connection->path) : "", alx_code_name(code),
-                 ns / 1000000u, waited);
+                 has_path ? " path=" : "", has_path ? log_text(connection->path) : "",
+                 alx_code_name(code), ns / 1000000u, waited);
     }
 }
 
