@@ -329,7 +329,7 @@ enum alx_code lease_commit(struct lease *lease, const struct budget *budget, uin
     *out_place = (struct lease_place){.worker_id = -1};
     if (sscanf(exchange.text, "%lld %63s %63s", &worker_id, out_place->tier, out_place->medium) >=
         1) {
-        out_place->worker_id = worker_id;
+        out_place->worker_id = worker_id != 0 ? worker_id : -1; /* it has just started */
     }
     atomic_store(&lease->complete, true);
     return ALX_OK;

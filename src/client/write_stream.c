@@ -355,7 +355,8 @@ static enum alx_code take_place(const struct write_stream *stream, struct rpc_by
         return alx_fail(err, ALX_UNIMPLEMENTED, "worker %s:%u does not take whole files",
                         stream->worker->host, (unsigned)stream->worker->port);
     }
-    out->worker_id = reply->worker_id;
+    /* One that has just started does not know its id yet. */
+    out->worker_id = reply->worker_id != 0 ? reply->worker_id : atomic_load(&stream->worker->id);
     (void)snprintf(out->tier, sizeof(out->tier), "%s",
                    reply->tier_alias == NULL ? "" : reply->tier_alias);
     (void)snprintf(out->medium, sizeof(out->medium), "%s",

@@ -73,6 +73,23 @@ static void they_are_read_back_and_cut(void **state)
     fixture_stop(&fixture);
 }
 
+static void a_worker_that_has_just_started_is_named_all_the_same(void **state)
+{
+    const struct fake_options local = {.block_bytes = MIB}, *const both[] = {&remote, &local};
+
+    (void)state;
+    for (size_t i = 0; i < 2; i++) {
+        struct alx_file *file;
+
+        fixture = fixture_start(both[i]);
+        atomic_store(&fake_cluster_trouble(fixture.cluster)->worker_started, true);
+        file = create("/f", ALX_WRITE_MUST_CACHE);
+        write_at(file, "abc", 3, 0);
+        check_closed(file, "/f", (const uint8_t *)"abc", 3);
+        fixture_stop(&fixture);
+    }
+}
+
 static void longer_ones_are_sent_in_order(void **state)
 {
     uint8_t *want = make_pattern(LONG, 2);
@@ -321,6 +338,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(they_are_read_back_and_cut),
+        cmocka_unit_test(a_worker_that_has_just_started_is_named_all_the_same),
         cmocka_unit_test(longer_ones_are_sent_in_order),
         cmocka_unit_test(only_what_is_new_is_sent),
         cmocka_unit_test(what_a_full_cache_does_not_take_goes_through),

@@ -35,6 +35,7 @@ struct fake_trouble {
     _Atomic bool leases_silent;       /* every request on the lease socket does */
     _Atomic unsigned open_aborts;     /* so many LEASE_OPENs are ABORTED */
     _Atomic unsigned open_expires;    /* ... are DEADLINE_EXCEEDED */
+    _Atomic bool worker_started;      /* just now: it does not know its id */
     _Atomic unsigned commits_fail;    /* so many LEASE_COMMITs are INTERNAL */
     _Atomic bool lends_nothing;       /* directories stay the master's */
     _Atomic unsigned lent_ms;         /* a directory is lent for so long; 0: 250 */

@@ -20,6 +20,11 @@
 
 #define CHUNK_BYTES (256u << 10)
 
+static int own_id(struct fake_cluster *cluster)
+{
+    return atomic_load(&cluster->trouble.worker_started) ? 0 : FAKE_WORKER_ID;
+}
+
 static void start_stream(void *service, struct rpc_call *call)
 {
     (void)service;
@@ -206,7 +211,7 @@ static void write_message(void *service, struct rpc_call *call, struct rpc_bytes
         Alluxio__Grpc__Block__WriteResponse reply = ALLUXIO__GRPC__BLOCK__WRITE_RESPONSE__INIT;
 
         reply.has_worker_id = true;
-        reply.worker_id = FAKE_WORKER_ID;
+        reply.worker_id = own_id(cluster);
         rpc_call_send(call, &reply.base);
         return;
     }
@@ -489,7 +494,7 @@ static void answer_commit(struct lease_session *session, const struct lease_requ
         return;
     }
     lease->writing = false;
-    (void)snprintf(answer->text, sizeof(answer->text), "%d MEM MEM", FAKE_WORKER_ID);
+    (void)snprintf(answer->text, sizeof(answer->text), "%d MEM MEM", own_id(cluster));
 }
 
 static void close_lease(struct lease_session *session, uint64_t id)
