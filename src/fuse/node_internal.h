@@ -1,4 +1,4 @@
-/* What node.c and node_trust.c share. */
+/* What node.c, node_status.c and node_trust.c share. */
 #ifndef ALX_FUSE_NODE_INTERNAL_H
 #define ALX_FUSE_NODE_INTERNAL_H
 
@@ -43,6 +43,8 @@ struct node *node_find_name(const struct node_table *table, const struct node *p
                             const char *name);
 /* What is known of @node was asked for then. */
 void node_trust_from(const struct node_table *table, struct node *node, uint64_t asked_ns);
+/* Under node_lock(): unless somebody uses it, it keeps its status in brief. The kernel may know millions. */
+void node_make_brief(const struct node_table *table, struct node *node);
 /* Under node_lock(): it was entrusted, and is no longer. */
 void node_lapse(struct node_table *table, struct node *node);
 /* The next node, after @last (NULL: the first), that the kernel has looked up by this name, also when that means something
