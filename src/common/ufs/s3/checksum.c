@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include <openssl/evp.h>
+#include <zlib.h>
 
 #include "common/base/assert.h"
 #include "common/base/crc32c.h"
@@ -16,52 +17,45 @@
 
 /* --- CRCs --- */
 
-/* [n][b]: what the byte b with n zeros behind it does to the CRC. So eight bytes take one step. */
-struct crc_table {
-    uint64_t steps[8][256];
-};
+/* CRC-64/NVME, which no library of ours has. [n][b]: what the byte b with n zeros behind it does to it. So eight bytes
+ * take one step. */
+#define CRC64_REFLECTED UINT64_C(0x9a6c9329ac4bc9b5)
+static uint64_t crc64_steps[8][256];
 
-static struct crc_table crc32_table, crc64_table;
-
-static void fill_table(struct crc_table *table, uint64_t reflected_polynomial)
+static void fill_steps(void)
 {
     for (unsigned byte = 0; byte < 256; byte++) {
         uint64_t crc = byte;
 
         for (unsigned bit = 0; bit < 8 * 8; bit++) {
-            crc = (crc >> 1) ^ ((crc & 1) != 0 ? reflected_polynomial : 0);
-            table->steps[bit / 8][byte] = crc;
+            crc = (crc >> 1) ^ ((crc & 1) != 0 ? CRC64_REFLECTED : 0);
+            crc64_steps[bit / 8][byte] = crc;
         }
     }
 }
 
-static void fill_tables(void)
-{
-    fill_table(&crc32_table, UINT64_C(0xedb88320));
-    fill_table(&crc64_table, UINT64_C(0x9a6c9329ac4bc9b5));
-}
-
-static uint64_t run_table(const struct crc_table *table, uint64_t crc, const uint8_t *data,
-                          size_t bytes)
+static uint64_t add_crc64(uint64_t crc, const void *data, size_t bytes)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
+    const uint8_t *at = data;
 
-    (void)pthread_once(&once, fill_tables);
-    for (; bytes >= 8; data += 8, bytes -= 8) {
+    (void)pthread_once(&once, fill_steps);
+    crc = ~crc;
+    for (; bytes >= 8; at += 8, bytes -= 8) {
         uint64_t word;
 
-        memcpy(&word, data, sizeof(word));
+        memcpy(&word, at, sizeof(word));
         word = le64toh(word) ^ crc;
         crc = 0;
 #pragma GCC unroll 8
         for (unsigned i = 0; i < 8; i++) {
-            crc ^= table->steps[7 - i][(word >> 8 * i) & 0xff];
+            crc ^= crc64_steps[7 - i][(word >> 8 * i) & 0xff];
         }
     }
     for (size_t i = 0; i < bytes; i++) {
-        crc = (crc >> 8) ^ table->steps[0][(crc ^ data[i]) & 0xff];
+        crc = (crc >> 8) ^ crc64_steps[0][(crc ^ at[i]) & 0xff];
     }
-    return crc;
+    return ~crc;
 }
 
 static uint64_t add_crc32c(uint64_t crc, const void *data, size_t bytes)
@@ -71,12 +65,7 @@ static uint64_t add_crc32c(uint64_t crc, const void *data, size_t bytes)
 
 static uint64_t add_crc32(uint64_t crc, const void *data, size_t bytes)
 {
-    return run_table(&crc32_table, crc ^ UINT32_MAX, data, bytes) ^ UINT32_MAX;
-}
-
-static uint64_t add_crc64(uint64_t crc, const void *data, size_t bytes)
-{
-    return ~run_table(&crc64_table, ~crc, data, bytes);
+    return bytes == 0 ? crc : crc32_z(crc, data, bytes); /* without data zlib begins anew */
 }
 
 /* --- What an answer offers --- */
