@@ -260,7 +260,8 @@ static void a_server_that_only_fails_is_away(void **state)
             assert_true(i == 0 || request.sent <= 1); /* only the first waits */
         }
         atomic_store(&fault, FAULT_NONE);
-        while (http_run(f.http, &request, &f.err) != ALX_OK) {
+        for (int tries = 0; http_run(f.http, &request, &f.err) != ALX_OK; tries++) {
+            assert_in_range(tries, 0, 10000);
             (void)usleep(1000); /* the test's own machine may have stood still */
         }
         assert_int_equal(request.status, 200);
