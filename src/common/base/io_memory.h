@@ -10,8 +10,10 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 
 #define IO_MEMORY_ALIGN 4096u
+#define IO_MEMORY_HUGE_BYTES (2u << 20)
 
 /* NULL: no memory. Given back with free(). */
 static inline void *io_memory_new(size_t bytes)
@@ -21,6 +23,18 @@ static inline void *io_memory_new(size_t bytes)
     }
     bytes = (bytes + IO_MEMORY_ALIGN - 1) / IO_MEMORY_ALIGN * IO_MEMORY_ALIGN;
     return aligned_alloc(IO_MEMORY_ALIGN, bytes == 0 ? IO_MEMORY_ALIGN : bytes);
+}
+
+/* The same for what is kept, and often read or written by O_DIRECT: in huge pages, where the kernel gives them. It
+ * pins each page of such a call, and names each to the disk. @bytes: a multiple of IO_MEMORY_HUGE_BYTES. */
+static inline void *io_memory_new_huge(size_t bytes)
+{
+    void *memory = aligned_alloc(IO_MEMORY_HUGE_BYTES, bytes);
+
+    if (memory != NULL) {
+        (void)madvise(memory, bytes, MADV_HUGEPAGE); /* without them it is only slower */
+    }
+    return memory;
 }
 
 #endif

@@ -1,5 +1,7 @@
-/* Happy path: audit_add() makes a line and puts it behind those that wait. write_lines() takes them all,
- * and writes them: put(). */
+/* Happy path: audit_add() makes a line behind those that wait in its thread's lane. write_lines() takes those of
+ * all lanes, and writes them in the order of their times: put().
+ *
+ * Order of locks: audit->lock, then a lane's. */
 #include "master/fs/audit.h"
 
 #include <errno.h>
@@ -18,6 +20,7 @@
 #include "common/base/clock.h"
 #include "common/base/cond.h"
 #include "common/base/io.h"
+#include "common/base/io_memory.h"
 #include "common/base/log.h"
 #include "common/base/log_file.h"
 #include "common/base/path.h"
@@ -29,77 +32,80 @@
 #define GATHER_MS 50 /* others' lines come meanwhile */
 #define STALL_MS 100
 #define CACHE_LINE_BYTES 64u
-#define WAITING_STEP                                                                               \
-    64u /* the gauge follows in such steps: it is one more place that all would write */
+#define LANES 32u
 #define COMPLAIN_MS 10000
 #define BLOCK_BYTES 4096u             /* O_DIRECT wants whole ones, in the file and in memory */
 #define DIRECT_BYTES_MIN (256u << 10) /* a thousand lines */
 #define DIRECT_SLOW_NS 20000000u
 #define DIRECT_PAUSE_NS 1000000000u
 #define LATELY_MS 60000u
-#define REST_BYTES 2048                                           /* of a line, beside its paths */
-#define LINE_BYTES_MAX (2u * 4u * PATH_BUFFER_BYTES + REST_BYTES) /* each byte may be escaped */
+#define TIME_BYTES (sizeof("2026-12-22 14:33:11,324") - 1)
+#define TEXT_BYTES_MAX PATH_BUFFER_BYTES /* of each text that a client has made */
+#define ESCAPE_BYTES 4u
+#define TEXTS 5u
+#define LINE_BYTES_MAX (TEXTS * TEXT_BYTES_MAX * ESCAPE_BYTES + 1024u)
+#define OUT_BYTES IO_MEMORY_HUGE_BYTES
+
+/* Stands before each line that waits. The line lacks its time: the writer makes that text once for many. */
+struct line_head {
+    uint64_t ended_ns;
+    uint32_t bytes;
+} __attribute__((packed));
+
+/* Where the lines of one thread wait, or of a few. Memory that all threads write would go from processor to
+ * processor with each call, which takes longer than to make its line. */
+struct lane {
+    _Alignas(CACHE_LINE_BYTES) pthread_mutex_t lock;
+    struct buf lines;
+    unsigned places; /* that it has of audit->count, and no line yet */
+};
+
+/* The lines of a lane that the writer has taken. */
+struct taken {
+    struct buf lines;
+    size_t at; /* of the next one */
+};
 
 struct audit {
     struct conf *conf;
     const char *authentication; /* its type, which stays while the process runs */
     _Atomic bool on;
     struct metric *waiting, *lost;
+    struct lane lanes[LANES];
 
-    /* Each call writes these. They lie apart from the above, which each call reads. */
-    _Alignas(CACHE_LINE_BYTES) pthread_mutex_t lock; /* of all until the next remark */
-    unsigned count, count_max;
-    struct buf lines;
+    pthread_mutex_t lock;      /* of all until the next remark */
+    unsigned count, count_max; /* places in the queue that lanes have got */
     pthread_cond_t some, room;
     bool has_writer, stopping;
     bool stalled; /* the writer has taken nothing for STALL_MS */
     pthread_t writer;
 
     /* The writer's. */
-    int fd; /* -1: none */
+    struct taken taken[LANES];
+    char *out; /* OUT_BYTES */
+    int fd;    /* -1: none */
     uint64_t file_bytes;
     uint64_t direct_from_ns; /* until then all goes through the page cache */
     _Atomic long long complained_ms;
     _Atomic uint64_t lost_ms; /* monotonic: when the last line was lost; 0: never */
 };
 
-/* --- One line --- */
+/* --- One line. Each function writes at @at, where there is room, and returns the end. --- */
 
-struct line {
-    char *at, *end;
-};
-
-static void add_bytes(struct line *line, const char *text, size_t bytes)
-{
-    if (bytes <= (size_t)(line->end - line->at)) {
-        memcpy(line->at, text, bytes);
-        line->at += bytes;
-    }
-}
-
-/* Inlined, the length of a constant text costs nothing. */
-static inline __attribute__((always_inline)) void add(struct line *line, const char *text)
-{
-    add_bytes(line, text, strlen(text));
-}
+#define ADD(at, literal) ((char *)mempcpy(at, literal, sizeof(literal) - 1))
 
 /* snprintf() would take longer than all the rest. */
-static void add_number(struct line *line, uint64_t number, unsigned digits_min)
+static char *add_number(char *at, uint64_t number)
 {
-    char text[24], *end = text + sizeof(text), *at = end;
+    char *end = at + 1;
 
-    for (unsigned count = 0; number > 0 || count < digits_min; count++, number /= 10) {
-        *--at = (char)('0' + number % 10);
+    for (uint64_t rest = number; rest >= 10; rest /= 10) {
+        end++;
     }
-    add_bytes(line, at, (size_t)(end - at));
-}
-
-#define EACH_BYTE(byte) (UINT64_C(0x0101010101010101) * (byte))
-
-/* Has one of the eight bytes a value below @limit (at most 128)? */
-static bool has_below(uint64_t word, uint8_t limit)
-{
-    return ((word - EACH_BYTE(limit)) & ~word & EACH_BYTE(0x80u)) != 0;
+    for (char *digit = end; digit > at; number /= 10) {
+        *--digit = (char)('0' + number % 10);
+    }
+    return end;
 }
 
 static bool is_plain_byte(unsigned char byte)
@@ -107,112 +113,91 @@ static bool is_plain_byte(unsigned char byte)
     return byte >= ' ' && byte != 0x7f && byte != '\\';
 }
 
-/* Copies @bytes, 8 or more. False: not all of them are is_plain_byte(), as those of nearly all names are. */
+typedef uint8_t sixteen_bytes __attribute__((vector_size(16)));
+
+/* Copies the first and the last @piece_bytes (8 at most) of @bytes. Are they all is_plain_byte()? */
+static inline __attribute__((always_inline)) bool copy_ends(char *to, const char *text,
+                                                            size_t bytes, size_t piece_bytes)
+{
+    uint64_t ends[2] = {UINT64_C(0x2020202020202020), UINT64_C(0x2020202020202020)}; /* blanks */
+    sixteen_bytes all;
+
+    memcpy(&ends[0], text, piece_bytes);
+    memcpy(&ends[1], text + bytes - piece_bytes, piece_bytes);
+    memcpy(to, &ends[0], piece_bytes);
+    memcpy(to + bytes - piece_bytes, &ends[1], piece_bytes);
+    memcpy(&all, ends, sizeof(all));
+    all = (sixteen_bytes)((all < ' ') | (all == 0x7f) | (all == '\\'));
+    memcpy(ends, &all, sizeof(ends));
+    return (ends[0] | ends[1]) == 0;
+}
+
+/* False: it is very short, or not all of it is_plain_byte(). Nearly all names are. */
 static bool copy_plain(char *to, const char *text, size_t bytes)
 {
-    bool odd = false;
+    size_t at = 0;
 
-    for (size_t next = 0; next < bytes; next += sizeof(uint64_t)) {
-        size_t at = next + sizeof(uint64_t) <= bytes
-                        ? next
-                        : bytes - sizeof(uint64_t); /* the last overlaps */
-        uint64_t word;
-
-        memcpy(&word, text + at, sizeof(word));
-        memcpy(to + at, &word, sizeof(word));
-        odd |= has_below(word, ' ') || has_below(word ^ EACH_BYTE(0x7fu), 1) ||
-               has_below(word ^ EACH_BYTE((uint8_t)'\\'), 1);
+    if (bytes < 8) {
+        return bytes >= 4 && copy_ends(to, text, bytes, 4);
     }
-    return !odd;
+    for (; bytes - at > 16; at += 16) {
+        if (!copy_ends(to + at, text + at, 16, 8)) {
+            return false;
+        }
+    }
+    at = bytes > 16 ? bytes - 16 : 0;
+    return copy_ends(to + at, text + at, bytes - at, 8);
 }
 
 /* Nobody can end the line by a name, or make another field of it. "\x0a" is always a line's end: a name that has
  * this text has "\x5cx0a". */
-static void add_foreign(struct line *line, const char *text)
+static char *add_foreign(char *at, const char *text)
 {
     static const char digits[] = "0123456789abcdef";
     size_t bytes;
 
     if (text == NULL) {
-        add(line, "null");
-        return;
+        return ADD(at, "null");
     }
-    bytes = strlen(text);
-    if (bytes >= sizeof(uint64_t) && bytes <= (size_t)(line->end - line->at) &&
-        copy_plain(line->at, text, bytes)) {
-        line->at += bytes;
-        return;
+    bytes = strnlen(text, TEXT_BYTES_MAX);
+    if (copy_plain(at, text, bytes)) {
+        return at + bytes;
     }
-    for (; *text != '\0' && line->end - line->at >= 4; text++) {
-        unsigned char byte = (unsigned char)*text;
+    for (size_t i = 0; i < bytes; i++) {
+        unsigned char byte = (unsigned char)text[i];
 
         if (is_plain_byte(byte)) {
-            *line->at++ = *text;
+            *at++ = text[i];
         } else {
-            *line->at++ = '\\';
-            *line->at++ = 'x';
-            *line->at++ = digits[byte >> 4];
-            *line->at++ = digits[byte & 15];
+            at = ADD(at, "\\x");
+            *at++ = digits[byte >> 4];
+            *at++ = digits[byte & 15];
         }
     }
+    return at;
 }
 
-/* Local time, as Alluxio's logs have it: "2026-12-22 14:33:11,324". */
-static void add_time(struct line *line)
+/* All of its line but the time. TEXTS of it are foreign; the others are made here, and short. */
+static char *add_entry(char *at, const struct audit_entry *entry, const char *authentication)
 {
-    static _Thread_local time_t second;
-    static _Thread_local char text[64];
-    static _Thread_local size_t text_bytes;
-    struct timespec now;
-    struct tm local;
-
-    /* Some ms old, and so much cheaper. It cannot fail with a valid clock id. */
-    (void)clock_gettime(CLOCK_REALTIME_COARSE, &now);
-    if (now.tv_sec != second) {
-        second = now.tv_sec;
-        (void)localtime_r(&second, &local);
-        text_bytes = strftime(text, sizeof(text), "%Y-%m-%d %H:%M:%S", &local);
-    }
-    add_bytes(line, text, text_bytes);
-    add(line, ",");
-    add_number(line, (uint64_t)now.tv_nsec / 1000000u, 3);
-}
-
-static void add_user(struct line *line, const struct audit_entry *entry, const char *authentication)
-{
-    add(line, "\tugi=");
-    add_foreign(line, entry->user);
+    at = ADD(at, " INFO AUDIT_LOG - succeeded=");
+    at = entry->succeeded ? ADD(at, "true") : ADD(at, "false");
+    at = entry->allowed ? ADD(at, "\tallowed=true") : ADD(at, "\tallowed=false");
+    at = add_foreign(ADD(at, "\tugi="), entry->user);
     if (entry->groups != NULL && entry->groups->count > 0) {
-        add(line, ",");
-        add_foreign(line, entry->groups->names[0]);
+        at = add_foreign(ADD(at, ","), entry->groups->names[0]);
     }
-    add(line, " (AUTH=");
-    add(line, authentication);
-    add(line, ")");
+    at = stpcpy(ADD(at, " (AUTH="), authentication);
+    at = stpcpy(ADD(at, ")\tip=/"), entry->peer != NULL ? entry->peer : "null");
+    at = stpcpy(ADD(at, "\tcmd="), entry->command);
+    at = add_foreign(ADD(at, "\tsrc="), entry->source);
+    at = add_foreign(ADD(at, "\tdst="), entry->target);
+    at = add_foreign(ADD(at, "\tperm="), entry->permission);
+    at = add_number(ADD(at, "\texecutionTimeUs="), entry->took_us);
+    return ADD(at, "\tproto=rpc\n");
 }
 
-static void add_entry(struct line *line, const struct audit_entry *entry,
-                      const char *authentication)
-{
-    add_time(line);
-    add(line, " INFO AUDIT_LOG - succeeded=");
-    add(line, entry->succeeded ? "true" : "false");
-    add(line, entry->allowed ? "\tallowed=true" : "\tallowed=false");
-    add_user(line, entry, authentication);
-    add(line, "\tip=/");
-    add(line, entry->peer != NULL ? entry->peer : "null"); /* made here */
-    add(line, "\tcmd=");
-    add(line, entry->command);
-    add(line, "\tsrc=");
-    add_foreign(line, entry->source);
-    add(line, "\tdst=");
-    add_foreign(line, entry->target);
-    add(line, "\tperm=");
-    add_foreign(line, entry->permission);
-    add(line, "\texecutionTimeUs=");
-    add_number(line, entry->took_us, 1);
-    add(line, "\tproto=rpc");
-}
+/* --- The queue --- */
 
 static void lose(struct audit *audit, unsigned count, const char *reason)
 {
@@ -235,28 +220,101 @@ static bool has_room_locked(struct audit *audit)
     return audit->count < audit->count_max;
 }
 
-void audit_add(struct audit *audit, const struct audit_entry *entry)
+/* @lane gets some more places, and is locked. Lanes that use few of theirs take half of the queue at most.
+ * False: there are none, and it is not locked. */
+static bool take_places(struct audit *audit, struct lane *lane)
 {
-    char text[LINE_BYTES_MAX + 1];
-    struct line line = {.at = text, .end = text + LINE_BYTES_MAX};
-    bool kept;
+    unsigned places;
+    bool has_room;
 
-    add_entry(&line, entry, audit->authentication);
-    *line.at++ = '\n';
     (void)pthread_mutex_lock(&audit->lock);
-    kept = has_room_locked(audit) &&
-           buf_append(&audit->lines, text, (size_t)(line.at - text)); /* else: out of memory */
-    audit->count += kept;
-    if (audit->count == 1 || audit->count == audit->count_max / 2) {
-        (void)pthread_cond_signal(&audit->some);
-    }
-    if (audit->count < WAITING_STEP || audit->count % WAITING_STEP == 0) {
-        metric_set(audit->waiting, audit->count);
+    has_room = has_room_locked(audit);
+    if (has_room) {
+        places = 1 + (audit->count_max - audit->count) / (2 * LANES);
+        if (audit->count == 0 || audit->count + places >= audit->count_max / 2) {
+            (void)pthread_cond_signal(&audit->some);
+        }
+        metric_set(audit->waiting, audit->count + 1);
+        audit->count += places;
+        (void)pthread_mutex_lock(&lane->lock);
+        lane->places += places;
     }
     (void)pthread_mutex_unlock(&audit->lock);
-    if (!kept) {
-        lose(audit, 1, "the disk stands still, or memory ran out");
+    return has_room;
+}
+
+static struct lane *own_lane(struct audit *audit)
+{
+    static _Atomic unsigned threads;
+    static _Thread_local unsigned number; /* from 1 on */
+
+    if (number == 0) {
+        number = ++threads;
     }
+    return &audit->lanes[number % LANES];
+}
+
+/* Under the lane's lock. False: out of memory. */
+static bool add_line(struct buf *lines, const struct audit_entry *entry, const char *authentication)
+{
+    struct line_head head = {.ended_ns = entry->ended_ns};
+    char *line;
+
+    if (!buf_reserve(lines, sizeof(head) + LINE_BYTES_MAX)) {
+        return false;
+    }
+    line = (char *)lines->data + lines->length_bytes + sizeof(head);
+    head.bytes = (uint32_t)(add_entry(line, entry, authentication) - line);
+    memcpy(line - sizeof(head), &head, sizeof(head));
+    lines->length_bytes += sizeof(head) + head.bytes;
+    for (unsigned i = 1; i <= 4; i++) { /* the writer has read it last: for the next line */
+        __builtin_prefetch(line + head.bytes + i * CACHE_LINE_BYTES, 1);
+    }
+    return true;
+}
+
+void audit_add(struct audit *audit, const struct audit_entry *entry)
+{
+    struct lane *lane = own_lane(audit);
+    bool kept;
+
+    (void)pthread_mutex_lock(&lane->lock);
+    if (lane->places == 0) {
+        (void)pthread_mutex_unlock(&lane->lock);
+        if (!take_places(audit, lane)) {
+            lose(audit, 1, "the disk stands still");
+            return;
+        }
+    }
+    lane->places--;
+    kept = add_line(&lane->lines, entry, audit->authentication);
+    (void)pthread_mutex_unlock(&lane->lock);
+    if (!kept) {
+        lose(audit, 1, "memory ran out");
+    }
+}
+
+/* All lanes are locked at once. Else a line could be left behind whose call had ended before that of a line which is
+ * taken began. */
+static void take_lines_locked(struct audit *audit)
+{
+    for (unsigned i = 0; i < LANES; i++) {
+        (void)pthread_mutex_lock(&audit->lanes[i].lock);
+    }
+    for (unsigned i = 0; i < LANES; i++) {
+        struct lane *lane = &audit->lanes[i];
+        struct buf empty = audit->taken[i].lines;
+
+        buf_clear(&empty);
+        audit->taken[i] = (struct taken){.lines = lane->lines};
+        lane->lines = empty;
+        lane->places = 0;
+        (void)pthread_mutex_unlock(&lane->lock);
+    }
+    audit->count = 0;
+    metric_set(audit->waiting, 0);
+    audit->stalled = false;
+    (void)pthread_cond_broadcast(&audit->room);
 }
 
 const char *audit_permission(struct arena *arena, const struct inode_view *inode)
@@ -349,7 +407,7 @@ static bool open_file(struct audit *audit, struct alx_error *err)
 /* Appends whole blocks past the page cache, and returns how many bytes of them the file has taken: none where
  * the file system cannot do that. A disk that is slow with it gets none for a while, since lines would be lost
  * behind it. */
-static size_t append_directly(struct audit *audit, const uint8_t *blocks, size_t bytes)
+static size_t append_directly(struct audit *audit, const char *blocks, size_t bytes)
 {
     uint64_t began_ns = clock_mono_ns(clock_real()), now_ns;
     ssize_t taken = 0;
@@ -368,31 +426,107 @@ static size_t append_directly(struct audit *audit, const uint8_t *blocks, size_t
 }
 
 /* To make new pages for a flood of lines takes the kernel longer than it takes us to make the lines. So the
- * whole blocks of a flood go straight to the disk. Changes @lines. */
-static bool append_lines(struct audit *audit, struct buf *lines)
+ * whole blocks of a flood go straight to the disk. @lines lie in their block of memory as they will in the file's. */
+static bool append_lines(struct audit *audit, const char *lines, size_t bytes)
 {
-    size_t head = (size_t)(-audit->file_bytes % BLOCK_BYTES), rest, taken;
-    uint8_t *blocks;
+    size_t head = (size_t)(-audit->file_bytes % BLOCK_BYTES), taken;
 
-    if (lines->length_bytes < DIRECT_BYTES_MIN ||
-        clock_mono_ns(clock_real()) < audit->direct_from_ns || !buf_reserve(lines, BLOCK_BYTES)) {
-        return append(audit, lines->data, lines->length_bytes);
+    if (bytes < DIRECT_BYTES_MIN || clock_mono_ns(clock_real()) < audit->direct_from_ns) {
+        return append(audit, lines, bytes);
     }
-    if (!append(audit, lines->data, head)) {
+    if (!append(audit, lines, head)) {
         return false;
     }
-    rest = lines->length_bytes - head;
-    blocks = memmove(lines->data + -(uintptr_t)lines->data % BLOCK_BYTES, lines->data + head, rest);
-    taken = append_directly(audit, blocks, rest - rest % BLOCK_BYTES);
-    return append(audit, blocks + taken, rest - taken);
+    lines += head;
+    bytes -= head;
+    taken = append_directly(audit, lines, bytes - bytes % BLOCK_BYTES);
+    return append(audit, lines + taken, bytes - taken);
 }
 
-static void put(struct audit *audit, struct buf *lines, unsigned count)
+/* --- The writer --- */
+
+/* The lines that it has taken, oldest first. */
+struct merge {
+    struct taken *lanes[LANES]; /* that have some left */
+    unsigned lane_count;
+    int64_t wall_ahead_ns; /* of the monotonic clock */
+    int64_t time_ms;       /* of the last line, and as a text */
+    char time[64];
+};
+
+static void merge_init(struct merge *merge, struct audit *audit)
+{
+    struct timespec wall;
+
+    (void)clock_gettime(CLOCK_REALTIME, &wall); /* it cannot fail with a valid clock id */
+    *merge = (struct merge){.wall_ahead_ns = wall.tv_sec * 1000000000ll + wall.tv_nsec -
+                                             (int64_t)clock_mono_ns(clock_real())};
+    for (unsigned i = 0; i < LANES; i++) {
+        if (audit->taken[i].lines.length_bytes > 0) {
+            merge->lanes[merge->lane_count++] = &audit->taken[i];
+        }
+    }
+}
+
+static const struct line_head *next_head(const struct taken *taken)
+{
+    return (const struct line_head *)(taken->lines.data + taken->at);
+}
+
+/* There is one. */
+static const struct line_head *merge_next(struct merge *merge)
+{
+    const struct line_head *head = next_head(merge->lanes[0]);
+    unsigned oldest = 0;
+
+    for (unsigned i = 1; i < merge->lane_count; i++) {
+        if (next_head(merge->lanes[i])->ended_ns < head->ended_ns) {
+            head = next_head(merge->lanes[i]);
+            oldest = i;
+        }
+    }
+    merge->lanes[oldest]->at += sizeof(*head) + head->bytes;
+    if (merge->lanes[oldest]->at == merge->lanes[oldest]->lines.length_bytes) {
+        merge->lanes[oldest] = merge->lanes[--merge->lane_count];
+    }
+    return head;
+}
+
+/* Local time, as Alluxio's logs have it: "2026-12-22 14:33:11,324". */
+static char *add_time(char *at, struct merge *merge, uint64_t mono_ns)
+{
+    int64_t time_ms = ((int64_t)mono_ns + merge->wall_ahead_ns) / 1000000;
+
+    if (time_ms != merge->time_ms) {
+        time_t second = (time_t)(time_ms / 1000);
+        struct tm local;
+        size_t bytes;
+
+        merge->time_ms = time_ms;
+        (void)localtime_r(&second, &local);
+        bytes = strftime(merge->time, sizeof(merge->time), "%Y-%m-%d %H:%M:%S", &local);
+        (void)snprintf(merge->time + bytes, sizeof(merge->time) - bytes, ",%03d",
+                       (int)(time_ms % 1000));
+    }
+    return mempcpy(at, merge->time, TIME_BYTES);
+}
+
+/* The next lines, as many as audit->out takes. */
+static void put(struct audit *audit, struct merge *merge)
 {
     struct alx_error err = {0};
+    bool is_open = open_file(audit, &err);
+    char *lines = audit->out + audit->file_bytes % BLOCK_BYTES, *at = lines;
+    unsigned count = 0;
 
-    if (open_file(audit, &err)) {
-        if (append_lines(audit, lines)) {
+    for (; merge->lane_count > 0 && at < audit->out + OUT_BYTES - TIME_BYTES - LINE_BYTES_MAX;
+         count++) {
+        const struct line_head *head = merge_next(merge);
+
+        at = mempcpy(add_time(at, merge, head->ended_ns), head + 1, head->bytes);
+    }
+    if (is_open) {
+        if (append_lines(audit, lines, (size_t)(at - lines))) {
             return;
         }
         (void)alx_from_errno(&err, errno, "writing %s", FILE_NAME);
@@ -405,8 +539,7 @@ static void put(struct audit *audit, struct buf *lines, unsigned count)
 static void *write_lines(void *arg)
 {
     struct audit *audit = arg;
-    struct buf taken = {0}, empty;
-    unsigned count;
+    struct merge merge;
 
     (void)pthread_setname_np(pthread_self(), "audit");
     (void)pthread_mutex_lock(&audit->lock);
@@ -420,21 +553,14 @@ static void *write_lines(void *arg)
         if (audit->count < audit->count_max / 2 && !audit->stopping) {
             (void)cond_wait_ms(&audit->some, &audit->lock, GATHER_MS);
         }
-        empty = taken;
-        taken = audit->lines;
-        audit->lines = empty;
-        count = audit->count;
-        audit->count = 0;
-        metric_set(audit->waiting, 0);
-        audit->stalled = false;
-        (void)pthread_cond_broadcast(&audit->room);
+        take_lines_locked(audit);
         (void)pthread_mutex_unlock(&audit->lock);
-        put(audit, &taken, count);
-        buf_clear(&taken);
+        for (merge_init(&merge, audit); merge.lane_count > 0;) {
+            put(audit, &merge);
+        }
         (void)pthread_mutex_lock(&audit->lock);
     }
     (void)pthread_mutex_unlock(&audit->lock);
-    buf_deinit(&taken);
     return NULL;
 }
 
@@ -443,7 +569,6 @@ static void *write_lines(void *arg)
 struct audit *audit_new(struct conf *conf)
 {
     struct audit *audit = aligned_alloc(CACHE_LINE_BYTES, sizeof(*audit));
-    pthread_mutexattr_t spins;
 
     if (audit == NULL) {
         return NULL;
@@ -454,11 +579,11 @@ struct audit *audit_new(struct conf *conf)
     audit->fd = -1;
     audit->waiting = metric_gauge("Master.AuditLogEntriesSize", "Lines of the audit log that wait");
     audit->lost = metric_counter("Master.AuditLogEntriesLost", "Lines that the disk did not take");
-    /* It is held for the copying of a line, and to sleep costs a hundred times that. None of these can fail. */
-    (void)pthread_mutexattr_init(&spins);
-    (void)pthread_mutexattr_settype(&spins, PTHREAD_MUTEX_ADAPTIVE_NP);
-    (void)pthread_mutex_init(&audit->lock, &spins);
-    (void)pthread_mutexattr_destroy(&spins);
+    /* None of these can fail. */
+    for (unsigned i = 0; i < LANES; i++) {
+        (void)pthread_mutex_init(&audit->lanes[i].lock, NULL);
+    }
+    (void)pthread_mutex_init(&audit->lock, NULL);
     (void)pthread_cond_init(&audit->some, NULL);
     (void)pthread_cond_init(&audit->room, NULL);
     audit_configure(audit);
@@ -473,9 +598,11 @@ void audit_configure(struct audit *audit)
     (void)pthread_mutex_lock(&audit->lock);
     audit->count_max = most < 1 ? 1 : most > UINT_MAX ? UINT_MAX : (unsigned)most;
     if (on && !audit->has_writer) {
-        audit->has_writer = pthread_create(&audit->writer, NULL, write_lines, audit) == 0;
+        audit->out = audit->out != NULL ? audit->out : io_memory_new_huge(OUT_BYTES);
+        audit->has_writer =
+            audit->out != NULL && pthread_create(&audit->writer, NULL, write_lines, audit) == 0;
         if (!audit->has_writer) {
-            LOG_ERROR("event=no_audit_log reason=\"no thread can be started\"");
+            LOG_ERROR("event=no_audit_log reason=\"no memory, or no thread can be started\"");
         }
     }
     on = on && audit->has_writer;
@@ -514,7 +641,12 @@ void audit_free(struct audit *audit)
     if (audit->fd >= 0) {
         (void)close(audit->fd);
     }
-    buf_deinit(&audit->lines);
+    for (unsigned i = 0; i < LANES; i++) {
+        buf_deinit(&audit->taken[i].lines);
+        buf_deinit(&audit->lanes[i].lines);
+        (void)pthread_mutex_destroy(&audit->lanes[i].lock);
+    }
+    free(audit->out);
     (void)pthread_cond_destroy(&audit->room);
     (void)pthread_cond_destroy(&audit->some);
     (void)pthread_mutex_destroy(&audit->lock);

@@ -22,7 +22,7 @@
 
 struct audit;
 
-/* All texts are borrowed, and may have any bytes; NULL is written as "null". */
+/* All texts are borrowed, and may have any bytes; NULL is written as "null". One that is longer than a path is cut. */
 struct audit_entry {
     bool succeeded, allowed;
     const char *user;
@@ -32,6 +32,7 @@ struct audit_entry {
     const char *source, *target;
     const char *permission; /* of the source: audit_permission() */
     uint64_t took_us;
+    uint64_t ended_ns; /* of clock_real(), monotonic. Lines are written in this order. */
 };
 
 /* @conf is borrowed. NULL when memory runs out. */

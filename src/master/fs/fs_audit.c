@@ -59,6 +59,7 @@ void fs_audit(struct fs_call *call, bool succeeded)
         .target = call->target != NULL ? fs_asked(call, call->target) : NULL,
         .permission = call->permission,
         .took_us = call->took_ns / 1000u,
+        .ended_ns = call->start_ns + call->took_ns,
     };
     audit_add(call->master->audit, &entry);
 }

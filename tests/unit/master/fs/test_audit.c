@@ -147,6 +147,52 @@ static void a_flood_is_written_whole_and_in_order(void **state)
     remove_logs(&logs);
 }
 
+struct turn {
+    struct audit *audit;
+    uint64_t number;
+};
+
+static void *add_in_turn(void *arg)
+{
+    const struct turn *turn = arg;
+
+    audit_add(turn->audit, &(struct audit_entry){.command = "exists",
+                                                 .took_us = turn->number,
+                                                 .ended_ns = clock_mono_ns(clock_real())});
+    return NULL;
+}
+
+/* More threads than there are lanes, each after the other. */
+static void lines_of_all_threads_are_in_the_order_of_their_calls(void **state)
+{
+    const time_t began = time(NULL);
+    struct logs logs;
+    char line[512], wanted[64];
+    FILE *file;
+
+    (void)state;
+    open_logs(&logs, "100000");
+    for (uint64_t i = 0; i < 100; i++) {
+        pthread_t thread;
+        struct turn turn = {logs.audit, i};
+
+        assert_int_equal(pthread_create(&thread, NULL, add_in_turn, &turn), 0);
+        assert_int_equal(pthread_join(thread, NULL), 0);
+    }
+    audit_free(logs.audit);
+    file = open_file(&logs, "master_audit.log", "re");
+    for (unsigned i = 0; i < 100; i++) {
+        struct tm told = {.tm_isdst = -1};
+
+        (void)snprintf(wanted, sizeof(wanted), "\texecutionTimeUs=%u\t", i);
+        assert_non_null(strstr(fgets(line, sizeof(line), file), wanted));
+        assert_non_null(strptime(line, "%Y-%m-%d %H:%M:%S,", &told));
+        assert_in_range(mktime(&told), began - 1, time(NULL) + 1);
+    }
+    assert_int_equal(fclose(file), 0);
+    remove_logs(&logs);
+}
+
 static void a_disk_that_stands_still_holds_nobody_up(void **state)
 {
     const struct metric *lost = metric_counter("Master.AuditLogEntriesLost", "");
@@ -202,11 +248,11 @@ static void names_cannot_make_lines(void **state)
     remove_logs(&logs);
 }
 
-#define NAME_BYTES 25 /* three words and a byte */
+#define NAME_BYTES 35 /* two steps of sixteen, and some more */
 
 static void a_line_break_is_found_anywhere_in_a_name(void **state)
 {
-    static const char plain[] = "abcdefghijklmnopqrstuvwxyz";
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyz0123456789";
     char name[NAME_BYTES + 1], wanted[128], line[512];
     struct logs logs;
     FILE *file;
@@ -265,6 +311,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_short_queue_loses_nothing),
         cmocka_unit_test(a_flood_is_written_whole_and_in_order),
+        cmocka_unit_test(lines_of_all_threads_are_in_the_order_of_their_calls),
         cmocka_unit_test(a_disk_that_stands_still_holds_nobody_up),
         cmocka_unit_test(names_cannot_make_lines),
         cmocka_unit_test(a_line_break_is_found_anywhere_in_a_name),
