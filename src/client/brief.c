@@ -12,7 +12,12 @@
 #include "common/base/map.h"
 
 #define MODELS 256u
-#define BYTES_MAX 512u /* of a brief; a longer one would save little */
+#define BYTES_MAX 512u  /* of a brief; a longer one would save little */
+#define MODEL_USES 256u /* then a newer file is the model: those that come together differ least */
+/* Of texts that are numbers, as fingerprints end with. So many of them make one number. */
+#define DIGITS "0123456789abcdef.-"
+#define DIGIT_COUNT (sizeof(DIGITS) - 1)
+#define DIGITS_AT_ONCE 13u
 #define NS_A_MS 1000000
 
 struct brief {
@@ -23,6 +28,7 @@ struct brief {
 struct briefs {
     pthread_mutex_t lock;
     struct alx_status *models[MODELS]; /* references, by kind_of() */
+    unsigned uses[MODELS];
 };
 
 struct briefs *briefs_new(void)
@@ -140,10 +146,11 @@ static uint64_t kind_of(const struct alx_status *status)
 /* A reference. Where none is known, @status is the model from now on. */
 static struct alx_status *take_model(struct briefs *briefs, const struct alx_status *status)
 {
-    struct alx_status **place = &briefs->models[kind_of(status) % MODELS], *model, *old = NULL;
+    size_t kind = kind_of(status) % MODELS;
+    struct alx_status **place = &briefs->models[kind], *model, *old = NULL;
 
     (void)pthread_mutex_lock(&briefs->lock);
-    if (*place == NULL || !is_like(*place, status)) {
+    if (*place == NULL || ++briefs->uses[kind] % MODEL_USES == 0 || !is_like(*place, status)) {
         old = *place;
         /* Else models would stand on each other without end. */
         *place = alx_status_ref(status_base(status) != NULL && is_like(status_base(status), status)
@@ -184,6 +191,23 @@ static void put_number(struct writing *out, uint64_t number, uint64_t near)
     } while (rest != 0);
 }
 
+static void put_digits(struct writing *out, const char *digits, size_t count)
+{
+    for (size_t at = 0; at < count; at += DIGITS_AT_ONCE) {
+        uint64_t number = 0;
+
+        for (size_t i = count - at < DIGITS_AT_ONCE ? count - at : DIGITS_AT_ONCE; i-- > 0;) {
+            char digit = digits[at + i];
+
+            number = number * DIGIT_COUNT + (uint64_t)(digit >= 'a'   ? digit - 'a' + 10
+                                                       : digit >= '0' ? digit - '0'
+                                                       : digit == '.' ? 16
+                                                                      : 17);
+        }
+        put_number(out, number, 0);
+    }
+}
+
 /* A text probably begins as one other does, and ends as another. */
 struct likeness {
     const char *beginning, *end;
@@ -191,7 +215,8 @@ struct likeness {
 
 static void put_text(struct writing *out, const char *text, struct likeness like)
 {
-    size_t bytes = strlen(text), end_bytes = strlen(like.end), head = 0, tail = 0;
+    size_t bytes = strlen(text), end_bytes = strlen(like.end), head = 0, tail = 0, middle;
+    bool digits;
 
     while (head < bytes && text[head] == like.beginning[head]) {
         head++;
@@ -200,10 +225,16 @@ static void put_text(struct writing *out, const char *text, struct likeness like
            text[bytes - 1 - tail] == like.end[end_bytes - 1 - tail]) {
         tail++;
     }
+    middle = bytes - head - tail;
+    digits = middle > 0 && strspn(text + head, DIGITS) >= middle;
     put_number(out, head, 0);
-    put_number(out, bytes - head - tail, 0);
+    put_number(out, digits ? -middle : middle, 0);
     put_number(out, tail, 0);
-    put_bytes(out, text + head, bytes - head - tail);
+    if (digits) {
+        put_digits(out, text + head, middle);
+    } else {
+        put_bytes(out, text + head, middle);
+    }
 }
 
 /* Where the first block's id would be, were it as far from the file's as in @model. */
@@ -287,12 +318,28 @@ static uint64_t get_number(struct reading *in, uint64_t near)
     return near + (rest >> 1 ^ -(rest & 1));
 }
 
+static char *get_digits(struct reading *in, char *at, size_t count)
+{
+    uint64_t number = 0;
+
+    for (size_t i = 0; i < count; i++, number /= DIGIT_COUNT) {
+        number = i % DIGITS_AT_ONCE == 0 ? get_number(in, 0) : number;
+        *at++ = DIGITS[number % DIGIT_COUNT];
+    }
+    return at;
+}
+
 static const char *get_text(struct reading *in, struct likeness like)
 {
     size_t head = get_number(in, 0), middle = get_number(in, 0), tail = get_number(in, 0);
-    char *text = in->texts, *at = mempcpy(mempcpy(text, like.beginning, head), in->at, middle);
+    char *text = in->texts, *at = mempcpy(text, like.beginning, head);
 
-    in->at += middle;
+    if ((ssize_t)middle < 0) {
+        at = get_digits(in, at, -middle);
+    } else {
+        at = mempcpy(at, in->at, middle);
+        in->at += middle;
+    }
     in->texts = mempcpy(at, like.end + strlen(like.end) - tail, tail + 1);
     return text;
 }

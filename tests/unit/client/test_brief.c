@@ -52,8 +52,9 @@ static void say(struct said *said, uint64_t *seed)
     (void)snprintf(said->path, sizeof(said->path), "/%s/%0*d", one_of(seed, "train", "t"),
                    (int)(next(seed) % 12), (int)(next(seed) % 100));
     (void)snprintf(said->ufs_path, sizeof(said->ufs_path), "s3://bucket%s", said->path);
-    (void)snprintf(said->fingerprint, sizeof(said->fingerprint), "TYPE|FILE HASH|%d ",
-                   (int)next(seed));
+    (void)snprintf(said->fingerprint, sizeof(said->fingerprint), "TYPE|FILE HASH|%.*s%x.%x-%d ",
+                   (int)(next(seed) % 27), "00ffedcba9876543210-.--..0", (unsigned)next(seed),
+                   (unsigned)next(seed), (int)next(seed));
     info->path = said->path;
     info->name = one_of(seed, strrchr(said->path, '/') + 1, "other");
     info->ufspath = one_of(seed, said->ufs_path, "");
