@@ -1,7 +1,6 @@
 #include "fuse/places.h"
 
 #include <pthread.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,7 +15,8 @@ struct names {
     struct list_node link; /* in places->all */
     uint64_t block;
     size_t bytes;
-    char text[]; /* one after the other, each with its 0 */
+    /* One after the other. A byte says how much each begins as the one before; its rest follows, and a 0. */
+    char text[];
 };
 
 struct places {
@@ -77,6 +77,17 @@ void places_free(struct places *places)
     free(places);
 }
 
+static size_t shared_bytes(struct alx_status *const *entries, size_t at)
+{
+    const char *name = entries[at]->name, *before = at == 0 ? "" : entries[at - 1]->name;
+    size_t bytes = 0;
+
+    while (bytes < LIMIT_NAME_BYTES && name[bytes] != '\0' && name[bytes] == before[bytes]) {
+        bytes++;
+    }
+    return bytes;
+}
+
 uint64_t places_add(struct places *places, struct alx_status *const *entries, size_t count)
 {
     size_t bytes = sizeof(struct names);
@@ -86,7 +97,7 @@ uint64_t places_add(struct places *places, struct alx_status *const *entries, si
 
     ALX_ASSERT(count <= BLOCK);
     for (size_t i = 0; i < count; i++) {
-        bytes += strlen(entries[i]->name) + 1;
+        bytes += 1 + strlen(entries[i]->name) - shared_bytes(entries, i) + 1;
     }
     names = malloc(bytes);
     if (names == NULL) {
@@ -95,7 +106,10 @@ uint64_t places_add(struct places *places, struct alx_status *const *entries, si
     names->bytes = bytes;
     at = names->text;
     for (size_t i = 0; i < count; i++) {
-        at = stpcpy(at, entries[i]->name) + 1;
+        size_t shared = shared_bytes(entries, i);
+
+        *at++ = (char)shared;
+        at = stpcpy(at, entries[i]->name + shared) + 1;
     }
     (void)pthread_mutex_lock(&places->lock);
     first = keep(places, names);
@@ -106,25 +120,32 @@ uint64_t places_add(struct places *places, struct alx_status *const *entries, si
     return first;
 }
 
+/* False: there are fewer. */
+static bool find_name(const struct names *names, uint64_t index, char *out)
+{
+    const char *at = names->text, *end = (const char *)names + names->bytes;
+
+    for (uint64_t i = 0; at < end; i++) {
+        size_t shared = (uint8_t)*at++, rest = strlen(at);
+        size_t kept = rest < LIMIT_NAME_BYTES - shared ? rest : LIMIT_NAME_BYTES - shared;
+
+        *(char *)mempcpy(out + shared, at, kept) = '\0';
+        if (i == index) {
+            return true;
+        }
+        at += rest + 1;
+    }
+    return false;
+}
+
 bool places_name(struct places *places, uint64_t place, char *out)
 {
     const struct names *names;
-    const char *at = NULL;
+    bool found;
 
     (void)pthread_mutex_lock(&places->lock);
     names = map_get(&places->by_block, place / BLOCK);
-    if (names != NULL) {
-        const char *end = (const char *)names + names->bytes;
-
-        at = names->text;
-        for (uint64_t i = place % BLOCK; i > 0 && at < end; i--) {
-            at += strlen(at) + 1;
-        }
-        at = at < end ? at : NULL;
-    }
-    if (at != NULL) {
-        (void)snprintf(out, LIMIT_NAME_BYTES + 1, "%s", at);
-    }
+    found = names != NULL && find_name(names, place % BLOCK, out);
     (void)pthread_mutex_unlock(&places->lock);
-    return at != NULL;
+    return found;
 }

@@ -53,7 +53,7 @@ static void a_place_is_behind_its_name(void **state)
 
 static void the_oldest_are_forgotten_first(void **state)
 {
-    struct places *places = places_new(20000); /* some three thousand names */
+    struct places *places = places_new(10000); /* some three thousand names */
     char name[LIMIT_NAME_BYTES + 1];
     uint64_t first[10];
 
