@@ -352,7 +352,7 @@ static enum alx_code fetch(struct batch *batch, struct alx_error *err)
 /* What the namespace says of the file. NULL: its reader will not have to ask the worker, or it is being written, or it
  * was moved since. */
 static struct alx_status *status_to_open(struct node_table *nodes, struct node *node,
-                                         uint64_t *out_version)
+                                         uint32_t *out_version)
 {
     struct alx_status *status = NULL;
     char path[PATH_BUFFER_BYTES];
@@ -361,7 +361,7 @@ static struct alx_status *status_to_open(struct node_table *nodes, struct node *
         return NULL;
     }
     node_lock(nodes, node);
-    if (node->current == NULL && node->writer == NULL && node_status(node) != NULL &&
+    if (node->use->current == NULL && node->writer == NULL && node_status(node) != NULL &&
         !node_is_paged(node) && strcmp(node_status(node)->path, path) == 0) {
         status = alx_status_ref(node_status(node));
         *out_version = node->page_version;
@@ -371,7 +371,7 @@ static struct alx_status *status_to_open(struct node_table *nodes, struct node *
 }
 
 /* Takes @file, which is kept for the next open unless the node has changed since @version. */
-static void keep_open(struct ahead *ahead, struct node *node, uint64_t version,
+static void keep_open(struct ahead *ahead, struct node *node, uint32_t version,
                       struct alx_file *file)
 {
     const struct ahead_options *options = &ahead->options;
@@ -404,7 +404,7 @@ static void open_cached(struct batch *batch)
     struct alx_status *statuses[AHEAD_BATCH_FILES];
     struct alx_file *files[AHEAD_BATCH_FILES];
     struct node *nodes[AHEAD_BATCH_FILES];
-    uint64_t versions[AHEAD_BATCH_FILES];
+    uint32_t versions[AHEAD_BATCH_FILES];
     size_t count = 0;
 
     for (size_t i = 0; i < batch->node_count; i++) {

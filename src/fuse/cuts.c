@@ -12,29 +12,26 @@ void cuts_begin(struct node_table *nodes, struct node *node)
 {
     node_hold(nodes, node); /* an interrupted caller is answered before the end */
     node_lock(nodes, node);
-    node->cuts++;
+    node->use->cuts++;
     node_unlock(nodes, node);
 }
 
 void cuts_end(struct node_table *nodes, struct node *node, pid_t thread)
 {
     node_lock(nodes, node);
-    ALX_ASSERT(node->cuts > 0);
-    node->cuts--;
-    node->cutter = thread;
-    node->cut_ns = clock_mono_ns(clock_real());
+    ALX_ASSERT(node->use->cuts > 0);
+    node->use->cuts--;
+    node->use->cutter = thread;
+    node->use->cut_ns = clock_mono_ns(clock_real());
     node_unlock(nodes, node);
     node_unhold(nodes, node);
 }
 
 void cuts_see_thread(struct node_table *nodes, struct node *node, pid_t thread)
 {
-    if (node->cut_ns == 0) {
-        return;
-    }
     node_lock(nodes, node);
-    if (node->cutter == thread) {
-        node->cut_ns = 0;
+    if (node->use->cutter == thread) {
+        node->use->cut_ns = 0;
     }
     node_unlock(nodes, node);
 }
@@ -44,7 +41,8 @@ static bool is_unknown_to_kernel(struct node_table *nodes, struct node *node, ui
     bool unknown;
 
     node_lock(nodes, node);
-    unknown = node->cuts > 0 || (node->cut_ns != 0 && now_ns < node->cut_ns + CUTS_TAKEN_NS);
+    unknown = node->use->cuts > 0 ||
+              (node->use->cut_ns != 0 && now_ns < node->use->cut_ns + CUTS_TAKEN_NS);
     node_unlock(nodes, node);
     return unknown;
 }

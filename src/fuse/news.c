@@ -89,12 +89,11 @@ static void part(struct mount *mount, struct node *node, const struct watch_chan
     node_lock(mount->nodes, node);
     same = node->writer == NULL ? node->file_id == change->file_id || node->grown : !change->grows;
     node->displaced = node->displaced || (same && node->writer != NULL);
-    if (same && change->grows && node->passthrough_opens == 0) { /* see node_grows() */
+    if (same && change->grows && node->use->passthrough_opens == 0) { /* see node_grows() */
         node->grown = true;
         same = false;
     }
-    used = node->is_directory ||
-           (!mount->kernel_opens && node->passthrough_opens + node->plain_opens > 0);
+    used = node->is_directory || (!mount->kernel_opens && node_is_open(node));
     node_unlock(mount->nodes, node);
     directory = same ? node_parent(mount->nodes, node, name) : NULL;
     if (directory == NULL) {

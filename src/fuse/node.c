@@ -5,6 +5,7 @@
  * Order of locks: table->lock (the tree and the hash), then node_lock() (one node's attributes). */
 #include "fuse/node_internal.h"
 
+#include <assert.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +16,9 @@
 #include "common/base/map.h"
 
 #define BUCKETS_MIN 1024u
+
+static_assert(sizeof(void *) != 8 || sizeof(struct node) == 128, "the kernel may know millions");
+static_assert(offsetof(struct node, ino) == 0, "as numbers.h wants it");
 
 struct node_table *node_table_new(const char *path, uint64_t trust_ns)
 {
@@ -35,12 +39,10 @@ struct node_table *node_table_new(const char *path, uint64_t trust_ns)
     }
     table->bucket_count = BUCKETS_MIN;
     table->trust_ns = trust_ns;
-    list_init(&table->foreseen);
-    list_init(&table->root.foreseen);
     (void)pthread_mutex_init(&table->lock, NULL);
     (void)pthread_mutex_init(&table->lapsed_lock, NULL);
     for (unsigned i = 0; i < NODE_LOCKS; i++) {
-        (void)pthread_mutex_init(&table->locks[i], NULL);
+        (void)pthread_mutex_init(&table->locks[i].mutex, NULL);
     }
     memcpy(table->root_path, path, strlen(path) + 1);
     table->root.lookups = 1; /* the kernel never forgets it */
@@ -49,8 +51,7 @@ struct node_table *node_table_new(const char *path, uint64_t trust_ns)
 
 static void free_node(struct node *node)
 {
-    alx_status_free(node->whole);
-    brief_free(node->brief);
+    node_free_status(node);
     free(node->name);
     free(node);
 }
@@ -68,13 +69,13 @@ void node_table_free(struct node_table *table)
             free_node(node);
         }
     }
-    alx_status_free(table->root.whole);
-    brief_free(table->root.brief);
+    node_free_status(&table->root);
     briefs_free(table->briefs);
     free(table->buckets);
     numbers_free(table->numbers);
     for (unsigned i = 0; i < NODE_LOCKS; i++) {
-        (void)pthread_mutex_destroy(&table->locks[i]);
+        (void)pthread_mutex_destroy(&table->locks[i].mutex);
+        free(table->locks[i].spare);
     }
     buf_deinit(&table->lapsed);
     (void)pthread_mutex_destroy(&table->lapsed_lock);
@@ -93,22 +94,6 @@ struct node *node_of(struct node_table *table, fuse_ino_t ino)
 fuse_ino_t node_ino(struct node_table *table, const struct node *node)
 {
     return node == &table->root ? FUSE_ROOT_ID : node->ino;
-}
-
-void node_lock(struct node_table *table, const struct node *node)
-{
-    (void)pthread_mutex_lock(&table->locks[hash_u64((uintptr_t)node) % NODE_LOCKS]);
-}
-
-/* Whoever changes a node comes by here. */
-void node_unlock(struct node_table *table, struct node *node)
-{
-    if (node->entrusted &&
-        (node->outdated || node->gone || node->asked_ns == 0 || node->writer != NULL)) {
-        node_lapse(table, node);
-    }
-    node_make_brief(table, node);
-    (void)pthread_mutex_unlock(&table->locks[hash_u64((uintptr_t)node) % NODE_LOCKS]);
 }
 
 /* --- The hash: under table->lock --- */
@@ -232,14 +217,18 @@ static void free_dead(struct node *dead)
 /* Under table->lock: it is no longer only foreseen. The dead, as above. */
 static struct node *stop_foreseeing(struct node_table *table, struct node *node)
 {
-    if (list_empty(&node->foreseen)) {
+    if (node == NULL || !node->foreseen) {
         return NULL;
     }
-    list_remove(&node->foreseen);
+    node->foreseen = false;
     ALX_ASSERT(node->holds > 0);
-    table->foreseen_count--;
     node->holds--;
     return collect_dead(table, node);
+}
+
+static void count_lookup(struct node *node)
+{
+    node->lookups += node->lookups < UINT32_MAX;
 }
 
 void node_hold(struct node_table *table, struct node *node)
@@ -269,13 +258,15 @@ void node_forget(struct node_table *table, struct node *node, uint64_t lookups)
         return;
     }
     (void)pthread_mutex_lock(&table->lock);
-    node->lookups -= lookups < node->lookups ? lookups : node->lookups;
+    if (node->lookups < UINT32_MAX) {
+        node->lookups -= lookups < node->lookups ? (uint32_t)lookups : node->lookups;
+    }
     dead = collect_dead(table, node);
     (void)pthread_mutex_unlock(&table->lock);
     free_dead(dead);
 }
 
-static struct node *new_node(const struct node_table *table, struct node *parent, const char *name,
+static struct node *new_node(struct node_table *table, struct node *parent, const char *name,
                              const struct alx_status *status, uint64_t asked_ns)
 {
     struct node *node = calloc(1, sizeof(*node));
@@ -284,19 +275,18 @@ static struct node *new_node(const struct node_table *table, struct node *parent
         return NULL;
     }
     node->name = strdup(name);
-    node->ino = node->name == NULL ? 0 : numbers_take(table->numbers, node, status->file_id);
-    if (node->ino == 0) {
+    if (node->name == NULL || !numbers_take(table->numbers, node, status->file_id)) {
         free(node->name);
         free(node);
         return NULL;
     }
-    list_init(&node->foreseen);
     node->parent = parent;
     node->is_directory = status->folder;
-    node->file_id = node->pages_id = status->file_id; /* the kernel has none yet */
-    node->whole = alx_status_ref(status);
-    node_make_brief(table, node);
-    node->last_bytes = -1;
+    node->file_id = status->file_id;
+    node->owns_pages = true; /* the kernel has none yet */
+    node_lock(table, node);
+    node_set_attributes(node, alx_status_ref(status));
+    node_unlock(table, node);
     node_trust_from(table, node, asked_ns);
     return node;
 }
@@ -388,7 +378,7 @@ static struct node *take_moved(struct node_table *table, struct node *parent, co
         (copy = strdup(name)) == NULL) {
         return NULL;
     }
-    node->lookups++;
+    count_lookup(node);
     *out_left = put_at(table, node, parent, copy);
     node_lock(table, node);
     node->gone = false;
@@ -416,7 +406,7 @@ struct node *node_look_up(struct node_table *table, struct node *parent, const c
     old = node_find_name(table, parent, name);
     if (old != NULL && stays(table, old, status, made)) {
         node = old;
-        node->lookups++;
+        count_lookup(node);
         (void)stop_foreseeing(table, node); /* it lives by the lookup */
         node_lock(table, node);
         if (node->writer == NULL) {
@@ -424,7 +414,7 @@ struct node *node_look_up(struct node_table *table, struct node *parent, const c
         }
         node_unlock(table, node);
     } else if (!made && (node = take_moved(table, parent, name, status, &left)) != NULL) {
-        dead = old == NULL ? NULL : stop_foreseeing(table, old);
+        dead = stop_foreseeing(table, old);
         (void)stop_foreseeing(table, node); /* it lives by the lookup */
         node_lock(table, node);
         (void)node_update(table, node, status, asked_ns);
@@ -433,7 +423,7 @@ struct node *node_look_up(struct node_table *table, struct node *parent, const c
         node->lookups = 1;
         parent->holds++;
         insert(table, node);
-        dead = old == NULL ? NULL : stop_foreseeing(table, old);
+        dead = stop_foreseeing(table, old);
     }
     (void)pthread_mutex_unlock(&table->lock);
     free_dead(left);
@@ -459,12 +449,11 @@ void node_foresee(struct node_table *table, struct node *parent, const char *nam
         node->holds = 1;
         parent->holds++;
         insert(table, node);
-        list_push_front(&table->foreseen, &node->foreseen);
-        table->foreseen_count++;
-        if (table->foreseen_count > NODE_FORESEEN_MAX) {
-            dead =
-                stop_foreseeing(table, container_of(table->foreseen.prev, struct node, foreseen));
-        }
+        dead = stop_foreseeing(table,
+                               numbers_node(table->numbers, table->foreseen[table->foreseen_next]));
+        node->foreseen = true;
+        table->foreseen[table->foreseen_next] = node->ino;
+        table->foreseen_next = (table->foreseen_next + 1) % NODE_FORESEEN_MAX;
     }
     (void)pthread_mutex_unlock(&table->lock);
     free_dead(dead);
@@ -477,7 +466,7 @@ struct node *node_look_up_again(struct node_table *table, fuse_ino_t ino)
     (void)pthread_mutex_lock(&table->lock); /* under which nodes die */
     node = ino == FUSE_ROOT_ID ? &table->root : numbers_node(table->numbers, ino);
     if (node != NULL) {
-        node->lookups++;
+        count_lookup(node);
         (void)stop_foreseeing(table, node); /* it lives by the lookup */
     }
     (void)pthread_mutex_unlock(&table->lock);
@@ -511,7 +500,7 @@ struct node *node_look_up_known(struct node_table *table, struct node *parent, c
         node_unlock(table, node);
     }
     if (known) {
-        node->lookups++;
+        count_lookup(node);
         (void)stop_foreseeing(table, node); /* it lives by the lookup */
     }
     (void)pthread_mutex_unlock(&table->lock);
@@ -661,8 +650,7 @@ bool node_rejoin(struct node_table *table, struct node *node)
     (void)pthread_mutex_lock(&table->lock);
     if (node->gone && node_find_name(table, node->parent, node->name) == NULL) {
         node_lock(table, node);
-        joined =
-            !node->unlinked && !node->misnamed && node->passthrough_opens + node->plain_opens == 0;
+        joined = !node->unlinked && !node->misnamed && !node_is_open(node);
         node->gone = !joined;
         node_unlock(table, node);
     }

@@ -18,7 +18,7 @@
 #include "common/base/list.h"
 #include "common/base/path.h"
 
-#define NODE_FORESEEN_MAX 50000u      /* some 20 MB */
+#define NODE_FORESEEN_MAX 50000u      /* some 15 MB */
 #define NODE_KEPT_NS 3600000000000ull /* so long the kernel may remember what is known of a node */
 /* The longest file of which it is noted whether the kernel's page cache has all. */
 #define NODE_PAGED_BYTES_MAX (32u * NODE_PAGE_BYTES)
@@ -31,67 +31,78 @@ struct node_table;
 struct open_file;
 struct writer_handle; /* write_file.h */
 
-struct node {
-    /* Private to node.c, under the table's lock. */
-    struct node *hash_next;
-    fuse_ino_t ino;
-    struct node *parent; /* held; NULL: the root */
-    char *name;
-    uint64_t lookups;
-    struct list_node foreseen; /* in the table's list, which then holds it */
-    unsigned holds;
-    bool is_directory; /* for its life, and for everybody */
-    bool untold;       /* the kernel shall forget its attributes, but did not know it yet */
-    bool gone; /* its name means something else now, or nothing; changed under node_lock(), too */
-    /* The kernel still has it by some name, though it is gone: this mount renamed that. Changed as @gone is. */
-    bool misnamed;
-    /* Under node_lock(). */
-    _Atomic int64_t file_id; /* also read without it */
-    /* Private: node_status(). While nobody uses the node it has @brief alone, where there can be one. */
-    struct alx_status *whole;
-    struct brief *brief;
-    _Atomic uint64_t asked_ns;   /* when the master was asked for it; 0: it is not to be trusted */
-    _Atomic uint64_t changed_ns; /* when this mount last changed it, or heard of a change */
-    struct open_file *current;   /* for the next open (open_file.h) */
-    const void *passthrough;  /* whose backing file the kernel has open: an open_file, a writer */
-    struct open_file *reader; /* the last that was opened, while it is open */
+/* What a node has only while somebody uses it: the kernel may know millions, and few are open. */
+struct node_use {
+    struct alx_status *whole;  /* private: node_status() */
+    struct open_file *current; /* for the next open (open_file.h) */
+    const void *passthrough;   /* whose backing file the kernel has open: an open_file, a writer */
+    struct open_file *reader;  /* the last that was opened, while it is open */
     unsigned passthrough_opens, plain_opens;
-    _Atomic(struct writer_handle *) writer; /* writing it, on this mount */
-    _Atomic(struct writer_handle *) left;   /* the last one, while others have the node open */
+    struct writer_handle *left; /* the last writer, while others have the node open */
     /* The inode number while somebody has it open, and its content has changed since: the file gets another id with
      * each new one, but to that program it must be the same (SQLite and tail -F do look). 0: the file's id. */
-    _Atomic int64_t number;
-    uint64_t page_version; /* of the content that the kernel's page cache may hold */
-    /* What the kernel's page cache has of the inode: pages of this file alone (open_file.h). 0: nobody knows. */
-    int64_t pages_id;
-    unsigned pages_turn; /* how often that ended: node_disown_pages() */
-    /* Which of the first 32 (NODE_PAGE_BYTES) it has read since, of node->file_id; and whether it has read any. */
-    uint32_t pages;
-    bool has_pages;
-    bool grown;   /* others have appended to it, so that it has another file id by now */
-    bool fetched; /* for a reader who is still to come (ahead.h); the status names no worker yet */
-    bool lengthened; /* by others, and the kernel may not have taken that: op_tell_length() */
-    bool granted;    /* it was opened for reading since its owner, mode or ACL changed */
-    bool entrusted;  /* the kernel may remember its name and attributes for long: node_entrust() */
-    bool outdated;   /* ... and those are not the newest */
-    uint64_t presence;     /* of the content that was, alx_file_presence() */
-    uint64_t kept_version; /* mount.kernel_opens: page_version when pages were last dropped */
+    int64_t number;
+    /* The length with which this mount last completed the file; -1: ask the master. For programs
+     * that have it open when its name is gone. */
+    int64_t last_bytes;
+    uint64_t pages_turn; /* another one after each node_disown_pages(); not kept for itself */
     /* cuts.h: operations that make the file shorter now; when the last one answered (0: the kernel has taken that),
      * and whom. */
     unsigned cuts;
     pid_t cutter;
-    _Atomic uint64_t cut_ns;
-    _Atomic uint64_t told_bytes; /* the length and the time that the kernel heard last */
-    _Atomic int64_t told_modified_ns;
+    uint64_t cut_ns;
+};
+
+/* It has 128 bytes, and the next size that memory comes in is 160. */
+struct node {
+    /* Private to node.c, under the table's lock. */
+    fuse_ino_t ino; /* first: numbers.h */
+    struct node *hash_next;
+    struct node *parent; /* held; NULL: the root */
+    char *name;
+    uint32_t lookups; /* stays at UINT32_MAX once it is there */
+    unsigned holds;
+    bool foreseen : 1; /* which holds it */
+    bool untold : 1;   /* the kernel shall forget its attributes, but did not know it yet */
+    bool : 0;
+    /* The kernel still has it by some name, though it is gone: this mount renamed that. Changed as @gone is. */
+    bool misnamed;
+    bool gone; /* its name means something else now, or nothing; changed under node_lock(), too */
+    bool is_directory; /* for its life, and for everybody */
+
+    /* Without a lock. */
     _Atomic bool unlinked;
     _Atomic bool
         displaced; /* others have removed, moved or replaced the file while this mount wrote it */
     /* The kernel has only heard of a greater length; or of a smaller one, which is of another content. */
     _Atomic bool resized;
-    _Atomic bool name_kept; /* the kernel may remember the name for a while */
-    /* The length with which this mount last completed the file; -1: ask the master. For programs
-     * that have it open when its name is gone. */
-    _Atomic int64_t last_bytes;
+    _Atomic bool name_kept;      /* the kernel may remember the name for a while */
+    _Atomic uint64_t told_bytes; /* the length that the kernel heard last */
+    _Atomic uint32_t told_time;  /* and the time, as node_time_mark() */
+
+    /* Under node_lock(). */
+    bool owns_pages : 1;  /* the kernel's page cache has only pages of @file_id (open_file.h) */
+    bool has_pages : 1;   /* it has read any since it was told to drop them */
+    bool stale_pages : 1; /* mount.kernel_opens: @page_version has changed since then */
+    bool grown : 1;       /* others have appended to it, so that it has another file id by now */
+    bool
+        fetched : 1; /* for a reader who is still to come (ahead.h); the status names no worker yet */
+    bool lengthened : 1; /* by others, and the kernel may not have taken that: op_tell_length() */
+    bool granted : 1;    /* it was opened for reading since its owner, mode or ACL changed */
+    bool
+        entrusted : 1; /* the kernel may remember its name and attributes for long: node_entrust() */
+    bool outdated : 1;     /* ... and those are not the newest */
+    uint32_t page_version; /* of the content that the kernel's page cache may hold */
+    uint32_t pages;        /* which of the first 32 (NODE_PAGE_BYTES) it has read, of @file_id */
+    uint64_t presence;     /* of the content that was opened, alx_file_presence() */
+    struct brief *brief;   /* private: node_status() */
+    struct node_use *use;  /* never NULL under the lock, and not to be touched without it */
+
+    /* Changed under node_lock(), and also read without it. */
+    _Atomic int64_t file_id;     /* node_set_file() */
+    _Atomic uint64_t asked_ns;   /* when the master was asked for it; 0: it is not to be trusted */
+    _Atomic uint64_t changed_ns; /* when this mount last changed it, or heard of a change */
+    _Atomic(struct writer_handle *) writer; /* writing it, on this mount */
 };
 
 /* The root is at @path. What the master says is trusted for @trust_ns, once node_table_trust() was
@@ -188,8 +199,8 @@ fuse_ino_t node_ino_of(struct node_table *table, int64_t file_id);
  * name, which was free. */
 struct node *node_look_up(struct node_table *table, struct node *parent, const char *name,
                           const struct alx_status *status, uint64_t asked_ns, bool *out_late);
-/* Remember an entry of a listing, to answer the look-up that may follow. Their number is
- * bounded. */
+/* Remember an entry of a listing, to answer the look-up that may follow, until
+ * NODE_FORESEEN_MAX more were. */
 void node_foresee(struct node_table *table, struct node *parent, const char *name,
                   const struct alx_status *status, uint64_t asked_ns);
 /* The node if it is known and its status can be trusted at @now_ns, with one more lookup and a
@@ -234,9 +245,23 @@ bool node_table_renamed(const struct node_table *table);
 bool node_is_below(struct node_table *table, struct node *node, struct node *ancestor);
 
 /* One of a fixed set of locks: never held while something waits, never two at a time. */
-void node_lock(struct node_table *table, const struct node *node);
+void node_lock(struct node_table *table, struct node *node);
 void node_unlock(struct node_table *table, struct node *node);
 
+/* Under node_lock(): does a program have it open? */
+static inline bool node_is_open(const struct node *node)
+{
+    return node->use->plain_opens + node->use->passthrough_opens > 0;
+}
+/* Equal for equal times, and for hardly any others. */
+static inline uint32_t node_time_mark(int64_t time_ns)
+{
+    return (uint32_t)((uint64_t)time_ns ^ (uint64_t)time_ns >> 32);
+}
+/* Under node_lock(): it is this file from now on. */
+void node_set_file(struct node *node, int64_t file_id);
+/* Under node_lock(): the content is another one from now on. */
+void node_renew_content(struct node *node);
 /* Under node_lock(): what the master said of it last, until node_unlock(). NULL: nothing, or memory ran out. */
 const struct alx_status *node_status(const struct node *node);
 /* Under node_lock(): the same file with other attributes, which only this mount knows. Takes @status. */
@@ -253,7 +278,7 @@ bool node_is_paged(const struct node *node);
 bool node_is_unsettled(const struct node *node);
 /* Under node_lock(): was it appended to within NODE_LOG_NS? */
 bool node_is_log(const struct node *node);
-/* Under node_lock(): from now on the kernel may get other pages than those of node->pages_id. */
+/* Under node_lock(): from now on the kernel may get other pages than those of node->file_id. */
 void node_disown_pages(struct node *node);
 /* Under node_lock(): the kernel has got this range of @file_id. */
 void node_note_pages(struct node *node, int64_t file_id, uint64_t offset_bytes, size_t bytes);

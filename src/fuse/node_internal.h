@@ -10,6 +10,12 @@
 
 #define NODE_LOCKS 256u
 
+struct node_lock {
+    pthread_mutex_t mutex;
+    /* For a node that has none while it is locked. Where it keeps that, the next one is made. */
+    struct node_use *spare;
+};
+
 struct node_table {
     struct numbers *numbers;
     struct briefs *briefs;
@@ -17,8 +23,8 @@ struct node_table {
     struct node **buckets;
     size_t bucket_count; /* a power of two */
     size_t count;
-    struct list_node foreseen; /* the front is the newest */
-    size_t foreseen_count;
+    fuse_ino_t foreseen[NODE_FORESEEN_MAX]; /* a ring of the last ones; 0: none */
+    size_t foreseen_next;
     struct node root;
     uint64_t trust_ns;
     _Atomic uint64_t trusted_from_ns; /* what was asked for before, and comes later, is not */
@@ -34,7 +40,7 @@ struct node_table {
     char root_path[PATH_BUFFER_BYTES];
     atomic_bool renamed;
     struct changes names; /* that this mount took away or gave to another file */
-    pthread_mutex_t locks[NODE_LOCKS];
+    struct node_lock locks[NODE_LOCKS];
 };
 
 /* Under table->lock. */
@@ -43,8 +49,8 @@ struct node *node_find_name(const struct node_table *table, const struct node *p
                             const char *name);
 /* What is known of @node was asked for then. */
 void node_trust_from(const struct node_table *table, struct node *node, uint64_t asked_ns);
-/* Under node_lock(): unless somebody uses it, it keeps its status in brief. The kernel may know millions. */
-void node_make_brief(const struct node_table *table, struct node *node);
+/* Of a node that is freed. */
+void node_free_status(struct node *node);
 /* Under node_lock(): it was entrusted, and is no longer. */
 void node_lapse(struct node_table *table, struct node *node);
 /* The next node, after @last (NULL: the first), that the kernel has looked up by this name, also when that means something

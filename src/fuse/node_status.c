@@ -1,47 +1,137 @@
-/* What one node knows of its file, and of the kernel's pages of it. All under node_lock(). */
+/* What one node knows of its file, and of the kernel's pages of it. All under node_lock().
+ *
+ * A node that nobody uses has no struct node_use, and its status as a brief. node_lock() lends it the one, and
+ * node_status() makes the other whole. node_unlock() takes both back, unless the node is in use by then. */
+#include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "client/brief.h"
 #include "common/base/clock.h"
+#include "common/base/map.h"
 #include "common/base/times.h"
 #include "fuse/node_internal.h"
 
+#define NO_MEMORY_PAUSE_NS 1000000
+
+static const struct node_use unused = {.last_bytes = -1};
+
+static struct node_lock *lock_of(struct node_table *table, const struct node *node)
+{
+    return &table->locks[hash_u64((uintptr_t)node) % NODE_LOCKS];
+}
+
+/* Nobody could go on without it, so it is waited for when memory runs out. */
+static struct node_use *new_use(void)
+{
+    struct node_use *use;
+
+    while ((use = malloc(sizeof(*use))) == NULL) {
+        (void)nanosleep(&(struct timespec){.tv_nsec = NO_MEMORY_PAUSE_NS}, NULL);
+    }
+    return use;
+}
+
+void node_lock(struct node_table *table, struct node *node)
+{
+    struct node_lock *lock = lock_of(table, node);
+
+    (void)pthread_mutex_lock(&lock->mutex);
+    if (node->use == NULL) {
+        node->use = lock->spare != NULL ? lock->spare : new_use();
+        *node->use = unused;
+        lock->spare = NULL;
+    }
+}
+
+/* Unless somebody needs its status all the time, or that cannot be one. */
+static void make_brief(const struct node_table *table, struct node *node)
+{
+    struct node_use *use = node->use;
+
+    if (use->whole == NULL || node->writer != NULL || use->current != NULL || node_is_open(node)) {
+        return;
+    }
+    if (node->brief == NULL) {
+        node->brief = brief_new(table->briefs, use->whole);
+    }
+    if (node->brief != NULL) {
+        alx_status_free(use->whole);
+        use->whole = NULL;
+    }
+}
+
+static bool is_used(const struct node *node)
+{
+    const struct node_use *use = node->use;
+
+    return use->whole != NULL || use->current != NULL || use->reader != NULL ||
+           node_is_open(node) || use->left != NULL || use->number != 0 || use->last_bytes >= 0 ||
+           use->cuts > 0 || use->cut_ns != 0;
+}
+
+/* Whoever changes a node comes by here. */
+void node_unlock(struct node_table *table, struct node *node)
+{
+    struct node_lock *lock = lock_of(table, node);
+
+    if (node->entrusted &&
+        (node->outdated || node->gone || node->asked_ns == 0 || node->writer != NULL)) {
+        node_lapse(table, node);
+    }
+    make_brief(table, node);
+    if (!is_used(node)) {
+        free(lock->spare);
+        lock->spare = node->use;
+        node->use = NULL;
+    }
+    (void)pthread_mutex_unlock(&lock->mutex);
+}
+
+void node_free_status(struct node *node)
+{
+    if (node->use != NULL) {
+        alx_status_free(node->use->whole);
+        free(node->use);
+    }
+    brief_free(node->brief);
+}
+
 const struct alx_status *node_status(const struct node *node)
 {
-    if (node->whole == NULL && node->brief != NULL) { /* nothing changes for who looks */
-        ((struct node *)(uintptr_t)node)->whole = brief_status(node->brief);
+    if (node->use->whole == NULL && node->brief != NULL) {
+        node->use->whole = brief_status(node->brief);
     }
-    return node->whole;
+    return node->use->whole;
 }
 
 void node_set_attributes(struct node *node, struct alx_status *status)
 {
-    alx_status_free(node->whole);
+    alx_status_free(node->use->whole);
     brief_free(node->brief);
-    node->whole = status;
+    node->use->whole = status;
     node->brief = NULL;
 }
 
-void node_make_brief(const struct node_table *table, struct node *node)
+void node_set_file(struct node *node, int64_t file_id)
 {
-    if (node->whole == NULL || node->writer != NULL || node->current != NULL ||
-        node->plain_opens + node->passthrough_opens > 0) {
-        return;
-    }
-    if (node->brief == NULL) {
-        node->brief = brief_new(table->briefs, node->whole);
-    }
-    if (node->brief != NULL) {
-        alx_status_free(node->whole);
-        node->whole = NULL;
-    }
+    node->owns_pages = node->owns_pages && node->file_id == file_id;
+    node->file_id = file_id;
+}
+
+void node_renew_content(struct node *node)
+{
+    node->page_version++;
+    node->stale_pages = true;
 }
 
 void node_disown_pages(struct node *node)
 {
-    node->pages_id = 0;
+    static _Atomic uint64_t turns;
+
+    node->owns_pages = false;
     node->pages = 0;
-    node->pages_turn++;
+    node->use->pages_turn = ++turns;
 }
 
 bool node_grows(const struct node *node, const struct alx_status *status)
@@ -49,15 +139,15 @@ bool node_grows(const struct node *node, const struct alx_status *status)
     const struct alx_status *old = node_status(node);
 
     return old != NULL && node->writer == NULL && !node->unlinked && !node->gone &&
-           node->passthrough_opens == 0 && status->completed && status->grown_id == old->grown_id &&
-           status->length_bytes >= old->length_bytes;
+           node->use->passthrough_opens == 0 && status->completed &&
+           status->grown_id == old->grown_id && status->length_bytes >= old->length_bytes;
 }
 
 /* Not together with other rights: the kernel has to take those from the very next answer. */
 static bool is_lengthened(const struct node *node, const struct alx_status *status)
 {
     const struct alx_status *old = node_status(node);
-    int64_t written_bytes = node->last_bytes;
+    int64_t written_bytes = node->use->last_bytes;
 
     return old != NULL && node->writer == NULL && !status->folder && status->completed &&
            status->length_bytes > 0 &&
@@ -71,8 +161,9 @@ static bool take_status(struct node *node, const struct alx_status *status)
 {
     const struct alx_status *old = node_status(node);
 
-    if (node->number == 0 && node->plain_opens > 0 && old != NULL && node_grows(node, status)) {
-        node->number = old->file_id;
+    if (node->use->number == 0 && node->use->plain_opens > 0 && old != NULL &&
+        node_grows(node, status)) {
+        node->use->number = old->file_id;
     }
     node->grown = false;
     bool changed = old == NULL || old->file_id != status->file_id ||
@@ -87,10 +178,12 @@ static bool take_status(struct node *node, const struct alx_status *status)
     if (old != NULL && status->length_bytes != old->length_bytes) {
         node_disown_pages(node); /* the same file while others write it: its end was elsewhere */
     }
-    node->file_id = status->file_id;
-    node->last_bytes = -1;
+    node_set_file(node, status->file_id);
+    node->use->last_bytes = -1;
     node->fetched = node->fetched && !changed && alx_status_is_uncached(status);
-    node->page_version += changed;
+    if (changed) {
+        node_renew_content(node);
+    }
     bool same = !changed && old->change_time_ns == status->change_time_ns;
 
     node->granted = node->granted && same;
@@ -121,8 +214,7 @@ bool node_is_paged(const struct node *node)
 
     return node->granted && node->writer == NULL && status != NULL && status->completed &&
            status->length_bytes <= NODE_PAGED_BYTES_MAX && status->file_id == node->file_id &&
-           node->pages_id == node->file_id &&
-           (pages_before(status->length_bytes) & ~node->pages) == 0;
+           node->owns_pages && (pages_before(status->length_bytes) & ~node->pages) == 0;
 }
 
 /* @time_ns is by another host's clock, which may be ahead of ours. */

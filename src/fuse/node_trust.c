@@ -313,7 +313,7 @@ static bool is_lost(struct node_table *table, struct node *node)
     bool lost;
 
     node_lock(table, node);
-    lost = node->gone && node->passthrough_opens + node->plain_opens > 0;
+    lost = node->gone && node_is_open(node);
     node_unlock(table, node);
     return lost && atomic_exchange(&node->name_kept, false);
 }

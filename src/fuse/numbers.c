@@ -4,6 +4,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "common/base/id_set.h"
 #include "common/base/ids.h"
 #include "common/base/map.h"
 
@@ -13,7 +14,7 @@
 
 struct shard {
     pthread_mutex_t lock;
-    struct map nodes; /* by number */
+    struct id_set nodes; /* by number */
 };
 
 struct numbers {
@@ -44,7 +45,7 @@ void numbers_free(struct numbers *numbers)
         return;
     }
     for (unsigned i = 0; i < SHARDS; i++) {
-        map_deinit(&numbers->shards[i].nodes);
+        id_set_deinit(&numbers->shards[i].nodes);
         (void)pthread_mutex_destroy(&numbers->shards[i].lock);
     }
     map_deinit(&numbers->file_of);
@@ -77,9 +78,10 @@ static int64_t own_file(uint64_t number)
 
 /* --- With a node --- */
 
+/* By another hash than that of its place there. */
 static struct shard *shard_of(struct numbers *numbers, uint64_t number)
 {
-    return &numbers->shards[hash_u64(number) % SHARDS];
+    return &numbers->shards[hash_u64(~number) % SHARDS];
 }
 
 /* False: another node has it, or no memory. */
@@ -89,7 +91,8 @@ static bool put(struct numbers *numbers, uint64_t number, struct node *node)
     bool done;
 
     (void)pthread_mutex_lock(&shard->lock);
-    done = map_get(&shard->nodes, number) == NULL && map_put(&shard->nodes, number, node);
+    *(uint64_t *)node = number;
+    done = id_set_get(&shard->nodes, number) == NULL && id_set_add(&shard->nodes, (uint64_t *)node);
     (void)pthread_mutex_unlock(&shard->lock);
     return done;
 }
@@ -100,7 +103,7 @@ struct node *numbers_node(struct numbers *numbers, uint64_t number)
     struct node *node;
 
     (void)pthread_mutex_lock(&shard->lock);
-    node = map_get(&shard->nodes, number);
+    node = (struct node *)id_set_get(&shard->nodes, number);
     (void)pthread_mutex_unlock(&shard->lock);
     return node;
 }
@@ -145,15 +148,12 @@ uint64_t numbers_number(struct numbers *numbers, int64_t file_id)
     return number != 0 ? number : own_number(file_id);
 }
 
-uint64_t numbers_take(struct numbers *numbers, struct node *node, int64_t file_id)
+bool numbers_take(struct numbers *numbers, struct node *node, int64_t file_id)
 {
     uint64_t number = numbers_number(numbers, file_id);
 
-    if (number != 0 && put(numbers, number, node)) {
-        return number;
-    }
-    number = SPARE | atomic_fetch_add(&numbers->spares, 1);
-    return put(numbers, number, node) ? number : 0;
+    return (number != 0 && put(numbers, number, node)) ||
+           put(numbers, SPARE | atomic_fetch_add(&numbers->spares, 1), node);
 }
 
 void numbers_give_back(struct numbers *numbers, uint64_t number, int64_t file_id)
@@ -164,7 +164,7 @@ void numbers_give_back(struct numbers *numbers, uint64_t number, int64_t file_id
         remember(numbers, number, file_id);
     }
     (void)pthread_mutex_lock(&shard->lock);
-    (void)map_remove(&shard->nodes, number);
+    id_set_remove(&shard->nodes, number);
     (void)pthread_mutex_unlock(&shard->lock);
 }
 

@@ -5,7 +5,10 @@
 #ifndef ALX_FUSE_NUMBERS_H
 #define ALX_FUSE_NUMBERS_H
 
+#include <stdbool.h>
 #include <stdint.h>
+
+#include "common/base/status.h"
 
 struct node;
 struct numbers;
@@ -14,8 +17,9 @@ struct numbers;
 struct numbers *numbers_new(void);
 void numbers_free(struct numbers *numbers);
 
-/* A number for @node, which is the file @file_id. 0 when memory runs out. */
-uint64_t numbers_take(struct numbers *numbers, struct node *node, int64_t file_id);
+/* Gives a number to @node, which is the file @file_id. A node begins with its number, a uint64_t, which stays as it
+ * is. False when memory runs out. */
+ALX_MUST_USE bool numbers_take(struct numbers *numbers, struct node *node, int64_t file_id);
 /* The node goes. @file_id: what its file is by now; 0: it is gone, too. */
 void numbers_give_back(struct numbers *numbers, uint64_t number, int64_t file_id);
 

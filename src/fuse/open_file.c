@@ -135,9 +135,9 @@ void open_files_unref(struct open_files *files, struct open_file *file)
 /* Under node_lock(). */
 static void detach(struct open_files *files, struct node *node)
 {
-    struct open_file *file = node->current;
+    struct open_file *file = node->use->current;
 
-    node->current = NULL;
+    node->use->current = NULL;
     (void)pthread_mutex_lock(&files->lock);
     leave_idle(files, file);
     (void)pthread_mutex_unlock(&files->lock);
@@ -146,7 +146,7 @@ static void detach(struct open_files *files, struct node *node)
 
 void open_files_forget(struct open_files *files, struct node *node)
 {
-    if (node->current != NULL) {
+    if (node->use->current != NULL) {
         detach(files, node);
     }
 }
@@ -154,33 +154,33 @@ void open_files_forget(struct open_files *files, struct node *node)
 enum open_mode open_mode_begin(struct node *node, const void *owner, int32_t backing_id,
                                bool direct_io)
 {
-    if (backing_id > 0 && node->plain_opens == 0 &&
-        (node->passthrough == NULL || node->passthrough == owner)) {
-        node->passthrough = owner;
-        node->passthrough_opens++;
+    if (backing_id > 0 && node->use->plain_opens == 0 &&
+        (node->use->passthrough == NULL || node->use->passthrough == owner)) {
+        node->use->passthrough = owner;
+        node->use->passthrough_opens++;
         return OPEN_PASSTHROUGH;
     }
-    if (node->passthrough_opens > 0) {
+    if (node->use->passthrough_opens > 0) {
         return OPEN_REFUSED;
     }
-    node->plain_opens++;
+    node->use->plain_opens++;
     return direct_io ? OPEN_DIRECT : OPEN_CACHED;
 }
 
 void open_mode_end(struct node *node, enum open_mode mode)
 {
     if (mode == OPEN_PASSTHROUGH) {
-        ALX_ASSERT(node->passthrough_opens > 0);
-        node->passthrough_opens--;
-        if (node->passthrough_opens == 0) {
-            node->passthrough = NULL;
+        ALX_ASSERT(node->use->passthrough_opens > 0);
+        node->use->passthrough_opens--;
+        if (node->use->passthrough_opens == 0) {
+            node->use->passthrough = NULL;
         }
     } else if (mode != OPEN_REFUSED) {
-        ALX_ASSERT(node->plain_opens > 0);
-        node->plain_opens--;
+        ALX_ASSERT(node->use->plain_opens > 0);
+        node->use->plain_opens--;
     }
-    if (node->writer == NULL && node->plain_opens + node->passthrough_opens == 0) {
-        node->number = 0;
+    if (node->writer == NULL && !node_is_open(node)) {
+        node->use->number = 0;
     }
 }
 
@@ -220,11 +220,12 @@ static bool awaits_writer(struct open_files *files, const struct node *node)
 static enum open_mode count_open(struct open_files *files, struct open_file *file, bool direct_io)
 {
     struct node *node = file->node;
-    bool plain = node->passthrough_opens == 0 && (awaits_writer(files, node) || node_is_log(node));
+    bool plain =
+        node->use->passthrough_opens == 0 && (awaits_writer(files, node) || node_is_log(node));
 
     file->opens++;
     atomic_fetch_add(&file->references, 1);
-    node->reader = file;
+    node->use->reader = file;
     return open_mode_begin(node, file, plain ? 0 : file->backing_id, direct_io);
 }
 
@@ -261,7 +262,7 @@ static int32_t backing_of(const struct open_files *files, struct alx_file *file)
 struct open_file *open_files_reuse(struct open_files *files, struct node *node, bool direct_io,
                                    enum open_mode *out_mode)
 {
-    struct open_file *file = node->current;
+    struct open_file *file = node->use->current;
 
     if (file == NULL) {
         return NULL;
@@ -271,7 +272,7 @@ struct open_file *open_files_reuse(struct open_files *files, struct node *node, 
         detach(files, node);
         return NULL;
     }
-    if (file->backing_id == 0 && node->passthrough == NULL) {
+    if (file->backing_id == 0 && node->use->passthrough == NULL) {
         file->backing_id = backing_of(files, file->file); /* it became complete while it was read */
     }
     if (!atomic_load(&file->ahead)) { /* else the worker has counted it already */
@@ -307,9 +308,9 @@ static struct open_file *new_file(struct open_files *files, struct node *node)
 /* Under node_lock(). Takes the reference. */
 static void make_current(struct node *node, struct open_file *file)
 {
-    ALX_ASSERT(node->current == NULL);
+    ALX_ASSERT(node->use->current == NULL);
     file->page_version = node->page_version;
-    node->current = file;
+    node->use->current = file;
 }
 
 struct open_file *open_files_add(struct open_files *files, struct node *node, struct alx_file *file,
@@ -381,7 +382,7 @@ struct open_file *open_files_add_paged(struct open_files *files, struct node *no
 /* Under node_lock(). Who has the content already is better than who has to ask for it: the file may be gone by now. */
 static struct open_file *find_newest(const struct node *node, struct open_file *own)
 {
-    struct open_file *const known[] = {own, node->current, node->reader};
+    struct open_file *const known[] = {own, node->use->current, node->use->reader};
     struct open_file *file = NULL;
 
     for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
@@ -399,8 +400,7 @@ struct open_file *open_files_join(struct open_files *files, struct node *node, b
     struct open_file *file = NULL;
 
     node_lock(files->nodes, node);
-    if (node->gone && !node->misnamed && !node->name_kept &&
-        node->plain_opens + node->passthrough_opens > 0) {
+    if (node->gone && !node->misnamed && !node->name_kept && node_is_open(node)) {
         file = find_newest(node, NULL);
     }
     file = file != NULL && file->file != NULL && file->opens > 0 ? file : NULL;
@@ -441,7 +441,7 @@ struct open_file *open_files_newest(struct open_files *files, struct node *node,
     node_lock(files->nodes, node);
     file = ref(find_newest(node, own));
     /* It stays as long as somebody has the node open: see open_files_rest(). */
-    if (file == NULL && node->plain_opens > 0 && node_status(node) != NULL &&
+    if (file == NULL && node->use->plain_opens > 0 && node_status(node) != NULL &&
         node_status(node)->completed && node_status(node)->file_id == node->file_id) {
         open_files_forget(files, node);
         expect_content(files, node, added);
@@ -494,9 +494,9 @@ static bool is_useless(const struct node *node, const struct open_file *file)
 
 void open_files_rest(struct open_files *files, struct node *node)
 {
-    struct open_file *file = node->current;
+    struct open_file *file = node->use->current;
 
-    if (file == NULL || file->opens > 0 || node->plain_opens > 0 || file->idle) {
+    if (file == NULL || file->opens > 0 || node->use->plain_opens > 0 || file->idle) {
         return;
     }
     if (is_useless(node, file)) {
@@ -523,8 +523,8 @@ void open_files_release(struct open_files *files, struct open_file *file, enum o
     open_mode_end(node, mode);
     ALX_ASSERT(file->opens > 0);
     file->opens--;
-    if (file->opens == 0 && node->reader == file) {
-        node->reader = NULL;
+    if (file->opens == 0 && node->use->reader == file) {
+        node->use->reader = NULL;
     }
     open_files_rest(files, node);
     open_files_unref(files, file); /* cannot be the last one of an idle file: the node holds one */
@@ -556,7 +556,7 @@ static void drop_idle(struct open_files *files, struct open_file *file)
     struct node *node = file->node;
 
     node_lock(files->nodes, node);
-    if (node->current == file && file->opens == 0) {
+    if (node->use->current == file && file->opens == 0) {
         detach(files, node);
     }
     node_unlock(files->nodes, node);
@@ -793,9 +793,11 @@ void open_files_free(struct open_files *files)
     while (!list_empty(&files->all)) {
         struct open_file *file = container_of(files->all.next, struct open_file, all);
 
-        if (file->node->current == file) {
-            file->node->current = NULL;
+        node_lock(files->nodes, file->node);
+        if (file->node->use->current == file) {
+            file->node->use->current = NULL;
         }
+        node_unlock(files->nodes, file->node);
         close_file(files, file);
     }
     (void)pthread_cond_destroy(&files->stop);

@@ -9,8 +9,8 @@
  *
  * - Whoever reads gets the content of node->file_id, or what this mount is writing, or an error; not what was there
  *   when he opened it (open_files_newest()).
- * - Whoever opens it while node->pages_id is another one has the kernel drop the pages first: op_claim_pages().
- * - While this mount writes the file, and when somebody reads it past the page cache, node->pages_id is 0. When the
+ * - Whoever opens it while node->owns_pages is false has the kernel drop the pages first: op_claim_pages().
+ * - While this mount writes the file, and when somebody reads it past the page cache, node->owns_pages is false. When the
  *   last writer is gone, who has the file open gets pages of what it is then: op_settle_pages().
  *
  * Once the kernel has read all of a small file, an open of it asks nobody and holds nothing (open_files_add_paged()).
@@ -34,7 +34,7 @@ struct open_file {
     /* Owned. NULL: the worker was not asked for it yet, open_files_content(). */
     struct alx_file *_Atomic file;
     int32_t backing_id;    /* 0: none; the whole file is in the cache when there is one */
-    uint64_t page_version; /* of the node when it was opened */
+    uint32_t page_version; /* of the node when it was opened */
     _Atomic bool again;    /* it was opened again, and the worker was not told yet */
     _Atomic bool ahead;    /* by ahead.h, and nobody read it since */
     /* Private. */

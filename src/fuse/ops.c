@@ -284,8 +284,7 @@ struct alx_status *op_last_known(struct mount *mount, struct node *node)
 
     node_lock(mount->nodes, node);
     /* Where the kernel opens files by itself it was told to forget the name: who asks has it open. */
-    if (node_status(node) != NULL &&
-        (node->passthrough_opens + node->plain_opens > 0 || (mount->kernel_opens && node->gone))) {
+    if (node_status(node) != NULL && (node_is_open(node) || (mount->kernel_opens && node->gone))) {
         status = alx_status_ref(node_status(node));
     }
     node_unlock(mount->nodes, node);
@@ -303,11 +302,11 @@ enum alx_code op_take_status(struct mount *mount, struct node *node,
     another = !own && status->file_id != node->file_id;
     grows = another && node_grows(node, status);
     /* Who has it open without us has read nothing yet, nor begun to: he gets the new one. */
-    unseen = another && mount->kernel_opens && !node->has_pages && node->plain_opens == 0;
+    unseen = another && mount->kernel_opens && !node->has_pages && node->use->plain_opens == 0;
     /* Somebody has the old one open, or may have, or another client's change was told to us meanwhile. */
-    parted = another && !unseen && !grows &&
-             (node->passthrough_opens + node->plain_opens > 0 || node->gone ||
-              node->changed_ns > asked_ns || mount->kernel_opens);
+    parted =
+        another && !unseen && !grows &&
+        (node_is_open(node) || node->gone || node->changed_ns > asked_ns || mount->kernel_opens);
     if (unseen) {
         node->resized = node->resized || (!grows && status->length_bytes > node->told_bytes);
         node_changed(node, status);
@@ -338,11 +337,11 @@ void op_forget_old_pages(struct mount *mount, struct node *node, const struct al
         return; /* each open(2) sees to that */
     }
     node_lock(mount->nodes, node);
-    old = node->kept_version != node->page_version;
-    node->kept_version = node->page_version;
+    old = node->stale_pages;
+    node->stale_pages = false;
     node_unlock(mount->nodes, node);
     if (old && status->length_bytes == node->told_bytes &&
-        status->modification_time_ns == node->told_modified_ns) {
+        node_time_mark(status->modification_time_ns) == node->told_time) {
         session_may_wait(mount->session); /* for reads that other threads have to answer */
         session_forget_pages(mount->session, node_ino(mount->nodes, node));
     }

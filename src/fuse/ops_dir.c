@@ -159,7 +159,7 @@ static void let_go(struct mount *mount, struct node *node)
 {
     if (node != NULL) {
         node_lock(mount->nodes, node);
-        if (node->plain_opens == 0) {
+        if (node->use->plain_opens == 0) {
             open_files_forget(mount->opens, node);
         }
         node_unlock(mount->nodes, node);

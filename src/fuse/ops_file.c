@@ -198,7 +198,7 @@ static void forget_if_moved(struct mount *mount, struct node *node)
         return;
     }
     node_lock(mount->nodes, node);
-    kept = node->current;
+    kept = node->use->current;
     if (!node->unlinked && kept != NULL && kept->file != NULL && alx_file_fd(kept->file) < 0 &&
         strcmp(alx_file_status(kept->file)->path, path) != 0) {
         open_files_forget(mount->opens, node);
@@ -249,7 +249,7 @@ static bool has_old_locations(fuse_req_t request, struct node *node,
     bool old;
 
     node_lock(mount->nodes, node);
-    old = !node->fetched && !node->unlinked && node->current == NULL &&
+    old = !node->fetched && !node->unlinked && node->use->current == NULL &&
           clock_mono_ns(clock_real()) >= node->asked_ns + LOCATIONS_NS;
     node_unlock(mount->nodes, node);
     if (old) {

@@ -441,8 +441,8 @@ static struct alx_status *known_without_name(struct mount *mount, struct node *n
     doubtful =
         doubtful || node->gone || node->displaced ||
         (node->writer == NULL && !node_is_fresh(mount->nodes, node, clock_mono_ns(clock_real())));
-    if (doubtful && !node->is_directory && !node->unlinked &&
-        node->passthrough_opens + node->plain_opens > 0 && node_status(node) != NULL) {
+    if (doubtful && !node->is_directory && !node->unlinked && node_is_open(node) &&
+        node_status(node) != NULL) {
         known = alx_status_ref(node_status(node));
     }
     node_unlock(mount->nodes, node);

@@ -353,7 +353,7 @@ static void read_page(const struct page_read *read, struct writer_handle *writer
         code = find_newest(request, node, own, &file, &content, &err);
     } while (code != ALX_OK && node->writer != NULL);
     /* It was removed or replaced before the mount could hold what was written here. */
-    if (code != ALX_OK && node->left != NULL && read_written(read, NULL)) {
+    if (code != ALX_OK && read_written(read, NULL)) {
         return;
     }
     if (code != ALX_OK) {
@@ -386,7 +386,7 @@ static struct open_file *hold(fuse_req_t request, struct node *node, struct alx_
     bool needed;
 
     node_lock(mount->nodes, node);
-    needed = node->plain_opens > 0 && node->writer == NULL; /* writers do it for themselves */
+    needed = node->use->plain_opens > 0 && node->writer == NULL; /* writers do it for themselves */
     node_unlock(mount->nodes, node);
     if (needed) {
         session_give_up_after(OPEN_HOLD_NS);
@@ -420,16 +420,16 @@ void op_claim_pages(fuse_req_t request, struct node *node)
 {
     struct mount *mount = mount_of(request);
     int64_t file_id;
-    unsigned turn = 0;
+    uint64_t turn = 0;
     bool known;
 
     node_lock(mount->nodes, node);
     file_id = node->file_id;
-    known = node->pages_id == file_id;
+    known = node->owns_pages;
     if (!known) {
         node_disown_pages(node);
         node->has_pages = false;
-        turn = node->pages_turn;
+        turn = node->use->pages_turn;
     }
     node_unlock(mount->nodes, node);
     if (known) {
@@ -439,8 +439,8 @@ void op_claim_pages(fuse_req_t request, struct node *node)
     session_forget_pages(mount->session, node_ino(mount->nodes, node));
     /* Those that were read meanwhile are of @file_id, too, unless somebody has written to it, or begun to. */
     node_lock(mount->nodes, node);
-    if (node->pages_turn == turn && node->writer == NULL && node->file_id == file_id) {
-        node->pages_id = file_id;
+    if (node->use->pages_turn == turn && node->writer == NULL && node->file_id == file_id) {
+        node->owns_pages = true;
     }
     node_unlock(mount->nodes, node);
 }
@@ -494,8 +494,8 @@ void op_settle_pages(fuse_req_t request, struct node *node, bool cut)
 
     node_lock(mount->nodes, node);
     /* Of a file without a name nobody else has what was written, and the kernel's pages are that. */
-    needed = node->plain_opens > 0 && node->writer == NULL && !node->unlinked &&
-             node->pages_id != node->file_id;
+    needed =
+        node->use->plain_opens > 0 && node->writer == NULL && !node->unlinked && !node->owns_pages;
     node_unlock(mount->nodes, node);
     if (needed) {
         struct alx_file *content;

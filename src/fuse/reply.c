@@ -59,13 +59,16 @@ mode_t type_of_status(const struct alx_status *status)
 static void fill_stat(struct mount *mount, struct node *node, const struct alx_status *status,
                       struct stat *out)
 {
-    int64_t number = node->number, last_bytes = node->last_bytes;
-    uint64_t bytes = status->folder    ? 0
-                     : last_bytes >= 0 ? (uint64_t)last_bytes
-                                       : status->length_bytes;
+    int64_t number, last_bytes;
+    uint64_t bytes;
     int64_t modified_ns = status->modification_time_ns, changed_ns = status->change_time_ns;
     struct written written;
 
+    node_lock(mount->nodes, node);
+    number = node->use->number;
+    last_bytes = node->use->last_bytes;
+    node_unlock(mount->nodes, node);
+    bytes = status->folder ? 0 : last_bytes >= 0 ? (uint64_t)last_bytes : status->length_bytes;
     if (!status->folder && node->writer != NULL && writers_look(mount->writers, node, &written)) {
         bytes = written.length_bytes;
         if (written.modified_ns != ALX_TIME_LEAVE) {
@@ -77,7 +80,7 @@ static void fill_stat(struct mount *mount, struct node *node, const struct alx_s
         bytes = alx_fs_length_so_far(mount->fs, status);
     }
     node->told_bytes = bytes;
-    node->told_modified_ns = modified_ns;
+    node->told_time = node_time_mark(modified_ns);
     *out = (struct stat){
         .st_ino = node == node_of(mount->nodes, FUSE_ROOT_ID) ? FUSE_ROOT_ID
                   : number != 0                               ? (ino_t)number
@@ -122,7 +125,7 @@ static bool may_have_old_pages(const struct mount *mount, struct node *node)
         return false;
     }
     node_lock(mount->nodes, node);
-    old = node->kept_version != node->page_version;
+    old = node->stale_pages;
     node_unlock(mount->nodes, node);
     return old;
 }

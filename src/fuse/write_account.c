@@ -33,10 +33,10 @@ static bool let_go(struct writer_handle *handle)
     bool ended;
 
     node_lock(handle->writers->nodes, node);
-    ended = handle->kept && (node->left != handle || node->plain_opens == 0);
+    ended = handle->kept && (node->use->left != handle || node->use->plain_opens == 0);
     if (ended) {
         handle->kept = false;
-        node->left = node->left == handle ? NULL : node->left;
+        node->use->left = node->use->left == handle ? NULL : node->use->left;
     }
     node_unlock(handle->writers->nodes, node);
     return ended;

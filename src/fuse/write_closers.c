@@ -41,9 +41,14 @@ static int64_t inode_written(int directory, const char *fd)
 /* Under handle->lock. The kernel may still show the number of the file before this one. */
 static bool is_this_file(const struct writer_handle *handle, int64_t inode)
 {
-    return inode != 0 && (inode == alx_file_status(handle->file)->file_id ||
-                          inode == handle->first_id || inode == handle->node->number ||
-                          (handle->old != NULL && inode == handle->old->file_id));
+    int64_t number;
+
+    node_lock(handle->writers->nodes, handle->node);
+    number = handle->node->use->number;
+    node_unlock(handle->writers->nodes, handle->node);
+    return inode != 0 &&
+           (inode == alx_file_status(handle->file)->file_id || inode == handle->first_id ||
+            inode == number || (handle->old != NULL && inode == handle->old->file_id));
 }
 
 /* Under handle->lock. Has the process another descriptor to write this file (a shell's

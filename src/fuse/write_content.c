@@ -151,7 +151,7 @@ void writer_take_file(struct writer_handle *handle, struct alx_file *file)
             node_changed(node, alx_file_status(file));
         } else { /* it takes over all but the id */
             node_changed(node, NULL);
-            node->file_id = alx_file_status(file)->file_id;
+            node_set_file(node, alx_file_status(file)->file_id);
         }
         handle->begun_ns = held ? (uint64_t)node->changed_ns : 0;
         open_files_forget(handle->writers->opens, node);
@@ -465,7 +465,7 @@ static void give_id_back(struct writer_handle *handle)
     if (node != NULL) {
         node_lock(handle->writers->nodes, node);
         if (node->file_id == handle->content_id && !node->unlinked) {
-            node->file_id = handle->named_id;
+            node_set_file(node, handle->named_id);
         }
         node_unlock(handle->writers->nodes, node);
     }
@@ -785,7 +785,7 @@ static enum alx_code complete(struct writer_handle *handle, struct alx_error *er
     if (node != NULL) {
         node_lock(handle->writers->nodes, node);
         node_changed(node, NULL);
-        node->page_version++;
+        node_renew_content(node);
         node_unlock(handle->writers->nodes, node);
         node_directory_changed(handle->writers->nodes,
                                node); /* a new content is a new file there */

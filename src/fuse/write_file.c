@@ -348,7 +348,7 @@ static bool claim(struct writer_handle *handle, struct node *node, uint64_t aske
     if (free_of_others) {
         handle->unnamed = node->unlinked;
         node->writer = handle;
-        node->number = node->number == 0 ? (int64_t)node->file_id : node->number;
+        node->use->number = node->use->number == 0 ? (int64_t)node->file_id : node->use->number;
     }
     node_unlock(nodes, node);
     return free_of_others;
@@ -362,11 +362,11 @@ static void leave(struct writer_handle *handle, struct node *node)
     node_lock(writers->nodes, node);
     if (node->writer == handle) {
         node->writer = NULL;
-        node->number = node->plain_opens + node->passthrough_opens == 0 ? 0 : (int64_t)node->number;
+        node->use->number = node_is_open(node) ? node->use->number : 0;
     }
     /* Until its content is held: op_settle_pages(). */
-    if (node->plain_opens > 0 && handle->node == node && writer_is_newest(handle)) {
-        node->left = handle;
+    if (node->use->plain_opens > 0 && handle->node == node && writer_is_newest(handle)) {
+        node->use->left = handle;
         handle->kept = true;
     }
     node_unlock(writers->nodes, node);
@@ -386,7 +386,7 @@ enum open_mode writer_attach(struct writer_handle *handle, struct node *node)
     node_lock(nodes, node);
     if (node->writer != handle) {
         node->writer = handle;
-        node->number = node->number == 0 ? (int64_t)node->file_id : node->number;
+        node->use->number = node->use->number == 0 ? (int64_t)node->file_id : node->use->number;
     }
     if (handle->file != NULL) {
         node_changed(node, alx_file_status(handle->file));
@@ -749,6 +749,7 @@ enum alx_code writer_handle_truncate(struct writer_handle *handle, uint64_t leng
 /* It is not written to any more. */
 static void finish(struct writer_handle *handle, bool is_read)
 {
+    int64_t last_bytes;
     struct alx_error error;
 
     lock_always(handle);
@@ -770,9 +771,12 @@ static void finish(struct writer_handle *handle, bool is_read)
     }
     writer_unlock(handle);
     /* Joined with what others wrote, the file is longer than what the kernel has written. */
-    handle->node->last_bytes = writer_is_merged(handle) && (handle->backing_id > 0 || handle->apart)
-                                   ? -1
-                                   : handle->length_bytes;
+    last_bytes = writer_is_merged(handle) && (handle->backing_id > 0 || handle->apart)
+                     ? -1
+                     : handle->length_bytes;
+    node_lock(handle->writers->nodes, handle->node);
+    handle->node->use->last_bytes = last_bytes;
+    node_unlock(handle->writers->nodes, handle->node);
     leave(handle, handle->node);
 }
 
@@ -908,7 +912,9 @@ void writers_free(struct writers *writers)
         }
         handle->opens = 0;
         handle->mapped = handle->kept = false;
-        handle->node->left = NULL;
+        node_lock(writers->nodes, handle->node);
+        handle->node->use->left = NULL;
+        node_unlock(writers->nodes, handle->node);
         writer_retire_unused(handle);
         while (opens-- > 0) {
             writer_unref(handle);

@@ -69,7 +69,7 @@ bool writers_read(struct writers *writers, struct node *node, void *data, size_t
     enum alx_code code;
 
     node_lock(writers->nodes, node);
-    handle = node->writer != NULL ? node->writer : node->left;
+    handle = node->writer != NULL ? node->writer : node->use->left;
     if (handle != NULL && handle != node->writer && !writer_is_newest(handle)) {
         handle = NULL;
     }

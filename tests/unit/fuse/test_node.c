@@ -161,6 +161,15 @@ static void a_name_that_means_another_file_gets_another_node(void **state)
 }
 
 /* Who has it open reads on there. */
+static void set_opens(struct node_table *table, struct node *node, unsigned plain,
+                      unsigned passthrough)
+{
+    node_lock(table, node);
+    node->use->plain_opens = plain;
+    node->use->passthrough_opens = passthrough;
+    node_unlock(table, node);
+}
+
 static void a_file_that_others_append_to_keeps_its_node(void **state)
 {
     struct node_table *table = new_table("/");
@@ -169,15 +178,14 @@ static void a_file_that_others_append_to_keeps_its_node(void **state)
     bool late;
 
     (void)state;
-    log->plain_opens = 1;
+    set_opens(table, log, 1, 0);
     status->grown_id = 1;
     status->length_bytes = 5;
     now_there = node_look_up(table, root_of(table), "f", status, now(), &late);
     assert_ptr_equal(now_there, log);
     assert_int_equal(log->file_id, 2);
-    assert_int_equal(log->number, 1);
-    log->plain_opens = 0;
-    log->passthrough_opens = 1; /* the kernel reads the old content by itself */
+    assert_int_equal(log->use->number, 1);
+    set_opens(table, log, 0, 1); /* the kernel reads the old content by itself */
     status->file_id = 3;
     assert_ptr_not_equal(node_look_up(table, root_of(table), "f", status, now(), &late), log);
     alx_status_free(status);
@@ -262,12 +270,14 @@ static void a_file_is_paged_with_its_last_page(void **state)
         struct alx_status *status = make(7, false);
 
         status->length_bytes = lengths[i];
+        node_lock(table, node);
         node_set_attributes(node, status);
         node->granted = true;
         node_note_pages(node, 7, 0, last);
         assert_false(node_is_paged(node));
         node_note_pages(node, 7, last, NODE_PAGE_BYTES);
         assert_true(node_is_paged(node));
+        node_unlock(table, node);
         node_table_free(table);
     }
 }
@@ -485,7 +495,7 @@ static void an_open_file_that_lost_its_name_is_found_by_it_once(void **state)
 
     (void)state;
     f->name_kept = true;
-    f->plain_opens = 1;
+    set_opens(table, f, 1, 0);
     assert_null(node_lost(table, "/f", &directory, name)); /* it has it still */
     node_part(table, f);
     (void)look_up(table, root_of(table), "f", 3);
@@ -495,7 +505,7 @@ static void an_open_file_that_lost_its_name_is_found_by_it_once(void **state)
     node_unhold(table, f);
     assert_null(node_lost(table, "/f", &directory, name));
     f->name_kept = true;
-    f->plain_opens = 0;
+    set_opens(table, f, 0, 0);
     assert_null(node_lost(table, "/f", &directory, name)); /* nobody could be joined */
     node_table_free(table);
 }
@@ -515,9 +525,9 @@ static void a_name_is_given_back_while_nobody_else_has_it(void **state)
     assert_true(node_path(table, f, path));
     assert_string_equal(path, "/d/f");
     node_part(table, f);
-    f->plain_opens = 1;
+    set_opens(table, f, 1, 0);
     assert_false(node_rejoin(table, f));
-    f->plain_opens = 0;
+    set_opens(table, f, 0, 0);
     other = look_up(table, d, "f", 3);
     assert_ptr_not_equal(other, f);
     assert_false(node_rejoin(table, f));
@@ -622,7 +632,7 @@ static void an_entrusted_file_lapses_when_it_changes(void **state)
     fuse_ino_t directory = 0;
 
     (void)state;
-    assert_null(f->whole); /* nobody uses it */
+    assert_null(f->use); /* nobody uses it */
     node_table_keep(table, NODE_TRUSTED_LONG);
     assert_int_equal(node_entrust(table, f, of_f), 0);
     node_table_entrust(table, true);
