@@ -74,6 +74,8 @@ void fake_cluster_rewrite(struct fake_cluster *cluster, const char *path, uint64
                           unsigned seed);
 /* ... and the client hears of it. Returns when it has dealt with that. */
 void fake_cluster_tell_rewritten(struct fake_cluster *cluster, const char *path);
+/* Until the client has had its first answer about changes, a minute at most. Before that it trusts nothing. */
+void fake_cluster_await_watcher(struct fake_cluster *cluster);
 /* Another content of another length in the UFS, which the namespace learns when it is asked to
  * synchronise. */
 void fake_cluster_change_ufs(struct fake_cluster *cluster, const char *path, uint64_t length,

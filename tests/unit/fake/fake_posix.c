@@ -195,6 +195,18 @@ static void answer_watching(const struct fake_cluster *cluster, struct rpc_call 
     rpc_call_reply(call, &reply.base);
 }
 
+void fake_cluster_await_watcher(struct fake_cluster *cluster)
+{
+    bool heard = false;
+
+    for (unsigned i = 0; !heard && i < 60000; i++) {
+        (void)nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+        (void)pthread_mutex_lock(&cluster->lock);
+        heard = cluster->watch_known != 0;
+        (void)pthread_mutex_unlock(&cluster->lock);
+    }
+}
+
 void fake_cluster_tell_rewritten(struct fake_cluster *cluster, const char *path)
 {
     const struct timespec pause = {.tv_nsec = 5000000};

@@ -17,6 +17,7 @@ static void a_new_file_takes_the_place_of_another_clients_if_it_may(void **state
         skip();
     }
     mount_it(&mounted, &(struct fake_options){0}, NULL);
+    fake_cluster_await_watcher(mounted.cluster); /* else fchmod(2) asks where the file is */
     atomic_store(&mounted.trouble->lent_ms, 600000);
     fake_fill(theirs, sizeof(theirs), 0, 7);
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
