@@ -342,6 +342,16 @@ void policy_hand_over(struct policy *from, struct policy *to, struct policy_node
     }
 }
 
+void policy_relocate(struct policy *policy, const struct policy_node *from, struct policy_node *to)
+{
+    *to = *from;
+    if (to->member && to->place == IN_HEAP && !to->aside) {
+        heap_place(&policy->orders[to->part].heap, to, to->position);
+    } else if (to->member) {
+        to->link.prev->next = to->link.next->prev = &to->link;
+    }
+}
+
 /* --- Victims --- */
 
 static struct policy_node *first(const struct order *order, enum place place)

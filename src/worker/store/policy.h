@@ -57,6 +57,7 @@ struct policy_node {
     bool aside : 1;
     bool held : 1;    /* see policy_hold() */
     bool doubled : 1; /* another worker has it, too */
+    bool dormant : 1; /* the caller's: which struct of his it is in */
 };
 
 /* What a node is known by after its eviction. @id: the same whenever the same extent is cached. */
@@ -86,6 +87,8 @@ struct policy_node *policy_coldest(struct policy *policy);
 bool policy_replaces(struct policy *policy, const struct policy_node *added);
 /* @node, a member of @from, goes over to @to, and stays as old as it is. */
 void policy_hand_over(struct policy *from, struct policy *to, struct policy_node *node);
+/* @to, which is no member, becomes what @from is, a member or not, at the same rank. @from is not used any more. */
+void policy_relocate(struct policy *policy, const struct policy_node *from, struct policy_node *to);
 /* A search for victims sets aside what cannot go now, and puts all of it back when it is done:
  * ranks are as before. */
 void policy_set_aside(struct policy *policy, struct policy_node *node);

@@ -99,14 +99,14 @@ static enum alx_code open_indexes(struct store *store, struct alx_error *err)
 static void free_store(struct store *store)
 {
     size_t cursor = 0;
-    struct map_slot slot;
+    struct file_entry *entry;
 
     left_free(store);
-    while (map_next(&store->files, &cursor, &slot)) {
-        struct cache_file *file = slot.value;
+    while ((entry = entry_next_locked(store, &cursor)) != NULL) {
+        const struct cache_file *file = entry_file(entry);
 
-        ALX_ASSERT(file->uses == 0 && file->leases == 0);
-        file_free(file);
+        ALX_ASSERT(file == NULL || (file->uses == 0 && file->leases == 0));
+        entry_free(entry);
     }
     for (unsigned i = 0; i < store->tiers.dir_count; i++) {
         index_close(store->tiers.dirs[i]->index);
@@ -114,7 +114,7 @@ static void free_store(struct store *store)
         map_deinit(&store->deleted[i]);
     }
     tiers_close(&store->tiers);
-    map_deinit(&store->files);
+    id_set_deinit(&store->files);
     map_deinit(&store->block_files);
     pool_free(store->copiers);
     departures_free(store->departures);
@@ -163,6 +163,7 @@ static void init_store(struct store *store, const struct store_options *options)
     list_init(&store->open_files);
     list_init(&store->unlinks);
     list_init(&store->dead);
+    list_init(&store->drowsy);
     list_init(&store->late);
     list_init(&store->unsaved);
     list_init(&store->climbers);
@@ -317,19 +318,28 @@ void store_follow_quotas(struct store *store)
 
 /* --- Pins --- */
 
-static void set_pinned_locked(struct cache_file *file, bool pinned)
+/* False: no memory. */
+static bool set_pinned_locked(struct store *store, struct file_entry *entry, bool pinned)
 {
-    if (file->pinned != pinned) {
-        file->pinned = pinned;
-        file->placed = false;
-        if (pinned) {
-            file_stay_locked(file);
-        }
-        file_rank_locked(file);
-        if (file->unsaved) { /* perhaps it was persisted */
-            file_set_unsaved_locked(file, true);
-        }
+    struct cache_file *file;
+
+    if (entry_is_pinned(entry) == pinned) {
+        return true;
     }
+    file = file_wake_locked(store, entry);
+    if (file == NULL) {
+        return false;
+    }
+    file->pinned = pinned;
+    file->placed = false;
+    if (pinned) {
+        file_stay_locked(file);
+    }
+    file_rank_locked(file);
+    if (file->unsaved) { /* perhaps it was persisted */
+        file_set_unsaved_locked(file, true);
+    }
+    return true;
 }
 
 enum alx_code store_set_pinned(struct store *store, const int64_t *file_ids, size_t count,
@@ -337,9 +347,9 @@ enum alx_code store_set_pinned(struct store *store, const int64_t *file_ids, siz
 {
     uint64_t hash = count > 0 ? hash_bytes(file_ids, count * sizeof(*file_ids)) : 0;
     struct map pinned = {0};
-    struct map_slot slot;
+    struct file_entry *entry;
     size_t cursor = 0;
-    bool same;
+    bool same, all = true;
 
     store_lock(store);
     same = store->pins_known && store->pinned_hash == hash && store->pinned.count == count;
@@ -354,12 +364,12 @@ enum alx_code store_set_pinned(struct store *store, const int64_t *file_ids, siz
         }
     }
     store_lock(store);
-    while (map_next(&store->files, &cursor, &slot)) {
-        set_pinned_locked(slot.value, map_get(&pinned, slot.key) != NULL);
+    while ((entry = entry_next_locked(store, &cursor)) != NULL) {
+        all = set_pinned_locked(store, entry, map_get(&pinned, entry->file_id) != NULL) && all;
     }
     map_deinit(&store->pinned);
     store->pinned = pinned;
-    store->pinned_hash = hash;
+    store->pinned_hash = all ? hash : ~hash; /* else the next list is looked at again */
     store->pins_known = true;
     (void)pthread_cond_signal(&store->wake);
     store_unlock(store);
@@ -404,7 +414,7 @@ void store_set_saved(struct store *store, const int64_t *file_ids, size_t count)
         bool marked;
 
         store_lock(store);
-        file = map_get(&store->files, (uint64_t)file_ids[i]);
+        file = file_find_locked(store, (uint64_t)file_ids[i]);
         marked = file != NULL && file->unsaved && file->on_disk;
         if (marked) {
             file_path(file, file->dir, path);
@@ -428,7 +438,7 @@ bool store_is_unsaved(struct store *store, uint64_t file_id)
     bool unsaved;
 
     store_lock(store);
-    file = map_get(&store->files, file_id);
+    file = file_find_locked(store, file_id);
     unsaved = file != NULL && file->unsaved;
     store_unlock(store);
     return unsaved;

@@ -133,7 +133,7 @@ enum store_place store_admits(struct store *store, const struct store_ask *ask)
     if (id_sequence(ask->block_id) == 0) {
         often = reuse_is_favourite(store->parts.at[added.part].reuse, file_id);
     } else { /* a read of many blocks is one read: they follow the first one */
-        file = map_get(&store->files, file_id);
+        file = file_find_locked(store, file_id);
         often = file != NULL && file->wanted;
     }
     if (often) {

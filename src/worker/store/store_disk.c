@@ -414,7 +414,7 @@ enum alx_code file_reserve_wait(struct cache_file *file, uint64_t bytes, const c
 void dir_lost_locked(struct store *store, struct tier_dir *dir, const char *why)
 {
     size_t cursor = 0, count = 0, kept = 0;
-    struct map_slot slot;
+    struct file_entry *entry;
     struct cache_file **files;
 
     if (dir->lost) {
@@ -425,12 +425,13 @@ void dir_lost_locked(struct store *store, struct tier_dir *dir, const char *why)
         store->observer.dir_lost(store->observer.context, dir);
     }
     files = calloc(store->files.count + 1, sizeof(struct cache_file *));
-    while (files != NULL && map_next(&store->files, &cursor, &slot)) {
-        struct cache_file *file = slot.value;
+    while (files != NULL && (entry = entry_next_locked(store, &cursor)) != NULL) {
+        struct cache_file *file =
+            entry_dir(store, entry) == dir ? file_wake_locked(store, entry) : NULL;
 
-        if (file->dir == dir && file->unsaved) {
+        if (file != NULL && file->unsaved) {
             kept++; /* most disks that fail can still be read */
-        } else if (file->dir == dir) {
+        } else if (file != NULL) {
             files[count++] = file;
         }
     }

@@ -20,8 +20,6 @@
 #include "worker/store/store_internal.h"
 
 #define CLIMBERS_MAX 1000u
-/* Who reads a file does so in several steps. */
-#define CLIMB_AFTER_MS 1000u
 
 static struct store_metrics the_metrics;
 
@@ -139,6 +137,12 @@ uint32_t page_bytes_for(uint32_t wanted_bytes, uint64_t block_size_bytes)
 struct cache_file *file_new(struct store *store, uint64_t file_id, uint64_t block_size_bytes,
                             uint32_t page_bytes)
 {
+    return file_new_as(store, file_id, ++store->last_version, block_size_bytes, page_bytes);
+}
+
+struct cache_file *file_new_as(struct store *store, uint64_t file_id, uint64_t version,
+                               uint64_t block_size_bytes, uint32_t page_bytes)
+{
     struct cache_file *file = page_bytes == 0 ? NULL : calloc(1, sizeof(*file));
 
     if (file == NULL) {
@@ -146,7 +150,7 @@ struct cache_file *file_new(struct store *store, uint64_t file_id, uint64_t bloc
     }
     file->store = store;
     file->file_id = file_id;
-    file->version = ++store->last_version;
+    file->version = version;
     file->block_size_bytes = block_size_bytes;
     file->page_bytes = page_bytes;
     file->fd_read = file->fd_write = file->map_fd = -1;
@@ -295,6 +299,7 @@ void file_unref_locked(struct cache_file *file)
         list_push_back(&file->store->dead, &file->reap_link);
         (void)pthread_cond_signal(&file->store->wake);
     }
+    file_doze_locked(file);
 }
 
 static size_t whole_blocks_locked(const struct cache_file *file)
@@ -309,7 +314,8 @@ static size_t whole_blocks_locked(const struct cache_file *file)
 
 bool file_insert_locked(struct cache_file *file)
 {
-    if (!map_put(&file->store->files, file->file_id, file)) {
+    if (id_set_get(&file->store->files, file->file_id) != NULL ||
+        !id_set_add(&file->store->files, &file->file_id)) {
         return false;
     }
     file->store->block_count += whole_blocks_locked(file);
@@ -347,6 +353,7 @@ void file_set_unsaved_locked(struct cache_file *file, bool unsaved)
         file_detach_locked(file, false); /* it was kept there for that alone */
     } else if (unsaved != was) {
         file_rank_locked(file);
+        file_doze_locked(file);
     }
 }
 
@@ -376,7 +383,7 @@ void file_climb_locked(struct cache_file *file)
     now_ms = clock_mono_ms(store->clock);
     if (file->lower_read_ms == 0) {
         file->lower_read_ms = now_ms;
-    } else if (clock_elapsed(now_ms, file->lower_read_ms) >= CLIMB_AFTER_MS) {
+    } else if (clock_elapsed(now_ms, file->lower_read_ms) >= STORE_CLIMB_AFTER_MS) {
         list_push_back(&store->climbers, &file->climb_link);
         store->climber_count++;
     }
@@ -387,6 +394,7 @@ void file_rest_below_locked(struct cache_file *file)
     if (!list_empty(&file->climb_link)) {
         list_remove(&file->climb_link);
         file->store->climber_count--;
+        file_doze_locked(file);
     }
     file->lower_read_ms = 0;
 }
@@ -414,11 +422,12 @@ void file_detach_locked(struct cache_file *file, bool unlink_name)
             policy_remove(file_policy(file), &file->extents[i].node);
         }
     }
+    list_remove(&file->reap_link);
     list_remove(&file->dirty_link);
     list_remove(&file->unsaved_link);
     list_remove(&file->passing_link);
     file_rest_below_locked(file);
-    (void)map_remove(&store->files, file->file_id);
+    id_set_remove(&store->files, file->file_id);
     departures_note(store->departures, file->file_id);
     if (file->dir != NULL) {
         if (!file->passing && !file->dir->lost) {
@@ -544,7 +553,7 @@ struct cache_file *store_get(struct store *store, uint64_t file_id)
     struct cache_file *file;
 
     store_lock(store);
-    file = map_get(&store->files, file_id);
+    file = file_find_locked(store, file_id);
     if (file != NULL) {
         file->refs++;
         file->uses++;
@@ -600,7 +609,7 @@ enum alx_code store_obtain(struct store *store, const struct file_facts *facts,
     bool ok;
 
     store_lock(store);
-    file = map_get(&store->files, facts->file_id);
+    file = file_find_locked(store, facts->file_id);
     if (file != NULL && !matches_locked(file, facts)) {
         LOG_INFO("event=cache_dropped file=%" PRIu64 " reason=changed", facts->file_id);
         file_detach_locked(file, true);
@@ -683,6 +692,7 @@ static size_t trim_open_locked(struct store *store, int *out_fds, size_t max)
         }
         file->fd_read = file->fd_write = -1;
         file_touch_open_locked(file);
+        file_doze_locked(file);
         if (store->open_count <= store->open_max) {
             break;
         }

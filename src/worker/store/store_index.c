@@ -40,6 +40,7 @@ static void add_record_locked(struct records *records, struct cache_file *file)
     ALX_ASSERT(!file->detached); /* the index would list what is gone */
     buf_clear(&records->encoded);
     list_remove(&file->dirty_link);
+    file_doze_locked(file);
     (void)map_remove(&file->store->deleted[file->dir->position], file->file_id);
     if (!file_encode_locked(file, &records->encoded)) {
         index_batch_delete(records->batch, file->file_id);
@@ -68,7 +69,7 @@ static enum alx_code write_batch(struct store *store, struct tier_dir *dir,
 /* After a failed write, under the index's lock: all records again, once there is room. */
 static bool mend_index(struct store *store, struct tier_dir *dir)
 {
-    struct map_slot slot;
+    struct file_entry *entry;
     struct alx_error err = {0};
     size_t cursor = 0;
 
@@ -80,10 +81,11 @@ static bool mend_index(struct store *store, struct tier_dir *dir)
         return false;
     }
     store_lock(store);
-    while (map_next(&store->files, &cursor, &slot)) {
-        struct cache_file *file = slot.value;
+    while ((entry = entry_next_locked(store, &cursor)) != NULL) {
+        struct cache_file *file =
+            entry_dir(store, entry) == dir ? file_wake_locked(store, entry) : NULL;
 
-        if (file->dir == dir) {
+        if (file != NULL) {
             mark_dirty_locked(file);
         }
     }

@@ -5,6 +5,7 @@
 #include <pthread.h>
 
 #include "common/base/departures.h"
+#include "common/base/id_set.h"
 #include "common/base/ids.h"
 #include "common/base/map.h"
 #include "common/base/pool.h"
@@ -19,16 +20,27 @@
 #define STORE_PAGE_BYTES_MAX (64u << 20)
 /* Block files that are made at a time. Who would have to queue reads through the worker. */
 #define STORE_COPIERS_MAX 4u
+/* Who reads a file does so in several steps. A read so much later is another one. */
+#define STORE_CLIMB_AFTER_MS 1000u
 
 struct extent {
     struct policy_node node;
     struct cache_file *file;
 };
 
-/* A worker has millions of them: small members stand together, so that nothing is padded. */
-struct cache_file {
-    struct store *store;
+/* What the store's table has of a file: this begins a struct cache_file, or what stands for one (store_dormant.c). */
+struct file_entry {
     uint64_t file_id;
+    bool dormant;
+};
+
+/* A member that outlasts the uses of a small file needs a place in struct dormant_file, or has to keep it awake. */
+struct cache_file {
+    union {
+        struct file_entry entry;
+        uint64_t file_id;
+    };
+    struct store *store;
     uint64_t version;      /* part of its name on the disk, which no other file ever had */
     uint64_t length_bytes; /* so far, unless exact */
     uint64_t block_size_bytes;
@@ -82,7 +94,7 @@ struct cache_file {
     struct list_node claims;
     struct list_node dirty_link; /* dirty */
     struct list_node open_link;  /* has descriptors, least recently used first */
-    struct list_node reap_link;  /* to unlink, or dead */
+    struct list_node reap_link;  /* drowsy; once it is detached: to unlink, or dead */
     struct list_node unsaved_link;
     struct list_node passing_link; /* passing, and in no use */
     struct list_node climb_link;
@@ -127,7 +139,8 @@ struct store {
     struct policy *policies[TIER_DIRS_MAX]; /* of each directory */
     struct cache_parts parts;               /* of the cache */
     struct datasets *datasets;
-    struct map files;              /* file id -> cache_file */
+    struct id_set files;           /* of struct file_entry */
+    struct list_node drowsy;       /* files that may be ready to go dormant */
     struct departures *departures; /* from these */
     size_t block_count;            /* wholly present, of these files */
     struct map writing;            /* id -> private_file */
@@ -182,7 +195,7 @@ static inline void bit_clear(uint8_t *bits, uint32_t at)
     bits[at / 8] = (uint8_t)(bits[at / 8] & ~(1u << (at % 8)));
 }
 
-/* The files of the store, each of which calls only those above it. "_locked": the caller holds the
+/* The files of the store, each of which calls only those above it; the first two call each other. "_locked": the caller holds the
  * lock. */
 
 /* --- store_file.c: life in the table, numbers --- */
@@ -226,6 +239,9 @@ void mark_dirty_locked(struct cache_file *file);
 /* NULL: no memory, or @page_bytes is 0. */
 struct cache_file *file_new(struct store *store, uint64_t file_id, uint64_t block_size_bytes,
                             uint32_t page_bytes);
+/* The same under a version that it had before. */
+struct cache_file *file_new_as(struct store *store, uint64_t file_id, uint64_t version,
+                               uint64_t block_size_bytes, uint32_t page_bytes);
 ALX_MUST_USE bool file_set_length_locked(struct cache_file *file, uint64_t length_bytes);
 /* Where it lies, or would lie, in @dir. */
 void file_path(const struct cache_file *file, const struct tier_dir *dir, char out[PATH_MAX]);
@@ -234,6 +250,7 @@ void file_version_path(const struct cache_file *file, uint64_t version, const st
                        char out[PATH_MAX]);
 void file_free(struct cache_file *file); /* no references; closes what is open */
 void file_unref_locked(struct cache_file *file);
+/* False: no memory, or the table has a file of that id. */
 ALX_MUST_USE bool file_insert_locked(struct cache_file *file);
 /* With @unlink_name the name goes, too; that of an unsaved file is set aside instead. */
 void file_detach_locked(struct cache_file *file, bool unlink_name);
@@ -261,6 +278,33 @@ void file_stamp(struct cache_file *file, int fd);
 /* Has somebody else cut or written the file on the disk since? Then its pages are to be checked
  * again. The caller has a use of it. Does not wait. */
 void file_notice_change(struct cache_file *file);
+
+/* --- store_dormant.c: the table, in which small files that nobody uses take little memory --- */
+
+/* The file, awake until the lock is given up, and then as long as it has a reference. NULL: there is none, or no
+ * memory to wake it. */
+struct cache_file *file_find_locked(struct store *store, uint64_t file_id);
+struct cache_file *file_wake_locked(struct store *store, struct file_entry *entry);
+/* The same for a member of a policy (may be NULL). The result's node takes the place of @node. */
+struct extent *extent_wake_locked(struct store *store, struct policy_node *node);
+/* Start with *cursor = 0; NULL at the end. Meanwhile files may be woken, and none may come or go. */
+struct file_entry *entry_next_locked(const struct store *store, size_t *cursor);
+/* NULL: it is dormant. Then it has one block, which is there and was told of. It is saved, and not passing. */
+static inline struct cache_file *entry_file(struct file_entry *entry)
+{
+    return entry->dormant ? NULL : container_of(entry, struct cache_file, entry);
+}
+struct tier_dir *entry_dir(const struct store *store, struct file_entry *entry);
+bool entry_is_pinned(struct file_entry *entry);
+/* What has kept it awake may be over. */
+void file_doze_locked(struct cache_file *file);
+/* Those of them that are ready go dormant. Takes the lock. */
+void store_lull(struct store *store);
+/* A file that is in no table, order or list, as small as it can be; and back. The first one cannot fail. The second one
+ * leaves @entry as it is where memory runs out (NULL). */
+struct file_entry *file_pack(struct cache_file *file);
+struct cache_file *file_unpack(struct store *store, struct file_entry *entry);
+void entry_free(struct file_entry *entry); /* as file_free() */
 
 /* --- store_disk.c: descriptors, room, failing directories --- */
 

@@ -124,15 +124,20 @@ static enum alx_code write_records(const struct leaving *leaving, struct alx_err
 static void choose_files(struct leaving *leaving, uint64_t last_version)
 {
     struct store *store = leaving->store;
-    struct map_slot slot;
+    struct file_entry *entry;
     size_t cursor = 0, count = 0;
 
     store_lock(store);
     leaving->files = calloc(store->files.count + 1, sizeof(struct cache_file *));
-    while (leaving->files != NULL && map_next(&store->files, &cursor, &slot)) {
-        struct cache_file *file = slot.value;
+    while (leaving->files != NULL && (entry = entry_next_locked(store, &cursor)) != NULL) {
+        struct cache_file *file =
+            entry_dir(store, entry) == leaving->dir ? file_wake_locked(store, entry) : NULL;
 
-        if (file->dir == leaving->dir && file->version <= last_version) {
+        if (file == NULL && entry_dir(store, entry) == leaving->dir) {
+            free(leaving->files); /* as if there had been no memory for that */
+            leaving->files = NULL;
+            count = 0;
+        } else if (file != NULL && file->version <= last_version) {
             leaving->files[count++] = file;
         }
     }

@@ -18,7 +18,7 @@ struct load {
     struct store *store;
     struct tier_dir *dir;
     unsigned dir_index;
-    struct map waiting; /* file id -> cache_file: listed, its file not seen yet */
+    struct map waiting; /* file id -> file_entry: listed, its file not seen yet */
     struct buf storage;
     bool damaged; /* the index: not all that it lists was met */
     uint64_t adopted, adopted_bytes, broken, removed, set_aside;
@@ -36,7 +36,8 @@ static struct cache_file *file_of_record(struct load *load, uint64_t file_id,
         record->block_size_bytes % record->page_bytes != 0) {
         return NULL;
     }
-    file = file_new(load->store, file_id, record->block_size_bytes, record->page_bytes);
+    file = file_new_as(load->store, file_id, record->version, record->block_size_bytes,
+                       record->page_bytes);
     if (file == NULL) {
         return NULL;
     }
@@ -44,7 +45,6 @@ static struct cache_file *file_of_record(struct load *load, uint64_t file_id,
         file_free(file);
         return NULL;
     }
-    file->version = record->version;
     file->length_exact = record->length_exact;
     file->undivided = record->undivided;
     file->doubled = record->doubled;
@@ -76,17 +76,19 @@ static void visit_record(void *context, uint64_t file_id, const uint8_t *data, s
     struct alx_error err = {0};
     struct record record;
     struct cache_file *file = NULL;
+    struct file_entry *entry;
 
     if (record_decode(data, bytes, &load->storage, &record, &err) == ALX_OK) {
         file = file_of_record(load, file_id, &record);
     }
-    if (file == NULL) {
+    entry = file == NULL ? NULL : file_pack(file);
+    if (entry == NULL) {
         load->broken++;
-    } else if (!map_put(&load->waiting, file_id, file)) {
-        file_free(file);
-        file = NULL;
+    } else if (!map_put(&load->waiting, file_id, entry)) {
+        entry_free(entry);
+        entry = NULL;
     }
-    if (file == NULL) {
+    if (entry == NULL) {
         /* What cannot be noted is met, and dropped, at the next start. */
         (void)!map_put(&load->store->deleted[load->dir_index], file_id, load->store);
     }
@@ -133,7 +135,7 @@ enum meeting { ADOPTED, NEEDED_NO_MORE, NOT_ADOPTED };
 static enum meeting adopt(struct load *load, struct cache_file *file)
 {
     struct store *store = load->store;
-    struct cache_file *other = map_get(&store->files, file->file_id);
+    struct cache_file *other = file_find_locked(store, file->file_id);
 
     if (other != NULL && !is_better(file, other)) {
         return stands_for(other, file) ? NEEDED_NO_MORE : NOT_ADOPTED;
@@ -159,6 +161,7 @@ static enum meeting adopt(struct load *load, struct cache_file *file)
     if (load->damaged) {
         mark_dirty_locked(file);
     }
+    file_doze_locked(file);
     load->adopted++;
     load->adopted_bytes += file->used_bytes;
     return ADOPTED;
@@ -167,14 +170,24 @@ static enum meeting adopt(struct load *load, struct cache_file *file)
 /* The listed file of this name, not seen before, or NULL. */
 static struct cache_file *find_listed(struct load *load, uint64_t file_id, uint64_t version)
 {
-    struct cache_file *file = map_get(&load->waiting, file_id);
+    struct file_entry *entry = map_get(&load->waiting, file_id);
     struct alx_error ignored; /* the damage was logged */
+    struct cache_file *file;
 
-    if (file == NULL && load->damaged) {
+    if (entry == NULL && load->damaged) {
         (void)!index_find(load->dir->index, file_id, visit_record, load, &ignored);
-        file = map_get(&load->waiting, file_id);
+        entry = map_get(&load->waiting, file_id);
     }
-    return file != NULL && file->version == version ? map_remove(&load->waiting, file_id) : NULL;
+    file = entry == NULL ? NULL : file_unpack(load->store, entry);
+    if (file != NULL && file->version != version) {
+        (void)!map_put(&load->waiting, file_id,
+                       &file->entry); /* in its own place: it cannot fail */
+        return NULL;
+    }
+    if (file != NULL) {
+        (void)map_remove(&load->waiting, file_id);
+    }
+    return file;
 }
 
 /* Nobody else may have what is in it. Another name of the same inode has it as well (store_append.c). */
@@ -329,12 +342,12 @@ static void fit_quota(struct load *load)
 {
     struct policy *policy = load->store->policies[load->dir->position];
     struct tier_dir *dir = load->dir;
-    struct policy_node *node;
+    struct extent *extent;
     uint64_t dropped = 0;
 
     while (dir->used_bytes - dir->leaving_bytes > dir->limit_bytes &&
-           (node = policy_coldest(policy)) != NULL) {
-        file_detach_locked(container_of(node, struct extent, node)->file, true);
+           (extent = extent_wake_locked(load->store, policy_coldest(policy))) != NULL) {
+        file_detach_locked(extent->file, true);
         dropped++;
     }
     if (dropped > 0) {
@@ -370,10 +383,11 @@ static enum alx_code load_dir(struct store *store, unsigned dir_index, struct al
     }
     for (unsigned bucket = 0; code == ALX_OK && bucket < TIER_BUCKETS; bucket++) {
         code = walk_bucket(&load, bucket, err);
+        store_lull(store);
     }
     while (map_next(&load.waiting, &cursor, &slot)) {
         (void)!map_put(&store->deleted[dir_index], slot.key, store);
-        file_free(slot.value);
+        entry_free(slot.value);
     }
     tell_set_aside(&load);
     if (code == ALX_OK && load.damaged) {

@@ -164,7 +164,7 @@ static void remove_old(struct cache_file *file, const struct old_copy *old)
         (void)unlink(old->path); /* before its record, as in write_some() */
     }
     store_lock(store);
-    now = map_get(&store->files, file->file_id);
+    now = file_find_locked(store, file->file_id);
     /* Else its successor is there, whose record takes the place of the old one. */
     if (!old->dir->lost && (now == NULL || now->dir != old->dir)) {
         (void)!map_put(&store->deleted[old->dir->position], file->file_id, store);

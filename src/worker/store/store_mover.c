@@ -252,16 +252,16 @@ static struct cache_file *choose_cold_locked(struct store *store, const struct t
 {
     struct policy *policy = store->policies[dir->position];
     struct cache_file *file = NULL;
-    struct policy_node *node = policy_coldest(policy);
+    struct extent *extent = extent_wake_locked(store, policy_coldest(policy));
 
-    for (unsigned i = 0; node != NULL && i < TRIES_MAX; i++) {
-        file = container_of(node, struct extent, node)->file;
+    for (unsigned i = 0; extent != NULL && i < TRIES_MAX; i++) {
+        file = extent->file;
         if (is_idle_locked(file)) {
             break;
         }
         file = NULL;
-        policy_set_aside(policy, node);
-        node = policy_coldest(policy);
+        policy_set_aside(policy, &extent->node);
+        extent = extent_wake_locked(store, policy_coldest(policy));
     }
     policy_restore_aside(policy);
     *out_target = file != NULL ? room_below_locked(store, dir, file->used_bytes) : NULL;
@@ -331,9 +331,9 @@ static bool demote_one(struct mover *mover, struct tier_dir *dir, uint64_t bytes
 
 bool mover_ask_locked(struct store *store, struct tier_dir *dir, uint64_t bytes, bool urgent)
 {
-    const struct policy_node *node = policy_coldest(store->policies[dir->position]);
-    const struct cache_file *file =
-        node != NULL ? container_of(node, struct extent, node)->file : NULL;
+    const struct extent *coldest =
+        extent_wake_locked(store, policy_coldest(store->policies[dir->position]));
+    const struct cache_file *file = coldest != NULL ? coldest->file : NULL;
     bool vain = dir->demoted_in_vain;
 
     if (!lacks_locked(dir, bytes) || store->tiers.dir_count == 1) {

@@ -478,7 +478,7 @@ bool store_note_read(struct store *store, uint64_t file_id)
     bool failed = false;
 
     store_lock(store);
-    file = map_get(&store->files, file_id);
+    file = file_find_locked(store, file_id);
     if (file != NULL) {
         file_set_part_locked(file);
         access_all_locked(file);
@@ -558,7 +558,7 @@ static void open_if_in_memory(struct store *store, uint64_t file_id)
     int fd;
 
     store_lock(store);
-    file = map_get(&store->files, file_id);
+    file = file_find_locked(store, file_id);
     closed = file != NULL && file->fd_read < 0 && !file->surplus && complete_locked(file) &&
              file->dir != NULL && file->dir->memory_backed;
     if (closed) {
@@ -579,7 +579,7 @@ struct cache_file *store_lease_complete(struct store *store, const struct file_f
 
     open_if_in_memory(store, facts->file_id);
     store_lock(store);
-    file = map_get(&store->files, facts->file_id);
+    file = file_find_locked(store, facts->file_id);
     if (file != NULL && file->fd_read >= 0 && !file->surplus && complete_locked(file) &&
         file->length_bytes == facts->length_bytes) {
         file_set_dataset_locked(file, facts);
@@ -610,7 +610,7 @@ static bool has_block(struct store *store, uint64_t block_id, bool wanted)
     bool present;
 
     store_lock(store);
-    file = map_get(&store->files, id_file_of_block(block_id));
+    file = file_find_locked(store, id_file_of_block(block_id));
     present = file != NULL && block_present_locked(file, id_sequence(block_id));
     if (present && wanted) {
         file_stay_locked(file);
@@ -634,7 +634,7 @@ void store_tell_block(struct store *store, uint64_t block_id)
     struct cache_file *file;
 
     store_lock(store);
-    file = map_get(&store->files, id_file_of_block(block_id));
+    file = file_find_locked(store, id_file_of_block(block_id));
     if (file != NULL && store->observer.block_added != NULL &&
         block_present_locked(file, id_sequence(block_id))) {
         store->observer.block_added(store->observer.context, block_id, file->dir);
@@ -650,7 +650,7 @@ void store_wait_unused(struct store *store, uint64_t file_id, uint64_t wait_ms)
     store_lock(store);
     store->unused_waiters++;
     do {
-        file = map_get(&store->files, file_id);
+        file = file_find_locked(store, file_id);
     } while (file != NULL && file->uses > 0 && room_wait_locked(store, deadline_ns));
     store->unused_waiters--;
     store_unlock(store);
@@ -709,7 +709,7 @@ enum alx_code store_remove_block(struct store *store, uint64_t block_id, const s
     uint32_t first, end;
 
     store_lock(store);
-    file = map_get(&store->files, id_file_of_block(block_id));
+    file = file_find_locked(store, id_file_of_block(block_id));
     removal = file != NULL ? removal_locked(file, id_sequence(block_id), also) : NOT_THERE;
     if (removal == WITH_ITS_FILE && file->restored) {
         file_detach_locked(file, true);
@@ -737,18 +737,18 @@ enum alx_code store_remove_block(struct store *store, uint64_t block_id, const s
 size_t store_free_all(struct store *store)
 {
     size_t cursor = 0, count = 0, unsaved = 0;
-    struct map_slot slot;
+    struct file_entry *entry;
     struct cache_file **files;
 
     store_lock(store);
     files = calloc(store->files.count + 1, sizeof(struct cache_file *));
-    while (files != NULL && map_next(&store->files, &cursor, &slot)) {
-        const struct cache_file *file = slot.value;
+    while (files != NULL && (entry = entry_next_locked(store, &cursor)) != NULL) {
+        struct cache_file *file = file_wake_locked(store, entry);
 
-        if (file->unsaved) {
+        if (file != NULL && file->unsaved) {
             unsaved++;
-        } else {
-            files[count++] = slot.value;
+        } else if (file != NULL) {
+            files[count++] = file;
         }
     }
     for (size_t i = 0; i < count; i++) {
@@ -762,17 +762,20 @@ size_t store_free_all(struct store *store)
 void store_for_each_block(struct store *store, store_block_fn visit, void *context)
 {
     size_t cursor = 0;
-    struct map_slot slot;
+    struct file_entry *entry;
     bool more = true;
 
     store_lock(store);
-    while (more && map_next(&store->files, &cursor, &slot)) {
-        const struct cache_file *file = slot.value;
-        uint32_t count = file->withheld || file->passing ? 0 : block_count_locked(file);
+    while (more && (entry = entry_next_locked(store, &cursor)) != NULL) {
+        const struct cache_file *file = entry_file(entry);
+        uint32_t count = file == NULL                      ? 1
+                         : file->withheld || file->passing ? 0
+                                                           : block_count_locked(file);
 
         for (uint32_t i = 0; more && i < count; i++) {
-            more = !block_present_locked(file, i) ||
-                   visit(context, id_block(id_container(file->file_id), i), file->dir);
+            more =
+                (file != NULL && !block_present_locked(file, i)) ||
+                visit(context, id_block(id_container(entry->file_id), i), entry_dir(store, entry));
         }
     }
     if (more) {

@@ -1,5 +1,5 @@
 /* The store's thread. In each round it unlinks what was detached, makes room, writes the index in
- * batches, and looks after the directories. So no reader waits for any of it.
+ * batches, puts unused files to sleep, and looks after the directories. So no reader waits for any of it.
  *
  * A directory needs room when a reservation was refused, or a watermark was passed. Where nobody waits for that, the
  * coldest files move to a tier below (store_mover.c). Else, or when there is none with room, they are evicted. What
@@ -192,8 +192,8 @@ static void recall_ahead_locked(struct policy *policy, const struct tier_dir *di
         if (node == NULL) {
             break;
         }
-        file = container_of(node, struct extent, node)->file;
-        if (file->leases > 0) {
+        file = node->dormant ? NULL : container_of(node, struct extent, node)->file;
+        if (file != NULL && file->leases > 0) {
             (void)recall_locked(file); /* nobody waits for these */
         }
         bytes += node->bytes;
@@ -221,11 +221,11 @@ static enum evicted evict_some(struct store *store, unsigned dir_index, uint64_t
 
         enough = dir->lost || dir->limit_bytes + dir->leaving_bytes + recalled_bytes >=
                                   dir->used_bytes + free_bytes;
-        node = enough ? NULL : policy_coldest(policy);
-        if (node == NULL) {
+        extent = enough ? NULL : extent_wake_locked(store, policy_coldest(policy));
+        if (extent == NULL) {
             break;
         }
-        extent = container_of(node, struct extent, node);
+        node = &extent->node;
         recalls = recalls || (extent->file->leases > 0 && extent->file->recall_until_ms == 0);
         if (extent->file->leases > 0 && recall_locked(extent->file)) {
             recalled_bytes += node->bytes;
@@ -391,6 +391,7 @@ static void run_round(struct store *store, bool all)
     }
     if (all || now_ms >= store->write_due_ms) {
         store_write_index(store);
+        store_lull(store);
         store->write_due_ms = now_ms + WRITE_EVERY_MS;
     }
     if (all || now_ms >= store->check_due_ms) {

@@ -251,7 +251,6 @@ static struct cache_file *use_locked(struct cache_file *file)
 static struct cache_file *find_file(struct store *store, struct scrub *scrub, bool *out_round)
 {
     struct cache_file *found = NULL;
-    struct map_slot slot;
 
     store_lock(store);
     if (!scrub->begun) {
@@ -259,19 +258,24 @@ static struct cache_file *find_file(struct store *store, struct scrub *scrub, bo
         scrub->begun = true;
     }
     if (scrub->left > 0) {
-        found = map_get(&store->files, scrub->file_id);
+        found = file_find_locked(store, scrub->file_id);
         if (found == NULL || found->page_count < scrub->left) {
             found = NULL;
             scrub->left = 0;
         }
     }
     for (unsigned i = 0; i < STEP_SLOTS && found == NULL; i++) {
-        if (!map_next(&store->files, &scrub->slot, &slot)) {
+        struct file_entry *entry = entry_next_locked(store, &scrub->slot);
+
+        if (entry == NULL) {
             scrub->slot = 0;
             *out_round = true;
             break;
         }
-        found = slot.value;
+        found = file_wake_locked(store, entry);
+        if (found == NULL) {
+            break; /* in the next round */
+        }
         scrub->file_id = found->file_id;
         scrub->left = found->page_count;
         scrub->page = part_of(scrub->from, found->page_count);

@@ -157,7 +157,7 @@ static enum alx_code take_room(struct private_file *private_file,
 
     store_lock(store);
     /* Later blocks go where the file already is: a copy within one file system is cheap. */
-    beside = map_get(&store->files, id_file_of_block(options->id));
+    beside = file_find_locked(store, id_file_of_block(options->id));
     private_file->dir = beside != NULL ? beside->dir : NULL;
     do {
         code = room_take_locked(store, &private_file->dir, options->reserve_bytes, whole_bytes,
@@ -291,7 +291,7 @@ enum alx_code private_open_so_far(struct store *store, uint64_t id, int *out_fd,
     private_file = map_get(&store->writing, id);
     if (private_file != NULL && private_file->fd >= 0) {
         private_file->read_so_far = true;
-        file = map_get(&store->files, id);
+        file = file_find_locked(store, id);
         if (file != NULL) { /* it is being committed */
             file->unpunched = true;
         }
@@ -552,7 +552,7 @@ static enum alx_code adopt_locked(struct private_file *private_file, struct cach
                                   struct alx_error *err)
 {
     struct store *store = private_file->store;
-    struct cache_file *old = map_get(&store->files, file->file_id);
+    struct cache_file *old = file_find_locked(store, file->file_id);
 
     if (old != NULL && (old->pages_present > 0 || !list_empty(&old->claims))) {
         return alx_fail(err, ALX_ALREADY_EXISTS, "file %" PRIu64 " is cached already",

@@ -77,12 +77,14 @@ static void begin(struct fixture *fixture, const char *quota)
 static void check_block_count(struct store *store)
 {
     size_t cursor = 0, count = 0;
-    struct map_slot slot;
+    struct file_entry *entry;
 
     store_lock(store);
-    while (map_next(&store->files, &cursor, &slot)) {
-        for (uint32_t i = 0; i < block_count_locked(slot.value); i++) {
-            count += block_present_locked(slot.value, i);
+    while ((entry = entry_next_locked(store, &cursor)) != NULL) {
+        const struct cache_file *file = file_wake_locked(store, entry);
+
+        for (uint32_t i = 0; i < block_count_locked(file); i++) {
+            count += block_present_locked(file, i);
         }
     }
     assert_int_equal(store->block_count, count);
@@ -185,6 +187,126 @@ static void path_of(struct fixture *fixture, uint64_t number, char *out)
 
     (void)snprintf(folder, sizeof(folder), "%s/tier", fixture->place.root);
     assert_true(find_cache_file(folder, number, "", out));
+}
+
+/* --- Dormant files --- */
+
+static size_t dormant_count(struct store *store)
+{
+    size_t cursor = 0, count = 0;
+    struct file_entry *entry;
+
+    store_run_once(store);
+    store_lock(store);
+    while ((entry = entry_next_locked(store, &cursor)) != NULL) {
+        count += entry->dormant;
+    }
+    store_unlock(store);
+    return count;
+}
+
+/* Without what tells where it lies in memory. */
+static void copy_of(struct store *store, uint64_t number, struct cache_file *out)
+{
+    struct cache_file *file = store_get(store, id_file(number));
+
+    store_lock(store);
+    memcpy(out, file, sizeof(*out));
+    store_unlock(store);
+    store_put(file);
+    out->present = out->verified = NULL;
+    out->crcs = NULL;
+    memset(&out->identity.known + 1, 0,
+           offsetof(struct record_identity, mount_id) - 1); /* padding */
+    out->extents = NULL;
+    out->one_extent.file = NULL;
+    out->one_extent.node.link = (struct list_node){0};
+    memset(&out->claims, 0,
+           offsetof(struct cache_file, recall_until_ms) - offsetof(struct cache_file, claims));
+}
+
+static bool count_first_block(void *count, uint64_t block_id, const struct tier_dir *dir)
+{
+    assert_int_equal(id_sequence(block_id), 0);
+    assert_non_null(dir);
+    ++*(unsigned *)count;
+    return true;
+}
+
+static void a_dormant_file_wakes_as_it_was(void **state)
+{
+    const struct record_identity identity = {true, -7, 1766700000123, UINT64_MAX - 5};
+    const int64_t pinned = (int64_t)id_file(2);
+    struct fixture fixture;
+    struct cache_file before[3], after, *held;
+    unsigned blocks = 0;
+
+    (void)state;
+    begin(&fixture, "64MB");
+    for (unsigned life = 0; life < 2; life++) {
+        for (uint64_t number = 1; number <= 3; number++) {
+            assert_true(life > 0 ||
+                        cache_whole(fixture.store, number, number == 3 ? MIB + 1 : 1000 * number));
+            held = store_get(fixture.store, id_file(number));
+            store_set_identity(held, &identity);
+            if (number == 2) {
+                store_want(held);
+                assert_ok(store_set_pinned(fixture.store, &pinned, 1, TEST_ERR));
+            }
+            copy_of(fixture.store, number, &before[number - 1]);
+            assert_int_equal(dormant_count(fixture.store),
+                             life > 0 ? 1 + (number == 3) : number - 1);
+            before[number - 1].refs--;
+            before[number - 1].uses--;
+            store_put(held);
+        }
+        store_for_each_block(fixture.store, count_first_block, &blocks);
+        assert_int_equal(blocks, 3 * (life + 1));
+        for (uint64_t number = 1; number <= 3; number++) {
+            assert_int_equal(dormant_count(fixture.store), 2);
+            copy_of(fixture.store, number, &after);
+            assert_memory_equal(&after, &before[number - 1], sizeof(after));
+        }
+        store_close(fixture.store);
+        open_store(&fixture);
+    }
+    held = store_get(fixture.store, id_file(1));
+    check_page(held, 0);
+    store_put(held);
+    end(&fixture);
+}
+
+static void dormant_files_are_evicted_in_their_order(void **state)
+{
+    const char *const policies[] = {"LRUAnnotator", "LRFUAnnotator"};
+    struct fixture fixture;
+    char setting[128];
+
+    (void)state;
+    for (unsigned i = 0; i < 2; i++) {
+        begin(&fixture, "16MB");
+        store_close(fixture.store);
+        (void)snprintf(setting, sizeof(setting), "alluxio.worker.block.annotator.class=%s",
+                       policies[i]);
+        place_configure(&fixture.place, "alluxio.worker.tieredstore.level0.dirs.path=%s/tier",
+                        "alluxio.worker.tieredstore.level0.dirs.quota=16MB", setting, NULL);
+        open_store(&fixture);
+        for (uint64_t number = 1; number <= 16; number++) {
+            assert_true(cache_whole(fixture.store, number, MIB));
+        }
+        assert_int_equal(dormant_count(fixture.store), 16);
+        assert_true(store_note_read(fixture.store, id_file(1)));
+        assert_int_equal(dormant_count(fixture.store), 16);
+        assert_false(cache_whole(fixture.store, 17, MIB));
+        store_run_once(fixture.store);
+        assert_true(store_has_block(fixture.store, id_block(1, 0)));
+        assert_false(store_has_block(fixture.store, id_block(2, 0)));
+        assert_true(store_has_block(fixture.store, id_block(16, 0)));
+        assert_int_equal(store_free_all(fixture.store), 0);
+        store_run_once(fixture.store);
+        assert_int_equal(used(fixture.store), 0);
+        end(&fixture);
+    }
 }
 
 /* --- Reading and filling --- */
@@ -3457,6 +3579,8 @@ static void wrong_directories_are_said_in_one_line(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_dormant_file_wakes_as_it_was),
+        cmocka_unit_test(dormant_files_are_evicted_in_their_order),
         cmocka_unit_test(pages_are_absent_until_they_are_written),
         cmocka_unit_test(who_waits_for_a_page_is_told_once_and_of_errors),
         cmocka_unit_test(another_version_of_a_file_never_mixes_with_the_old_one),

@@ -1,0 +1,272 @@
+/* A worker has millions of small files, and few of them are in use at a time. So one that nobody uses goes *dormant*: a
+ * struct dormant_file, of a quarter of the memory, takes its place in the table and in the order of eviction. Whoever
+ * asks for it wakes it.
+ *
+ * Only the store's thread puts files to sleep, and only those to which nobody has a reference. So who holds the lock, or
+ * a reference, notices nothing. */
+#include <assert.h>
+#include <stdlib.h>
+
+#include "common/base/assert.h"
+#include "worker/store/store_internal.h"
+
+#define LULL_PER_LOCK 256u
+
+/* The members of struct cache_file that are true or false, and stay so while it is dormant. */
+#define KEPT_FLAGS(X)                                                                              \
+    X(unpunched)                                                                                   \
+    X(lent) X(pinned) X(placed) X(wanted) X(foreseen) X(judged) X(doubled) X(surplus) X(stamped)
+
+/* A whole file of one page. Its length is the node's bytes. */
+struct dormant_file {
+    union {
+        struct file_entry entry;
+        struct { /* in the room that is left in that */
+            uint8_t of_entry[offsetof(struct file_entry, dormant) + 1];
+            uint8_t dir; /* its position; NO_DIR: none */
+            uint16_t dataset;
+            uint32_t crc;
+        };
+    };
+    struct policy_node node;
+    uint64_t version;
+    int64_t mount_id, ufs_mtime_ms; /* of its identity, as the next */
+    uint64_t content_hash;
+    int64_t mtime_ns;
+    uint32_t block_size_bytes;
+    unsigned page_shift : 5; /* its pages have 2 to the power of this */
+    bool identity_known : 1;
+    bool verified : 1;
+    bool read_below : 1; /* it has a lower_read_ms */
+#define AS_MEMBER(name) bool name : 1;
+    KEPT_FLAGS(AS_MEMBER)
+#undef AS_MEMBER
+};
+#define NO_DIR UINT8_MAX
+
+static_assert(sizeof(struct dormant_file) <= 112, "the next size that memory comes in is 128");
+static_assert(TIER_DIRS_MAX <= NO_DIR, "a byte names the directory");
+
+static struct dormant_file *dormant_of(struct file_entry *entry)
+{
+    ALX_ASSERT(entry->dormant);
+    return container_of(entry, struct dormant_file, entry);
+}
+
+/* --- From one form to the other --- */
+
+/* Does a struct dormant_file say all that it is? */
+static bool fits(const struct cache_file *file)
+{
+    return file->page_count == 1 && file->pages_present == 1 && file->length_exact &&
+           file->on_disk && file->used_bytes == file->length_bytes &&
+           file->one_extent.node.bytes == file->length_bytes &&
+           file->block_size_bytes <= UINT32_MAX &&
+           (file->page_bytes & (file->page_bytes - 1)) == 0 && !file->undivided &&
+           !file->continued && file->older == NULL && file->newer == NULL && !file->unsaved &&
+           !file->restored && !file->passing && !file->withheld && !file->moving &&
+           file->fd_read < 0 && file->fd_write < 0 && file->map == NULL;
+}
+
+/* NULL: no memory. */
+static struct dormant_file *to_dormant(struct cache_file *file)
+{
+    struct dormant_file *dormant = calloc(1, sizeof(*dormant));
+
+    if (dormant == NULL) {
+        return NULL;
+    }
+    dormant->entry.file_id = file->file_id;
+    dormant->entry.dormant = true;
+    dormant->dir = file->dir == NULL ? NO_DIR : (uint8_t)file->dir->position;
+    dormant->dataset = file->dataset;
+    dormant->crc = file->one_crc;
+    dormant->version = file->version;
+    dormant->identity_known = file->identity.known;
+    dormant->mount_id = file->identity.mount_id;
+    dormant->ufs_mtime_ms = file->identity.mtime_ms;
+    dormant->content_hash = file->identity.content_hash;
+    dormant->mtime_ns = file->mtime_ns;
+    dormant->block_size_bytes = (uint32_t)file->block_size_bytes;
+    dormant->page_shift = (unsigned)__builtin_ctz(file->page_bytes) & 31u;
+    dormant->verified = file->pages_verified > 0;
+    dormant->read_below = file->lower_read_ms != 0;
+#define KEEP(name) dormant->name = file->name;
+    KEPT_FLAGS(KEEP)
+#undef KEEP
+    policy_relocate(file->dir == NULL ? NULL : file_policy(file), &file->one_extent.node,
+                    &dormant->node);
+    dormant->node.part = file->part;
+    dormant->node.dormant = true;
+    return dormant;
+}
+
+/* NULL: no memory. */
+static struct cache_file *to_awake(struct store *store, struct dormant_file *dormant)
+{
+    struct cache_file *file = file_new_as(store, dormant->entry.file_id, dormant->version,
+                                          dormant->block_size_bytes, 1u << dormant->page_shift);
+
+    if (file == NULL) {
+        return NULL;
+    }
+    file->dir = entry_dir(store, &dormant->entry);
+    file->dataset = dormant->dataset;
+    file->part = dormant->node.part;
+    file->length_bytes = file->used_bytes = dormant->node.bytes;
+    file->length_exact = file->on_disk = true;
+    file->page_count = file->pages_present = file->present[0] = 1;
+    file->pages_verified = file->verified[0] = dormant->verified;
+    file->one_crc = dormant->crc;
+    file->identity = (struct record_identity){.known = dormant->identity_known,
+                                              .mount_id = dormant->mount_id,
+                                              .mtime_ms = dormant->ufs_mtime_ms,
+                                              .content_hash = dormant->content_hash};
+    file->mtime_ns = dormant->mtime_ns;
+    file->lower_read_ms = dormant->read_below; /* long ago */
+#define TAKE(name) file->name = dormant->name;
+    KEPT_FLAGS(TAKE)
+#undef TAKE
+    policy_relocate(file->dir == NULL ? NULL : file_policy(file), &dormant->node,
+                    &file->one_extent.node);
+    file->one_extent.node.dormant = false;
+    return file;
+}
+
+struct file_entry *file_pack(struct cache_file *file)
+{
+    struct dormant_file *dormant = fits(file) ? to_dormant(file) : NULL;
+
+    if (dormant == NULL) {
+        return &file->entry;
+    }
+    file_free(file);
+    return &dormant->entry;
+}
+
+struct cache_file *file_unpack(struct store *store, struct file_entry *entry)
+{
+    struct cache_file *file;
+
+    if (!entry->dormant) {
+        return entry_file(entry);
+    }
+    file = to_awake(store, dormant_of(entry));
+    if (file != NULL) {
+        entry_free(entry);
+    }
+    return file;
+}
+
+void entry_free(struct file_entry *entry)
+{
+    if (entry->dormant) {
+        free(dormant_of(entry));
+    } else {
+        file_free(entry_file(entry));
+    }
+}
+
+/* --- In the table --- */
+
+struct file_entry *entry_next_locked(const struct store *store, size_t *cursor)
+{
+    return (struct file_entry *)id_set_next(&store->files, cursor);
+}
+
+struct tier_dir *entry_dir(const struct store *store, struct file_entry *entry)
+{
+    if (!entry->dormant) {
+        return entry_file(entry)->dir;
+    }
+    return dormant_of(entry)->dir == NO_DIR ? NULL : store->tiers.dirs[dormant_of(entry)->dir];
+}
+
+bool entry_is_pinned(struct file_entry *entry)
+{
+    return entry->dormant ? dormant_of(entry)->pinned : entry_file(entry)->pinned;
+}
+
+struct cache_file *file_wake_locked(struct store *store, struct file_entry *entry)
+{
+    struct cache_file *file;
+
+    if (!entry->dormant) {
+        return entry_file(entry);
+    }
+    file = to_awake(store, dormant_of(entry));
+    if (file != NULL) {
+        id_set_replace(&store->files, &file->file_id);
+        entry_free(entry);
+        file->refs = 1; /* the table's */
+        file_doze_locked(file);
+    }
+    return file;
+}
+
+struct cache_file *file_find_locked(struct store *store, uint64_t file_id)
+{
+    struct file_entry *entry = (struct file_entry *)id_set_get(&store->files, file_id);
+
+    return entry == NULL ? NULL : file_wake_locked(store, entry);
+}
+
+struct extent *extent_wake_locked(struct store *store, struct policy_node *node)
+{
+    struct cache_file *file;
+
+    if (node == NULL || !node->dormant) {
+        return node == NULL ? NULL : container_of(node, struct extent, node);
+    }
+    file = file_wake_locked(store, &container_of(node, struct dormant_file, node)->entry);
+    return file == NULL ? NULL : &file->one_extent;
+}
+
+/* --- Going to sleep --- */
+
+void file_doze_locked(struct cache_file *file)
+{
+    if (!file->detached && file->refs == 1 && file->uses == 0 && file->page_count == 1 &&
+        list_empty(&file->reap_link)) {
+        list_push_back(&file->store->drowsy, &file->reap_link);
+    }
+}
+
+/* Whatever keeps it awake calls file_doze_locked() when that is over, unless it is only the time. */
+static void lull_locked(struct cache_file *file, uint64_t now_ms)
+{
+    struct dormant_file *dormant;
+
+    if (file->refs > 1 || !fits(file) || !list_empty(&file->claims) ||
+        !list_empty(&file->dirty_link) || !list_empty(&file->climb_link)) {
+        return;
+    }
+    if (file->lower_read_ms != 0 &&
+        clock_elapsed(now_ms, file->lower_read_ms) < STORE_CLIMB_AFTER_MS) {
+        file_doze_locked(file);
+        return;
+    }
+    dormant = to_dormant(file);
+    if (dormant != NULL) {
+        id_set_replace(&file->store->files, &dormant->entry.file_id);
+        file_free(file);
+    }
+}
+
+void store_lull(struct store *store)
+{
+    uint64_t now_ms = clock_mono_ms(store->clock);
+    struct list_node drowsy, *at;
+
+    list_init(&drowsy);
+    store_lock(store);
+    list_splice_back(&drowsy, &store->drowsy);
+    for (unsigned count = 1; (at = list_pop_front(&drowsy)) != NULL; count++) {
+        lull_locked(container_of(at, struct cache_file, reap_link), now_ms);
+        if (count % LULL_PER_LOCK == 0) {
+            store_unlock(store);
+            store_lock(store);
+        }
+    }
+    store_unlock(store);
+}
