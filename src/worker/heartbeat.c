@@ -332,6 +332,21 @@ static enum alx_code obey(struct standing *standing, const Alluxio__Grpc__Comman
     }
 }
 
+static uint64_t largest_directory_bytes(struct store *store)
+{
+    const struct tiers *tiers = store_tiers(store);
+    uint64_t most = 0;
+
+    for (unsigned i = 0; i < tiers->dir_count; i++) {
+        uint64_t bytes = tiers->dirs[i]->quota_bytes;
+
+        if (bytes > most && !store_dir_lost(store, tiers->dirs[i])) {
+            most = bytes;
+        }
+    }
+    return most;
+}
+
 static enum alx_code beat(struct standing *standing, struct alx_error *err)
 {
     struct messages *messages = messages_new(standing);
@@ -363,6 +378,8 @@ static enum alx_code beat(struct standing *standing, struct alx_error *err)
         request->writes = writes;
         request->has_damaged = damaged > 0;
         request->damaged = damaged;
+        request->has_directorybytes = true;
+        request->directorybytes = largest_directory_bytes(standing->options.store);
         code = call(standing, SERVICE "BlockHeartbeat", &request->base,
                     &alluxio__grpc__block__block_heartbeat_presponse__descriptor,
                     messages_arena(messages), &reply, err);

@@ -202,6 +202,10 @@ def test_jobs_with_more_than_the_cache_holds(make_node):
     for path, megabytes in (("t/a/0", 6), ("t/b/0", 6), ("t/large", 12)):
         (node.ufs / path).parent.mkdir(parents=True, exist_ok=True)
         (node.ufs / path).write_bytes(os.urandom(megabytes << 20))
+    channel = Channel(node.master_address)
+    wait_until(lambda: channel.call("BlockMasterClientService", "GetWorkerInfoList").workerInfos[0].directoryBytes
+               == 8 << 20, "the master knows how large a file may be")
+    channel.close()
     (node.ufs / "t" / "large").chmod(0o640)
     (node.directory / "elsewhere").mkdir()
     node.alluxio("fs", "mount", "/elsewhere", str(node.directory / "elsewhere"))

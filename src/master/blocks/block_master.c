@@ -117,6 +117,7 @@ static void worker_take_heartbeat(struct block_master *blocks, struct worker *wo
                  log_text(worker->host));
     }
     worker->idle_beats = worker->leaving && request->writes == 0 ? worker->idle_beats + 1 : 0;
+    worker->directory_bytes = request->directorybytes;
     worker->contact_ms = block_now_ms(blocks);
     worker->untold -= worker->untold > 0;
     map_deinit(&worker->newest); /* the next list is made after this */

@@ -51,12 +51,13 @@ struct worker {
     uint64_t lost_ms;
     uint64_t lease_until_ms; /* monotonic; 0: none */
     bool leaving;
-    uint64_t damaged_pages; /* as its heartbeats tell */
-    unsigned idle_beats;    /* while it leaves: heartbeats since its last write ended */
-    unsigned untold;        /* heartbeats until all is known that came while it registered */
-    struct map to_remove;   /* block ids it is asked to remove until it says so */
-    size_t removal_turn;    /* which part of them is next */
-    size_t removal_cursor;  /* of very many: where the last part ended */
+    uint64_t directory_bytes; /* of its largest one; 0: it has not told */
+    uint64_t damaged_pages;   /* as its heartbeats tell */
+    unsigned idle_beats;      /* while it leaves: heartbeats since its last write ended */
+    unsigned untold;          /* heartbeats until all is known that came while it registered */
+    struct map to_remove;     /* block ids it is asked to remove until it says so */
+    size_t removal_turn;      /* which part of them is next */
+    size_t removal_cursor;    /* of very many: where the last part ended */
     struct packed locations[BLOCK_KIND_MAX + 1]; /* BlockLocation for each kind */
     /* Blocks committed since it last sent a heartbeat or asked for its id -> kind + 1. It may have
      * listed what it holds before them, and register with that list after them. */

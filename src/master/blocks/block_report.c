@@ -103,6 +103,8 @@ static Alluxio__Grpc__Block__WorkerInfo *worker_info(const struct block_master *
         info->usedbytes += worker->tiers[i].used_bytes;
     }
     info->has_capacitybytes = WANTS(filter, WORKER_CAPACITY_BYTES);
+    info->has_directorybytes = info->has_capacitybytes && worker->directory_bytes > 0;
+    info->directorybytes = worker->directory_bytes;
     info->has_usedbytes = WANTS(filter, WORKER_USED_BYTES);
     info->has_id = WANTS(filter, ID);
     info->id = worker->id;

@@ -212,6 +212,7 @@ void worker_set_live(struct block_master *blocks, struct worker *worker, uint16_
     worker->state = WORKER_LIVE;
     worker->untold = UNTOLD_BEATS;
     worker->leaving = false; /* its heartbeats tell */
+    worker->directory_bytes = 0;
     worker->idle_beats = 0;
     worker->answered_ms = worker->reported_ms = 0;
     blocks->slots[slot] = worker;

@@ -17,6 +17,7 @@
 #define REPORTS_MS 2000u     /* for what workers have loaded */
 #define REPORTS_MAX_MS 8000u /* for the last word on that; less than makes a worker silent */
 #define LOOK_AGAIN_MS 200u   /* at what is waited for */
+#define SAVING_MS 30000u     /* for files in its way to be persisted, while none is */
 #define IDLE_MS 1000u
 #define REST_MS 10000u       /* of a worker that did not answer */
 #define STORE_PAUSE_MS 1000u /* before a directory is asked for again */
@@ -41,7 +42,7 @@ struct load *load_new(struct job *job, const struct load_means *means)
                     load->groups);
         load->job = job;
         load->means = *means;
-        load->path = job->message->plan->path;
+        load->path = load->need.path = job->message->plan->path;
         load->replication = plan->replication == 0 ? 1 : plan->replication;
         load->phase_ms = clock_mono_ms(job->master->clock);
         load->pass = progress->state == ALLUXD__JOBS__STATE__VERIFYING;
@@ -183,25 +184,46 @@ static uint64_t await_workers(struct load *load, uint64_t now_ms)
     return 0;
 }
 
-/* Everything that may have the copies, however full it is now: what is cached gives way. */
-static void check_room(struct load *load)
+/* Where nothing is missing, nothing needs room. */
+static bool lacks_room(struct load *load, struct load_lack *out)
 {
-    uint64_t capacity_bytes = load->workers.capacity_bytes;
-    char text[256];
+    return load->job->message->progress->bytes_total > 0 && load_room_lacks(load, &load->need, out);
+}
+
+/* Files that are on their way to their store soon give way, too. */
+static bool awaits_saving(struct load *load, uint64_t bytes, uint64_t now_ms)
+{
+    if (load->saving_bytes == 0 || bytes < load->saving_bytes) {
+        load->saving_bytes = bytes;
+        load->saving_ms = now_ms;
+    }
+    return bytes > 0 && now_ms < load->saving_ms + SAVING_MS;
+}
+
+/* All is counted: it begins to load, or fails. */
+static uint64_t check_room(struct load *load, uint64_t now_ms)
+{
+    struct load_lack lack;
 
     if (load->replication > load->workers.count) {
-        (void)snprintf(text, sizeof(text),
+        (void)snprintf(lack.text, sizeof(lack.text),
                        "%u copies are wanted, and %zu workers are there that may have one",
                        load->replication, load->workers.count);
-        conclude(load, text);
-    } else if (load->all_bytes > capacity_bytes) {
-        (void)snprintf(text, sizeof(text),
-                       "it does not fit: %" PRIu64 " MB are to be cached, and the workers that may "
-                       "have them have room for %" PRIu64
-                       " MB; load a part of it, or begin all the same by partial listing",
-                       load->all_bytes >> 20, capacity_bytes >> 20);
-        conclude(load, text);
+        conclude(load, lack.text);
+    } else if (!lacks_room(load, &lack)) {
+        say(load, "");
+        if (load->too_large[0] != '\0') {
+            conclude(load, load->too_large);
+        } else {
+            begin_walk(load, LOAD_LOADS, "");
+        }
+    } else if (awaits_saving(load, lack.saving_bytes, now_ms)) {
+        say(load, "it waits for the room of files that are being persisted");
+        return IDLE_MS;
+    } else {
+        conclude(load, lack.text);
     }
+    return 0;
 }
 
 /* A store that does not answer is asked again for a while. */
@@ -215,7 +237,7 @@ static uint64_t pause_for_store(struct load *load, const struct alx_error *err)
     return 0;
 }
 
-static uint64_t count_on(struct load *load)
+static uint64_t count_on(struct load *load, uint64_t now_ms)
 {
     Alluxd__Jobs__Progress *progress = load->job->message->progress;
     struct load_batch *batch = load_batch_new(load);
@@ -228,7 +250,8 @@ static uint64_t count_on(struct load *load)
     if (load_batch_fill(batch, &ended, &err) == ALX_OK) {
         load->store_tries = 0;
     }
-    load->all_bytes += batch->done.bytes_all;
+    load->need.once_bytes += batch->done.bytes_once;
+    load->need.all_bytes += batch->done.bytes_all;
     pthread_mutex_lock(&load->job->lock);
     progress->files_total += batch->done.files;
     progress->bytes_total += batch->done.bytes;
@@ -237,13 +260,7 @@ static uint64_t count_on(struct load *load)
     if (err.code != ALX_OK) {
         return pause_for_store(load, &err);
     }
-    if (ended) {
-        check_room(load);
-        if (load->phase == LOAD_COUNTS) {
-            begin_walk(load, LOAD_LOADS, "");
-        }
-    }
-    return 0;
+    return ended ? check_room(load, now_ms) : 0;
 }
 
 /* --- The window --- */
@@ -608,7 +625,7 @@ uint64_t load_step(struct load *load)
     case LOAD_AWAITS:
         return await_workers(load, now_ms);
     case LOAD_COUNTS:
-        return count_on(load);
+        return count_on(load, now_ms);
     case LOAD_LOADS:
         return load_on(load, now_ms);
     case LOAD_REPORTS:

@@ -57,9 +57,9 @@ struct load_batch {
     struct load_verdict *verdicts; /* of pieces that failed at this attempt */
     struct load_done {
         uint64_t files, bytes, blocks, files_failed, bytes_failed;
-        uint64_t looked;    /* names that the walk met, whatever they are */
-        uint64_t bytes_all; /* while counting: of all copies, also those that are there */
-        uint64_t part_of;   /* it is a piece of this file alone; 0: all its files are whole */
+        uint64_t looked;                /* names that the walk met, whatever they are */
+        uint64_t bytes_once, bytes_all; /* while counting: see struct load_need */
+        uint64_t part_of; /* it is a piece of this file alone; 0: all its files are whole */
         bool last_part;
         struct load_failure *failures;
     } done;

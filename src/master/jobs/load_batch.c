@@ -368,6 +368,26 @@ static bool see_to_load(void *context, const struct inode_view *file, const char
     return pass(load, file, &part);
 }
 
+/* Of all copies of a file. Those that lie on workers which may not get it count, and need no room. */
+static uint64_t bytes_to_place(struct filling *filling, const struct inode_view *file)
+{
+    struct load *load = filling->batch->load;
+    uint64_t bytes = load->replication * file->length_bytes;
+
+    for (uint32_t i = 0; load->workers.others && i < file->block_count; i++) {
+        uint64_t left = file->length_bytes - i * file->block_bytes;
+        size_t count, elsewhere = 0;
+        Alluxio__Grpc__BlockLocation **at =
+            locate(filling, id_block(id_container(file->id), i), &count);
+
+        for (size_t j = 0; j < count && elsewhere < load->replication; j++) {
+            elsewhere += load_workers_find(load, at[j]->workerid) == NULL;
+        }
+        bytes -= elsewhere * (left < file->block_bytes ? left : file->block_bytes);
+    }
+    return bytes;
+}
+
 static bool see_to_count(void *context, const struct inode_view *file, const char *path,
                          const struct mount_view *mount, const char *ufs_path)
 {
@@ -375,7 +395,6 @@ static bool see_to_count(void *context, const struct inode_view *file, const cha
     struct load_batch *batch = filling->batch;
     struct load_holders holders;
 
-    (void)path;
     (void)mount;
     (void)ufs_path;
     if (batch->done.looked >= LOOKED_MAX) {
@@ -388,9 +407,15 @@ static bool see_to_count(void *context, const struct inode_view *file, const cha
     }
     batch->done.files++;
     if (file->length_bytes > 0) {
-        batch->done.bytes_all += batch->load->replication * file->length_bytes;
-        batch->done.bytes +=
-            file->length_bytes * look_for_copies(filling, file, 0, file->length_bytes, &holders);
+        unsigned missing = look_for_copies(filling, file, 0, file->length_bytes, &holders);
+        uint64_t all_bytes = bytes_to_place(filling, file);
+
+        batch->done.bytes_once += file->length_bytes;
+        batch->done.bytes_all += all_bytes;
+        batch->done.bytes += missing * file->length_bytes;
+        if (missing > 0) {
+            load_room_note_file(batch->load, file, path, all_bytes);
+        }
     }
     return true;
 }

@@ -1,5 +1,6 @@
 /* What the files of load.h share: load.c has the phases and the window, load_batch.c makes batches of what the walk
- * meets and deals with their answers, load_workers.c chooses who is asked. */
+ * meets and deals with their answers, load_workers.c chooses who is asked, load_room.c knows whether it
+ * can fit. */
 #ifndef ALX_MASTER_LOAD_INTERNAL_H
 #define ALX_MASTER_LOAD_INTERNAL_H
 
@@ -30,9 +31,10 @@ struct load_worker {
     char host[256];
     int32_t port;
     uint64_t capacity_bytes, free_bytes;
-    unsigned asked;          /* batches that it works on */
-    uint64_t rests_until_ms; /* it did not answer: others are asked first */
-    uint64_t failed_ms;      /* it did not answer then, nor has it reported since; 0: it has */
+    uint64_t directory_bytes; /* of its largest storage directory; not known: its capacity */
+    unsigned asked;           /* batches that it works on */
+    uint64_t rests_until_ms;  /* it did not answer: others are asked first */
+    uint64_t failed_ms;       /* it did not answer then, nor has it reported since; 0: it has */
 };
 
 struct load_workers {
@@ -41,11 +43,21 @@ struct load_workers {
     /* Live ones, of any kind, of which nothing is heard. They may be dead, so what they have does not count. */
     int64_t *silent;
     size_t silent_count;
-    uint64_t capacity_bytes, capacity_min_bytes; /* of all together, of the smallest */
-    uint64_t losses;                             /* of all workers, see struct block_totals */
+    uint64_t capacity_bytes, capacity_min_bytes;       /* of all together, of the smallest */
+    uint64_t directory_min_bytes, directory_max_bytes; /* of their directory_bytes */
+    uint64_t losses;                                   /* of all workers, see struct block_totals */
     uint64_t enough_ms; /* when there were last as many as copies are wanted */
     bool others;        /* there are live ones that may not get it */
     uint64_t seen_ms;   /* monotonic; 0: never */
+};
+
+#define LOAD_REASON_BYTES 640u
+
+/* What is to lie on the workers that may have it, whether it is there already or not. */
+struct load_need {
+    const char *path;    /* what is pinned or unsaved at and below it is a part of this */
+    uint64_t once_bytes; /* of one copy */
+    uint64_t all_bytes;  /* of all, but for those that other workers have */
 };
 
 enum load_phase { LOAD_AWAITS, LOAD_COUNTS, LOAD_LOADS, LOAD_REPORTS, LOAD_ENDS };
@@ -79,10 +91,13 @@ struct load {
     bool resumed;         /* another leader has begun it */
     uint64_t walk_ms;     /* the store is asked for names again then */
     unsigned store_tries; /* since it answered last */
-    uint64_t all_bytes;   /* of all copies; while counting */
     uint64_t heard_ms;    /* when a worker answered last */
     uint64_t failed_file; /* one that comes in pieces, of which one has failed */
     enum load_phase phase;
+    /* While counting: */
+    struct load_need need;
+    char too_large[LOAD_REASON_BYTES]; /* why one of the files does not fit; "": each does */
+    uint64_t saving_bytes, saving_ms;  /* it waits for so much to be persisted, since then */
     /* Under the job's lock: batches that were answered. */
     struct list_node answers;
 };
@@ -99,6 +114,19 @@ struct load_worker *load_workers_choose(struct load *load, const struct load_bat
 struct load_worker *load_workers_find(struct load *load, int64_t id);
 /* Is nothing heard of it? */
 bool load_workers_is_silent(const struct load_workers *workers, int64_t id);
+
+/* --- load_room.c --- */
+
+/* Some of the file is missing, and it takes @all_bytes (see struct load_need). Sets load->too_large if it is. */
+void load_room_note_file(struct load *load, const struct inode_view *file, const char *path,
+                         uint64_t all_bytes);
+
+struct load_lack {
+    char text[LOAD_REASON_BYTES]; /* the cause, with its figures */
+    uint64_t saving_bytes;        /* not 0: it fits when these are persisted, as they are to be */
+};
+/* True: there is no room for it, even if all gives way that may. May wait for the metastore. */
+bool load_room_lacks(struct load *load, const struct load_need *need, struct load_lack *out);
 
 /* --- load_batch.c --- */
 

@@ -94,13 +94,21 @@ static void find_silent(struct load *load, Alluxio__Grpc__Block__WorkerInfo *con
 static void sum_up(struct load_workers *workers)
 {
     workers->capacity_bytes = 0;
-    workers->capacity_min_bytes = UINT64_MAX;
+    workers->capacity_min_bytes = workers->directory_min_bytes = UINT64_MAX;
+    workers->directory_max_bytes = 0;
     for (size_t i = 0; i < workers->count; i++) {
         uint64_t bytes = workers->all[i].capacity_bytes;
 
         workers->capacity_bytes += bytes;
         if (bytes < workers->capacity_min_bytes) {
             workers->capacity_min_bytes = bytes;
+        }
+        bytes = workers->all[i].directory_bytes;
+        if (bytes < workers->directory_min_bytes) {
+            workers->directory_min_bytes = bytes;
+        }
+        if (bytes > workers->directory_max_bytes) {
+            workers->directory_max_bytes = bytes;
         }
     }
 }
@@ -126,6 +134,8 @@ static void take(struct load *load, Alluxio__Grpc__Block__WorkerInfo *const *inf
                                           .port = address->rpcport,
                                           .capacity_bytes = capacity,
                                           .free_bytes = capacity > used ? capacity - used : 0};
+        all[taken].directory_bytes =
+            infos[i]->has_directorybytes ? infos[i]->directorybytes : capacity;
         (void)snprintf(all[taken].host, sizeof(all[taken].host), "%s", address->host);
         const struct load_worker *before = load_workers_find(load, infos[i]->id);
         all[taken].rests_until_ms = before == NULL ? 0 : before->rests_until_ms;

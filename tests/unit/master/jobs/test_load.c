@@ -28,8 +28,9 @@ struct world {
     const char *evicted;  /* room is short, and a file of this name does not stay */
     const char *unlisted; /* a directory that the store does not list, and why */
     enum alx_code unlisted_code;
-    int64_t beating_id; /* of a worker that sends heartbeats; 0: none does */
-    bool holds_back;    /* batches are answered when they are cancelled */
+    int64_t beating_id;       /* of a worker that sends heartbeats; 0: none does */
+    uint64_t directory_bytes; /* what they say */
+    bool holds_back;          /* batches are answered when they are cancelled */
     struct load_batch *held[64];
     unsigned held_count;
 };
@@ -75,6 +76,7 @@ static void beat(struct world *world)
 
     request.has_workerid = true;
     request.workerid = world->beating_id;
+    request.directorybytes = world->directory_bytes;
     assert_int_equal(block_master_heartbeat(world->master.blocks, &request, arena, &command, NULL),
                      ALX_OK);
     arena_free(arena);
@@ -756,6 +758,117 @@ static void a_load_that_does_not_fit_says_so_before_it_begins(void **state)
     assert_int_equal(world->batches, 0);
 }
 
+/* All of the file is on the worker, which is full then. */
+static void fill_with(struct world *world, int64_t worker_id, uint64_t file_id)
+{
+    for (uint32_t i = 0; i < view_of(world->master.ns, file_id).block_count; i++) {
+        struct block_commit commit = {.worker_id = worker_id,
+                                      .block_id = id_block(id_container(file_id), i),
+                                      .used_bytes_on_tier = 100 * MIB};
+
+        assert_int_equal(block_master_commit(world->master.blocks, &commit, NULL), ALX_OK);
+    }
+}
+
+static void assert_refused(struct world *world, const char *path, const Alluxd__Jobs__Load *options,
+                           const char *cause)
+{
+    world->batches = 0;
+    plan_load(world, path, options);
+    const Alluxd__Jobs__Progress *progress = run_to_the_end(world);
+    assert_state(progress, FAILED);
+    if (strstr(progress->reason, cause) == NULL) {
+        fail_msg("%s", progress->reason);
+    }
+    assert_int_equal(world->batches, 0);
+    end_load(world);
+}
+
+static void assert_loaded(struct world *world, const char *path, const Alluxd__Jobs__Load *options)
+{
+    plan_load(world, path, options);
+    assert_state(run_to_the_end(world), SUCCEEDED);
+    end_load(world);
+}
+
+static void what_may_not_be_evicted_is_no_room(void **state)
+{
+    struct world *world = *state;
+    struct namespace *ns = world->master.ns;
+    Alluxd__Journal__SetAttributes pin = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
+    uint64_t top = make_directory(ns, INODE_ROOT_ID, "t");
+    uint64_t pinned = add_file(world, top, "pinned", 50 * MIB);
+    uint64_t unsaved = make_file(ns, INODE_ROOT_ID, "unsaved");
+    int64_t worker = add_worker(world, "a", 100 * MIB);
+
+    pin.has_pinned = pin.pinned = true;
+    assert_int_equal(try_set(ns, pinned, &pin), ALX_OK);
+    assert_int_equal(try_complete(ns, unsaved, 20 * MIB, INODE_NOT_PERSISTED), ALX_OK);
+    fill_with(world, worker, pinned);
+    fill_with(world, worker, unsaved);
+    (void)add_file(world, INODE_ROOT_ID, "more", 30 * MIB + 1);
+    assert_refused(
+        world, "/more", NULL,
+        "31 MB are to be cached, and the workers that may have them have room for 30 MB: "
+        "of their 100 MB, pinned files take 50 MB, and those that are not persisted 20 MB");
+    (void)add_file(world, top, "rest", 30 * MIB);
+    assert_loaded(world, "/t", NULL); /* its own pinned file counts once */
+}
+
+static void a_load_waits_for_the_room_of_what_is_being_persisted(void **state)
+{
+    struct world *world = *state;
+    uint64_t saving = make_file(world->master.ns, INODE_ROOT_ID, "saving");
+
+    world->beating_id = add_worker(world, "a", 100 * MIB);
+    assert_int_equal(try_complete(world->master.ns, saving, 60 * MIB, INODE_TO_BE_PERSISTED),
+                     ALX_OK);
+    fill_with(world, world->beating_id, saving);
+    (void)add_file(world, INODE_ROOT_ID, "f", 60 * MIB);
+    assert_refused(world, "/f", NULL, "not persisted 60 MB");
+    plan_load(world, "/f", NULL);
+    while (strstr(world->job.message->progress->reason, "being persisted") == NULL) {
+        assert_true(step(world));
+    }
+    assert_int_equal(try_delete(world->master.ns, saving, false), ALX_OK);
+    assert_state(run_to_the_end(world), SUCCEEDED);
+}
+
+static void a_file_has_to_fit_into_one_directory_of_each_worker(void **state)
+{
+    struct world *world = *state;
+
+    (void)add_file(world, INODE_ROOT_ID, "big", 200 * MIB);
+    world->directory_bytes = 130 * MIB;
+    world->beating_id = add_worker(world, "a", 1000 * MIB);
+    beat(world);
+    assert_refused(world, "/", NULL, "200 MB are to be cached of /big");
+    world->beating_id = add_worker(world, "b", 1000 * MIB);
+    beat(world);
+    assert_loaded(world, "/", NULL); /* each has some of its blocks */
+}
+
+static void each_copy_needs_room_on_another_worker(void **state)
+{
+    struct world *world = *state;
+    Alluxd__Jobs__Load options = ALLUXD__JOBS__LOAD__INIT;
+    char small[] = "b", *hosts[] = {small};
+    uint64_t first = add_file(world, INODE_ROOT_ID, "f", 60 * MIB);
+    int64_t large = add_worker(world, "a", 1000 * MIB);
+
+    (void)add_file(world, INODE_ROOT_ID, "g", 60 * MIB);
+    add_worker(world, "b", 100 * MIB);
+    options.replication = 2;
+    assert_refused(world, "/", &options, "240 MB are to be cached (2 copies of 120 MB");
+
+    /* What lies elsewhere needs no room on the one that may have it. */
+    fill_with(world, large, first);
+    options.replication = 1;
+    options.hosts = hosts;
+    options.n_hosts = 1;
+    assert_loaded(world, "/", &options);
+}
+
 static void what_does_not_stay_in_the_cache_has_failed(void **state)
 {
     struct world *world = *state;
@@ -1061,6 +1174,10 @@ int main(void)
         TEST(the_bandwidth_is_kept),
         TEST(a_new_bandwidth_holds_at_once),
         TEST(a_load_that_does_not_fit_says_so_before_it_begins),
+        TEST(what_may_not_be_evicted_is_no_room),
+        TEST(a_load_waits_for_the_room_of_what_is_being_persisted),
+        TEST(a_file_has_to_fit_into_one_directory_of_each_worker),
+        TEST(each_copy_needs_room_on_another_worker),
         TEST(what_does_not_stay_in_the_cache_has_failed),
         TEST(small_caches_get_their_shares),
         TEST(a_large_file_comes_in_pieces_and_counts_once),

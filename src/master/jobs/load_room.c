@@ -1,0 +1,260 @@
+/* Can what was counted be cached? Whatever is not known is taken in the load's favour: a load that is refused here
+ * could not have succeeded, and one that passes may still fail at its end.
+ *
+ * What may not be evicted is summed up from the namespace's sets and the places of their blocks. The workers' own sums
+ * would not tell which of it belongs to the load. That is done only where the free room does not do. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/base/ids.h"
+#include "common/base/map.h"
+#include "master/jobs/load_internal.h"
+#include "master/namespace/near_read.h"
+
+#define IDS 256u /* taken from a set at a time */
+#define SCRATCH_BYTES (1u << 20)
+#define ADVICE "; load a part of it, or begin all the same by partial listing"
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* Rounded up, while room is rounded down: so the one never seems to fit into the other. */
+static uint64_t needed_mb(uint64_t bytes)
+{
+    return (bytes >> 20) + (bytes % (1u << 20) != 0);
+}
+
+/* --- One file --- */
+
+/* A worker has all its blocks of a file in one directory. */
+static uint64_t room_for_file(const struct load *load, const struct inode_view *file)
+{
+    uint64_t tail_bytes = file->length_bytes % file->block_bytes, room_bytes = 0;
+
+    for (size_t i = 0; i < load->workers.count; i++) {
+        uint64_t bytes = least(load->workers.all[i].directory_bytes, file->length_bytes);
+        uint64_t rest_bytes = bytes % file->block_bytes;
+
+        room_bytes += bytes - rest_bytes + (tail_bytes <= rest_bytes ? tail_bytes : 0);
+    }
+    return room_bytes;
+}
+
+void load_room_note_file(struct load *load, const struct inode_view *file, const char *path,
+                         uint64_t all_bytes)
+{
+    uint64_t room_bytes;
+
+    if (load->too_large[0] != '\0' || load->replication > load->workers.count ||
+        file->length_bytes <= load->workers.directory_min_bytes) {
+        return;
+    }
+    room_bytes = room_for_file(load, file);
+    if (all_bytes > room_bytes) {
+        (void)snprintf(
+            load->too_large, sizeof(load->too_large),
+            "it does not fit: %" PRIu64 " MB are to be cached of %.200s, and there is "
+            "room for %" PRIu64 " MB of it: a worker keeps whole blocks of a file in one "
+            "storage directory, and the largest has %" PRIu64 " MB" ADVICE,
+            needed_mb(all_bytes), path, room_bytes >> 20, load->workers.directory_max_bytes >> 20);
+    }
+}
+
+/* --- What may not be evicted --- */
+
+enum keeping { KEPT_PINNED, KEPT_UNSAVED, KEPT_SAVING, KEEPINGS };
+
+/* On one worker. */
+struct kept {
+    uint64_t bytes[KEEPINGS];
+};
+
+struct survey {
+    struct load *load;
+    const char *except; /* nothing at or below this path counts; NULL: all does */
+    struct map kept;    /* worker's id -> struct kept */
+    struct arena *scratch;
+};
+
+/* A file that is in several sets counts in one. Under the namespace's lock. */
+static bool counts_in(const struct survey *survey, enum namespace_set set,
+                      const struct inode_view *file)
+{
+    const struct namespace *ns = survey->load->job->master->ns;
+    struct namespace_lookup root;
+
+    if (!file->completed || file->pinned != (set == NAMESPACE_PINNED)) {
+        return false;
+    }
+    if (set == NAMESPACE_REPLICATION) {
+        const Alluxd__Journal__Rare *rare = namespace_rare(file, survey->scratch);
+
+        if (file->persistence != INODE_PERSISTED || rare == NULL || rare->replication_min <= 0) {
+            return false;
+        }
+    }
+    if (survey->except == NULL) {
+        return true;
+    }
+    namespace_lookup(ns, survey->except, NULL, NULL, &root);
+    return root.found && !namespace_is_below(ns, file->id, root.inode.id);
+}
+
+static void add_file(struct survey *survey, enum namespace_set set, uint64_t id)
+{
+    const struct master *master = survey->load->job->master;
+    enum keeping why = set == NAMESPACE_CACHED            ? KEPT_UNSAVED
+                       : set == NAMESPACE_TO_BE_PERSISTED ? KEPT_SAVING
+                                                          : KEPT_PINNED;
+    struct near_read read = {0};
+    struct inode_view file;
+    bool counts;
+
+    do {
+        arena_reset(survey->scratch);
+        near_read_begin(&read, master->ns);
+        counts = namespace_get(master->ns, id, &file) && counts_in(survey, set, &file);
+    } while (near_read_again(&read));
+    for (uint32_t i = 0; counts && !read.unread && i < file.block_count; i++) {
+        Alluxio__Grpc__BlockLocation **at;
+        size_t count = 0;
+
+        arena_reset(survey->scratch);
+        at = block_master_locations(master->blocks, id_block(id_container(id), i), survey->scratch,
+                                    &count);
+        if (at == NULL || (why == KEPT_UNSAVED && count > 1)) {
+            continue; /* nobody knows which of those is a mere copy */
+        }
+        for (size_t j = 0; j < count; j++) {
+            struct kept *kept = map_get(&survey->kept, (uint64_t)at[j]->workerid);
+
+            if (kept != NULL) {
+                kept->bytes[why] +=
+                    least(file.block_bytes, file.length_bytes - i * file.block_bytes);
+            }
+        }
+    }
+}
+
+static void add_set(struct survey *survey, enum namespace_set set)
+{
+    struct namespace *ns = survey->load->job->master->ns;
+    uint64_t ids[IDS], after_id = 0;
+    size_t count;
+
+    do {
+        namespace_rdlock(ns);
+        count = namespace_set_ids(ns, set, after_id, ids, IDS);
+        namespace_rdunlock(ns);
+        for (size_t i = 0; i < count; i++) {
+            add_file(survey, set, ids[i]);
+            after_id = ids[i];
+        }
+    } while (count == IDS && !job_is_stopping(survey->load->job));
+}
+
+/* One for each of load->workers; the caller frees them. NULL: out of memory. */
+static struct kept *find_kept(struct load *load, const char *except)
+{
+    struct survey survey = {.load = load, .except = except, .scratch = arena_new(SCRATCH_BYTES)};
+    struct kept *kept = calloc(load->workers.count, sizeof(*kept));
+    bool good = kept != NULL && survey.scratch != NULL;
+
+    for (size_t i = 0; good && i < load->workers.count; i++) {
+        good = map_put(&survey.kept, (uint64_t)load->workers.all[i].id, &kept[i]);
+    }
+    if (good) {
+        add_set(&survey, NAMESPACE_PINNED);
+        add_set(&survey, NAMESPACE_REPLICATION);
+        add_set(&survey, NAMESPACE_CACHED);
+        add_set(&survey, NAMESPACE_TO_BE_PERSISTED);
+    }
+    map_deinit(&survey.kept);
+    arena_free(survey.scratch);
+    return kept;
+}
+
+/* --- All files --- */
+
+/* Of all workers. None is of use for more than one copy. */
+struct room {
+    uint64_t now_bytes, saved_bytes; /* the second: when all is persisted that is to be */
+    struct kept kept;
+};
+
+static bool is_free(const struct load *load, const struct load_need *need)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < load->workers.count; i++) {
+        bytes += least(load->workers.all[i].free_bytes, need->once_bytes);
+    }
+    return need->all_bytes <= bytes;
+}
+
+static struct room sum_up(const struct load *load, const struct load_need *need,
+                          const struct kept *kept)
+{
+    struct room room = {0};
+
+    for (size_t i = 0; i < load->workers.count; i++) {
+        const struct load_worker *worker = &load->workers.all[i];
+        uint64_t left_bytes = worker->capacity_bytes, bytes = 0;
+
+        for (size_t why = 0; why < KEEPINGS; why++) {
+            /* What is free is free: files with holes take less than their length. */
+            bytes = least(kept[i].bytes[why], left_bytes - worker->free_bytes);
+            room.kept.bytes[why] += bytes;
+            left_bytes -= bytes;
+        }
+        room.now_bytes += least(left_bytes, need->once_bytes);
+        room.saved_bytes += least(left_bytes + bytes, need->once_bytes); /* KEPT_SAVING is last */
+    }
+    return room;
+}
+
+static void explain(const struct load *load, const struct load_need *need, const struct room *room,
+                    struct load_lack *out)
+{
+    uint64_t pinned_bytes = room->kept.bytes[KEPT_PINNED];
+    uint64_t unsaved_bytes = room->kept.bytes[KEPT_UNSAVED] + room->kept.bytes[KEPT_SAVING];
+    char copies[96] = "", taken[160] = "";
+
+    if (load->replication > 1) {
+        (void)snprintf(copies, sizeof(copies),
+                       " (%u copies of %" PRIu64 " MB, each on another worker)", load->replication,
+                       needed_mb(need->once_bytes));
+    }
+    if (pinned_bytes + unsaved_bytes > 0) {
+        (void)snprintf(taken, sizeof(taken),
+                       ": of their %" PRIu64 " MB, pinned files take %" PRIu64
+                       " MB, and those that are not persisted %" PRIu64 " MB",
+                       load->workers.capacity_bytes >> 20, needed_mb(pinned_bytes),
+                       needed_mb(unsaved_bytes));
+    }
+    (void)snprintf(out->text, sizeof(out->text),
+                   "it does not fit: %" PRIu64 " MB are to be cached%s, and the workers that may "
+                   "have them have room for %" PRIu64 " MB%s" ADVICE,
+                   needed_mb(need->all_bytes), copies, room->now_bytes >> 20, taken);
+    out->saving_bytes = need->all_bytes <= room->saved_bytes ? room->kept.bytes[KEPT_SAVING] : 0;
+}
+
+bool load_room_lacks(struct load *load, const struct load_need *need, struct load_lack *out)
+{
+    struct kept *kept = is_free(load, need) ? NULL : find_kept(load, need->path);
+    struct room room;
+
+    if (kept == NULL) {
+        return false;
+    }
+    room = sum_up(load, need, kept);
+    free(kept);
+    if (need->all_bytes <= room.now_bytes) {
+        return false;
+    }
+    explain(load, need, &room, out);
+    return true;
+}
