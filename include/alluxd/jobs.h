@@ -18,6 +18,9 @@ struct alx_load_options {
     const char *const *excluded_hosts, *const *excluded_localities;
     /* Not 0: load nothing. What is not cached at this time, the end_ms of a job, or later, has failed. */
     int64_t look_at_ms;
+    /* Not 0: the length of all files that are to be cached together, these and those of other loads, but for what is
+     * cached and may not be evicted. Where they do not fit, this load fails before it begins. */
+    uint64_t together_bytes;
 };
 /* Have all files at and below @path loaded. Returns as soon as the job is safe from the loss of a master.
  * *out_new false: one of this user with the same copies and workers runs there already, and takes over the bandwidth
@@ -59,6 +62,8 @@ struct alx_job {
     const struct alx_job_failure *failures; /* the first hundred */
     size_t failure_count;
     bool crowded; /* of a load: what other loads have brought may have been evicted for it */
+    bool fits;    /* of a load: it was counted, and has begun */
+    bool refused; /* of a load: it was counted, and fails, since it cannot fit */
 };
 /* NOT_FOUND: no such job. alx_job_free() frees the struct and everything in it. */
 ALX_MUST_USE enum alx_code alx_job_get(struct alx_fs *fs, int64_t id, struct alx_job **out_job,

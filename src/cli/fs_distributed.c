@@ -13,6 +13,8 @@
 #include "alluxd/jobs.h"
 #include "cli/cli.h"
 #include "common/base/clock.h"
+#include "common/base/map.h"
+#include "common/base/path.h"
 
 #define SOME_FAILED 1
 #define AT_ONCE 8u      /* jobs, where a file names many paths */
@@ -41,6 +43,7 @@ struct command {
     /* Of the jobs that have ended: */
     uint64_t files, bytes, failed, unnamed; /* the last: failures that are not listed */
     bool trouble;                           /* one did not end well */
+    bool refused;                           /* all paths together do not fit */
     bool crowded;                           /* one may have evicted what others have loaded */
     int64_t end_ms;                         /* of the last one */
     json_t *failures;                       /* --json */
@@ -343,6 +346,65 @@ static void show(const struct command *command, const struct running *all)
     }
 }
 
+/* --- Several paths together --- */
+
+static bool add_length(void *context, const struct alx_status *status)
+{
+    struct command *command = context;
+    bool cached = status->in_alluxio_percentage > 0, elsewhere = false;
+
+    for (size_t i = 0; i < WORKER_LISTS; i++) { /* it may be on a worker that gets nothing */
+        elsewhere |= command->workers[i].count > 0;
+    }
+    if (!status->folder && status->link == NULL && status->persisted &&
+        !(cached && (status->pinned || status->replication_min > 0 || elsewhere))) {
+        command->options.together_bytes += status->length_bytes;
+    }
+    return true;
+}
+
+static bool is_below_any(const struct map *paths, const char *path)
+{
+    char above[PATH_BUFFER_BYTES];
+
+    (void)snprintf(above, sizeof(above), "%s", path);
+    while (strcmp(above, "/") != 0) {
+        path_parent(above, above);
+        if (map_get_text(paths, above, strlen(above)) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Each job counts only its own path. Here a file counts once, however many paths name it. What cannot be listed is left
+ * out: its job will say why. */
+static void sum_up_lengths(struct command *command)
+{
+    const struct alx_list_options how = {.recursive = true, .sync_interval_ms = ALX_SYNC_DEFAULT};
+    char path[PATH_BUFFER_BYTES];
+    struct names normal = {0};
+    struct map known = {0};
+    struct alx_error err = {0};
+    bool good = true;
+
+    for (size_t i = 0; good && i < command->paths.count; i++) {
+        if (uri_path(command->cli->conf, command->paths.names[i], path, &err) == ALX_OK &&
+            map_get_text(&known, path, strlen(path)) == NULL) {
+            good = add_name(&normal, path) &&
+                   map_put_text(&known, normal.names[normal.count - 1], strlen(path), command);
+        }
+    }
+    for (size_t i = 0; good && i < normal.count; i++) {
+        cli_progress("counting %s", normal.names[i]);
+        good = is_below_any(&known, normal.names[i]) ||
+               alx_fs_list(command->cli->fs, normal.names[i], &how, add_length, command, &err) !=
+                   ALX_UNAVAILABLE;
+    }
+    map_deinit(&known);
+    free_names(&normal);
+}
+
 /* --- Jobs --- */
 
 static void tell_failure(struct command *command, const char *path, const char *reason)
@@ -416,6 +478,10 @@ static bool look(struct command *command, struct running *running)
         alx_job_free(running->job);
         running->job = job;
         command->away_ms = 0;
+        if (command->options.together_bytes > 0 && (job->fits || job->refused || job->files > 0)) {
+            command->options.together_bytes = 0;
+            command->refused = job->refused;
+        }
         if (job->state == ALX_JOB_RUNNING || job->state == ALX_JOB_VERIFYING) {
             return true;
         }
@@ -468,7 +534,10 @@ static void run_all(struct command *command)
             if (all[i].id != 0 && !look(command, &all[i])) {
                 begin_ms = clock_mono_ms(clock_real());
             }
-            while (all[i].id == 0 && next < command->paths.count && is_next_due(command)) {
+            next = command->refused ? command->paths.count : next;
+            /* One job has to find room for all, before others begin. */
+            while (all[i].id == 0 && next < command->paths.count && is_next_due(command) &&
+                   (i == 0 || command->options.together_bytes == 0)) {
                 if (submit(command, command->paths.names[next++], &all[i]) && command->async) {
                     all[i].id = 0;
                 }
@@ -486,6 +555,7 @@ static void run_all(struct command *command)
 static void look_at_all(struct command *command)
 {
     command->options.look_at_ms = command->end_ms;
+    command->options.together_bytes = 0;
     command->files = 0;
     run_all(command);
 }
@@ -520,6 +590,9 @@ static int run_distributed_load(struct cli *cli, int argc, char **argv)
 
     if (parse(&command, argc, argv) && cli_fs(cli) != NULL) {
         command.failures = json_array();
+        if (command.paths.count > 1 && !command.async && !command.options.partial_listing) {
+            sum_up_lengths(&command);
+        }
         run_all(&command);
         if (command.paths.count > 1 && command.crowded && !command.trouble) {
             look_at_all(&command);

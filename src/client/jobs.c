@@ -40,6 +40,8 @@ enum alx_code alx_job_load(struct alx_fs *fs, const char *path,
     load.replication = options->replication;
     load.has_look_at_ms = options->look_at_ms != 0;
     load.look_at_ms = options->look_at_ms;
+    load.has_together_bytes = options->together_bytes != 0;
+    load.together_bytes = options->together_bytes;
     load.hosts = list_of(options->hosts, &load.n_hosts);
     load.localities = list_of(options->localities, &load.n_localities);
     load.excluded_hosts = list_of(options->excluded_hosts, &load.n_excluded_hosts);
@@ -154,6 +156,8 @@ static enum alx_code take_job(const Alluxd__Jobs__Job *wire, struct answer *out,
         .failures = failures,
         .failure_count = progress->n_failures,
         .crowded = progress->crowded,
+        .fits = progress->has_fits && progress->fits,
+        .refused = progress->has_fits && !progress->fits,
     };
     return ALX_OK;
 }

@@ -223,7 +223,14 @@ def test_jobs_with_more_than_the_cache_holds(make_node):
 
     (node.directory / "index").write_text("/t/a/0\n/t/b/0\n")  # each of them fits
     refused = node.alluxio("fs", "distributedLoad", "--index", str(node.directory / "index"), check=False)
-    assert refused.returncode == 1 and ("evicted again" in refused.stdout or "no space" in refused.stdout)
+    assert refused.returncode == 1 and refused.stdout.count("12 MB are to be cached for all paths together") == 1
+    assert refused.stdout.endswith("Completed count is 0, failed count is 0; 0B loaded\n")
+    (node.directory / "twice").write_text("/t/a/0\n/t/a\n/t/a/\n")
+    assert "does not fit" not in node.alluxio("fs", "distributedLoad", "--index", str(node.directory / "twice"),
+                                              check=False).stdout
+    failed = node.alluxio("fs", "distributedLoad", "--partial-listing", "--index", str(node.directory / "index"),
+                          check=False)
+    assert failed.returncode == 1 and ("evicted again" in failed.stdout or "no space" in failed.stdout)
 
 
 def cached(node):

@@ -187,7 +187,29 @@ static uint64_t await_workers(struct load *load, uint64_t now_ms)
 /* Where nothing is missing, nothing needs room. */
 static bool lacks_room(struct load *load, struct load_lack *out)
 {
-    return load->job->message->progress->bytes_total > 0 && load_room_lacks(load, &load->need, out);
+    uint64_t bytes = load->job->message->plan->load->together_bytes;
+    const struct load_need together = {.once_bytes = bytes, .all_bytes = load->replication * bytes};
+
+    return load_room_lacks(load, &together, out) ||
+           (load->job->message->progress->bytes_total > 0 &&
+            load_room_lacks(load, &load->need, out));
+}
+
+/* @trouble NULL: it fits. */
+static void begin_or_refuse(struct load *load, const char *trouble)
+{
+    Alluxd__Jobs__Progress *progress = load->job->message->progress;
+
+    pthread_mutex_lock(&load->job->lock);
+    progress->has_fits = true;
+    progress->fits = trouble == NULL;
+    pthread_mutex_unlock(&load->job->lock);
+    say(load, "");
+    if (trouble == NULL) {
+        begin_walk(load, LOAD_LOADS, "");
+    } else {
+        conclude(load, trouble);
+    }
 }
 
 /* Files that are on their way to their store soon give way, too. */
@@ -209,19 +231,14 @@ static uint64_t check_room(struct load *load, uint64_t now_ms)
         (void)snprintf(lack.text, sizeof(lack.text),
                        "%u copies are wanted, and %zu workers are there that may have one",
                        load->replication, load->workers.count);
-        conclude(load, lack.text);
+        begin_or_refuse(load, lack.text);
     } else if (!lacks_room(load, &lack)) {
-        say(load, "");
-        if (load->too_large[0] != '\0') {
-            conclude(load, load->too_large);
-        } else {
-            begin_walk(load, LOAD_LOADS, "");
-        }
+        begin_or_refuse(load, load->too_large[0] == '\0' ? NULL : load->too_large);
     } else if (awaits_saving(load, lack.saving_bytes, now_ms)) {
         say(load, "it waits for the room of files that are being persisted");
         return IDLE_MS;
     } else {
-        conclude(load, lack.text);
+        begin_or_refuse(load, lack.text);
     }
     return 0;
 }

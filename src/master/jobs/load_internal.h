@@ -55,7 +55,8 @@ struct load_workers {
 
 /* What is to lie on the workers that may have it, whether it is there already or not. */
 struct load_need {
-    const char *path;    /* what is pinned or unsaved at and below it is a part of this */
+    const char
+        *path; /* what is pinned or unsaved at and below it is a part of this; NULL: none is */
     uint64_t once_bytes; /* of one copy */
     uint64_t all_bytes;  /* of all, but for those that other workers have */
 };

@@ -236,9 +236,10 @@ static void explain(const struct load *load, const struct load_need *need, const
                        needed_mb(unsaved_bytes));
     }
     (void)snprintf(out->text, sizeof(out->text),
-                   "it does not fit: %" PRIu64 " MB are to be cached%s, and the workers that may "
+                   "it does not fit: %" PRIu64 " MB are to be cached%s%s, and the workers that may "
                    "have them have room for %" PRIu64 " MB%s" ADVICE,
-                   needed_mb(need->all_bytes), copies, room->now_bytes >> 20, taken);
+                   needed_mb(need->all_bytes), need->path == NULL ? " for all paths together" : "",
+                   copies, room->now_bytes >> 20, taken);
     out->saving_bytes = need->all_bytes <= room->saved_bytes ? room->kept.bytes[KEPT_SAVING] : 0;
 }
 
