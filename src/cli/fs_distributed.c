@@ -22,12 +22,18 @@
 #define PAUSE_MAX_MS 500u
 #define JSON_PAUSE_MS 1000u
 #define NAMES_MAX 10000u /* in one list of hosts */
+#define NAMED_MAX 100u   /* files that have failed, of all jobs together */
 #define BAR_WIDTH 30
 
 /* A list that grows, ended by NULL. */
 struct names {
     char **names;
     size_t count;
+};
+
+/* The first files that have failed. */
+struct named {
+    struct names paths, reasons;
 };
 
 enum worker_list { HOSTS, EXCLUDED_HOSTS, LOCALITIES, EXCLUDED_LOCALITIES, WORKER_LISTS };
@@ -41,12 +47,15 @@ struct command {
     uint64_t began_ms; /* monotonic */
     uint64_t away_ms;  /* see cli_tries_on() */
     /* Of the jobs that have ended: */
-    uint64_t files, bytes, failed, unnamed; /* the last: failures that are not listed */
-    bool trouble;                           /* one did not end well */
-    bool refused;                           /* all paths together do not fit */
-    bool crowded;                           /* one may have evicted what others have loaded */
-    int64_t end_ms;                         /* of the last one */
-    json_t *failures;                       /* --json */
+    uint64_t files, bytes, failed;
+    uint64_t unsubmitted;             /* the part of @failed that are paths without a job */
+    struct named named, named_before; /* the second: before the last look */
+    struct names begun;               /* paths whose jobs have come to their files */
+    bool trouble;                     /* one did not end well */
+    bool refused;                     /* all paths together do not fit */
+    bool crowded;                     /* one may have evicted what others have loaded */
+    int64_t end_ms;                   /* of the last one */
+    json_t *failures;                 /* --json */
 };
 
 struct running {
@@ -432,6 +441,7 @@ static bool submit(struct command *command, const char *path, struct running *ru
         running->id = 0;
         command->trouble = true;
         command->failed++;
+        command->unsubmitted++;
         tell_failure(command, path, err.message);
         return false;
     }
@@ -446,6 +456,30 @@ static bool submit(struct command *command, const char *path, struct running *ru
     return true;
 }
 
+/* The last look sees only that a file is missing. Where its load has failed, that knew why. */
+static void name_failure(struct command *command, const struct alx_job_failure *failure)
+{
+    const struct named *before = &command->named_before;
+    struct named *named = &command->named;
+    const char *reason = failure->reason;
+
+    for (size_t i = 0; i < before->reasons.count; i++) {
+        if (strcmp(before->paths.names[i], failure->path) == 0) {
+            reason = before->reasons.names[i];
+        }
+    }
+    if (named->paths.count < NAMED_MAX && named->paths.count == named->reasons.count) {
+        /* Without memory it is counted, and neither it nor later ones are named. */
+        (void)(add_name(&named->paths, failure->path) && add_name(&named->reasons, reason));
+    }
+}
+
+static void free_named(struct named *named)
+{
+    free_names(&named->paths);
+    free_names(&named->reasons);
+}
+
 static void take_end(struct command *command, struct running *running)
 {
     const struct alx_job *job = running->job;
@@ -455,9 +489,12 @@ static void take_end(struct command *command, struct running *running)
     command->files += job->files;
     command->bytes += job->bytes;
     command->failed += job->files_failed;
-    command->unnamed += job->files_failed - job->failure_count;
     for (size_t i = 0; i < job->failure_count; i++) {
-        tell_failure(command, job->failures[i].path, job->failures[i].reason);
+        name_failure(command, &job->failures[i]);
+    }
+    if (job->state == ALX_JOB_SUCCEEDED ||
+        (job->state == ALX_JOB_FAILED && job->files_failed > 0)) {
+        command->trouble |= !add_name(&command->begun, running->path);
     }
     if (job->state != ALX_JOB_SUCCEEDED) {
         command->trouble = true;
@@ -551,16 +588,23 @@ static void run_all(struct command *command)
     } while (running > 0 || next < command->paths.count);
 }
 
-/* Each job has answered for its own path, at its own end. */
+/* Each job has answered for its own path, at its own end, and what it loaded may have gone since. So the files are
+ * counted anew. */
 static void look_at_all(struct command *command)
 {
     command->options.look_at_ms = command->end_ms;
     command->options.together_bytes = 0;
     command->files = 0;
+    command->failed = command->unsubmitted;
+    command->named_before = command->named;
+    command->named = (struct named){0};
+    free_names(&command->paths);
+    command->paths = command->begun;
+    command->begun = (struct names){0};
     run_all(command);
 }
 
-static void conclude(const struct command *command)
+static void conclude(struct command *command)
 {
     const struct sums sums = {.files = command->files,
                               .files_total = command->files + command->failed,
@@ -568,15 +612,20 @@ static void conclude(const struct command *command)
                               .bytes_total = command->bytes,
                               .failed = command->failed,
                               .run_ms = clock_mono_ms(clock_real()) - command->began_ms};
+    const struct named *named = &command->named;
+    uint64_t unnamed = command->failed - command->unsubmitted - named->reasons.count;
     char size[32];
 
     cli_progress_clear();
+    for (size_t i = 0; i < named->reasons.count; i++) {
+        tell_failure(command, named->paths.names[i], named->reasons.names[i]);
+    }
     if (command->json) {
         print_json(&sums, command->trouble ? "FAILED" : "SUCCEEDED", command->failures);
         return;
     }
-    if (command->unnamed > 0) {
-        printf("and %" PRIu64 " others that are not listed\n", command->unnamed);
+    if (unnamed > 0) {
+        printf("and %" PRIu64 " others that are not listed\n", unnamed);
     }
     printf("Completed count is %" PRIu64 ", failed count is %" PRIu64 "; %s loaded\n",
            command->files, command->failed, cli_size((int64_t)command->bytes, size));
@@ -594,7 +643,7 @@ static int run_distributed_load(struct cli *cli, int argc, char **argv)
             sum_up_lengths(&command);
         }
         run_all(&command);
-        if (command.paths.count > 1 && command.crowded && !command.trouble) {
+        if (command.paths.count > 1 && command.crowded) {
             look_at_all(&command);
         }
         if (!command.async) {
@@ -604,6 +653,9 @@ static int run_distributed_load(struct cli *cli, int argc, char **argv)
         json_decref(command.failures);
     }
     free_names(&command.paths);
+    free_names(&command.begun);
+    free_named(&command.named);
+    free_named(&command.named_before);
     for (size_t i = 0; i < WORKER_LISTS; i++) {
         free_names(&command.workers[i]);
     }

@@ -228,9 +228,23 @@ def test_jobs_with_more_than_the_cache_holds(make_node):
     (node.directory / "twice").write_text("/t/a/0\n/t/a\n/t/a/\n")
     assert "does not fit" not in node.alluxio("fs", "distributedLoad", "--index", str(node.directory / "twice"),
                                               check=False).stdout
-    failed = node.alluxio("fs", "distributedLoad", "--partial-listing", "--index", str(node.directory / "index"),
-                          check=False)
-    assert failed.returncode == 1 and ("evicted again" in failed.stdout or "no space" in failed.stdout)
+
+    # One job after the other: the second evicts what the first has loaded, and the others fail.
+    gone = [node.ufs / "gone" / half / str(number) for half in "ab" for number in range(60)]
+    for path in gone:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text("x")
+    node.alluxio("fs", "ls", "-f", "-R", "/gone")
+    for path in gone:
+        path.unlink()
+    (node.directory / "index").write_text("/t/a/0\n/t/b/0\n/gone/a\n/gone/b\n")
+    failed = node.alluxio("fs", "distributedLoad", "--partial-listing", "--bandwidth", "1GB", "--json", "--index",
+                          str(node.directory / "index"), check=False)
+    last = json.loads(failed.stdout.splitlines()[-1])
+    assert failed.returncode == 1 and last["filesFailed"] > 120 and last["files"] + last["filesFailed"] == 122
+    reasons = {failure["path"]: failure["reason"] for failure in last["failures"]}
+    assert len(last["failures"]) == len(reasons) == 100
+    assert not any("evicted" in reason for path, reason in reasons.items() if path.startswith("/gone/a/"))
 
 
 def cached(node):
