@@ -29,16 +29,22 @@ ALX_MUST_USE enum alx_code alx_job_load(struct alx_fs *fs, const char *path,
                                         const struct alx_load_options *options, int64_t *out_id,
                                         bool *out_new, struct alx_error *err);
 
+struct alx_copy_options {
+    bool overwrite;           /* files that are there already; else each of them counts as failed */
+    uint64_t bandwidth_bytes; /* a second, of all workers together; 0: no limit */
+};
 /* Have a file, or a tree with its links and modes, copied to @target by the workers. The copies are the caller's.
- * Files that are there already are replaced, or without @overwrite each of them counts as failed. Returns as soon as
- * the job is safe from the loss of a master. */
+ * Returns as soon as the job is safe from the loss of a master. The same copy of this user, if it runs, takes over the
+ * options from its next files on. */
 ALX_MUST_USE enum alx_code alx_job_copy(struct alx_fs *fs, const char *source, const char *target,
-                                        bool overwrite, int64_t *out_id, struct alx_error *err);
+                                        const struct alx_copy_options *options, int64_t *out_id,
+                                        struct alx_error *err);
 /* The same, without replacing anything. Each file whose copy is persisted is then removed from @source, if it is still
  * the one that was copied. What was changed or added meanwhile stays there, and counts as failed; whoever repeats the
- * move moves the rest. */
+ * move moves the rest. INVALID_ARGUMENT: @options say overwrite. */
 ALX_MUST_USE enum alx_code alx_job_move(struct alx_fs *fs, const char *source, const char *target,
-                                        int64_t *out_id, struct alx_error *err);
+                                        const struct alx_copy_options *options, int64_t *out_id,
+                                        struct alx_error *err);
 
 enum alx_job_state {
     ALX_JOB_RUNNING,

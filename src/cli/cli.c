@@ -147,6 +147,19 @@ bool cli_parse_flag(const char *option, const char *text, bool *out)
     return false;
 }
 
+bool cli_parse_bandwidth(const char *text, uint64_t *out_bytes)
+{
+    struct alx_error err;
+    int64_t bytes = 0;
+
+    if (conf_parse_bytes(text, &bytes, &err) != ALX_OK || bytes <= 0) {
+        printf("--bandwidth %s: bytes a second are wanted, such as 100MB\n", text);
+        return false;
+    }
+    *out_bytes = (uint64_t)bytes;
+    return true;
+}
+
 /* --- Paths with wildcards --- */
 
 struct matches {

@@ -124,6 +124,8 @@ bool cli_parse_threads(const char *option, const char *text, unsigned *out);
 
 /* False, after saying it, unless @text, given for @option, is true or false. */
 bool cli_parse_flag(const char *option, const char *text, bool *out);
+/* The value of --bandwidth. False, after saying so: it is no number of bytes. */
+bool cli_parse_bandwidth(const char *text, uint64_t *out_bytes);
 
 /* Run @each for the path, or for every path that a pattern with '*' matches, in order of name.
  * Goes on after failures; the last failure's code is returned. */

@@ -166,21 +166,11 @@ static const struct option options[] = {
     {"skip-if-exists", no_argument, NULL, IGNORED},
     {NULL, 0, NULL, 0}};
 
-static bool take_number(struct command *command, int option, const char *text)
+static bool take_replication(struct command *command, const char *text)
 {
-    struct alx_error err;
-    int64_t bytes = 0;
     char *end;
-
-    if (option == BANDWIDTH) {
-        if (conf_parse_bytes(text, &bytes, &err) != ALX_OK || bytes <= 0) {
-            printf("--bandwidth %s: bytes a second are wanted, such as 100MB\n", text);
-            return false;
-        }
-        command->options.bandwidth_bytes = (uint64_t)bytes;
-        return true;
-    }
     unsigned long copies = strtoul(text, &end, 10);
+
     if (text[0] < '0' || text[0] > '9' || *end != '\0' || copies == 0 || copies > 1000) {
         printf("--replication %s: a number of copies is wanted\n", text);
         return false;
@@ -201,8 +191,9 @@ static bool take_option(struct command *command, int option)
     }
     switch (option) {
     case REPLICATION:
+        return take_replication(command, optarg);
     case BANDWIDTH:
-        return take_number(command, option, optarg);
+        return cli_parse_bandwidth(optarg, &command->options.bandwidth_bytes);
     case VERIFY:
         command->options.verify = true;
         return true;

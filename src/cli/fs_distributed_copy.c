@@ -20,6 +20,7 @@ struct copy {
     struct cli *cli;
     char from[PATH_BUFFER_BYTES], to[PATH_BUFFER_BYTES];
     bool keep; /* what is there already */
+    uint64_t bandwidth_bytes;
     bool async;
     bool move;
 };
@@ -29,6 +30,7 @@ static bool parse(struct copy *copy, int argc, char **argv)
 {
     static const struct option options[] = {
         {"overwrite", required_argument, NULL, 'o'},
+        {"bandwidth", required_argument, NULL, 'b'},
         {"wait", required_argument, NULL, 'w'},
         {"async", no_argument, NULL, 'a'},
         /* How Alluxio's job service divides the work; here the master knows by itself. */
@@ -41,6 +43,7 @@ static bool parse(struct copy *copy, int argc, char **argv)
 
     while ((option = cli_option(argc, argv, "", options)) != -1) {
         if (option == '?' || (option == 'o' && !cli_parse_flag("--overwrite", optarg, &flag)) ||
+            (option == 'b' && !cli_parse_bandwidth(optarg, &copy->bandwidth_bytes)) ||
             (option == 'w' && !cli_parse_flag("--wait", optarg, &flag))) {
             return false;
         }
@@ -145,6 +148,8 @@ static void report(struct copy *copy, const struct alx_job *job)
 
 static int copy_all(struct copy *copy)
 {
+    const struct alx_copy_options options = {.overwrite = !copy->move && !copy->keep,
+                                             .bandwidth_bytes = copy->bandwidth_bytes};
     struct alx_fs *fs = copy->cli->fs;
     struct alx_job *job;
     struct alx_error err;
@@ -152,9 +157,8 @@ static int copy_all(struct copy *copy)
     int64_t id;
     int code;
 
-    while ((copy->move
-                ? alx_job_move(fs, copy->from, copy->to, &id, &err)
-                : alx_job_copy(fs, copy->from, copy->to, !copy->keep, &id, &err)) != ALX_OK) {
+    while ((copy->move ? alx_job_move : alx_job_copy)(fs, copy->from, copy->to, &options, &id,
+                                                      &err) != ALX_OK) {
         if (!cli_tries_on(&err, &away_ms)) {
             return cli_fail(&err);
         }
@@ -246,13 +250,12 @@ static int run_move(struct cli *cli, int argc, char **argv)
 
 const struct cli_command fs_distributed_copy_commands[] = {
     {"distributedCp",
-     "distributedCp [--overwrite true|false] [--async|--wait true|false] [--active-jobs <n>] "
-     "[--batch-size <n>] [--json] <path> "
-     "<path>",
+     "distributedCp [--overwrite true|false] [--bandwidth <bytes>] [--async|--wait true|false] "
+     "[--active-jobs <n>] [--batch-size <n>] [--json] <path> <path>",
      "Has the workers copy a file or a tree, and waits. --active-jobs and --batch-size have no "
      "effect here.",
      run_copy},
-    {"distributedMv", "distributedMv [--json] <path> <path>",
+    {"distributedMv", "distributedMv [--bandwidth <bytes>] [--json] <path> <path>",
      "Moves a file or a tree, between mounts by copying it.", run_move},
     {NULL, NULL, NULL, NULL},
 };

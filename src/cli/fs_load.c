@@ -169,8 +169,6 @@ static bool parse_load(struct load_command *command, int argc, char **argv)
                                             {"format", required_argument, NULL, 'f'},
                                             {"verbose", no_argument, NULL, 'v'},
                                             {NULL, 0, NULL, 0}};
-    struct alx_error err;
-    int64_t bytes = 0;
     int option;
 
     while ((option = cli_option(argc, argv, "", options)) != -1) {
@@ -187,11 +185,9 @@ static bool parse_load(struct load_command *command, int argc, char **argv)
             command->progress = true;
             break;
         case 'b':
-            if (conf_parse_bytes(optarg, &bytes, &err) != ALX_OK || bytes <= 0) {
-                printf("--bandwidth %s: bytes a second are wanted, such as 100MB\n", optarg);
+            if (!cli_parse_bandwidth(optarg, &command->options.bandwidth_bytes)) {
                 return false;
             }
-            command->options.bandwidth_bytes = (uint64_t)bytes;
             break;
         case 'c':
             command->options.verify = true;

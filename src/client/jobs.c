@@ -62,14 +62,13 @@ enum alx_code alx_job_load(struct alx_fs *fs, const char *path,
     return code;
 }
 
-/* @options: all but the target, and whether it is persisted. */
 static enum alx_code submit_copy(struct alx_fs *fs, const char *source, const char *target,
-                                 const Alluxd__Jobs__Copy *options, int64_t *out_id,
+                                 const struct alx_copy_options *options, bool move, int64_t *out_id,
                                  struct alx_error *err)
 {
     Alluxd__Jobs__SubmitRequest request = ALLUXD__JOBS__SUBMIT_REQUEST__INIT;
     Alluxd__Jobs__Plan plan = ALLUXD__JOBS__PLAN__INIT;
-    Alluxd__Jobs__Copy copy = *options;
+    Alluxd__Jobs__Copy copy = ALLUXD__JOBS__COPY__INIT;
     char from[PATH_BUFFER_BYTES], to[PATH_BUFFER_BYTES];
     struct arena *arena = NULL;
     ProtobufCMessage *reply;
@@ -85,6 +84,10 @@ static enum alx_code submit_copy(struct alx_fs *fs, const char *source, const ch
     if (code != ALX_OK) {
         return code;
     }
+    copy.has_move = copy.move = move;
+    copy.overwrite = options->overwrite;
+    copy.has_bandwidth = options->bandwidth_bytes > 0;
+    copy.bandwidth = options->bandwidth_bytes;
     copy.persist = copy.move || fs_write_type(fs, to, ALX_WRITE_DEFAULT) !=
                                     ALLUXIO__GRPC__FILE__WRITE_PTYPE__MUST_CACHE;
     copy.target = to;
@@ -102,21 +105,17 @@ static enum alx_code submit_copy(struct alx_fs *fs, const char *source, const ch
 }
 
 enum alx_code alx_job_copy(struct alx_fs *fs, const char *source, const char *target,
-                           bool overwrite, int64_t *out_id, struct alx_error *err)
+                           const struct alx_copy_options *options, int64_t *out_id,
+                           struct alx_error *err)
 {
-    Alluxd__Jobs__Copy copy = ALLUXD__JOBS__COPY__INIT;
-
-    copy.overwrite = overwrite;
-    return submit_copy(fs, source, target, &copy, out_id, err);
+    return submit_copy(fs, source, target, options, false, out_id, err);
 }
 
 enum alx_code alx_job_move(struct alx_fs *fs, const char *source, const char *target,
-                           int64_t *out_id, struct alx_error *err)
+                           const struct alx_copy_options *options, int64_t *out_id,
+                           struct alx_error *err)
 {
-    Alluxd__Jobs__Copy copy = ALLUXD__JOBS__COPY__INIT;
-
-    copy.has_move = copy.move = true;
-    return submit_copy(fs, source, target, &copy, out_id, err);
+    return submit_copy(fs, source, target, options, true, out_id, err);
 }
 
 /* --- Asking for it --- */

@@ -15,6 +15,7 @@
 
 #include "alluxd/posix.pb-c.h"
 #include "alluxd/worker.pb-c.h"
+#include "common/base/clock.h"
 #include "common/base/ids.h"
 #include "common/base/io.h"
 #include "common/base/limits.h"
@@ -32,6 +33,7 @@
 #define REPLIES_BYTES (4u << 20)
 #define PERSIST_WAIT_MS 300 /* by then the file has its name */
 #define ROOM_WAIT_MS 200u   /* for the evictor, where the copy can be written through */
+#define PAUSE_US 20000u     /* under a bandwidth */
 
 struct copy_call {
     struct worker *worker;
@@ -43,6 +45,7 @@ struct copy_call {
     int fd; /* of the private file; or, with @through, */
     struct ufs_file ufs;
     uint64_t written_bytes;
+    uint64_t began_ms;              /* monotonic: with the first of them */
     struct arena *arena;            /* of the master's answers */
     char hidden[PATH_BUFFER_BYTES]; /* a file's name until it is whole */
     /* RequestExtension.user, as it is sent. */
@@ -291,12 +294,27 @@ static enum alx_code remove_wanted(struct copy_call *copy, struct alx_error *err
 
 /* --- A file --- */
 
+/* Until the bandwidth allows for what was written so far. */
+static enum alx_code await_turn(const struct copy_call *copy, struct alx_error *err)
+{
+    uint64_t bandwidth = copy->request->bandwidth;
+
+    while (check_wanted(copy, err) == ALX_OK) {
+        if (bandwidth == 0 || clock_mono_ms(clock_real()) >=
+                                  copy->began_ms + copy->written_bytes * 1000 / bandwidth) {
+            return ALX_OK;
+        }
+        (void)usleep(PAUSE_US); /* woken early it only looks earlier */
+    }
+    return err->code;
+}
+
 static enum alx_code write_copy(void *context, const void *data, size_t bytes,
                                 struct alx_error *err)
 {
     struct copy_call *copy = context;
 
-    if (check_wanted(copy, err) != ALX_OK) {
+    if (await_turn(copy, err) != ALX_OK) {
         return err->code;
     }
     if (copy->through) {
@@ -440,6 +458,7 @@ static enum alx_code try_copy(struct copy_call *copy, struct alx_error *err)
         return code;
     }
     copy->written_bytes = 0;
+    copy->began_ms = clock_mono_ms(clock_real());
     if (copy->through) {
         code = write_through(copy, info, err);
     } else if (length_of(copy) > 0) {

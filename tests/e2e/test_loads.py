@@ -191,6 +191,22 @@ def test_a_load_goes_on_when_the_master_is_killed_and_names_what_failed(make_nod
         second.kill()
 
 
+def copy_slowly(node):
+    """A whole copy of the same goes by while the worker holds back the rest of a file, and the master the next file."""
+    for path, size in (("slow/large/0", 2 << 20), ("slow/small/0", 1000), ("slow/small/1", 1000)):
+        (node.ufs / path).parent.mkdir(parents=True, exist_ok=True)
+        (node.ufs / path).write_bytes(os.urandom(size))
+    jobs = [json.loads(node.alluxio("fs", "distributedCp", "--bandwidth", "1", "--async", "--json", f"/slow/{name}",
+                                    f"/slow-{name}").stdout)["id"] for name in ("large", "small")]
+    wait_until((node.ufs / "slow-small" / "0").exists, "the first bytes do not wait")
+    node.alluxio("fs", "distributedCp", "--bandwidth", "16MB", "/slow", "/faster")
+    subprocess.run(["diff", "-r", node.ufs / "slow", node.ufs / "faster"], check=True)
+    for job, path in zip(jobs, ("/slow-large/0", "/slow-small/1")):
+        assert "does not exist" in node.alluxio("fs", "stat", path, check=False).stdout
+        node.alluxio("job", "cancel", str(job))
+    wait_until(lambda: node.alluxio("fs", "ls", "/slow-large").stdout == "", "the worker gives it up")
+
+
 def test_jobs_with_more_than_the_cache_holds(make_node):
     node = make_node({"alluxio.worker.ramdisk.size": "8MB"}).start()
     for name in "xyz":
@@ -216,6 +232,7 @@ def test_jobs_with_more_than_the_cache_holds(make_node):
     assert (node.directory / "elsewhere" / "t" / "large").stat().st_mode & 0o777 == 0o640
     assert not (node.ufs / "copy").exists()
 
+    copy_slowly(node)
     (node.ufs / "block").write_bytes(os.urandom(3 << 20))
     began = time.monotonic()
     node.alluxio("fs", "distributedLoad", "--bandwidth", "4MB", "/block")

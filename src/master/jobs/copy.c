@@ -164,6 +164,8 @@ static enum alx_code describe_file(struct copying *copying, const struct inode_v
         item->wire.mount_id = mount->id;
     }
     item->wire.file = &item->piece;
+    item->wire.has_bandwidth = copying->bandwidth > 0;
+    item->wire.bandwidth = copying->bandwidth;
     copying->give_up |= item->persisted && item->piece.ufs_path == NULL;
     return ALX_OK;
 }
@@ -243,6 +245,20 @@ static void check_place(struct copying *copying)
     (void)check_directory(copying, path, target, &source, &copying->refused);
 }
 
+/* Its files are copied at the same time. So under a bandwidth it has what may go in a second, or one file. */
+static bool is_wave_full(const struct copying *copying, uint64_t more_bytes)
+{
+    uint64_t bytes = more_bytes;
+
+    if (copying->bandwidth == 0 || copying->count == 0 || copying->count == COPY_WAVE_FILES) {
+        return copying->count == COPY_WAVE_FILES;
+    }
+    for (size_t i = 0; i < copying->count; i++) {
+        bytes += copying->items[i].bytes;
+    }
+    return bytes > copying->bandwidth;
+}
+
 static bool see_file(void *context, const struct inode_view *file, const char *path,
                      const struct mount_view *mount, const char *ufs_path)
 {
@@ -252,7 +268,7 @@ static bool see_file(void *context, const struct inode_view *file, const char *p
     if (file->directory) { /* enter() has told why not */
         return true;
     }
-    if (copying->count == COPY_WAVE_FILES) {
+    if (is_wave_full(copying, file->length_bytes)) {
         return false;
     }
     struct copy_item *item = &copying->items[copying->count];
@@ -356,6 +372,7 @@ static enum load_walk_end fill(struct copying *copying, load_walk_fn see)
     pthread_mutex_lock(&copying->job->lock);
     copying->overwrite = plan->overwrite;
     copying->persist = plan->persist;
+    copying->bandwidth = plan->bandwidth;
     pthread_mutex_unlock(&copying->job->lock);
     do {
         arena_reset(copying->arena);

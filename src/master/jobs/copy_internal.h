@@ -34,6 +34,8 @@ struct copying {
     const struct group_list *groups;
     struct caller caller;
     bool overwrite, persist; /* as the plan says at the moment */
+    uint64_t bandwidth;      /* the same; bytes a second, 0: no limit */
+    uint64_t send_ms;        /* monotonic; by the bandwidth nothing is asked for before */
     bool move;
     struct load_walk walk;
     struct tree_names *names;

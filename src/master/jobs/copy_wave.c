@@ -53,7 +53,7 @@ static enum alx_code ask(struct copying *copying, struct copy_item *item, unsign
     item->request = (struct rpc_request){
         .path = "/alluxd.worker.WorkerControl/Copy",
         .message = {packed, alluxd__worker__copy_request__pack(&item->wire, packed)},
-        .timeout_ms = job_ask_timeout_ms(item->bytes),
+        .timeout_ms = job_ask_timeout_ms(item->bytes, item->wire.bandwidth),
         .done = answered,
     };
     pthread_mutex_lock(&copying->job->lock);
@@ -93,11 +93,29 @@ bool copy_pause_before(struct copying *copying, unsigned attempt)
     return job_pause(copying->job, (uint64_t)PAUSE_MS << attempt);
 }
 
+/* Until the bandwidth allows for what was copied before, if there is more to copy. False: the job is to stop. */
+static bool await_turn(struct copying *copying)
+{
+    uint64_t now_ms = clock_mono_ms(copying->job->master->clock);
+
+    for (size_t i = 0; now_ms < copying->send_ms && i < copying->count; i++) {
+        if (copying->items[i].wire.bandwidth > 0) {
+            return job_pause(copying->job, copying->send_ms - now_ms);
+        }
+    }
+    return true;
+}
+
 /* Those that are not done. False: nothing may be asked again. */
 static bool ask_all(struct copying *copying, unsigned attempt)
 {
+    uint64_t began_ms, bytes = 0;
     bool again = false;
 
+    if (!await_turn(copying)) {
+        return false;
+    }
+    began_ms = clock_mono_ms(copying->job->master->clock);
     for (size_t i = 0; i < copying->count; i++) {
         struct copy_item *item = &copying->items[i];
 
@@ -113,8 +131,14 @@ static bool ask_all(struct copying *copying, unsigned attempt)
         if (item->wire.remove && item->error.code == ALX_NOT_FOUND) {
             alx_error_clear(&item->error); /* as wanted */
         }
+        if (!item->done && item->error.code == ALX_OK && item->wire.bandwidth > 0) {
+            bytes += item->bytes;
+        }
         item->done |= !persist_may_pass(item->error.code);
         again |= !item->done;
+    }
+    if (bytes > 0) {
+        copying->send_ms = began_ms + bytes * 1000 / copying->bandwidth;
     }
     return again;
 }

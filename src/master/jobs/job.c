@@ -59,9 +59,10 @@ bool job_pause(struct job *job, uint64_t ms)
     return !stopping;
 }
 
-uint32_t job_ask_timeout_ms(uint64_t bytes)
+uint32_t job_ask_timeout_ms(uint64_t bytes, uint64_t bandwidth)
 {
-    uint64_t ms = ASK_MS + bytes / SLOWEST_BYTES_PER_MS;
+    uint64_t ms =
+        ASK_MS + bytes / SLOWEST_BYTES_PER_MS + (bandwidth == 0 ? 0 : bytes * 1000 / bandwidth);
 
     return ms < UINT32_MAX ? (uint32_t)ms : UINT32_MAX - 1;
 }

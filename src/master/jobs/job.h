@@ -42,7 +42,8 @@ bool job_is_stopping(struct job *job);
 /* False: it is to stop, maybe before the time is over. */
 bool job_pause(struct job *job, uint64_t ms);
 
-/* How long a worker may take for what it is asked to load or copy, however slow its store is. */
-uint32_t job_ask_timeout_ms(uint64_t bytes);
+/* How long a worker may take for what it is asked to load or copy, however slow its store is. @bandwidth: bytes a
+ * second that it has to keep; 0: no limit. */
+uint32_t job_ask_timeout_ms(uint64_t bytes, uint64_t bandwidth);
 
 #endif

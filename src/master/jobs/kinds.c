@@ -79,6 +79,8 @@ static void update_copy(Alluxd__Jobs__Plan *running, const Alluxd__Jobs__Plan *p
 {
     running->copy->overwrite = plan->copy->overwrite;
     running->copy->persist = plan->copy->persist;
+    running->copy->has_bandwidth = plan->copy->has_bandwidth;
+    running->copy->bandwidth = plan->copy->bandwidth;
 }
 
 /* --- All --- */

@@ -130,14 +130,6 @@ static struct asking *pack(const struct load_batch *batch)
     return asking;
 }
 
-static uint32_t timeout_ms(const struct load_batch *batch)
-{
-    uint64_t ms = job_ask_timeout_ms(batch->bytes) +
-                  (batch->bandwidth == 0 ? 0 : batch->bytes * 1000 / batch->bandwidth);
-
-    return ms < UINT32_MAX ? (uint32_t)ms : UINT32_MAX - 1;
-}
-
 static void ask(void *context, struct load_batch *batch)
 {
     struct master *master = ((struct run *)context)->job->master;
@@ -160,7 +152,7 @@ static void ask(void *context, struct load_batch *batch)
         return;
     }
     asking->request.path = "/alluxd.worker.WorkerControl/LoadPieces";
-    asking->request.timeout_ms = timeout_ms(batch);
+    asking->request.timeout_ms = job_ask_timeout_ms(batch->bytes, batch->bandwidth);
     asking->request.done = answered;
     rpc_channel_call(asking->channel->rpc, &asking->request);
 }
