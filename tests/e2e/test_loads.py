@@ -83,6 +83,19 @@ def copy_for_a_user(node):
     assert (node.directory / "elsewhere" / "moved").read_text() == "old" and not (node.ufs / "moved").exists()
 
 
+def hide_paths(node):
+    """Of a job in a directory that others may not look into."""
+    alice, bob = (f"-Dalluxio.security.login.username={name}" for name in ("alice", "bob"))
+    node.alluxio(alice, "fs", "mkdir", "/scratch/closed/secret")
+    node.alluxio(alice, "fs", "chmod", "711", "/scratch/closed")
+    number = node.alluxio(alice, "fs", "distributedCp", "/t/b/001", "/scratch/closed/secret/1").stdout.split()[4]
+    for user in ([alice], []):
+        assert "source=/t/b/001, destination=/scratch/closed/secret/1," in node.alluxio(*user, "job", "stat", number).stdout
+    assert "source=(hidden), destination=(hidden)," in node.alluxio(bob, "job", "stat", number).stdout
+    job = web_json(node.web_port, "master/webui_jobs")["jobs"][0]
+    assert job.items() >= {"id": number, "path": "/t/b/001", "target": "(hidden)"}.items()
+
+
 def read_by_a_policy(node):
     """The worker of the client's host is not the only one that reads the store."""
     (node.ufs / "spread").write_bytes(os.urandom(4 << 20))
@@ -185,6 +198,7 @@ def test_a_load_goes_on_when_the_master_is_killed_and_names_what_failed(make_nod
         copy_for_a_user(node)
         report = node.alluxio("fsadmin", "report", "jobservice").stdout
         assert "\nStatus: FAILED    Count: 5\nStatus: RUNNING   Count: 0\nStatus: COMPLETED Count: 6\n" in report
+        hide_paths(node)
         read_by_a_policy(node)
         leave(node)
     finally:

@@ -42,7 +42,7 @@ static bool is_copy(const Alluxd__Jobs__Job *job)
 }
 
 /* NULL: out of memory. */
-static Alluxio__Grpc__Job__JobInfo *describe(struct fs_call *call, const Alluxd__Jobs__Job *job)
+static Alluxio__Grpc__Job__JobInfo *describe(struct fs_call *call, Alluxd__Jobs__Job *job)
 {
     Alluxio__Grpc__Job__JobInfo *info =
         message_new(call->arena, &alluxio__grpc__job__job_info__descriptor);
@@ -52,6 +52,7 @@ static Alluxio__Grpc__Job__JobInfo *describe(struct fs_call *call, const Alluxd_
     if (info == NULL || paths == NULL) {
         return NULL;
     }
+    fs_hide_job_paths(call, job);
     paths[0] = job->plan->path;
     info->affectedpaths = paths;
     info->n_affectedpaths = 1;
@@ -208,7 +209,7 @@ static void get_status_now(struct fs_call *call)
     const Alluxio__Grpc__Job__GetJobStatusPRequest *request = call->request;
     Alluxio__Grpc__Job__GetJobStatusPResponse reply =
         ALLUXIO__GRPC__JOB__GET_JOB_STATUS_PRESPONSE__INIT;
-    const Alluxd__Jobs__Job *job = find(call, request->jobid);
+    Alluxd__Jobs__Job *job = find(call, request->jobid);
 
     if (job == NULL) {
         return;

@@ -7,6 +7,7 @@
 #include "master/fs/fs_jobs.h"
 #include "master/fs/fs_service.h"
 #include "master/jobs/load_report.h"
+#include "master/namespace/near_read.h"
 
 /* --- Submit --- */
 
@@ -97,20 +98,72 @@ bool fs_is_own_job(const struct fs_call *call, const Alluxd__Jobs__Job *job)
     return call->caller.superuser || strcmp(job->plan->user, rpc_call_user(call->rpc)) == 0;
 }
 
+/* Would the caller find it by listing directories? Waits. */
+static bool is_in_sight(const struct fs_call *call, const char *path)
+{
+    struct namespace *ns = call->master->ns;
+    struct near_read read = {0};
+    struct namespace_lookup found;
+    bool seen;
+
+    do {
+        near_read_begin(&read, ns);
+        namespace_lookup(ns, path, NULL, NULL, &found);
+        seen = found.found;
+        while (seen && found.inode.id != INODE_ROOT_ID) {
+            seen =
+                namespace_get(ns, found.inode.parent_id, &found.inode) &&
+                permission_has(&call->caller, &found.inode, PERMISSION_READ | PERMISSION_EXECUTE);
+        }
+    } while (near_read_again(&read));
+    return seen;
+}
+
+/* @in_sight_too: also those paths of its plan that the caller can find by himself. */
+static void hide_paths(const struct fs_call *call, Alluxd__Jobs__Job *job, bool in_sight_too)
+{
+    char *hidden = (char *)(uintptr_t)FS_JOB_HIDDEN; /* protobuf-c's structs know no const */
+    char *none = (char *)(uintptr_t) "";
+    Alluxd__Jobs__Plan *plan = job->plan;
+
+    if (fs_is_own_job(call, job)) {
+        return;
+    }
+    if (in_sight_too || !is_in_sight(call, plan->path)) {
+        plan->path = hidden;
+    }
+    if (plan->kind_case == ALLUXD__JOBS__PLAN__KIND_COPY &&
+        (in_sight_too || !is_in_sight(call, plan->copy->target))) {
+        plan->copy->target = hidden;
+    }
+    if (strchr(job->progress->reason, '/') != NULL) {
+        job->progress->reason = none;
+    }
+    job->progress->cursor = none;
+    job->progress->n_failures = 0;
+}
+
+void fs_hide_job_paths(const struct fs_call *call, Alluxd__Jobs__Job *job)
+{
+    hide_paths(call, job, true);
+}
+
 static void get_jobs_now(struct fs_call *call)
 {
     const Alluxd__Jobs__GetJobsRequest *request = call->request;
     Alluxd__Jobs__GetJobsResponse reply = ALLUXD__JOBS__GET_JOBS_RESPONSE__INIT;
     const struct jobs_filter filter = {.id = request->id, .path = call->path};
+    size_t count;
 
-    if (jobs_get(call->master->jobs, &filter, call->arena, &reply.jobs, &reply.n_jobs,
-                 &call->err) != ALX_OK) {
+    if (jobs_get(call->master->jobs, &filter, call->arena, &reply.jobs, &count, &call->err) !=
+        ALX_OK) {
         fs_fail(call);
         return;
     }
-    for (size_t i = 0; i < reply.n_jobs; i++) {
-        if (!fs_is_own_job(call, reply.jobs[i])) {
-            reply.jobs[i]->progress->n_failures = 0;
+    for (size_t i = 0; i < count; i++) {
+        hide_paths(call, reply.jobs[i], false);
+        if (call->path == NULL || strcmp(reply.jobs[i]->plan->path, call->path) == 0) {
+            reply.jobs[reply.n_jobs++] = reply.jobs[i];
         }
     }
     fs_reply(call, &reply.base);
@@ -232,17 +285,18 @@ static void get_progress_now(struct fs_call *call)
     Alluxio__Grpc__File__GetJobProgressPResponse reply =
         ALLUXIO__GRPC__FILE__GET_JOB_PROGRESS_PRESPONSE__INIT;
     const struct jobs_filter filter = load_at(call);
-    const Alluxd__Jobs__Job *job = fs_find_job(call, &filter);
+    Alluxd__Jobs__Job *job = fs_find_job(call, &filter);
     struct load_report how = {0};
 
     if (job == NULL) {
         return;
     }
+    fs_hide_job_paths(call, job);
     if (request->options != NULL) {
         how.json =
             request->options->has_format &&
             request->options->format == ALLUXIO__GRPC__FILE__JOB_PROGRESS_REPORT_FORMAT__JSON;
-        how.verbose = request->options->verbose && fs_is_own_job(call, job);
+        how.verbose = request->options->verbose;
     }
     reply.progressreport = (char *)(uintptr_t)load_report(job, how, call->arena);
     if (reply.progressreport == NULL) {

@@ -22,5 +22,8 @@ ALX_MUST_USE bool fs_stop_found_job(struct fs_call *call, const Alluxd__Jobs__Jo
                                     bool *out_stopped);
 /* Whoever else's it is, what failed is nobody's business. */
 bool fs_is_own_job(const struct fs_call *call, const Alluxd__Jobs__Job *job);
+/* Unless it is the caller's own, @job names no path afterwards: FS_JOB_HIDDEN stands for those of its plan. */
+#define FS_JOB_HIDDEN "(hidden)"
+void fs_hide_job_paths(const struct fs_call *call, Alluxd__Jobs__Job *job);
 
 #endif

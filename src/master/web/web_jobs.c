@@ -1,5 +1,5 @@
 /* Jobs, and how far they are. The leading master is asked as web_browse.c does it: so a standby shows the same, and nobody
- * sees more than `alluxio job ls` tells any user. */
+ * sees a path that he would not find on that page. */
 #include <inttypes.h>
 
 #include "alluxd/jobs.pb-c.h"

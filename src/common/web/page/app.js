@@ -314,7 +314,7 @@ const masterPages = {
         // Files that were cached before have no bytes, and one large file is done only at its end.
         const percent = (one) => Math.min(100, Math.round(100 * Math.max(one.files / one.filesTotal, one.bytes / one.bytesTotal || 0)));
         const row = (one) => h("tr", null,
-            h("td", {class: "name"}, `${one.kind} `, h("a", {href: browseTo(one.urlPath)}, shown(one.path)),
+            h("td", {class: "name"}, `${one.kind} `, one.path.startsWith("/") ? h("a", {href: browseTo(one.urlPath)}, shown(one.path)) : one.path,
                 one.target && ` to ${shown(one.target)}`, h("div", {class: "faint small"}, `job ${one.id}`)),
             h("td", {class: "name"}, h("span", {class: one.state === "FAILED" ? "bad" : one.state === "STOPPED" ? "faint" : "good"},
                 one.state.toLowerCase()), h("div", {class: "faint small"}, shown(one.reason))),
