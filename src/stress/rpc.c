@@ -30,8 +30,8 @@
 static const struct param worker_params[] = {WORKER_PARAMS(PARAM_ROW)};
 static const struct param pinned_params[] = {PINNED_PARAMS(PARAM_ROW)};
 #define SIMULATED                                                                                  \
-    " Not for clusters in use: their masters take the simulated workers for real ones until "      \
-    "these are lost."
+    " Not for clusters in use: their masters take the simulated workers for real ones while it "   \
+    "runs."
 const char stress_register_usage[] =
     "registerWorker" WORKER_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARAM_USAGE);
 const char stress_register_help[] =
@@ -435,6 +435,29 @@ static enum alx_code introduce(struct stress *stress, struct rpc_run *run, struc
     return ALX_OK;
 }
 
+/* Where the master does not hear it, it misses them later. */
+static void take_leave(struct rpc_run *run)
+{
+    Alluxio__Grpc__Block__BlockHeartbeatPRequest request =
+        ALLUXIO__GRPC__BLOCK__BLOCK_HEARTBEAT_PREQUEST__INIT;
+    enum alx_code code = ALX_OK;
+    ProtobufCMessage *message;
+    struct alx_error ignored;
+    struct budget budget;
+
+    request.has_workerid = request.has_gone = request.gone = 1;
+    for (unsigned i = 0;
+         code == ALX_OK && run->workers != NULL && i < run->load.threads && run->workers[i].id != 0;
+         i++) {
+        request.workerid = run->workers[i].id;
+        arena_reset(run->workers[i].replies);
+        budget_start(&budget, run->patience_ms, NULL);
+        code = master_call(run->master, &budget, BLOCK_SERVICE "BlockHeartbeat", &request.base,
+                           &alluxio__grpc__block__block_heartbeat_presponse__descriptor,
+                           run->workers[i].replies, &message, &ignored);
+    }
+}
+
 static void close_workers(struct rpc_run *run)
 {
     for (unsigned i = 0; run->workers != NULL && i < run->load.threads; i++) {
@@ -478,6 +501,7 @@ static enum alx_code run_calls(struct stress *stress, json_t *task,
                             json_integer((json_int_t)(run.load.latency.sum / 1000)));
         stress_put_times(task, &run.load);
     }
+    take_leave(&run);
     close_workers(&run);
     return code;
 }

@@ -825,7 +825,7 @@ def test_uris_of_another_cluster_are_refused(node, fs):
 
 
 def test_simulated_workers(node):
-    """The last one: the master keeps them."""
     for bench, calls in ("registerWorker", 2), ("streamRegisterWorker", 2), ("workerHeartbeat", 1):
         out = node.alluxio("stress", "rpc", bench, "--tiers=10,10;20000", "--duration=50ms")
         assert json.loads(out.stdout)["mCount"] >= calls
+        assert "stress-" not in node.alluxio("fsadmin", "report", "capacity").stdout

@@ -327,6 +327,10 @@ enum alx_code block_master_heartbeat(struct block_master *blocks,
     command->commandtype = ALLUXIO__GRPC__COMMAND_TYPE__Nothing;
     pthread_rwlock_wrlock(&blocks->lock);
     struct worker *worker = worker_find(blocks, request->workerid);
+    if (request->gone && worker != NULL && worker->registering == 0) {
+        worker_dismiss(blocks, worker);
+        worker = NULL;
+    }
     bool live = worker != NULL && worker->state == WORKER_LIVE;
     if (live) {
         worker_take_heartbeat(blocks, worker, request);

@@ -130,6 +130,8 @@ void worker_free(struct worker *worker);
 void worker_ask_removal(struct worker *worker, uint64_t block_id); /* by its next heartbeats */
 bool worker_set_tier_used(struct worker *worker, const char *alias, int64_t used_bytes);
 bool worker_set_tier_capacity(struct worker *worker, const char *alias, int64_t capacity_bytes);
+/* Forget it at once, with its replicas. It is not registering. Frees @worker. */
+void worker_dismiss(struct block_master *blocks, struct worker *worker);
 void worker_clear_lost(struct worker *worker);
 /* True: one more directory is lost than was known. */
 bool worker_add_lost(struct worker *worker, const char *alias, const char *path);

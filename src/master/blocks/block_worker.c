@@ -386,6 +386,14 @@ static void worker_forget(struct block_master *blocks, struct worker *worker)
     worker_free(worker);
 }
 
+void worker_dismiss(struct block_master *blocks, struct worker *worker)
+{
+    ALX_ASSERT(worker->registering == 0);
+    LOG_INFO("event=worker_gone worker=%" PRId64 " host=%s", worker->id, log_text(worker->host));
+    worker_retire_slot(blocks, worker);
+    worker_forget(blocks, worker);
+}
+
 /* The same worker, when its address has changed in another part (its domain socket, its web port): only
  * one process can listen at host and port. */
 static bool has_successor(const struct block_master *blocks, const struct worker *worker)
