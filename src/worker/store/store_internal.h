@@ -162,7 +162,8 @@ struct store {
     struct list_node idle_block_files[TIER_DIRS_MAX]; /* the front is so for longest */
     struct list_node dropped_block_files;
     struct pool *copiers;
-    unsigned copier_count; /* at work */
+    unsigned copier_count;    /* at work */
+    uint64_t shared_until_ms; /* so long somebody probably asks for blocks by path */
     size_t open_count, open_max;
     _Atomic uint64_t last_version; /* also numbers unfinished files */
     uint64_t check_due_ms, write_due_ms;
@@ -430,6 +431,8 @@ ALX_MUST_USE enum alx_code block_publish(struct page_claim *claim, uint64_t leng
 
 /* --- store_share.c: block files. Those above tell it what becomes of blocks and room. --- */
 
+/* The block has become whole. */
+void block_file_foresee_locked(struct cache_file *file, uint32_t sequence);
 /* The block of @page may not be what its copy is; or any block of the file. Who reads a copy keeps it. */
 void block_file_drop_locked(const struct cache_file *file, uint32_t page);
 void block_files_drop_locked(const struct cache_file *file);

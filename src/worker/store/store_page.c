@@ -161,6 +161,7 @@ void page_commit_locked(struct cache_file *file, uint32_t page, uint32_t crc, bo
         return;
     }
     file->store->block_count++;
+    block_file_foresee_locked(file, sequence);
     if (tell && !file->passing && file->store->observer.block_added != NULL) {
         file->store->observer.block_added(file->store->observer.context,
                                           id_block(id_container(file->file_id), sequence),

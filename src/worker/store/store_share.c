@@ -2,7 +2,8 @@
  *
  * For the first block that is the cache file. Each other one is copied into a *block file* when it is asked for, and
  * the next one meanwhile. A reader gets a name of its own for either. He waits a moment for the copy; when it takes
- * longer, or there is no room, he reads through the worker.
+ * longer, or there is no room, he reads through the worker. Where such readers have been lately, blocks that are
+ * written or loaded are copied as soon as they are whole.
  *
  * A block file is kept for later readers, in room that nobody wants. Only while it is made or read is it part of its
  * directory's used bytes. Otherwise its room counts as free, and it goes as soon as less than a part of the quota really
@@ -30,6 +31,7 @@
 /* One that was read since then does not go for another. Else who reads here and there in more blocks than there is
  * room for would have one copied for each read. */
 #define KEEP_MS 60000u
+#define LATELY_MS 3600000u
 
 struct block_file {
     struct store *store;
@@ -361,6 +363,17 @@ static struct block_file *obtain_locked(struct cache_file *file, uint32_t sequen
     return copy;
 }
 
+/* Not for what is only read: its reader is there already, and may be a mount. */
+void block_file_foresee_locked(struct cache_file *file, uint32_t sequence)
+{
+    const struct store *store = file->store;
+
+    if (sequence > 0 && file->wanted && !file->lent && !file->undivided &&
+        clock_mono_ms(store->clock) < store->shared_until_ms) {
+        (void)obtain_locked(file, sequence); /* else when it is asked for */
+    }
+}
+
 /* --- Names --- */
 
 /* Not by its own name, which may be gone by now. */
@@ -479,6 +492,9 @@ enum alx_code block_share_open(struct cache_file *file, uint32_t sequence, uint3
     if (code == ALX_OK) {
         store_lock(file->store);
         datasets_count(file->store->datasets, file->dataset, true);
+        if (sequence > 0) {
+            file->store->shared_until_ms = clock_mono_ms(file->store->clock) + LATELY_MS;
+        }
         store_unlock(file->store);
     }
     return code;

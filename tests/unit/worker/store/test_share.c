@@ -196,6 +196,50 @@ static void each_block_is_copied_once_and_the_first_one_never(void **state)
     end(&fixture);
 }
 
+/* Of three blocks, as by a load. How many copies were made of them? */
+static int64_t load(struct fixture *fixture, uint64_t number)
+{
+    struct file_facts facts = {.file_id = id_file(number),
+                               .length_bytes = 3 * BLOCK_BYTES,
+                               .block_size_bytes = BLOCK_BYTES};
+    int64_t before = made();
+    struct cache_file *file;
+
+    assert_ok(store_obtain(fixture->store, &facts, &file, TEST_ERR));
+    store_want(file);
+    store_put(cache(fixture, number, facts.length_bytes, 10));
+    wait_until(!is_copying(fixture->store));
+    store_put(file);
+    return made() - before;
+}
+
+static void what_is_loaded_is_copied_at_once_where_such_readers_have_been(void **state)
+{
+    struct fixture fixture;
+    struct cache_file *file;
+    int64_t before;
+
+    (void)state;
+    begin(&fixture);
+    assert_int_equal(load(&fixture, 1), 0);
+    file = store_get(fixture.store, id_file(1));
+    assert_true(read_block(file, 2, 10));
+    store_put(file);
+    assert_int_equal(load(&fixture, 2), 2);
+    before = made();
+    file = store_get(fixture.store, id_file(2));
+    assert_true(read_block(file, 1, 10) && read_block(file, 2, 10));
+    store_put(file);
+    store_put(cache(&fixture, 3, 2 * BLOCK_BYTES, 10)); /* only read */
+    wait_until(!is_copying(fixture.store));
+    assert_int_equal(made(), before);
+    assert_int_equal(store_free_all(fixture.store), 0);
+    store_run_once(fixture.store);
+    sim_clock_advance_ms(&fixture.clock, 3600000);
+    assert_int_equal(load(&fixture, 4), 0);
+    end(&fixture);
+}
+
 static void who_does_not_wait_leaves_the_copy_to_the_next_one(void **state)
 {
     struct fixture fixture;
@@ -518,6 +562,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_crash_leaves_nothing_after_the_next_start), /* before any thread */
         cmocka_unit_test(each_block_is_copied_once_and_the_first_one_never),
+        cmocka_unit_test(what_is_loaded_is_copied_at_once_where_such_readers_have_been),
         cmocka_unit_test(who_does_not_wait_leaves_the_copy_to_the_next_one),
         cmocka_unit_test(what_is_cached_takes_the_room_of_copies_at_once),
         cmocka_unit_test(copies_stay_below_a_watermark),
