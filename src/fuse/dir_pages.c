@@ -9,10 +9,11 @@
 #include "common/base/path.h"
 
 #define PAGE_ENTRIES 1000u
+#define FIRST_PAGE_ENTRIES 200u /* its reader waits for it; the others come while he reads */
 
 struct page {
     struct alx_status *entries[PAGE_ENTRIES];
-    size_t count;
+    size_t count, count_max;
     uint64_t asked_ns;
     uint64_t before;                  /* the place before entries[0] */
     uint64_t first;                   /* the place behind entries[0]; the others' follow */
@@ -91,7 +92,7 @@ static bool take_entry(void *context, const struct alx_status *status)
     struct page *page = context;
 
     page->entries[page->count++] = alx_status_ref(status);
-    return page->count < PAGE_ENTRIES;
+    return page->count < page->count_max;
 }
 
 /* Fill @page, whose `before` and `after` are set. Empty on an error. */
@@ -101,12 +102,13 @@ static enum alx_code fetch(const struct dir_pages *pages, const char *path, stru
     struct alx_list_options options = {
         .sync_interval_ms = ALX_SYNC_DEFAULT,
         .start_after = page->after[0] == '\0' ? NULL : page->after,
-        .count_max = PAGE_ENTRIES,
+        .count_max = page->after[0] == '\0' ? FIRST_PAGE_ENTRIES : PAGE_ENTRIES,
         .directory = pages->directory,
     };
     enum alx_code code;
 
     clear(page);
+    page->count_max = options.count_max;
     page->asked_ns = clock_mono_ns(clock_real());
     code = alx_fs_list(pages->fs, path, &options, take_entry, page, err);
     if (code == ALX_OK && page->count > 0) {
@@ -119,7 +121,7 @@ static enum alx_code fetch(const struct dir_pages *pages, const char *path, stru
         clear(page);
     }
     /* What could not be had is no end: who asks again meets the error, and no shorter listing. */
-    page->at_end = code == ALX_OK && page->count < PAGE_ENTRIES;
+    page->at_end = code == ALX_OK && page->count < page->count_max;
     return code;
 }
 

@@ -317,7 +317,7 @@ static bool stays(struct node_table *table, struct node *node, const struct alx_
            (node->writer != NULL && !made &&
             (node_status(node) == NULL || node_status(node)->origin_id == status->origin_id)) ||
            (!made && node_grows(node, status));
-    same = same && (node_status(node) == NULL || node_status(node)->folder == status->folder);
+    same = same && node->is_directory == status->folder;
     if (!same) {
         node->gone = true; /* it lives as long as it is held */
         /* The name was free: another client has removed the file, or moved it. Who writes it has to find out which. */

@@ -130,42 +130,45 @@ static bool may_have_old_pages(const struct mount *mount, struct node *node)
     return old;
 }
 
-static uint64_t left_ns(const struct mount *mount, struct node *node,
-                        const struct alx_status *status, uint64_t timeout_ns)
+/* @entrusted_ns, here and below: as node_entrust() says. */
+static uint64_t left_ns(const struct mount *mount, struct node *node, uint64_t entrusted_ns,
+                        uint64_t timeout_ns)
 {
-    uint64_t entrusted_ns = node_entrust(mount->nodes, node, status);
-
     return entrusted_ns > 0 ? entrusted_ns : node_trust_left_ns(mount->nodes, node, timeout_ns);
 }
 
 /* A file that is being written changes at any time: nobody shall remember what it was. Nor where the kernel may
  * have pages of an older content: when it asks for the attributes, it is told to drop them. */
 static uint64_t attr_timeout_ns(const struct mount *mount, struct node *node,
-                                const struct alx_status *status)
+                                const struct alx_status *status, uint64_t entrusted_ns)
 {
     return node->writer != NULL || (!status->folder && !status->completed) ||
                    may_have_old_pages(mount, node)
                ? 0
-               : left_ns(mount, node, status, mount->options.attr_timeout_ns);
+               : left_ns(mount, node, entrusted_ns, mount->options.attr_timeout_ns);
 }
 
 /* A name that is being written by this mount stays what it is. */
 static uint64_t entry_timeout_ns(const struct mount *mount, struct node *node,
-                                 const struct alx_status *status)
+                                 const struct alx_status *status, uint64_t entrusted_ns)
 {
     return node->writer == NULL && !status->folder &&
                    (!status->completed || !news_let_names_last(mount))
                ? 0
-               : left_ns(mount, node, status, mount->options.entry_timeout_ns);
+               : left_ns(mount, node, entrusted_ns, mount->options.entry_timeout_ns);
 }
 
 void fill_entry(struct mount *mount, struct node *node, const struct alx_status *status,
                 struct fuse_entry_param *out)
 {
+    uint64_t entrusted_ns = node_entrust(mount->nodes, node, status);
+
     memset(out, 0, sizeof(*out));
     out->ino = node_ino(mount->nodes, node);
-    out->attr_timeout = (double)attr_timeout_ns(mount, node, status) / (double)NS_PER_S;
-    out->entry_timeout = (double)entry_timeout_ns(mount, node, status) / (double)NS_PER_S;
+    out->attr_timeout =
+        (double)attr_timeout_ns(mount, node, status, entrusted_ns) / (double)NS_PER_S;
+    out->entry_timeout =
+        (double)entry_timeout_ns(mount, node, status, entrusted_ns) / (double)NS_PER_S;
     if (out->entry_timeout > 0) {
         node->name_kept = true;
     }
@@ -188,14 +191,16 @@ void reply_attributes(fuse_req_t request, struct node *node, const struct alx_st
 {
     struct mount *mount = mount_of(request);
     struct stat attributes;
+    uint64_t timeout_ns = 0;
     bool untold = !mount->root_entered && node == node_of(mount->nodes, FUSE_ROOT_ID);
 
     fill_stat(mount, node, status, &attributes);
     add_appended(mount, node, &attributes);
     node->resized = false;
-    (void)fuse_reply_attr(request, &attributes,
-                          untold ? 0
-                                 : (double)attr_timeout_ns(mount, node, status) / (double)NS_PER_S);
+    if (!untold) {
+        timeout_ns = attr_timeout_ns(mount, node, status, node_entrust(mount->nodes, node, status));
+    }
+    (void)fuse_reply_attr(request, &attributes, (double)timeout_ns / (double)NS_PER_S);
 }
 
 /* --- Opens --- */
@@ -292,9 +297,9 @@ void reply_create(fuse_req_t request, struct node *node, const struct alx_status
 
     fill_stat(mount, node, status, &attributes);
     out.entry.nodeid = node_ino(mount->nodes, node);
-    split_ns(entry_timeout_ns(mount, node, status), &out.entry.entry_valid,
+    split_ns(entry_timeout_ns(mount, node, status, 0), &out.entry.entry_valid,
              &out.entry.entry_valid_nsec);
-    split_ns(attr_timeout_ns(mount, node, status), &out.entry.attr_valid,
+    split_ns(attr_timeout_ns(mount, node, status, 0), &out.entry.attr_valid,
              &out.entry.attr_valid_nsec);
     fill_attr(&attributes, &out.entry.attr);
     if (fuse_reply_iov(request, &iov, 1) != 0) {

@@ -13,7 +13,7 @@ from mounts import mounted, needs_fuse
 
 pytestmark = needs_fuse
 
-COUNT = 2100  # the mount fetches a thousand at a time, and as many ahead
+COUNT = 2300  # the mount fetches 200, then a thousand at a time, and as many ahead
 
 
 def fill(directory, count=COUNT):
