@@ -20,6 +20,7 @@
 
 struct counted_list {
     _Atomic unsigned refs;
+    char apart[64];         /* each call writes that, on any processor, and reads what follows */
     struct group_list list; /* last: flexible; the names' text follows them */
 };
 
