@@ -20,7 +20,8 @@ the best of the others beside ours; a ratio is the median of the rounds' ratios.
 Debian; goofys and geesefs take part where they are on PATH, and aws for uploads.
 
 http_load asks for the same objects and throws them away, curl fetches 16 ranges at a time, and "the listing
-itself" asks for page after page: what the server can do."""
+itself" asks for page after page: what the server can do. No cache is faster than "curl to /dev/shm", which keeps what
+it gets and has no reader."""
 
 import argparse
 import hashlib
@@ -314,12 +315,17 @@ class Bench:
     def beside_epoch(self):
         self.note("first", "http_load", self.bucket.load("GET", self.small)["per_s"])
 
-    def beside_large(self):
+    def fetch_ranges(self, place_of):
         size, url = self.sizes.large * MIB, self.bucket.url("GET", "large/object")
-        ranges = "next\n".join(f'url = "{url}"\noutput = "/dev/null"\nfail\nsilent\nrange = "{at}-'
+        ranges = "next\n".join(f'url = "{url}"\noutput = "{place_of(at)}"\nfail\nsilent\nrange = "{at}-'
                                f'{min(at + RANGE_BYTES, size) - 1}"\n' for at in range(0, size, RANGE_BYTES))
-        seconds, _ = timed(["curl", "-Z", "--parallel-max", "16", "-K", "-"], input=ranges)
-        self.note("large", "curl", size / 1e6 / seconds)
+        return timed(["curl", "-Z", "--parallel-max", "16", "-K", "-"], input=ranges)[0]
+
+    def beside_large(self):
+        self.note("large", "curl", self.sizes.large * MIB / 1e6 / self.fetch_ranges(lambda at: "/dev/null"))
+        with tempfile.TemporaryDirectory(dir=self.folder) as kept:
+            seconds = self.fetch_ranges(lambda at: f"{kept}/{at}")
+        self.note("large", "curl to /dev/shm", self.sizes.large * MIB / 1e6 / seconds)
 
     def beside_list(self):
         begin = time.monotonic()
@@ -372,6 +378,7 @@ class Bench:
         self.row("second epoch", "second", "/s", 10)
         self.row("processor time for a GB of the first epoch", "cost", "s", 0.5, less=True)
         self.row(f"one object of {sizes.large:,} MiB, in order, first time", "large", "MB/s", 0.9, "curl")
+        self.row("the same", "large", "MB/s", 0.9, "curl to /dev/shm")
         self.row("the same", "large", "MB/s", 1)
         self.row("processor time for a GB of it", "large cost", "s", 0.5, less=True)
         self.row(f"alluxio fs ls -R of {sizes.listed:,} objects", "command", "s", 1.2, "the listing itself", less=True)

@@ -3,7 +3,8 @@
 
 read   one thread reads each file of the tree, in the order of the names and shuffled: first when nothing knows of it and
        the kernel's caches are dropped, then again. Beside it the same without the mount, and what a file of the first
-       pass costs all daemons together in processor time.
+       pass costs all daemons together in processor time. No cache can cost less than `cp -r`, which only reads each
+       file and makes it in /dev/shm.
 list   `ls -lR` of N empty files for the second time, and what the mount has in memory for each.
 
 Default settings, the tier in /dev/shm. Prints medians; several BIN (folders of programs) are measured in turn. Needs root."""
@@ -63,6 +64,14 @@ def spent_s(daemon):
     return time.clock_gettime(~daemon.pid << 3 | 2)
 
 
+def copy_s(tree):
+    """Processor time."""
+    drop_caches()
+    with tempfile.TemporaryDirectory(prefix="alluxd-trees-", dir="/dev/shm") as folder:
+        used = os.wait4(os.spawnlp(os.P_NOWAIT, "cp", "cp", "-r", tree, folder), 0)[2]
+    return used.ru_utime + used.ru_stime
+
+
 def measure_reading(tree, programs, way, shuffled):
     drop_caches()
     cold, warm = read(tree, tree, shuffled)[1], read(tree, tree, shuffled)[1]
@@ -75,7 +84,8 @@ def measure_reading(tree, programs, way, shuffled):
         costs = {name: (spent_s(daemon) - before[name]) / files * 1e6 for name, daemon in daemons.items()}
         second = read(tree, mount.point, shuffled)[1]
     return {"first pass /s": first, "of native cold": first / cold, **{f"{name} us": us for name, us in costs.items()},
-            "all us": sum(costs.values()), "second pass /s": second, "of native warm": second / warm}
+            "all us": sum(costs.values()), **({} if shuffled else {"cp -r us": copy_s(tree) / files * 1e6}),
+            "second pass /s": second, "of native warm": second / warm}
 
 
 def list_s(root):
