@@ -6,13 +6,10 @@
  * From a store that can be read without a thread for each request, the job only asks for the run
  * (begin_flight()), and another one takes what has come (land()). No page of it counts before all have come, since only
  * the whole answer tells their version. So a run that comes slowly is broken off, and asked for page by page. */
-#include "worker/fetch.h"
+#include "worker/fetch_internal.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
-#include <pthread.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -22,9 +19,6 @@
 #include "common/base/ids.h"
 #include "common/base/io_memory.h"
 #include "common/base/log.h"
-#include "common/base/map.h"
-#include "common/base/path.h"
-#include "common/base/times.h"
 #include "common/base/trace.h"
 #include "common/metrics/metrics.h"
 #include "worker/inflow.h"
@@ -38,28 +32,6 @@
 /* Where a page takes so long, nothing is fetched ahead: it may be the line, which the page that somebody waits for then
  * has to itself. */
 #define CRAWLING_PAGE_MS 30000u
-/* At a UFS file that the namespace does not know like this. */
-#define LOOKS_MAX 5u
-#define LOOK_AGAIN_US 4000u
-
-struct fetcher {
-    struct fetcher_options options;
-    struct metric *bytes_read, *blocks_read;
-};
-
-struct fetch_source {
-    struct fetcher *fetcher;
-    atomic_uint refs;
-    int64_t mount_id;
-    uint64_t content_hash; /* of the file that is meant, 0: not known */
-    bool for_load;
-    _Atomic uint64_t page_ms; /* that a page took lately, or would have; 0: not known */
-    uint64_t ufs_block_id;    /* not 0: a UFS block file, @ufs_path is "" */
-    pthread_mutex_t lock;     /* of what follows; held while the reader is opened */
-    struct mount *mount;
-    struct ufs_reader *reader;
-    char ufs_path[];
-};
 
 enum alx_code fetcher_new(const struct fetcher_options *options, struct fetcher **out_fetcher,
                           struct alx_error *err)
@@ -79,294 +51,6 @@ enum alx_code fetcher_new(const struct fetcher_options *options, struct fetcher 
 void fetcher_free(struct fetcher *fetcher)
 {
     free(fetcher);
-}
-
-/* --- Sources --- */
-
-struct fetch_source *fetch_source_new(struct fetcher *fetcher, int64_t mount_id,
-                                      const char *ufs_path, uint64_t content_hash)
-{
-    size_t bytes = strlen(ufs_path) + 1;
-    struct fetch_source *source = calloc(1, sizeof(*source) + bytes);
-
-    if (source == NULL) {
-        return NULL;
-    }
-    source->fetcher = fetcher;
-    atomic_init(&source->refs, 1);
-    source->mount_id = mount_id;
-    source->content_hash = content_hash;
-    (void)pthread_mutex_init(&source->lock, NULL); /* cannot fail with default attributes */
-    memcpy(source->ufs_path, ufs_path, bytes);
-    return source;
-}
-
-struct fetch_source *fetch_source_new_ufs_block(struct fetcher *fetcher, int64_t mount_id,
-                                                uint64_t block_id)
-{
-    struct fetch_source *source = fetch_source_new(fetcher, mount_id, "", 0);
-
-    if (source != NULL) {
-        source->ufs_block_id = block_id;
-    }
-    return source;
-}
-
-void fetch_source_is_for_load(struct fetch_source *source)
-{
-    source->for_load = true;
-}
-
-struct fetch_source *fetch_source_ref(struct fetch_source *source)
-{
-    (void)atomic_fetch_add_explicit(&source->refs, 1, memory_order_relaxed);
-    return source;
-}
-
-void fetch_source_unref(struct fetch_source *source)
-{
-    if (source == NULL || atomic_fetch_sub_explicit(&source->refs, 1, memory_order_acq_rel) != 1) {
-        return;
-    }
-    ufs_reader_close(source->reader);
-    (void)pthread_mutex_destroy(&source->lock);
-    free(source);
-}
-
-void fetch_ufs_block_path(uint64_t block_id, char *out)
-{
-    (void)snprintf(out, PATH_MAX, "/.alluxio_ufs_blocks.alluxio.0x1D91AC0E01AB0165.tmp/%" PRIu64,
-                   block_id);
-}
-
-enum alx_code fetch_source_mount(struct fetch_source *source, struct mount **out_mount,
-                                 struct alx_error *err)
-{
-    struct mount *mount = fetch_source_mount_if_known(source);
-    enum alx_code code;
-
-    if (mount != NULL) {
-        *out_mount = mount;
-        return ALX_OK;
-    }
-    code = mount_get(source->fetcher->options.mounts, source->mount_id, out_mount, err);
-    return code == ALX_OK ? ALX_OK : alx_wrap(err, "mount %" PRId64, source->mount_id);
-}
-
-struct mount *fetch_source_mount_if_known(struct fetch_source *source)
-{
-    return mount_find(source->fetcher->options.mounts, source->mount_id);
-}
-
-static enum alx_code open_reader_locked(struct fetch_source *source, struct alx_error *err)
-{
-    char path[PATH_BUFFER_BYTES];
-    struct ufs *ufs;
-    enum alx_code code;
-
-    if (source->reader != NULL) {
-        return ALX_OK;
-    }
-    if (source->ufs_block_id != 0) {
-        fetch_ufs_block_path(source->ufs_block_id, path);
-        code = fetch_source_mount(source, &source->mount, err);
-    } else {
-        code = mount_locate(source->fetcher->options.mounts, source->mount_id, source->ufs_path,
-                            &source->mount, path, err);
-    }
-    if (code == ALX_OK) {
-        code = mount_open_ufs(source->mount, &ufs, err);
-    }
-    return code == ALX_OK ? ufs_open_reader(ufs, path, &source->reader, err) : code;
-}
-
-/* Blocks. The reader stays while the source is referenced. */
-static enum alx_code open_reader(struct fetch_source *source, struct ufs_reader **out_reader,
-                                 struct alx_error *err)
-{
-    enum alx_code code;
-
-    (void)pthread_mutex_lock(&source->lock);
-    code = open_reader_locked(source, err);
-    *out_reader = source->reader;
-    (void)pthread_mutex_unlock(&source->lock);
-    return code;
-}
-
-/* Ask the namespace whether the UFS file, never seen like this with @file, is that file's. */
-static enum alx_code identify(struct fetch_source *source, struct cache_file *file,
-                              const struct record_identity *identity, struct alx_error *err)
-{
-    struct master_client *master = source->fetcher->options.master;
-    uint64_t file_id = cache_file_facts(file).file_id;
-    struct file_info info;
-    enum alx_code code = master_client_file_info(master, file_id, true, &info, err);
-    bool same = false;
-
-    /* Somebody has changed the file in its store, and the master does not know yet whether its content, or its mode
-     * alone. Who reads on here may have had its beginning from another worker, which has the content of before. */
-    if (code == ALX_OK && info.completed && info.persisted && info.content_hash != 0 &&
-        info.content_hash != identity->content_hash) {
-        code = master_client_compare_file(master, file_id, &info, err);
-    }
-    if (code == ALX_OK) {
-        same = info.ufs_path[0] != '\0' ? strcmp(info.ufs_path, source->ufs_path) == 0
-                                        : info.content_hash == identity->content_hash;
-    }
-    if (code == ALX_NOT_FOUND || (code == ALX_OK && !same)) {
-        (void)alx_fail(err, ALX_ABORTED, "%s is no longer file %" PRIu64, source->ufs_path,
-                       file_id);
-        store_detach(file, err->message);
-        return ALX_ABORTED;
-    }
-    if (code == ALX_OK && info.completed && info.content_hash == identity->content_hash) {
-        store_set_identity(file, identity);
-    }
-    return code;
-}
-
-/* A change of its mode, owner or name gives a file another hash, and leaves the content's time alone. */
-static bool has_only_other_hash(const struct cache_facts *cached,
-                                const struct record_identity *seen)
-{
-    const struct record_identity *known = &cached->identity;
-
-    return cached->identity_state == IDENTITY_KNOWN && known->content_hash != seen->content_hash &&
-           known->mtime_ms == seen->mtime_ms && known->mount_id == seen->mount_id;
-}
-
-/* Does only the namespace know whether @seen is the file that is cached? */
-static bool is_in_doubt(const struct fetch_source *source, const struct cache_facts *cached,
-                        const struct record_identity *seen)
-{
-    return cached->identity_state == IDENTITY_OF_WRITTEN ||
-           (cached->identity_state == IDENTITY_OF_NOTHING &&
-            source->content_hash != seen->content_hash) ||
-           has_only_other_hash(cached, seen);
-}
-
-/* The UFS file is longer than the cached one. Was something only put at its end, as the namespace knows? Then all that the
- * cached one has is still there. */
-static bool has_grown(struct fetch_source *source, struct cache_file *file,
-                      const struct record_identity *seen, uint64_t length_bytes)
-{
-    struct master_client *master = source->fetcher->options.master;
-    struct cache_facts cached = cache_file_facts(file);
-    struct file_info info;
-    struct alx_error ignored; /* then it was changed */
-
-    if (cached.identity_state == IDENTITY_KNOWN &&
-        cached.identity.content_hash == seen->content_hash) {
-        return true; /* so it was found before */
-    }
-    for (unsigned i = 0; i <= LOOKS_MAX; i++) {
-        if (master_client_grown_file(master, cached.file_id, &info, &ignored) != ALX_OK) {
-            return false;
-        }
-        if (info.completed && info.length_bytes == length_bytes &&
-            info.content_hash == seen->content_hash) {
-            store_set_identity(file, seen);
-            return true;
-        }
-        (void)usleep(LOOK_AGAIN_US); /* the under file system knows it first */
-    }
-    return false;
-}
-
-/* What the reader reads, unless that cannot be what the cache file is of. */
-static enum alx_code see_version(struct fetch_source *source, struct ufs_reader *reader,
-                                 struct cache_file *file, struct record_identity *out,
-                                 struct alx_error *err)
-{
-    struct cache_facts cached = cache_file_facts(file);
-    struct ufs_status status;
-    enum alx_code code = ufs_reader_stat(reader, &status, err);
-
-    if (code != ALX_OK) {
-        return code;
-    }
-    *out = (struct record_identity){
-        .known = true,
-        .mount_id = source->mount_id,
-        .mtime_ms = times_to_ms(status.mtime_ns),
-        .content_hash = hash_bytes(status.content_hash, strlen(status.content_hash)),
-    };
-    if (status.length_bytes > cached.length_bytes &&
-        has_grown(source, file, out, status.length_bytes)) {
-        return ALX_OK;
-    }
-    if (status.length_bytes != cached.length_bytes) {
-        (void)alx_fail(err, ALX_ABORTED,
-                       "%s has %" PRIu64 " bytes in the UFS, the namespace says %" PRIu64
-                       "; it changed there",
-                       source->ufs_path, status.length_bytes, cached.length_bytes);
-        store_detach(file, err->message);
-        return ALX_ABORTED;
-    }
-    return is_in_doubt(source, &cached, out) ? identify(source, file, out, err) : ALX_OK;
-}
-
-/* Is it what the cache file is of? As store_check_identity(). */
-static enum alx_code check_version(struct fetch_source *source, struct ufs_reader *reader,
-                                   struct cache_file *file, struct alx_error *err)
-{
-    struct record_identity identity;
-    struct cache_facts cached;
-    enum alx_code code;
-
-    /* When it is changed just now the under file system knows that before the namespace does. */
-    for (unsigned i = 0;; i++) {
-        code = see_version(source, reader, file, &identity, err);
-        cached = cache_file_facts(file);
-        if (code != ALX_OK || i == LOOKS_MAX || !has_only_other_hash(&cached, &identity)) {
-            break;
-        }
-        (void)usleep(LOOK_AGAIN_US);
-    }
-    return code == ALX_OK ? store_check_identity(file, &identity, err) : code;
-}
-
-enum alx_code fetch_source_check(struct fetch_source *source, struct cache_file *file,
-                                 struct alx_error *err)
-{
-    struct cache_facts cached = cache_file_facts(file);
-    struct record_identity identity;
-    struct ufs_reader *reader;
-    enum alx_code code;
-
-    if (cached.identity_state == IDENTITY_OF_WRITTEN ||
-        (cached.identity_state == IDENTITY_KNOWN &&
-         (source->content_hash == cached.identity.content_hash || source->content_hash == 0 ||
-          cached.whole))) {
-        return ALX_OK;
-    }
-    code = open_reader(source, &reader, err);
-    if (code == ALX_OK && cached.identity_state == IDENTITY_KNOWN) {
-        return check_version(source, reader, file, err);
-    }
-    /* What the file is of is settled by its first bytes. */
-    return code == ALX_OK ? see_version(source, reader, file, &identity, err) : code;
-}
-
-int fetch_source_fd(struct fetch_source *source, struct cache_file *file)
-{
-    struct cache_facts cached = cache_file_facts(file);
-    uint64_t hash = cached.identity_state == IDENTITY_KNOWN ? cached.identity.content_hash
-                                                            : source->content_hash;
-    struct ufs_reader *reader;
-    struct ufs_status status;
-    struct alx_error ignored; /* who reads it will hear */
-    char path[64];
-
-    if (open_reader(source, &reader, &ignored) != ALX_OK || ufs_reader_fd(reader) < 0 ||
-        ufs_reader_stat(reader, &status, &ignored) != ALX_OK ||
-        status.length_bytes != cached.length_bytes ||
-        hash_bytes(status.content_hash, strlen(status.content_hash)) != hash) {
-        return -1;
-    }
-    /* Opened again: how the reader reads it is its own affair. */
-    (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", ufs_reader_fd(reader));
-    return open(path, O_RDONLY | O_CLOEXEC);
 }
 
 /* --- One run of pages --- */
@@ -433,7 +117,7 @@ static enum alx_code keep_pages(struct run *run, struct ufs_reader *reader, uint
 {
     uint64_t page_bytes = run->cached.page_bytes;
     /* After the read: had it been overwritten meanwhile, its hash would be another by now. */
-    enum alx_code code = check_version(run->source, reader, run->claim.file, err);
+    enum alx_code code = fetch_source_check_reader(run->source, reader, run->claim.file, err);
 
     for (uint32_t i = 0; code == ALX_OK && i < count; i++) {
         if (run->pour != NULL) {
@@ -471,7 +155,7 @@ static enum alx_code fill_run(struct run *run, struct ufs_reader *reader, struct
     struct cache_file *file = run->claim.file;
     uint8_t *buffer = NULL;
     uint32_t step = run->claim.count, done = 0;
-    enum alx_code code = check_version(run->source, reader, file, err);
+    enum alx_code code = fetch_source_check_reader(run->source, reader, file, err);
 
     run->cached = cache_file_facts(file);
     if (code == ALX_OK) {
@@ -617,7 +301,7 @@ static void run_fill(struct pool_job *job)
     struct run *run = container_of(job, struct run, job);
     struct ufs_reader *reader;
     struct alx_error err = {0};
-    enum alx_code code = open_reader(run->source, &reader, &err);
+    enum alx_code code = fetch_source_open(run->source, &reader, &err);
 
     if (code == ALX_OK && mount_flight(run->source->mount) != NULL) {
         code = begin_flight(run, reader, &err);
@@ -898,7 +582,7 @@ bool fetch_run_inline(struct fetcher *fetcher, struct cache_file *file, struct f
         return false;
     }
     out->error = (struct alx_error){0};
-    out->code = open_reader(source, &reader, &out->error);
+    out->code = fetch_source_open(source, &reader, &out->error);
     if (out->code == ALX_OK) {
         out->code = fill_run(&run, reader, &out->error);
     }
@@ -912,14 +596,14 @@ static enum alx_code read_direct(struct direct_read *read)
 {
     struct ufs_reader *reader;
     struct fetcher *fetcher = read->source->fetcher;
-    enum alx_code code = open_reader(read->source, &reader, &read->error);
+    enum alx_code code = fetch_source_open(read->source, &reader, &read->error);
 
     if (code == ALX_OK) {
         code = ufs_pread(reader, read->data, read->length_bytes, read->offset_bytes,
                          &read->read_bytes, &read->error);
     }
     if (code == ALX_OK && read->same_as != NULL) {
-        code = check_version(read->source, reader, read->same_as, &read->error);
+        code = fetch_source_check_reader(read->source, reader, read->same_as, &read->error);
         if (code == ALX_ABORTED && read->error.posix == ESTALE) {
             /* It left the cache for want of room: then the file it began with is often evicted. */
             alx_error_clear(&read->error);
