@@ -5,7 +5,7 @@
  * longer, or there is no room, he reads through the worker. Where such readers have been lately, blocks that are
  * written or loaded are copied as soon as they are whole.
  *
- * A block file is kept for later readers, in room that nobody wants. Only while it is made or read is it part of its
+ * A block file is kept for later readers, in room that nobody wants. Only while it is awaited or read is it part of its
  * directory's used bytes. Otherwise its room counts as free, and it goes as soon as less than a part of the quota really
  * is: so it is gone before what comes instead is written. (Passing files count until they are gone. As many of them
  * would send new files to lower tiers, and end prefetching.)
@@ -38,10 +38,10 @@ struct block_file {
     struct tier_dir *dir;
     uint64_t block_id, bytes;
     uint64_t version; /* part of its name */
-    uint64_t read_ms; /* when its last user was done */
-    unsigned users;   /* who makes it, waits for it or reads it */
+    uint64_t read_ms; /* when its last user was done, or it was begun */
+    unsigned users;   /* who waits for it or reads it */
     bool made;
-    bool dropped;              /* in no table: it goes with its last user */
+    bool dropped;              /* in no table: it goes with its last user, and its maker */
     struct timespec mtime;     /* when it was made */
     struct list_node link;     /* without users: idle, or dropped */
     struct cache_file *source; /* a use, while it is being made */
@@ -61,10 +61,20 @@ static uint64_t block_id_of(const struct cache_file *file, uint32_t sequence)
 
 /* --- Room --- */
 
+/* It was dropped. Unless somebody still has it. */
 static void to_reaper_locked(struct block_file *copy)
 {
-    list_push_back(&copy->store->dropped_block_files, &copy->link);
-    (void)pthread_cond_signal(&copy->store->wake);
+    if (copy->users == 0 && copy->source == NULL) {
+        list_push_back(&copy->store->dropped_block_files, &copy->link);
+        (void)pthread_cond_signal(&copy->store->wake);
+    }
+}
+
+static void begin_idle_locked(struct block_file *copy)
+{
+    copy->read_ms = clock_mono_ms(copy->store->clock);
+    copy->dir->idle_bytes += copy->bytes;
+    list_push_back(&copy->store->idle_block_files[copy->dir->position], &copy->link);
 }
 
 static void end_idle_locked(struct block_file *copy)
@@ -155,9 +165,7 @@ static void put_locked(struct block_file *copy)
         to_reaper_locked(copy);
         return;
     }
-    copy->read_ms = clock_mono_ms(store->clock);
-    copy->dir->idle_bytes += copy->bytes;
-    list_push_back(&store->idle_block_files[copy->dir->position], &copy->link);
+    begin_idle_locked(copy);
     block_files_give_way_locked(store, copy->dir);
 }
 
@@ -204,7 +212,8 @@ static bool disk_has_room(const struct block_file *copy)
 
     store_lock(copy->store);
     limit = dir->limit_bytes;
-    taken = dir->used_bytes + dir->idle_bytes - copy->bytes + limit / FREE_PART / 2;
+    taken = dir->used_bytes + dir->idle_bytes + limit / FREE_PART / 2;
+    taken -= taken < copy->bytes ? taken : copy->bytes; /* it may have been dropped */
     store_unlock(copy->store);
     return taken >= limit || tier_disk_free_bytes(dir) >= limit - taken;
 }
@@ -294,11 +303,12 @@ static void make_job(struct pool_job *job)
     store_lock(store);
     copy->made = code == ALX_OK;
     copy->source = NULL;
-    if (!copy->made) {
+    if (copy->dropped) {
+        to_reaper_locked(copy);
+    } else if (!copy->made) {
         drop_locked(copy);
     }
     store->copier_count--;
-    put_locked(copy);
     (void)pthread_cond_broadcast(&store->changed);
     store_unlock(store);
     store_put(source);
@@ -345,7 +355,6 @@ static struct block_file *obtain_locked(struct cache_file *file, uint32_t sequen
         .block_id = block_id_of(file, sequence),
         .bytes = bytes,
         .version = ++store->last_version,
-        .users = 1,
         .source = file,
         .job.run = make_job,
     };
@@ -357,7 +366,7 @@ static struct block_file *obtain_locked(struct cache_file *file, uint32_t sequen
         return NULL;
     }
     store->copier_count++;
-    dir->used_bytes += bytes;
+    begin_idle_locked(copy); /* no writer lacks room for it */
     file->refs++;
     file->uses++;
     return copy;

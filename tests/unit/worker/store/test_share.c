@@ -240,6 +240,61 @@ static void what_is_loaded_is_copied_at_once_where_such_readers_have_been(void *
     end(&fixture);
 }
 
+static _Atomic bool copiers_stand;
+
+static void stand(struct pool_job *job)
+{
+    (void)job;
+    while (copiers_stand) {
+        (void)usleep(1000);
+    }
+}
+
+/* As Java's clients write it by short circuit: its room is needed twice for a moment, and not waited for. */
+static void write_block(struct fixture *fixture, uint64_t number, uint32_t sequence)
+{
+    struct private_options options = {.id = id_block(number, sequence),
+                                      .reserve_bytes = BLOCK_BYTES};
+    struct private_commit commit = {.facts = {id_file(number), 0, BLOCK_BYTES, NULL, 0},
+                                    .unsaved = true};
+    struct private_file *written;
+    uint64_t length;
+
+    assert_ok(private_create(fixture->store, &options, &written, TEST_ERR));
+    assert_int_equal(truncate(private_path(written), BLOCK_BYTES), 0);
+    assert_ok(private_commit_block(written, options.id, &commit, &length, TEST_ERR));
+}
+
+static void a_copy_that_is_being_made_for_nobody_is_in_no_writers_way(void **state)
+{
+    static struct pool_job jobs[STORE_COPIERS_MAX];
+    struct fixture fixture;
+    struct cache_file *file;
+
+    (void)state;
+    begin(&fixture);
+    file = cache(&fixture, 1, 2 * BLOCK_BYTES, 10);
+    assert_true(read_block(file, 1, 10));
+    store_put(file);
+    copiers_stand = true;
+    for (unsigned i = 0; i < STORE_COPIERS_MAX; i++) {
+        jobs[i].run = stand;
+        assert_ok(pool_submit(fixture.store->copiers, &jobs[i], TEST_ERR));
+    }
+    for (uint32_t i = 0; i < QUOTA_BLOCKS - 3; i++) {
+        write_block(&fixture, 2, i);
+    }
+    assert_true(is_copying(fixture.store));
+    store_run_once(fixture.store);
+    copiers_stand = false;
+    wait_until(!is_copying(fixture.store) && count_left(&fixture) == 0);
+    assert_int_equal(fixture.removed, 0);
+    assert_int_equal(store_idle_bytes(fixture.store), 0);
+    assert_int_equal(store_tier_usage(fixture.store, 0).used_bytes,
+                     (QUOTA_BLOCKS - 1) * BLOCK_BYTES);
+    end(&fixture);
+}
+
 static void who_does_not_wait_leaves_the_copy_to_the_next_one(void **state)
 {
     struct fixture fixture;
@@ -563,6 +618,7 @@ int main(void)
         cmocka_unit_test(a_crash_leaves_nothing_after_the_next_start), /* before any thread */
         cmocka_unit_test(each_block_is_copied_once_and_the_first_one_never),
         cmocka_unit_test(what_is_loaded_is_copied_at_once_where_such_readers_have_been),
+        cmocka_unit_test(a_copy_that_is_being_made_for_nobody_is_in_no_writers_way),
         cmocka_unit_test(who_does_not_wait_leaves_the_copy_to_the_next_one),
         cmocka_unit_test(what_is_cached_takes_the_room_of_copies_at_once),
         cmocka_unit_test(copies_stay_below_a_watermark),
