@@ -14,10 +14,11 @@
 
 /* The members of struct cache_file that are true or false, and stay so while it is dormant. */
 #define KEPT_FLAGS(X)                                                                              \
-    X(unpunched)                                                                                   \
-    X(lent) X(pinned) X(placed) X(wanted) X(foreseen) X(judged) X(doubled) X(surplus) X(stamped)
+    X(length_exact)                                                                                \
+    X(unpunched) X(lent) X(pinned) X(placed) X(wanted) X(foreseen) X(judged) X(doubled) X(surplus) \
+        X(stamped)
 
-/* A whole file of one page. Its length is the node's bytes. */
+/* A file of one page, which is there. Its length is the node's bytes. */
 struct dormant_file {
     union {
         struct file_entry entry;
@@ -58,8 +59,8 @@ static struct dormant_file *dormant_of(struct file_entry *entry)
 /* Does a struct dormant_file say all that it is? */
 static bool fits(const struct cache_file *file)
 {
-    return file->page_count == 1 && file->pages_present == 1 && file->length_exact &&
-           file->on_disk && file->used_bytes == file->length_bytes &&
+    return file->page_count == 1 && file->pages_present == 1 && file->on_disk &&
+           file->used_bytes == file->length_bytes &&
            file->one_extent.node.bytes == file->length_bytes &&
            file->block_size_bytes <= UINT32_MAX &&
            (file->page_bytes & (file->page_bytes - 1)) == 0 && !file->undivided &&
@@ -114,7 +115,7 @@ static struct cache_file *to_awake(struct store *store, struct dormant_file *dor
     file->dataset = dormant->dataset;
     file->part = dormant->node.part;
     file->length_bytes = file->used_bytes = dormant->node.bytes;
-    file->length_exact = file->on_disk = true;
+    file->on_disk = true;
     file->page_count = file->pages_present = file->present[0] = 1;
     file->pages_verified = file->verified[0] = dormant->verified;
     file->one_crc = dormant->crc;

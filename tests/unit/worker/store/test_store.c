@@ -276,6 +276,33 @@ static void a_dormant_file_wakes_as_it_was(void **state)
     end(&fixture);
 }
 
+/* Nobody has told the worker that there is no more of it. */
+static void a_file_that_was_written_by_blocks_goes_dormant_once_it_is_saved(void **state)
+{
+    const int64_t id = (int64_t)id_file(1);
+    const struct private_options options = {.id = id_block(1, 0), .reserve_bytes = 1000};
+    const struct private_commit commit = {.facts = {id_file(1), 0, 64 * MIB, NULL, 0},
+                                          .unsaved = true};
+    struct fixture fixture;
+    struct private_file *written;
+    struct cache_file after;
+    uint64_t length;
+
+    (void)state;
+    begin(&fixture, "64MB");
+    fixture.store->open_max = 0;
+    assert_ok(private_create(fixture.store, &options, &written, TEST_ERR));
+    assert_int_equal(truncate(private_path(written), 1000), 0);
+    assert_ok(private_commit_block(written, options.id, &commit, &length, TEST_ERR));
+    assert_int_equal(dormant_count(fixture.store), 0);
+    store_set_saved(fixture.store, &id, 1);
+    assert_int_equal(dormant_count(fixture.store), 1);
+    copy_of(fixture.store, 1, &after);
+    assert_false(after.length_exact);
+    assert_int_equal(after.length_bytes, 1000);
+    end(&fixture);
+}
+
 static void dormant_files_are_evicted_in_their_order(void **state)
 {
     const char *const policies[] = {"LRUAnnotator", "LRFUAnnotator"};
@@ -3580,6 +3607,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_dormant_file_wakes_as_it_was),
+        cmocka_unit_test(a_file_that_was_written_by_blocks_goes_dormant_once_it_is_saved),
         cmocka_unit_test(dormant_files_are_evicted_in_their_order),
         cmocka_unit_test(pages_are_absent_until_they_are_written),
         cmocka_unit_test(who_waits_for_a_page_is_told_once_and_of_errors),
