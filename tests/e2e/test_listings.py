@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from conftest import wait_until
+from conftest import master_metric, wait_until
 from mounts import mounted, needs_fuse
 
 pytestmark = needs_fuse
@@ -327,3 +327,16 @@ def test_a_handle_outlives_the_inode(node):
         opened = handles["."].open(mount)
         assert sorted(os.listdir(opened)) == ["anew", "made"]
         os.close(opened)
+
+
+def test_a_listing_of_some_hundred_names_is_compared_with_the_store_once(node):
+    """Though it has two pages: each time all of the directory is listed there."""
+    names = {count: fill(node.ufs / f"{count}", count) for count in (10, 999)}
+    syncs = []
+    with mounted(node, properties=["alluxio.user.file.metadata.sync.interval=0"]) as mount:
+        for count in names:
+            with Directory(mount.point / f"{count}") as listing:
+                before = master_metric(node, "MetadataSyncSuccess")
+                assert listing.read() == names[count]
+                syncs.append(master_metric(node, "MetadataSyncSuccess") - before)
+    assert syncs[0] == syncs[1] > 0
