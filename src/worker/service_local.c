@@ -332,7 +332,8 @@ static enum alx_code commit_created(struct create_local *stream, struct alx_erro
 {
     struct worker *worker = stream->worker;
     /* It is pinned because it is to be persisted later. */
-    struct private_commit commit = {.unsaved = true, .sync = stream->pin};
+    struct private_commit commit = {
+        .unsaved = true, .sync = stream->pin, .timeout_ms = worker_room_wait_ms(worker)};
     struct private_file *file = stream->file;
     struct cache_file *cached;
     const struct tier_dir *dir = NULL;

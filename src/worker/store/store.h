@@ -402,7 +402,7 @@ struct private_commit {
     /* The master may not know the file yet, and would have its blocks removed. So the observer does
      * not hear of them before store_tell(). */
     bool withhold;
-    uint32_t timeout_ms; /* how long to wait for room, where it grew beyond what was reserved */
+    uint32_t timeout_ms; /* how long to wait for room, where it needs more than was reserved */
 };
 /* The whole file is there: it becomes the cache file. Takes @private_file, also on errors. @out_file
  * (may be NULL): a use of it. FAILED_PRECONDITION: it is shorter than @facts say. ALREADY_EXISTS.

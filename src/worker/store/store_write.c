@@ -749,7 +749,8 @@ enum alx_code block_publish(struct page_claim *claim, uint64_t length_bytes, con
 }
 
 static enum alx_code copy_block(struct private_file *private_file, struct cache_file *file,
-                                uint32_t sequence, uint64_t length, struct alx_error *err)
+                                uint32_t sequence, uint64_t length, uint32_t timeout_ms,
+                                struct alx_error *err)
 {
     struct page_claim claim;
     uint32_t *crcs = NULL;
@@ -764,7 +765,7 @@ static enum alx_code copy_block(struct private_file *private_file, struct cache_
     code = crcs != NULL ? sum_pages(private_file->fd, file->page_bytes, 0, length, crcs, err)
                         : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "checksums: out of memory");
     if (code == ALX_OK) {
-        code = file_reserve_wait(file, length, NULL, 0, err);
+        code = file_reserve_wait(file, length, NULL, timeout_ms, err);
         reserved = code == ALX_OK;
     }
     if (code == ALX_OK) {
@@ -825,7 +826,8 @@ enum alx_code private_commit_block(struct private_file *private_file, uint64_t b
         code = store_obtain(store, &facts, &file, err);
     }
     if (code == ALX_OK) {
-        code = copy_block(private_file, file, id_sequence(block_id), (uint64_t)status.st_size, err);
+        code = copy_block(private_file, file, id_sequence(block_id), (uint64_t)status.st_size,
+                          commit->timeout_ms, err);
     }
     if (code == ALX_OK) {
         code = file_keep(file, commit->sync, err);

@@ -250,7 +250,7 @@ static void stand(struct pool_job *job)
     }
 }
 
-/* As Java's clients write it by short circuit: its room is needed twice for a moment, and not waited for. */
+/* As Java's clients write it by short circuit: its room is needed twice for a moment. */
 static void write_block(struct fixture *fixture, uint64_t number, uint32_t sequence)
 {
     struct private_options options = {.id = id_block(number, sequence),

@@ -338,6 +338,33 @@ static void dormant_files_are_evicted_in_their_order(void **state)
 
 /* --- Reading and filling --- */
 
+static void a_later_block_that_was_written_apart_waits_for_its_room(void **state)
+{
+    const struct private_commit commit = {
+        .facts = {id_file(20), 0, 4 * MIB, NULL, 0}, .unsaved = true, .timeout_ms = DEADLINE_MS};
+    struct fixture fixture;
+
+    (void)state;
+    begin(&fixture, "16MB");
+    for (uint64_t number = 1; number <= 15; number++) {
+        assert_true(cache_whole(fixture.store, number, MIB));
+    }
+    for (uint32_t i = 0; i < 2; i++) {
+        const struct private_options options = {
+            .id = id_block(20, i), .reserve_bytes = 4 * MIB, .timeout_ms = DEADLINE_MS};
+        struct private_file *written;
+        uint64_t length;
+        int fd;
+
+        assert_ok(private_create(fixture.store, &options, &written, TEST_ERR));
+        fd = open(private_path(written), O_WRONLY | O_CLOEXEC);
+        assert_int_equal(posix_fallocate(fd, 0, 4 * MIB), 0);
+        (void)close(fd);
+        assert_ok(private_commit_block(written, options.id, &commit, &length, TEST_ERR));
+    }
+    end(&fixture);
+}
+
 static void pages_are_absent_until_they_are_written(void **state)
 {
     struct fixture fixture;
@@ -3609,6 +3636,7 @@ int main(void)
         cmocka_unit_test(a_dormant_file_wakes_as_it_was),
         cmocka_unit_test(a_file_that_was_written_by_blocks_goes_dormant_once_it_is_saved),
         cmocka_unit_test(dormant_files_are_evicted_in_their_order),
+        cmocka_unit_test(a_later_block_that_was_written_apart_waits_for_its_room),
         cmocka_unit_test(pages_are_absent_until_they_are_written),
         cmocka_unit_test(who_waits_for_a_page_is_told_once_and_of_errors),
         cmocka_unit_test(another_version_of_a_file_never_mixes_with_the_old_one),
