@@ -13,10 +13,11 @@
 #define LULL_PER_LOCK 256u
 
 /* The members of struct cache_file that are true or false, and stay so while it is dormant. */
-#define KEPT_FLAGS(X)                                                                              \
-    X(length_exact)                                                                                \
-    X(unpunched) X(lent) X(pinned) X(placed) X(wanted) X(foreseen) X(judged) X(doubled) X(surplus) \
-        X(stamped)
+/* clang-format off */
+#define KEPT_FLAGS(X) \
+    X(length_exact) X(unpunched) X(lent) X(pinned) X(placed) X(wanted) X(foreseen) X(judged) X(doubled) \
+    X(surplus) X(stamped)
+/* clang-format on */
 
 /* A file of one page, which is there. Its length is the node's bytes. */
 struct dormant_file {
