@@ -3,6 +3,7 @@ except that a removed file's rights are told, too, and that who may not remove i
 
 import os
 import re
+from datetime import datetime, timedelta
 
 import grpc
 import pytest
@@ -22,12 +23,14 @@ def test_each_operation_is_a_line(make_node):
     node.start_master()
     me = os.environ.get("USER", "root")
     root, nobody = Channel(node.master_address, me), Channel(node.master_address, "nobody")
-    log = node.work / "logs" / "master_audit.log"
+    log, began = node.work / "logs" / "master_audit.log", datetime.now()
 
     def entries():
         lines = log.read_text(encoding="utf-8").splitlines() if log.exists() else []
         found = [LINE.fullmatch(line) for line in lines]
         assert None not in found, lines
+        times = [datetime.strptime(line[:23], "%Y-%m-%d %H:%M:%S,%f") for line in lines]
+        assert all(began - timedelta(seconds=1) < each for each in times), lines
         return [(" ".join([*match.group(1, 2), match.group(3).split(",")[0], *match.group(4, 5, 6)]),
                  match.group(7).split(":")[-1]) for match in found]
 

@@ -577,7 +577,8 @@ struct audit *audit_new(struct conf *conf)
     audit->conf = conf;
     audit->authentication = conf_string(conf, CONF_ALLUXIO_SECURITY_AUTHENTICATION_TYPE);
     audit->fd = -1;
-    audit->waiting = metric_gauge("Master.AuditLogEntriesSize", "Lines of the audit log that wait");
+    audit->waiting =
+        metric_gauge("Master.AuditLogEntriesSize", "About how many lines of the audit log wait");
     audit->lost = metric_counter("Master.AuditLogEntriesLost", "Lines that the disk did not take");
     /* None of these can fail. */
     for (unsigned i = 0; i < LANES; i++) {

@@ -31,6 +31,7 @@ void call_job_tell(const struct call_job *job, const struct call_deed *deed)
 {
     static struct log_rate denied_rate;
     struct master *master = job->master;
+    uint64_t now_ns = clock_mono_ns(master->clock);
     struct audit_entry entry = {
         .succeeded = deed->code == ALX_OK,
         .allowed = deed->code != ALX_PERMISSION_DENIED,
@@ -39,7 +40,8 @@ void call_job_tell(const struct call_job *job, const struct call_deed *deed)
         .command = deed->command,
         .source = deed->subject,
         .target = deed->detail,
-        .took_us = clock_elapsed(clock_mono_ns(master->clock), job->start_ns) / 1000u,
+        .took_us = clock_elapsed(now_ns, job->start_ns) / 1000u,
+        .ended_ns = now_ns,
     };
 
     if (entry.allowed || log_some(&denied_rate)) {
