@@ -8,6 +8,7 @@
 #include "alluxd/alluxd.h"
 #include "client/client_conf.h"
 #include "common/base/clock.h"
+#include "common/base/ids.h"
 #include "common/base/list.h"
 #include "common/base/messages.h"
 #include "common/base/path.h"
@@ -423,7 +424,8 @@ static enum alx_code introduce(struct stress *stress, struct rpc_run *run, struc
 
     params_tiers(&stress->params, "tiers", run->blocks);
     run->block_total = run->blocks[0] + run->blocks[1] + run->blocks[2];
-    (void)snprintf(host, sizeof(host), "stress-%.64s", params_text(&stress->base, "id"));
+    (void)snprintf(host, sizeof(host), "stress-%.64s" ID_SIMULATED_DOMAIN,
+                   params_text(&stress->base, "id"));
     for (unsigned i = 0; i < run->load.threads; i++) {
         if (get_id(run, &run->workers[i], host, (int)i + 1, err) != ALX_OK ||
             (run->load.step == heartbeat_step &&

@@ -15,6 +15,7 @@ import urllib.error
 import pytest
 
 from conftest import DEADLINE_S, binaries, stop_process, wait_until, web_json
+from wire import Channel
 
 DATE = r"\d{2}-\d{2}-\d{4} \d{2}:\d{2}:\d{2}:\d{3}"
 FAILED = 255
@@ -829,3 +830,8 @@ def test_simulated_workers(node):
         out = node.alluxio("stress", "rpc", bench, "--tiers=10,10;20000", "--duration=50ms")
         assert json.loads(out.stdout)["mCount"] >= calls
         assert "stress-" not in node.alluxio("fsadmin", "report", "capacity").stdout
+    channel = Channel(node.master_address, user="bob")
+    real, = channel.call("BlockMasterClientService", "GetWorkerInfoList").workerInfos
+    channel.call("BlockMasterWorkerService", "BlockHeartbeat", workerId=real.id, gone=True)
+    channel.close()
+    assert f"event=worker_gone worker={real.id}" not in node.master.text()

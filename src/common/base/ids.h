@@ -15,6 +15,8 @@
 #define ID_WRITTEN "file:%" PRIu64
 /* No file has a block of this number. A worker that says it has it is where the file is being written. */
 #define ID_SEQUENCE_WRITER 0xFFFFFEu
+/* How the hosts of simulated workers end. No real one does: RFC 6761, 6.4. */
+#define ID_SIMULATED_DOMAIN ".invalid"
 #define ID_CONTAINER_MAX ((1ull << 39) - 1) /* ids stay positive as int64 */
 
 static inline uint64_t id_container(uint64_t id)

@@ -313,6 +313,14 @@ static bool worker_command(struct worker *worker, struct arena *arena,
     return true;
 }
 
+/* Anybody can send a heartbeat in a worker's name. */
+static bool is_simulated(const struct worker *worker)
+{
+    const char *domain = strrchr(worker->host, '.');
+
+    return domain != NULL && strcmp(domain, ID_SIMULATED_DOMAIN) == 0;
+}
+
 enum alx_code block_master_heartbeat(struct block_master *blocks,
                                      const Alluxio__Grpc__Block__BlockHeartbeatPRequest *request,
                                      struct arena *arena, Alluxio__Grpc__Command **out_command,
@@ -327,7 +335,7 @@ enum alx_code block_master_heartbeat(struct block_master *blocks,
     command->commandtype = ALLUXIO__GRPC__COMMAND_TYPE__Nothing;
     pthread_rwlock_wrlock(&blocks->lock);
     struct worker *worker = worker_find(blocks, request->workerid);
-    if (request->gone && worker != NULL && worker->registering == 0) {
+    if (request->gone && worker != NULL && is_simulated(worker) && worker->registering == 0) {
         worker_dismiss(blocks, worker);
         worker = NULL;
     }

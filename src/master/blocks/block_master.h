@@ -5,8 +5,8 @@
  * worker_timeout_ms; its replicas vanish at once) -> forgotten (forget_ms later). Registering again
  * makes it LIVE with exactly the blocks it listed.
  *
- * A LIVE one that says it is leaving gets nothing new, and what it has does not count as kept. One that says it is
- * gone is forgotten at once.
+ * A LIVE one that says it is leaving gets nothing new, and what it has does not count as kept. A simulated one that
+ * says it is gone is forgotten at once.
  *
  * Thread: any. Callbacks run on the calling thread with no lock held. */
 #ifndef ALX_MASTER_BLOCK_MASTER_H
