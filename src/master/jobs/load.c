@@ -184,15 +184,30 @@ static uint64_t await_workers(struct load *load, uint64_t now_ms)
     return 0;
 }
 
+/* Where more of the tree is cached than the workers have in all, it has holes: then only what is missing is known. */
+static struct load_need own_need(const struct load *load)
+{
+    uint64_t missing_bytes = load->job->message->progress->bytes_total, used_bytes = 0;
+    struct load_need need = load->need;
+
+    for (size_t i = 0; i < load->workers.count; i++) {
+        used_bytes += load->workers.all[i].capacity_bytes - load->workers.all[i].free_bytes;
+    }
+    if (need.all_bytes > missing_bytes + used_bytes) {
+        need.all_bytes = missing_bytes;
+    }
+    return need;
+}
+
 /* Where nothing is missing, nothing needs room. */
 static bool lacks_room(struct load *load, struct load_lack *out)
 {
     uint64_t bytes = load->job->message->plan->load->together_bytes;
     const struct load_need together = {.once_bytes = bytes, .all_bytes = load->replication * bytes};
+    const struct load_need own = own_need(load);
 
     return load_room_lacks(load, &together, out) ||
-           (load->job->message->progress->bytes_total > 0 &&
-            load_room_lacks(load, &load->need, out));
+           (load->job->message->progress->bytes_total > 0 && load_room_lacks(load, &own, out));
 }
 
 /* @trouble NULL: it fits. */

@@ -195,6 +195,17 @@ static bool is_free(const struct load *load, const struct load_need *need)
     return need->all_bytes <= bytes;
 }
 
+/* A file with holes takes less than its length, and the master does not know how much. */
+static bool has_holes(const struct load_worker *worker, const struct kept *kept)
+{
+    uint64_t bytes = 0;
+
+    for (size_t why = 0; why < KEEPINGS; why++) {
+        bytes += kept->bytes[why];
+    }
+    return bytes > worker->capacity_bytes - worker->free_bytes;
+}
+
 static struct room sum_up(const struct load *load, const struct load_need *need,
                           const struct kept *kept)
 {
@@ -202,16 +213,15 @@ static struct room sum_up(const struct load *load, const struct load_need *need,
 
     for (size_t i = 0; i < load->workers.count; i++) {
         const struct load_worker *worker = &load->workers.all[i];
-        uint64_t left_bytes = worker->capacity_bytes, bytes = 0;
+        uint64_t left_bytes = worker->capacity_bytes;
+        const struct kept known = has_holes(worker, &kept[i]) ? (struct kept){0} : kept[i];
 
         for (size_t why = 0; why < KEEPINGS; why++) {
-            /* What is free is free: files with holes take less than their length. */
-            bytes = least(kept[i].bytes[why], left_bytes - worker->free_bytes);
-            room.kept.bytes[why] += bytes;
-            left_bytes -= bytes;
+            room.kept.bytes[why] += known.bytes[why];
+            left_bytes -= known.bytes[why];
         }
         room.now_bytes += least(left_bytes, need->once_bytes);
-        room.saved_bytes += least(left_bytes + bytes, need->once_bytes); /* KEPT_SAVING is last */
+        room.saved_bytes += least(left_bytes + known.bytes[KEPT_SAVING], need->once_bytes);
     }
     return room;
 }

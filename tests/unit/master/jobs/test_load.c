@@ -815,6 +815,22 @@ static void what_may_not_be_evicted_is_no_room(void **state)
     assert_loaded(world, "/t", NULL); /* its own pinned file counts once */
 }
 
+static void a_file_with_holes_does_not_take_its_length(void **state)
+{
+    struct world *world = *state;
+    uint64_t sparse = make_file(world->master.ns, INODE_ROOT_ID, "sparse");
+
+    assert_int_equal(try_complete(world->master.ns, sparse, 200 * MIB, INODE_NOT_PERSISTED),
+                     ALX_OK);
+    fill_with(world, add_worker(world, "a", 100 * MIB), sparse);
+    (void)add_file(world, INODE_ROOT_ID, "f", 30 * MIB);
+    assert_loaded(world, "/f", NULL);
+    (void)add_file(world, INODE_ROOT_ID, "g", 30 * MIB);
+    assert_loaded(world, "/", NULL);
+    (void)add_file(world, INODE_ROOT_ID, "h", 101 * MIB);
+    assert_refused(world, "/", NULL, "101 MB are to be cached");
+}
+
 static void a_load_waits_for_the_room_of_what_is_being_persisted(void **state)
 {
     struct world *world = *state;
@@ -1175,6 +1191,7 @@ int main(void)
         TEST(a_new_bandwidth_holds_at_once),
         TEST(a_load_that_does_not_fit_says_so_before_it_begins),
         TEST(what_may_not_be_evicted_is_no_room),
+        TEST(a_file_with_holes_does_not_take_its_length),
         TEST(a_load_waits_for_the_room_of_what_is_being_persisted),
         TEST(a_file_has_to_fit_into_one_directory_of_each_worker),
         TEST(each_copy_needs_room_on_another_worker),
