@@ -42,7 +42,7 @@ struct load *load_new(struct job *job, const struct load_means *means)
                     load->groups);
         load->job = job;
         load->means = *means;
-        load->path = load->need.path = job->message->plan->path;
+        load->path = job->message->plan->path;
         load->replication = plan->replication == 0 ? 1 : plan->replication;
         load->phase_ms = clock_mono_ms(job->master->clock);
         load->pass = progress->state == ALLUXD__JOBS__STATE__VERIFYING;
@@ -179,6 +179,8 @@ static uint64_t await_workers(struct load *load, uint64_t now_ms)
         pthread_mutex_lock(&load->job->lock);
         progress->files_total = progress->bytes_total = 0; /* another leader may have begun */
         pthread_mutex_unlock(&load->job->lock);
+        load->need = (struct load_need){.path = load->path};
+        load->too_large[0] = '\0';
         begin_walk(load, LOAD_COUNTS, "");
     }
     return 0;
@@ -210,11 +212,24 @@ static bool lacks_room(struct load *load, struct load_lack *out)
            (load->job->message->progress->bytes_total > 0 && load_room_lacks(load, &own, out));
 }
 
+/* Counting may take minutes, and is done with the workers that were there before. */
+static bool has_room_grown(struct load *load)
+{
+    uint64_t before_bytes = load->workers.capacity_bytes;
+
+    load_workers_look(load, clock_mono_ms(load->job->master->clock), 0);
+    return load->workers.capacity_bytes > before_bytes;
+}
+
 /* @trouble NULL: it fits. */
 static void begin_or_refuse(struct load *load, const char *trouble)
 {
     Alluxd__Jobs__Progress *progress = load->job->message->progress;
 
+    if (trouble != NULL && has_room_grown(load)) {
+        move_to(load, LOAD_AWAITS); /* it counts anew */
+        return;
+    }
     pthread_mutex_lock(&load->job->lock);
     progress->has_fits = true;
     progress->fits = trouble == NULL;

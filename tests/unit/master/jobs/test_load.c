@@ -864,6 +864,20 @@ static void a_file_has_to_fit_into_one_directory_of_each_worker(void **state)
     assert_loaded(world, "/", NULL); /* each has some of its blocks */
 }
 
+static void a_worker_that_comes_while_it_counts_is_room(void **state)
+{
+    struct world *world = *state;
+
+    (void)add_file(world, INODE_ROOT_ID, "f", 150 * MIB);
+    add_worker(world, "a", 100 * MIB);
+    plan_load(world, "/", NULL);
+    assert_true(step(world));
+    add_worker(world, "b", 100 * MIB);
+    const Alluxd__Jobs__Progress *progress = run_to_the_end(world);
+    assert_state(progress, SUCCEEDED);
+    assert_int_equal(progress->bytes_total, 150 * MIB);
+}
+
 static void each_copy_needs_room_on_another_worker(void **state)
 {
     struct world *world = *state;
@@ -1194,6 +1208,7 @@ int main(void)
         TEST(a_file_with_holes_does_not_take_its_length),
         TEST(a_load_waits_for_the_room_of_what_is_being_persisted),
         TEST(a_file_has_to_fit_into_one_directory_of_each_worker),
+        TEST(a_worker_that_comes_while_it_counts_is_room),
         TEST(each_copy_needs_room_on_another_worker),
         TEST(what_does_not_stay_in_the_cache_has_failed),
         TEST(small_caches_get_their_shares),
