@@ -24,6 +24,7 @@
 #define NAMES_MAX 10000u /* in one list of hosts */
 #define NAMED_MAX 100u   /* files that have failed, of all jobs together */
 #define BAR_WIDTH 30
+#define BASE_ACL_ENTRIES 3u /* those that the mode has */
 
 /* A list that grows, ended by NULL. */
 struct names {
@@ -348,19 +349,88 @@ static void show(const struct command *command, const struct running *all)
 
 /* --- Several paths together --- */
 
+struct lengths {
+    uint64_t cached_bytes, other_bytes;
+};
+
+/* Of one path. The master is not asked for each file whether it may be read, but for the first one where that is in
+ * doubt. Its answer holds for those with the same rights; the rest is left out. */
+struct summing {
+    const struct command *command;
+    struct lengths *readable, doubtful;
+    struct alx_status *sample;
+};
+
+static bool has_same_rights(const struct alx_status *one, const struct alx_status *other)
+{
+    return one->mode == other->mode && one->acl_count <= BASE_ACL_ENTRIES &&
+           other->acl_count <= BASE_ACL_ENTRIES && strcmp(one->owner, other->owner) == 0 &&
+           strcmp(one->group, other->group) == 0;
+}
+
+/* Where it counts; NULL: nowhere. */
+static struct lengths *sum_for(struct summing *summing, const struct alx_status *status)
+{
+    if (((status->mode & 0444) == 0444 && status->acl_count <= BASE_ACL_ENTRIES) ||
+        alx_fs_may_as_owner(summing->command->cli->fs, status, R_OK)) {
+        return summing->readable;
+    }
+    if (summing->sample == NULL) {
+        summing->sample = alx_status_ref(status);
+    }
+    return has_same_rights(status, summing->sample) ? &summing->doubtful : NULL;
+}
+
 static bool add_length(void *context, const struct alx_status *status)
 {
-    struct command *command = context;
+    struct summing *summing = context;
     bool cached = status->in_alluxio_percentage > 0, elsewhere = false;
+    struct lengths *sum;
 
     for (size_t i = 0; i < WORKER_LISTS; i++) { /* it may be on a worker that gets nothing */
-        elsewhere |= command->workers[i].count > 0;
+        elsewhere |= summing->command->workers[i].count > 0;
     }
-    if (!status->folder && status->link == NULL && status->persisted &&
-        !(cached && (status->pinned || status->replication_min > 0 || elsewhere))) {
-        command->options.together_bytes += status->length_bytes;
+    if (status->folder || status->link != NULL || !status->persisted ||
+        (cached && (status->pinned || status->replication_min > 0 || elsewhere))) {
+        return true;
+    }
+    sum = sum_for(summing, status);
+    if (sum != NULL && status->in_alluxio_percentage == 100) {
+        sum->cached_bytes += status->length_bytes;
+    } else if (sum != NULL) {
+        sum->other_bytes += status->length_bytes;
     }
     return true;
+}
+
+/* False: no master answers. */
+static bool add_lengths(const struct command *command, const char *path, struct lengths *sum)
+{
+    const struct alx_list_options how = {.recursive = true, .sync_interval_ms = ALX_SYNC_DEFAULT};
+    struct summing summing = {.command = command, .readable = sum};
+    struct alx_error err;
+    enum alx_code code = alx_fs_list(command->cli->fs, path, &how, add_length, &summing, &err);
+
+    if (code == ALX_OK && summing.sample != NULL) {
+        code = alx_fs_check_access(command->cli->fs, summing.sample->path, R_OK, &err);
+    }
+    if (code == ALX_OK) {
+        sum->cached_bytes += summing.doubtful.cached_bytes;
+        sum->other_bytes += summing.doubtful.other_bytes;
+    }
+    alx_status_free(summing.sample);
+    return code != ALX_UNAVAILABLE;
+}
+
+/* Cached files that are longer than all that the workers hold have holes: nobody knows what they take. */
+static uint64_t room_for(struct alx_fs *fs, const struct lengths *sum)
+{
+    struct alx_space space;
+    struct alx_error err;
+    bool known = sum->cached_bytes > 0 && alx_fs_space(fs, &space, &err) == ALX_OK &&
+                 sum->cached_bytes <= (uint64_t)space.used_bytes;
+
+    return sum->other_bytes + (known ? sum->cached_bytes : 0);
 }
 
 static bool is_below_any(const struct map *paths, const char *path)
@@ -381,8 +451,8 @@ static bool is_below_any(const struct map *paths, const char *path)
  * out: its job will say why. */
 static void sum_up_lengths(struct command *command)
 {
-    const struct alx_list_options how = {.recursive = true, .sync_interval_ms = ALX_SYNC_DEFAULT};
     char path[PATH_BUFFER_BYTES];
+    struct lengths sum = {0};
     struct names normal = {0};
     struct map known = {0};
     struct alx_error err = {0};
@@ -397,10 +467,9 @@ static void sum_up_lengths(struct command *command)
     }
     for (size_t i = 0; good && i < normal.count; i++) {
         cli_progress("counting %s", normal.names[i]);
-        good = is_below_any(&known, normal.names[i]) ||
-               alx_fs_list(command->cli->fs, normal.names[i], &how, add_length, command, &err) !=
-                   ALX_UNAVAILABLE;
+        good = is_below_any(&known, normal.names[i]) || add_lengths(command, normal.names[i], &sum);
     }
+    command->options.together_bytes = room_for(command->cli->fs, &sum);
     map_deinit(&known);
     free_names(&normal);
 }

@@ -256,6 +256,12 @@ def test_jobs_with_more_than_the_cache_holds(make_node):
     refused = node.alluxio("fs", "distributedLoad", "--index", str(node.directory / "index"), check=False)
     assert refused.returncode == 1 and refused.stdout.count("12 MB are to be cached for all paths together") == 1
     assert refused.stdout.endswith("Completed count is 0, failed count is 0; 0B loaded\n")
+    (node.ufs / "secret").write_bytes(bytes(9 << 20))
+    (node.ufs / "secret").chmod(0o600)
+    (node.directory / "index").write_text("/x\n/secret\n")
+    for user, text in (("root", "10 MB are to be cached for all paths"), ("bob", "Completed count is 1, failed count is 1")):
+        assert text in node.alluxio(f"-Dalluxio.security.login.username={user}", "fs", "distributedLoad", "--index",
+                                    str(node.directory / "index"), check=False).stdout
     (node.directory / "twice").write_text("/t/a/0\n/t/a\n/t/a/\n")
     assert "does not fit" not in node.alluxio("fs", "distributedLoad", "--index", str(node.directory / "twice"),
                                               check=False).stdout
