@@ -94,6 +94,11 @@ def hide_paths(node):
     assert "source=(hidden), destination=(hidden)," in node.alluxio(bob, "job", "stat", number).stdout
     job = web_json(node.web_port, "master/webui_jobs")["jobs"][0]
     assert job.items() >= {"id": number, "path": "/t/b/001", "target": "(hidden)"}.items()
+    node.alluxio(alice, "fs", "load", "/scratch/closed/secret", "--submit")
+    for user, path in ((alice, "/scratch/closed/secret"), (bob, "/t")):
+        assert "Job State" in node.alluxio(user, "fs", "load", path, "--progress").stdout
+    for option, text in (("--progress", "cannot be found"), ("--stop", "Cannot find load job")):
+        assert text in node.alluxio(bob, "fs", "load", "/scratch/closed/secret", option, check=False).stdout
 
 
 def read_by_a_policy(node):

@@ -148,23 +148,40 @@ void fs_hide_job_paths(const struct fs_call *call, Alluxd__Jobs__Job *job)
     hide_paths(call, job, true);
 }
 
+/* As jobs_get(). By its path another user's job is found only where that path is in sight: else it could be guessed.
+ * False: the call has failed. */
+static bool find_jobs(struct fs_call *call, const struct jobs_filter *filter,
+                      Alluxd__Jobs__Job ***out_jobs, size_t *out_count)
+{
+    Alluxd__Jobs__Job **jobs;
+    size_t count, found = 0;
+
+    if (jobs_get(call->master->jobs, filter, call->arena, &jobs, &count, &call->err) != ALX_OK) {
+        fs_fail(call);
+        return false;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (filter->path == NULL || fs_is_own_job(call, jobs[i]) ||
+            is_in_sight(call, filter->path)) {
+            jobs[found++] = jobs[i];
+        }
+    }
+    *out_jobs = jobs;
+    *out_count = found;
+    return true;
+}
+
 static void get_jobs_now(struct fs_call *call)
 {
     const Alluxd__Jobs__GetJobsRequest *request = call->request;
     Alluxd__Jobs__GetJobsResponse reply = ALLUXD__JOBS__GET_JOBS_RESPONSE__INIT;
     const struct jobs_filter filter = {.id = request->id, .path = call->path};
-    size_t count;
 
-    if (jobs_get(call->master->jobs, &filter, call->arena, &reply.jobs, &count, &call->err) !=
-        ALX_OK) {
-        fs_fail(call);
+    if (!find_jobs(call, &filter, &reply.jobs, &reply.n_jobs)) {
         return;
     }
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < reply.n_jobs; i++) {
         hide_paths(call, reply.jobs[i], false);
-        if (call->path == NULL || strcmp(reply.jobs[i]->plan->path, call->path) == 0) {
-            reply.jobs[reply.n_jobs++] = reply.jobs[i];
-        }
     }
     fs_reply(call, &reply.base);
 }
@@ -185,8 +202,7 @@ Alluxd__Jobs__Job *fs_find_job(struct fs_call *call, const struct jobs_filter *f
     Alluxd__Jobs__Job **jobs;
     size_t count;
 
-    if (jobs_get(call->master->jobs, filter, call->arena, &jobs, &count, &call->err) != ALX_OK) {
-        fs_fail(call);
+    if (!find_jobs(call, filter, &jobs, &count)) {
         return NULL;
     }
     if (count == 0) {
@@ -258,8 +274,7 @@ static void stop_now(struct fs_call *call)
     bool stopped = false;
     size_t count;
 
-    if (jobs_get(call->master->jobs, &filter, call->arena, &jobs, &count, &call->err) != ALX_OK) {
-        fs_fail(call);
+    if (!find_jobs(call, &filter, &jobs, &count)) {
         return;
     }
     if (count == 0 ||
