@@ -2,7 +2,8 @@
  * could not have succeeded, and one that passes may still fail at its end.
  *
  * What may not be evicted is summed up from the namespace's sets and the places of their blocks. The workers' own sums
- * would not tell which of it belongs to the load. That is done only where the free room does not do. */
+ * would not tell which of it belongs to the load. That is done only where the free room does not do, and where it
+ * takes less time than the load. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +13,9 @@
 #include "master/jobs/load_internal.h"
 #include "master/namespace/near_read.h"
 
-#define IDS 256u /* taken from a set at a time */
+#define IDS 256u               /* taken from a set at a time */
+#define FILES_MIN 4096u        /* so many are looked at for any load */
+#define FILE_BYTES (64u << 10) /* to look at one more takes less time than to load these */
 #define SCRATCH_BYTES (1u << 20)
 #define ADVICE "; load a part of it, or begin all the same by partial listing"
 
@@ -156,21 +159,38 @@ static void add_set(struct survey *survey, enum namespace_set set)
     } while (count == IDS && !job_is_stopping(survey->load->job));
 }
 
-/* One for each of load->workers; the caller frees them. NULL: out of memory. */
-static struct kept *find_kept(struct load *load, const char *except)
+static const enum namespace_set kept_sets[] = {NAMESPACE_PINNED, NAMESPACE_REPLICATION,
+                                               NAMESPACE_CACHED, NAMESPACE_TO_BE_PERSISTED};
+#define KEPT_SETS (sizeof(kept_sets) / sizeof(kept_sets[0]))
+
+/* A cache is full most of the time, and an index makes a job of each path. */
+static bool is_worth_it(struct namespace *ns, const struct load_need *need)
 {
-    struct survey survey = {.load = load, .except = except, .scratch = arena_new(SCRATCH_BYTES)};
+    uint64_t count = 0;
+
+    namespace_rdlock(ns);
+    for (size_t i = 0; i < KEPT_SETS; i++) {
+        count += namespace_set_count(ns, kept_sets[i]);
+    }
+    namespace_rdunlock(ns);
+    return count <= FILES_MIN + need->all_bytes / FILE_BYTES;
+}
+
+/* One for each of load->workers; the caller frees them. NULL: out of memory. */
+static struct kept *find_kept(struct load *load, const struct load_need *need)
+{
+    struct survey survey = {
+        .load = load, .except = need->path, .scratch = arena_new(SCRATCH_BYTES)};
     struct kept *kept = calloc(load->workers.count, sizeof(*kept));
     bool good = kept != NULL && survey.scratch != NULL;
 
     for (size_t i = 0; good && i < load->workers.count; i++) {
         good = map_put(&survey.kept, (uint64_t)load->workers.all[i].id, &kept[i]);
     }
-    if (good) {
-        add_set(&survey, NAMESPACE_PINNED);
-        add_set(&survey, NAMESPACE_REPLICATION);
-        add_set(&survey, NAMESPACE_CACHED);
-        add_set(&survey, NAMESPACE_TO_BE_PERSISTED);
+    if (good && is_worth_it(load->job->master->ns, need)) {
+        for (size_t i = 0; i < KEPT_SETS; i++) {
+            add_set(&survey, kept_sets[i]);
+        }
     }
     map_deinit(&survey.kept);
     arena_free(survey.scratch);
@@ -255,7 +275,7 @@ static void explain(const struct load *load, const struct load_need *need, const
 
 bool load_room_lacks(struct load *load, const struct load_need *need, struct load_lack *out)
 {
-    struct kept *kept = is_free(load, need) ? NULL : find_kept(load, need->path);
+    struct kept *kept = is_free(load, need) ? NULL : find_kept(load, need);
     struct room room;
 
     if (kept == NULL) {

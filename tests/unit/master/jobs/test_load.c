@@ -831,6 +831,25 @@ static void a_file_with_holes_does_not_take_its_length(void **state)
     assert_refused(world, "/", NULL, "101 MB are to be cached");
 }
 
+static void a_small_load_does_not_go_through_many_kept_files(void **state)
+{
+    struct world *world = *state;
+    int64_t worker = add_worker(world, "a", 100 * MIB);
+    char name[32];
+
+    for (unsigned i = 0; i < 5000; i++) {
+        (void)snprintf(name, sizeof(name), "unsaved%u", i);
+        uint64_t id = make_file(world->master.ns, INODE_ROOT_ID, name);
+
+        assert_int_equal(try_complete(world->master.ns, id, 20000, INODE_NOT_PERSISTED), ALX_OK);
+        fill_with(world, worker, id);
+    }
+    (void)add_file(world, INODE_ROOT_ID, "large", 90 * MIB);
+    assert_refused(world, "/large", NULL, "not persisted 96 MB");
+    (void)add_file(world, INODE_ROOT_ID, "small", 10 * MIB);
+    assert_loaded(world, "/small", NULL); /* the worker has the last word */
+}
+
 static void a_load_waits_for_the_room_of_what_is_being_persisted(void **state)
 {
     struct world *world = *state;
@@ -1206,6 +1225,7 @@ int main(void)
         TEST(a_load_that_does_not_fit_says_so_before_it_begins),
         TEST(what_may_not_be_evicted_is_no_room),
         TEST(a_file_with_holes_does_not_take_its_length),
+        TEST(a_small_load_does_not_go_through_many_kept_files),
         TEST(a_load_waits_for_the_room_of_what_is_being_persisted),
         TEST(a_file_has_to_fit_into_one_directory_of_each_worker),
         TEST(a_worker_that_comes_while_it_counts_is_room),
