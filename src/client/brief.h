@@ -1,4 +1,4 @@
-/* A status in a seventh of its memory, for who keeps those of millions of files. Most files differ only in their ids,
+/* A status in a tenth of its memory, for who keeps those of millions of files. Most files differ only in their ids,
  * names, length and times. A brief has these, and shares all the rest with others that are like it.
  * Thread: any. */
 #ifndef ALX_CLIENT_BRIEF_H
