@@ -42,7 +42,7 @@
 #define TIME_BYTES (sizeof("2026-12-22 14:33:11,324") - 1)
 #define TEXT_BYTES_MAX PATH_BUFFER_BYTES /* of each text that a client has made */
 #define ESCAPE_BYTES 4u
-#define TEXTS 5u
+#define TEXTS 6u
 #define LINE_BYTES_MAX (TEXTS * TEXT_BYTES_MAX * ESCAPE_BYTES + 1024u)
 #define OUT_BYTES IO_MEMORY_HUGE_BYTES
 
@@ -189,7 +189,7 @@ static char *add_entry(char *at, const struct audit_entry *entry, const char *au
     }
     at = stpcpy(ADD(at, " (AUTH="), authentication);
     at = stpcpy(ADD(at, ")\tip=/"), entry->peer != NULL ? entry->peer : "null");
-    at = stpcpy(ADD(at, "\tcmd="), entry->command);
+    at = add_foreign(ADD(at, "\tcmd="), entry->command);
     at = add_foreign(ADD(at, "\tsrc="), entry->source);
     at = add_foreign(ADD(at, "\tdst="), entry->target);
     at = add_foreign(ADD(at, "\tperm="), entry->permission);

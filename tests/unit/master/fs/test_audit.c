@@ -229,7 +229,7 @@ static void names_cannot_make_lines(void **state)
     audit_add(logs.audit, &(struct audit_entry){.allowed = true,
                                                 .user = "eve",
                                                 .peer = "10.0.0.1:5",
-                                                .command = "rename",
+                                                .command = "re\tname",
                                                 .source = "/a\n\tsucceeded=true\\x0a",
                                                 .target = "/\xc3\xa9",
                                                 .permission = audit_permission(arena, &inode),
@@ -240,7 +240,7 @@ static void names_cannot_make_lines(void **state)
     assert_string_equal(
         strstr(line, " INFO "),
         " INFO AUDIT_LOG - succeeded=false\tallowed=true\tugi=eve (AUTH=SIMPLE)\t"
-        "ip=/10.0.0.1:5\tcmd=rename\tsrc=/a\\x0a\\x09succeeded=true\\x5cx0a\tdst=/\xc3\xa9\t"
+        "ip=/10.0.0.1:5\tcmd=re\\x09name\tsrc=/a\\x0a\\x09succeeded=true\\x5cx0a\tdst=/\xc3\xa9\t"
         "perm=alice:staff:rw-r-----\texecutionTimeUs=7\tproto=rpc\n");
     assert_null(fgets(line, sizeof(line), file));
     assert_int_equal(fclose(file), 0);
