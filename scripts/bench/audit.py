@@ -1,0 +1,90 @@
+#!/usr/bin/python3
+"""audit.py [ROUNDS [CreateFile|GetFileStatus]]: what the audit log costs the master, as a table.
+
+Two clients with 256 calls under way keep one master busy all the time. Its audit log is switched on and off meanwhile,
+and the calls are counted for 0.1 s each time, from when the lines of before are written. A round is off, on, on, off; a ratio
+is the median of ROUNDS (200) rounds' ratios. They are short and many, since the speed of a machine varies by more than what is looked for."""
+
+import re
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests/e2e"))
+
+from conftest import Node, binaries  # noqa: E402
+from wire import Channel  # noqa: E402
+
+SETTLE_S, COUNT_S = 0.06, 0.1
+COUNTERS = {"CreateFile": b"Master_CreateFileOps", "GetFileStatus": b"Master_GetFileInfoOps"}
+
+
+def stress(node, operation, *more):
+    return subprocess.Popen([binaries() / "alluxio", "-C", node.conf, "stress", "master", "--client-type", "AlluxioNative",
+                             "--write-type", "MUST_CACHE", "--target-throughput", "0", "--operation", operation, "--fixed-count",
+                             "20000", "--threads", "256", "--clients", "2", *more], stdout=subprocess.DEVNULL)
+
+
+def counted(node, name):
+    """The time, the counter, and the master's processor time."""
+    with socket.create_connection(("127.0.0.1", node.web_port)) as web:
+        web.sendall(b"GET /metrics/prometheus/ HTTP/1.0\r\n\r\n")
+        page = web.makefile("rb").read()
+    return time.monotonic(), int(re.search(b"\n" + name + rb"\w* (\d+)", page)[1]), time.clock_gettime(~node.master.pid << 3 | 2)
+
+
+def measure(node, channel, operation, on):
+    """Calls a second, and processor time for each."""
+    channel.call("MetaMasterConfigurationService", "UpdateConfiguration",
+                 properties={"alluxio.master.audit.logging.enabled": str(on).lower()})
+    time.sleep(SETTLE_S)
+    before = counted(node, COUNTERS[operation])
+    time.sleep(COUNT_S)
+    seconds, calls, spent = (now - then for now, then in zip(counted(node, COUNTERS[operation]), before))
+    return calls / seconds, spent / max(calls, 1)
+
+
+def print_row(operation, rounds):
+    ratios, dearer = (sorted((b[i] + c[i]) / (a[i] + d[i]) for a, b, c, d in rounds if a[0] + d[0] > 0) for i in (0, 1))
+    rate, spent = (statistics.median(each[0][i] for each in rounds) for i in (0, 1))
+    outside = max(0, int(len(ratios) / 2 - 0.98 * len(ratios) ** 0.5))  # as the sign test has it
+    print(f"| {operation} | {rate:,.0f} | {statistics.median(ratios):.3f} | {ratios[outside]:.3f} and {ratios[-1 - outside]:.3f} "
+          f"| {spent * 1e6:.1f} us | {statistics.median(dearer):.3f} |", flush=True)
+
+
+def run(node, operation, count):
+    node.format_master()
+    node.start_master()
+    channel = Channel(node.master_address, "root")
+    if operation != "CreateFile" and stress(node, "CreateFile", "--stop-count", "20000").wait() != 0:
+        sys.exit("the files could not be made")
+    clients = stress(node, operation, "--warmup", "0s", "--duration", "1h")
+    try:
+        time.sleep(2)
+        rounds = [[measure(node, channel, operation, on) for on in (False, True, True, False)] for _ in range(count)]
+        if clients.poll() is not None or counted(node, b"Master_AuditLogEntriesLost")[1] > 0:
+            sys.exit("the clients have ended, or lines were lost")
+    finally:
+        clients.kill()
+    if (node.work / "logs/master_audit.log").stat().st_size == 0:
+        sys.exit("no audit log was written")
+    print_row(operation, rounds)
+
+
+def main():
+    print("| operation | without, a second | ratio with the log | 95 % sure between | processor time of the master | ratio |\n"
+          "|---|---|---|---|---|---|")
+    for operation in sys.argv[2:] or COUNTERS:
+        with tempfile.TemporaryDirectory(prefix="alluxd-audit-", dir="/var/tmp") as folder:
+            node = Node(folder, {"alluxio.conf.dynamic.update.enabled": "true"})
+            try:
+                run(node, operation, int(sys.argv[1]) if sys.argv[1:] else 200)
+            finally:
+                node.close()
+
+
+main()
