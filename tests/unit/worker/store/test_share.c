@@ -242,9 +242,12 @@ static void what_is_loaded_is_copied_at_once_where_such_readers_have_been(void *
 
 static _Atomic bool copiers_stand;
 
+static _Atomic unsigned standing;
+
 static void stand(struct pool_job *job)
 {
     (void)job;
+    standing++;
     while (copiers_stand) {
         (void)usleep(1000);
     }
@@ -281,6 +284,7 @@ static void a_copy_that_is_being_made_for_nobody_is_in_no_writers_way(void **sta
         jobs[i].run = stand;
         assert_ok(pool_submit(fixture.store->copiers, &jobs[i], TEST_ERR));
     }
+    wait_until(standing == STORE_COPIERS_MAX); /* else they fill the queue, and no copy is begun */
     for (uint32_t i = 0; i < QUOTA_BLOCKS - 3; i++) {
         write_block(&fixture, 2, i);
     }
