@@ -25,6 +25,11 @@ if(CMAKE_C_COMPILER_ID STREQUAL "Clang")
     # ALX_ASSERT(!"what is impossible") is meant.
     target_compile_options(alx_flags INTERFACE -Wno-string-conversion)
 endif()
+if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64" AND NOT ALLUXD_SANITIZE)
+    # Where gcc knows a bound of its length, it makes "rep movs" of a memcpy(). For a name that takes several times
+    # as long as the C library does.
+    target_compile_options(alx_flags INTERFACE -mstringop-strategy=libcall)
+endif()
 if(ALLUXD_WERROR)
     target_compile_options(alx_flags INTERFACE -Werror)
 endif()
