@@ -75,7 +75,6 @@ def test_who_dies_between_an_upload_and_its_end_loses_nothing(ceph, make_node, k
     content = random_bytes(random.Random(3), size)
     (node.directory / "source").write_bytes(content)
     node.alluxio("fs", "mount", *words(options(ceph)), "/s3", f"s3://{bucket}")
-    node.alluxio("fs", "copyFromLocal", str(node.directory / "source"), "/s3/file")  # persisted afterwards
 
     def uploads():
         return re.findall("<UploadId>([^<]+)", ceph.s3("GET", f"{bucket}?uploads=").decode())
@@ -84,8 +83,17 @@ def test_who_dies_between_an_upload_and_its_end_loses_nothing(ceph, make_node, k
         parts = ceph.s3("GET", f"{bucket}/file?uploadId={upload}").decode()
         return sum(int(part) for part in re.findall("<Size>([0-9]+)", parts)) == size
 
-    upload = wait_until(uploads, "the upload begins")[0]
-    stop_process(node.master)
+    def stop_master_in_time():
+        node.alluxio("fs", "copyFromLocal", str(node.directory / "source"), "/s3/file")  # persisted afterwards
+        wait_until(lambda: uploads() or keys(ceph, bucket), "the upload begins")
+        stop_process(node.master)
+        under_way = uploads()
+        if not under_way:  # it was quicker than we are
+            node.master.process.send_signal(signal.SIGCONT)
+            node.alluxio("fs", "rm", "/s3/file")
+        return under_way
+
+    upload = wait_until(stop_master_in_time, "the master stands still during an upload")[0]
     wait_until(uploaded, "all of it is there, and nobody has completed it")
     assert keys(ceph, bucket) == []
     if killed == "master":
