@@ -1,5 +1,5 @@
-/* Can what was counted be cached? Whatever is not known is taken in the load's favour: a load that is refused here
- * could not have succeeded, and one that passes may still fail at its end.
+/* Can what was counted be cached? Whatever is not known is taken in the load's favour: one that passes may still fail
+ * at its end. Only what files with holes take can be overrated, so that a load is refused which would fit: has_holes().
  *
  * What may not be evicted is summed up from the namespace's sets and the places of their blocks. The workers' own sums
  * would not tell which of it belongs to the load. That is done only where the free room does not do, and where it
