@@ -1,10 +1,11 @@
 #!/usr/bin/python3
-"""audit.py [ROUNDS [CreateFile|GetFileStatus]]: what the audit log costs the master, as a table.
+"""What the audit log costs the master, as a table.
 
 Two clients with 256 calls under way keep one master busy all the time. Its audit log is switched on and off meanwhile,
-and the calls are counted for 0.1 s each time, from when the lines of before are written. A round is off, on, on, off; a ratio
-is the median of ROUNDS (200) rounds' ratios. They are short and many, since the speed of a machine varies by more than what is looked for."""
+and the calls are counted for 0.2 s each time, from when the lines of before are written. A round is off, on, on, off; a ratio
+is the median of the rounds' ratios. They are short and many, since the speed of a machine varies by more than what is looked for."""
 
+import argparse
 import re
 import socket
 import statistics
@@ -19,7 +20,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests/e2e"))
 from conftest import Node, binaries  # noqa: E402
 from wire import Channel  # noqa: E402
 
-SETTLE_S, COUNT_S = 0.06, 0.1
+SETTLE_S, COUNT_S = 0.11, 0.2
 COUNTERS = {"CreateFile": b"Master_CreateFileOps", "GetFileStatus": b"Master_GetFileInfoOps"}
 
 
@@ -76,13 +77,19 @@ def run(node, operation, count):
 
 
 def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--rounds", type=int, default=600, help="each takes 1.3 s (%(default)s)")
+    parser.add_argument("--operation", choices=COUNTERS, help="only this one")
+    options = parser.parse_args()
+    if options.rounds < 1:
+        parser.error("--rounds: one at least")
     print("| operation | without, a second | ratio with the log | 95 % sure between | processor time of the master | ratio |\n"
           "|---|---|---|---|---|---|")
-    for operation in sys.argv[2:] or COUNTERS:
+    for operation in [options.operation] if options.operation else COUNTERS:
         with tempfile.TemporaryDirectory(prefix="alluxd-audit-", dir="/var/tmp") as folder:
             node = Node(folder, {"alluxio.conf.dynamic.update.enabled": "true"})
             try:
-                run(node, operation, int(sys.argv[1]) if sys.argv[1:] else 200)
+                run(node, operation, options.rounds)
             finally:
                 node.close()
 

@@ -132,6 +132,7 @@ const struct group_list *groups_cached(struct groups *groups, const char *user)
 
 static struct counted_list *list_new(const char *const *names, size_t count)
 {
+    static _Atomic uint64_t lists_made;
     size_t text_bytes = 0;
 
     for (size_t i = 0; i < count; i++) {
@@ -142,6 +143,7 @@ static struct counted_list *list_new(const char *const *names, size_t count)
         return NULL;
     }
     char *text = (char *)&made->list.names[count];
+    made->list.number = ++lists_made;
     made->list.count = count;
     atomic_init(&made->refs, 1);
     for (size_t i = 0; i < count; i++) {

@@ -15,6 +15,7 @@ struct groups;
 
 /* The groups of one user, the primary one first; "" users and unknown ones have none. */
 struct group_list {
+    uint64_t number; /* from 1 on; no other list gets it, be it of the same user */
     size_t count;
     const char *names[];
 };

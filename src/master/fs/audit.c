@@ -1,5 +1,5 @@
-/* Happy path: audit_add() makes a line behind those that wait in its thread's lane. write_lines() takes those of
- * all lanes, and writes them in the order of their times: put().
+/* Happy path: audit_add() puts a note behind those that wait in its thread's lane. write_lines() takes those of
+ * all lanes, makes their lines in the order of their times, make_lines(), and writes them: put().
  *
  * Order of locks: audit->lock, then a lane's. */
 #include "master/fs/audit.h"
@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <pthread.h>
+#include <sched.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,13 +24,13 @@
 #include "common/base/io_memory.h"
 #include "common/base/log.h"
 #include "common/base/log_file.h"
-#include "common/base/path.h"
 #include "common/metrics/metrics.h"
+#include "master/fs/audit_line.h"
 
 #define FILE_NAME "master_audit.log"
 #define FILE_BYTES_MAX (100u << 20)
 #define OLD_FILES 10
-#define GATHER_MS 50 /* others' lines come meanwhile */
+#define GATHER_MS 100 /* others' lines come meanwhile */
 #define STALL_MS 100
 #define CACHE_LINE_BYTES 64u
 #define LANES 32u
@@ -40,30 +41,21 @@
 #define DIRECT_PAUSE_NS 1000000000u
 #define LATELY_MS 60000u
 #define TIME_BYTES (sizeof("2026-12-22 14:33:11,324") - 1)
-#define TEXT_BYTES_MAX PATH_BUFFER_BYTES /* of each text that a client has made */
-#define ESCAPE_BYTES 4u
-#define TEXTS 6u
-#define LINE_BYTES_MAX (TEXTS * TEXT_BYTES_MAX * ESCAPE_BYTES + 1024u)
-#define OUT_BYTES IO_MEMORY_HUGE_BYTES
-
-/* Stands before each line that waits. The line lacks its time: the writer makes that text once for many. */
-struct line_head {
-    uint64_t ended_ns;
-    uint32_t bytes;
-} __attribute__((packed));
+#define OUT_BYTES (2 * IO_MEMORY_HUGE_BYTES) /* 20,000 lines */
 
 /* Where the lines of one thread wait, or of a few. Memory that all threads write would go from processor to
  * processor with each call, which takes longer than to make its line. */
 struct lane {
-    _Alignas(CACHE_LINE_BYTES) pthread_mutex_t lock;
-    struct buf lines;
+    _Alignas(CACHE_LINE_BYTES) _Atomic bool locked;
+    struct audit_notes notes;
     unsigned places; /* that it has of audit->count, and no line yet */
 };
 
 /* The lines of a lane that the writer has taken. */
 struct taken {
-    struct buf lines;
+    struct buf notes;
     size_t at; /* of the next one */
+    struct audit_line before;
 };
 
 struct audit {
@@ -77,127 +69,37 @@ struct audit {
     unsigned count, count_max; /* places in the queue that lanes have got */
     pthread_cond_t some, room;
     bool has_writer, stopping;
+    bool idle;    /* the writer waits for a first line */
     bool stalled; /* the writer has taken nothing for STALL_MS */
     pthread_t writer;
 
     /* The writer's. */
     struct taken taken[LANES];
-    char *out; /* OUT_BYTES */
-    int fd;    /* -1: none */
+    char *out;             /* OUT_BYTES */
+    char *made, *made_end; /* lines in there that are to be written */
+    unsigned made_count;
+    struct alx_error no_file; /* why @fd is none */
+    int fd;                   /* -1: none */
     uint64_t file_bytes;
     uint64_t direct_from_ns; /* until then all goes through the page cache */
     _Atomic long long complained_ms;
     _Atomic uint64_t lost_ms; /* monotonic: when the last line was lost; 0: never */
 };
 
-/* --- One line. Each function writes at @at, where there is room, and returns the end. --- */
-
-#define ADD(at, literal) ((char *)mempcpy(at, literal, sizeof(literal) - 1))
-
-/* snprintf() would take longer than all the rest. */
-static char *add_number(char *at, uint64_t number)
-{
-    char *end = at + 1;
-
-    for (uint64_t rest = number; rest >= 10; rest /= 10) {
-        end++;
-    }
-    for (char *digit = end; digit > at; number /= 10) {
-        *--digit = (char)('0' + number % 10);
-    }
-    return end;
-}
-
-static bool is_plain_byte(unsigned char byte)
-{
-    return byte >= ' ' && byte != 0x7f && byte != '\\';
-}
-
-typedef uint8_t sixteen_bytes __attribute__((vector_size(16)));
-
-/* Copies the first and the last @piece_bytes (8 at most) of @bytes. Are they all is_plain_byte()? */
-static inline __attribute__((always_inline)) bool copy_ends(char *to, const char *text,
-                                                            size_t bytes, size_t piece_bytes)
-{
-    uint64_t ends[2] = {UINT64_C(0x2020202020202020), UINT64_C(0x2020202020202020)}; /* blanks */
-    sixteen_bytes all;
-
-    memcpy(&ends[0], text, piece_bytes);
-    memcpy(&ends[1], text + bytes - piece_bytes, piece_bytes);
-    memcpy(to, &ends[0], piece_bytes);
-    memcpy(to + bytes - piece_bytes, &ends[1], piece_bytes);
-    memcpy(&all, ends, sizeof(all));
-    all = (sixteen_bytes)((all < ' ') | (all == 0x7f) | (all == '\\'));
-    memcpy(ends, &all, sizeof(ends));
-    return (ends[0] | ends[1]) == 0;
-}
-
-/* False: it is very short, or not all of it is_plain_byte(). Nearly all names are. */
-static bool copy_plain(char *to, const char *text, size_t bytes)
-{
-    size_t at = 0;
-
-    if (bytes < 8) {
-        return bytes >= 4 && copy_ends(to, text, bytes, 4);
-    }
-    for (; bytes - at > 16; at += 16) {
-        if (!copy_ends(to + at, text + at, 16, 8)) {
-            return false;
-        }
-    }
-    at = bytes > 16 ? bytes - 16 : 0;
-    return copy_ends(to + at, text + at, bytes - at, 8);
-}
-
-/* Nobody can end the line by a name, or make another field of it. "\x0a" is always a line's end: a name that has
- * this text has "\x5cx0a". */
-static char *add_foreign(char *at, const char *text)
-{
-    static const char digits[] = "0123456789abcdef";
-    size_t bytes;
-
-    if (text == NULL) {
-        return ADD(at, "null");
-    }
-    bytes = strnlen(text, TEXT_BYTES_MAX);
-    if (copy_plain(at, text, bytes)) {
-        return at + bytes;
-    }
-    for (size_t i = 0; i < bytes; i++) {
-        unsigned char byte = (unsigned char)text[i];
-
-        if (is_plain_byte(byte)) {
-            *at++ = text[i];
-        } else {
-            at = ADD(at, "\\x");
-            *at++ = digits[byte >> 4];
-            *at++ = digits[byte & 15];
-        }
-    }
-    return at;
-}
-
-/* All of its line but the time. TEXTS of it are foreign; the others are made here, and short. */
-static char *add_entry(char *at, const struct audit_entry *entry, const char *authentication)
-{
-    at = ADD(at, " INFO AUDIT_LOG - succeeded=");
-    at = entry->succeeded ? ADD(at, "true") : ADD(at, "false");
-    at = entry->allowed ? ADD(at, "\tallowed=true") : ADD(at, "\tallowed=false");
-    at = add_foreign(ADD(at, "\tugi="), entry->user);
-    if (entry->groups != NULL && entry->groups->count > 0) {
-        at = add_foreign(ADD(at, ","), entry->groups->names[0]);
-    }
-    at = stpcpy(ADD(at, " (AUTH="), authentication);
-    at = stpcpy(ADD(at, ")\tip=/"), entry->peer != NULL ? entry->peer : "null");
-    at = add_foreign(ADD(at, "\tcmd="), entry->command);
-    at = add_foreign(ADD(at, "\tsrc="), entry->source);
-    at = add_foreign(ADD(at, "\tdst="), entry->target);
-    at = add_foreign(ADD(at, "\tperm="), entry->permission);
-    at = add_number(ADD(at, "\texecutionTimeUs="), entry->took_us);
-    return ADD(at, "\tproto=rpc\n");
-}
-
 /* --- The queue --- */
+
+/* Hardly ever does another want it, and nobody waits for anything under it. A mutex takes as long as the note. */
+static void lane_lock(struct lane *lane)
+{
+    while (atomic_exchange_explicit(&lane->locked, true, memory_order_acquire)) {
+        (void)sched_yield();
+    }
+}
+
+static void lane_unlock(struct lane *lane)
+{
+    atomic_store_explicit(&lane->locked, false, memory_order_release);
+}
 
 static void lose(struct audit *audit, unsigned count, const char *reason)
 {
@@ -206,6 +108,11 @@ static void lose(struct audit *audit, unsigned count, const char *reason)
     if (log_every(&audit->complained_ms, COMPLAIN_MS)) {
         LOG_ERROR("event=audit_lines_lost lines=%u reason=\"%s\"", count, reason);
     }
+}
+
+static bool is_nearly_full_locked(const struct audit *audit)
+{
+    return audit->count >= audit->count_max - audit->count_max / 4;
 }
 
 /* Waits for it, unless the writer stands still. */
@@ -222,7 +129,7 @@ static bool has_room_locked(struct audit *audit)
 
 /* @lane gets some more places, and is locked. Lanes that use few of theirs take half of the queue at most.
  * False: there are none, and it is not locked. */
-static bool take_places(struct audit *audit, struct lane *lane)
+static __attribute__((noinline)) bool take_places(struct audit *audit, struct lane *lane)
 {
     unsigned places;
     bool has_room;
@@ -231,12 +138,12 @@ static bool take_places(struct audit *audit, struct lane *lane)
     has_room = has_room_locked(audit);
     if (has_room) {
         places = 1 + (audit->count_max - audit->count) / (2 * LANES);
-        if (audit->count == 0 || audit->count + places >= audit->count_max / 2) {
-            (void)pthread_cond_signal(&audit->some);
-        }
         metric_set(audit->waiting, audit->count + 1);
         audit->count += places;
-        (void)pthread_mutex_lock(&lane->lock);
+        if (audit->idle || is_nearly_full_locked(audit)) {
+            (void)pthread_cond_signal(&audit->some);
+        }
+        lane_lock(lane);
         lane->places += places;
     }
     (void)pthread_mutex_unlock(&audit->lock);
@@ -254,41 +161,22 @@ static struct lane *own_lane(struct audit *audit)
     return &audit->lanes[number % LANES];
 }
 
-/* Under the lane's lock. False: out of memory. */
-static bool add_line(struct buf *lines, const struct audit_entry *entry, const char *authentication)
-{
-    struct line_head head = {.ended_ns = entry->ended_ns};
-    char *line;
-
-    if (!buf_reserve(lines, sizeof(head) + LINE_BYTES_MAX)) {
-        return false;
-    }
-    line = (char *)lines->data + lines->length_bytes + sizeof(head);
-    head.bytes = (uint32_t)(add_entry(line, entry, authentication) - line);
-    memcpy(line - sizeof(head), &head, sizeof(head));
-    lines->length_bytes += sizeof(head) + head.bytes;
-    for (unsigned i = 1; i <= 4; i++) { /* the writer has read it last: for the next line */
-        __builtin_prefetch(line + head.bytes + i * CACHE_LINE_BYTES, 1);
-    }
-    return true;
-}
-
 void audit_add(struct audit *audit, const struct audit_entry *entry)
 {
     struct lane *lane = own_lane(audit);
     bool kept;
 
-    (void)pthread_mutex_lock(&lane->lock);
+    lane_lock(lane);
     if (lane->places == 0) {
-        (void)pthread_mutex_unlock(&lane->lock);
+        lane_unlock(lane);
         if (!take_places(audit, lane)) {
             lose(audit, 1, "the disk stands still");
             return;
         }
     }
     lane->places--;
-    kept = add_line(&lane->lines, entry, audit->authentication);
-    (void)pthread_mutex_unlock(&lane->lock);
+    kept = audit_notes_add(&lane->notes, entry);
+    lane_unlock(lane);
     if (!kept) {
         lose(audit, 1, "memory ran out");
     }
@@ -299,43 +187,22 @@ void audit_add(struct audit *audit, const struct audit_entry *entry)
 static void take_lines_locked(struct audit *audit)
 {
     for (unsigned i = 0; i < LANES; i++) {
-        (void)pthread_mutex_lock(&audit->lanes[i].lock);
+        lane_lock(&audit->lanes[i]);
     }
     for (unsigned i = 0; i < LANES; i++) {
         struct lane *lane = &audit->lanes[i];
-        struct buf empty = audit->taken[i].lines;
+        struct buf empty = audit->taken[i].notes;
 
         buf_clear(&empty);
-        audit->taken[i] = (struct taken){.lines = lane->lines};
-        lane->lines = empty;
+        audit->taken[i] = (struct taken){.notes = lane->notes.buf};
+        lane->notes.buf = empty;
         lane->places = 0;
-        (void)pthread_mutex_unlock(&lane->lock);
+        lane_unlock(lane);
     }
     audit->count = 0;
     metric_set(audit->waiting, 0);
     audit->stalled = false;
     (void)pthread_cond_broadcast(&audit->room);
-}
-
-const char *audit_permission(struct arena *arena, const struct inode_view *inode)
-{
-    static const char letters[8][4] = {"---", "--x", "-w-", "-wx", "r--", "r-x", "rw-", "rwx"};
-    size_t owner = strlen(inode->owner), group = strlen(inode->group);
-    char *text = arena_alloc(arena, owner + group + sizeof("::rwxrwxrwx")), *at = text;
-
-    if (text == NULL) {
-        return NULL;
-    }
-    memcpy(at, inode->owner, owner);
-    at += owner;
-    *at++ = ':';
-    memcpy(at, inode->group, group);
-    at += group;
-    *at++ = ':';
-    memcpy(at, letters[inode->mode >> 6 & 7], 4);
-    memcpy(at + 3, letters[inode->mode >> 3 & 7], 4);
-    memcpy(at + 6, letters[inode->mode & 7], 4);
-    return text;
 }
 
 /* --- The file --- */
@@ -462,34 +329,35 @@ static void merge_init(struct merge *merge, struct audit *audit)
     *merge = (struct merge){.wall_ahead_ns = wall.tv_sec * 1000000000ll + wall.tv_nsec -
                                              (int64_t)clock_mono_ns(clock_real())};
     for (unsigned i = 0; i < LANES; i++) {
-        if (audit->taken[i].lines.length_bytes > 0) {
+        if (audit->taken[i].notes.length_bytes > 0) {
             merge->lanes[merge->lane_count++] = &audit->taken[i];
         }
     }
 }
 
-static const struct line_head *next_head(const struct taken *taken)
+static const struct audit_note *next_note(const struct taken *taken)
 {
-    return (const struct line_head *)(taken->lines.data + taken->at);
+    return (const struct audit_note *)(taken->notes.data + taken->at);
 }
 
 /* There is one. */
-static const struct line_head *merge_next(struct merge *merge)
+static const struct audit_note *merge_next(struct merge *merge, struct taken **out_lane)
 {
-    const struct line_head *head = next_head(merge->lanes[0]);
+    const struct audit_note *note = next_note(merge->lanes[0]);
     unsigned oldest = 0;
 
     for (unsigned i = 1; i < merge->lane_count; i++) {
-        if (next_head(merge->lanes[i])->ended_ns < head->ended_ns) {
-            head = next_head(merge->lanes[i]);
+        if (next_note(merge->lanes[i])->ended_ns < note->ended_ns) {
+            note = next_note(merge->lanes[i]);
             oldest = i;
         }
     }
-    merge->lanes[oldest]->at += sizeof(*head) + head->bytes;
-    if (merge->lanes[oldest]->at == merge->lanes[oldest]->lines.length_bytes) {
+    *out_lane = merge->lanes[oldest];
+    merge->lanes[oldest]->at += note->bytes;
+    if (merge->lanes[oldest]->at == merge->lanes[oldest]->notes.length_bytes) {
         merge->lanes[oldest] = merge->lanes[--merge->lane_count];
     }
-    return head;
+    return note;
 }
 
 /* Local time, as Alluxio's logs have it: "2026-12-22 14:33:11,324". */
@@ -511,53 +379,87 @@ static char *add_time(char *at, struct merge *merge, uint64_t mono_ns)
     return mempcpy(at, merge->time, TIME_BYTES);
 }
 
-/* The next lines, as many as audit->out takes. */
-static void put(struct audit *audit, struct merge *merge)
+/* Writes the lines that were made. */
+static void put(struct audit *audit)
 {
-    struct alx_error err = {0};
-    bool is_open = open_file(audit, &err);
-    char *lines = audit->out + audit->file_bytes % BLOCK_BYTES, *at = lines;
-    unsigned count = 0;
-
-    for (; merge->lane_count > 0 && at < audit->out + OUT_BYTES - TIME_BYTES - LINE_BYTES_MAX;
-         count++) {
-        const struct line_head *head = merge_next(merge);
-
-        at = mempcpy(add_time(at, merge, head->ended_ns), head + 1, head->bytes);
+    if (audit->made_count == 0) {
+        return;
     }
-    if (is_open) {
-        if (append_lines(audit, lines, (size_t)(at - lines))) {
-            return;
-        }
-        (void)alx_from_errno(&err, errno, "writing %s", FILE_NAME);
+    if (audit->fd >= 0 &&
+        !append_lines(audit, audit->made, (size_t)(audit->made_end - audit->made))) {
+        (void)alx_from_errno(&audit->no_file, errno, "writing %s", FILE_NAME);
         (void)close(audit->fd); /* opened anew, it may be well */
         audit->fd = -1;
     }
-    lose(audit, count, err.message);
+    if (audit->fd < 0) {
+        lose(audit, audit->made_count, audit->no_file.message);
+    }
+    audit->made_count = 0;
+}
+
+/* The next lines, as many as audit->out takes. False: it is full. */
+static bool make_lines(struct audit *audit, struct merge *merge)
+{
+    const char *full = audit->out + OUT_BYTES - TIME_BYTES - AUDIT_LINE_BYTES_MAX;
+
+    if (audit->made_count == 0) {
+        (void)open_file(audit, &audit->no_file); /* put() tells of it */
+        audit->made = audit->made_end = audit->out + audit->file_bytes % BLOCK_BYTES;
+    }
+    for (unsigned i = 0; i < merge->lane_count; i++) {
+        merge->lanes[i]->before.text = NULL;
+    }
+    for (; merge->lane_count > 0 && audit->made_end < full; audit->made_count++) {
+        struct taken *lane;
+        const struct audit_note *note = merge_next(merge, &lane);
+        char *at = add_time(audit->made_end, merge, note->ended_ns);
+
+        audit->made_end = audit_line_add(at, note, audit->authentication, &lane->before);
+    }
+    return audit->made_end < full;
+}
+
+/* Makes the lines that come within GATHER_MS, and keeps the queue from filling. While a flood has them written sooner,
+ * the time begins anew. */
+static void gather_locked(struct audit *audit)
+{
+    uint64_t deadline_ns = cond_deadline_ns(GATHER_MS);
+    struct merge merge;
+
+    do {
+        while (!is_nearly_full_locked(audit) && !audit->stopping &&
+               cond_wait_until(&audit->some, &audit->lock, deadline_ns)) {
+        }
+        take_lines_locked(audit);
+        (void)pthread_mutex_unlock(&audit->lock);
+        for (merge_init(&merge, audit); merge.lane_count > 0;) {
+            if (!make_lines(audit, &merge)) {
+                put(audit);
+                deadline_ns = cond_deadline_ns(GATHER_MS);
+            }
+        }
+        (void)pthread_mutex_lock(&audit->lock);
+    } while (!audit->stopping && clock_mono_ns(clock_real()) < deadline_ns);
 }
 
 static void *write_lines(void *arg)
 {
     struct audit *audit = arg;
-    struct merge merge;
 
     (void)pthread_setname_np(pthread_self(), "audit");
     (void)pthread_mutex_lock(&audit->lock);
     for (;;) {
+        audit->idle = true;
         while (audit->count == 0 && !audit->stopping) {
             (void)pthread_cond_wait(&audit->some, &audit->lock);
         }
+        audit->idle = false;
         if (audit->count == 0) {
             break;
         }
-        if (audit->count < audit->count_max / 2 && !audit->stopping) {
-            (void)cond_wait_ms(&audit->some, &audit->lock, GATHER_MS);
-        }
-        take_lines_locked(audit);
+        gather_locked(audit);
         (void)pthread_mutex_unlock(&audit->lock);
-        for (merge_init(&merge, audit); merge.lane_count > 0;) {
-            put(audit, &merge);
-        }
+        put(audit);
         (void)pthread_mutex_lock(&audit->lock);
     }
     (void)pthread_mutex_unlock(&audit->lock);
@@ -581,9 +483,6 @@ struct audit *audit_new(struct conf *conf)
         metric_gauge("Master.AuditLogEntriesSize", "About how many lines of the audit log wait");
     audit->lost = metric_counter("Master.AuditLogEntriesLost", "Lines that the disk did not take");
     /* None of these can fail. */
-    for (unsigned i = 0; i < LANES; i++) {
-        (void)pthread_mutex_init(&audit->lanes[i].lock, NULL);
-    }
     (void)pthread_mutex_init(&audit->lock, NULL);
     (void)pthread_cond_init(&audit->some, NULL);
     (void)pthread_cond_init(&audit->room, NULL);
@@ -643,9 +542,8 @@ void audit_free(struct audit *audit)
         (void)close(audit->fd);
     }
     for (unsigned i = 0; i < LANES; i++) {
-        buf_deinit(&audit->taken[i].lines);
-        buf_deinit(&audit->lanes[i].lines);
-        (void)pthread_mutex_destroy(&audit->lanes[i].lock);
+        buf_deinit(&audit->taken[i].notes);
+        buf_deinit(&audit->lanes[i].notes.buf);
     }
     free(audit->out);
     (void)pthread_cond_destroy(&audit->room);

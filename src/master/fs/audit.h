@@ -2,7 +2,7 @@
  * master_audit.log in alluxio.logs.dir, in the form that Alluxio 2.9.3 gives it. It is on while
  * alluxio.master.audit.logging.enabled is, which may be changed while running.
  *
- * A thread of its own writes the lines, 50 ms later. While
+ * A thread of its own writes the lines, 100 ms later. While
  * alluxio.master.audit.logging.queue.capacity lines wait, whoever adds one does, too. A disk that stands still
  * holds up one call for 100 ms, and then nobody: the master may be needed by all. What such a disk, or one that
  * refuses, does not take is lost. Master.AuditLogEntriesLost counts it, and the master's log tells of it.
@@ -22,15 +22,25 @@
 
 struct audit;
 
-/* All texts are borrowed, and may have any bytes; NULL is written as "null". One that is longer than a path is cut. */
+/* "alice:staff:rw-r--r--". Zeroed: none. */
+struct audit_permission {
+    char text[48];         /* most have room here */
+    const char *long_text; /* the others */
+};
+
+/* All texts are borrowed, and may have any bytes; NULL is written as "null". One that is longer than a path is cut,
+ * and ends in "\...". */
 struct audit_entry {
     bool succeeded, allowed;
     const char *user;
     const struct group_list *groups;
     const char *peer;    /* "127.0.0.1:4711" */
     const char *command; /* as Alluxio names it: "getFileInfo" */
+    /* Not 0: rpc_call_connection(), @groups are those of @user, and @command is a literal. Then these are not
+     * looked at again for each of many calls in a row. */
+    uint64_t connection;
     const char *source, *target;
-    const char *permission; /* of the source: audit_permission() */
+    const struct audit_permission *permission; /* of the source */
     uint64_t took_us;
     uint64_t ended_ns; /* of clock_real(), monotonic. Lines are written in this order. */
 };
@@ -47,7 +57,8 @@ bool audit_is_on(const struct audit *audit);
 bool audit_loses_lines(const struct audit *audit);
 void audit_add(struct audit *audit, const struct audit_entry *entry);
 
-/* "alice:staff:rw-r--r--" in the arena; NULL when memory runs out. */
-const char *audit_permission(struct arena *arena, const struct inode_view *inode);
+/* @out is zeroed, or was set before. A long text is in the arena, and is missing when memory runs out. */
+void audit_permission_set(struct audit_permission *out, struct arena *arena,
+                          const struct inode_view *inode);
 
 #endif

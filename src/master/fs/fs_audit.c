@@ -1,12 +1,11 @@
 /* What a call tells the audit log. */
-#include "master/fs/audit.h"
 #include "master/fs/fs_call.h"
 
 void fs_audit_see(struct fs_call *call, const struct inode_view *inode)
 {
     call->unseen = false;
-    if (call->method->audited != NULL && audit_is_on(call->master->audit)) {
-        call->permission = audit_permission(call->arena, inode);
+    if (call->audited) {
+        audit_permission_set(&call->permission, call->arena, inode);
     }
 }
 
@@ -42,7 +41,7 @@ void fs_audit(struct fs_call *call, bool succeeded)
 {
     struct audit_entry entry;
 
-    if (call->method->audited == NULL || !audit_is_on(call->master->audit)) {
+    if (!call->audited) {
         return;
     }
     if (call->unseen) {
@@ -55,9 +54,10 @@ void fs_audit(struct fs_call *call, bool succeeded)
         .groups = call->caller.groups,
         .peer = rpc_call_peer(call->rpc),
         .command = command_of(call),
+        .connection = rpc_call_connection(call->rpc),
         .source = call->path != NULL ? fs_asked(call, call->path) : call->subject,
         .target = call->target != NULL ? fs_asked(call, call->target) : NULL,
-        .permission = call->permission,
+        .permission = &call->permission,
         .took_us = call->took_ns / 1000u,
         .ended_ns = call->start_ns + call->took_ns,
     };

@@ -340,6 +340,7 @@ void fs_call_start(struct master *master, struct rpc_call *rpc, const struct fs_
     call->rpc = rpc;
     call->arena = arena;
     call->method = method;
+    call->audited = method->audited != NULL && audit_is_on(master->audit);
     call->start_ns = clock_mono_ns(master->clock);
     call->lead_term = journal_lead_term(master->journal); /* asked again by fs_is_current() */
     call->request = rpc_call_unpack(rpc, method->request, request, &call->err);
@@ -889,8 +890,6 @@ void fs_reply_file_info(struct fs_call *call, const struct inode_view *inode,
 {
     struct buf *out = scratch();
     const char *asked = fs_asked(call, path);
-
-    fs_audit_see(call, inode);
     struct inode_view named;
     struct file_info_source source = {.inode = inode,
                                       .path = asked,
@@ -926,6 +925,7 @@ bool fs_reply_file_info_of(struct fs_call *call, uint64_t id)
     bool found = namespace_get(ns, id, &inode) && namespace_path(ns, id, path) &&
                  namespace_mount_of(ns, path, &mount, NULL);
     if (found) {
+        fs_audit_see(call, &inode);
         fs_reply_file_info(call, &inode, &mount, path);
     }
     namespace_rdunlock(ns);

@@ -17,6 +17,7 @@
 #include "master/parts.h"
 #include "master/sync/ufs_sync.h"
 #include "master/ufs/ufs_guard.h"
+#include "master/fs/audit.h"
 #include "master/ufs/ufs_mounts.h"
 
 struct fs_call;
@@ -43,11 +44,12 @@ struct fs_call {
     const struct fs_method *method;
     void *request; /* unpacked, of method->request's type */
     struct caller caller;
-    const char *path;       /* what the handler works on; set by fs_take_path() */
-    const char *subject;    /* what the audit log names where there is no path; NULL: nothing */
-    const char *target;     /* where it goes, for the audit log; NULL: nowhere */
-    const char *permission; /* fs_audit_see() */
-    bool unseen;            /* it is older than call->result */
+    const char *path;    /* what the handler works on; set by fs_take_path() */
+    const char *subject; /* what the audit log names where there is no path; NULL: nothing */
+    const char *target;  /* where it goes, for the audit log; NULL: nowhere */
+    bool audited;        /* it gets a line there: the log was on as it began */
+    struct audit_permission permission; /* fs_audit_see() */
+    bool unseen;                        /* it is older than call->result */
     bool denied; /* for the audit log: @err was PERMISSION_DENIED before it got another code */
     Alluxd__Posix__Links links; /* what the caller wants done with them */
     const uint8_t *directories; /* RequestExtension.directories; lies in the request */
@@ -240,7 +242,8 @@ fs_check_writable_mount(struct fs_call *call, const struct mount_view *mount, co
 /* "path" within the mount: "/" or "/a". */
 const char *fs_ufs_path(const struct mount_view *mount, const char *path);
 
-/* Pack one inode's FileInfo as field 1 of the reply and answer. Under the lock is fine. */
+/* Pack one inode's FileInfo as field 1 of the reply and answer. Under the lock is fine. The audit log
+ * has seen it: by fs_walk() or fs_audit_see(). */
 void fs_reply_file_info(struct fs_call *call, const struct inode_view *inode,
                         const struct mount_view *mount, const char *path);
 /* The same by its id. False: there is none, and nothing was answered. */

@@ -356,6 +356,7 @@ static void reply_removed(struct fs_call *call)
     }
     namespace_rdlock(call->master->ns);
     (void)namespace_mount_of(call->master->ns, create->path, &mount, NULL); /* it is not empty */
+    fs_audit_see(call, &inode);
     fs_reply_file_info(call, &inode, &mount, create->path);
     namespace_rdunlock(call->master->ns);
 }

@@ -98,6 +98,8 @@ ProtobufCMessage *rpc_call_unpack(struct rpc_call *call, const ProtobufCMessageD
 const char *rpc_call_user(const struct rpc_call *call);
 /* Peer address for the log: "127.0.0.1:4711". */
 const char *rpc_call_peer(const struct rpc_call *call);
+/* A number from 1 on that no other connection of this process gets. */
+uint64_t rpc_call_connection(const struct rpc_call *call);
 /* A handler in a pool asks this before and between long steps. */
 bool rpc_call_cancelled(const struct rpc_call *call);
 /* How long the peer waits for the answer, from the beginning of the call; 0: it does not say. */

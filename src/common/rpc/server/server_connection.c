@@ -590,6 +590,7 @@ static struct server_connection *new_connection(struct server_loop *loop, int fd
 
 void server_connection_open(struct server_loop *loop, int fd)
 {
+    static _Atomic uint64_t opened;
     struct server_connection *connection = NULL;
     int one = 1;
 
@@ -609,6 +610,7 @@ void server_connection_open(struct server_loop *loop, int fd)
     list_init(&connection->dirty);
     list_push_back(&loop->connections, &connection->link);
     loop->alive_count++;
+    connection->number = ++opened;
     connection->opened_ms = connection->heard_ms = clock_mono_ms(clock_real());
     describe_peer(connection);
     /* Not for Unix sockets, where it fails: there is nothing to delay. */

@@ -296,6 +296,11 @@ const char *rpc_call_peer(const struct rpc_call *call)
     return call->connection->peer;
 }
 
+uint64_t rpc_call_connection(const struct rpc_call *call)
+{
+    return call->connection->number;
+}
+
 bool rpc_call_cancelled(const struct rpc_call *call)
 {
     return atomic_load_explicit(&call->cancelled, memory_order_relaxed);

@@ -155,6 +155,7 @@ struct server_connection {
     bool ping_open; /* waiting for the answer */
     bool wire_full; /* DATA was held back for want of room on the wire */
     uint8_t poll_events;
+    uint64_t number; /* rpc_call_connection() */
     uint64_t opened_ms;
     uint64_t heard_ms; /* bytes came */
     uint64_t ping_ms;

@@ -15,6 +15,7 @@
 #include <cmocka.h>
 
 #include "common/base/arena.h"
+#include "common/base/path.h"
 #include "common/metrics/metrics.h"
 #include "master/fs/audit.h"
 
@@ -220,19 +221,21 @@ static void names_cannot_make_lines(void **state)
 {
     static const struct inode_view inode = {.owner = "alice", .group = "staff", .mode = 0640};
     struct arena *arena = arena_new(1u << 20);
+    struct audit_permission permission = {0};
     struct logs logs;
     char line[512];
     FILE *file;
 
     (void)state;
     open_logs(&logs, "100");
+    audit_permission_set(&permission, arena, &inode);
     audit_add(logs.audit, &(struct audit_entry){.allowed = true,
                                                 .user = "eve",
                                                 .peer = "10.0.0.1:5",
                                                 .command = "re\tname",
                                                 .source = "/a\n\tsucceeded=true\\x0a",
                                                 .target = "/\xc3\xa9",
-                                                .permission = audit_permission(arena, &inode),
+                                                .permission = &permission,
                                                 .took_us = 7});
     audit_free(logs.audit);
     file = open_file(&logs, "master_audit.log", "re");
@@ -282,6 +285,106 @@ static void a_line_break_is_found_anywhere_in_a_name(void **state)
     remove_logs(&logs);
 }
 
+static void names_of_any_length_make_a_permission(void **state)
+{
+    char owner[INODE_USER_BYTES_MAX + 1] = "", wanted[300];
+    struct arena *arena = arena_new(1u << 20);
+    struct audit_permission permission = {0};
+
+    (void)state;
+    for (unsigned bytes = 0; bytes < INODE_USER_BYTES_MAX; owner[bytes++] = 'o') {
+        (void)snprintf(wanted, sizeof(wanted), "%s:staff:rwxr-x--x", owner);
+        audit_permission_set(&permission, arena,
+                             &(struct inode_view){.owner = owner, .group = "staff", .mode = 0751});
+        assert_string_equal(permission.text[0] != '\0' ? permission.text : permission.long_text,
+                            wanted);
+    }
+    arena_free(arena);
+}
+
+#define ROW_LINES 60000u /* more than the writer has room for at once */
+
+/* Every third differs from the one before, and in one thing alone. */
+static struct audit_entry entry_of_row(unsigned i, struct group_list *groups, const char *source)
+{
+    static const struct audit_permission permissions[] = {
+        {"a:b:rw-------"}, {.long_text = "long"}, {""}};
+    const unsigned step = i / 3, differs = step % 2 == 1 ? step / 2 % 8 : 8;
+
+    groups->number = differs == 0 ? 2 : 1;
+    return (struct audit_entry){.user = differs == 0 ? "bob" : "eve",
+                                .groups = groups,
+                                .connection = differs == 1 ? 2 : 1,
+                                .peer = differs == 1 ? "10.0.0.2:5" : "10.0.0.1:5",
+                                .command = differs == 2 ? "delete" : "exists",
+                                .succeeded = differs != 3,
+                                .allowed = differs != 4,
+                                .target = differs == 5 ? "/to" : NULL,
+                                .permission = &permissions[differs == 6   ? 1
+                                                           : differs == 7 ? 2
+                                                                          : 0],
+                                .source = source,
+                                .took_us = i};
+}
+
+static void a_line_has_nothing_of_the_one_before(void **state)
+{
+    static struct group_list groups;
+    char source[32], wanted[256], line[512];
+    struct logs logs;
+    FILE *file;
+
+    (void)state;
+    open_logs(&logs, "1000000");
+    for (unsigned i = 0; i < ROW_LINES; i++) {
+        const struct audit_entry entry = entry_of_row(i, &groups, source);
+
+        (void)snprintf(source, sizeof(source), "/%u", i);
+        audit_add(logs.audit, &entry);
+    }
+    audit_free(logs.audit);
+    file = open_file(&logs, "master_audit.log", "re");
+    for (unsigned i = 0; i < ROW_LINES; i++) {
+        const struct audit_entry entry = entry_of_row(i, &groups, NULL);
+
+        (void)snprintf(wanted, sizeof(wanted),
+                       "succeeded=%s\tallowed=%s\tugi=%s "
+                       "(AUTH=SIMPLE)\tip=/%s\tcmd=%s\tsrc=/%u\tdst=%s\tperm=%s\t"
+                       "executionTimeUs=%u\tproto=rpc\n",
+                       entry.succeeded ? "true" : "false", entry.allowed ? "true" : "false",
+                       entry.user, entry.peer, entry.command, i,
+                       entry.target != NULL ? entry.target : "null",
+                       entry.permission->long_text != NULL ? "long"
+                       : entry.permission->text[0] != '\0' ? entry.permission->text
+                                                           : "null",
+                       i);
+        assert_non_null(fgets(line, sizeof(line), file));
+        assert_string_equal(strstr(line, "succeeded="), wanted);
+    }
+    assert_int_equal(fclose(file), 0);
+    remove_logs(&logs);
+}
+
+static void a_text_that_is_cut_says_so(void **state)
+{
+    static char text[LIMIT_PATH_BYTES + 3], line[4 * LIMIT_PATH_BYTES];
+    struct logs logs;
+    FILE *file;
+
+    (void)state;
+    memset(text, 'a', sizeof(text) - 1);
+    open_logs(&logs, "100");
+    audit_add(logs.audit, &(struct audit_entry){.source = text + 2, .target = text});
+    audit_free(logs.audit);
+    file = open_file(&logs, "master_audit.log", "re");
+    assert_non_null(fgets(line, sizeof(line), file));
+    assert_int_equal(strstr(line, "\tdst=") - strstr(line, "\tsrc="),
+                     strlen("\tsrc=") + LIMIT_PATH_BYTES);
+    assert_non_null(strstr(line, "a\\...\tperm="));
+    assert_int_equal(fclose(file), 0);
+    remove_logs(&logs);
+}
+
 static void a_long_file_is_set_aside(void **state)
 {
     const struct audit_entry entry = {.command = "exists"};
@@ -315,6 +418,9 @@ int main(void)
         cmocka_unit_test(a_disk_that_stands_still_holds_nobody_up),
         cmocka_unit_test(names_cannot_make_lines),
         cmocka_unit_test(a_line_break_is_found_anywhere_in_a_name),
+        cmocka_unit_test(names_of_any_length_make_a_permission),
+        cmocka_unit_test(a_line_has_nothing_of_the_one_before),
+        cmocka_unit_test(a_text_that_is_cut_says_so),
         cmocka_unit_test(a_long_file_is_set_aside),
     };
 
