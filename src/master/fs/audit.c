@@ -506,6 +506,7 @@ void audit_configure(struct audit *audit)
         }
     }
     on = on && audit->has_writer;
+    (void)pthread_cond_signal(&audit->some); /* a shorter queue may be full */
     (void)pthread_cond_broadcast(&audit->room);
     (void)pthread_mutex_unlock(&audit->lock);
     if (atomic_exchange(&audit->on, on) != on) {
