@@ -9,6 +9,7 @@ import grpc
 import pytest
 
 from conftest import wait_until, web_json
+from masters import Masters
 from wire import Channel
 
 LINE = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3} INFO AUDIT_LOG - succeeded=(\w+)\tallowed=(\w+)\t"
@@ -103,3 +104,15 @@ def test_the_page_says_that_lines_are_lost(make_node):
     node.alluxio("fs", "mkdir", "/d")
     wait_until(lambda: "audit log are lost" in str(web_json(node.web_port, "master/webui_overview")["problems"]),
                "it is a problem")
+
+
+def test_the_next_leader_writes_it_from_its_first_call_on(make_node):
+    masters = Masters(make_node, properties={"alluxio.conf.dynamic.update.enabled": "true"}).start(worker=False)
+    first = masters.wait_for_leader()
+    masters.channel().call("MetaMasterConfigurationService", "UpdateConfiguration", properties={ENABLED: "true"})
+    first.master.stop()  # hands the leadership over
+    leader = masters.wait_for_leader()
+    said = leader.master.text()
+    assert "event=audit_log on" in said[:said.rindex("event=serving_as_leader")]
+    for master in masters.masters:
+        master.master.kill()  # one that is stopped looks for a successor

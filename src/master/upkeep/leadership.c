@@ -14,6 +14,7 @@
 #include "master/parts.h"
 #include "master/persist/persist.h"
 #include "master/sync/ufs_sync.h"
+#include "master/upkeep/conf_overrides.h"
 #include "master/upkeep/root_mount.h"
 
 #define LOOK_MS 200u      /* who leads may change without this master's part */
@@ -158,7 +159,8 @@ static bool take_office(struct leadership *leadership)
         pthread_mutex_unlock(&leadership->lock);
         return false;
     }
-    persist_lead(master->persist); /* before clients get ids for what they will make */
+    (void)conf_overrides_apply(master); /* the last leader may just have answered an updateConf */
+    persist_lead(master->persist);      /* before clients get ids for what they will make */
     ufs_sync_lead(master->sync, leadership->alone);
     bring_containers(master);
     fs_moves_lead(master->moves);
