@@ -394,6 +394,13 @@ def test_properties_change_while_all_runs_and_stay_so(make_node):
         assert "put it into the site file" in update(fixed)[1]
 
 
+@needs_fuse
+def test_to_wait_for_news_is_not_slow(master_node):
+    with mounted(master_node, properties=["alluxio.user.logging.threshold=50ms"]) as mount:
+        time.sleep(0.5)  # the master holds each question for 200 ms
+        assert "WatchChanges ms=" not in mount.daemon.text()
+
+
 def test_the_doctor_names_servers_that_are_configured_differently(master_node):
     master_node.format_worker()
     master_node.start_worker("-Dalluxio.locality.order=rack,node")

@@ -598,6 +598,12 @@ static bool may_take_long(const char *path)
     return false;
 }
 
+/* The master holds it until there are some: however long that takes, it is not slow. */
+static bool waits_for_news(const char *path)
+{
+    return strcmp(strrchr(path, '/') + 1, "WatchChanges") == 0;
+}
+
 static enum alx_code call_primary(struct master_link *link, const struct budget *budget,
                                   const struct attempt *attempt, ProtobufCMessage **out_reply,
                                   struct alx_error *err)
@@ -631,7 +637,9 @@ static enum alx_code call_primary(struct master_link *link, const struct budget 
             }
         }
     } while (tries_again(link, budget, &backoff, &code, err));
-    call_waited(TRACE_MASTER, attempt->path, began_ns);
+    if (!waits_for_news(attempt->path)) {
+        call_waited(TRACE_MASTER, attempt->path, began_ns);
+    }
     return code;
 }
 
