@@ -22,6 +22,7 @@
 #include "master/journal/journal_internal.h"
 
 #define HEARTBEATS_PER_ELECTION 6u
+#define HEARTBEAT_MS_MAX 250u /* a standby learns by it what is committed, such as an updateConf */
 
 /* A promise must not outlive a suspended machine's sleep, so the time asleep counts. */
 uint64_t journal_now_ns(void)
@@ -303,11 +304,12 @@ static enum alx_code check_loaded(struct journal *journal, uint64_t noted, struc
 static void start_quorum(struct journal *journal, const struct quorum_state *state)
 {
     const struct journal_options *from = &journal->options;
+    const uint32_t heartbeat_ms = from->election_min_ms / HEARTBEATS_PER_ELECTION;
     struct quorum_options options = {
         .self_id = journal->identity.raft_id,
         .election_min_ms = from->election_min_ms,
         .election_max_ms = from->election_max_ms,
-        .heartbeat_ms = from->election_min_ms / HEARTBEATS_PER_ELECTION,
+        .heartbeat_ms = heartbeat_ms < HEARTBEAT_MS_MAX ? heartbeat_ms : HEARTBEAT_MS_MAX,
         .seed = journal->next_batch, /* random */
         .ops = &journal_quorum_ops,
         .context = journal,
