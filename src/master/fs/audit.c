@@ -379,20 +379,40 @@ static char *add_time(char *at, struct merge *merge, uint64_t mono_ns)
     return mempcpy(at, merge->time, TIME_BYTES);
 }
 
+/* A write of the lines that were made has failed, behind @file_bytes. How many of them the file has not got whole. */
+static unsigned count_unwritten(const struct audit *audit, uint64_t file_bytes)
+{
+    const char *at = audit->made;
+    unsigned count = audit->made_count;
+    struct stat status;
+
+    if (fstat(audit->fd, &status) != 0) {
+        return count;
+    }
+    for (; at < audit->made_end && file_bytes < (uint64_t)status.st_size; at++, file_bytes++) {
+        count -= *at == '\n';
+    }
+    return count;
+}
+
 /* Writes the lines that were made. */
 static void put(struct audit *audit)
 {
-    if (audit->made_count == 0) {
+    const uint64_t file_bytes = audit->file_bytes;
+    unsigned count = audit->made_count;
+
+    if (count == 0) {
         return;
     }
     if (audit->fd >= 0 &&
         !append_lines(audit, audit->made, (size_t)(audit->made_end - audit->made))) {
         (void)alx_from_errno(&audit->no_file, errno, "writing %s", FILE_NAME);
+        count = count_unwritten(audit, file_bytes);
         (void)close(audit->fd); /* opened anew, it may be well */
         audit->fd = -1;
     }
     if (audit->fd < 0) {
-        lose(audit, audit->made_count, audit->no_file.message);
+        lose(audit, count, audit->no_file.message);
     }
     audit->made_count = 0;
 }

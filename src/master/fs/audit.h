@@ -42,7 +42,8 @@ struct audit_entry {
     const char *source, *target;
     const struct audit_permission *permission; /* of the source */
     uint64_t took_us;
-    uint64_t ended_ns; /* of clock_real(), monotonic. Lines are written in this order. */
+    /* Of clock_real(), monotonic. Lines are written in this order, but for a few of calls that ran at the same time. */
+    uint64_t ended_ns;
 };
 
 /* @conf is borrowed. NULL when memory runs out. */

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -217,6 +218,34 @@ static void a_disk_that_stands_still_holds_nobody_up(void **state)
     remove_logs(&logs);
 }
 
+static void of_a_write_that_is_cut_short_only_the_rest_is_lost(void **state)
+{
+    const struct metric *lost = metric_counter("Master.AuditLogEntriesLost", "");
+    const int64_t lost_before = metric_value(lost);
+    struct rlimit usual;
+    struct logs logs;
+    char line[512];
+    int count = 0;
+    FILE *file;
+
+    (void)state;
+    (void)signal(SIGXFSZ, SIG_IGN);
+    open_logs(&logs, "1000");
+    assert_int_equal(getrlimit(RLIMIT_FSIZE, &usual), 0);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){10000, usual.rlim_max}), 0);
+    (void)add_lines(logs.audit);
+    audit_free(logs.audit);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &usual), 0);
+    file = open_file(&logs, "master_audit.log", "re");
+    while (fgets(line, sizeof(line), file) != NULL) {
+        count += strstr(line, "\tproto=rpc\n") != NULL;
+    }
+    assert_in_range(count, 1, LINES - 1);
+    assert_int_equal(metric_value(lost) - lost_before, LINES - count);
+    assert_int_equal(fclose(file), 0);
+    remove_logs(&logs);
+}
+
 static void names_cannot_make_lines(void **state)
 {
     static const struct inode_view inode = {.owner = "alice", .group = "staff", .mode = 0640};
@@ -416,6 +445,7 @@ int main(void)
         cmocka_unit_test(a_flood_is_written_whole_and_in_order),
         cmocka_unit_test(lines_of_all_threads_are_in_the_order_of_their_calls),
         cmocka_unit_test(a_disk_that_stands_still_holds_nobody_up),
+        cmocka_unit_test(of_a_write_that_is_cut_short_only_the_rest_is_lost),
         cmocka_unit_test(names_cannot_make_lines),
         cmocka_unit_test(a_line_break_is_found_anywhere_in_a_name),
         cmocka_unit_test(names_of_any_length_make_a_permission),
