@@ -114,7 +114,7 @@ static void name_runs(struct report *report)
 
 /* --- Charts --- */
 
-/* The numbers of a list, one after the other; NULL: there are none. */
+/* The numbers of a list, one after the other; NULL: there are none. Those below 0 were not measured. */
 static void add_numbers(struct chart_series *series, const json_t *numbers, double x_step)
 {
     json_t *number;
@@ -122,7 +122,7 @@ static void add_numbers(struct chart_series *series, const json_t *numbers, doub
 
     json_array_foreach(numbers, i, number)
     {
-        if (series->count < CHART_POINTS_MAX) {
+        if (series->count < CHART_POINTS_MAX && json_number_value(number) >= 0) {
             series->x[series->count] = (double)i * x_step;
             series->y[series->count++] = json_number_value(number);
         }

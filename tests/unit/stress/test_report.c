@@ -108,6 +108,25 @@ static void one_number_of_threads_is_a_dot(void **state)
     assert_non_null(strstr(page, ">901<"));
 }
 
+/* Runs with --stop-count have -1 for all parts of their time. */
+static void what_was_not_measured_is_not_drawn(void **state)
+{
+    char *argv[] = {"report", "--input=a.json", "--output=page.html"};
+    char page[16384] = "";
+    struct alx_error err;
+    FILE *file;
+
+    (void)state;
+    write_file("a.json", "{\"className\": \"x.MasterBenchSummary\", \"parameters\": {}, "
+                         "\"durationMs\": 1000, \"statistics\": {\"mMaxTimeMs\": [-1e-6, -1e-6]}}");
+    assert_int_equal(stress_report(3, argv, &err), ALX_OK);
+    file = fopen("page.html", "r");
+    assert_non_null(file);
+    assert_true(fread(page, 1, sizeof(page) - 1, file) > 0);
+    (void)fclose(file); /* only read from */
+    assert_null(strstr(page, "<polyline"));
+}
+
 static void what_is_no_result_is_named(void **state)
 {
     char *argv[] = {"report", "--input", "c.json", "--output", "page.html"};
@@ -129,6 +148,7 @@ int main(void)
         cmocka_unit_test(runs_go_by_what_differs),
         cmocka_unit_test(one_file_may_have_several_results),
         cmocka_unit_test(one_number_of_threads_is_a_dot),
+        cmocka_unit_test(what_was_not_measured_is_not_drawn),
         cmocka_unit_test(what_is_no_result_is_named),
     };
 
