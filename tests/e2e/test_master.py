@@ -1413,12 +1413,12 @@ def test_blocks_of_deleted_and_freed_files_go_from_the_workers(node, root):
 
 def test_what_must_not_be_freed_is_refused(node, root):
     create(root, "/not-persisted", 0)
-    fails(UNKNOWN, root.fs, "Free", path="/not-persisted")
+    assert " /not-persisted " in fails(UNKNOWN, root.fs, "Free", path="/not-persisted")
     put(node, "/d/f")
     root.list("/d")
     fails(UNKNOWN, root.fs, "Free", path="/d")
     root.fs("SetAttribute", path="/d/f", options={"pinned": True})
-    assert "pinned" in fails(UNKNOWN, root.fs, "Free", path="/d", options={"recursive": True})
+    assert "/d/f which is pinned" in fails(UNKNOWN, root.fs, "Free", path="/d", options={"recursive": True})
     root.fs("Free", path="/d", options={"recursive": True, "forced": True})
     assert not root.status("/d/f").pinned
 

@@ -363,6 +363,13 @@ struct freeing {
     struct id_stack unpin;       /* pinned ones, to be unpinned when forced */
 };
 
+/* What a message calls @inode. @buffer: PATH_BUFFER_BYTES. Under the lock. */
+static const char *path_or_name(const struct fs_call *call, const struct inode_view *inode,
+                                char *buffer)
+{
+    return namespace_path(call->master->ns, inode->id, buffer) ? buffer : inode->name;
+}
+
 /* Under the lock. */
 static enum alx_code check_free(struct fs_call *call, const struct inode_view *file)
 {
@@ -374,19 +381,21 @@ static enum alx_code check_free(struct fs_call *call, const struct inode_view *f
     }
     return alx_fail(&call->err, ALX_FAILED_PRECONDITION,
                     "%.300s is still cached: is somebody reading it, or a worker away?",
-                    namespace_path(call->master->ns, file->id, path) ? path : file->name);
+                    path_or_name(call, file, path));
 }
 
 /* What frees one inode, or says why not. Under the lock. */
 static enum alx_code free_inode(struct fs_call *call, struct freeing *freeing,
                                 const struct inode_view *inode)
 {
+    char path[PATH_BUFFER_BYTES];
+
     if (inode->pinned && !freeing->check) {
         if (!freeing->forced) {
             return alx_fail(&call->err, ALX_UNKNOWN,
                             "Cannot free file %.200s which is pinned. Please unpin it first or set "
                             "the \"forced\" flag of free operation to true",
-                            inode->name);
+                            path_or_name(call, inode, path));
         }
         id_stack_push(&freeing->unpin, inode->id);
     }
@@ -402,7 +411,7 @@ static enum alx_code free_inode(struct fs_call *call, struct freeing *freeing,
     }
     if (inode->persistence != INODE_PERSISTED) {
         return alx_fail(&call->err, ALX_UNKNOWN, "Cannot free file %.200s which is not persisted",
-                        inode->name);
+                        path_or_name(call, inode, path));
     }
     block_master_free_everywhere(call->master->blocks, inode->id, inode->block_count);
     return ALX_OK;
