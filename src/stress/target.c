@@ -93,7 +93,7 @@ enum alx_code target_path(const struct target *target, const char *uri, char *ou
     }
     if (uri[0] != '/') {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
-                        "%s is no path of a mount, as --client-type AlluxioPOSIX needs one", uri);
+                        "%s is no path of a mount: it has to begin with /", uri);
     }
     return path_normalize(uri, out, err);
 }
