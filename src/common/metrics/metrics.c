@@ -214,51 +214,56 @@ struct metric *metric_timer_part(struct metric *whole, const char *name,
 }
 
 /* NULL: it is to be made. */
-static struct metric *find_share(struct metric *timer, const char *user)
+static struct metric *find_share(struct metric *whole, const char *user)
 {
     unsigned count = 0;
 
-    for (struct metric *share = atomic_load(&timer->users); share != NULL;
+    for (struct metric *share = atomic_load(&whole->users); share != NULL;
          share = share->next_user) {
         if (strcmp(share->user, user) == 0) {
             return share;
         }
         count++;
     }
-    return user[0] == '\0' || count >= METRIC_USERS_MAX ? timer : NULL;
+    return user[0] == '\0' || count >= METRIC_USERS_MAX ? whole : NULL;
 }
 
 /* Caller locks. NULL: out of memory. */
-static struct metric *make_share(struct metric *timer, const char *user)
+static struct metric *make_share(struct metric *whole, const char *user)
 {
     struct buf text = {0};
-    const char *name = buf_append_text(&text, timer->name) && add_tag(&text, "User", user)
+    const char *name = buf_append_text(&text, whole->name) && add_tag(&text, "User", user)
                            ? buf_text(&text)
                            : NULL;
     struct metric *share = NULL;
 
     if (name != NULL) {
-        share = make_metric(name, name, timer->help, METRIC_TIMER);
+        share = make_metric(name, name, whole->help, whole->kind);
         share->user = must_alloc(strdup(user));
         share->is_told_once = true;
-        share->next_user = atomic_load(&timer->users);
-        atomic_store(&timer->users, share); /* those who look for one need no lock */
+        share->next_user = atomic_load(&whole->users);
+        atomic_store(&whole->users, share); /* those who look for one need no lock */
     }
     buf_deinit(&text);
     return share;
 }
 
-struct metric *metric_timer_of_user(struct metric *timer, const char *user)
+static struct metric *need_share(struct metric *whole, const char *user)
 {
-    struct metric *share = find_share(timer, user);
+    struct metric *share = find_share(whole, user);
 
     if (share == NULL) {
         (void)pthread_mutex_lock(&registry.lock);
-        share = find_share(timer, user);
-        share = share != NULL ? share : make_share(timer, user);
+        share = find_share(whole, user);
+        share = share != NULL ? share : make_share(whole, user);
         (void)pthread_mutex_unlock(&registry.lock);
     }
-    return share != NULL ? share : timer;
+    return share != NULL ? share : whole;
+}
+
+struct metric *metric_timer_of_user(struct metric *timer, const char *user)
+{
+    return need_share(timer, user);
 }
 
 void metric_gauge_fn(const char *name, const char *help, int64_t (*read)(void *context),
@@ -306,6 +311,16 @@ void metric_add(struct metric *metric, int64_t delta)
 {
     ALX_ASSERT(metric->kind != METRIC_TIMER);
     (void)atomic_fetch_add_explicit(&own_cell(metric)->value, delta, memory_order_relaxed);
+}
+
+void metric_add_of_user(struct metric *counter, const char *user, int64_t delta)
+{
+    struct metric *share = need_share(counter, user);
+
+    metric_add(counter, delta);
+    if (share != counter) {
+        metric_add(share, delta);
+    }
 }
 
 void metric_set(struct metric *metric, int64_t value)

@@ -40,6 +40,8 @@ struct metric *metric_timer_part(struct metric *whole, const char *name,
  * for each event. Never NULL: for "" and beyond METRIC_USERS_MAX users it is @timer itself. */
 #define METRIC_USERS_MAX 32u
 struct metric *metric_timer_of_user(struct metric *timer, const char *user);
+/* Add @delta to @counter, and to "COUNTER.User:alice" within the same bound. */
+void metric_add_of_user(struct metric *counter, const char *user, int64_t delta);
 /* A gauge read when it is asked for. @read runs on the thread that renders. */
 void metric_gauge_fn(const char *name, const char *help, int64_t (*read)(void *context),
                      void *context);

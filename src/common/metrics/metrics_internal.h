@@ -23,7 +23,7 @@ struct metric {
     struct metric *_Atomic parts;
     const struct metric *next_part;
     size_t part_count;
-    /* The same of its users' shares. */
+    /* The same of its users' shares, which a counter may have, too. */
     struct metric *_Atomic users;
     struct metric *next_user;
     const char *user; /* NULL: it is no share */

@@ -88,7 +88,8 @@ static struct metric *method_time(const struct rpc_server *server, const struct 
     return metric_timer_part(server->metrics.time, name, tags);
 }
 
-void server_count_failure(const struct rpc_server *server, struct server_method *method)
+void server_count_failure(const struct rpc_server *server, struct server_method *method,
+                          const char *user)
 {
     struct metric *failures = atomic_load_explicit(&method->failures, memory_order_acquire);
 
@@ -99,7 +100,7 @@ void server_count_failure(const struct rpc_server *server, struct server_method 
         failures = metric_counter(name, "Calls of this method that failed");
         atomic_store_explicit(&method->failures, failures, memory_order_release);
     }
-    metric_add(failures, 1);
+    metric_add_of_user(failures, user, 1);
 }
 
 /* --- Methods --- */

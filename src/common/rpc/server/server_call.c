@@ -268,7 +268,7 @@ static void count_status(struct rpc_call *call, enum alx_code code)
     if (code != ALX_OK) {
         metric_add(call->loop->server->metrics.errors[code], 1);
         if (call->method != NULL && code != ALX_CANCELLED) {
-            server_count_failure(call->loop->server, call->method);
+            server_count_failure(call->loop->server, call->method, rpc_call_user(call));
         }
     }
 }

@@ -126,7 +126,8 @@ struct rpc_server {
 };
 
 struct server_method *server_find(const struct rpc_server *server, const char *path, size_t bytes);
-void server_count_failure(const struct rpc_server *server, struct server_method *method);
+void server_count_failure(const struct rpc_server *server, struct server_method *method,
+                          const char *user);
 /* Any loop: it stops, and its connections and calls are gone. */
 void server_loop_empty(struct rpc_server *server);
 /* UNAVAILABLE when new calls of @path are refused now. */

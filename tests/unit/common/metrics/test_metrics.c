@@ -185,6 +185,27 @@ static void the_share_of_a_user_counts_for_its_timer_and_the_whole(void **state)
     buf_deinit(&out);
 }
 
+static void a_counter_has_shares_of_so_many_users_only(void **state)
+{
+    struct metric *counter = metric_counter("Test.Failures", "x");
+    struct buf out = {0};
+    char user[16];
+
+    (void)state;
+    metric_add_of_user(counter, "", 1);
+    for (unsigned count = 1; count <= METRIC_USERS_MAX + 1; count++) {
+        (void)snprintf(user, sizeof(user), "user%u", count);
+        metric_add_of_user(counter, user, 2);
+    }
+    const char *text = prometheus(&out);
+
+    assert_int_equal(metric_value(counter), 1 + 2 * (METRIC_USERS_MAX + 1));
+    assert_non_null(strstr(text, "\nTest_Failures_User:user32 2\n"));
+    assert_null(strstr(text, "Test_Failures_User:user33"));
+    assert_null(strstr(text, "Test_Failures{")); /* a sum over its labels would count twice */
+    buf_deinit(&out);
+}
+
 static void tags_are_labels_too(void **state)
 {
     struct buf out = {0};
@@ -364,6 +385,7 @@ int main(void)
         cmocka_unit_test(a_timer_is_a_summary_in_seconds),
         cmocka_unit_test(a_part_counts_for_the_whole_and_for_itself),
         cmocka_unit_test(the_share_of_a_user_counts_for_its_timer_and_the_whole),
+        cmocka_unit_test(a_counter_has_shares_of_so_many_users_only),
         cmocka_unit_test(tags_are_labels_too),
         cmocka_unit_test(a_share_keeps_its_fraction),
         cmocka_unit_test(prometheus_text_keeps_its_grammar),
