@@ -279,6 +279,16 @@ static int64_t read_tier_used(void *context)
 
     return (int64_t)store_tier_usage(gauge->worker->store, gauge->level).used_bytes;
 }
+static int64_t read_tier_free(void *context)
+{
+    struct tier_gauge *gauge = context;
+    struct store_usage usage = store_tier_usage(gauge->worker->store, gauge->level);
+
+    /* A quota may have been lowered below what is used. */
+    return usage.used_bytes < usage.capacity_bytes
+               ? (int64_t)(usage.capacity_bytes - usage.used_bytes)
+               : 0;
+}
 
 static struct tier_gauge tier_gauges[TIER_LEVELS_MAX];
 
@@ -312,6 +322,9 @@ static void make_gauges(struct worker *worker)
         (void)snprintf(name, sizeof(name), "Worker.CapacityUsedTier%s",
                        store_tier_alias(worker->store, level));
         metric_gauge_fn(name, "bytes used of this tier", read_tier_used, gauge);
+        (void)snprintf(name, sizeof(name), "Worker.CapacityFreeTier%s",
+                       store_tier_alias(worker->store, level));
+        metric_gauge_fn(name, "bytes free in this tier", read_tier_free, gauge);
     }
     metrics_register_process();
 }

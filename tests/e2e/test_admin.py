@@ -17,7 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc
 import pytest
 
-from conftest import DEADLINE_S, ROOT, stop_process, wait_until
+from conftest import DEADLINE_S, ROOT, stop_process, wait_until, web_json
 from masters import PATIENT, Masters
 from mounts import mounted, needs_fuse
 from wire import Channel, common_pb2, meta_master_pb2
@@ -140,8 +140,16 @@ def test_a_metric_warns_of_a_checkpoint_that_is_overdue(make_node, threshold, wa
 def test_a_new_journal_begins_with_a_backup(master_node):
     node = master_node
     fill(node)
+    node.alluxio("fs", "setTtl", "/only-here", "1000d")
+    figures = metrics(node)
+    assert figures["Master.TTLInodes"] == 1
+    assert figures["Master.StartTime"] == web_json(node.web_port, "master/start_time_ms")
+    assert figures["Master.LastBackupEntriesCount"] == figures["Master.LastBackupTimeMs"] == -1
     before = tree(node)
     uri = backup(node)
+    figures = metrics(node)
+    assert figures["Master.LastBackupEntriesCount"] == len(before) + 1  # the root
+    assert figures["Master.LastBackupTimeMs"] != -1 == figures["Master.LastBackupRestoreCount"]
     assert uri.startswith(f"{node.ufs}/alluxio_backups/alluxio-backup-")
     assert stat.S_IMODE(os.stat(uri).st_mode) == 0o600
     local = backup(node, str(node.directory / "saved"), "--local")
@@ -154,6 +162,9 @@ def test_a_new_journal_begins_with_a_backup(master_node):
 
     node.format_master()
     node.start_master("-i", local)
+    wait_until(lambda: metrics(node)["Master.LastBackupRestoreCount"] == len(before) + 1, "all are counted")
+    figures = metrics(node)
+    assert figures["Master.LastBackupRestoreTimeMs"] != -1 == figures["Master.LastBackupEntriesCount"]
     after = tree(node)
     assert [line for line in after if "f7" not in line] == [line for line in before
                                                             if "f7" not in line]

@@ -164,7 +164,12 @@ def test_a_copied_link_keeps_its_name(fs, tree):
 
 
 def test_persist(node, fs, tree):
+    def persisted():
+        return web_json(node.web_port, "master/metrics")["Master.FilesPersisted"]
+
+    before = persisted()
     first, *lines = fs("persist", "-p", "2", "/t").splitlines()
+    wait_until(lambda: persisted() == before + 2, "the files are counted, and no directory")
     assert (node.ufs / "t/hello.txt").read_bytes() == b"hello alluxio\n"
     assert (node.ufs / "t/one.bin").read_bytes() == bytes(3 << 20)
     # Alluxio's command passes the empty directory over.

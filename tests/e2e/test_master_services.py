@@ -276,7 +276,7 @@ def metric(instance, name, value, kind=common_pb2.COUNTER, **tags):
     return common_pb2.Metric(instance=instance, name=name, value=value, metricType=kind, tags=tags)
 
 
-def test_what_clients_and_workers_report_is_added_up(root):
+def test_what_clients_and_workers_report_is_added_up(node, root):
     def heartbeat(source, *metrics):
         root.call("MetricsMasterClientService", "MetricsHeartbeat",
                   options={"clientMetrics": [{"source": source, "metrics": metrics}]})
@@ -293,6 +293,7 @@ def test_what_clients_and_workers_report_is_added_up(root):
     request = block_master_pb2.BlockHeartbeatPRequest(workerId=worker.id)
     request.options.metrics.extend([
         metric("Worker", "BytesReadRemote", 50),
+        metric("Worker", "BytesWrittenDomain", 6000),
         metric("Worker", "BytesReadPerUfs", 40, UFS="%2Fdata"),
         metric("Worker", "BytesReadPerUfs", 10, UFS="s3:%2F%2Fb"),
         metric("Worker", "ActiveRpcReadCount", 3)])
@@ -301,6 +302,7 @@ def test_what_clients_and_workers_report_is_added_up(root):
     assert values["Cluster.BytesReadLocal"].doubleValue == 150
     assert values["Cluster.BytesWrittenLocal"].doubleValue == 0
     assert values["Cluster.BytesReadRemote"].doubleValue == 50
+    assert 0 < values["Cluster.BytesWrittenDomainThroughput"].doubleValue <= 6000
     assert values["Cluster.BytesReadUfsAll"].doubleValue == 50
     assert values["Cluster.BytesReadPerUfs.UFS:%2Fdata"].doubleValue == 40
     assert values["Cluster.ActiveRpcReadCount"].doubleValue == 3
@@ -310,6 +312,12 @@ def test_what_clients_and_workers_report_is_added_up(root):
     assert values["Cluster.CapacityTotal"].doubleValue == 1 << 30
     assert values["Cluster.LeaderId"].stringValue.startswith("127.0.0.1:")
     assert values["Master.TotalPaths"].doubleValue == 1
+    for user in ("alice", "bob", "alice"):
+        channel = Channel(node.master_address, user)
+        fails(NOT_FOUND, channel.call, "FileSystemMasterClientService", "GetStatus", path="/absent")
+        channel.close()
+    values = metrics()
+    assert [values[f"Master.GetStatusFailures{of}"].doubleValue for of in ("", ".User:alice", ".User:bob")] == [3, 2, 1]
     root.call("MetricsMasterClientService", "ClearMetrics")
     values = metrics()
     assert values["Cluster.BytesReadLocal"].doubleValue == 0

@@ -67,7 +67,7 @@ struct persist {
     bool starved; /* the last scan stopped since too many run */
     /* The scheduler's. */
     uint64_t file_cursor, directory_cursor;
-    struct metric *succeeded, *failed, *cancelled, *bytes, *files;
+    struct metric *succeeded, *failed, *cancelled, *bytes, *files, *persisted;
     _Atomic uint64_t first_container; /* of the inodes made since this master leads */
 };
 
@@ -133,6 +133,7 @@ static void count_outcome(struct persist *persist, const struct persist_attempt 
     case PERSIST_DONE:
         metric_add(persist->succeeded, 1);
         metric_add(persist->files, !attempt->directory);
+        metric_add(persist->persisted, !attempt->directory);
         metric_add(persist->bytes, (int64_t)attempt->length_bytes);
         break;
     case PERSIST_FAILED:
@@ -454,6 +455,7 @@ enum alx_code persist_new(struct master *master, struct persist **out_persist,
     persist->cancelled =
         metric_counter("Master.AsyncPersistCancel", "Attempts whose file was deleted or replaced");
     persist->files = metric_counter("Master.AsyncPersistFileCount", "Files persisted");
+    persist->persisted = metric_counter("Master.FilesPersisted", "Files persisted");
     persist->bytes = metric_counter("Master.AsyncPersistFileSize", "Bytes persisted");
     pthread_mutex_init(&persist->lock, NULL);
     pthread_cond_init(&persist->changed, NULL);

@@ -22,6 +22,7 @@
 #include "master/parts.h"
 #include "master/ufs/ufs_mounts.h"
 #include "master/upkeep/backup_file.h"
+#include "master/upkeep/master_metrics.h"
 
 #define REMEMBERED 16u
 #define QUEUE_MAX 4u
@@ -106,6 +107,7 @@ static enum alx_code take_here(struct backups *backups, const struct backup_requ
                                struct backup_status *out, struct alx_error *err)
 {
     struct master *master = backups->master;
+    uint64_t began_ms = clock_mono_ms(master->clock);
     struct namespace_counts counts;
     struct checkpoint checkpoint;
     enum alx_code code;
@@ -125,6 +127,11 @@ static enum alx_code take_here(struct backups *backups, const struct backup_requ
     if (code == ALX_OK) {
         (void)snprintf(out->host, sizeof(out->host), "%s", master->host);
         out->inodes = counts.files + counts.directories;
+        master_metrics_set_backup(
+            MASTER_BACKUP_TAKEN,
+            (struct master_backup){.inodes = out->inodes,
+                                   .took_ms =
+                                       clock_elapsed(clock_mono_ms(master->clock), began_ms)});
         LOG_INFO("event=backup_taken uri=%s inodes=%" PRIu64 " index=%" PRIu64, log_text(out->uri),
                  out->inodes, checkpoint.applied_index);
     }

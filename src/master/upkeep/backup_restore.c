@@ -13,6 +13,7 @@
 #include "master/sync/ufs_sync.h"
 #include "master/upkeep/backup.h"
 #include "master/upkeep/backup_file.h"
+#include "master/upkeep/master_metrics.h"
 
 /* The name of what checkpoint_clean() takes for unfinished. */
 #define UNPACKED "checkpoint-backup"
@@ -82,10 +83,24 @@ static enum alx_code check(const char *folder, int fd, struct alx_error *err)
     return checkpoint_verify(folder, &checkpoint, NULL, err);
 }
 
+static void note_restored(const struct master *master, uint64_t began_ms)
+{
+    struct master_backup backup = {.took_ms =
+                                       clock_elapsed(clock_mono_ms(master->clock), began_ms)};
+    struct namespace_counts counts;
+
+    namespace_rdlock(master->ns);
+    namespace_counts(master->ns, &counts);
+    namespace_rdunlock(master->ns);
+    backup.inodes = counts.files + counts.directories;
+    master_metrics_set_backup(MASTER_BACKUP_RESTORED, backup);
+}
+
 enum alx_code backup_restore(struct master *master, const char *uri,
                              const struct ufs_option *options, size_t option_count,
                              struct alx_error *err)
 {
+    uint64_t began_ms = clock_mono_ms(master->clock);
     char folder[PATH_MAX];
     int fd = -1;
     enum alx_code code;
@@ -112,6 +127,7 @@ enum alx_code backup_restore(struct master *master, const char *uri,
     if (code != ALX_OK) {
         return alx_wrap(err, "restoring the backup %.300s", uri);
     }
+    note_restored(master, began_ms);
     if (conf_bool(master->conf, CONF_ALLUXIO_MASTER_JOURNAL_SYNC_ROOT_AFTER_INIT_FROM_BACKUP)) {
         ufs_sync_distrust(master->sync);
     }

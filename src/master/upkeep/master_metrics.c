@@ -11,6 +11,9 @@
 #include "master/parts.h"
 
 static _Atomic int64_t root_total_bytes = -1, root_used_bytes = -1;
+static struct {
+    _Atomic int64_t inodes, took_ms;
+} last_backups[] = {[MASTER_BACKUP_TAKEN] = {-1, -1}, [MASTER_BACKUP_RESTORED] = {-1, -1}};
 
 enum figure {
     FIGURE_PATHS,
@@ -19,6 +22,7 @@ enum figure {
     FIGURE_UNSAVED_SINCE,
     FIGURE_LOST_FILES,
     FIGURE_REPLICATION,
+    FIGURE_TTL,
     FIGURE_INODE_HEAP,
     FIGURE_BLOCKS,
     FIGURE_REPLICAS,
@@ -45,6 +49,11 @@ enum figure {
     FIGURE_ROOT_TOTAL,
     FIGURE_ROOT_USED,
     FIGURE_ROOT_FREE,
+    FIGURE_START,
+    FIGURE_BACKUP_INODES,
+    FIGURE_BACKUP_TIME,
+    FIGURE_RESTORE_INODES,
+    FIGURE_RESTORE_TIME,
     FIGURES,
 };
 
@@ -60,6 +69,7 @@ static struct gauge {
          "When the oldest of them was last written, ms since 1970; 0: none waits"},
     [FIGURE_LOST_FILES] = {"Master.LostFileCount", "Files whose data was lost"},
     [FIGURE_REPLICATION] = {"Master.ReplicationLimitedFiles", "Files with a replication bound"},
+    [FIGURE_TTL] = {"Master.TTLInodes", "Files and directories with a TTL"},
     [FIGURE_INODE_HEAP] = {"Master.InodeHeapSize", "Bytes of memory for inodes"},
     [FIGURE_BLOCKS] = {"Master.UniqueBlocks", "Blocks that some worker holds"},
     [FIGURE_REPLICAS] = {"Master.BlockReplicaCount", "Copies of blocks on workers"},
@@ -96,6 +106,14 @@ static struct gauge {
     [FIGURE_ROOT_TOTAL] = {"Cluster.RootUfsCapacityTotal", "Bytes of the root UFS, -1 unknown"},
     [FIGURE_ROOT_USED] = {"Cluster.RootUfsCapacityUsed", "Used bytes of the root UFS, -1 unknown"},
     [FIGURE_ROOT_FREE] = {"Cluster.RootUfsCapacityFree", "Free bytes of the root UFS, -1 unknown"},
+    [FIGURE_START] = {"Master.StartTime", "When this master started, ms since 1970"},
+    [FIGURE_BACKUP_INODES] = {"Master.LastBackupEntriesCount",
+                              "Inodes in the last backup that this master took, -1 none"},
+    [FIGURE_BACKUP_TIME] = {"Master.LastBackupTimeMs", "How long it took over it, -1 none"},
+    [FIGURE_RESTORE_INODES] = {"Master.LastBackupRestoreCount",
+                               "Inodes that this master restored from a backup, -1 none"},
+    [FIGURE_RESTORE_TIME] = {"Master.LastBackupRestoreTimeMs",
+                             "How long it took over them, -1 none"},
 };
 
 /* Ids ascend, and each new content of a file has another one: so the first is the oldest. What
@@ -138,6 +156,9 @@ static int64_t read_namespace(const struct master *master, enum figure figure)
         break;
     case FIGURE_UNSAVED_SINCE:
         value = (uint64_t)read_unsaved_since(ns);
+        break;
+    case FIGURE_TTL:
+        value = namespace_set_count(ns, NAMESPACE_TTL);
         break;
     case FIGURE_LOST_FILES:
         value = namespace_set_count(ns, NAMESPACE_LOST);
@@ -273,6 +294,16 @@ static int64_t read_gauge(void *context)
         return used;
     case FIGURE_ROOT_FREE:
         return total < 0 || used < 0 ? -1 : total - used;
+    case FIGURE_START:
+        return gauge->master->start_ms;
+    case FIGURE_BACKUP_INODES:
+        return atomic_load(&last_backups[MASTER_BACKUP_TAKEN].inodes);
+    case FIGURE_BACKUP_TIME:
+        return atomic_load(&last_backups[MASTER_BACKUP_TAKEN].took_ms);
+    case FIGURE_RESTORE_INODES:
+        return atomic_load(&last_backups[MASTER_BACKUP_RESTORED].inodes);
+    case FIGURE_RESTORE_TIME:
+        return atomic_load(&last_backups[MASTER_BACKUP_RESTORED].took_ms);
     default:
         break;
     }
@@ -323,6 +354,12 @@ void master_metrics_refresh(struct master *master)
         set_tier("Free", "Free bytes of this tier on live workers", tier,
                  tier->capacity_bytes - tier->used_bytes);
     }
+}
+
+void master_metrics_set_backup(enum master_backup_kind kind, struct master_backup backup)
+{
+    atomic_store(&last_backups[kind].took_ms, (int64_t)backup.took_ms);
+    atomic_store(&last_backups[kind].inodes, (int64_t)backup.inodes);
 }
 
 void master_metrics_set_root_ufs(int64_t total_bytes, int64_t used_bytes)

@@ -16,4 +16,11 @@ void master_metrics_set_root_ufs(int64_t total_bytes, int64_t used_bytes);
 int64_t master_metrics_root_ufs_total(void);
 int64_t master_metrics_root_ufs_used(void);
 
+/* The last backup that this process took, or restored. Any thread. */
+enum master_backup_kind { MASTER_BACKUP_TAKEN, MASTER_BACKUP_RESTORED };
+struct master_backup {
+    uint64_t inodes, took_ms;
+};
+void master_metrics_set_backup(enum master_backup_kind kind, struct master_backup backup);
+
 #endif
