@@ -1,10 +1,5 @@
 alx_library(alx_cli alx_stress alx_client alx_conf alx_http alx_web PkgConfig::openssl PkgConfig::jansson)
 alx_program(alluxio alx_cli)
-
-# For `alluxio version -r`: looked up in each build, since commits change no source.
-set(revision ${CMAKE_BINARY_DIR}/generated/cli/revision.h)
-add_custom_target(revision BYPRODUCTS ${revision} VERBATIM
-    COMMAND ${CMAKE_COMMAND} -DSOURCE=${PROJECT_SOURCE_DIR} -DOUT=${revision} -P ${PROJECT_SOURCE_DIR}/cmake/revision.cmake)
 add_dependencies(alx_cli revision)
 
 foreach(script start stop collect-info copy-dir)

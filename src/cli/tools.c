@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "cli/cli.h"
-#include "cli/revision.h"
+#include "common/base/revision.h"
 #include "stress/stress.h"
 
 static int run_version(struct cli *cli, int argc, char **argv)

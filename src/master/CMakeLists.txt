@@ -3,4 +3,5 @@ alx_library(alx_master alx_rpc alx_ufs alx_web alx_proto ${RAFT_ARCHIVE} PkgConf
 target_link_options(alx_master INTERFACE -Wl,--wrap=io_setup,--wrap=io_destroy) # see journal/journal_store.c
 if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/main.c)
     alx_program(alluxio-master alx_master)
+    add_dependencies(alluxio-master revision)
 endif()

@@ -15,6 +15,7 @@
 #include "common/base/daemon.h"
 #include "common/base/log.h"
 #include "common/base/log_kept.h"
+#include "common/base/revision.h"
 #include "common/conf/log_limits.h"
 #include "common/metrics/metrics.h"
 #include "common/ufs/ufs.h"
@@ -273,6 +274,7 @@ int main(int argc, char **argv)
     struct alx_error err;
     int result;
 
+    daemon_set_revision(ALLUXD_REVISION);
     daemon_init("alluxio-master");
     if (conf_parse_args(&argc, argv, &args, &err) != ALX_OK) {
         return say_failure(&err);

@@ -10,6 +10,7 @@
 
 #include "alluxio/block_master.pb-c.h"
 #include "common/base/arena.h"
+#include "common/base/daemon.h"
 
 #define ARENA_MAX_BYTES (1u << 30) /* millions of block ids */
 
@@ -301,7 +302,7 @@ static Alluxio__Grpc__Block__RegisterWorkerPOptions *register_options(struct mes
     alluxio__grpc__block__register_worker_poptions__init(options);
     alluxio__grpc__block__build_version__init(version);
     version->version = text(ALLUXD_VERSION);
-    version->revision = text("");
+    version->revision = text(daemon_revision());
     options->configs = list.entries;
     options->n_configs = list.count;
     options->buildversion = version;

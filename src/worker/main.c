@@ -14,6 +14,7 @@
 #include "common/base/daemon.h"
 #include "common/base/log.h"
 #include "common/base/log_kept.h"
+#include "common/base/revision.h"
 #include "common/conf/log_limits.h"
 #include "common/metrics/metrics.h"
 #include "common/rpc/client/master_link.h"
@@ -112,6 +113,7 @@ int main(int argc, char **argv)
     bool format = false;
     int result;
 
+    daemon_set_revision(ALLUXD_REVISION);
     daemon_init("alluxio-worker");
     if (conf_parse_args(&argc, argv, &args, &err) != ALX_OK) {
         return say_failure(&err);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/daemon.h"
 #include "common/base/ids.h"
 #include "common/rpc/client/master_link.h"
 #include "common/web/site.h"
@@ -182,7 +183,8 @@ static int serve_overview(void *context, const struct web_request *request,
                   address_text(worker), "startTime", web_date(worker->conf, web->start_ms),
                   "uptime", web_duration(now_ms - web->start_ms), "usageOnTiers",
                   tiers_list(worker), "storageDirs", dirs_list(worker), "version", ALLUXD_VERSION,
-                  "revision", "", "cachedFiles", (json_int_t)store_file_count(worker->store)));
+                  "revision", daemon_revision(), "cachedFiles",
+                  (json_int_t)store_file_count(worker->store)));
 }
 
 static int serve_metrics(void *context, const struct web_request *request,
@@ -209,13 +211,13 @@ static int serve_info(void *context, const struct web_request *request, struct w
     (void)request; /* raw_configuration: values are shown as they are in effect */
     return web_reply(
         answer,
-        json_pack("{s:o, s:o, s:o, s:o, s:I, s:o, s:o, s:I, s:s}", "capacity",
+        json_pack("{s:o, s:o, s:o, s:o, s:I, s:o, s:o, s:I, s:s, s:s}", "capacity",
                   web_used_of((int64_t)usage.capacity_bytes, (int64_t)usage.used_bytes),
                   "configuration", web_configuration(worker->conf), "metrics", web_metrics(),
                   "rpcAddress", address_text(worker), "startTimeMs", (json_int_t)web->start_ms,
                   "tierCapacity", tiers_object(worker, TIER_BOTH), "tierPaths", tier_paths(worker),
                   "uptimeMs", (json_int_t)(clock_wall_ms(clock_real()) - web->start_ms), "version",
-                  ALLUXD_VERSION));
+                  ALLUXD_VERSION, "revision", daemon_revision()));
 }
 
 static json_t *value_of(const struct worker_web *web, const char *name)

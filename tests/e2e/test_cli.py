@@ -217,6 +217,14 @@ def test_persist_waits_for_another_master_but_not_for_a_removed_file(node, fs, t
     assert process.returncode == FAILED
 
 
+def test_the_servers_tell_the_commit_that_they_were_built_of(node):
+    revision = node.run("alluxio", "version", "-r").stdout.strip().partition("-")[2]
+    for port, role in ((node.web_port, "master"), (node.worker_web_port, "worker")):
+        assert [web_json(port, f"{role}/{name}")["revision"] for name in ("info", "webui_overview")] == [revision] * 2
+    assert [(each["version"], each["revision"]) for each in web_json(node.web_port, "master/info")["workers"]] == [
+        ("2.9.3", revision)]
+
+
 def test_stat(fs, tree):
     out = fs("stat", "/t/hello.txt")
     first, status, blocks, block = out.splitlines()

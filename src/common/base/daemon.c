@@ -82,3 +82,15 @@ void daemon_notify(const char *state)
     }
     (void)close(fd);
 }
+
+static const char *built_revision = "";
+
+void daemon_set_revision(const char *revision)
+{
+    built_revision = revision;
+}
+
+const char *daemon_revision(void)
+{
+    return built_revision;
+}

@@ -15,4 +15,9 @@ int daemon_wait(void);
 /* "READY=1", "STATUS=...", "STOPPING=1" to systemd; nothing without NOTIFY_SOCKET. */
 void daemon_notify(const char *state);
 
+/* The commit that the program was built of; "" where it is unknown. main() sets it before there are threads: were
+ * it compiled into a library, each commit would link all tests anew. @revision lives for ever. */
+void daemon_set_revision(const char *revision);
+const char *daemon_revision(void);
+
 #endif

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/daemon.h"
 #include "common/base/messages.h"
 #include "common/conf/secret.h"
 #include "master/persist/persist.h"
@@ -134,7 +135,7 @@ static json_t *address_json(const Alluxio__Grpc__WorkerNetAddress *address)
 
 static json_t *worker_json(const Alluxio__Grpc__Block__WorkerInfo *worker)
 {
-    json_t *capacity = json_object(), *used = json_object();
+    json_t *capacity = json_object(), *used = json_object(), *info;
 
     for (size_t i = 0; i < worker->n_capacitybytesontiers; i++) {
         (void)json_object_set_new(capacity, worker->capacitybytesontiers[i]->key,
@@ -144,12 +145,17 @@ static json_t *worker_json(const Alluxio__Grpc__Block__WorkerInfo *worker)
         (void)json_object_set_new(used, worker->usedbytesontiers[i]->key,
                                   json_integer(worker->usedbytesontiers[i]->value));
     }
-    return json_pack("{s:I, s:o, s:i, s:s?, s:I, s:I, s:I, s:o, s:o}", "id", (json_int_t)worker->id,
+    info = json_pack("{s:I, s:o, s:i, s:s?, s:I, s:I, s:I, s:o, s:o}", "id", (json_int_t)worker->id,
                      "address", address_json(worker->address), "lastContactSec",
                      worker->lastcontactsec, "state", worker->state, "capacityBytes",
                      (json_int_t)worker->capacitybytes, "usedBytes", (json_int_t)worker->usedbytes,
                      "startTimeMs", (json_int_t)worker->starttimems, "capacityBytesOnTiers",
                      capacity, "usedBytesOnTiers", used);
+    if (worker->buildversion != NULL) {
+        (void)json_object_set_new(info, "version", web_text(worker->buildversion->version));
+        (void)json_object_set_new(info, "revision", web_text(worker->buildversion->revision));
+    }
+    return info;
 }
 
 /* As Alluxio's pages show a worker. */
@@ -169,10 +175,6 @@ static json_t *node_json(const struct conf *conf, const Alluxio__Grpc__Block__Wo
 
     (void)json_object_set_new(more, "silent",
                               json_boolean(worker->lastcontactsec >= web_silent_s(conf)));
-    if (worker->buildversion != NULL) {
-        (void)json_object_set_new(more, "version", web_text(worker->buildversion->version));
-        (void)json_object_set_new(more, "revision", web_text(worker->buildversion->revision));
-    }
     (void)json_object_update(node, more);
     json_decref(more);
     return node;
@@ -552,14 +554,14 @@ int web_overview(void *context, const struct web_request *request, struct web_an
     namespace_rdlock(master->ns);
     namespace_counts(master->ns, &counts);
     namespace_rdunlock(master->ns);
-    overview = json_pack("{s:b, s:o, s:o, s:o, s:s, s:s, s:o, s:I, s:[], s:[], s:s, s:o, s:o}",
-                         "debug", 0, "masterNodeAddress", address_text(master), "startTime",
-                         web_date(master->conf, master->start_ms), "uptime",
-                         web_duration(uptime_ms), "version", master->version, "revision", "",
-                         "totalPath", json_sprintf("%" PRIu64, counts.files + counts.directories),
-                         "uptimeMs", (json_int_t)uptime_ms, "configCheckErrors", "configCheckWarns",
-                         "configCheckStatus", "PASSED", "masters", members_json(journal, &status),
-                         "problems", web_problems(web));
+    overview = json_pack(
+        "{s:b, s:o, s:o, s:o, s:s, s:s, s:o, s:I, s:[], s:[], s:s, s:o, s:o}", "debug", 0,
+        "masterNodeAddress", address_text(master), "startTime",
+        web_date(master->conf, master->start_ms), "uptime", web_duration(uptime_ms), "version",
+        master->version, "revision", daemon_revision(), "totalPath",
+        json_sprintf("%" PRIu64, counts.files + counts.directories), "uptimeMs",
+        (json_int_t)uptime_ms, "configCheckErrors", "configCheckWarns", "configCheckStatus",
+        "PASSED", "masters", members_json(journal, &status), "problems", web_problems(web));
     add_journal(overview, &status);
     add_space(overview, master);
     (void)json_object_set_new(overview, "silentWorkerNodes",
@@ -577,7 +579,7 @@ int web_info(void *context, const struct web_request *request, struct web_answer
     block_master_totals(master->blocks, &totals);
     return web_reply(
         answer,
-        json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:I, s:o, s:o, s:I, s:s, s:o}", "capacity",
+        json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:I, s:o, s:o, s:I, s:s, s:s, s:o}", "capacity",
                   web_used_of(totals.capacity_bytes, totals.used_bytes), "configuration",
                   web_configuration(master->conf), "lostWorkers", workers_json(master, true, false),
                   "metrics", web_metrics(), "mountPoints", mount_points_json(master), "rpcAddress",
@@ -585,7 +587,8 @@ int web_info(void *context, const struct web_request *request, struct web_answer
                   tiers_json(&totals, false), "ufsCapacity",
                   web_used_of(master_metrics_root_ufs_total(), master_metrics_root_ufs_used()),
                   "uptimeMs", (json_int_t)(clock_wall_ms(master->clock) - master->start_ms),
-                  "version", master->version, "workers", workers_json(master, false, false)));
+                  "version", master->version, "revision", daemon_revision(), "workers",
+                  workers_json(master, false, false)));
 }
 
 /* --- Single values --- */
