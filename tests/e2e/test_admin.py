@@ -101,6 +101,11 @@ def test_the_metrics_tell_how_the_journal_is(make_node):
     disk = os.statvfs(node.work / "journal")
     percent = 100 * disk.f_bavail / (disk.f_blocks - disk.f_bfree + disk.f_bavail)
     assert abs(before["Master.JournalFreePercent"] - percent) < 3
+    page = web_json(node.web_port, "master/webui_metrics")
+    [shown] = page["journalDiskMetrics"]
+    assert shown["totalAllocatedBytes"] == disk.f_blocks * disk.f_frsize and abs(shown["percentAvailable"] - percent) < 3
+    assert (node.work / "journal").resolve().is_relative_to(shown["mountPath"])
+    assert page["journalLastCheckpointTime"] == "N/A" and page["journalEntriesSinceCheckpoint"] > 0
     for i in range(3):
         node.alluxio("fs", "mkdir", f"/{i}")
     node.alluxio("fsadmin", "journal", "checkpoint")
@@ -112,6 +117,9 @@ def test_the_metrics_tell_how_the_journal_is(make_node):
     assert after["Master.EmbeddedJournalSnapshotGenerateTimer"]["count"] == 1
     assert after["Master.EmbeddedJournalSnapshotGenerateTimer"]["max"] > 0
     assert after["Master.EmbeddedJournalSnapshotReplayTimer"]["count"] == 0
+    seconds, ms = divmod(wait_until(lambda: metrics(node)["Master.JournalLastCheckPointTime"], "it is told"), 1000)
+    assert web_json(node.web_port, "master/webui_metrics")["journalLastCheckpointTime"] == time.strftime(
+        f"%Y-%m-%dT%H:%M:%S.{ms:03}Z", time.gmtime(seconds))
     index = after["Master.EmbeddedJournalSnapshotLastIndex"]
     assert before["Master.JournalLastAppliedCommitIndex"] < index <= after["Master.JournalLastAppliedCommitIndex"]
     node.master.stop()
@@ -422,6 +430,11 @@ def test_the_doctor_names_servers_that_are_configured_differently(master_node):
     assert re.search(r"    value: rack,node \(127\.0\.0\.1:\d+\)\n", said)
     assert re.search(r"    value: node,rack \(127\.0\.0\.1:\d+\)\n", said)
     assert said.endswith("All worker storage paths are in working state.\n")
+    overview = web_json(master_node.web_port, "master/webui_overview")
+    assert [overview[f"configCheck{field}"] for field in ("Status", "ErrorNum", "WarnNum")] == ["FAILED", 1, 0]
+    [error] = overview["configCheckErrors"]["SERVER"]
+    assert error["name"] == "alluxio.locality.order" and len(error["values"]["Optional[rack,node]"]) == 1
+    assert error["values"]["Optional[node,rack]"] == [f"127.0.0.1:{master_node.rpc_port}"]
 
 
 def test_format_masters_goes_to_every_host(make_node, monkeypatch):

@@ -225,6 +225,17 @@ def test_the_servers_tell_the_commit_that_they_were_built_of(node):
         ("2.9.3", revision)]
 
 
+def test_the_worker_tells_what_it_holds(node, tree):
+    def agree():  # the files of other tests may still be leaving
+        overview = web_json(node.worker_web_port, "worker/webui_overview")
+        figures = web_json(node.worker_web_port, "worker/metrics")
+        [tier] = overview["usageOnTiers"]
+        return (overview["blockCount"] == str(figures["Worker.BlocksCached"]) != "0" and tier["tierAlias"] == "MEM"
+                and figures["Worker.CapacityFreeTierMEM"] == tier["capacityBytes"] - tier["usedBytes"])
+
+    wait_until(agree, "page and metrics agree")
+
+
 def test_stat(fs, tree):
     out = fs("stat", "/t/hello.txt")
     first, status, blocks, block = out.splitlines()

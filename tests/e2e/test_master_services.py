@@ -10,7 +10,7 @@ import urllib.request
 
 import pytest
 
-from conftest import often, wait_until
+from conftest import often, wait_until, web_json
 from test_master import (INVALID_ARGUMENT, MUST_CACHE, NOT_FOUND, FakeWorker, create,
                          fails)
 from wire import Channel, block_master_pb2, common_pb2, file_system_master_pb2 as fs_pb2
@@ -293,6 +293,7 @@ def test_what_clients_and_workers_report_is_added_up(node, root):
     request = block_master_pb2.BlockHeartbeatPRequest(workerId=worker.id)
     request.options.metrics.extend([
         metric("Worker", "BytesReadRemote", 50),
+        metric("Worker", "BytesWrittenRemote", 9),
         metric("Worker", "BytesWrittenDomain", 6000),
         metric("Worker", "BytesReadPerUfs", 40, UFS="%2Fdata"),
         metric("Worker", "BytesReadPerUfs", 10, UFS="s3:%2F%2Fb"),
@@ -312,6 +313,9 @@ def test_what_clients_and_workers_report_is_added_up(node, root):
     assert values["Cluster.CapacityTotal"].doubleValue == 1 << 30
     assert values["Cluster.LeaderId"].stringValue.startswith("127.0.0.1:")
     assert values["Master.TotalPaths"].doubleValue == 1
+    heartbeat("app-1", metric("Client", "BytesWrittenLocal", 7))
+    page = web_json(node.web_port, "master/webui_metrics")
+    assert (page["totalBytesWrittenLocal"], page["totalBytesWrittenRemote"]) == ("7B", "9B")
     for user in ("alice", "bob", "alice"):
         channel = Channel(node.master_address, user)
         fails(NOT_FOUND, channel.call, "FileSystemMasterClientService", "GetStatus", path="/absent")
@@ -353,7 +357,9 @@ def test_the_web_port_tells_what_the_cluster_has(node, root):
 
     assert api("worker_count") == 1 and api("rpc_address") == info["rpcAddress"]
     overview = api("webui_overview")
-    assert overview["masterRole"] == "PRIMARY" and overview["liveWorkerNodes"] == 1
+    assert overview["masterRole"] == "PRIMARY" and overview["liveWorkerNodes"] == "1"
+    assert (overview["configCheckStatus"], overview["configCheckErrors"]) == ("PASSED", {})
+    assert info["mountPoints"]["/"]["mountId"] == 1
     assert [master["leader"] for master in overview["masters"]] == [True]
     assert api("webui_workers")["normalNodeInfos"][0]["host"] == "worker-1"
     assert {one["left"]: one["middle"] for one in api("webui_config")["configuration"]}["s3a.secretKey"] == "******"

@@ -151,7 +151,7 @@ static void run_config_report(struct call_job *job)
         ALLUXIO__GRPC__META__GET_CONFIG_REPORT_PRESPONSE__INIT;
     struct alx_error err;
 
-    if (conf_report(job->master, rpc_call_arena(job->call), &reply.report, &err) != ALX_OK) {
+    if (conf_report(job->master, true, rpc_call_arena(job->call), &reply.report, &err) != ALX_OK) {
         rpc_call_fail(job->call, &err);
         return;
     }

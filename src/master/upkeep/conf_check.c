@@ -11,7 +11,6 @@
 #include "common/conf/secret.h"
 
 #define SAID_BYTES_MAX (16u << 20)
-#define NOT_SET "__Optional__" /* as Alluxio writes it */
 
 struct item {
     const struct conf_property *property;
@@ -331,7 +330,8 @@ static Property *describe(struct comparison *all, const struct row *row)
         entry = message_new(all->arena,
                             &alluxio__grpc__meta__inconsistent_property__values_entry__descriptor);
         if (entry == NULL ||
-            (entry->key = arena_strdup(all->arena, value == NULL ? NOT_SET : value)) == NULL ||
+            (entry->key = arena_strdup(all->arena, value == NULL ? CONF_CHECK_NOT_SET : value)) ==
+                NULL ||
             (entry->value = servers_with(all, row, value)) == NULL) {
             return NULL;
         }
@@ -340,8 +340,8 @@ static Property *describe(struct comparison *all, const struct row *row)
     return property;
 }
 
-/* As Alluxio's Scope names them. */
-static const char *const scopes[] = {"MASTER", "WORKER", "SERVER", "ALL"};
+/* As Alluxio's Scope names them. Its report has under SERVER what concerns clients as well. */
+static const char *const scopes[] = {"MASTER", "WORKER", "SERVER"};
 #define SCOPES (sizeof(scopes) / sizeof(scopes[0]))
 
 static const char *scope_name(unsigned scope)
@@ -353,10 +353,8 @@ static const char *scope_name(unsigned scope)
     case CONF_SCOPE_WORKER:
     case CONF_SCOPE_WORKER | CONF_SCOPE_CLIENT:
         return scopes[1];
-    case CONF_SCOPE_MASTER | CONF_SCOPE_WORKER:
-        return scopes[2];
     default:
-        return scopes[3];
+        return scopes[2];
     }
 }
 

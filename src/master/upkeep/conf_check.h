@@ -8,6 +8,8 @@
 #include "common/base/arena.h"
 #include "common/conf/conf.h"
 
+#define CONF_CHECK_NOT_SET "__Optional__" /* in a report, for no value: as Alluxio writes it */
+
 /* What one server said that matters. Workers mostly say the same, and share one. */
 struct conf_said;
 /* Of @properties those for servers of @scope (CONF_SCOPE_*). NULL: out of memory. */

@@ -157,7 +157,7 @@ static bool add_workers(struct servers *all, Alluxio__Grpc__Block__WorkerInfo *c
     return true;
 }
 
-enum alx_code conf_report(struct master *master, struct arena *arena,
+enum alx_code conf_report(struct master *master, bool with_others, struct arena *arena,
                           Alluxio__Grpc__Meta__ConfigCheckReport **out_report,
                           struct alx_error *err)
 {
@@ -178,7 +178,7 @@ enum alx_code conf_report(struct master *master, struct arena *arena,
             code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
         }
     }
-    if (code == ALX_OK) {
+    if (code == ALX_OK && with_others) {
         code = ask_masters(&all, masters, master_count, err);
     }
     if (code == ALX_OK) {

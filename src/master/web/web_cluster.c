@@ -250,10 +250,11 @@ static json_t *options_json(const struct mount_view *mount)
 
 static json_t *mount_json(const struct mount_view *mount)
 {
-    return json_pack("{s:o, s:o, s:o, s:s, s:b, s:b, s:o}", "mountPoint", web_text(mount->path),
-                     "urlPath", web_url_text(mount->path), "ufsUri", web_text(mount->ufs_uri),
-                     "ufsType", ufs_type_of_uri(mount->ufs_uri), "readOnly", (int)mount->read_only,
-                     "shared", (int)mount->shared, "properties", options_json(mount));
+    return json_pack("{s:o, s:o, s:o, s:s, s:b, s:b, s:o, s:I}", "mountPoint",
+                     web_text(mount->path), "urlPath", web_url_text(mount->path), "ufsUri",
+                     web_text(mount->ufs_uri), "ufsType", ufs_type_of_uri(mount->ufs_uri),
+                     "readOnly", (int)mount->read_only, "shared", (int)mount->shared, "properties",
+                     options_json(mount), "mountId", (json_int_t)mount->id);
 }
 
 static void add_condition(json_t *info, const struct ufs_condition *found)
@@ -527,12 +528,12 @@ static void add_space(json_t *overview, const struct master *master)
     block_master_totals(master->blocks, &totals);
     (void)json_object_update_new(
         overview,
-        json_pack("{s:o, s:o, s:o, s:I, s:I, s:o, s:i, s:i, s:o, s:o, s:o, s:o, s:o}", "capacity",
+        json_pack("{s:o, s:o, s:o, s:I, s:I, s:o, s:o, s:i, s:o, s:o, s:o, s:o, s:o}", "capacity",
                   web_size(totals.capacity_bytes), "usedCapacity", web_size(totals.used_bytes),
                   "freeCapacity", web_size(totals.capacity_bytes - totals.used_bytes),
                   "capacityBytes", (json_int_t)totals.capacity_bytes, "usedBytes",
                   (json_int_t)totals.used_bytes, "storageTierInfos", tiers_json(&totals, true),
-                  "liveWorkerNodes", (int)totals.live_workers, "lostWorkerNodes",
+                  "liveWorkerNodes", json_sprintf("%u", totals.live_workers), "lostWorkerNodes",
                   (int)totals.lost_workers, "uniqueBlockCount",
                   json_sprintf("%" PRIu64, totals.blocks), "replicaBlockCount",
                   json_sprintf("%" PRIu64, totals.replicas), "diskCapacity", web_size(total),
@@ -555,15 +556,15 @@ int web_overview(void *context, const struct web_request *request, struct web_an
     namespace_counts(master->ns, &counts);
     namespace_rdunlock(master->ns);
     overview = json_pack(
-        "{s:b, s:o, s:o, s:o, s:s, s:s, s:o, s:I, s:[], s:[], s:s, s:o, s:o}", "debug", 0,
-        "masterNodeAddress", address_text(master), "startTime",
-        web_date(master->conf, master->start_ms), "uptime", web_duration(uptime_ms), "version",
-        master->version, "revision", daemon_revision(), "totalPath",
-        json_sprintf("%" PRIu64, counts.files + counts.directories), "uptimeMs",
-        (json_int_t)uptime_ms, "configCheckErrors", "configCheckWarns", "configCheckStatus",
-        "PASSED", "masters", members_json(journal, &status), "problems", web_problems(web));
+        "{s:b, s:o, s:o, s:o, s:s, s:s, s:o, s:I, s:o, s:o}", "debug", 0, "masterNodeAddress",
+        address_text(master), "startTime", web_date(master->conf, master->start_ms), "uptime",
+        web_duration(uptime_ms), "version", master->version, "revision", daemon_revision(),
+        "totalPath", json_sprintf("%" PRIu64, counts.files + counts.directories), "uptimeMs",
+        (json_int_t)uptime_ms, "masters", members_json(journal, &status), "problems",
+        web_problems(web));
     add_journal(overview, &status);
     add_space(overview, master);
+    web_add_conf_check(overview, web->master);
     (void)json_object_set_new(overview, "silentWorkerNodes",
                               json_integer(web_silent_workers(master)));
     return web_reply(answer, overview);

@@ -55,6 +55,9 @@ json_t *web_worker_problems(const struct master *master);
 int64_t web_silent_s(const struct conf *conf);
 unsigned web_silent_workers(const struct master *master);
 
+/* web_conf_check.c: the fields "configCheck...", of this master and its workers. None where memory runs out. */
+void web_add_conf_check(json_t *overview, struct master *master);
+
 /* web_browse.c */
 int web_browse(void *context, const struct web_request *request, struct web_answer *answer);
 /* web_data.c */

@@ -1,5 +1,11 @@
 /* What Alluxio's metrics page shows, of the same metrics that /metrics/json/ has. */
+#include <limits.h>
+#include <mntent.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/statvfs.h>
+#include <time.h>
 
 #include "common/base/format.h"
 #include "master/upkeep/master_metrics.h"
@@ -59,6 +65,10 @@ static void add_sums(json_t *page, const json_t *metrics)
         {"totalBytesReadUfsThroughput", "Cluster.BytesReadUfsThroughput"},
         {"totalBytesWrittenAlluxio", "Cluster.BytesWrittenRemote"},
         {"totalBytesWrittenAlluxioThroughput", "Cluster.BytesWrittenRemoteThroughput"},
+        {"totalBytesWrittenRemote", "Cluster.BytesWrittenRemote"},
+        {"totalBytesWrittenRemoteThroughput", "Cluster.BytesWrittenRemoteThroughput"},
+        {"totalBytesWrittenLocal", "Cluster.BytesWrittenLocal"},
+        {"totalBytesWrittenLocalThroughput", "Cluster.BytesWrittenLocalThroughput"},
         {"totalBytesWrittenDomainSocket", "Cluster.BytesWrittenDomain"},
         {"totalBytesWrittenDomainSocketThroughput", "Cluster.BytesWrittenDomainThroughput"},
         {"totalBytesWrittenUfs", "Cluster.BytesWrittenUfsAll"},
@@ -68,6 +78,77 @@ static void add_sums(json_t *page, const json_t *metrics)
     for (size_t i = 0; i < sizeof(sums) / sizeof(sums[0]); i++) {
         (void)json_object_set_new(page, sums[i].field, web_size(value(metrics, sums[i].metric)));
     }
+}
+
+/* Name in @disk the device and mount point under which @folder, a real path, lies. */
+static void add_device(json_t *disk, const char *folder)
+{
+    FILE *table = setmntent("/proc/self/mounts", "re");
+    char line[2 * PATH_MAX];
+    struct mntent entry;
+    size_t longest = 0;
+
+    if (table == NULL) {
+        return;
+    }
+    while (getmntent_r(table, &entry, line, sizeof(line)) != NULL) {
+        size_t bytes = strcmp(entry.mnt_dir, "/") == 0 ? 0 : strlen(entry.mnt_dir);
+
+        /* Of two at the same point the later covers the earlier. */
+        if (bytes >= longest && strncmp(folder, entry.mnt_dir, bytes) == 0 &&
+            (folder[bytes] == '/' || folder[bytes] == '\0')) {
+            longest = bytes;
+            (void)json_object_set_new(disk, "diskPath", web_text(entry.mnt_fsname));
+            (void)json_object_set_new(disk, "mountPath", web_text(entry.mnt_dir));
+        }
+    }
+    (void)endmntent(table); /* read only */
+}
+
+/* The journal's disk as df(1) tells of it; none where that fails. */
+static json_t *journal_disks(const struct conf *conf)
+{
+    char folder[PATH_MAX];
+    struct statvfs space;
+    uint64_t usable;
+    json_t *disk;
+
+    if (realpath(conf_string(conf, CONF_ALLUXIO_MASTER_JOURNAL_FOLDER), folder) == NULL ||
+        statvfs(folder, &space) != 0) {
+        return json_array();
+    }
+    usable = space.f_blocks - space.f_bfree + space.f_bavail;
+    disk =
+        json_pack("{s:I, s:I, s:I, s:f}", "totalAllocatedBytes",
+                  (json_int_t)(space.f_blocks * space.f_frsize), "usedBytes",
+                  (json_int_t)((space.f_blocks - space.f_bfree) * space.f_frsize), "availableBytes",
+                  (json_int_t)(space.f_bavail * space.f_frsize), "percentAvailable",
+                  usable == 0 ? 0 : 100.0 * (double)space.f_bavail / (double)usable);
+    add_device(disk, folder);
+    return json_pack("[o]", disk);
+}
+
+/* ISO 8601, in UTC. */
+static json_t *checkpoint_time(int64_t wall_ms)
+{
+    time_t seconds = (time_t)(wall_ms / 1000);
+    struct tm parts;
+    char text[64];
+
+    if (wall_ms <= 0 || gmtime_r(&seconds, &parts) == NULL ||
+        strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%S", &parts) == 0) {
+        return json_string("N/A");
+    }
+    return json_sprintf("%s.%03dZ", text, (int)(wall_ms % 1000));
+}
+
+static void add_journal(json_t *page, const json_t *metrics, const struct conf *conf)
+{
+    (void)json_object_set_new(page, "journalDiskMetrics", journal_disks(conf));
+    (void)json_object_set_new(page, "journalEntriesSinceCheckpoint",
+                              json_integer(value(metrics, "Master.JournalEntriesSinceCheckPoint")));
+    (void)json_object_set_new(page, "journalLastCheckpointTime",
+                              checkpoint_time(value(metrics, "Master.JournalLastCheckPointTime")));
 }
 
 static json_t *share(int64_t part, int64_t total)
@@ -99,6 +180,7 @@ int web_shown_metrics(void *context, const struct web_request *request, struct w
 
     (void)request;
     add_sums(page, metrics);
+    add_journal(page, metrics, web->master->conf);
     json_decref(metrics);
     return web_reply(answer, page);
 }

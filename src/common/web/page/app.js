@@ -199,7 +199,7 @@ const masterPages = {
                 h("div", {class: "cards"},
                     card("Cache", h("div", {class: "figure"}, bytes(data.usedBytes), h("small", null, ` of ${bytes(data.capacityBytes)}`)),
                         meter(used, "Cache used"), h("span", {class: "faint small"}, `${used} % used`)),
-                    card("Workers", h("a", {class: "figure", href: "#/workers"}, number(data.liveWorkerNodes - data.silentWorkerNodes), h("small", null, " running")),
+                    card("Workers", h("a", {class: "figure", href: "#/workers"}, number(Number(data.liveWorkerNodes) - data.silentWorkerNodes), h("small", null, " running")),
                         h("div", {class: data.lostWorkerNodes + data.silentWorkerNodes > 0 ? "bad" : "faint small"},
                             [data.lostWorkerNodes > 0 && `${data.lostWorkerNodes} lost`,
                                 data.silentWorkerNodes > 0 && `${data.silentWorkerNodes} silent`].filter(Boolean).join(", ") || "none lost")),

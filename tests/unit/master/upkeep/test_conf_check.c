@@ -100,7 +100,7 @@ static void each_value_is_told_with_its_servers(void **state)
     report = compare(3);
     assert_int_equal(report->status, ALLUXIO__GRPC__META__CONFIG_STATUS__FAILED);
     assert_int_equal(report->n_errors, 1);
-    assert_string_equal(report->errors[0]->key, "ALL");
+    assert_string_equal(report->errors[0]->key, "SERVER");
     assert_int_equal(report->errors[0]->value->n_properties, 1);
     property = report->errors[0]->value->properties[0];
     assert_string_equal(property->name, MUST);
