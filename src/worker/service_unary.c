@@ -495,7 +495,9 @@ const struct rpc_method block_worker_methods[] = {
     {.path = SERVICE "Load", .on_unary = load_unary},
     {.path = SERVICE "RemoveBlock", .on_unary = remove_block_unary},
     {.path = SERVICE "MoveBlock", .on_unary = move_block_unary},
-    {.path = SERVICE "ClearMetrics", .on_unary = clear_metrics_unary},
+    {.path = SERVICE "ClearMetrics",
+     .flags = RPC_METHOD_LOWER_CASE,
+     .on_unary = clear_metrics_unary},
     {.path = SERVICE "FreeWorker", .on_unary = free_worker_unary},
     {.path = NULL},
 };

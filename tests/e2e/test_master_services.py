@@ -325,6 +325,7 @@ def test_what_clients_and_workers_report_is_added_up(node, root):
     root.call("MetricsMasterClientService", "ClearMetrics")
     values = metrics()
     assert values["Cluster.BytesReadLocal"].doubleValue == 0
+    assert "Master.clearMetrics" in values and "Master.ClearMetrics" not in values
     assert values["Cluster.ActiveRpcReadCount"].doubleValue == 3  # what is going on goes on
 
 

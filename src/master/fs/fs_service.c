@@ -290,13 +290,20 @@ static void on_ListStatus_start(void *service, struct rpc_call *rpc)
         .path = FILE_PATH(FileSystemMasterClientService, name), .on_unary = on_##name,             \
         .on_cancel = fs_call_on_cancel                                                             \
     }
+#define CLIENT_LOWER_CASE(name)                                                                    \
+    {                                                                                              \
+        .path = FILE_PATH(FileSystemMasterClientService, name), .flags = RPC_METHOD_LOWER_CASE,    \
+        .on_unary = on_##name, .on_cancel = fs_call_on_cancel                                      \
+    }
 #define WORKER(name)                                                                               \
     {                                                                                              \
-        .path = FILE_PATH(FileSystemMasterWorkerService, name), .on_unary = on_##name              \
+        .path = FILE_PATH(FileSystemMasterWorkerService, name), .flags = RPC_METHOD_LOWER_CASE,    \
+        .on_unary = on_##name                                                                      \
     }
 #define JOB(name)                                                                                  \
     {                                                                                              \
-        .path = FILE_PATH(FileSystemMasterJobService, name), .on_unary = on_##name                 \
+        .path = FILE_PATH(FileSystemMasterJobService, name), .flags = RPC_METHOD_LOWER_CASE,       \
+        .on_unary = on_##name                                                                      \
     }
 #define JOBS(name)                                                                                 \
     {                                                                                              \
@@ -336,18 +343,18 @@ static const struct rpc_method methods[] = {
     CLIENT(Rename),
     CLIENT(ReverseResolve),
     CLIENT(ScheduleAsyncPersistence),
-    CLIENT(SetAcl),
+    CLIENT_LOWER_CASE(SetAcl),
     CLIENT(SetAttribute),
     CLIENT(StartSync),
-    CLIENT(StopSync),
+    CLIENT_LOWER_CASE(StopSync),
     CLIENT(Unmount),
     CLIENT(UpdateMount),
     CLIENT(UpdateUfsMode),
     CLIENT(GetStateLockHolders),
     CLIENT(NeedsSync),
     CLIENT(submitJob),
-    CLIENT(StopJob),
-    CLIENT(GetJobProgress),
+    CLIENT_LOWER_CASE(StopJob),
+    CLIENT_LOWER_CASE(GetJobProgress),
     WORKER(FileSystemHeartbeat),
     WORKER(GetFileInfo),
     WORKER(GetPinnedFileIds),

@@ -241,7 +241,7 @@ static void reset_priorities(void *service, struct rpc_call *call, struct rpc_by
 }
 
 const struct rpc_method journal_methods[] = {
-    {.path = PATH("GetQuorumInfo"), .on_unary = get_quorum_info},
+    {.path = PATH("GetQuorumInfo"), .flags = RPC_METHOD_LOWER_CASE, .on_unary = get_quorum_info},
     {.path = PATH("RemoveQuorumServer"), .on_unary = remove_quorum_server},
     {.path = PATH("TransferLeadership"), .on_unary = transfer_leadership},
     {.path = PATH("ResetPriorities"), .on_unary = reset_priorities},

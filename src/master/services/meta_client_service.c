@@ -272,7 +272,9 @@ static void get_backup_status(void *service, struct rpc_call *call, struct rpc_b
 const struct rpc_method meta_client_methods[] = {
     {.path = PATH("Backup"), .on_unary = start_backup},
     {.path = PATH("GetBackupStatus"), .on_unary = get_backup_status},
-    {.path = PATH("GetConfigReport"), .on_unary = get_config_report},
+    {.path = PATH("GetConfigReport"),
+     .flags = RPC_METHOD_LOWER_CASE,
+     .on_unary = get_config_report},
     {.path = PATH("GetMasterInfo"), .flags = RPC_METHOD_LOWER_CASE, .on_unary = get_master_info},
     {.path = PATH("Checkpoint"), .on_unary = make_checkpoint},
     {.path = NULL},

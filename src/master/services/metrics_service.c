@@ -145,6 +145,6 @@ const struct rpc_method metrics_methods[] = {
      .flags = RPC_METHOD_LOWER_CASE,
      .on_unary = metrics_heartbeat},
     {.path = PATH("GetMetrics"), .on_unary = get_metrics},
-    {.path = PATH("ClearMetrics"), .on_unary = clear_metrics},
+    {.path = PATH("ClearMetrics"), .flags = RPC_METHOD_LOWER_CASE, .on_unary = clear_metrics},
     {.path = NULL},
 };
