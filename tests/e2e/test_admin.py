@@ -437,6 +437,21 @@ def test_the_doctor_names_servers_that_are_configured_differently(master_node):
     assert error["values"]["Optional[node,rack]"] == [f"127.0.0.1:{master_node.rpc_port}"]
 
 
+def test_the_doctor_knows_that_workers_follow_an_update(make_node):
+    key = "alluxio.security.group.mapping.cache.timeout"
+    node = make_node({"alluxio.conf.dynamic.update.enabled": "true"}).start()
+
+    def status():
+        return web_json(node.web_port, "master/webui_overview")["configCheckStatus"]
+
+    wait_until(lambda: web_json(node.web_port, "master/worker_count") == 1, "the worker has registered")
+    node.alluxio("fsadmin", "updateConf", f"{key}=2min")
+    assert status() == "PASSED" and key not in node.alluxio("fsadmin", "doctor").stdout
+    node.worker.stop()
+    node.start_worker(f"-D{key}=3min")  # which hides the update
+    wait_until(lambda: status() == "FAILED", "the master has compared the worker")
+
+
 def test_format_masters_goes_to_every_host(make_node, monkeypatch):
     """With an ssh that only tells what it was asked for."""
     node = make_node()

@@ -12,10 +12,18 @@
 
 #define SAID_BYTES_MAX (16u << 20)
 
+/* Where a value is from. Each counts more than those before it. */
+enum origin {
+    ORIGIN_DEFAULT,
+    ORIGIN_SET,
+    ORIGIN_UPDATE, /* updateConf, of a key that running servers follow */
+    ORIGIN_OWN,    /* -D, which hides an update */
+};
+
 struct item {
     const struct conf_property *property;
     const char *name, *value;
-    bool set; /* by somebody */
+    enum origin origin;
 };
 
 struct conf_said {
@@ -34,9 +42,16 @@ struct conf_check {
 
 /* --- What was said --- */
 
-static bool is_default(const Alluxio__Grpc__ConfigProperty *property)
+static enum origin origin_of(const char *source)
 {
-    return property->source == NULL || strcmp(property->source, "DEFAULT") == 0;
+    if (source == NULL || strcmp(source, "DEFAULT") == 0) {
+        return ORIGIN_DEFAULT;
+    }
+    if (strcmp(source, "CLUSTER_UPDATE") == 0) {
+        return ORIGIN_UPDATE;
+    }
+    /* The variable that it stood in may follow. */
+    return strstr(source, "SYSTEM_PROPERTY") == source ? ORIGIN_OWN : ORIGIN_SET;
 }
 
 static bool take_item(struct conf_said *said, const Alluxio__Grpc__ConfigProperty *from)
@@ -52,12 +67,12 @@ static bool take_item(struct conf_said *said, const Alluxio__Grpc__ConfigPropert
     *item = (struct item){.property = property,
                           .name = arena_strdup(said->arena, from->name),
                           .value = arena_strdup(said->arena, from->value),
-                          .set = !is_default(from)};
+                          .origin = origin_of(from->source)};
     if (item->name == NULL || item->value == NULL) {
         return false;
     }
     said->hash = hash_u64(said->hash ^ hash_bytes(item->name, strlen(item->name)));
-    said->hash = hash_u64(said->hash ^ hash_bytes(item->value, strlen(item->value)) ^ item->set);
+    said->hash = hash_u64(said->hash ^ hash_bytes(item->value, strlen(item->value)) ^ item->origin);
     said->count++;
     return true;
 }
@@ -174,7 +189,8 @@ struct side {
 struct row {
     struct row *next;
     const struct item *first;
-    bool set, differs;
+    enum origin origin; /* the highest of the sides */
+    bool differs;
     const char *values[]; /* of each side; NULL: it has none */
 };
 
@@ -235,7 +251,8 @@ static void fill_rows(struct comparison *all)
 
             if (row != NULL) {
                 row->values[side] = said->items[i].value;
-                row->set = row->set || said->items[i].set;
+                row->origin =
+                    said->items[i].origin > row->origin ? said->items[i].origin : row->origin;
             }
         }
     }
@@ -262,7 +279,8 @@ static bool differs(const struct comparison *all, const struct row *row)
             continue;
         }
         if (any && !is_same(first, row->values[side])) {
-            return row->set;
+            /* A worker tells its values as it registers, and follows updates without a word. */
+            return row->origin != ORIGIN_DEFAULT && row->origin != ORIGIN_UPDATE;
         }
         first = row->values[side];
         any = true;
