@@ -360,6 +360,7 @@ def test_the_web_port_tells_what_the_cluster_has(node, root):
     overview = api("webui_overview")
     assert overview["masterRole"] == "PRIMARY" and overview["liveWorkerNodes"] == "1"
     assert (overview["configCheckStatus"], overview["configCheckErrors"]) == ("PASSED", {})
+    assert "configCheckStatus" not in api("webui_overview?configCheck=0")
     assert info["mountPoints"]["/"]["mountId"] == 1
     assert [master["leader"] for master in overview["masters"]] == [True]
     assert api("webui_workers")["normalNodeInfos"][0]["host"] == "worker-1"

@@ -551,7 +551,6 @@ int web_overview(void *context, const struct web_request *request, struct web_an
     struct journal *journal = web_journal(web, &status);
     json_t *overview;
 
-    (void)request;
     namespace_rdlock(master->ns);
     namespace_counts(master->ns, &counts);
     namespace_rdunlock(master->ns);
@@ -564,7 +563,9 @@ int web_overview(void *context, const struct web_request *request, struct web_an
         web_problems(web));
     add_journal(overview, &status);
     add_space(overview, master);
-    web_add_conf_check(overview, web->master);
+    if (web_count(request, "configCheck", 1) != 0) {
+        web_add_conf_check(overview, web->master);
+    }
     (void)json_object_set_new(overview, "silentWorkerNodes",
                               json_integer(web_silent_workers(master)));
     return web_reply(answer, overview);

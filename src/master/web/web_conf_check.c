@@ -1,5 +1,5 @@
-/* The overview's comparison of configurations: the report of `fsadmin doctor` in the shape of Alluxio's JSON. Every
- * open page asks for it again and again, so it waits for no other master. */
+/* The overview's comparison of configurations: the report of `fsadmin doctor` in the shape of Alluxio's JSON. It
+ * may be polled, so it waits for no other master. */
 #include <string.h>
 
 #include "common/base/messages.h"

@@ -152,6 +152,9 @@ function chart(line) {
 
 // --- Asking ---
 
+// To compare the configurations of a thousand workers takes too long for each second.
+const overview = "webui_overview?configCheck=0";
+
 async function ask(name, query) {
     const answer = await fetch(`api/v1/${role}/${name}${query ? "?" + query : ""}`, {cache: "no-store"});
     const text = await answer.text();
@@ -189,7 +192,7 @@ const masterTable = (masters) => table(["Master", "Role", "State", ">Behind by"]
 
 const masterPages = {
     async overview() {
-        const [data, figures] = await Promise.all([ask("webui_overview"), ask("webui_metrics")]);
+        const [data, figures] = await Promise.all([ask(overview), ask("webui_metrics")]);
         const used = data.capacityBytes > 0 ? Math.round(100 * data.usedBytes / data.capacityBytes) : 0;
         const byName = Object.fromEntries(figures.timeSeriesMetrics.map((line) => [line.id, line]));
         return {
@@ -349,7 +352,7 @@ const masterPages = {
 
 const workerPages = {
     async overview() {
-        const [data, figures] = await Promise.all([ask("webui_overview"), ask("webui_metrics")]);
+        const [data, figures] = await Promise.all([ask(overview), ask("webui_metrics")]);
         const used = data.capacity > 0 ? Math.round(100 * data.used / data.capacity) : 0;
         return {
             problems: data.storageDirs.filter((dir) => dir.lost).map((dir) =>
@@ -597,7 +600,7 @@ async function start() {
     if (role === "master") { // stores apart: one that hangs keeps nothing else waiting
         const pauseMs = settings.refreshInterval || 2000;
         watch("webui_mounttable", (data) => { stores = data.mountPointInfos; }, pauseMs);
-        watch("webui_overview", (data) => { problems = data.problems; }, pauseMs / 2);
+        watch(overview, (data) => { problems = data.problems; }, pauseMs / 2);
     }
 }
 
