@@ -9,9 +9,13 @@
 #include "master/access/permission.h"
 
 struct named_groups {
+    uint64_t number;
     size_t count;
     const char *names[4];
 };
+
+_Static_assert(offsetof(struct named_groups, names) == offsetof(struct group_list, names),
+               "it stands for a group_list");
 
 static const struct permission permission = {
     .enabled = true, .umask = 022, .superuser = "boss", .supergroup = "wheel"};
@@ -43,7 +47,8 @@ static struct inode_view inode_of(const char *owner, const char *group, uint32_t
 /* Each class of users is asked alone: the owner gets nothing from the group's bits. */
 static void the_class_of_the_user_decides_alone(void **state)
 {
-    struct named_groups in = {1, {"staff"}}, out = {1, {"others"}};
+    struct named_groups in = {.count = 1, .names = {"staff"}},
+                        out = {.count = 1, .names = {"others"}};
     struct caller owner = caller_of("alice", &in), member = caller_of("bob", &in);
     struct caller other = caller_of("carol", &out);
     struct inode_view inode = inode_of("alice", "staff", 0);
@@ -61,7 +66,7 @@ static void the_class_of_the_user_decides_alone(void **state)
 
 static void superusers_may_do_all(void **state)
 {
-    struct named_groups none = {0}, wheel = {2, {"a", "wheel"}};
+    struct named_groups none = {0}, wheel = {.count = 2, .names = {"a", "wheel"}};
     struct caller by_name = caller_of("boss", &none), by_group = caller_of("bob", &wheel);
     struct caller nobody = caller_of("", &none); /* without authentication */
     struct inode_view inode = inode_of("alice", "staff", 0);
@@ -103,7 +108,7 @@ static void a_denial_names_user_access_path_and_inode(void **state)
 
 static void the_group_of_new_inodes_is_the_primary_one_or_the_users_name(void **state)
 {
-    struct named_groups none = {0}, two = {2, {"first", "second"}};
+    struct named_groups none = {0}, two = {.count = 2, .names = {"first", "second"}};
     struct caller with = caller_of("a", &two), without = caller_of("b", &none);
 
     (void)state;
@@ -140,7 +145,9 @@ static Alluxd__Journal__AclEntry entry_of(uint32_t type, const char *subject, ui
 
 static void named_entries_are_cut_by_the_mask(void **state)
 {
-    struct named_groups staff = {1, {"staff"}}, lab = {1, {"lab"}}, both = {2, {"staff", "lab"}};
+    struct named_groups staff = {.count = 1, .names = {"staff"}},
+                        lab = {.count = 1, .names = {"lab"}},
+                        both = {.count = 2, .names = {"staff", "lab"}};
     struct named_groups none = {0};
     struct inode_view inode = inode_of("alice", "staff", 0740);
     Alluxd__Journal__AclEntry user =
