@@ -47,6 +47,11 @@ void fuse_metrics_register(struct mount *mount);
 /* Counts the operation, and logs it when it took too long (alluxio.fuse.logging.threshold). */
 void op_served(void *context, const struct session_served *served);
 
+/* Return the errno that a program gets when @op fails with @err. Only file system errors pass.
+ * Those of sockets, timeouts and cancelled calls become EIO: programs would take them for errors of
+ * their own connections, and the kernel stops sending an operation that fails with ENOSYS. */
+int reply_errno_for(enum op op, const struct alx_error *err);
+
 /* --- Answers; each ends the request --- */
 
 void reply_failed(fuse_req_t request, enum op op, const struct alx_error *err);

@@ -21,18 +21,54 @@ void reply_errno(fuse_req_t request, enum op op, int error)
     (void)fuse_reply_err(request, error); /* a request that is gone needs no answer */
 }
 
+int reply_errno_for(enum op op, const struct alx_error *err)
+{
+    int error = alx_error_errno(err);
+
+    switch (error) {
+    case EACCES:
+    case EBADF:
+    case EBUSY:
+    case EDQUOT:
+    case EEXIST:
+    case EFBIG:
+    case EINTR:
+    case EISDIR:
+    case ELOOP:
+    case EMFILE:
+    case ENAMETOOLONG:
+    case ENFILE:
+    case ENOENT:
+    case ENOMEM:
+    case ENOSPC:
+    case ENOTDIR:
+    case ENOTEMPTY:
+    case EPERM:
+    case EROFS:
+    case ESTALE:
+    case EXDEV:
+        return error;
+    case EINVAL:
+    case EOPNOTSUPP:
+        /* Programs take these from fsync(2) to mean that there is nothing to sync, and go on. */
+        return op == OP_fsync || op == OP_flush ? EIO : error;
+    default:
+        return EIO;
+    }
+}
+
 void reply_failed(fuse_req_t request, enum op op, const struct alx_error *err)
 {
     if (session_was_answered()) {
         return;
     }
-    int error = alx_error_errno(err);
+    int error = reply_errno_for(op, err);
 
     if (error != ENOENT && error != EINTR) {
         LOG_DEBUG("event=request_failed op=%d code=%s error=\"%s\"", (int)op,
                   alx_code_name((int)err->code), log_text(err->message));
     }
-    if (error == EIO || error == ETIMEDOUT) {
+    if (error == EIO) {
         static _Atomic long long last_ms;
 
         if (log_every(&last_ms, 1000)) {

@@ -89,7 +89,7 @@ def test_a_mounted_web_directory_is_read_cached_and_never_changed(make_node):
             assert (web / name).read_bytes() == content
         with pytest.raises(OSError) as failure:
             (web / "late").read_bytes()
-        assert failure.value.errno in (errno.EIO, errno.ETIMEDOUT)
+        assert failure.value.errno == errno.EIO
 
 
 def test_a_silent_store_holds_up_nobody_who_asks_for_others(make_node):
