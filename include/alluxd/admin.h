@@ -97,7 +97,7 @@ ALX_MUST_USE enum alx_code alx_admin_free_worker(struct alx_fs *fs, const struct
                                                  struct alx_error *err);
 
 /* What the cluster may do in all that is mounted from @uri or below it, a store in maintenance for example. */
-enum alx_ufs_mode { ALX_UFS_NO_ACCESS, ALX_UFS_READ_ONLY, ALX_UFS_READ_WRITE };
+enum alx_ufs_mode { ALX_UFS_READ_WRITE, ALX_UFS_READ_ONLY, ALX_UFS_NO_ACCESS };
 ALX_MUST_USE enum alx_code alx_admin_ufs_mode(struct alx_fs *fs, const char *uri,
                                               enum alx_ufs_mode mode, struct alx_error *err);
 
@@ -198,8 +198,8 @@ struct alx_quorum {
     const struct alx_member *members;
     size_t member_count;
 };
-/* Asks all masters at once, each for @timeout_ms at most: needs no leader. UNAVAILABLE: none
- * answered. alx_quorum_free() frees it with all in it. */
+/* Asks all masters at once, each for @timeout_ms at most (0: 3 s): needs no leader.
+ * UNAVAILABLE: none answered. alx_quorum_free() frees it with all in it. */
 ALX_MUST_USE enum alx_code alx_admin_quorum(struct alx_fs *fs, uint32_t timeout_ms,
                                             struct alx_quorum **out_quorum, struct alx_error *err);
 void alx_quorum_free(struct alx_quorum *quorum);

@@ -5,7 +5,10 @@
  * an alx_file open for writing by one. Every call blocks, and ends within
  * alluxio.user.rpc.retry.max.duration (metadata) or alluxio.user.block.read.retry.max.duration (data):
  * with an answer or an error, never later. alx_fs_set_interrupt() lets a caller end waits early.
- * Paths are absolute ("/a/b") or "alluxio://host:port/a/b". */
+ * Paths are absolute ("/a/b") or "alluxio://host:port/a/b".
+ *
+ * Defaults: in every struct of options or attributes a field that is zero means "default" or
+ * "unchanged", and a NULL pointer to such a struct means that all its fields are zero. */
 #ifndef ALLUXD_ALLUXD_H
 #define ALLUXD_ALLUXD_H
 
@@ -76,7 +79,19 @@ enum alx_write_type {
     ALX_WRITE_ASYNC_THROUGH,
 };
 
-#define ALX_SYNC_DEFAULT INT64_MIN /* alluxio.user.file.metadata.sync.interval */
+/* A sync interval: the master syncs a path with its UFS if the last sync is older than this many
+ * milliseconds. Either a positive number, or one of these. */
+#define ALX_SYNC_DEFAULT 0 /* alluxio.user.file.metadata.sync.interval */
+#define ALX_SYNC_NEVER (-1)
+#define ALX_SYNC_ALWAYS INT64_MIN
+
+/* What happens to a path when its TTL expires. */
+enum alx_ttl_action {
+    ALX_TTL_DEFAULT,        /* alluxio.user.file.create.ttl.action */
+    ALX_TTL_DELETE,         /* from the namespace and from the UFS */
+    ALX_TTL_FREE,           /* evict it from the cache */
+    ALX_TTL_DELETE_ALLUXIO, /* from the namespace only */
+};
 
 struct alx_location {
     int64_t worker_id;
@@ -119,9 +134,9 @@ struct alx_status {
     int64_t modification_time_ns, access_time_ns;
     int64_t change_time_ns; /* when owner, mode, name or content changed last: nobody can set it */
     bool completed, folder, pinned, cacheable, persisted, mount_point;
-    bool alone;         /* not completed: its writer cannot go on if another file takes its place */
-    int64_t ttl_ms;     /* -1: none */
-    int32_t ttl_action; /* alluxio.grpc.TtlAction */
+    bool alone;     /* not completed: its writer cannot go on if another file takes its place */
+    int64_t ttl_ms; /* -1: none */
+    enum alx_ttl_action ttl_action; /* never ALX_TTL_DEFAULT */
     const char *owner, *group;
     uint32_t mode;
     const char *persistence_state; /* "PERSISTED" ... */
@@ -167,7 +182,7 @@ typedef bool (*alx_list_fn)(void *context, const struct alx_status *status);
 struct alx_list_options {
     bool recursive;
     bool load_metadata_only;
-    int64_t sync_interval_ms; /* ALX_SYNC_DEFAULT */
+    int64_t sync_interval_ms; /* see ALX_SYNC_DEFAULT */
     const char *start_after;  /* a name: only what comes after it; NULL: all. Not with recursive */
     uint32_t count_max;       /* visit no more; 0: all. Not with recursive */
     /* List this one, wherever it was moved; @path is where the caller knows it. NOT_FOUND: it was
@@ -190,9 +205,10 @@ bool alx_fs_may_as_owner(const struct alx_fs *fs, const struct alx_status *statu
 
 struct alx_mkdir_options {
     bool recursive, allow_exists;
-    int32_t mode;                   /* -1: 0777 less the umask property */
-    enum alx_write_type write_type; /* ALX_WRITE_DEFAULT */
-    const char *owner, *group;      /* NULL: the caller; others need a superuser */
+    uint32_t mode; /* 07777; 0: 0777 less the umask property */
+    bool has_mode; /* use @mode even if it is 0 */
+    enum alx_write_type write_type;
+    const char *owner, *group; /* NULL: the caller; others need a superuser */
 };
 ALX_MUST_USE enum alx_code alx_fs_mkdir(struct alx_fs *fs, const char *path,
                                         const struct alx_mkdir_options *options,
@@ -236,36 +252,43 @@ enum alx_rename {
 ALX_MUST_USE enum alx_code alx_fs_rename(struct alx_fs *fs, const char *from, const char *to,
                                          enum alx_rename how, struct alx_error *err);
 
-/* Only what is set changes. */
+/* The fields of struct alx_attributes for which zero is also a value. */
+enum alx_attribute {
+    ALX_SET_MODE = 1 << 0,
+    ALX_SET_MODIFICATION_TIME = 1 << 1,
+    ALX_SET_ACCESS_TIME = 1 << 2,
+    ALX_SET_PINNED = 1 << 3,
+    ALX_SET_TTL = 1 << 4,
+    ALX_SET_REPLICATION_MIN = 1 << 5,
+    ALX_SET_REPLICATION_MAX = 1 << 6,
+};
+/* A change of attributes. A field is set if it is not zero, or if its bit is in @mask. All other
+ * attributes stay as they are: {.pinned = true} pins, and {.mask = ALX_SET_PINNED} unpins. */
 struct alx_attributes {
-    const char *owner, *group;                    /* NULL: leave; a number is an id */
+    uint32_t mask;                                /* bits of enum alx_attribute */
+    const char *owner, *group;                    /* a number is an id */
     bool any_group;                               /* as chown(2): the owner need not be a member */
-    int32_t mode;                                 /* 07777; -1: leave */
-    int64_t modification_time_ns, access_time_ns; /* ALX_TIME_LEAVE: leave */
-    int pinned;                                   /* -1: leave, 0, 1 */
-    const char *const *pinned_media;
+    uint32_t mode;                                /* 07777 */
+    int64_t modification_time_ns, access_time_ns; /* since 1970 */
+    bool pinned;
+    const char *const *pinned_media; /* only with @pinned */
     size_t pinned_media_count;
-    int64_t ttl_ms; /* ALX_TTL_LEAVE: leave; -1: none */
-    int32_t ttl_action;
-    int32_t replication_min, replication_max; /* ALX_REPLICATION_LEAVE: leave */
-    /* Of a directory: 1: the next access compares it with its store, -1: it does not; 0: leave */
+    int64_t ttl_ms;                           /* -1: none */
+    enum alx_ttl_action ttl_action;           /* only with @ttl_ms */
+    int32_t replication_min, replication_max; /* a maximum of -1: no limit */
+    /* Of a directory: 1: the next access syncs it with its UFS; -1: it does not. */
     int sync_next;
     bool recursive;
 };
-#define ALX_TIME_LEAVE INT64_MIN
-#define ALX_TTL_LEAVE INT64_MIN
-#define ALX_REPLICATION_LEAVE INT32_MIN
-#define ALX_ATTRIBUTES_NONE                                                                        \
-    {                                                                                              \
-        .mode = -1, .modification_time_ns = ALX_TIME_LEAVE, .access_time_ns = ALX_TIME_LEAVE,      \
-        .pinned = -1, .ttl_ms = ALX_TTL_LEAVE, .replication_min = ALX_REPLICATION_LEAVE,           \
-        .replication_max = ALX_REPLICATION_LEAVE                                                   \
-    }
+/* Return @mask of @attributes together with the bits of the fields that are not zero. */
+uint32_t alx_attributes_mask(const struct alx_attributes *attributes);
+/* INVALID_ARGUMENT: a value is out of range, or lacks the field that it goes with. Nothing is
+ * changed then. */
 ALX_MUST_USE enum alx_code alx_fs_set_attributes(struct alx_fs *fs, const char *path,
                                                  const struct alx_attributes *attributes,
                                                  struct alx_error *err);
 
-/* With the wire's numbers, as the next. */
+/* With the wire's numbers. */
 enum alx_acl_type {
     ALX_ACL_OWNER,
     ALX_ACL_USER,
@@ -282,8 +305,8 @@ struct alx_acl_entry {
 };
 /* As setfacl(1). */
 enum alx_acl_change {
-    ALX_ACL_REPLACE,        /* --set: with the owner, the owning group and others */
     ALX_ACL_MODIFY,         /* -m */
+    ALX_ACL_REPLACE,        /* --set: with the owner, the owning group and others */
     ALX_ACL_REMOVE,         /* -x */
     ALX_ACL_REMOVE_ALL,     /* -b: without entries, as the next */
     ALX_ACL_REMOVE_DEFAULT, /* -k */
@@ -349,7 +372,7 @@ ALX_MUST_USE enum alx_code alx_fs_mounts(struct alx_fs *fs, alx_mount_fn visit, 
 ALX_MUST_USE enum alx_code alx_fs_needs_sync(struct alx_fs *fs, const char *path,
                                              struct alx_error *err);
 /* Every path at or below @path that its store has otherwise, has no more, or that is new there, in order;
- * 100,000 at a time. It changes nothing: alx_fs_get_status() with a sync interval of 0 does. */
+ * 100,000 at a time. It changes nothing: alx_fs_get_status() with ALX_SYNC_ALWAYS does. */
 typedef void (*alx_path_fn)(void *context, const char *path);
 ALX_MUST_USE enum alx_code alx_fs_check_consistency(struct alx_fs *fs, const char *path,
                                                     alx_path_fn visit, void *context,
@@ -379,14 +402,15 @@ ALX_MUST_USE enum alx_code alx_fs_leader(struct alx_fs *fs, char *out, size_t ou
 struct alx_create_options {
     enum alx_write_type write_type;
     uint64_t block_size_bytes; /* 0: alluxio.user.block.size.bytes.default */
-    int32_t mode;              /* -1: 0666 less the umask property */
+    uint32_t mode;             /* 07777; 0: 0666 less the umask property */
+    bool has_mode;             /* use @mode even if it is 0 */
     bool recursive, overwrite;
     /* As overwrite, but what was set on the old file stays (alx_file_put_in_place()). */
     bool rewrite;
     int64_t existing_id; /* with rewrite: ABORTED when it is not this file; 0: whatever is there */
     const char *owner, *group; /* NULL: the caller; others need a superuser */
-    int64_t ttl_ms;            /* 0: alluxio.user.file.create.ttl with its action; -1: none */
-    int32_t ttl_action;
+    int64_t ttl_ms;            /* 0: alluxio.user.file.create.ttl; -1: none */
+    enum alx_ttl_action ttl_action;
     /* It is to be written anywhere, and read back. Where no worker runs on this host, its disk takes it until it is
      * complete, as far as alluxd.user.file.private.size allows. Else it is sent in order, as it is written. */
     bool anywhere;
@@ -521,9 +545,9 @@ ALX_MUST_USE enum alx_code alx_file_tell(struct alx_file *file, struct alx_error
  * old to do it. */
 ALX_MUST_USE enum alx_code alx_file_outlive(struct alx_file *file, const char *path,
                                             int64_t existing_id, struct alx_error *err);
-/* Writing: the times that the file has once it is closed, whatever is written meanwhile.
- * ALX_TIME_LEAVE: not this one. */
-void alx_file_set_times(struct alx_file *file, int64_t modification_ns, int64_t access_ns);
+/* Writing: set the times that the file has once it is closed, whatever is written meanwhile. Only
+ * the two times of @times are used, each if it is set (see struct alx_attributes). */
+void alx_file_set_times(struct alx_file *file, const struct alx_attributes *times);
 /* What the namespace said of the file when it was opened or created; lives as long as the file. Another one
  * after a read that found the file replaced, and gave bytes of the new one. */
 const struct alx_status *alx_file_status(const struct alx_file *file);

@@ -83,7 +83,7 @@ static bool take_file(void *context, const struct alx_status *status)
  * the master numbers what it finds in a directory in order of name. */
 static void find_files(void)
 {
-    struct alx_list_options load = {.load_metadata_only = true};
+    struct alx_list_options load = {.load_metadata_only = true, .sync_interval_ms = ALX_SYNC_ALWAYS};
     struct alx_error err;
     struct alx_fs *fs;
 

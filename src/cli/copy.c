@@ -159,13 +159,13 @@ static uint64_t length_of(const struct source *source)
 static enum alx_code copy_to_ours(const struct copy_job *job, const struct source *source,
                                   struct alx_error *err)
 {
-    struct alx_create_options options = {
-        .mode = -1, .recursive = true, .expected_bytes = length_of(source)};
+    struct alx_create_options options = {.recursive = true, .expected_bytes = length_of(source)};
     struct target target = {.copy = job->copy};
     enum alx_code code;
 
     if (job->copy->options.preserve && source->status != NULL) {
-        options.mode = (int32_t)source->status->mode;
+        options.mode = source->status->mode;
+        options.has_mode = true;
         options.owner = source->status->owner;
         options.group = source->status->group;
     }

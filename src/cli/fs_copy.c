@@ -27,7 +27,7 @@ static const char *local_path(const char *text)
 
 static enum alx_code make_directory(struct alx_fs *fs, const char *path, struct alx_error *err)
 {
-    struct alx_mkdir_options options = {.recursive = true, .allow_exists = true, .mode = -1};
+    struct alx_mkdir_options options = {.recursive = true, .allow_exists = true};
 
     return alx_fs_mkdir(fs, path, &options, err);
 }
@@ -38,7 +38,7 @@ static enum alx_code make_directory(struct alx_fs *fs, const char *path, struct 
 static enum alx_code make_link(struct alx_fs *fs, const char *target, const char *path,
                                struct alx_error *err)
 {
-    const struct alx_mkdir_options options = {.mode = -1};
+    const struct alx_mkdir_options options = {0};
     struct alx_status *made;
 
     if (alx_fs_make_link(fs, target, path, &options, &made, err) != ALX_OK) {

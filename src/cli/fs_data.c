@@ -151,7 +151,7 @@ static int run_checksum(struct cli *cli, int argc, char **argv)
 
 static int run_touch(struct cli *cli, int argc, char **argv)
 {
-    struct alx_create_options options = {.mode = -1, .recursive = true};
+    struct alx_create_options options = {.recursive = true};
     char path[PATH_BUFFER_BYTES];
     struct alx_file *file;
     struct alx_error err;

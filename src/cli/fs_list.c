@@ -177,7 +177,7 @@ static void ls_print_sorted(struct ls *ls)
 static int ls_path(struct cli *cli, const char *path, void *context)
 {
     struct ls *ls = context;
-    int64_t sync = ls->force ? 0 : ALX_SYNC_DEFAULT;
+    int64_t sync = ls->force ? ALX_SYNC_ALWAYS : ALX_SYNC_DEFAULT;
     struct alx_list_options options = {.recursive = ls->recursive, .sync_interval_ms = sync};
     struct alx_error err;
     enum alx_code code;

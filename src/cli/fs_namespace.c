@@ -16,7 +16,7 @@
 
 static int run_mkdir(struct cli *cli, int argc, char **argv)
 {
-    struct alx_mkdir_options options = {.recursive = true, .mode = -1};
+    struct alx_mkdir_options options = {.recursive = true};
     char path[PATH_BUFFER_BYTES];
     struct alx_error err;
     int result = 0;
@@ -242,17 +242,19 @@ static bool parse_recursive(int argc, char **argv, bool *out_recursive)
 
 static int run_chmod(struct cli *cli, int argc, char **argv)
 {
-    struct change change = {.attributes = ALX_ATTRIBUTES_NONE, .done = "Changed permission of "};
+    struct change change = {.attributes.mask = ALX_SET_MODE, .done = "Changed permission of "};
     char tail[16];
+    int32_t mode;
 
     if (!parse_recursive(argc, argv, &change.attributes.recursive) ||
         !cli_check_arguments(cli, argc - optind, 2, 2)) {
         return CLI_FAILED;
     }
-    change.attributes.mode = parse_mode(argv[optind]);
-    if (change.attributes.mode < 0) {
+    mode = parse_mode(argv[optind]);
+    if (mode < 0) {
         return CLI_FAILED;
     }
+    change.attributes.mode = (uint32_t)mode;
     (void)snprintf(tail, sizeof(tail), " to %o", change.attributes.mode);
     change.done_tail = tail;
     return cli_for_paths(cli, argv[optind + 1], change_path, &change);
@@ -260,7 +262,7 @@ static int run_chmod(struct cli *cli, int argc, char **argv)
 
 static int run_chown(struct cli *cli, int argc, char **argv)
 {
-    struct change change = {.attributes = ALX_ATTRIBUTES_NONE, .done = "Changed owner of "};
+    struct change change = {.done = "Changed owner of "};
     char owner[128], tail[144], failed_tail[144];
     char *colon;
 
@@ -293,7 +295,7 @@ static int run_chown(struct cli *cli, int argc, char **argv)
 
 static int run_chgrp(struct cli *cli, int argc, char **argv)
 {
-    struct change change = {.attributes = ALX_ATTRIBUTES_NONE, .done = "Changed group of "};
+    struct change change = {.done = "Changed group of "};
     char tail[144];
 
     if (!parse_recursive(argc, argv, &change.attributes.recursive) ||
@@ -309,7 +311,7 @@ static int run_chgrp(struct cli *cli, int argc, char **argv)
 static int run_pin(struct cli *cli, int argc, char **argv)
 {
     bool pin = strcmp(argv[0], "pin") == 0;
-    struct change change = {.attributes = ALX_ATTRIBUTES_NONE, .done = "File '"};
+    struct change change = {.attributes.mask = ALX_SET_PINNED, .done = "File '"};
 
     if (cli_option(argc, argv, "", NULL) != -1 ||
         !cli_check_arguments(cli, argc - optind, 1, pin ? -1 : 1)) {
@@ -326,7 +328,7 @@ static int run_set_ttl(struct cli *cli, int argc, char **argv)
 {
     static const struct option long_options[] = {{"action", required_argument, NULL, 'a'},
                                                  {NULL, 0, NULL, 0}};
-    struct change change = {.attributes = ALX_ATTRIBUTES_NONE, .done = "TTL of path '"};
+    struct change change = {.attributes.mask = ALX_SET_TTL, .done = "TTL of path '"};
     const char *action = "DELETE";
     struct alx_error err;
     char tail[128];
@@ -352,7 +354,7 @@ static int run_set_ttl(struct cli *cli, int argc, char **argv)
         return CLI_FAILED;
     }
     change.attributes.ttl_ms = ttl_ms;
-    change.attributes.ttl_action = strcmp(action, "FREE") == 0 ? 1 : 0;
+    change.attributes.ttl_action = strcmp(action, "FREE") == 0 ? ALX_TTL_FREE : ALX_TTL_DELETE;
     (void)snprintf(tail, sizeof(tail),
                    "' was successfully set to %lld milliseconds, with expiry action set to %s",
                    (long long)ttl_ms, action);
@@ -362,14 +364,13 @@ static int run_set_ttl(struct cli *cli, int argc, char **argv)
 
 static int run_unset_ttl(struct cli *cli, int argc, char **argv)
 {
-    struct change change = {.attributes = ALX_ATTRIBUTES_NONE,
-                            .done = "TTL of file '",
-                            .done_tail = "' was successfully removed."};
+    struct change change = {.done = "TTL of file '", .done_tail = "' was successfully removed."};
 
     if (cli_option(argc, argv, "", NULL) != -1 || !cli_check_arguments(cli, argc - optind, 1, 1)) {
         return CLI_FAILED;
     }
     change.attributes.ttl_ms = -1;
+    change.attributes.ttl_action = ALX_TTL_DELETE; /* that of a path without a TTL */
     return cli_for_paths(cli, argv[optind], change_path, &change);
 }
 
@@ -391,8 +392,7 @@ static int run_set_replication(struct cli *cli, int argc, char **argv)
     static const struct option long_options[] = {{"max", required_argument, NULL, 'x'},
                                                  {"min", required_argument, NULL, 'n'},
                                                  {NULL, 0, NULL, 0}};
-    struct change change = {.attributes = ALX_ATTRIBUTES_NONE,
-                            .done = "Changed the replication level of "};
+    struct change change = {.done = "Changed the replication level of "};
     char max[48] = "", min[48] = "", tail[112];
     int option;
 
@@ -405,6 +405,7 @@ static int run_set_replication(struct cli *cli, int argc, char **argv)
             if (!parse_replication(optarg, -1, &change.attributes.replication_max)) {
                 return CLI_FAILED;
             }
+            change.attributes.mask |= ALX_SET_REPLICATION_MAX;
             (void)snprintf(max, sizeof(max), "\nreplicationMax was set to %d",
                            change.attributes.replication_max);
             break;
@@ -412,6 +413,7 @@ static int run_set_replication(struct cli *cli, int argc, char **argv)
             if (!parse_replication(optarg, 0, &change.attributes.replication_min)) {
                 return CLI_FAILED;
             }
+            change.attributes.mask |= ALX_SET_REPLICATION_MIN;
             (void)snprintf(min, sizeof(min), "\nreplicationMin was set to %d",
                            change.attributes.replication_min);
             break;

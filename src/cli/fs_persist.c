@@ -63,7 +63,7 @@ static int add_path(struct cli *cli, const char *path, void *context)
     struct alx_error err;
 
     if (alx_fs_list(cli->fs, path, &options, add_file, context, &err) != ALX_OK ||
-        alx_fs_get_status(cli->fs, path, -1, &status, &err) != ALX_OK) {
+        alx_fs_get_status(cli->fs, path, ALX_SYNC_NEVER, &status, &err) != ALX_OK) {
         return cli_fail(&err);
     }
     if (status->folder) { /* a listing has what is in it alone */
@@ -101,7 +101,7 @@ static bool still_waits(struct persist *persist, const struct file *file)
 
     alx_fs_set_links(persist->fs, file->link ? ALX_LINKS_MEANT : ALX_LINKS_SHOWN);
     /* -1: the master's word, neither out of the metadata cache nor compared with what is there. */
-    if (alx_fs_get_status(persist->fs, file->path, -1, &status, &err) != ALX_OK) {
+    if (alx_fs_get_status(persist->fs, file->path, ALX_SYNC_NEVER, &status, &err) != ALX_OK) {
         return fail(persist, file, &err);
     }
     persisted = status->persisted;

@@ -39,7 +39,7 @@ static json_t *block_json(const struct alx_block *block)
 json_t *cli_status_json(const struct alx_status *s)
 {
     static const char *const actions[] = {"DELETE", "FREE", "DELETE_ALLUXIO"};
-    const char *action = s->ttl_action >= 0 && s->ttl_action <= 2 ? actions[s->ttl_action] : "FREE";
+    const char *action = actions[s->ttl_action - ALX_TTL_DELETE];
     json_t *ids = json_array(), *blocks = json_array(), *info, *more;
 
     for (size_t i = 0; i < s->block_count; i++) {

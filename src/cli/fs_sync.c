@@ -39,7 +39,7 @@ static int run_load_metadata(struct cli *cli, int argc, char **argv)
             options.recursive = true;
             break;
         case 'F':
-            options.sync_interval_ms = 0;
+            options.sync_interval_ms = ALX_SYNC_ALWAYS;
             break;
         default:
             return CLI_FAILED;
@@ -83,7 +83,7 @@ static int sync_next_path(struct cli *cli, const char *path, void *context)
 
 static int run_sync_next(struct cli *cli, int argc, char **argv)
 {
-    struct alx_attributes attributes = ALX_ATTRIBUTES_NONE;
+    struct alx_attributes attributes = {0};
     bool sync;
 
     if (cli_option(argc, argv, "", NULL) != -1 || !cli_check_arguments(cli, argc - optind, 2, 2) ||
@@ -143,7 +143,7 @@ static void repair_path(struct pool_job *job)
     if (!cli_json()) {
         printf("repairing path: %s\n", repair->path);
     }
-    code = alx_fs_get_status(repair->check->fs, repair->path, 0, &status, &err);
+    code = alx_fs_get_status(repair->check->fs, repair->path, ALX_SYNC_ALWAYS, &status, &err);
     alx_status_free(status);
     repair->repaired = code == ALX_OK || code == ALX_NOT_FOUND;
     if (!repair->repaired) {

@@ -38,8 +38,7 @@ struct tests {
 static enum alx_code write_file(const struct tests *tests, const char *path,
                                 enum alx_write_type type, struct alx_error *err)
 {
-    struct alx_create_options options = {
-        .write_type = type, .mode = -1, .recursive = true, .overwrite = true};
+    struct alx_create_options options = {.write_type = type, .recursive = true, .overwrite = true};
     struct alx_file *file;
     struct alx_error ignored; /* the first error tells */
     enum alx_code code = alx_file_create(tests->fs, path, &options, &file, err);

@@ -452,6 +452,7 @@ enum alx_code alx_admin_backup(struct alx_fs *fs, const struct alx_backup_option
     Alluxio__Grpc__Meta__BackupPRequest request = ALLUXIO__GRPC__META__BACKUP_PREQUEST__INIT;
     Alluxio__Grpc__Meta__BackupPOptions wire = ALLUXIO__GRPC__META__BACKUP_POPTIONS__INIT;
 
+    options = OPTIONS_OR_DEFAULT(alx_backup_options, options);
     wire.has_localfilesystem = wire.has_runasync = 1;
     wire.localfilesystem = options->local;
     wire.runasync = 1;

@@ -14,6 +14,7 @@
 #include "common/base/clock.h"
 #include "common/base/list.h"
 
+#define QUORUM_TIMEOUT_MS 3000u /* the default of alx_admin_quorum() */
 #define CONTROL "/alluxd.master.MasterControl/"
 #define JOURNAL "/alluxio.grpc.journal.JournalMasterClientService/"
 #define MEMBERS_MAX 128u /* answers, and members that gave none */
@@ -400,8 +401,10 @@ enum alx_code alx_admin_quorum(struct alx_fs *fs, uint32_t timeout_ms,
 {
     const Alluxd__Master__GetMasterReply *witness;
     struct quorum_holder *holder = NULL;
-    enum alx_code code = ask_everybody(fs, timeout_ms, &holder, err);
+    enum alx_code code;
 
+    timeout_ms = timeout_ms != 0 ? timeout_ms : QUORUM_TIMEOUT_MS;
+    code = ask_everybody(fs, timeout_ms, &holder, err);
     if (code != ALX_OK) {
         return code;
     }

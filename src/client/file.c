@@ -89,7 +89,8 @@ static enum alx_code check_granted(struct alx_file *file, const char *path, stru
 static enum alx_code refresh_status(struct alx_file *file, struct alx_error *err)
 {
     struct alx_status *newest = NULL;
-    enum alx_code code = alx_fs_get_status(file->fs, file->status->path, 0, &newest, err);
+    enum alx_code code =
+        alx_fs_get_status(file->fs, file->status->path, ALX_SYNC_ALWAYS, &newest, err);
 
     if (code == ALX_OK) {
         alx_status_free(file->status);
@@ -299,7 +300,8 @@ static bool is_same_to_master(struct alx_file *file)
         struct alx_status *newest = NULL;
         struct alx_error ignored; /* the worker's tells more */
 
-        same = alx_fs_get_status(file->fs, status->path, 0, &newest, &ignored) == ALX_OK &&
+        same = alx_fs_get_status(file->fs, status->path, ALX_SYNC_ALWAYS, &newest, &ignored) ==
+                   ALX_OK &&
                newest->file_id == status->file_id;
         alx_status_free(newest);
     }

@@ -14,6 +14,20 @@
 #include "common/base/status.h"
 #include "common/base/times.h"
 
+Alluxio__Grpc__TtlAction ttl_action_to_wire(enum alx_ttl_action action)
+{
+    return action == ALX_TTL_DELETE           ? ALLUXIO__GRPC__TTL_ACTION__DELETE
+           : action == ALX_TTL_DELETE_ALLUXIO ? ALLUXIO__GRPC__TTL_ACTION__DELETE_ALLUXIO
+                                              : ALLUXIO__GRPC__TTL_ACTION__FREE;
+}
+
+static enum alx_ttl_action ttl_action_from_wire(Alluxio__Grpc__TtlAction action)
+{
+    return action == ALLUXIO__GRPC__TTL_ACTION__DELETE           ? ALX_TTL_DELETE
+           : action == ALLUXIO__GRPC__TTL_ACTION__DELETE_ALLUXIO ? ALX_TTL_DELETE_ALLUXIO
+                                                                 : ALX_TTL_FREE;
+}
+
 struct packer {
     char *base; /* NULL while counting */
     size_t used_bytes;
@@ -249,7 +263,7 @@ static void pack_status(struct packer *packer, struct alx_status *status,
         .mount_point = info->mountpoint,
         .alone = info->alone,
         .ttl_ms = info->has_ttl ? info->ttl : -1,
-        .ttl_action = (int32_t)info->ttlaction,
+        .ttl_action = ttl_action_from_wire(info->ttlaction),
         .owner = pack_text(packer, info->owner),
         .group = pack_text(packer, info->group),
         .mode = (uint32_t)info->mode & 07777u,
@@ -335,7 +349,7 @@ enum alx_code file_info_of_made(const struct made_facts *facts, struct alx_statu
     info.cacheable = true;
     info.has_ttl = true;
     info.ttl = facts->ttl_ms;
-    info.ttlaction = (Alluxio__Grpc__TtlAction)facts->ttl_action;
+    info.ttlaction = ttl_action_to_wire(facts->ttl_action);
     info.owner = (char *)(uintptr_t)facts->owner;
     info.group = (char *)(uintptr_t)facts->group;
     info.mode = (int32_t)facts->mode;
@@ -391,11 +405,28 @@ const struct alx_status *status_base(const struct alx_status *status)
     return packed_of(status)->base;
 }
 
+uint32_t alx_attributes_mask(const struct alx_attributes *attributes)
+{
+    if (attributes == NULL) {
+        return 0;
+    }
+    return attributes->mask | (attributes->mode != 0 ? ALX_SET_MODE : 0u) |
+           (attributes->modification_time_ns != 0 ? ALX_SET_MODIFICATION_TIME : 0u) |
+           (attributes->access_time_ns != 0 ? ALX_SET_ACCESS_TIME : 0u) |
+           (attributes->pinned ? ALX_SET_PINNED : 0u) |
+           (attributes->ttl_ms != 0 ? ALX_SET_TTL : 0u) |
+           (attributes->replication_min != 0 ? ALX_SET_REPLICATION_MIN : 0u) |
+           (attributes->replication_max != 0 ? ALX_SET_REPLICATION_MAX : 0u);
+}
+
 struct alx_status *alx_status_with(const struct alx_status *status,
                                    const struct alx_attributes *attributes)
 {
-    const char *owner = attributes->owner != NULL ? attributes->owner : status->owner;
-    const char *group = attributes->group != NULL ? attributes->group : status->group;
+    const char *owner =
+        attributes != NULL && attributes->owner != NULL ? attributes->owner : status->owner;
+    const char *group =
+        attributes != NULL && attributes->group != NULL ? attributes->group : status->group;
+    uint32_t mask = alx_attributes_mask(attributes);
     void *own;
     struct alx_status *changed = status_derive(status, strlen(owner) + strlen(group) + 2, &own);
 
@@ -405,13 +436,13 @@ struct alx_status *alx_status_with(const struct alx_status *status,
     changed->owner = own;
     own = stpcpy(own, owner) + 1;
     changed->group = strcpy(own, group);
-    if (attributes->mode >= 0) {
-        changed->mode = (uint32_t)attributes->mode;
+    if ((mask & ALX_SET_MODE) != 0) {
+        changed->mode = attributes->mode;
     }
-    if (attributes->modification_time_ns != ALX_TIME_LEAVE) {
+    if ((mask & ALX_SET_MODIFICATION_TIME) != 0) {
         changed->modification_time_ns = attributes->modification_time_ns;
     }
-    if (attributes->access_time_ns != ALX_TIME_LEAVE) {
+    if ((mask & ALX_SET_ACCESS_TIME) != 0) {
         changed->access_time_ns = attributes->access_time_ns;
     }
     changed->change_time_ns = times_from_ms(clock_wall_ms(clock_real()), 0);

@@ -19,7 +19,7 @@ struct made_facts {
     uint64_t block_size_bytes;
     int64_t now_ms;
     int64_t ttl_ms; /* -1: none */
-    int32_t ttl_action;
+    enum alx_ttl_action ttl_action;
 };
 ALX_MUST_USE enum alx_code file_info_of_made(const struct made_facts *facts,
                                              struct alx_status **out_status, struct alx_error *err);
@@ -29,5 +29,8 @@ ALX_MUST_USE enum alx_code file_info_of_made(const struct made_facts *facts,
 struct alx_status *status_derive(const struct alx_status *base, size_t own_bytes, void **out_own);
 /* What it was derived from; else NULL. */
 const struct alx_status *status_base(const struct alx_status *status);
+
+/* @action is not ALX_TTL_DEFAULT: see fs_ttl_action(). */
+Alluxio__Grpc__TtlAction ttl_action_to_wire(enum alx_ttl_action action);
 
 #endif

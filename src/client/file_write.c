@@ -14,6 +14,7 @@
 #include "common/base/io.h"
 #include "common/base/io_memory.h"
 #include "common/base/log.h"
+#include "common/base/times.h"
 
 #define COPY_BYTES (1u << 20)
 #define MOVES_MAX 5u /* by others, while a file is put in its place, or removed */
@@ -66,7 +67,7 @@ static enum alx_code remove_at(struct alx_file *file, const char *path, struct a
 {
     struct alx_delete_options options = {.alluxio_only = false, .unchecked = true};
     struct alx_status *newest = NULL;
-    enum alx_code code = alx_fs_get_status(file->fs, path, -1, &newest, err);
+    enum alx_code code = alx_fs_get_status(file->fs, path, ALX_SYNC_NEVER, &newest, err);
 
     if (code == ALX_OK && newest->file_id != file->status->file_id) {
         code = alx_fail(err, ALX_NOT_FOUND, "%s is another file", path);
@@ -164,30 +165,30 @@ static void undo(struct alx_file *file)
 static void take_default_ttl(const struct alx_fs *fs, const char *path,
                              struct alx_create_options *options)
 {
-    static const char *const actions[] = {"DELETE", "FREE", "DELETE_ALLUXIO"};
-    const char *action =
-        path_defaults_word(fs->path_defaults, path, CONF_ALLUXIO_USER_FILE_CREATE_TTL_ACTION);
-
-    if (options->ttl_ms != 0 || options->rewrite) {
-        return;
+    if (options->ttl_ms == 0 && !options->rewrite) {
+        options->ttl_ms =
+            path_defaults_number(fs->path_defaults, path, CONF_ALLUXIO_USER_FILE_CREATE_TTL);
     }
-    options->ttl_ms =
-        path_defaults_number(fs->path_defaults, path, CONF_ALLUXIO_USER_FILE_CREATE_TTL);
-    for (int32_t i = 0; action != NULL && i < 3; i++) {
-        options->ttl_action = strcmp(action, actions[i]) == 0 ? i : options->ttl_action;
-    }
+    options->ttl_action = fs_ttl_action(fs, path, options->ttl_action);
 }
 
 enum alx_code alx_file_create(struct alx_fs *fs, const char *path,
                               const struct alx_create_options *wanted, struct alx_file **out_file,
                               struct alx_error *err)
 {
-    struct alx_create_options with_ttl = *wanted, *options = &with_ttl;
+    struct alx_create_options with_ttl = *OPTIONS_OR_DEFAULT(alx_create_options, wanted);
+    struct alx_create_options *options = &with_ttl;
     char normal[PATH_BUFFER_BYTES];
     struct alx_file *file;
     Alluxio__Grpc__File__WritePType type;
-    enum alx_code code = file_new(fs, path, normal, &file, err); /* loads the cluster's defaults */
+    enum alx_code code = fs_check_mode(options->mode, err);
 
+    if (code == ALX_OK) {
+        code = fs_check_ttl_action(options->ttl_action, err);
+    }
+    if (code == ALX_OK) {
+        code = file_new(fs, path, normal, &file, err); /* loads the cluster's defaults */
+    }
     if (code != ALX_OK) {
         return code;
     }
@@ -238,8 +239,10 @@ static enum alx_code check_writing(const struct alx_file *file, struct alx_error
 /* To be written to the UFS. An earlier try of go_through() may have done it. */
 static enum alx_code make_anew(struct alx_file *file, struct alx_error *err)
 {
-    struct alx_create_options options = {
-        .mode = (int32_t)file->status->mode, .rewrite = true, .existing_id = file->status->file_id};
+    struct alx_create_options options = {.mode = file->status->mode,
+                                         .has_mode = true,
+                                         .rewrite = true,
+                                         .existing_id = file->status->file_id};
     struct alx_status *status = NULL;
     bool before;
     enum alx_code code = ALX_OK;
@@ -516,13 +519,15 @@ bool alx_file_is_forgotten(const struct alx_file *file)
 
 /* --- The end --- */
 
-void alx_file_set_times(struct alx_file *file, int64_t modification_ns, int64_t access_ns)
+void alx_file_set_times(struct alx_file *file, const struct alx_attributes *times)
 {
-    if (modification_ns != ALX_TIME_LEAVE) {
-        file->times.modification_ns = modification_ns;
+    uint32_t mask = alx_attributes_mask(times);
+
+    if ((mask & ALX_SET_MODIFICATION_TIME) != 0) {
+        file->times.modification_ns = times->modification_time_ns;
     }
-    if (access_ns != ALX_TIME_LEAVE) {
-        file->times.access_ns = access_ns;
+    if ((mask & ALX_SET_ACCESS_TIME) != 0) {
+        file->times.access_ns = times->access_time_ns;
     }
 }
 
@@ -562,7 +567,7 @@ static bool follow(struct alx_fs *fs, int64_t file_id, char *path, bool *moved)
 static struct alx_existing existing_of(const struct alx_file *file,
                                        const struct alx_existing *wanted)
 {
-    struct alx_existing existing = *wanted;
+    struct alx_existing existing = *OPTIONS_OR_DEFAULT(alx_existing, wanted);
 
     existing.joins =
         existing.joins && (file->continued == NULL || writer_ufs(file->writer) == WRITER_THROUGH);
@@ -647,6 +652,7 @@ enum alx_code alx_file_complete_for(struct alx_file *file, const char *to,
     struct writer_placing placing = {.to = to};
     enum alx_code code = check_writing(file, err);
 
+    existing = OPTIONS_OR_DEFAULT(alx_existing, existing);
     *out_placed = false;
     file->stands_in = true;
     code = code == ALX_OK ? grow(file, to, existing, out_placed, err) : code;

@@ -2,6 +2,7 @@
  * cluster's defaults (wire contract 1.6) on an unauthenticated channel, since they may say how to
  * authenticate; when they change that, the connections are made anew. */
 #include "alluxd/posix.pb-c.h"
+#include "client/file_info.h"
 #include "client/fs_internal.h"
 
 #include <stdatomic.h>
@@ -413,9 +414,11 @@ void fs_common_options(const struct alx_fs *fs, int64_t sync_interval_ms,
     *out = (Alluxio__Grpc__File__FileSystemMasterCommonPOptions)
         ALLUXIO__GRPC__FILE__FILE_SYSTEM_MASTER_COMMON_POPTIONS__INIT;
     out->has_syncintervalms = true;
-    out->syncintervalms = sync_interval_ms != ALX_SYNC_DEFAULT
-                              ? sync_interval_ms
-                              : conf_ms(fs->conf, CONF_ALLUXIO_USER_FILE_METADATA_SYNC_INTERVAL);
+    if (sync_interval_ms == ALX_SYNC_DEFAULT) {
+        out->syncintervalms = conf_ms(fs->conf, CONF_ALLUXIO_USER_FILE_METADATA_SYNC_INTERVAL);
+    } else {
+        out->syncintervalms = sync_interval_ms == ALX_SYNC_ALWAYS ? 0 : sync_interval_ms;
+    }
     out->has_syncintervalisdefault = sync_interval_ms == ALX_SYNC_DEFAULT;
     out->syncintervalisdefault =
         conf_source(fs->conf, CONF_ALLUXIO_USER_FILE_METADATA_SYNC_INTERVAL) != CONF_SOURCE_RUNTIME;
@@ -437,15 +440,45 @@ Alluxio__Grpc__PMode fs_mode(uint32_t mode)
     return result;
 }
 
-uint32_t fs_default_mode(const struct alx_fs *fs, int32_t mode, uint32_t all)
+uint32_t fs_default_mode(const struct alx_fs *fs, uint32_t mode, bool has_mode, uint32_t all)
 {
     const char *umask_text;
 
-    if (mode >= 0) {
-        return (uint32_t)mode & 07777u;
+    if (mode != 0 || has_mode) {
+        return mode;
     }
     umask_text = conf_string(fs->conf, CONF_ALLUXIO_SECURITY_AUTHORIZATION_PERMISSION_UMASK);
     return all & ~(uint32_t)strtoul(umask_text == NULL ? "022" : umask_text, NULL, 8);
+}
+
+enum alx_code fs_check_mode(uint32_t mode, struct alx_error *err)
+{
+    return mode <= 07777u
+               ? ALX_OK
+               : alx_fail(err, ALX_INVALID_ARGUMENT, "mode %#o has bits outside 07777", mode);
+}
+
+enum alx_code fs_check_ttl_action(enum alx_ttl_action action, struct alx_error *err)
+{
+    return (unsigned)action <= ALX_TTL_DELETE_ALLUXIO
+               ? ALX_OK
+               : alx_fail(err, ALX_INVALID_ARGUMENT, "TTL action %d is unknown", (int)action);
+}
+
+enum alx_ttl_action fs_ttl_action(const struct alx_fs *fs, const char *path,
+                                  enum alx_ttl_action action)
+{
+    const char *word;
+
+    if (action != ALX_TTL_DEFAULT) {
+        return action;
+    }
+    word = path_defaults_word(fs->path_defaults, path, CONF_ALLUXIO_USER_FILE_CREATE_TTL_ACTION);
+    if (word != NULL && strcmp(word, "DELETE") == 0) {
+        return ALX_TTL_DELETE;
+    }
+    return word != NULL && strcmp(word, "DELETE_ALLUXIO") == 0 ? ALX_TTL_DELETE_ALLUXIO
+                                                               : ALX_TTL_FREE;
 }
 
 void fs_create_options(const struct alx_fs *fs, const char *path,
@@ -460,8 +493,8 @@ void fs_create_options(const struct alx_fs *fs, const char *path,
     out->common.has_ttl = options->ttl_ms > 0;
     out->common.ttl = options->ttl_ms;
     out->common.has_ttlaction = out->common.has_ttl;
-    out->common.ttlaction = (Alluxio__Grpc__TtlAction)options->ttl_action;
-    out->mode = fs_mode(fs_default_mode(fs, options->mode, 0666));
+    out->common.ttlaction = ttl_action_to_wire(options->ttl_action);
+    out->mode = fs_mode(fs_default_mode(fs, options->mode, options->has_mode, 0666));
     wire.commonoptions = &out->common;
     wire.has_blocksizebytes = true;
     wire.blocksizebytes =

@@ -27,7 +27,7 @@ static void fill_mkdir(struct alx_fs *fs, const char *path, const struct alx_mkd
     out->options = (Alluxio__Grpc__File__CreateDirectoryPOptions)
         ALLUXIO__GRPC__FILE__CREATE_DIRECTORY_POPTIONS__INIT;
     fs_common_options(fs, ALX_SYNC_DEFAULT, operation, &out->common);
-    out->mode = fs_mode(fs_default_mode(fs, options->mode, 0777));
+    out->mode = fs_mode(fs_default_mode(fs, options->mode, options->has_mode, 0777));
     out->options.has_recursive = true;
     out->options.recursive = options->recursive;
     out->options.has_allowexists = true;
@@ -41,12 +41,16 @@ static void fill_mkdir(struct alx_fs *fs, const char *path, const struct alx_mkd
 }
 
 /* The path, and what there is to be settled before a new name comes to be there. */
-static enum alx_code begin_make(struct alx_fs *fs, const char *path, char normal[PATH_BUFFER_BYTES],
-                                struct alx_error *err)
+static enum alx_code begin_make(struct alx_fs *fs, const char *path,
+                                const struct alx_mkdir_options *options,
+                                char normal[PATH_BUFFER_BYTES], struct alx_error *err)
 {
     struct budget budget;
     enum alx_code code = uri_path(fs->conf, path, normal, err);
 
+    if (code == ALX_OK) {
+        code = fs_check_mode(options->mode, err);
+    }
     if (code == ALX_OK) {
         code = fs_begin(fs, &budget, err); /* the options come from the merged configuration */
     }
@@ -62,8 +66,10 @@ enum alx_code alx_fs_mkdir(struct alx_fs *fs, const char *path,
     char normal[PATH_BUFFER_BYTES];
     struct delegated *directory;
     struct mkdir_wire wire;
-    enum alx_code code = begin_make(fs, path, normal, err);
+    enum alx_code code;
 
+    options = OPTIONS_OR_DEFAULT(alx_mkdir_options, options);
+    code = begin_make(fs, path, options, normal, err);
     if (code != ALX_OK) {
         return code;
     }
@@ -113,8 +119,10 @@ enum alx_code alx_fs_make_directory(struct alx_fs *fs, const char *path,
     struct arena *arena = NULL;
     ProtobufCMessage *message = NULL;
     char normal[PATH_BUFFER_BYTES];
-    enum alx_code code = begin_make(fs, path, normal, err);
+    enum alx_code code;
 
+    options = OPTIONS_OR_DEFAULT(alx_mkdir_options, options);
+    code = begin_make(fs, path, options, normal, err);
     if (code != ALX_OK) {
         return code;
     }
@@ -149,8 +157,10 @@ enum alx_code alx_fs_make_link(struct alx_fs *fs, const char *target, const char
     struct arena *arena = NULL;
     ProtobufCMessage *message = NULL;
     char normal[PATH_BUFFER_BYTES];
-    enum alx_code code = begin_make(fs, path, normal, err);
+    enum alx_code code;
 
+    options = OPTIONS_OR_DEFAULT(alx_mkdir_options, options);
+    code = begin_make(fs, path, options, normal, err);
     if (code != ALX_OK) {
         return code;
     }
@@ -185,6 +195,7 @@ enum alx_code alx_fs_delete(struct alx_fs *fs, const char *path,
     char normal[PATH_BUFFER_BYTES];
     enum alx_code code = uri_path(fs->conf, path, normal, err);
 
+    options = OPTIONS_OR_DEFAULT(alx_delete_options, options);
     if (code == ALX_OK) {
         code = fs_begin(fs, &budget, err);
     }
@@ -377,18 +388,37 @@ enum alx_code alx_fs_take_turn(struct alx_fs *fs, const char *path, uint32_t ms,
 
 /* --- Attributes --- */
 
-static bool has_times(const struct alx_attributes *attributes)
+#define SET_TIMES ((uint32_t)(ALX_SET_MODIFICATION_TIME | ALX_SET_ACCESS_TIME))
+#define SET_ALL (((uint32_t)ALX_SET_REPLICATION_MAX << 1) - 1)
+
+/* Below, the mask of @attributes is complete: see alx_attributes_mask(). */
+static bool is_set(const struct alx_attributes *attributes, uint32_t bits)
 {
-    return attributes->modification_time_ns != ALX_TIME_LEAVE ||
-           attributes->access_time_ns != ALX_TIME_LEAVE;
+    return (attributes->mask & bits) != 0;
 }
 
 static bool has_others(const struct alx_attributes *attributes)
 {
-    return attributes->owner != NULL || attributes->group != NULL || attributes->mode >= 0 ||
-           attributes->pinned >= 0 || attributes->ttl_ms != ALX_TTL_LEAVE ||
-           attributes->replication_min != ALX_REPLICATION_LEAVE ||
-           attributes->replication_max != ALX_REPLICATION_LEAVE;
+    return attributes->owner != NULL || attributes->group != NULL || attributes->sync_next != 0 ||
+           is_set(attributes, ~SET_TIMES);
+}
+
+static enum alx_code check_attributes(const struct alx_attributes *attributes,
+                                      struct alx_error *err)
+{
+    enum alx_code code = fs_check_mode(attributes->mode, err);
+
+    if (is_set(attributes, ~SET_ALL)) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "attribute mask %#x has unknown bits",
+                        attributes->mask);
+    }
+    if (attributes->pinned_media_count != 0 && !attributes->pinned) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "pinned_media is set, but pinned is not");
+    }
+    if (attributes->ttl_action != ALX_TTL_DEFAULT && !is_set(attributes, ALX_SET_TTL)) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "ttl_action is set, but ttl_ms is not");
+    }
+    return code == ALX_OK ? fs_check_ttl_action(attributes->ttl_action, err) : code;
 }
 
 static enum alx_code set_times(struct alx_fs *fs, char *path,
@@ -399,12 +429,12 @@ static enum alx_code set_times(struct alx_fs *fs, char *path,
 
     request.path = path;
     request.operation_id = &operation;
-    if (attributes->modification_time_ns != ALX_TIME_LEAVE) {
+    if (is_set(attributes, ALX_SET_MODIFICATION_TIME)) {
         request.has_modification_time_ms = request.has_modification_time_rest_ns = true;
         request.modification_time_ms = times_to_ms(attributes->modification_time_ns);
         request.modification_time_rest_ns = times_rest_ns(attributes->modification_time_ns);
     }
-    if (attributes->access_time_ns != ALX_TIME_LEAVE) {
+    if (is_set(attributes, ALX_SET_ACCESS_TIME)) {
         request.has_access_time_ms = request.has_access_time_rest_ns = true;
         request.access_time_ms = times_to_ms(attributes->access_time_ns);
         request.access_time_rest_ns = times_rest_ns(attributes->access_time_ns);
@@ -432,25 +462,25 @@ static enum alx_code set_others(struct alx_fs *fs, char *path,
     wire.group = (char *)(uintptr_t)attributes->group;
     wire.has_anygroup = true;
     wire.anygroup = attributes->any_group;
-    if (attributes->mode >= 0) {
-        mode = fs_mode((uint32_t)attributes->mode);
+    if (is_set(attributes, ALX_SET_MODE)) {
+        mode = fs_mode(attributes->mode);
         wire.mode = &mode;
     }
-    wire.has_pinned = attributes->pinned >= 0;
-    wire.pinned = attributes->pinned > 0;
+    wire.has_pinned = is_set(attributes, ALX_SET_PINNED);
+    wire.pinned = attributes->pinned;
     wire.pinnedmedia = (char **)(uintptr_t)attributes->pinned_media;
     wire.n_pinnedmedia = attributes->pinned_media_count;
-    if (attributes->ttl_ms != ALX_TTL_LEAVE) {
+    if (is_set(attributes, ALX_SET_TTL)) {
         common.has_ttl = true;
         common.ttl = attributes->ttl_ms;
         common.has_ttlaction = true;
-        common.ttlaction = (Alluxio__Grpc__TtlAction)attributes->ttl_action;
+        common.ttlaction = ttl_action_to_wire(fs_ttl_action(fs, path, attributes->ttl_action));
     }
     wire.has_directchildrenloaded = attributes->sync_next != 0;
     wire.directchildrenloaded = attributes->sync_next < 0;
-    wire.has_replicationmin = attributes->replication_min != ALX_REPLICATION_LEAVE;
+    wire.has_replicationmin = is_set(attributes, ALX_SET_REPLICATION_MIN);
     wire.replicationmin = attributes->replication_min;
-    wire.has_replicationmax = attributes->replication_max != ALX_REPLICATION_LEAVE;
+    wire.has_replicationmax = is_set(attributes, ALX_SET_REPLICATION_MAX);
     wire.replicationmax = attributes->replication_max;
     wire.has_recursive = true;
     wire.recursive = attributes->recursive;
@@ -459,12 +489,18 @@ static enum alx_code set_others(struct alx_fs *fs, char *path,
 }
 
 enum alx_code alx_fs_set_attributes(struct alx_fs *fs, const char *path,
-                                    const struct alx_attributes *attributes, struct alx_error *err)
+                                    const struct alx_attributes *wanted, struct alx_error *err)
 {
+    struct alx_attributes change = *OPTIONS_OR_DEFAULT(alx_attributes, wanted);
+    const struct alx_attributes *attributes = &change;
     struct budget budget;
     char normal[PATH_BUFFER_BYTES];
     enum alx_code code = uri_path(fs->conf, path, normal, err);
 
+    change.mask = alx_attributes_mask(&change);
+    if (code == ALX_OK) {
+        code = check_attributes(attributes, err);
+    }
     if (code == ALX_OK) {
         code = fs_begin(fs, &budget, err);
     }
@@ -478,7 +514,7 @@ enum alx_code alx_fs_set_attributes(struct alx_fs *fs, const char *path,
         code = set_others(fs, normal, attributes, err);
         delegations_end_loan(fs->delegations, normal, attributes->recursive);
     }
-    if (code == ALX_OK && has_times(attributes)) {
+    if (code == ALX_OK && is_set(attributes, SET_TIMES)) {
         code = set_times(fs, normal, attributes, err);
     }
     fs_changed(fs, normal, attributes->recursive);
@@ -508,8 +544,16 @@ static void fill_acl_entry(const struct alx_acl_entry *entry, struct acl_entry_w
 }
 
 enum alx_code alx_fs_set_acl(struct alx_fs *fs, const char *path,
-                             const struct alx_acl_options *options, struct alx_error *err)
+                             const struct alx_acl_options *wanted, struct alx_error *err)
 {
+    static const Alluxio__Grpc__File__SetAclAction actions[] = {
+        [ALX_ACL_MODIFY] = ALLUXIO__GRPC__FILE__SET_ACL_ACTION__MODIFY,
+        [ALX_ACL_REPLACE] = ALLUXIO__GRPC__FILE__SET_ACL_ACTION__REPLACE,
+        [ALX_ACL_REMOVE] = ALLUXIO__GRPC__FILE__SET_ACL_ACTION__REMOVE,
+        [ALX_ACL_REMOVE_ALL] = ALLUXIO__GRPC__FILE__SET_ACL_ACTION__REMOVE_ALL,
+        [ALX_ACL_REMOVE_DEFAULT] = ALLUXIO__GRPC__FILE__SET_ACL_ACTION__REMOVE_DEFAULT,
+    };
+    const struct alx_acl_options *options = OPTIONS_OR_DEFAULT(alx_acl_options, wanted);
     Alluxio__Grpc__File__SetAclPRequest request = ALLUXIO__GRPC__FILE__SET_ACL_PREQUEST__INIT;
     Alluxio__Grpc__File__SetAclPOptions wire = ALLUXIO__GRPC__FILE__SET_ACL_POPTIONS__INIT;
     Alluxio__Grpc__File__FileSystemMasterCommonPOptions common;
@@ -520,6 +564,10 @@ enum alx_code alx_fs_set_acl(struct alx_fs *fs, const char *path,
     char normal[PATH_BUFFER_BYTES];
     enum alx_code code = uri_path(fs->conf, path, normal, err);
 
+    if (code == ALX_OK && (size_t)options->change >= sizeof(actions) / sizeof(actions[0])) {
+        code =
+            alx_fail(err, ALX_INVALID_ARGUMENT, "ACL change %d is unknown", (int)options->change);
+    }
     if (code == ALX_OK && (entries == NULL || list == NULL)) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "the ACL of %s: out of memory", normal);
     }
@@ -542,7 +590,7 @@ enum alx_code alx_fs_set_acl(struct alx_fs *fs, const char *path,
     wire.recursive = options->recursive;
     request.path = normal;
     request.has_action = true;
-    request.action = (Alluxio__Grpc__File__SetAclAction)options->change;
+    request.action = actions[options->change];
     request.entries = list;
     request.n_entries = options->entry_count;
     request.options = &wire;
@@ -593,7 +641,7 @@ enum alx_code alx_fs_check_free(struct alx_fs *fs, const char *path, struct alx_
     Alluxio__Grpc__File__FreePOptions options = ALLUXIO__GRPC__FILE__FREE_POPTIONS__INIT;
     Alluxio__Grpc__File__FileSystemMasterCommonPOptions common;
 
-    fs_common_options(fs, -1, NULL, &common);
+    fs_common_options(fs, ALX_SYNC_NEVER, NULL, &common);
     options.recursive = true;
     options.has_check = true;
     options.check = true;
@@ -685,13 +733,13 @@ out:
 enum alx_code alx_fs_mount(struct alx_fs *fs, const char *path, const char *ufs_uri,
                            const struct alx_mount_options *options, struct alx_error *err)
 {
-    return set_mount(fs, path, ufs_uri, options, err);
+    return set_mount(fs, path, ufs_uri, OPTIONS_OR_DEFAULT(alx_mount_options, options), err);
 }
 
 enum alx_code alx_fs_update_mount(struct alx_fs *fs, const char *path,
                                   const struct alx_mount_options *options, struct alx_error *err)
 {
-    return set_mount(fs, path, NULL, options, err);
+    return set_mount(fs, path, NULL, OPTIONS_OR_DEFAULT(alx_mount_options, options), err);
 }
 
 enum alx_code alx_fs_unmount(struct alx_fs *fs, const char *path, struct alx_error *err)

@@ -80,8 +80,16 @@ void fs_common_options(const struct alx_fs *fs, int64_t sync_interval_ms,
                        Alluxio__Grpc__File__FsOpPId *operation,
                        Alluxio__Grpc__File__FileSystemMasterCommonPOptions *out);
 Alluxio__Grpc__PMode fs_mode(uint32_t mode);
-/* 0666 or 0777 less the umask property, when @mode is -1. */
-uint32_t fs_default_mode(const struct alx_fs *fs, int32_t mode, uint32_t all);
+/* The mode of a new inode: @mode, or @all (0666, 0777) less the umask property if it is not set. */
+uint32_t fs_default_mode(const struct alx_fs *fs, uint32_t mode, bool has_mode, uint32_t all);
+/* Check a caller's mode and TTL action: INVALID_ARGUMENT if out of range. */
+ALX_MUST_USE enum alx_code fs_check_mode(uint32_t mode, struct alx_error *err);
+ALX_MUST_USE enum alx_code fs_check_ttl_action(enum alx_ttl_action action, struct alx_error *err);
+/* @action, or the configured action for @path if it is ALX_TTL_DEFAULT. */
+enum alx_ttl_action fs_ttl_action(const struct alx_fs *fs, const char *path,
+                                  enum alx_ttl_action action);
+/* @options, or if that is NULL a zeroed struct @type that lives until the end of the block. */
+#define OPTIONS_OR_DEFAULT(type, options) ((options) != NULL ? (options) : &(const struct type){0})
 /* CreateFile's options, for that call and for telling of a file made here. Filled in place: they
  * point at each other, and at @operation. */
 struct create_wire {

@@ -516,6 +516,7 @@ enum alx_code alx_fs_list(struct alx_fs *fs, const char *path,
     struct budget budget;
     enum alx_code code = uri_path(fs->conf, path, normal, err);
 
+    options = OPTIONS_OR_DEFAULT(alx_list_options, options);
     if (code == ALX_OK) {
         code =
             fs_begin(fs, &budget, err); /* the options below come from the merged configuration */

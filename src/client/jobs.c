@@ -34,6 +34,7 @@ enum alx_code alx_job_load(struct alx_fs *fs, const char *path,
     ProtobufCMessage *reply;
     enum alx_code code = uri_path(fs->conf, path, normal, err);
 
+    options = OPTIONS_OR_DEFAULT(alx_load_options, options);
     load.bandwidth = options->bandwidth_bytes;
     load.verify = options->verify;
     load.partial_listing = options->partial_listing;
@@ -75,6 +76,7 @@ static enum alx_code submit_copy(struct alx_fs *fs, const char *source, const ch
     struct budget budget;
     enum alx_code code = uri_path(fs->conf, source, from, err);
 
+    options = OPTIONS_OR_DEFAULT(alx_copy_options, options);
     if (code == ALX_OK) {
         code = uri_path(fs->conf, target, to, err);
     }

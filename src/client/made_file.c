@@ -142,7 +142,7 @@ static enum alx_code make_status(const struct delegated *directory, const char *
         .ufs_path = ufs_path,
         .owner = options->owner != NULL ? options->owner : directory->owner,
         .group = options->group != NULL ? options->group : directory->group,
-        .mode = fs_default_mode(fs, options->mode, 0666),
+        .mode = fs_default_mode(fs, options->mode, options->has_mode, 0666),
         .block_size_bytes =
             options->block_size_bytes != 0
                 ? options->block_size_bytes
@@ -198,7 +198,8 @@ static struct made_file *make(struct delegations *delegations, struct delegated 
     file->directory = directory;
     file->directory_id = directory->id;
     file->options = *options;
-    file->options.mode = (int32_t)file->status->mode;
+    file->options.mode = file->status->mode;
+    file->options.has_mode = true;
     file->options.block_size_bytes = file->status->block_size_bytes; /* the default may change */
     file->options.recursive = false;                                 /* its directory is there */
     file->options.owner = file->options.group = NULL;
@@ -279,7 +280,7 @@ static enum alx_code send(struct made_file *file, const struct alx_status *statu
     ProtobufCMessage *message = NULL;
     enum alx_code code;
 
-    options.mode = (int32_t)status->mode;
+    options.mode = status->mode;
     if (file->for_others) {
         options.owner = status->owner;
         options.group = status->group;
@@ -405,11 +406,7 @@ bool delegations_set_attributes(struct delegations *delegations, const char *pat
     bool done;
 
     if (delegations == NULL || atomic_load(&delegations->file_count) == 0 || path[1] == '\0' ||
-        attributes->mode < 0 || attributes->modification_time_ns != ALX_TIME_LEAVE ||
-        attributes->access_time_ns != ALX_TIME_LEAVE || attributes->pinned >= 0 ||
-        attributes->ttl_ms != ALX_TTL_LEAVE ||
-        attributes->replication_min != ALX_REPLICATION_LEAVE ||
-        attributes->replication_max != ALX_REPLICATION_LEAVE) {
+        alx_attributes_mask(attributes) != ALX_SET_MODE || attributes->sync_next != 0) {
         return false;
     }
     (void)pthread_mutex_lock(&delegations->lock);
@@ -417,7 +414,7 @@ bool delegations_set_attributes(struct delegations *delegations, const char *pat
     done = file != NULL &&
            (attributes->owner == NULL || strcmp(attributes->owner, file->status->owner) == 0) &&
            (attributes->group == NULL || strcmp(attributes->group, file->status->group) == 0) &&
-           change_mode(file, (uint32_t)attributes->mode);
+           change_mode(file, attributes->mode);
     (void)pthread_mutex_unlock(&delegations->lock);
     return done;
 }

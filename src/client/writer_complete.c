@@ -440,15 +440,21 @@ static bool fits_one_worker(const struct writer *writer, enum alx_code code)
 static void set_times(struct writer *writer, const struct writer_times *times)
 {
     const struct alx_status *begun = writer->status;
-    struct alx_attributes attributes = ALX_ATTRIBUTES_NONE;
+    struct alx_attributes attributes = {0};
     struct alx_status *found = NULL;
     struct alx_error error;
 
-    if (times->modification_ns == ALX_TIME_LEAVE && times->access_ns == ALX_TIME_LEAVE) {
+    if (times->modification_ns != ALX_TIME_LEAVE) {
+        attributes.mask |= ALX_SET_MODIFICATION_TIME;
+        attributes.modification_time_ns = times->modification_ns;
+    }
+    if (times->access_ns != ALX_TIME_LEAVE) {
+        attributes.mask |= ALX_SET_ACCESS_TIME;
+        attributes.access_time_ns = times->access_ns;
+    }
+    if (attributes.mask == 0) {
         return;
     }
-    attributes.modification_time_ns = times->modification_ns;
-    attributes.access_time_ns = times->access_ns;
     if (alx_fs_find(writer->fs, begun->file_id, &found, &error) != ALX_OK ||
         alx_fs_set_attributes(writer->fs, found->path, &attributes, &error) != ALX_OK) {
         LOG_WARN("event=times_not_set path=%s error=\"%s\"", log_text(begun->path),

@@ -102,7 +102,7 @@ static enum alx_code fetch(const struct dir_pages *pages, const char *path, stru
     /* For the first page the master has just compared all of the directory with its store, if that was due. */
     bool second = page == pages->ahead && pages->current->before == DIR_PAGES_START;
     struct alx_list_options options = {
-        .sync_interval_ms = second ? -1 : ALX_SYNC_DEFAULT,
+        .sync_interval_ms = second ? ALX_SYNC_NEVER : ALX_SYNC_DEFAULT,
         .start_after = page->after[0] == '\0' ? NULL : page->after,
         .count_max = page->after[0] == '\0' ? FIRST_PAGE_ENTRIES : PAGE_ENTRIES,
         .directory = pages->directory,

@@ -21,7 +21,7 @@ static void make(fuse_req_t request, enum op op, fuse_ino_t parent, const char *
 {
     struct mount *mount = mount_of(request);
     struct node *directory = node_of_ino(mount, parent);
-    struct alx_mkdir_options options = {.mode = (int32_t)(mode & 07777u)};
+    struct alx_mkdir_options options = {.mode = mode & 07777u, .has_mode = true};
     struct owner_names names;
     struct alx_status *status = NULL;
     struct node *node = NULL;
@@ -78,7 +78,7 @@ void op_mknod(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t mo
 {
     struct mount *mount = mount_of(request);
     struct node *directory = node_of_ino(mount, parent);
-    struct alx_create_options options = {.mode = (int32_t)(mode & 07777u)};
+    struct alx_create_options options = {.mode = mode & 07777u, .has_mode = true};
     struct owner_names names;
     struct alx_status *status = NULL;
     struct alx_file *file = NULL;

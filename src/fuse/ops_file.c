@@ -540,7 +540,7 @@ enum alx_code op_open_writer(fuse_req_t request, struct node *node, int flags,
 static enum alx_code take_set_ids(fuse_req_t request, struct node *node, struct alx_error *err)
 {
     struct mount *mount = mount_of(request);
-    struct alx_attributes change = ALX_ATTRIBUTES_NONE;
+    struct alx_attributes change = {.mask = ALX_SET_MODE};
     uint32_t mode = 0, taken;
 
     if (fuse_req_ctx(request)->uid == 0) {
@@ -555,7 +555,7 @@ static enum alx_code take_set_ids(fuse_req_t request, struct node *node, struct 
     if ((mode & taken) == 0) {
         return ALX_OK;
     }
-    change.mode = (int32_t)(mode & ~taken);
+    change.mode = mode & ~taken;
     op_may_wait(request);
     return op_set_attributes(mount, node, &change, err);
 }
@@ -619,7 +619,8 @@ static enum alx_code create_handle(fuse_req_t request, const char *path, mode_t 
                                    struct writer_handle **out_handle, struct alx_error *err)
 {
     struct owner_names names;
-    struct alx_create_options options = {.mode = (int32_t)(mode & 07777u),
+    struct alx_create_options options = {.mode = mode & 07777u,
+                                         .has_mode = true,
                                          .anywhere = (flags & O_ACCMODE) == O_RDWR ||
                                                      (flags & O_APPEND) != 0,
                                          .outlives = true};

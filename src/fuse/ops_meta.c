@@ -355,12 +355,13 @@ void op_getattr(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
 static struct alx_attributes changes_of(const struct stat *wanted, int to_set,
                                         struct owner_names *names)
 {
-    struct alx_attributes change = ALX_ATTRIBUTES_NONE;
+    struct alx_attributes change = {0};
     int64_t now_ns = times_from_ms(clock_wall_ms(clock_real()), 0);
 
     change.any_group = true;
     if ((to_set & FUSE_SET_ATTR_MODE) != 0) {
-        change.mode = (int32_t)(wanted->st_mode & 07777u);
+        change.mask |= ALX_SET_MODE;
+        change.mode = wanted->st_mode & 07777u;
     }
     if ((to_set & FUSE_SET_ATTR_UID) != 0) {
         identity_user_name(wanted->st_uid, names->user);
@@ -373,11 +374,13 @@ static struct alx_attributes changes_of(const struct stat *wanted, int to_set,
     if ((to_set & FUSE_SET_ATTR_MTIME_NOW) != 0) {
         change.modification_time_ns = now_ns;
     } else if ((to_set & FUSE_SET_ATTR_MTIME) != 0) {
+        change.mask |= ALX_SET_MODIFICATION_TIME;
         change.modification_time_ns = times_from_timespec(&wanted->st_mtim);
     }
     if ((to_set & FUSE_SET_ATTR_ATIME_NOW) != 0) {
         change.access_time_ns = now_ns;
     } else if ((to_set & FUSE_SET_ATTR_ATIME) != 0) {
+        change.mask |= ALX_SET_ACCESS_TIME;
         change.access_time_ns = times_from_timespec(&wanted->st_atim);
     }
     return change;
@@ -455,8 +458,8 @@ static bool may_close(struct mount *mount, struct node *node, const struct alx_a
     bool closes = change->owner != NULL || change->group != NULL;
 
     node_lock(mount->nodes, node);
-    if (change->mode >= 0 && node_status(node) != NULL) {
-        closes = closes || (node_status(node)->mode & ~(uint32_t)change->mode & 0111u) != 0;
+    if ((alx_attributes_mask(change) & ALX_SET_MODE) != 0 && node_status(node) != NULL) {
+        closes = closes || (node_status(node)->mode & ~change->mode & 0111u) != 0;
     }
     node_unlock(mount->nodes, node);
     return closes && node->is_directory;
@@ -466,18 +469,21 @@ enum alx_code op_set_attributes(struct mount *mount, struct node *node,
                                 struct alx_attributes *change, struct alx_error *err)
 {
     const struct alx_attributes all = *change;
+    uint32_t mask = alx_attributes_mask(change);
+    int64_t modification_ns =
+        (mask & ALX_SET_MODIFICATION_TIME) != 0 ? change->modification_time_ns : ALX_TIME_LEAVE;
+    int64_t access_ns = (mask & ALX_SET_ACCESS_TIME) != 0 ? change->access_time_ns : ALX_TIME_LEAVE;
     struct alx_status *known = known_without_name(mount, node);
     char path[PATH_BUFFER_BYTES];
     enum alx_code code = ALX_OK;
     bool later = false, nowhere = node->unlinked;
 
-    if (change->modification_time_ns != ALX_TIME_LEAVE ||
-        change->access_time_ns != ALX_TIME_LEAVE) {
-        code = writers_set_times(mount->writers, node, change->modification_time_ns,
-                                 change->access_time_ns, &later, err);
+    if (modification_ns != ALX_TIME_LEAVE || access_ns != ALX_TIME_LEAVE) {
+        code = writers_set_times(mount->writers, node, modification_ns, access_ns, &later, err);
     }
     if (later) {
-        change->modification_time_ns = change->access_time_ns = ALX_TIME_LEAVE;
+        change->mask &= ~(uint32_t)(ALX_SET_MODIFICATION_TIME | ALX_SET_ACCESS_TIME);
+        change->modification_time_ns = change->access_time_ns = 0;
     }
     if (code == ALX_OK && known != NULL) {
         code = find_open_file(mount, node, known, path, err);
@@ -551,7 +557,7 @@ void op_setattr(fuse_req_t request, fuse_ino_t ino, struct stat *attributes, int
                                FUSE_SET_ATTR_ATIME_NOW;
     struct mount *mount = mount_of(request);
     struct node *node = node_of_ino(mount, ino);
-    struct alx_attributes change = ALX_ATTRIBUTES_NONE;
+    struct alx_attributes change = {0};
     struct owner_names names;
     struct alx_status *status = NULL;
     char path[PATH_BUFFER_BYTES];

@@ -251,27 +251,31 @@ bool writer_is_written_behind(const struct writer_handle *handle)
 /* The new content takes over what was set on the file that it replaces; in complete_anew() that one is gone, and
  * it is made with what was set on it. So it is where an unfinished one is emptied: by its first id its
  * writer sees that the file is not his any more. */
-static struct alx_create_options options_of(const struct writer_handle *handle, int32_t mode,
-                                            bool in_place)
+static struct alx_create_options options_of(const struct writer_handle *handle, bool in_place)
 {
     const struct alx_status *old = handle->old;
 
     if (old != NULL && (writer_existing_id(handle) == 0 || (handle->unfinished && in_place))) {
-        return (struct alx_create_options){.mode = (int32_t)old->mode,
+        return (struct alx_create_options){.mode = old->mode,
+                                           .has_mode = true,
                                            .overwrite = true,
                                            .owner = old->owner,
                                            .group = old->group,
                                            .anywhere = handle->anywhere};
     }
-    return (struct alx_create_options){.mode = mode, .rewrite = true, .anywhere = handle->anywhere};
+    return (struct alx_create_options){.mode = !in_place     ? TEMP_MODE
+                                               : old != NULL ? old->mode
+                                                             : 0,
+                                       .has_mode = old != NULL,
+                                       .rewrite = true,
+                                       .anywhere = handle->anywhere};
 }
 
 /* At the file's own path, which is empty from then on. ABORTED: another file is there by now. */
 static enum alx_code create_in_place(struct writer_handle *handle, struct alx_file **out_file,
                                      struct alx_error *err)
 {
-    struct alx_create_options options =
-        options_of(handle, handle->old != NULL ? (int32_t)handle->old->mode : -1, true);
+    struct alx_create_options options = options_of(handle, true);
 
     options.existing_id = options.rewrite ? writer_existing_id(handle) : 0;
     options.outlives = true;
@@ -282,7 +286,7 @@ static enum alx_code create_in_place(struct writer_handle *handle, struct alx_fi
 static enum alx_code create_aside(struct writer_handle *handle, struct alx_file **out_file,
                                   struct alx_error *err)
 {
-    struct alx_create_options options = options_of(handle, TEMP_MODE, false);
+    struct alx_create_options options = options_of(handle, false);
     enum alx_code code = make_temp_path(handle, err);
 
     return code == ALX_OK
@@ -698,9 +702,15 @@ static enum alx_code complete_once(struct writer_handle *handle, bool *out_again
     }
     handle->file = NULL;
     atomic_store(&handle->writing, false);
-    alx_file_set_times(file,
-                       is_set(handle, &as) || fd < 0 ? handle->modification_ns : ALX_TIME_LEAVE,
-                       handle->access_ns);
+    if (handle->modification_ns != ALX_TIME_LEAVE && (fd < 0 || is_set(handle, &as))) {
+        alx_file_set_times(
+            file, &(struct alx_attributes){.mask = ALX_SET_MODIFICATION_TIME,
+                                           .modification_time_ns = handle->modification_ns});
+    }
+    if (handle->access_ns != ALX_TIME_LEAVE) {
+        alx_file_set_times(file, &(struct alx_attributes){.mask = ALX_SET_ACCESS_TIME,
+                                                          .access_time_ns = handle->access_ns});
+    }
     handle->modification_ns = handle->access_ns =
         ALX_TIME_LEAVE; /* what is written later is later */
     if (handle->syncing) {

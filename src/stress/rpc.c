@@ -536,15 +536,14 @@ static void pinned_path(const struct stress *stress, int64_t i, char out[PATH_BU
 
 static enum alx_code pin_files(struct stress *stress, struct alx_error *err)
 {
-    struct alx_attributes attributes = ALX_ATTRIBUTES_NONE;
+    struct alx_attributes attributes = {.pinned = true};
     struct alx_create_options options = {
-        .write_type = ALX_WRITE_MUST_CACHE, .mode = -1, .recursive = true, .overwrite = true};
+        .write_type = ALX_WRITE_MUST_CACHE, .recursive = true, .overwrite = true};
     struct alx_conf *conf = alx_conf_wrap(stress->conf);
     struct alx_fs *fs = NULL;
     enum alx_code code = conf == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
                                       : alx_fs_open(conf, &fs, err);
 
-    attributes.pinned = 1;
     for (int64_t i = 0; code == ALX_OK && i < params_number(&stress->params, "num-files"); i++) {
         char path[PATH_BUFFER_BYTES];
         struct alx_file *file;

@@ -106,7 +106,7 @@ enum alx_code target_mkdir(struct target *target, const char *path, struct alx_e
 
     if (target->fs != NULL) {
         struct alx_mkdir_options options = {
-            .recursive = true, .allow_exists = true, .mode = -1, .write_type = target->write_type};
+            .recursive = true, .allow_exists = true, .write_type = target->write_type};
 
         return alx_fs_mkdir(target->fs, path, &options, err);
     }
@@ -198,7 +198,8 @@ enum alx_code target_list(struct target *target, const char *path, uint64_t *out
 
 enum alx_code target_load_metadata(struct target *target, const char *path, struct alx_error *err)
 {
-    struct alx_list_options options = {.recursive = true, .load_metadata_only = true};
+    struct alx_list_options options = {
+        .recursive = true, .load_metadata_only = true, .sync_interval_ms = ALX_SYNC_ALWAYS};
     uint64_t ignored = 0;
     struct name_visitor visitor = {count_one, &ignored};
 
@@ -217,10 +218,9 @@ enum alx_code target_rename(struct target *target, const char *from, const char 
 enum alx_code target_chmod(struct target *target, const char *path, uint32_t mode,
                            struct alx_error *err)
 {
-    struct alx_attributes attributes = ALX_ATTRIBUTES_NONE;
+    struct alx_attributes attributes = {.mask = ALX_SET_MODE, .mode = mode};
 
     if (target->fs != NULL) {
-        attributes.mode = (int32_t)mode;
         return alx_fs_set_attributes(target->fs, path, &attributes, err);
     }
     return chmod(path, mode) == 0 ? ALX_OK : alx_from_errno(err, errno, "changing %s", path);
@@ -367,7 +367,6 @@ enum alx_code target_create(struct target *target, const char *path, uint64_t bl
 {
     struct alx_create_options options = {.write_type = target->write_type,
                                          .block_size_bytes = block_bytes,
-                                         .mode = -1,
                                          .recursive = true,
                                          .overwrite = true};
     struct target_file *file;

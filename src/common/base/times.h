@@ -9,6 +9,8 @@
 
 #define TIMES_MS_NS 1000000
 #define TIMES_S_NS 1000000000
+/* "Not set", where a time is optional. No conversion below returns it. Not in the public API. */
+#define ALX_TIME_LEAVE INT64_MIN
 
 static inline int64_t times_from_ms(int64_t ms, uint32_t rest_ns)
 {

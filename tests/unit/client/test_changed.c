@@ -91,7 +91,7 @@ static void what_others_have_replaced_by_a_longer_file_is_not_read_for_the_old(v
 /* By the old status it lies in caches alone, where nobody has it any more. */
 static void what_was_persisted_since_is_read_from_the_ufs(void **state)
 {
-    struct alx_create_options create = {.mode = -1, .write_type = ALX_WRITE_ASYNC_THROUGH};
+    struct alx_create_options create = {.write_type = ALX_WRITE_ASYNC_THROUGH};
     uint8_t *data = make_pattern(LENGTH, 1);
     struct alx_file *file = NULL;
     size_t got = 0;
@@ -118,7 +118,7 @@ static void what_was_persisted_since_is_read_from_the_ufs(void **state)
 static void a_content_that_took_its_place_unheard_stays(void **state)
 {
     static const char *const extra[] = {"alluxio.user.rpc.retry.max.duration=2s", NULL};
-    struct alx_create_options create = {.mode = -1, .write_type = ALX_WRITE_MUST_CACHE};
+    struct alx_create_options create = {.write_type = ALX_WRITE_MUST_CACHE};
     struct alx_status *status = NULL;
     struct alx_file *file = NULL;
     struct alx_error err;
@@ -134,7 +134,7 @@ static void a_content_that_took_its_place_unheard_stays(void **state)
                          ALX_OK);
     atomic_store(&fixture.trouble->lose_answers, 0);
     alx_file_cancel(file);
-    assert_ok(alx_fs_get_status(fixture.fs, "/f", -1, &status, &err), err);
+    assert_ok(alx_fs_get_status(fixture.fs, "/f", ALX_SYNC_NEVER, &status, &err), err);
     assert_int_equal(status->length_bytes, 3);
     alx_status_free(status);
     fixture_stop(&fixture);

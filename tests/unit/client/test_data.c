@@ -407,7 +407,7 @@ static void a_shorter_ufs_file_is_an_error_that_says_so(void **state)
 static void directories_and_unfinished_files_cannot_be_read(void **state)
 {
     struct fixture fixture = fixture_start(&local);
-    struct alx_create_options create = {.mode = -1, .write_type = ALX_WRITE_MUST_CACHE};
+    struct alx_create_options create = {.write_type = ALX_WRITE_MUST_CACHE};
     struct alx_file *file = NULL, *writer = NULL;
     struct alx_error err;
 
@@ -475,7 +475,7 @@ static void an_interrupted_fetch_leaves_the_connection_usable(void **state)
 static void a_local_worker_that_stands_still_is_left_alone(void **state)
 {
     struct fixture fixture = fixture_start(&local);
-    struct alx_create_options options = {.mode = -1, .write_type = ALX_WRITE_MUST_CACHE};
+    struct alx_create_options options = {.write_type = ALX_WRITE_MUST_CACHE};
     struct alx_file *before, *after, *writer, *many[300];
     struct timespec pause = {.tv_nsec = 10000000};
     uint64_t began_ms;
@@ -524,7 +524,7 @@ static void a_local_worker_that_stands_still_is_left_alone(void **state)
 /* Who was told that it is would lose it, should worker and client be killed then. */
 static void what_a_worker_did_not_hear_is_not_safe(void **state)
 {
-    const struct alx_create_options options = {.mode = -1, .write_type = ALX_WRITE_MUST_CACHE};
+    const struct alx_create_options options = {.write_type = ALX_WRITE_MUST_CACHE};
     struct fixture fixture = fixture_start(&local);
     struct conf *conf = alx_conf_unwrap(fixture.conf);
     struct alx_file *file;
@@ -791,7 +791,7 @@ static void a_private_file_is_written_anywhere(void **state)
     memcpy(want + 500, "mid", 3);
     memcpy(want + 996, "tail", 4);
     for (size_t i = 0; i < sizeof(types) / sizeof(types[0]); i++) {
-        struct alx_create_options create = {.mode = -1, .write_type = types[i]};
+        struct alx_create_options create = {.write_type = types[i]};
         struct alx_file *file = NULL;
         struct alx_error err;
         char path[8];
@@ -813,7 +813,7 @@ static void a_private_file_is_written_anywhere(void **state)
 static void what_goes_to_a_worker_elsewhere_is_written_in_order(void **state)
 {
     struct fixture fixture = fixture_start(&remote);
-    struct alx_create_options create = {.mode = -1, .write_type = ALX_WRITE_THROUGH};
+    struct alx_create_options create = {.write_type = ALX_WRITE_THROUGH};
     struct alx_file *file = NULL;
     struct alx_error err;
 
@@ -832,7 +832,7 @@ static void a_cancelled_file_leaves_nothing(void **state)
     (void)state;
     for (unsigned where = 0; where < 2; where++) {
         struct fixture fixture = fixture_start(where == 0 ? &local : &remote);
-        struct alx_create_options create = {.mode = -1, .write_type = ALX_WRITE_CACHE_THROUGH};
+        struct alx_create_options create = {.write_type = ALX_WRITE_CACHE_THROUGH};
         struct alx_file *file = NULL;
         bool exists = true;
         struct alx_error err;
@@ -850,7 +850,7 @@ static void a_cancelled_file_leaves_nothing(void **state)
 static void a_full_cache_fails_what_it_must_and_nothing_else(void **state)
 {
     struct fixture fixture = fixture_start(&local);
-    struct alx_create_options create = {.mode = -1, .write_type = ALX_WRITE_MUST_CACHE};
+    struct alx_create_options create = {.write_type = ALX_WRITE_MUST_CACHE};
     uint8_t *data = make_pattern(3 * MIB, 8);
     struct alx_file *file = NULL;
     struct alx_error err;
@@ -894,7 +894,7 @@ static void what_was_sent_to_a_full_worker_is_sent_to_the_other_one(void **state
 {
     struct fake_options options = {
         .block_bytes = 16 * MIB, .no_lease = true, .second_worker = true};
-    struct alx_create_options create = {.mode = -1, .write_type = ALX_WRITE_MUST_CACHE};
+    struct alx_create_options create = {.write_type = ALX_WRITE_MUST_CACHE};
     struct fixture fixture = fixture_start(&options);
     uint8_t *data = make_pattern(16 * MIB, 8);
     struct alx_file *file;
@@ -920,7 +920,7 @@ static void who_avoids_eviction_writes_elsewhere_when_the_local_worker_is_full(v
     static const char *const extra[] = {
         "alluxio.user.block.write.location.policy.class=LocalFirstAvoidEvictionPolicy", NULL};
     struct fake_options options = {.block_bytes = MIB, .second_worker = true, .extra = extra};
-    struct alx_create_options create = {.mode = -1, .write_type = ALX_WRITE_MUST_CACHE};
+    struct alx_create_options create = {.write_type = ALX_WRITE_MUST_CACHE};
 
     (void)state;
     for (unsigned i = 0; i < 2; i++) {
@@ -941,7 +941,7 @@ static void who_avoids_eviction_writes_elsewhere_when_the_local_worker_is_full(v
 static void what_the_ufs_refused_at_first_is_written_through_later(void **state)
 {
     struct fixture fixture = fixture_start(&local);
-    struct alx_create_options create = {.mode = -1, .write_type = ALX_WRITE_ASYNC_THROUGH};
+    struct alx_create_options create = {.write_type = ALX_WRITE_ASYNC_THROUGH};
     uint8_t *data = make_pattern(33 * MIB, 8);
     struct alx_file *file = NULL;
     struct alx_error err;
@@ -993,7 +993,7 @@ static void what_was_opened_without_the_worker_is_opened_anew_when_it_is_back(vo
 static void the_worker_dying_fails_the_write_that_it_alone_had(void **state)
 {
     struct fixture fixture = fixture_start(&local);
-    struct alx_create_options create = {.mode = -1, .write_type = ALX_WRITE_MUST_CACHE};
+    struct alx_create_options create = {.write_type = ALX_WRITE_MUST_CACHE};
     struct alx_file *file = NULL, *through = NULL;
     bool exists;
     struct alx_error err;
@@ -1018,7 +1018,7 @@ static void check_noticed(const struct fake_options *options)
 {
     static const char *const extra[] = {"alluxd.user.worker.retry.max.duration=1ms", NULL};
     const struct alx_error refused = {.code = ALX_UNAVAILABLE, .posix = ECONNREFUSED};
-    struct alx_create_options create = {.mode = -1, .write_type = ALX_WRITE_MUST_CACHE};
+    struct alx_create_options create = {.write_type = ALX_WRITE_MUST_CACHE};
     struct fake_options patient = *options;
     struct fixture fixture;
     struct alx_file *file;
@@ -1054,7 +1054,7 @@ static void a_worker_that_takes_what_is_written_has_answered(void **state)
 static void an_answer_lost_at_close_completes_once(void **state)
 {
     struct fixture fixture = fixture_start(&local);
-    struct alx_create_options create = {.mode = -1, .write_type = ALX_WRITE_MUST_CACHE};
+    struct alx_create_options create = {.write_type = ALX_WRITE_MUST_CACHE};
     struct alx_file *file = NULL;
     struct alx_error err;
 

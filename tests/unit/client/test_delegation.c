@@ -140,9 +140,9 @@ static bool count_entry(void *context, const struct alx_status *status)
 static void its_maker_sees_a_new_file_at_once(void **state)
 {
     struct fixture fixture = begin();
-    struct alx_attributes attributes = ALX_ATTRIBUTES_NONE;
+    struct alx_attributes attributes = {0};
     struct alx_list_options list = {.sync_interval_ms = ALX_SYNC_DEFAULT};
-    struct alx_create_options options = {.mode = -1};
+    struct alx_create_options options = {0};
     struct alx_delete_options delete = {0};
     struct alx_file *files[5], *other = NULL;
     struct alx_status *status = NULL;
@@ -196,12 +196,12 @@ static void times_are_kept_through_the_end(void **state)
         struct alx_file *file = create(&fixture, path);
         struct alx_status *status = NULL;
 
-        alx_file_set_times(file, 1234567890123, ALX_TIME_LEAVE);
+        alx_file_set_times(file, &(struct alx_attributes){.modification_time_ns = 1234567890123});
         if (told != 0) {
             assert_ok(alx_fs_list(fixture.fs, "/d", &list, count_entry, &count, &err), err);
         }
         write_and_close(file, "x");
-        assert_ok(alx_fs_get_status(fixture.fs, path, 0, &status, &err), err);
+        assert_ok(alx_fs_get_status(fixture.fs, path, ALX_SYNC_ALWAYS, &status, &err), err);
         assert_int_equal(status->modification_time_ns, 1234567890123);
         alx_status_free(status);
     }
@@ -329,7 +329,8 @@ static void close_tells_of_a_worker_that_began_anew(void **state)
     assert_int_equal(pthread_join(thread, NULL), 0);
     assert_int_equal(closing.code, ALX_ABORTED);
     assert_int_equal(alx_error_errno(&closing.err), EIO);
-    assert_int_equal(alx_fs_get_status(fixture.fs, "/d/f", 0, &status, &err), ALX_NOT_FOUND);
+    assert_int_equal(alx_fs_get_status(fixture.fs, "/d/f", ALX_SYNC_ALWAYS, &status, &err),
+                     ALX_NOT_FOUND);
     fixture_stop(&fixture);
 }
 
@@ -342,7 +343,8 @@ static void what_is_thrown_away_leaves_nothing(void **state)
 
     (void)state;
     alx_file_cancel(file);
-    assert_int_equal(alx_fs_get_status(fixture.fs, "/d/f", 0, &status, &err), ALX_NOT_FOUND);
+    assert_int_equal(alx_fs_get_status(fixture.fs, "/d/f", ALX_SYNC_ALWAYS, &status, &err),
+                     ALX_NOT_FOUND);
     write_and_close(create(&fixture, "/d/f"), "again");
     check_content(&fixture, "/d/f", "again");
     fixture_stop(&fixture);

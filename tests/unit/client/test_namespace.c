@@ -131,7 +131,7 @@ static void changes_are_made(void **state)
     struct fixture fixture = fixture_start(&(struct fake_options){0});
     struct alx_mkdir_options mkdir = {.mode = 0750};
     struct alx_delete_options delete = {0};
-    struct alx_attributes attributes = ALX_ATTRIBUTES_NONE;
+    struct alx_attributes attributes = {0};
     struct alx_status *status = NULL;
     struct alx_space space;
     struct alx_error err;
@@ -178,7 +178,7 @@ static void unavailable_master_is_asked_again(void **state)
 static void lost_answer_does_not_make_the_change_twice(void **state)
 {
     struct fixture fixture = fixture_start(&(struct fake_options){0});
-    struct alx_mkdir_options mkdir = {.mode = -1};
+    struct alx_mkdir_options mkdir = {0};
     struct alx_delete_options delete = {0};
     struct alx_error err;
 
@@ -329,7 +329,7 @@ static void metadata_cache_answers_and_forgets_what_this_client_changes(void **s
 {
     static const char *const extra[] = {"alluxio.user.metadata.cache.enabled=true", NULL};
     struct fixture fixture = fixture_start(&(struct fake_options){.extra = extra});
-    struct alx_mkdir_options mkdir = {.mode = -1};
+    struct alx_mkdir_options mkdir = {0};
     struct alx_status *status = NULL;
     struct alx_error err;
     unsigned calls;

@@ -108,6 +108,7 @@ struct fake_counts {
     unsigned ahead_requests, ahead_files; /* LEASE_AHEAD */
     unsigned many_requests;               /* LEASE_OPEN_MANY */
     unsigned synced;                      /* by LEASE_COMMIT with LEASE_SYNC */
+    char attributes[160];                 /* what the last SetAttribute sets: "pinned=1 " */
 };
 struct fake_counts fake_cluster_counts(struct fake_cluster *cluster);
 /* The content of a complete file as the cluster holds it, malloc()ed; NULL: not there or not

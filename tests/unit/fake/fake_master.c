@@ -591,7 +591,11 @@ static void create_directory(void *service, struct rpc_call *call, struct rpc_by
             return;
         }
         if (node == NULL) {
-            (void)fake_new_node(cluster, request->path, true);
+            const Alluxio__Grpc__PMode *mode = request->options->mode;
+
+            node = fake_new_node(cluster, request->path, true);
+            node->mode = (uint32_t)((mode->ownerbits - 1) << 6 | (mode->groupbits - 1) << 3 |
+                                    (mode->otherbits - 1));
         }
     }
     fake_answer(cluster, call, &reply.base);
@@ -729,6 +733,35 @@ static void set_times(void *service, struct rpc_call *call, struct rpc_bytes byt
     fake_answer(cluster, call, &reply.base);
 }
 
+static void describe_attributes(const Alluxio__Grpc__File__SetAttributePOptions *options,
+                                struct fake_counts *counts)
+{
+    const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common = options->commonoptions;
+    const struct {
+        const char *name;
+        bool set;
+        long long value;
+    } fields[] = {
+        {"mode", options->mode != NULL, options->mode != NULL ? options->mode->ownerbits - 1 : 0},
+        {"pinned", options->has_pinned, options->pinned},
+        {"ttl", common->has_ttl, common->ttl},
+        {"action", common->has_ttlaction, common->ttlaction},
+        {"min", options->has_replicationmin, options->replicationmin},
+        {"max", options->has_replicationmax, options->replicationmax},
+        {"loaded", options->has_directchildrenloaded, options->directchildrenloaded},
+    };
+
+    counts->attributes[0] = '\0';
+    for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
+        size_t used = strlen(counts->attributes);
+
+        if (fields[i].set) {
+            (void)snprintf(counts->attributes + used, sizeof(counts->attributes) - used, "%s=%lld ",
+                           fields[i].name, fields[i].value);
+        }
+    }
+}
+
 static void set_attribute(void *service, struct rpc_call *call, struct rpc_bytes bytes)
 {
     Alluxio__Grpc__File__SetAttributePResponse reply =
@@ -742,6 +775,7 @@ static void set_attribute(void *service, struct rpc_call *call, struct rpc_bytes
         fake_fail(cluster, call, ALX_NOT_FOUND, request->path);
         return;
     }
+    describe_attributes(request->options, &cluster->counts);
     if (mode != NULL) {
         node->mode = (uint32_t)((mode->ownerbits - 1) << 6 | (mode->groupbits - 1) << 3 |
                                 (mode->otherbits - 1));

@@ -370,7 +370,8 @@ static void what_changes_is_not_taken_for_the_old(void **state)
     wait_fetched(&reading, "/d/006");
     /* It is another one in the UFS, and the namespace has learnt it. */
     fake_cluster_change_ufs(reading.cluster, "/d/006", FILE_BYTES + 500, 77);
-    assert_int_equal(alx_fs_get_status(reading.fs, "/d/006", 0, &newest, &err), ALX_OK);
+    assert_int_equal(alx_fs_get_status(reading.fs, "/d/006", ALX_SYNC_ALWAYS, &newest, &err),
+                     ALX_OK);
     node = look_up(&reading, "/d/006");
     node_lock(reading.nodes, node);
     (void)node_update(reading.nodes, node, newest, clock_mono_ns(clock_real()));

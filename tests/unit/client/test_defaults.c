@@ -1,0 +1,148 @@
+/* In the public API zero means "default" or "unchanged", and NULL options mean all defaults. */
+#include "client_fixture.h"
+
+static struct alx_status *get_status(const struct fixture *fixture, const char *path,
+                                     int64_t sync_interval_ms)
+{
+    struct alx_status *status = NULL;
+    struct alx_error err;
+
+    assert_ok(alx_fs_get_status(fixture->fs, path, sync_interval_ms, &status, &err), err);
+    return status;
+}
+
+static uint32_t get_mode(const struct fixture *fixture, const char *path)
+{
+    struct alx_status *status = get_status(fixture, path, ALX_SYNC_NEVER);
+    uint32_t mode = status->mode;
+
+    alx_status_free(status);
+    return mode;
+}
+
+static void only_the_attributes_that_are_set_are_sent(void **state)
+{
+    static const struct {
+        struct alx_attributes attributes;
+        const char *sent; /* of the mode: the owner's digit; an action: 0 deletes, 1 frees */
+    } cases[] = {
+        {{.pinned = 1}, "pinned=1 "},
+        {{.mask = ALX_SET_PINNED}, "pinned=0 "},
+        {{.mode = 0640}, "mode=6 "},
+        {{.mask = ALX_SET_MODE}, "mode=0 "},
+        {{.owner = "bob"}, ""},
+        {{.ttl_ms = 5}, "ttl=5 action=1 "},
+        {{.mask = ALX_SET_TTL, .ttl_action = ALX_TTL_DELETE}, "ttl=0 action=0 "},
+        {{.replication_min = 2}, "min=2 "},
+        {{.mask = ALX_SET_REPLICATION_MAX}, "max=0 "},
+        {{.sync_next = 1}, "loaded=0 "},
+    };
+    struct fixture fixture = fixture_start(&(struct fake_options){0});
+    struct alx_status *before, *after;
+    struct alx_error err;
+
+    (void)state;
+    fake_cluster_add_file(fixture.cluster, "/f", 1, 1);
+    before = get_status(&fixture, "/f", ALX_SYNC_NEVER);
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct fake_counts counts;
+
+        assert_ok(alx_fs_set_attributes(fixture.fs, "/f", &cases[i].attributes, &err), err);
+        counts = fake_cluster_counts(fixture.cluster);
+        assert_string_equal(counts.attributes, cases[i].sent);
+    }
+    after = get_status(&fixture, "/f", ALX_SYNC_NEVER);
+    assert_int_not_equal(after->modification_time_ns, 0);
+    assert_int_equal(after->modification_time_ns, before->modification_time_ns);
+    alx_status_free(after);
+    alx_status_free(before);
+    fixture_stop(&fixture);
+}
+
+static void invalid_attributes_are_refused(void **state)
+{
+    static const char *const media[] = {"SSD"};
+    static const struct alx_attributes cases[] = {
+        {.mode = UINT32_MAX},
+        {.mask = 1u << 20},
+        {.ttl_action = ALX_TTL_FREE},
+        {.ttl_ms = 1, .ttl_action = (enum alx_ttl_action)9},
+        {.pinned_media = media, .pinned_media_count = 1},
+    };
+    struct fixture fixture = fixture_start(&(struct fake_options){0});
+    struct alx_error err;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        assert_int_equal(alx_fs_set_attributes(fixture.fs, "/", &cases[i], &err),
+                         ALX_INVALID_ARGUMENT);
+    }
+    assert_int_equal(
+        alx_fs_mkdir(fixture.fs, "/d", &(struct alx_mkdir_options){.mode = 010000}, &err),
+        ALX_INVALID_ARGUMENT);
+    fixture_stop(&fixture);
+}
+
+static bool count_entry(void *context, const struct alx_status *status)
+{
+    (void)status;
+    ++*(unsigned *)context;
+    return true;
+}
+
+static void null_and_zeroed_options_are_the_defaults(void **state)
+{
+    const struct alx_create_options *const creates[] = {
+        NULL, &(struct alx_create_options){0}, &(struct alx_create_options){.has_mode = true}};
+    const struct alx_mkdir_options *const mkdirs[] = {
+        NULL, &(struct alx_mkdir_options){0}, &(struct alx_mkdir_options){.has_mode = true}};
+    struct fixture fixture = fixture_start(&(struct fake_options){0});
+    struct alx_file *file = NULL;
+    struct alx_error err;
+
+    (void)state;
+    for (size_t i = 0; i < 3; i++) {
+        unsigned entries = 0;
+
+        assert_ok(alx_fs_mkdir(fixture.fs, "/d", mkdirs[i], &err), err);
+        assert_int_equal(get_mode(&fixture, "/d"), i < 2 ? 0755 : 0);
+        assert_ok(alx_file_create(fixture.fs, "/f", creates[i], &file, &err), err);
+        assert_ok(alx_file_close(file, &err), err);
+        assert_ok(alx_fs_set_attributes(fixture.fs, "/f", NULL, &err), err);
+        assert_int_equal(get_mode(&fixture, "/f"), i < 2 ? 0644 : 0);
+        assert_ok(alx_fs_list(fixture.fs, "/", NULL, count_entry, &entries, &err), err);
+        assert_int_equal(entries, 2);
+        assert_ok(alx_fs_delete(fixture.fs, "/f", NULL, &err), err);
+        assert_ok(alx_fs_delete(fixture.fs, "/d", NULL, &err), err);
+    }
+    fixture_stop(&fixture);
+}
+
+static void a_sync_interval_of_zero_is_the_default(void **state)
+{
+    struct fixture fixture = fixture_start(&(struct fake_options){0});
+    struct alx_status *status;
+
+    (void)state;
+    fake_cluster_add_file(fixture.cluster, "/f", 1, 1);
+    fake_cluster_change_ufs(fixture.cluster, "/f", 2, 2);
+    status = get_status(&fixture, "/f", 0);
+    assert_int_equal(status->length_bytes, 1);
+    alx_status_free(status);
+    status = get_status(&fixture, "/f", ALX_SYNC_ALWAYS);
+    assert_int_equal(status->length_bytes, 2);
+    alx_status_free(status);
+    fixture_stop(&fixture);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_the_attributes_that_are_set_are_sent),
+        cmocka_unit_test(invalid_attributes_are_refused),
+        cmocka_unit_test(null_and_zeroed_options_are_the_defaults),
+        cmocka_unit_test(a_sync_interval_of_zero_is_the_default),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
