@@ -1173,14 +1173,17 @@ def test_changes_and_comparisons_at_once_lose_nothing(node, root):
         assert names(root.list(f"/a{worker}")) == ["keep"]
 
 
-def test_a_replaced_persisted_file_goes_from_the_ufs(node, root):
+def test_a_replaced_persisted_file_stays_in_the_ufs_until_the_new_one_is_deleted(node, root):
     put(node, "/old", "old")
     root.status("/old")
     create(root, "/new", 0, writeType=MUST_CACHE)
     root.call("PosixService", "RenameReplace", path="/new", dst_path="/old")
-    assert not (node.ufs / "old").exists()
+    create(root, "/old", 0, writeType=MUST_CACHE, overwrite=True)
+    assert (node.ufs / "old").read_text() == "old"
     info = root.status("/old", commonOptions=common(syncIntervalMs=ALWAYS_SYNC))
     assert info.persistenceState == "NOT_PERSISTED" and info.length == 0
+    root.fs("Remove", path="/old")
+    assert not (node.ufs / "old").exists()
 
 
 def test_mode_and_times_are_carried_to_the_ufs(node, root):
@@ -1328,18 +1331,19 @@ def test_a_file_is_committed_and_takes_the_place_of_another_in_one_change(node, 
                   rename={"path": "/new", "dst_path": to, "existing_id": existing_id, "operation_id": once},
                   commit={"file_id": new.fileId, "length": 250, "worker_id": worker.id})
     worker, once = FakeWorker(root).register(), operation()
-    create(root, "/f", 0, writeType=MUST_CACHE)
-    put(node, "/stored", "text")
+    put(node, "/f", "text")
+    new = create(root, "/new", blockSizeBytes=100, writeType=CACHE_THROUGH)
+    fails(grpc.StatusCode.UNIMPLEMENTED, commit, "/f", root.status("/f").fileId, operation())
+    root.fs("Remove", path="/new")
     new = create(root, "/new", blockSizeBytes=100, writeType=MUST_CACHE)
     fails(grpc.StatusCode.ABORTED, commit, "/f", 1, operation())
-    fails(grpc.StatusCode.UNIMPLEMENTED, commit, "/stored", root.status("/stored").fileId, operation())
-    assert not root.status("/new").completed and (node.ufs / "stored").read_text() == "text"
+    assert not root.status("/new").completed
     old_id = root.status("/f").fileId
     for _ in range(2):  # its writer may not have heard it
         commit("/f", old_id, once)
     done = root.status("/f")
     assert (done.fileId, done.completed, done.length, done.inAlluxioPercentage) == (new.fileId, True, 250, 100)
-    assert names(root.list("/")) == ["f", "stored"]
+    assert names(root.list("/")) == ["f"] and (node.ufs / "f").read_text() == "text"
 
 
 def test_a_file_that_others_remove_at_once_was_completed(root):

@@ -145,15 +145,10 @@ void fs_times_of_commit(const Alluxd__Posix__CommitFilePRequest *commit, int64_t
     out->change_ms = commit->times_set ? now_ms : out->modification_ms;
 }
 
-bool fs_commit_persists(const struct fs_call *call, const Alluxd__Posix__CommitFilePRequest *commit)
-{
-    return commit->async_persist && !fs_is_blacklisted(call);
-}
-
 void fs_fill_commit(const struct fs_call *call, const Alluxd__Posix__CommitFilePRequest *commit,
                     int64_t now_ms, Alluxd__Journal__CompleteFile *out)
 {
-    bool later = fs_commit_persists(call, commit);
+    bool later = commit->async_persist && !fs_is_blacklisted(call);
     struct fs_times times;
 
     alluxd__journal__complete_file__init(out);

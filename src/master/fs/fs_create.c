@@ -4,9 +4,11 @@
  *   through             written through: make the missing directories in the UFS first, and a
  *                       symbolic link. A crash between leaves them there, where a later look finds
  *                       them. What the journal refuses goes again
- *   replaces_persisted  delete the old file in the UFS first, or it would come back from there
  *   made and committed  the client has the whole file: note first where its blocks lie
- *   else                propose, as the three before do in the end */
+ *   else                propose, as the two before do in the end
+ *
+ * Overwriting a file leaves the UFS alone. It keeps the old version until the new one is persisted,
+ * or the file is deleted (namespace_keep_ufs_version()). */
 #include "master/fs/fs_create.h"
 
 #include <errno.h>
@@ -109,11 +111,9 @@ static enum alx_code look(struct fs_call *call, struct create *create, bool *out
             !namespace_get(ns, found.inode.parent_id, &parent)) {
             return fail_exists(call, create, found.inode.directory);
         }
-        enum persist_stage stage = persist_stage(call->master->persist, &found.inode);
         create->missing = path_name(create->path);
         create->replaces = true;
         create->replaced_persistence = found.inode.persistence;
-        create->replaced_in_ufs = inode_is_in_ufs(&found.inode) || stage == PERSIST_MAY_BE_DONE;
         code = fs_check_writable_mount(call, &found.mount, create->path);
         if (code == ALX_OK && create->rewrite) {
             code = fs_check_rewritable(call, &found.inode, create->path);
@@ -539,23 +539,6 @@ static void propose_made(struct fs_call *call)
     fs_when_told(call, made);
 }
 
-/* The new file may never reach the UFS. So the old one must go there, or it would come back when
- * the new one is removed. */
-static void replace_persisted(struct fs_call *call)
-{
-    enum alx_code code = journal_admit(call->master->journal, &call->err);
-
-    if (code == ALX_OK) {
-        code = ufs_delete(call->ufs, call->ufs_path, UFS_FILE, &call->err);
-    }
-    if (code != ALX_OK && code != ALX_NOT_FOUND) {
-        fs_fail(call);
-        return;
-    }
-    alx_error_clear(&call->err);
-    propose(call);
-}
-
 static void create_through(struct fs_call *call)
 {
     struct create *create = call->state;
@@ -589,7 +572,6 @@ static void create_fresh(struct fs_call *call)
     repeated = fs_done_before(call, create->common);
     code = repeated ? ALX_OK : look(call, create, &there);
     namespace_rdunlock(call->master->ns);
-    bool replaces_persisted = create->replaces && create->replaced_in_ufs;
     bool takes_turn = create->through || create->replaces;
     struct delegation_change change = {.directory_id = create->parent_id,
                                        .client = client_of(create),
@@ -606,8 +588,6 @@ static void create_fresh(struct fs_call *call)
         return;
     } else if (create->through) {
         fs_run_on_mount(call, create->path, true, create_through);
-    } else if (replaces_persisted) {
-        fs_run_on_mount(call, create->path, true, replace_persisted);
     } else if (create->made != NULL && create->made->commit != NULL) {
         fs_locate_blocks(call,
                          (struct fs_blocks){.commit = create->made->commit,

@@ -28,7 +28,6 @@ struct create {
     const char *missing; /* in path: the names to be made */
     bool replaces;       /* a file, which is so: */
     uint8_t replaced_persistence;
-    bool replaced_in_ufs;
     bool parent_pinned;
     bool parent_listed; /* the namespace has all that the UFS has in it */
     Alluxd__Journal__Rare *parent_rare;

@@ -83,6 +83,7 @@ static enum alx_code look_target(struct fs_call *call, const struct inode_view *
     enum alx_code code = fs_walk(call, renaming->to, FS_MEANT, target);
 
     renaming->target_found = renaming->target_in_ufs = false; /* this may be the second look */
+    renaming->target_stays = false;
     renaming->replaced_id = 0;
     if (code == ALX_OK) {
         code = fs_check_existing(call, target, renaming->how.existing_id, renaming->to);
@@ -146,15 +147,14 @@ static enum alx_code look_target(struct fs_call *call, const struct inode_view *
         .mode = (int32_t)(target->inode.mode),
         .mtime_ns = UFS_TIME_LEAVE,
     };
-    /* The old content stays there until the new one is persisted: see apply_rename(). */
     enum persist_stage stage = persist_stage(call->master->persist, &target->inode);
-    bool later = source->persistence == INODE_TO_BE_PERSISTED ||
-                 (renaming->how.commit != NULL && fs_commit_persists(call, renaming->how.commit));
+    bool in_ufs = inode_is_in_ufs(&target->inode) || stage == PERSIST_MAY_BE_DONE;
 
     renaming->persisting |= stage != PERSIST_NOT_BEGUN;
-    renaming->target_in_ufs =
-        (inode_is_in_ufs(&target->inode) || stage == PERSIST_MAY_BE_DONE) &&
-        (source->directory || source->link || inode_is_in_ufs(source) || !later);
+    /* The UFS keeps the target's version until the source is persisted: see apply_rename(). */
+    renaming->target_stays =
+        in_ufs && !source->directory && !source->link && source->persistence != INODE_PERSISTED;
+    renaming->target_in_ufs = in_ufs && !renaming->target_stays;
     renaming->target_persistence = target->inode.persistence;
     renaming->target_found = true;
     renaming->replaced_id = target->inode.directory ? target->inode.id : 0;
@@ -209,8 +209,11 @@ static enum alx_code look(struct fs_call *call)
         return code;
     }
     renaming->directory = source.inode.directory;
-    renaming->source_in_ufs = inode_is_in_ufs(&source.inode);
-    renaming->source_left = !renaming->source_in_ufs && stage == PERSIST_MAY_BE_DONE;
+    /* An outdated version of the source, such as the empty file of mkstemp(3), must not replace the
+     * target in the UFS. It is deleted instead. */
+    renaming->source_in_ufs = inode_is_in_ufs(&source.inode) && !renaming->target_stays;
+    renaming->source_left = !renaming->source_in_ufs &&
+                            (inode_is_in_ufs(&source.inode) || stage == PERSIST_MAY_BE_DONE);
     renaming->source_persisted =
         source.inode.persistence == INODE_PERSISTED && source.inode.completed;
     renaming->source_persistence = source.inode.persistence;
@@ -564,7 +567,7 @@ static bool is_unsure(enum alx_code code)
            code == ALX_UNKNOWN;
 }
 
-/* What takes the target's place is not in the UFS: the old content must not stay there. To remove a
+/* The link or directory that replaces the target is not in the UFS: the target must not stay there. To remove a
  * large file may take a second, so it only gets a hidden name now. Where a rename copies, it is deleted
  * once the change is made. */
 static enum alx_code remove_target(struct fs_call *call)
@@ -721,7 +724,7 @@ static void rename_in_ufs(struct fs_call *call)
             renaming->ufs_renamed = known = true;
         } else if (code == ALX_NOT_FOUND && !renaming->source_persisted) {
             /* Written through, it gets there when it is complete; else when it is persisted. */
-            code = remove_target(call);
+            code = ALX_OK;
         }
         if (code == ALX_OK && renaming->how.existing_id != 0) {
             keep_in_ufs(call);

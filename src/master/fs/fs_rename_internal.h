@@ -39,7 +39,8 @@ struct renaming {
     uint64_t replaced_id; /* of a directory; 0: none */
     bool directory, source_in_ufs, target_in_ufs, target_found, nothing_to_do;
     bool source_persisted; /* else the UFS has an older content of it, or is to get one */
-    bool source_left;      /* a leader that died may have left it in the UFS */
+    bool source_left;      /* the UFS may have a version of it, to be deleted and not renamed */
+    bool target_stays;     /* in the UFS, until the source is persisted; excludes target_in_ufs */
     bool persisting;       /* one of them may be coming there just now */
     uint8_t source_persistence, target_persistence;
     const char *ufs_uri;

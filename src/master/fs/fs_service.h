@@ -91,9 +91,6 @@ struct fs_commit_steps {
 };
 void fs_begin_commit(struct fs_call *call, const Alluxd__Posix__CommitFilePRequest *commit,
                      const Alluxio__Grpc__File__FsOpPId *operation, struct fs_commit_steps steps);
-/* Is the file at call->path to be persisted from then on? */
-bool fs_commit_persists(const struct fs_call *call,
-                        const Alluxd__Posix__CommitFilePRequest *commit);
 /* What the journal is to do for it, in a command of @now_ms. */
 void fs_fill_commit(const struct fs_call *call, const Alluxd__Posix__CommitFilePRequest *commit,
                     int64_t now_ms, Alluxd__Journal__CompleteFile *out);

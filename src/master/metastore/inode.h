@@ -55,8 +55,8 @@ struct inode_view {
     const char *fingerprint; /* not NUL-terminated */
 };
 
-/* Does the UFS have something at its path? Where that is not PERSISTED, but has a fingerprint, it is what
- * a file was before: it stays there until the new content takes its place. */
+/* Return true if the UFS may have something at the inode's path. A file that has a fingerprint but is
+ * not PERSISTED has an older version there, until it is persisted or deleted. */
 static inline bool inode_is_in_ufs(const struct inode_view *inode)
 {
     return inode->persistence == INODE_PERSISTED || inode->has_fingerprint;

@@ -174,6 +174,24 @@ enum alx_code namespace_take_over(struct change *change, const struct inode_view
     return namespace_pack_rare(change, &rare, inode);
 }
 
+enum alx_code namespace_keep_ufs_version(struct change *change, const struct inode_view *old,
+                                         struct inode_view *inode)
+{
+    const char *fingerprint = namespace_fingerprint(old, change->ns->scratch);
+    const Alluxd__Journal__Rare *rare = namespace_rare(old, change->ns->scratch);
+
+    if (fingerprint == NULL || rare == NULL) {
+        return alx_fail(change->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
+    }
+    bool persisting =
+        old->persistence == INODE_TO_BE_PERSISTED && rare->persist_after_ms <= change->wall_ms;
+    if (inode->persistence == INODE_PERSISTED || !(inode_is_in_ufs(old) || persisting)) {
+        return ALX_OK;
+    }
+    return namespace_split_fingerprint(
+        change, fingerprint[0] != '\0' ? fingerprint : FINGERPRINT_UNKNOWN, inode);
+}
+
 /* ---------------------------------------------------------------- xattrs */
 
 static Alluxd__Journal__Xattr *find_xattr(Alluxd__Journal__Xattr **xattrs, size_t count,

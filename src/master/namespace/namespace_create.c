@@ -246,6 +246,9 @@ static enum alx_code create_chain(struct change *change,
     if (code == ALX_OK && create->rewrite && replaced.id != 0) {
         code = namespace_take_over(change, &replaced, NULL, &views[create->n_inodes - 1]);
     }
+    if (code == ALX_OK && replaced.id != 0) {
+        code = namespace_keep_ufs_version(change, &replaced, &views[create->n_inodes - 1]);
+    }
     if (code == ALX_OK && create->overwrite && !places[create->n_inodes - 1].exists &&
         !views[create->n_inodes - 1].completed) {
         code = note_alone(change, &views[create->n_inodes - 1]);

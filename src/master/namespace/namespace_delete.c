@@ -288,26 +288,6 @@ static enum alx_code check_rename(struct change *change, const Alluxd__Journal__
     return refuse_mounts(change, inode);
 }
 
-/* @inode waits to be persisted. Until then the UFS has what it has of @existing, or is just getting. */
-static enum alx_code keep_older(struct change *change, const struct inode_view *existing,
-                                struct inode_view *inode)
-{
-    const char *fingerprint = namespace_fingerprint(existing, change->ns->scratch);
-    Alluxd__Journal__Rare rare;
-    enum alx_code code = namespace_copy_rare(change, existing, &rare);
-
-    if (fingerprint == NULL) {
-        return alx_fail(change->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-    }
-    if (code != ALX_OK ||
-        (!inode_is_in_ufs(existing) && (existing->persistence != INODE_TO_BE_PERSISTED ||
-                                        rare.persist_after_ms > change->wall_ms))) {
-        return code;
-    }
-    return namespace_split_fingerprint(
-        change, fingerprint[0] != '\0' ? fingerprint : FINGERPRINT_UNKNOWN, inode);
-}
-
 enum alx_code apply_rename(struct change *change, const Alluxd__Journal__Rename *rename)
 {
     struct namespace *ns = change->ns;
@@ -370,9 +350,8 @@ enum alx_code apply_rename(struct change *change, const Alluxd__Journal__Rename 
         if (code == ALX_OK && rename->rewrite && !existing.directory) {
             code = namespace_take_over(change, &existing, rename, &after);
         }
-        if (code == ALX_OK && !existing.directory && !after.link && !inode_is_in_ufs(&after) &&
-            after.persistence == INODE_TO_BE_PERSISTED) {
-            code = keep_older(change, &existing, &after);
+        if (code == ALX_OK && !existing.directory && !after.link) {
+            code = namespace_keep_ufs_version(change, &existing, &after);
         }
         if (code != ALX_OK) {
             return code;

@@ -204,6 +204,11 @@ ALX_MUST_USE enum alx_code namespace_pack_rare(struct change *change,
 ALX_MUST_USE enum alx_code namespace_take_over(struct change *change, const struct inode_view *old,
                                                const Alluxd__Journal__Rename *rename,
                                                struct inode_view *inode);
+/* The file @inode is about to take the name of @old. Unless @inode is persisted itself, the UFS
+ * keeps its version of @old: record that in @inode (see inode_is_in_ufs()). */
+ALX_MUST_USE enum alx_code namespace_keep_ufs_version(struct change *change,
+                                                      const struct inode_view *old,
+                                                      struct inode_view *inode);
 /* A changeable copy in the scratch arena. */
 ALX_MUST_USE enum alx_code namespace_copy_rare(struct change *change,
                                                const struct inode_view *inode,

@@ -259,6 +259,19 @@ static void originals_stay_when_another_master_may_have_replaced_them(void **sta
     expect("b", id, "one");
 }
 
+/* A symbolic link that only the namespace has. When it replaces a file, that leaves the UFS. */
+static enum alx_code make_cached_link(int64_t number, const char *path)
+{
+    Alluxd__Posix__MakeLinkPRequest request = ALLUXD__POSIX__MAKE_LINK_PREQUEST__INIT;
+
+    request.path = (char *)(uintptr_t)path;
+    request.target = (char[]){"elsewhere"};
+    request.has_write_type = 1;
+    request.write_type = ALLUXIO__GRPC__FILE__WRITE_PTYPE__MUST_CACHE;
+    request.operation_id = call_options(number)->operationid;
+    return ask("/alluxd.posix.PosixService/MakeLink", &request.base);
+}
+
 static void refuse_and_write_b(void)
 {
     /* The rename has found another state, so the journal refuses it. */
@@ -270,7 +283,7 @@ static void what_another_master_has_persisted_is_not_replaced_by_the_old_content
 {
     (void)state;
     (void)make_in_store("b", "old");
-    assert_int_equal(create(1, "/a"), ALX_OK);
+    assert_int_equal(make_cached_link(1, "/a"), ALX_OK);
     atomic_store(&after_change, refuse_and_write_b); /* when the old content is hidden */
     assert_int_equal(move(2, "/a", "/b", true), ALX_UNAVAILABLE);
     assert_null(atomic_load(&after_change));
@@ -377,11 +390,11 @@ static void a_rename_that_the_journal_does_not_take_is_done_later(void **state)
 
 /* ---------------------------------------------------------------- what the store alone has at the new path */
 
-/* /a, of which the store has nothing, is to replace /b. The journal does not say whether it has made the change. */
+/* The link /a, which the UFS lacks, is to replace /b. The journal does not say whether it has made the change. */
 static void replace_without_answer(void)
 {
     (void)make_in_store("b", "old");
-    assert_int_equal(create(1, "/a"), ALX_OK);
+    assert_int_equal(make_cached_link(1, "/a"), ALX_OK);
     atomic_store(&after_change, refuse_changes);
     assert_int_equal(move(2, "/a", "/b", true), ALX_UNAVAILABLE);
     atomic_fetch_sub(&master.journal->waiting, PROPOSALS_WAITING_MAX);
@@ -432,7 +445,7 @@ static void it_comes_back_when_the_master_dies(void **state)
     (void)state;
     (void)make_in_store("b", "old");
     (void)make_in_store("c", "another"); /* a store that is empty all at once is not believed */
-    assert_int_equal(create(1, "/a"), ALX_OK);
+    assert_int_equal(make_cached_link(1, "/a"), ALX_OK);
     atomic_store(&after_change, die_with_store);
     assert_int_equal(move(2, "/a", "/b", true), ALX_OK);
     shell("! test -e kept/b && cp -a kept/. ufs");

@@ -1,0 +1,93 @@
+"""Overwriting a file: the UFS keeps the old version until the new one replaces it."""
+
+import os
+import tempfile
+from contextlib import ExitStack
+
+import pytest
+
+from conftest import WRITE_TYPES, Node, wait_until
+from mounts import mounted, needs_fuse
+
+pytestmark = needs_fuse
+
+OLD, NEW = b"old checkpoint", b"NEW CHECKPOINT"  # checkpoints of one model have the same length
+HOSTS = {"local": [], "remote": ["alluxio.user.short.circuit.enabled=false"]}
+CACHED_FIRST = ["MUST_CACHE", "ASYNC_THROUGH"]
+
+
+@pytest.fixture(scope="module")
+def node():
+    with tempfile.TemporaryDirectory(prefix="alluxd-e2e-") as directory:
+        node = Node(directory).start()
+        yield node
+        node.close()
+        assert not node.reports()
+
+
+@pytest.fixture(scope="module")
+def mounts(node):
+    """Mount points by (write type, host). ASYNC_THROUGH persists only on `fs persist` here."""
+    with ExitStack() as stack:
+        yield {(write_type, host): stack.enter_context(mounted(
+            node, point=f"{write_type}-{host}",
+            properties=[f"alluxio.user.file.writetype.default={write_type}",
+                        "alluxio.user.file.persistence.initial.wait.time=1h", *properties])).point
+            for write_type in WRITE_TYPES for host, properties in HOSTS.items()}
+
+
+@pytest.fixture
+def folder(node):
+    """The name of a new UFS directory that holds the file "last" with the old version."""
+    name = os.path.basename(tempfile.mkdtemp(dir=node.ufs))
+    (node.ufs / name / "last").write_bytes(OLD)
+    return name
+
+
+def persist(node, path):
+    node.alluxio("fs", "persist", f"/{path}")
+
+
+@pytest.mark.parametrize("host", HOSTS)
+@pytest.mark.parametrize("write_type", WRITE_TYPES)
+def test_truncating_open_leaves_the_ufs_version(node, mounts, folder, write_type, host):
+    path, stored = mounts[write_type, host] / folder / "last", node.ufs / folder / "last"
+    with open(path, "wb", buffering=0) as file:
+        file.write(NEW)
+        assert stored.read_bytes() == OLD
+    if write_type in CACHED_FIRST:
+        node.alluxio("fs", "ls", "-f", f"/{folder}")  # a metadata sync does not bring it back
+        assert (path.read_bytes(), stored.read_bytes()) == (NEW, OLD)
+        persist(node, f"{folder}/last")
+    assert (path.read_bytes(), stored.read_bytes()) == (NEW, NEW)
+
+
+@pytest.mark.parametrize("write_type", CACHED_FIRST)
+def test_the_ufs_version_follows_rename_and_unlink(node, mounts, folder, write_type):
+    directory = mounts[write_type, "local"] / folder
+    (directory / "last").write_bytes(b"first")
+    (directory / "last").write_bytes(NEW)
+    (directory / "last").rename(directory / "previous")
+    assert {path.name: path.read_bytes() for path in (node.ufs / folder).iterdir()} == {"previous": OLD}
+    (directory / "previous").unlink()
+    node.alluxio("fs", "ls", "-f", f"/{folder}")
+    assert os.listdir(directory) == os.listdir(node.ufs / folder) == []
+
+
+def test_a_change_in_place_with_must_cache_leaves_the_ufs_version(node, mounts, folder):
+    path = mounts["MUST_CACHE", "local"] / folder / "last"
+    with open(path, "r+b") as file:
+        file.write(NEW)
+    assert (path.read_bytes(), (node.ufs / folder / "last").read_bytes()) == (NEW, OLD)
+
+
+@pytest.mark.parametrize("write_type", CACHED_FIRST)
+def test_an_outdated_temporary_file_does_not_replace_the_ufs_version(node, mounts, folder, write_type):
+    """mkstemp(3) and close, then save to that name and rename. The UFS has the empty file by then."""
+    directory = mounts[write_type, "local"] / folder
+    (node.ufs / folder / "tmp").touch()
+    (directory / "tmp").write_bytes(NEW)
+    (directory / "tmp").replace(directory / "last")
+    assert {path.name: path.read_bytes() for path in (node.ufs / folder).iterdir()} == {"last": OLD}
+    persist(node, f"{folder}/last")
+    wait_until(lambda: (node.ufs / folder / "last").read_bytes() == NEW, "the new version is persisted")
