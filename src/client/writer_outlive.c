@@ -1,5 +1,6 @@
 /* The private file while its worker, or this process, may go. The worker keeps it for who comes back, and for who does
  * not it completes it. */
+#include <errno.h>
 #include <sys/stat.h>
 
 #include "client/writer_internal.h"
@@ -68,10 +69,15 @@ static enum alx_code keep(struct writer *writer, const struct lease_file *file,
                           const struct lease_file *continued, struct alx_error *err)
 {
     struct budget budget;
+    enum alx_code code;
 
     fs_budget(writer->fs, &budget,
               conf_ms(writer->fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION));
-    return lease_keep(&writer->lease, &budget, file, continued, err);
+    code = lease_keep(&writer->lease, &budget, file, continued, err);
+    if (code == ALX_DEADLINE_EXCEEDED) {
+        err->posix = EIO; /* fsync(2) knows no other one */
+    }
+    return code;
 }
 
 enum alx_code writer_outlive(struct writer *writer, const char *path, int64_t existing_id,
