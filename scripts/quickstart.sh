@@ -151,8 +151,8 @@ if [ -n "$ceph" ]; then
     alluxio fs mount --readonly /local "$data" && alluxio fs mount /cephfs "cephfs://$CEPH_MON/data" &&
         alluxio fs mount /s3 s3://data || exit 1
 fi
-"$bin/alluxio-fuse" mount -C "$home/conf" "$mount" / || exit 1
-"$bin/alluxio-fuse" mount -C "$home/conf" -o ro "$read_only" / >/dev/null || exit 1
+"$bin/alluxio-fuse" mount -C "$home/conf" -o no_protect "$mount" / || exit 1
+"$bin/alluxio-fuse" mount -C "$home/conf" -o ro,no_protect "$read_only" / >/dev/null || exit 1
 
 # ---------------------------------------------------------------- the figures
 

@@ -94,7 +94,7 @@ def measure(store, arguments, share, policy):
             hosts[0].run("alluxio", "fsadmin", "pathConf", "add", "--property", f"alluxd.worker.cache.policy={policy}", "/")
         for host in hosts:
             host.run("alluxio-start.sh", "worker")
-            host.run("alluxio-fuse", "mount", f"{host.root}/mount", "/")
+            host.run("alluxio-fuse", "mount", "-o", "no_protect", f"{host.root}/mount", "/")
             for _ in os.walk(f"{host.root}/mount"):  # as each loader does
                 pass
         return [read_epoch(hosts, arguments.files, arguments.bytes, seed) for seed in range(arguments.epochs)]

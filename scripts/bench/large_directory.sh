@@ -35,7 +35,7 @@ CONF
 export ALLUXIO_LOGS_DIR=$home/logs ALLUXIO_CONF_DIR=$home/conf
 "$bin/alluxio" format >/dev/null
 "$bin/alluxio-start.sh" all >/dev/null
-"$bin/alluxio-fuse" mount "$home/mnt" / >/dev/null
+"$bin/alluxio-fuse" mount -o no_protect "$home/mnt" / >/dev/null
 
 field() { sed -n "s/.*\b$1=\([0-9.]*\).*/\1/p"; }
 resident() { awk '/VmRSS/ {print int($2 / 1024)}' "/proc/$1/status"; }

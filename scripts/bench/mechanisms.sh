@@ -71,7 +71,7 @@ for i in range(2000):
         out.write(os.urandom(12000))
 PY
     env "$2" "$bin/alluxio-start.sh" all >/dev/null
-    env "$2" "$bin/alluxio-fuse" mount "${@:3}" "$mount" / >/dev/null
+    env "$2" "$bin/alluxio-fuse" mount -o no_protect "${@:3}" "$mount" / >/dev/null
     result+=("$("$bin/alluxio" stress tree --names "$home/ufs/$tree" --local-path "$mount/$tree" |
         sed -n 's/^  "throughput": \([0-9]*\).*/\1/p')")
     result+=("$("$bin/alluxio" stress master --operation CreateFile --client-type AlluxioPOSIX \

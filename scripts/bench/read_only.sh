@@ -55,9 +55,9 @@ head -c 880M "$home/ufs/large" | split -b 110K -d -a 4 - "$home/ufs/small/"
 "$bin/alluxio" format >/dev/null
 "$bin/alluxio-start.sh" all >/dev/null
 "$bin/alluxio" fs mount --readonly /tree "$tree" >/dev/null
-"$bin/alluxio-fuse" mount "$home/rw" / >/dev/null
-"$bin/alluxio-fuse" mount -o ro "$home/ro" / >/dev/null
-"$bin/alluxio-fuse" mount -o ro,passthrough "$home/open" / >/dev/null
+"$bin/alluxio-fuse" mount -o no_protect "$home/rw" / >/dev/null
+"$bin/alluxio-fuse" mount -o ro,no_protect "$home/ro" / >/dev/null
+"$bin/alluxio-fuse" mount -o ro,passthrough,no_protect "$home/open" / >/dev/null
 
 cat >"$home/read.py" <<'PYTHON'
 import sys, time

@@ -123,13 +123,13 @@ start_node() {
         fi
         "$bin/alluxio-start.sh" "$name" >/dev/null
     done
-    "$bin/alluxio-fuse" mount "$mount" / >/dev/null
+    "$bin/alluxio-fuse" mount -o no_protect "$mount" / >/dev/null
 }
 
 note_resident() { # idle|load
     note "$1_master" "$(resident "$(cat "$home/logs/master.pid")")"
     note "$1_worker" "$(resident "$(cat "$home/logs/worker.pid")")"
-    note "$1_mount" "$(resident "$(pgrep -f "alluxio-fuse mount $mount")")"
+    note "$1_mount" "$(resident "$(pgrep -f "alluxio-fuse mount -o no_protect $mount")")"
 }
 
 # Objects on the disk of our under file system, the cache beside our tier. Every option here makes it

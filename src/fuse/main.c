@@ -1,5 +1,8 @@
 /* alluxio-fuse: the command. `mount` checks the mount point and forks: the child serves (serve.h),
  * the parent returns when the mount can be used. `umount` unmounts and ends that child.
+ * `mount` also makes the bare mount point immutable, so that programs fail instead of writing to
+ * the local disk while the mount is absent. Only `umount` reverts that: a signal, a crash or
+ * umount(8), which systemd runs at shutdown, may be followed by a new mount.
  * Each error is one line on standard error, and exit code 1. */
 #include <errno.h>
 #include <fcntl.h>
@@ -45,7 +48,9 @@ static const char usage_text[] =
     "  -w  wait so long for the process to end (120)\n"
     "  -o  attr_timeout=S entry_timeout=S negative_timeout=S (seconds), allow_other, allow_root,\n"
     "      default_permissions, ro, direct_io, kernel_cache, max_readahead=BYTES, max_read=BYTES,\n"
-    "      max_idle_threads=N, fsname=NAME, conf_dir=DIR, no_passthrough\n"
+    "      max_idle_threads=N, fsname=NAME, conf_dir=DIR, no_passthrough,\n"
+    "      nonempty (hide what the mount point contains), no_protect (do not make the bare mount\n"
+    "      point immutable; by default it stays so until `alluxio-fuse umount`)\n"
     "  -C DIR  directory of alluxio-site.properties;  -Dkey=value  a property\n";
 
 static int say_error(const struct alx_error *err)
@@ -60,6 +65,44 @@ static int say_usage(void)
     return 1;
 }
 
+/* --- The bare mount point --- */
+
+/* Returns true if this call set the attribute. */
+static bool protect_point(const char *point, const struct mount_options *options)
+{
+    struct alx_error err;
+    bool changed = false;
+
+    if (options->protect && mounts_set_immutable(point, true, &changed, &err) != ALX_OK) {
+        LOG_WARN("event=mount_point_unprotected point=%s error=\"%s\" effect=\"while the mount is "
+                 "absent, programs can create files in the local directory\"",
+                 point, log_text(err.message));
+    } else if (options->protect) {
+        LOG_INFO("event=mount_point_protected point=%s hint=\"the bare directory stays immutable "
+                 "until alluxio-fuse umount\"",
+                 point);
+    }
+    if (options->nonempty && mounts_check_empty(point, &err) == ALX_FAILED_PRECONDITION) {
+        LOG_WARN("event=mount_point_not_empty point=%s action=hide_its_content hint=\"programs can "
+                 "write to that content while the mount is absent: stop the mount, run "
+                 "alluxio-fuse umount, and move the content away\"",
+                 point);
+    }
+    return changed;
+}
+
+/* Reverts protect_point() for a mount that never became usable. */
+static void unprotect_point(const char *point)
+{
+    struct alx_error err;
+    bool changed;
+
+    if (mounts_set_immutable(point, false, &changed, &err) != ALX_OK) {
+        LOG_WARN("event=mount_point_stays_immutable point=%s error=\"%s\"", point,
+                 log_text(err.message));
+    }
+}
+
 /* --- Signals before the mount stands --- */
 
 /* A master that is away is asked for minutes, and a daemon blocks signals until it serves: without
@@ -67,6 +110,7 @@ static int say_usage(void)
 struct early_signals {
     pthread_t thread;
     const char *point;
+    bool unprotect; /* this process has made the point immutable */
     atomic_bool over;
     bool running;
 };
@@ -98,6 +142,9 @@ static void *watch_early_signals(void *arg)
     /* Nobody was told of the mount yet. */
     if (mounts_is_mounted(early->point) && mounts_unmount(early->point, true, &err) != ALX_OK) {
         LOG_ERROR("event=unmount_failed point=%s error=%s", early->point, err.message);
+    }
+    if (early->unprotect) {
+        unprotect_point(early->point);
     }
     (void)signal(number, SIG_DFL);
     (void)kill(getpid(), number);
@@ -169,7 +216,7 @@ static void tell_ready(void *context)
 }
 
 static enum alx_code resolve_point(struct mount_command *command, const struct conf *conf,
-                                   struct alx_error *err)
+                                   bool nonempty, struct alx_error *err)
 {
     const char *text = command->point_text != NULL
                            ? command->point_text
@@ -178,7 +225,7 @@ static enum alx_code resolve_point(struct mount_command *command, const struct c
 
     /* realpath(3) would fail on a mount that a dead process left: look at it first. */
     if (text[0] == '/') {
-        code = mounts_prepare(text, err);
+        code = mounts_prepare(text, nonempty, err);
         if (code != ALX_OK) {
             return code;
         }
@@ -189,7 +236,7 @@ static enum alx_code resolve_point(struct mount_command *command, const struct c
                               "mount point %s does not exist: create it (mkdir -p %s)", text, text)
                    : alx_from_errno(err, errno, "mount point %s", text);
     }
-    return mounts_prepare(command->point, err);
+    return mounts_prepare(command->point, nonempty, err);
 }
 
 /* What is written beside the log (an assertion, a sanitizer) goes to its file; and whoever reads
@@ -248,9 +295,13 @@ static enum alx_code serve(struct mount_command *command, struct conf *conf,
     code = open_log(conf, command->foreground, err);
     if (code == ALX_OK) {
         conf_warn_no_effect(conf, CONF_SCOPE_CLIENT);
+        command->early.unprotect = protect_point(command->point, options);
         early_signals_start(&command->early, command->point);
         code = serve_mount(&request, tell_ready, command, err);
         early_signals_stop(&command->early); /* when it never got ready */
+        if (code != ALX_OK && command->early.unprotect) {
+            unprotect_point(command->point);
+        }
     }
     return code;
 }
@@ -354,7 +405,7 @@ static int run_mount(struct mount_command *command)
                         command->path, &err);
     }
     if (code == ALX_OK) {
-        code = resolve_point(command, conf, &err);
+        code = resolve_point(command, conf, options.nonempty, &err);
     }
     command->ready_fd = -1;
     if (code != ALX_OK) {
@@ -433,12 +484,30 @@ static bool end_process(pid_t pid, int number, int seconds)
     return gone;
 }
 
+/* For a mount that a signal or umount(8) has ended. */
+static int release_bare_point(const char *point)
+{
+    struct alx_error err;
+    bool changed = false;
+
+    if (mounts_set_immutable(point, false, &changed, &err) == ALX_PERMISSION_DENIED) {
+        return say_error(&err);
+    }
+    if (!changed) {
+        (void)alx_fail(&err, ALX_NOT_FOUND, "%s is not a mount of alluxio-fuse", point);
+        return say_error(&err);
+    }
+    (void)printf("%s was not mounted. It is no longer immutable.\n", point);
+    return 0;
+}
+
 static int unmount(const char *text, bool force, int wait_s)
 {
     char point[PATH_MAX];
     struct mount_record record = {0};
     struct alx_error err;
     enum alx_code code;
+    bool changed;
 
     /* Not realpath(3): a mount whose process hangs or died must be reached, too. */
     (void)snprintf(point, sizeof(point), "%s", text);
@@ -449,8 +518,7 @@ static int unmount(const char *text, bool force, int wait_s)
         (void)!realpath(text, point); /* as it is when that fails: the message shows it */
     }
     if (!mounts_is_mounted(point)) {
-        (void)alx_fail(&err, ALX_NOT_FOUND, "%s is not a mount of alluxio-fuse", point);
-        return say_error(&err);
+        return release_bare_point(point);
     }
     if (!mount_record_read(point, &record)) {
         record.pid = 0;
@@ -461,6 +529,10 @@ static int unmount(const char *text, bool force, int wait_s)
     code = mounts_unmount(point, force, &err);
     if (code != ALX_OK) {
         return say_error(&err);
+    }
+    if (mounts_set_immutable(point, false, &changed, &err) != ALX_OK) {
+        (void)fprintf(stderr, "alluxio-fuse: the mount point may still be immutable: %s\n",
+                      err.message);
     }
     /* It would end by itself, but not while a container has a copy of the mount. */
     if (record.pid > 0 && !force && !end_process(record.pid, SIGTERM, wait_s)) {

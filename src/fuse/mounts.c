@@ -2,15 +2,19 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <mntent.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include <linux/fs.h> /* after sys/mount.h, with which it conflicts in some glibc versions */
 
 #define RECORD_BYTES (2 * PATH_BUFFER_BYTES + 64)
 
@@ -226,7 +230,7 @@ enum alx_code mounts_unmount(const char *point, bool lazy, struct alx_error *err
     return alx_from_errno(err, error, "unmounting %s", point);
 }
 
-static enum alx_code check_empty(const char *point, struct alx_error *err)
+enum alx_code mounts_check_empty(const char *point, struct alx_error *err)
 {
     DIR *dir = opendir(point);
     struct dirent *entry;
@@ -241,12 +245,50 @@ static enum alx_code check_empty(const char *point, struct alx_error *err)
     (void)closedir(dir);
     return empty ? ALX_OK
                  : alx_fail(err, ALX_FAILED_PRECONDITION,
-                            "mount point %s is not empty: move its content away, or mount on "
-                            "another directory",
+                            "mount point %s is not empty: move its content away, mount on "
+                            "another directory, or hide the content with -o nonempty",
                             point);
 }
 
-enum alx_code mounts_prepare(const char *point, struct alx_error *err)
+enum alx_code mounts_set_immutable(const char *point, bool immutable, bool *out_changed,
+                                   struct alx_error *err)
+{
+    int fd, flags = 0, error = 0;
+    bool differs;
+
+    if (mounts_is_mounted(point)) {
+        return alx_fail(err, ALX_ALREADY_EXISTS, "%s is mounted", point);
+    }
+    fd = open(point, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0) {
+        return alx_from_errno(err, errno, "mount point %s", point);
+    }
+    if (ioctl(fd, FS_IOC_GETFLAGS, &flags) != 0) {
+        error = errno;
+    }
+    differs = ((flags & FS_IMMUTABLE_FL) != 0) != immutable;
+    flags ^= FS_IMMUTABLE_FL;
+    if (error == 0 && differs && ioctl(fd, FS_IOC_SETFLAGS, &flags) != 0) {
+        error = errno;
+    }
+    (void)close(fd);              /* nothing was written */
+    if (error == 0 || !differs) { /* a file system without the attribute has none to clear */
+        *out_changed = differs;
+        return ALX_OK;
+    }
+    if (error == EPERM || error == EACCES) {
+        return alx_fail(err, ALX_PERMISSION_DENIED,
+                        "changing the immutable attribute of %s needs CAP_LINUX_IMMUTABLE (root)",
+                        point);
+    }
+    if (error == ENOTTY || error == EOPNOTSUPP || error == EINVAL) {
+        return alx_fail(err, ALX_FAILED_PRECONDITION,
+                        "the file system of %s has no immutable attribute", point);
+    }
+    return alx_from_errno(err, error, "changing the immutable attribute of %s", point);
+}
+
+enum alx_code mounts_prepare(const char *point, bool nonempty, struct alx_error *err)
 {
     struct stat status;
     struct statfs space;
@@ -281,5 +323,5 @@ enum alx_code mounts_prepare(const char *point, struct alx_error *err)
                         "%s is already mounted: unmount it first (alluxio-fuse umount %s)", point,
                         point);
     }
-    return check_empty(point, err);
+    return nonempty ? ALX_OK : mounts_check_empty(point, err);
 }

@@ -9,8 +9,8 @@
 
 /* For /etc/fstab and systemd, or of an older libfuse: nothing to do for us. */
 static const char *const ignored[] = {
-    "defaults",   "auto",  "noauto",     "user",     "nouser", "users", "nofail", "_netdev", "rw",
-    "big_writes", "async", "auto_cache", "nonempty", "exec",   "suid",  "dev",    "atime"};
+    "defaults", "auto",       "noauto", "user",       "nouser", "users", "nofail", "_netdev",
+    "rw",       "big_writes", "async",  "auto_cache", "exec",   "suid",  "dev",    "atime"};
 /* Passed on to the kernel as they are. */
 static const char *const kernel_flags[] = {"allow_other", "allow_root", "default_permissions",
                                            "noexec",      "nosuid",     "nodev",
@@ -70,6 +70,7 @@ static enum alx_code parse_number(const char *option, const char *value, uint32_
 /* What the options say so far of things that get a default at the end. */
 struct seen {
     bool attr, entry, negative, name, passthrough;
+    bool mount_option; /* any other than nonempty and no_protect */
 };
 
 static enum alx_code parse_value(struct mount_options *out, struct seen *seen, const char *option,
@@ -119,6 +120,15 @@ static enum alx_code parse_option(struct mount_options *out, struct seen *seen, 
     const char *equals = strchr(option, '=');
     char name[64];
 
+    if (strcmp(option, "nonempty") == 0) {
+        out->nonempty = true;
+        return ALX_OK;
+    }
+    if (strcmp(option, "no_protect") == 0) {
+        out->protect = false;
+        return ALX_OK;
+    }
+    seen->mount_option = true;
     if (option[0] == '\0' || is_in(ignored, sizeof(ignored) / sizeof(ignored[0]), option) ||
         strncmp(option, "x-", 2) == 0) {
         return ALX_OK;
@@ -187,7 +197,7 @@ char *mount_options_conf_dir(const char *const *texts, size_t count)
 enum alx_code mount_options_parse(const struct conf *conf, const char *const *texts, size_t count,
                                   struct mount_options *out, struct alx_error *err)
 {
-    struct mount_options parsed = {.passthrough = true};
+    struct mount_options parsed = {.passthrough = true, .protect = true};
     struct seen seen = {0};
     uint64_t default_ns = SECOND_NS;
     char name[300];
@@ -198,7 +208,7 @@ enum alx_code mount_options_parse(const struct conf *conf, const char *const *te
     }
     /* The property's own default (600 s) is for sites that chose it: changes made elsewhere would
      * stay unseen for that long. */
-    if (count == 0 && conf_is_set(conf, CONF_ALLUXIO_FUSE_MOUNT_OPTIONS)) {
+    if (!seen.mount_option && conf_is_set(conf, CONF_ALLUXIO_FUSE_MOUNT_OPTIONS)) {
         code = parse_list(&parsed, &seen, conf_string(conf, CONF_ALLUXIO_FUSE_MOUNT_OPTIONS), err);
     }
     if (code != ALX_OK) {

@@ -1,5 +1,6 @@
 """A mount of a node for the tests that look at it as a file system."""
 
+import functools
 import os
 import shutil
 import subprocess
@@ -23,10 +24,18 @@ def is_mounted(point):
                    for line in mounts)
 
 
-class Mount:
-    """`alluxio-fuse mount -n` in the foreground, as a daemon of the test."""
+@functools.cache
+def knows_no_protect(program):
+    """Benchmarks also run older builds."""
+    return b"no_protect" in subprocess.run([program, "--help"], capture_output=True).stdout
 
-    def __init__(self, node, path="/", options=(), properties=(), point="mnt"):
+
+class Mount:
+    """`alluxio-fuse mount -n` in the foreground, as a daemon of the test. The mount point becomes
+    immutable only with `protect`: a test run that is killed must leave removable directories."""
+
+    def __init__(self, node, path="/", options=(), properties=(), point="mnt", protect=False):
+        self.protect = protect
         self.node = node
         self.path = path
         self.point = node.directory / point
@@ -35,6 +44,8 @@ class Mount:
         if RETRY not in node.properties and not any(p.startswith(RETRY) for p in properties):
             # The default; but unless it is set, a mount that begins gives a master up after 10 s.
             properties = [*properties, f"{RETRY}=2min"]
+        if not protect and knows_no_protect(binaries() / "alluxio-fuse"):
+            options = [*options, "no_protect"]
         self.arguments = ["mount", "-n", "-C", str(node.conf), f"-Dalluxd.fuse.ring.enabled={ring}",
                           *[f"-D{p}" for p in properties],
                           *[word for option in options for word in ("-o", option)]]
@@ -60,6 +71,8 @@ class Mount:
             self.daemon.kill()
         if is_mounted(self.point):
             subprocess.run(["fusermount3", "-uz", str(self.point)], check=False)
+        if self.protect:
+            self.node.run("alluxio-fuse", "umount", str(self.point), check=False)
 
 
 @contextmanager

@@ -74,6 +74,8 @@ static inline pid_t start_program(struct mounted *mounted, const char *options)
     argv[at++] = mounted->program;
     argv[at++] = "mount";
     argv[at++] = "-n";
+    argv[at++] = "-o";
+    argv[at++] = "no_protect"; /* the directory is removed after umount(2) or a kill */
     for (size_t i = 0; i < count; i++) {
         (void)snprintf(texts[used], sizeof(texts[0]), "-D%s", overrides[i]);
         argv[at++] = texts[used++];

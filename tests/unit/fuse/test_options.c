@@ -53,6 +53,10 @@ static void timeouts_come_from_the_nearest_source(void **state)
     assert_int_equal(options.attr_timeout_ns, SECOND); /* -o stands instead of the property */
     assert_int_equal(options.entry_timeout_ns, 7 * SECOND);
     assert_int_equal(options.negative_timeout_ns, 0);
+    assert_true(options.protect && !options.nonempty);
+    parse("alluxio.fuse.mount.options=attr_timeout=30", "nonempty,no_protect", &options);
+    assert_int_equal(options.attr_timeout_ns, 30 * SECOND); /* but these two add to it */
+    assert_true(!options.protect && options.nonempty);
 }
 
 static void the_kernel_opens_files_of_read_only_mounts(void **state)
