@@ -134,8 +134,10 @@ struct alx_status {
     int64_t modification_time_ns, access_time_ns;
     int64_t change_time_ns; /* when owner, mode, name or content changed last: nobody can set it */
     bool completed, folder, pinned, cacheable, persisted, mount_point;
-    bool alone;     /* not completed: its writer cannot go on if another file takes its place */
-    int64_t ttl_ms; /* -1: none */
+    /* Not completed: its writer cannot go on if another file takes its place. Completed: it may be
+     * claimed, see alx_fs_claim(). */
+    bool alone;
+    int64_t ttl_ms;                 /* -1: none */
     enum alx_ttl_action ttl_action; /* never ALX_TTL_DEFAULT */
     const char *owner, *group;
     uint32_t mode;
@@ -545,6 +547,14 @@ ALX_MUST_USE enum alx_code alx_file_tell(struct alx_file *file, struct alx_error
  * old to do it. */
 ALX_MUST_USE enum alx_code alx_file_outlive(struct alx_file *file, const char *path,
                                             int64_t existing_id, struct alx_error *err);
+/* Reserve the next version of the file @file_id for @staging, which is open for writing. Until
+ * @staging is put in place or removed, alx_file_put_in_place() of other files fails with EBUSY.
+ * With @staging NULL, only check that no other file holds the claim.
+ *
+ * ABORTED (EBUSY)   another file holds the claim
+ * ABORTED (ESTALE)  @file_id was replaced or deleted */
+ALX_MUST_USE enum alx_code alx_fs_claim(struct alx_fs *fs, int64_t file_id,
+                                        const struct alx_file *staging, struct alx_error *err);
 /* Writing: set the times that the file has once it is closed, whatever is written meanwhile. Only
  * the two times of @times are used, each if it is set (see struct alx_attributes). */
 void alx_file_set_times(struct alx_file *file, const struct alx_attributes *times);

@@ -497,6 +497,26 @@ enum alx_code alx_file_outlive(struct alx_file *file, const char *path, int64_t 
     return code == ALX_OK ? writer_outlive(file->writer, normal, existing_id, err) : code;
 }
 
+enum alx_code alx_fs_claim(struct alx_fs *fs, int64_t file_id, const struct alx_file *staging,
+                           struct alx_error *err)
+{
+    Alluxd__Posix__ClaimFilePRequest request = ALLUXD__POSIX__CLAIM_FILE_PREQUEST__INIT;
+    Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(fs);
+    enum alx_code code;
+
+    request.has_file_id = true;
+    request.file_id = file_id;
+    request.has_staging_id = staging != NULL;
+    request.staging_id = staging != NULL ? staging->status->file_id : 0;
+    request.operation_id = &operation;
+    code = fs_call_only(fs, POSIX_SERVICE "ClaimFile", &request.base,
+                        &alluxd__posix__claim_file_presponse__descriptor, err);
+    if (code == ALX_ABORTED && err->posix == 0) {
+        err->posix = ESTALE;
+    }
+    return code;
+}
+
 void alx_file_sync_at_end(struct alx_file *file)
 {
     if (file->writer != NULL) {

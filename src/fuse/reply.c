@@ -68,7 +68,7 @@ void reply_failed(fuse_req_t request, enum op op, const struct alx_error *err)
         LOG_DEBUG("event=request_failed op=%d code=%s error=\"%s\"", (int)op,
                   alx_code_name((int)err->code), log_text(err->message));
     }
-    if (error == EIO) {
+    if (error == EIO || error == EBUSY) { /* the errno does not tell the cause */
         static _Atomic long long last_ms;
 
         if (log_every(&last_ms, 1000)) {

@@ -24,7 +24,7 @@
 #define MOVES_MAX 5u   /* of the file, by others, while its new content is begun */
 #define TEMP_MODE 0600 /* until it has that of the file that it replaces */
 
-static bool is_unlinked(const struct writer_handle *handle)
+bool writer_is_unlinked(const struct writer_handle *handle)
 {
     bool unlinked;
 
@@ -128,7 +128,7 @@ void writer_take_file(struct writer_handle *handle, struct alx_file *file)
     writer_close_reader(handle);
     handle->content_id = alx_file_status(file)->file_id;
     handle->file = file;
-    handle->owed = handle->apart = false;
+    handle->owed = handle->apart = handle->claimed = false;
     if (handle->first_id == 0) {
         handle->first_id = alx_file_status(file)->file_id;
     }
@@ -166,7 +166,7 @@ static enum alx_code make_temp_path(struct writer_handle *handle, struct alx_err
     char name[64];
 
     /* Of a file without a name the directory may have another one by now. */
-    if (!is_unlinked(handle) || handle->node == NULL ||
+    if (!writer_is_unlinked(handle) || handle->node == NULL ||
         !node_directory_path(handle->writers->nodes, handle->node, parent)) {
         path_parent(handle->path, parent);
     }
@@ -349,7 +349,7 @@ static enum alx_code begin(struct writer_handle *handle, uint64_t keep_bytes, bo
     struct alx_file *file = NULL;
     enum alx_code code = ALX_OK;
     /* Others go on appending to an empty file, too. */
-    bool aside = keep_bytes > 0 || handle->appends || handle->leads || is_unlinked(handle);
+    bool aside = keep_bytes > 0 || handle->appends || handle->leads || writer_is_unlinked(handle);
 
     handle->anywhere = handle->anywhere || anywhere || keep_bytes > 0;
     if (!aside) {
@@ -357,7 +357,11 @@ static enum alx_code begin(struct writer_handle *handle, uint64_t keep_bytes, bo
         aside = code == ALX_ABORTED && handle->node != NULL; /* while it is opened, look again */
     }
     if (aside) {
-        code = keep_bytes > 0 && handle->private_fd < 0 ? writer_open_reader(handle, err) : ALX_OK;
+        /* Appends do not depend on that version: they wait for the claim to end. */
+        code = handle->appends ? ALX_OK : writer_check_opened_version(handle, err);
+        if (code == ALX_OK && keep_bytes > 0 && handle->private_fd < 0) {
+            code = writer_open_reader(handle, err);
+        }
         if (code == ALX_OK) {
             code = create_aside(handle, &file, err);
         }
@@ -415,7 +419,7 @@ static bool follow_file(struct writer_handle *handle)
     struct alx_error ignored; /* then it is gone */
     bool followed;
 
-    if (handle->node == NULL || is_unlinked(handle) ||
+    if (handle->node == NULL || writer_is_unlinked(handle) ||
         alx_fs_find(handle->writers->fs, writer_existing_id(handle), &status, &ignored) != ALX_OK) {
         return false;
     }
@@ -477,7 +481,7 @@ static void give_id_back(struct writer_handle *handle)
 
 void writer_throw_away(struct writer_handle *handle)
 {
-    if (handle->temp_path == NULL && is_unlinked(handle)) {
+    if (handle->temp_path == NULL && writer_is_unlinked(handle)) {
         alx_file_abandon(handle->file); /* the path went with its name */
     } else {
         alx_file_cancel(handle->file);
@@ -814,7 +818,7 @@ enum alx_code writer_complete_sent(struct writer_handle *handle, struct alx_erro
         *err = handle->error;
         return err->code;
     }
-    if (is_unlinked(handle)) {
+    if (writer_is_unlinked(handle)) {
         return alx_fail_posix(err, ALX_UNIMPLEMENTED, EOPNOTSUPP,
                               "%s was removed, and is written in order to a worker elsewhere",
                               handle->path);
@@ -874,7 +878,7 @@ static enum alx_code settle(struct writer_handle *handle, struct alx_error *err)
         *err = handle->error;
         return err->code;
     }
-    if (is_unlinked(handle)) { /* nobody will see it, but who has it open */
+    if (writer_is_unlinked(handle)) { /* nobody will see it, but who has it open */
         if (handle->temp_path != NULL && (handle->apart || alx_file_fd(handle->file) >= 0)) {
             writer_keep_written(handle);
             writer_throw_away(handle);

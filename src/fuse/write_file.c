@@ -391,6 +391,7 @@ enum open_mode writer_attach(struct writer_handle *handle, struct node *node)
     if (handle->file != NULL) {
         node_changed(node, alx_file_status(handle->file));
         open_files_forget(handle->writers->opens, node);
+        handle->looked_ns = node->changed_ns; /* it was created just now */
     }
     mode = count_open(handle, false);
     if (mode != OPEN_PASSTHROUGH) {
@@ -507,6 +508,7 @@ enum alx_code writers_open(struct writers *writers, struct node *node,
     handle->content_id = handle->named_id = status->file_id;
     handle->origin_id = status->origin_id;
     handle->unfinished = !status->completed;
+    handle->opened_claimed = status->completed && status->alone;
     handle->anywhere = (flags & O_ACCMODE) == O_RDWR;
     handle->looked_ns = asked_ns;
     lock_always(handle);

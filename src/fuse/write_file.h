@@ -93,7 +93,7 @@ ALX_MUST_USE enum alx_code writer_handle_set_length(struct writer_handle *handle
 ALX_MUST_USE enum alx_code writer_handle_flush(struct writer_handle *handle, pid_t pid,
                                                struct alx_error *err);
 /* ABORTED (ESTALE): another client has changed or removed the file, so close(2) could not keep what was
- * written. */
+ * written. ABORTED (EBUSY): another mount has synced its own changes first. */
 ALX_MUST_USE enum alx_code writer_handle_sync(struct writer_handle *handle, struct alx_error *err);
 /* The kernel's open in @mode ended; @reading: one of writers_open_for_read(). The last open that
  * could write completes the file. Whoever still reads keeps that content, and others see what the

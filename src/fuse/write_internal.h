@@ -60,7 +60,9 @@ struct writer_handle {
     bool owed;    /* completing failed while others went on writing: the next close(2) does it */
     bool anew;    /* what a worker has lost is being made again */
     bool closing; /* one of the opens that may write is being closed, and will not write any more */
-    bool syncing; /* what is completed now is to be on the disk afterwards */
+    bool claimed; /* @file holds the claim on the file that it replaces: see alx_fs_claim() */
+    bool opened_claimed;        /* @old may be claimed: see writer_check_opened_version() */
+    bool syncing;               /* what is completed now is to be on the disk afterwards */
     int64_t completed_id;       /* of the newest file that was */
     _Atomic int64_t content_id; /* of the file whose content it has, or writes */
     int64_t named_id;           /* of the one that is at @path unless that is completed */
@@ -121,6 +123,8 @@ void writer_retire_unused(struct writer_handle *handle);
 
 /* --- write_content.c: from the first change to the completed file; under handle->lock --- */
 
+/* Return true if this mount has removed the file's name. */
+bool writer_is_unlinked(const struct writer_handle *handle);
 /* Open the file as the namespace has it, as handle->reader, while nothing is being written. */
 ALX_MUST_USE enum alx_code writer_open_reader(struct writer_handle *handle, struct alx_error *err);
 void writer_close_reader(struct writer_handle *handle);
@@ -174,6 +178,14 @@ ALX_MUST_USE enum alx_code writer_settle(struct writer_handle *handle, struct al
 
 /* --- write_others.c; under handle->lock --- */
 
+/* Check the version that was opened before it is read or changed. If another mount had claimed it
+ * by then, it lacks synced changes. Reads are refused, too: a database would copy the outdated pages
+ * to its rollback journal, and the next recovery would undo the other mount's commits with them.
+ *
+ * ABORTED (EBUSY)   the other mount still has the file open
+ * ABORTED (ESTALE)  it has committed a newer version: open the file again */
+ALX_MUST_USE enum alx_code writer_check_opened_version(struct writer_handle *handle,
+                                                       struct alx_error *err);
 /* Before the first write of a new content, when that appends. Behind the newest content, if another client
  * has completed one: then its length is *length_bytes. */
 void writer_begin_append(struct writer_handle *handle, uint64_t *length_bytes);

@@ -2,7 +2,8 @@
  *
  * Who only appends (O_APPEND) loses nothing: when another client has completed a new content meanwhile, what
  * was appended here goes to the end of that one. So several hosts can write one log. Whoever writes anywhere
- * else is told ESTALE, by fsync(2) already.
+ * else is told ESTALE, by fsync(2) already. The first fsync(2) of such a change claims the file at the master, so
+ * that no other mount can supersede it: their writes, syncs and closes fail with EBUSY until this one has closed it.
  *
  * Nobody waits for the client that made the log and still writes it. What others append takes the place of its
  * unfinished file, and when that client completes the file it finds that out, and joins the two. Unless it appended
@@ -66,8 +67,19 @@ static struct alx_status *find_moved(struct writer_handle *handle)
     return status;
 }
 
+enum alx_code writer_check_opened_version(struct writer_handle *handle, struct alx_error *err)
+{
+    enum alx_code code = ALX_OK;
+
+    if (handle->opened_claimed && !handle->completed) {
+        code = alx_fs_claim(handle->writers->fs, handle->old->file_id, NULL, err);
+        handle->opened_claimed = code != ALX_OK;
+    }
+    return code;
+}
+
 /* What lies at the path by now, if it is the same file with another content. NOT_FOUND (ESTALE): what was written here
- * cannot be joined with it. UNAVAILABLE (EBUSY): it is being written, and its writer cannot join what he has with what
+ * cannot be joined with it. EBUSY: it is claimed, or it is being written, and its writer cannot join what he has with what
  * others have. */
 static enum alx_code find_newest(struct writer_handle *handle, struct alx_status **out_status,
                                  struct alx_error *err)
@@ -87,6 +99,12 @@ static enum alx_code find_newest(struct writer_handle *handle, struct alx_status
     }
     if (code == ALX_OK && !status->completed && !writers_can_join(status)) {
         code = alx_fail_posix(err, ALX_UNAVAILABLE, EBUSY, "%s is being written", handle->path);
+    }
+    if (code == ALX_OK && status->completed && status->alone) {
+        code = alx_fs_claim(handle->writers->fs, status->file_id, NULL, err);
+        if (code == ALX_ABORTED && err->posix == ESTALE) { /* the next commit finds that out */
+            code = ALX_OK;
+        }
     }
     if (code != ALX_OK) {
         alx_status_free(status);
@@ -125,6 +143,22 @@ static enum writer_place ask_place(struct writer_handle *handle)
     return code == ALX_NOT_FOUND ? PLACE_LOST : PLACE_NEWER;
 }
 
+/* ask_place() for a file that is written under its own name. It keeps its place if other clients
+ * have only appended to it: close(2) joins the two. */
+static enum writer_place ask_own_place(struct writer_handle *handle)
+{
+    int64_t id = alx_file_status(handle->file)->file_id;
+    struct alx_status *status = NULL;
+    struct alx_error error;
+    enum alx_code code =
+        alx_fs_find_grown(handle->writers->fs, id, handle->origin_id, &status, &error);
+    bool lost = code == ALX_OK ? status->file_id != id && status->displaced_id != id
+                               : code == ALX_NOT_FOUND;
+
+    alx_status_free(code == ALX_OK ? status : NULL);
+    return lost ? PLACE_LOST : PLACE_KEPT;
+}
+
 /* The master is asked only when somebody may have changed the file since. */
 static enum writer_place look_at_place(struct writer_handle *handle)
 {
@@ -136,7 +170,9 @@ static enum writer_place look_at_place(struct writer_handle *handle)
     holds = handle->node->unlinked || node_holds_since(nodes, handle->node, handle->looked_ns);
     node_unlock(nodes, handle->node);
     if (!holds) {
-        handle->place = ask_place(handle);
+        bool in_place = handle->file != NULL && handle->temp_path == NULL;
+
+        handle->place = in_place ? ask_own_place(handle) : ask_place(handle);
         handle->looked_ns = now_ns;
     }
     return handle->place;
@@ -477,15 +513,22 @@ static bool must_complete(const struct writer_handle *handle)
                                      alx_file_is_forgotten(handle->file)));
 }
 
-/* The worker puts it in its place should this mount die. */
-static enum alx_code outlive(struct writer_handle *handle, struct alx_error *err)
+/* Make sure that the staging file becomes the next version: the worker commits it should this mount
+ * die, and the master refuses competing versions. In that order, so that a mount which dies in
+ * between leaves no claim that never ends. */
+static enum alx_code secure_staging_file(struct writer_handle *handle, struct alx_error *err)
 {
-    enum alx_code code =
-        alx_file_outlive(handle->file, handle->path, writer_existing_id(handle), err);
+    int64_t id = writer_existing_id(handle);
+    enum alx_code code = alx_file_outlive(handle->file, handle->path, id, err);
 
-    return code == ALX_UNIMPLEMENTED || (code != ALX_OK && alx_file_is_forgotten(handle->file))
-               ? writer_settle(handle, err)
-               : code;
+    if (code == ALX_UNIMPLEMENTED || (code != ALX_OK && alx_file_is_forgotten(handle->file))) {
+        return writer_settle(handle, err);
+    }
+    if (code == ALX_OK && !handle->claimed && id != 0 && !writer_is_unlinked(handle)) {
+        code = alx_fs_claim(handle->writers->fs, id, handle->file, err);
+        handle->claimed = code == ALX_OK;
+    }
+    return code;
 }
 
 /* What was written is on the disk. Now see that it does not go with this mount. */
@@ -503,11 +546,12 @@ static enum alx_code keep_synced(struct writer_handle *handle, struct alx_error 
         if (code == ALX_OK && behind) { /* the file has what the last close(2) has left */
             code = writer_settle(handle, err);
         } else if (code == ALX_OK && !handle->unfinished && !handle->apart) {
-            code = outlive(handle, err);
+            code = secure_staging_file(handle, err);
         }
     } else if (handle->file != NULL) {
         /* It has its place already. Should this mount die, the worker completes it, if the master knows it. */
         code = alx_file_tell(handle->file, err);
+        code = code == ALX_OK ? check_place(handle, err) : code;
     }
     return code;
 }

@@ -422,7 +422,6 @@ def test_who_writes_elsewhere_is_told_by_fsync(node):
         (one.point / "f").write_bytes(b"old")
         number = os.open(one.point / "f", os.O_WRONLY)
         os.pwrite(number, b"O", 0)
-        os.fsync(number)
         append(two.point / "f", b" and new")
         for call in (os.fsync, os.fsync, os.close):
             with pytest.raises(OSError) as error:

@@ -253,7 +253,7 @@ static void put_rare(struct writer *out, const struct inode_view *inode,
     if (rare->link != NULL) {
         put_text(out, 1000, rare->link);
     }
-    if (rare->alone) {
+    if (rare->alone || rare->claim_name != NULL) {
         put_varint(out, 1004, 1);
     }
     if (rare->has_origin_id) {

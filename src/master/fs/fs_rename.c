@@ -131,6 +131,9 @@ static enum alx_code look_target(struct fs_call *call, const struct inode_view *
     }
     if (renaming->how.existing_id != 0) {
         code = fs_check_rewritable(call, &target->inode, renaming->to);
+        if (code == ALX_OK) {
+            code = namespace_check_claim(ns, &target->inode, source->id, call->arena, &call->err);
+        }
         if (code == ALX_OK && renaming->how.unfinished) {
             code = check_unfinished(call, &target->inode);
         }

@@ -249,6 +249,7 @@ METHOD(CommitInPlace, alluxd__posix__commit_in_place_prequest, fs_commit_in_plac
        "rename")
 METHOD(GrowFile, alluxd__posix__grow_file_prequest, fs_grow_file, FS_RENAME_OPS, "rename")
 METHOD(TakeTurn, alluxd__posix__take_turn_prequest, fs_take_turn, FS_NO_METRIC, NULL)
+METHOD(ClaimFile, alluxd__posix__claim_file_prequest, fs_claim_file, FS_NO_METRIC, NULL)
 METHOD(RewriteFile, alluxd__posix__rewrite_file_prequest, fs_rewrite_file, FS_CREATE_FILE_OPS,
        "createFile")
 METHOD(CommitFile, alluxd__posix__commit_file_prequest, fs_commit_file, FS_COMPLETE_FILE_OPS,
@@ -366,6 +367,7 @@ static const struct rpc_method methods[] = {
     POSIX(GrowFile),
     POSIX(CommitInPlace),
     POSIX(TakeTurn),
+    POSIX(ClaimFile),
     POSIX(RewriteFile),
     POSIX(CommitFile),
     POSIX(MakeFile),

@@ -138,6 +138,11 @@ const char *namespace_fingerprint(const struct inode_view *inode, struct arena *
 /* TTL, replication, pinned media, xattrs, ACLs, state of an incomplete file. All defaults where
  * !has_rare; NULL when the arena is full. Lives as long as the arena. */
 const Alluxd__Journal__Rare *namespace_rare(const struct inode_view *inode, struct arena *arena);
+/* Check that the staging file @staging_id (0: a new one) may become the next version of @file.
+ * ABORTED (EBUSY): another staging file has claimed it. */
+ALX_MUST_USE enum alx_code namespace_check_claim(const struct namespace *ns,
+                                                 const struct inode_view *file, uint64_t staging_id,
+                                                 struct arena *arena, struct alx_error *err);
 /* Of a file: stays the same while new contents take its place (Rare.origin_id). @rare: its own. */
 static inline uint64_t namespace_origin_id(const struct inode_view *inode,
                                            const Alluxd__Journal__Rare *rare)

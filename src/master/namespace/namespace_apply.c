@@ -62,6 +62,8 @@ static enum alx_code apply_change(struct change *change, const Alluxd__Journal__
         return apply_commit_block(change, command->commit_block);
     case ALLUXD__JOURNAL__COMMAND__CHANGE_COMPLETE_FILE:
         return apply_complete_file(change, command->complete_file);
+    case ALLUXD__JOURNAL__COMMAND__CHANGE_CLAIM_FILE:
+        return apply_claim_file(change, command->claim_file);
     case ALLUXD__JOURNAL__COMMAND__CHANGE_DELETE:
         return apply_delete(change, command->delete_);
     case ALLUXD__JOURNAL__COMMAND__CHANGE_RENAME:

@@ -347,6 +347,9 @@ enum alx_code apply_rename(struct change *change, const Alluxd__Journal__Rename 
             code = namespace_check_persistence(change, rename->has_if_existing_persistence,
                                                rename->if_existing_persistence, &existing);
         }
+        if (code == ALX_OK && rename->rewrite) {
+            code = namespace_check_claim(ns, &existing, before.id, ns->scratch, change->err);
+        }
         if (code == ALX_OK && rename->rewrite && !existing.directory) {
             code = namespace_take_over(change, &existing, rename, &after);
         }

@@ -214,6 +214,10 @@ ALX_MUST_USE enum alx_code namespace_copy_rare(struct change *change,
                                                const struct inode_view *inode,
                                                Alluxd__Journal__Rare *out);
 
+/* namespace_claim.c */
+ALX_MUST_USE enum alx_code apply_claim_file(struct change *change,
+                                            const Alluxd__Journal__ClaimFile *claim);
+
 /* namespace_mount.c */
 ALX_MUST_USE enum alx_code apply_mount(struct change *change, const Alluxd__Journal__Mount *mount);
 ALX_MUST_USE enum alx_code apply_unmount(struct change *change,

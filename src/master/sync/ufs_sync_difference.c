@@ -115,7 +115,8 @@ static Alluxd__Journal__Rare *rare_kept(struct sync_run *run, const Alluxd__Jour
     if (kept != NULL) {
         *kept = *old;
         kept->has_blocks_committed = kept->has_origin_id = kept->has_grown_id = 0;
-        kept->has_displaced_id = 0;
+        kept->has_displaced_id = kept->has_claim_directory_id = 0;
+        kept->claim_name = NULL;
         kept->has_partial_index = kept->has_partial_bytes = kept->has_alone = 0;
         kept->has_persist_after_ms = kept->has_persist_wait_ms = 0;
     }

@@ -697,6 +697,15 @@ static void rename_path(void *service, struct rpc_call *call, struct rpc_bytes b
     fake_answer(cluster, call, &reply.base);
 }
 
+/* The fake has one mount, so every claim succeeds. */
+static void claim_file(void *service, struct rpc_call *call, struct rpc_bytes bytes)
+{
+    Alluxd__Posix__ClaimFilePResponse reply = ALLUXD__POSIX__CLAIM_FILE_PRESPONSE__INIT;
+    BEGIN(Alluxd__Posix__ClaimFilePRequest, alluxd__posix__claim_file_prequest__descriptor)
+
+    fake_answer(cluster, call, &reply.base);
+}
+
 static void rename_replace(void *service, struct rpc_call *call, struct rpc_bytes bytes)
 {
     Alluxd__Posix__RenameReplacePResponse reply = ALLUXD__POSIX__RENAME_REPLACE_PRESPONSE__INIT;
@@ -924,6 +933,7 @@ const struct rpc_method fake_master_methods[] = {
     {.path = POSIX "MakeDirectory", .on_unary = fake_make_directory, .on_cancel = on_cancel},
     {.path = POSIX "RewriteFile", .on_unary = rewrite_file, .on_cancel = on_cancel},
     {.path = POSIX "RenameReplace", .on_unary = rename_replace},
+    {.path = POSIX "ClaimFile", .on_unary = claim_file},
     {.path = POSIX "SetTimes", .on_unary = set_times},
     {.path = POSIX "ListDirectory", .on_unary = list_directory, .on_cancel = on_cancel},
     {.path = POSIX "WatchChanges",
