@@ -19,6 +19,7 @@
 
 #define APPENDED_BYTES_PER_MS 100000u /* a tenth of what a worker writes to a fast UFS */
 #define SEND_TRIES 3u
+#define WORKER_RESTARTS_MAX 8u /* during one commit */
 #define SEND_PAUSE_NS 100000000
 #define ANSWER_MS 10000
 
@@ -288,7 +289,8 @@ static enum alx_code commit_lease(struct writer *writer, uint64_t length_bytes,
     bool waits = !writer_goes_to_ufs(writer->type); /* else nobody misses what is not cached */
     enum alx_code code = commit_once(writer, length_bytes, out_place, err);
 
-    while (code == ALX_UNAVAILABLE && !lease_holds(&writer->lease)) {
+    for (unsigned i = 0;
+         i < WORKER_RESTARTS_MAX && code == ALX_UNAVAILABLE && !lease_holds(&writer->lease); i++) {
         struct alx_error away = {0};
 
         if (writer_lend_again(writer, waits, &away) != ALX_OK) {

@@ -218,6 +218,21 @@ void op_may_wait(fuse_req_t request)
     session_may_wait(fuse_req_userdata(request));
 }
 
+bool op_may_restart(fuse_req_t request, unsigned *restarts)
+{
+    if (*restarts >= OP_RESTARTS_MAX) {
+        return false;
+    }
+    if (++*restarts > OP_RESTARTS_IMMEDIATE) {
+        unsigned doublings = *restarts - OP_RESTARTS_IMMEDIATE - 1;
+        const struct timespec pause = {.tv_nsec = 1000000L << (doublings < 6 ? doublings : 6)};
+
+        op_may_wait(request);
+        (void)nanosleep(&pause, NULL); /* a signal only shortens the backoff */
+    }
+    return true;
+}
+
 void op_may_wait_briefly(fuse_req_t request)
 {
     session_set_request(request);

@@ -83,7 +83,15 @@ void reply_create(fuse_req_t request, struct node *node, const struct alx_status
 /* How often an operation begins anew because the file was changed meanwhile (ABORTED). */
 #define OP_ATTEMPTS_MAX 16u
 
+/* Restarts that op_may_restart() allows, and how many of them come without a backoff. */
+#define OP_RESTARTS_MAX 32u
+#define OP_RESTARTS_IMMEDIATE 8u
+
 /* --- Waiting --- */
+
+/* Count a restart after a lost race in *restarts (0 at first), and sleep for its backoff: about a
+ * second in all. Return false if the limit is reached. */
+bool op_may_restart(fuse_req_t request, unsigned *restarts);
 
 /* Call it before anything that asks a server: session_may_wait(), and from now on an interrupt of
  * @request ends the wait. */
@@ -133,8 +141,10 @@ void op_owner(fuse_req_t request, struct owner_names *names);
 
 /* --- ops_meta.c --- */
 /* An operation on a name in @directory has failed with @err. True: since another client has moved the
- * directory. Its node is at the new place, so do it again, from op_path() on. Else @err may say more. */
-bool op_follow(fuse_req_t request, struct node *directory, struct alx_error *err);
+ * directory. Its node is at the new place, so do it again, from op_path() on. Else @err may say more.
+ * @restarts is the operation's counter for op_may_restart(); the result is false at its limit. */
+bool op_follow(fuse_req_t request, struct node *directory, unsigned *restarts,
+               struct alx_error *err);
 void op_lookup(fuse_req_t request, fuse_ino_t parent, const char *name);
 void op_forget(fuse_req_t request, fuse_ino_t ino, uint64_t lookups);
 void op_forget_multi(fuse_req_t request, size_t count, struct fuse_forget_data *forgets);

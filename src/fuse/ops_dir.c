@@ -28,6 +28,7 @@ static void make(fuse_req_t request, enum op op, fuse_ino_t parent, const char *
     char path[PATH_BUFFER_BYTES];
     struct path_use use;
     struct alx_error err;
+    unsigned restarts = 0;
     enum alx_code code;
     uint64_t asked_ns;
 
@@ -47,7 +48,7 @@ static void make(fuse_req_t request, enum op op, fuse_ino_t parent, const char *
                        ? alx_fs_make_link(mount->fs, target, path, &options, &status, &err)
                        : alx_fs_make_directory(mount->fs, path, &options, &status, &err);
         }
-    } while (code != ALX_OK && op_follow(request, directory, &err));
+    } while (code != ALX_OK && op_follow(request, directory, &restarts, &err));
     paths_release(mount->paths, &use);
     if (code != ALX_OK) {
         reply_node_failed(request, op, &err);
@@ -86,6 +87,7 @@ void op_mknod(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t mo
     char path[PATH_BUFFER_BYTES];
     struct path_use use;
     struct alx_error err;
+    unsigned restarts = 0;
     enum alx_code code;
     uint64_t asked_ns = 0;
 
@@ -108,7 +110,7 @@ void op_mknod(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t mo
         if (code == ALX_OK) {
             code = alx_file_create(mount->fs, path, &options, &file, &err);
         }
-    } while (code != ALX_OK && op_follow(request, directory, &err));
+    } while (code != ALX_OK && op_follow(request, directory, &restarts, &err));
     if (code == ALX_OK) {
         code = alx_file_close(file, &err);
     }
@@ -185,6 +187,7 @@ static void remove_name(fuse_req_t request, enum op op, fuse_ino_t parent, const
     char path[PATH_BUFFER_BYTES];
     struct path_use use;
     struct alx_error err;
+    unsigned restarts = 0;
     enum alx_code code;
 
     op_may_wait(request);
@@ -203,7 +206,7 @@ static void remove_name(fuse_req_t request, enum op op, fuse_ino_t parent, const
             if (code == ALX_OK) {
                 code = alx_fs_delete(mount->fs, path, &options, &err);
             }
-        } while (code != ALX_OK && op_follow(request, directory, &err));
+        } while (code != ALX_OK && op_follow(request, directory, &restarts, &err));
     }
     if (code == ALX_OK) {
         op_changed(mount, directory);
@@ -238,12 +241,12 @@ void op_link(fuse_req_t request, fuse_ino_t ino, fuse_ino_t new_parent, const ch
     reply_errno(request, OP_link, EPERM); /* what link(2) says where there are none */
 }
 
-static bool follow_both(fuse_req_t request, struct node *from, struct node *to,
+static bool follow_both(fuse_req_t request, struct node *from, struct node *to, unsigned *restarts,
                         struct alx_error *err)
 {
     struct alx_error again = *err;
 
-    return op_follow(request, from, err) && op_follow(request, to, &again);
+    return op_follow(request, from, restarts, err) && op_follow(request, to, restarts, &again);
 }
 
 void op_rename(fuse_req_t request, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
@@ -258,6 +261,7 @@ void op_rename(fuse_req_t request, fuse_ino_t parent, const char *name, fuse_ino
     char from_path[PATH_BUFFER_BYTES], to_path[PATH_BUFFER_BYTES];
     struct path_use use;
     struct alx_error err;
+    unsigned restarts = 0;
     enum alx_code code;
     bool misnamed = false;
 
@@ -287,7 +291,7 @@ void op_rename(fuse_req_t request, fuse_ino_t parent, const char *name, fuse_ino
             if (code == ALX_OK) {
                 code = alx_fs_rename(mount->fs, from_path, to_path, how, &err);
             }
-        } while (code != ALX_OK && follow_both(request, from, to, &err));
+        } while (code != ALX_OK && follow_both(request, from, to, &restarts, &err));
     }
     if (code == ALX_OK) {
         op_changed(mount, from);

@@ -646,6 +646,7 @@ static enum alx_code create(fuse_req_t request, struct node *directory, const ch
     struct writer_handle *handle = NULL;
     char path[PATH_BUFFER_BYTES];
     uint64_t asked_ns = clock_mono_ns(clock_real());
+    unsigned restarts = 0;
     enum alx_code code;
 
     do {
@@ -656,7 +657,7 @@ static enum alx_code create(fuse_req_t request, struct node *directory, const ch
             code = create_handle(request, path, mode, flags, &handle, err);
             session_may_give_up();
         }
-    } while (code != ALX_OK && op_follow(request, directory, err));
+    } while (code != ALX_OK && op_follow(request, directory, &restarts, err));
     if (code == ALX_OK && session_was_answered()) {
         writer_drop(handle);
         code = alx_fail_posix(err, ALX_CANCELLED, EINTR, "interrupted");

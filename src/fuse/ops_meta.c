@@ -36,6 +36,7 @@ static enum alx_code look_up(fuse_req_t request, struct node *directory, const c
     struct alx_status *status = NULL;
     char path[PATH_BUFFER_BYTES];
     uint64_t asked_ns = clock_mono_ns(clock_real());
+    unsigned restarts = 0;
     enum alx_code code;
     bool late;
 
@@ -56,7 +57,7 @@ static enum alx_code look_up(fuse_req_t request, struct node *directory, const c
         if (code == ALX_OK) {
             *out_node = node_look_up(mount->nodes, directory, name, status, asked_ns, &late);
         }
-    } while (late || (code != ALX_OK && op_follow(request, directory, err)));
+    } while (late || (code != ALX_OK && op_follow(request, directory, &restarts, err)));
     if (code == ALX_OK && *out_node == NULL) {
         alx_status_free(status);
         code = alx_fail_posix(err, ALX_RESOURCE_EXHAUSTED, ENOMEM, "a look-up: out of memory");
@@ -205,7 +206,8 @@ static enum alx_code find_again(fuse_req_t request, fuse_ino_t ino, struct node 
     return code;
 }
 
-bool op_follow(fuse_req_t request, struct node *directory, struct alx_error *err)
+bool op_follow(fuse_req_t request, struct node *directory, unsigned *restarts,
+               struct alx_error *err)
 {
     struct mount *mount = mount_of(request);
     struct alx_status *status = NULL;
@@ -215,7 +217,8 @@ bool op_follow(fuse_req_t request, struct node *directory, struct alx_error *err
 
     /* Else it may have lost its name when somebody looked that up. */
     if (session_was_answered() ||
-        (!moved && (err->code != ALX_NOT_FOUND || node_path(mount->nodes, directory, path)))) {
+        (!moved && (err->code != ALX_NOT_FOUND || node_path(mount->nodes, directory, path))) ||
+        !op_may_restart(request, restarts)) {
         return false;
     }
     op_may_wait(request);

@@ -340,6 +340,7 @@ static void read_page(const struct page_read *read, struct writer_handle *writer
     struct open_file *file;
     struct alx_file *content;
     struct alx_error err;
+    unsigned restarts = 0;
     enum alx_code code;
 
     do {
@@ -351,7 +352,7 @@ static void read_page(const struct page_read *read, struct writer_handle *writer
             return;
         }
         code = find_newest(request, node, own, &file, &content, &err);
-    } while (code != ALX_OK && node->writer != NULL);
+    } while (code != ALX_OK && node->writer != NULL && op_may_restart(request, &restarts));
     /* It was removed or replaced before the mount could hold what was written here. */
     if (code != ALX_OK && read_written(read, NULL)) {
         return;

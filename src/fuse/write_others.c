@@ -349,7 +349,7 @@ enum alx_code writer_begin_on_newest(struct writer_handle *handle, struct alx_er
         if (code == ALX_OK) {
             code = writer_begin(handle, handle->leads ? 0 : length_bytes, false, err);
         }
-        if (busy) {
+        if (busy || (code != ALX_OK && err->posix == EBUSY)) {
             (void)nanosleep(&pause, NULL);
         }
     } while (code != ALX_OK && is_passing(err) &&

@@ -41,6 +41,7 @@
 #define REPLY_BYTES (4u << 20)
 #define TRY_MAX_MS 300000u /* others change the file all the time */
 #define TRY_PAUSE_MS 100
+#define TRY_DOUBLINGS_MAX 3u
 #define PERSIST_WAIT_MS 300 /* by then the file has its name */
 #define TURN_MS 10000u      /* in which nobody else changes it */
 #define LEFT_AT_ONCE 64u    /* of an earlier worker, or of who has not come back for a while */
@@ -325,14 +326,16 @@ static enum alx_code join_once(const struct orphan *orphan, const struct copy_fr
     return code;
 }
 
-/* After a pause, for as long as the master does not answer; false: not any more. */
-static bool may_ask_again(const struct orphan *orphan, enum alx_code code)
+/* Back off, and return true if the call is to be retried. The data may have no other copy, so only
+ * a definite result or the worker's shutdown ends the retries. *retries is 0 at first. */
+static bool may_ask_again(const struct orphan *orphan, enum alx_code code, unsigned *retries)
 {
-    const struct timespec pause = {.tv_nsec = TRY_PAUSE_MS * 1000000};
+    const struct timespec pause = {.tv_nsec = (TRY_PAUSE_MS * 1000000L) << *retries};
 
     if (!is_undecided(code)) {
         return false;
     }
+    *retries += *retries < TRY_DOUBLINGS_MAX;
     (void)nanosleep(&pause, NULL); /* woken early it only tries earlier */
     return !atomic_load(&orphan->server->stopping);
 }
@@ -342,11 +345,12 @@ static enum alx_code ask_info(const struct orphan *orphan, struct file_info *out
                               struct alx_error *err)
 {
     const struct worker *worker = orphan->server->worker;
+    unsigned retries = 0;
     enum alx_code code;
 
     do {
         code = master_client_file_info(worker->master, orphan->facts.file_id, true, out_info, err);
-    } while (!atomic_load(&worker->leaving) && may_ask_again(orphan, code));
+    } while (!atomic_load(&worker->leaving) && may_ask_again(orphan, code, &retries));
     return code;
 }
 
@@ -355,6 +359,7 @@ static enum alx_code join(const struct orphan *orphan, int fd, struct alx_error 
     const struct copy_front front = {.fd = fd, .length_bytes = orphan->facts.length_bytes};
     uint64_t end_ms = clock_mono_ms(clock_real()) + TRY_MAX_MS;
     int64_t asker, operation;
+    unsigned retries = 0;
     enum alx_code code;
 
     if (orphan->left->path[0] == '\0') {
@@ -370,8 +375,9 @@ static enum alx_code join(const struct orphan *orphan, int fd, struct alx_error 
         arena_free(arena);
         if (code == ALX_ABORTED && clock_mono_ms(clock_real()) < end_ms) { /* others were faster */
             code = ALX_UNAVAILABLE;
+            retries = 0; /* the turn that was just taken is short */
         }
-    } while (may_ask_again(orphan, code));
+    } while (may_ask_again(orphan, code, &retries));
     return code;
 }
 
@@ -449,9 +455,11 @@ static enum alx_code fill_hole(const struct orphan *orphan, struct alx_error *er
             code = alx_from_errno(err, errno, "private file");
         }
     } else {
+        unsigned retries = 0;
+
         do {
             code = read_old(orphan, err);
-        } while (may_ask_again(orphan, code));
+        } while (may_ask_again(orphan, code, &retries));
     }
     store_put(old);
     return code == ALX_NOT_FOUND
@@ -509,6 +517,7 @@ static enum alx_code put_in_place_once(const struct orphan *orphan,
 static enum alx_code put_in_place(const struct orphan *orphan, struct alx_error *err)
 {
     Alluxio__Grpc__File__FsOpPId operation = ALLUXIO__GRPC__FILE__FS_OP_PID__INIT;
+    unsigned retries = 0;
     enum alx_code code;
 
     operation.has_mostsignificantbits = operation.has_leastsignificantbits = true;
@@ -520,7 +529,7 @@ static enum alx_code put_in_place(const struct orphan *orphan, struct alx_error 
         code = arena == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
                              : put_in_place_once(orphan, &operation, arena, err);
         arena_free(arena);
-    } while (may_ask_again(orphan, code));
+    } while (may_ask_again(orphan, code, &retries));
     return code;
 }
 
@@ -571,6 +580,7 @@ static enum alx_code complete_itself(struct orphan *orphan, const struct stat *w
         .persist_wait_ms = orphan->left->kept.replaced_id == 0 ? 0 : PERSIST_WAIT_MS,
         .unsent = !orphan->unsaved,
     };
+    unsigned retries = 0;
     enum alx_code code = ALX_OK;
 
     if (orphan->file == NULL) {
@@ -584,7 +594,7 @@ static enum alx_code complete_itself(struct orphan *orphan, const struct stat *w
     random_fill(left.operation, sizeof(left.operation));
     do {
         code = master_client_complete_left(orphan->server->worker->master, &left, err);
-    } while (may_ask_again(orphan, code));
+    } while (may_ask_again(orphan, code, &retries));
     return code;
 }
 

@@ -15,6 +15,7 @@ struct fake_trouble {
     _Atomic unsigned master_unavailable; /* so many calls to come are answered UNAVAILABLE */
     _Atomic unsigned lose_answers;       /* ... do their work, then answer UNAVAILABLE */
     _Atomic unsigned master_silent;      /* ... get no answer until they are cancelled */
+    _Atomic unsigned removes_abort;      /* so many Remove calls are ABORTED */
     _Atomic bool master_stopped;         /* nor does the question for its version */
     _Atomic unsigned list_silent;      /* so many questions for the workers get no answer either */
     _Atomic unsigned reads_fail;       /* ReadBlock streams end with UNAVAILABLE halfway */

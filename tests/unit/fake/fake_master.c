@@ -618,6 +618,10 @@ static void remove_path(void *service, struct rpc_call *call, struct rpc_bytes b
     struct fake_node *node = fake_find(cluster, request->path);
 
     cluster->counts.removes++;
+    if (fake_take(&cluster->trouble.removes_abort)) {
+        fake_fail(cluster, call, ALX_ABORTED, request->path);
+        return;
+    }
     if (!fake_is_repeated(cluster, request->options->commonoptions->operationid)) {
         if (node == NULL) {
             fake_fail(cluster, call, ALX_NOT_FOUND, request->path);

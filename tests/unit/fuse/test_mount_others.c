@@ -174,6 +174,26 @@ static void a_new_name_means_the_file_that_was_renamed(void **state)
     unmount_it(&mounted);
 }
 
+/* ABORTED means that another client has moved the directory, so the mount restarts the call. */
+static void an_operation_that_always_loses_a_race_ends(void **state)
+{
+    struct mounted mounted;
+
+    (void)state;
+    if (!can_mount()) {
+        skip();
+    }
+    mount_it(&mounted, &(struct fake_options){0}, NULL);
+    fake_cluster_add_directory(mounted.cluster, "/d");
+    fake_cluster_add_file(mounted.cluster, "/d/f", 100, 1);
+    atomic_store(&mounted.trouble->removes_abort, 200);
+    assert_int_equal(unlink(at_mount(&mounted, "d/f")), -1);
+    assert_in_range(fake_cluster_counts(mounted.cluster).removes, 2, 100);
+    atomic_store(&mounted.trouble->removes_abort, 10);
+    assert_int_equal(unlink(at_mount(&mounted, "d/f")), 0);
+    unmount_it(&mounted);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -182,6 +202,7 @@ int main(void)
         cmocka_unit_test(a_new_file_is_joined_with_appended_lines_alone),
         cmocka_unit_test(who_opens_what_was_replaced_gets_the_new_one),
         cmocka_unit_test(a_new_name_means_the_file_that_was_renamed),
+        cmocka_unit_test(an_operation_that_always_loses_a_race_ends),
     };
 
     (void)signal(SIGPIPE, SIG_IGN);
