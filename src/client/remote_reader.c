@@ -192,7 +192,7 @@ static bool is_final(const struct alx_error *err, bool from_ufs, unsigned attemp
     case ALX_DEADLINE_EXCEEDED:
         return false;
     default:
-        return attempts >= ATTEMPTS_MAX;
+        return err->posix == ENODATA /* archived */ || attempts >= ATTEMPTS_MAX;
     }
 }
 
@@ -247,7 +247,8 @@ static enum alx_code read_piece(struct remote_reader *reader, const struct budge
                 workers_answered(reader->fs->workers);
                 return ALX_OK;
             }
-            if (!error_is_interrupt(err) && code != ALX_OUT_OF_RANGE && code != ALX_ABORTED) {
+            if (!error_is_interrupt(err) && code != ALX_OUT_OF_RANGE && code != ALX_ABORTED &&
+                err->posix != ENODATA) {
                 workers_failed(reader->fs->workers, worker, err);
             }
         }

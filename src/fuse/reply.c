@@ -38,6 +38,7 @@ int reply_errno_for(enum op op, const struct alx_error *err)
     case EMFILE:
     case ENAMETOOLONG:
     case ENFILE:
+    case ENODATA:
     case ENOENT:
     case ENOMEM:
     case ENOSPC:
@@ -68,7 +69,8 @@ void reply_failed(fuse_req_t request, enum op op, const struct alx_error *err)
         LOG_DEBUG("event=request_failed op=%d code=%s error=\"%s\"", (int)op,
                   alx_code_name((int)err->code), log_text(err->message));
     }
-    if (error == EIO || error == EBUSY) { /* the errno does not tell the cause */
+    /* These do not tell the cause. */
+    if (error == EIO || error == EBUSY || error == EPERM || error == ENODATA) {
         static _Atomic long long last_ms;
 
         if (log_every(&last_ms, 1000)) {

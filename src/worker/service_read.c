@@ -311,6 +311,7 @@ static void fail_from_ufs(struct read_stream *stream, const struct alx_error *er
 {
     static _Atomic long long last_ms;
     struct alx_error mapped = *error;
+    bool archived = error->posix == ENODATA; /* no other worker could read it either */
 
     switch (error->code) {
     case ALX_NOT_FOUND:
@@ -325,10 +326,12 @@ static void fail_from_ufs(struct read_stream *stream, const struct alx_error *er
         mapped.code = ALX_UNAVAILABLE;
         break;
     default:
-        mapped.code = alx_blame_store(ALX_UNAVAILABLE, &mapped);
+        if (!archived) {
+            mapped.code = alx_blame_store(ALX_UNAVAILABLE, &mapped);
+        }
         break;
     }
-    if (alx_error_is_of_store(&mapped) && log_every(&last_ms, 10000)) {
+    if ((archived || alx_error_is_of_store(&mapped)) && log_every(&last_ms, 10000)) {
         LOG_WARN("event=store_read_failed block=%" PRIu64 " code=%s error=\"%s\"", stream->block_id,
                  alx_code_name((int)error->code), log_text(error->message));
     }

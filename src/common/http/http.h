@@ -141,7 +141,7 @@ void http_request_deinit(struct http_request *request);
 bool http_is_transient(const struct http_request *request);
 /* What the status means where nothing in the answer says more; OK for 2xx:
  *
- * PERMISSION_DENIED 401, 403, 407   NOT_FOUND 404, 410       ABORTED 409, 412
+ * PERMISSION_DENIED 401, 403, 407   NOT_FOUND 404, 410       UNKNOWN 409
  * INVALID_ARGUMENT 400, 414         UNIMPLEMENTED 405, 501   OUT_OF_RANGE 416
  * RESOURCE_EXHAUSTED 507            UNAVAILABLE all others */
 ALX_MUST_USE enum alx_code http_check(const struct http_request *request, struct alx_error *err);

@@ -586,9 +586,8 @@ static enum alx_code code_of_status(int status)
     case 405:
     case 501:
         return ALX_UNIMPLEMENTED;
-    case 409:
-    case 412:
-        return ALX_ABORTED;
+    case 409: /* not ABORTED, which callers take for a race in the namespace and restart at once */
+        return ALX_UNKNOWN;
     case 416:
         return ALX_OUT_OF_RANGE;
     case 507:

@@ -316,6 +316,7 @@ static bool errno_travels(int error)
     case ENAMETOOLONG:
     case ENOTEMPTY:
     case EDQUOT:
+    case ENODATA:
     case ALX_ERRNO_STORE:
     case ALX_ERRNO_STORE_AWAY:
         return true;

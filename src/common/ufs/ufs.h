@@ -4,7 +4,10 @@
  * is too long (posix ENAMETOOLONG) is INVALID_ARGUMENT everywhere. Nothing leaves the root: no
  * symbolic link below it is ever followed, so what lies behind one is NOT_FOUND (posix ENOTDIR). A
  * failing disk or network, and a root that is away, are UNAVAILABLE, a full disk or quota is
- * RESOURCE_EXHAUSTED, refused access PERMISSION_DENIED. */
+ * RESOURCE_EXHAUSTED, refused access PERMISSION_DENIED (posix EPERM for a file under retention).
+ * A conflict that the server reports is UNKNOWN. Reading or copying an archived file is
+ * FAILED_PRECONDITION (posix ENODATA). Only the functions that say so return ABORTED: callers take
+ * it for a race and restart without a backoff. */
 #ifndef ALX_UFS_UFS_H
 #define ALX_UFS_UFS_H
 

@@ -13,7 +13,8 @@
 #include "common/ufs/s3/s3_internal.h"
 
 #define NO_BODY_SHA256 "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
-#define MOVES_MAX 3u /* to another region */
+#define MOVES_MAX 3u         /* to another region */
+#define SHORT_RETRIES_MAX 3u /* after a conflict or a damaged body: more would not help */
 
 /* --- The request --- */
 
@@ -95,10 +96,52 @@ static bool take_region(struct s3_call *call)
            s3_place_correct(&call->s3->place, header) && ++call->moves > 0;
 }
 
+static bool is_one_of(const char *name, const char *const *names)
+{
+    while (*names != NULL && strcmp(name, *names) != 0) {
+        names++;
+    }
+    return *names != NULL;
+}
+
+/* Return true if a retention period, a hold or an object lock forbids the change. Some servers use
+ * a general error code for that and give the cause only in the message. */
+static bool is_locked(const struct http_request *request, const char *name)
+{
+    static const char *const names[] = {"ObjectUnderRetention",  "ObjectLocked",
+                                        "RetentionPolicyNotMet", "ObjectUnderActiveHold",
+                                        "FileImmutable",         NULL};
+    char message[300];
+
+    return is_one_of(name, names) ||
+           (s3_xml_text(&request->answer, "Message", message, sizeof(message)) &&
+            (strcasestr(message, "by object lock") != NULL ||
+             strcasestr(message, "WORM protected") != NULL));
+}
+
+static bool is_archived(const char *name)
+{
+    return strcmp(name, "InvalidObjectState") == 0;
+}
+
+/* Return true if the request's body did not match its checksum when it arrived. */
+static bool is_damaged(const char *name)
+{
+    static const char *const names[] = {"BadDigest", "InvalidDigest", "XAmzContentSHA256Mismatch",
+                                        "XAmzContentChecksumMismatch", NULL};
+
+    return is_one_of(name, names);
+}
+
+static bool is_expired(const char *name)
+{
+    return strcmp(name, "ExpiredToken") == 0 || strcmp(name, "TokenRefreshRequired") == 0;
+}
+
 static bool is_transient(const struct http_request *request)
 {
-    static const char *const later[] = {"InternalError", "SlowDown", "ServiceUnavailable",
-                                        "RequestTimeout", "OperationAborted"};
+    static const char *const later[] = {"InternalError",  "SlowDown",         "ServiceUnavailable",
+                                        "RequestTimeout", "OperationAborted", NULL};
     struct s3_call *call = call_of(request);
     bool refused, too_old;
     char name[64];
@@ -109,15 +152,23 @@ static bool is_transient(const struct http_request *request)
     if (!error_code_of(request, name, sizeof(name))) {
         return false;
     }
-    for (size_t i = 0; i < sizeof(later) / sizeof(later[0]); i++) {
-        if (strcmp(name, later[i]) == 0) {
-            return true;
-        }
+    if (is_one_of(name, later)) {
+        return true;
+    }
+    if (is_locked(request, name) || is_archived(name)) {
+        return false;
+    }
+    if (request->status == 409 || is_damaged(name)) {
+        return call->short_retries++ < SHORT_RETRIES_MAX;
     }
     refused = request->status == 400 || request->status == 403;
-    too_old = strcmp(name, "ExpiredToken") == 0 || strcmp(name, "TokenRefreshRequired") == 0;
+    too_old = is_expired(name);
     if ((refused || request->status / 100 == 3) && take_region(call)) {
         return true;
+    }
+    if (too_old && strstr(call->query, "upload") != NULL) {
+        /* A streamed file cannot be sent again, so wait for new keys until the request timeout. */
+        call->http.keeps_trying = true;
     }
     /* Servers have many names for keys that have run out, and an answer to HEAD has none. */
     return (refused || too_old) &&
@@ -151,7 +202,9 @@ static const struct {
     {"IncompleteBody", ALX_UNAVAILABLE, 0,
      "the server did not take all that was sent: its disk may be full"}, /* MinIO's was */
     {"QuotaExceeded", ALX_RESOURCE_EXHAUSTED, 0, NULL},
-    {"PreconditionFailed", ALX_ABORTED, 0, "the object was replaced meanwhile"},
+    {"PreconditionFailed", ALX_UNAVAILABLE, 0, "the object was replaced meanwhile"},
+    {"InvalidObjectState", ALX_FAILED_PRECONDITION, ENODATA,
+     "the object is archived and must be restored before it can be read"},
     {"MethodNotAllowed", ALX_UNIMPLEMENTED, 0, NULL},
     {"NotImplemented", ALX_UNIMPLEMENTED, 0, NULL},
 };
@@ -208,6 +261,48 @@ static void add_advice(const struct s3_call *call, struct alx_error *err)
     }
 }
 
+/* Translate the error reply with the code @name ("": it has none). */
+static void translate_error(const struct s3_call *call, const char *name, struct alx_error *err)
+{
+    const struct http_request *http = &call->http;
+    char message[300];
+
+    if (is_locked(http, name)) {
+        (void)s3_xml_text(&http->answer, "Message", message, sizeof(message));
+        (void)alx_fail_posix(err, ALX_PERMISSION_DENIED, EPERM,
+                             "the object is protected against changes: %s (%s)", log_text(message),
+                             log_text(name));
+        return;
+    }
+    (void)fail_as_said(call, name, err);
+    if (is_expired(name) && s3_credentials_are_renewable(call->s3->credentials)) {
+        err->code = ALX_UNAVAILABLE; /* callers wait for new keys as for the end of an outage */
+        add_advice(call, err);
+    } else if (is_damaged(name)) {
+        err->code = ALX_UNAVAILABLE;
+    } else if (http->status == 412 && http_headers_get(&call->headers, "If-Match") != NULL) {
+        err->code = ALX_ABORTED; /* a read, as ufs_pread() documents */
+    } else if (err->code == ALX_PERMISSION_DENIED) {
+        add_advice(call, err);
+    } else if (err->code == ALX_NOT_FOUND && !is_absent(call, name)) {
+        (void)alx_fail(err, ALX_UNAVAILABLE,
+                       "%s was answered with status %d, but not as a store does: a proxy may "
+                       "have lost its server",
+                       http->method, http->status);
+    }
+}
+
+/* The caller may see no more than an errno, so the server's reason is logged here. */
+static void log_refusal(const struct s3_call *call, const struct alx_error *err)
+{
+    static _Atomic long long last_ms;
+
+    if ((call->http.status == 409 || err->posix == EPERM) && log_every(&last_ms, 1000)) {
+        LOG_WARN("event=ufs_request_refused method=%s status=%d error=\"%s\"", call->http.method,
+                 call->http.status, log_text(err->message));
+    }
+}
+
 enum alx_code s3_call_check(const struct s3_call *call, struct alx_error *err)
 {
     const struct http_request *http = &call->http;
@@ -219,17 +314,11 @@ enum alx_code s3_call_check(const struct s3_call *call, struct alx_error *err)
         if (!error_code_of(http, name, sizeof(name))) {
             return ALX_OK;
         }
-        if (fail_as_said(call, name, &own) == ALX_PERMISSION_DENIED) {
-            add_advice(call, &own);
-        } else if (own.code == ALX_NOT_FOUND && !is_absent(call, name)) {
-            (void)alx_fail(&own, ALX_UNAVAILABLE,
-                           "%s was answered with status %d, but not as a store does: a proxy may "
-                           "have lost its server",
-                           http->method, http->status);
-        }
+        translate_error(call, name, &own);
     }
     (void)alx_wrap(&own, "%s://%s%s%.200s", place->dialect->scheme, place->bucket,
                    call->key != NULL ? "/" : "", call->key != NULL ? call->key : "");
+    log_refusal(call, &own);
     if (err != NULL) {
         *err = own;
     }

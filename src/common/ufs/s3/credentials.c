@@ -526,6 +526,11 @@ void s3_credentials_await(struct s3_credentials *credentials)
     (void)pthread_mutex_unlock(&credentials->lock);
 }
 
+bool s3_credentials_are_renewable(const struct s3_credentials *credentials)
+{
+    return credentials->pool != NULL;
+}
+
 bool s3_credentials_renew(struct s3_credentials *credentials, struct s3_keys_use *use, bool too_old)
 {
     bool again;
@@ -534,7 +539,7 @@ bool s3_credentials_renew(struct s3_credentials *credentials, struct s3_keys_use
         return false;
     }
     (void)pthread_mutex_lock(&credentials->lock);
-    too_old = (too_old && !credentials->source->file) || have_expired(&credentials->keys);
+    too_old = too_old || have_expired(&credentials->keys);
     again = use->generation != credentials->generation;
     if (!again && (too_old || !use->refused)) { /* most refusals are meant: once is enough */
         start_renewing(credentials, credentials->source->file ? 0 : RENEW_AGAIN_S);

@@ -40,6 +40,8 @@ void s3_credentials_await(struct s3_credentials *credentials);
  * out. */
 ALX_MUST_USE bool s3_credentials_sign(struct s3_credentials *credentials, struct s3_signing signing,
                                       struct http_headers *headers, struct s3_keys_use *use);
+/* Return true if the keys come from a source that may supply new ones: a role or a profile. */
+bool s3_credentials_are_renewable(const struct s3_credentials *credentials);
 /* The server has refused a request, perhaps for its keys; @too_old: it says so. Starts renewing them. True: there are
  * other keys by now, or may be soon, so that the request is worth repeating. */
 bool s3_credentials_renew(struct s3_credentials *credentials, struct s3_keys_use *use,

@@ -89,7 +89,9 @@ enum alx_code s3_head(struct s3 *s3, const char *key, struct ufs_status *out, st
     if (code == ALX_OK) {
         s3_call_status(&call, out);
     }
-    doubtful = code == ALX_UNAVAILABLE && call.http.status == 404; /* nothing says whose it is */
+    /* The reply has no body: a 404 may be a proxy's, and a 400 may mean an expired token. */
+    doubtful = (code == ALX_UNAVAILABLE && call.http.status == 404) ||
+               (call.http.status == 400 && s3_credentials_are_renewable(s3->credentials));
     s3_call_deinit(&call);
     if (doubtful) {
         alx_error_clear(err);

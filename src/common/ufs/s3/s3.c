@@ -233,7 +233,8 @@ static void advise_endpoint(const struct s3_place *place, struct alx_error *err)
     if (strstr(err->message, "certificate") != NULL) {
         (void)snprintf(err->message + used, room,
                        "; AWS_CA_BUNDLE may name a file of those to trust");
-    } else if (strstr(err->message, "RequestTimeTooSkewed") != NULL) {
+    } else if (strstr(err->message, "RequestTimeTooSkewed") != NULL ||
+               strstr(err->message, "the keys come from") != NULL) {
         return; /* it has, and the message says what to do */
     } else if (place->endpoint_source != NULL) {
         (void)snprintf(err->message + used, room, "; check %s, and that the server runs",

@@ -99,6 +99,7 @@ struct s3_call {
     struct buf url;
     char payload[S3_SHA256_HEX_BYTES];
     unsigned moves;
+    unsigned short_retries; /* made so far after a conflict or a damaged body */
     struct s3_keys_use keys;
 };
 

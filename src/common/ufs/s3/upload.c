@@ -285,7 +285,7 @@ static enum alx_code complete(struct s3 *s3, const char *key, const struct s3_up
     } else {
         code = try_to_complete(s3, key, query, &body, &soon, &own);
     }
-    if (code == ALX_UNAVAILABLE) {
+    if (code == ALX_UNAVAILABLE || code == ALX_UNKNOWN /* a conflict */) {
         /* Ceph says this for ever of an upload that is gone. */
         code = list_parts(s3, key, facts, &list, &own);
         if (code == ALX_OK) {

@@ -330,7 +330,7 @@ static void a_profile_is_read_again_when_its_keys_are_refused(void **state)
     bucket.token = "new";
     assert_int_equal(ufs_stat(ufs, "/a", &status, &err),
                      ALX_INVALID_ARGUMENT); /* and not for ever */
-    assert_in_range(bucket.refused, 2, 5);
+    assert_in_range(bucket.refused, 2, 10); /* HEAD, then GET for the reason */
     write_file(path,
                "[default]\naws_access_key_id=i\naws_secret_access_key=s\naws_session_token=new\n");
     assert_ok(ufs_stat(ufs, "/a", &status, &err), &err);
