@@ -522,6 +522,7 @@ static void updated(struct fs_call *call)
     struct ufs_mount *mount;
 
     drop_old(call);
+    persist_retry_mount(call->master->persist, mounting->old_id); /* it may have new keys */
     LOG_INFO("event=mount_updated path=%s user=%s", log_text(call->path),
              log_text(call->caller.user));
     if (ufs_mounts_get(call->master->mounts, mounting->mount_id, &mount, &call->err) != ALX_OK) {

@@ -494,6 +494,26 @@ void persist_kick(struct persist *persist)
     pthread_mutex_unlock(&persist->lock);
 }
 
+void persist_retry_mount(struct persist *persist, int64_t mount_id)
+{
+    uint64_t now = now_ms(persist);
+    struct map_slot slot;
+    size_t cursor = 0;
+
+    pthread_mutex_lock(&persist->lock);
+    while (map_next(&persist->tasks, &cursor, &slot)) {
+        struct task *task = slot.value;
+
+        if (task->mount_id == mount_id) { /* a running one retries after the initial interval */
+            task->retry_ms = now;
+            task->delay_ms = 0;
+            task->refusals = 0;
+        }
+    }
+    pthread_mutex_unlock(&persist->lock);
+    persist_kick(persist);
+}
+
 bool persist_may_pass(enum alx_code code)
 {
     return code == ALX_UNAVAILABLE || code == ALX_DEADLINE_EXCEEDED || code == ALX_ABORTED ||

@@ -31,6 +31,8 @@ enum persist_stage {
 enum persist_stage persist_stage(const struct persist *persist, const struct inode_view *inode);
 /* Something may have become TO_BE_PERSISTED. */
 void persist_kick(struct persist *persist);
+/* Reset the backoff of the files whose last attempt failed on this mount, and retry them now. */
+void persist_retry_mount(struct persist *persist, int64_t mount_id);
 
 /* Is the same worth another try? A server or a store is away, or has no room. */
 bool persist_may_pass(enum alx_code code);
