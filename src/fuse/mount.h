@@ -9,6 +9,7 @@
 #include "fuse/node.h"
 #include "fuse/open_file.h"
 #include "fuse/options.h"
+#include "fuse/outages.h"
 #include "fuse/paths.h"
 #include "fuse/places.h"
 #include "fuse/session.h"
@@ -25,6 +26,7 @@ struct mount {
     struct places *places;
     struct ahead *ahead;
     struct news *news;
+    struct outages outages;
     pthread_mutex_t directories_lock;
     struct list_node directories; /* open ones */
     struct mount_options options;

@@ -14,6 +14,23 @@
 #include "fuse/ops.h"
 #include "fuse/ring.h"
 
+#define OUTAGE_PAUSE_FIRST_MS 50u
+#define OUTAGE_PAUSE_MAX_MS 800u
+
+/* One READ request of the kernel. */
+struct read_call {
+    fuse_req_t request;
+    struct node *node;
+    size_t bytes;
+    off_t offset;
+    bool for_pages; /* else the answer goes straight to the reader */
+    /* Set by fail_read(). */
+    bool retry;           /* the request is not answered yet: op_read() tries again */
+    bool failed;          /* it is answered with an error */
+    uint64_t deadline_ms; /* of the retries, monotonic; UINT64_MAX before the first failure */
+    int64_t mount_id;     /* of the UFS that failed */
+};
+
 static pthread_key_t buffer_key;
 static pthread_once_t buffer_once = PTHREAD_ONCE_INIT;
 
@@ -43,6 +60,47 @@ static char *thread_buffer(size_t bytes)
         (void)pthread_setspecific(buffer_key, buffer);
     }
     return buffer == NULL ? NULL : buffer->data;
+}
+
+/* Return true if a read is to be retried after a UFS outage. A failed read for the page cache
+ * may be a page fault, which ends the process with SIGBUS, so it waits longer than other calls. The
+ * kernel does not say whether it is a fault or a read(2). */
+static bool waits_for_ufs(struct read_call *read, const struct alx_error *err)
+{
+    struct mount *mount = mount_of(read->request);
+    struct outage_failure failure = {
+        .now_ms = clock_mono_ms(clock_real()),
+        .wait_ms = (uint64_t)conf_ms(mount->conf, CONF_ALLUXD_FUSE_UFS_RETRY_MAX_DURATION),
+    };
+    uint64_t deadline_ms;
+
+    if (!read->for_pages || !alx_error_is_of_store(err) || err->posix == ALX_ERRNO_STORE_REFUSED ||
+        session_was_answered()) {
+        return false;
+    }
+    node_lock(mount->nodes, read->node);
+    if (node_status(read->node) != NULL) {
+        read->mount_id = node_status(read->node)->mount_id;
+    }
+    node_unlock(mount->nodes, read->node);
+    failure.mount_id = read->mount_id;
+    deadline_ms = outages_record(&mount->outages, &failure);
+    read->deadline_ms = deadline_ms < read->deadline_ms ? deadline_ms : read->deadline_ms;
+    return failure.now_ms < read->deadline_ms && !session_interrupted();
+}
+
+/* Answer with the error, or leave the request to op_read() for a retry. */
+static void fail_read(struct read_call *read, const struct alx_error *err)
+{
+    static _Atomic long long last_ms;
+
+    read->retry = waits_for_ufs(read, err);
+    read->failed = !read->retry;
+    if (read->failed) {
+        reply_failed(read->request, OP_read, err);
+    } else if (log_every(&last_ms, 10000)) {
+        LOG_WARN("event=read_waits_for_ufs error=\"%s\" action=retry", log_text(err->message));
+    }
 }
 
 /* Up to where an open file can be read. What was appended since lies in the same cache file. */
@@ -92,17 +150,17 @@ static void reply_whole(fuse_req_t request, struct node *node, struct alx_file *
 }
 
 /* What the reader wants is there, or comes now, or will not. False: it has to be read otherwise. */
-static bool reply_range(fuse_req_t request, struct alx_file *file, size_t bytes, off_t offset)
+static bool reply_range(struct read_call *read, struct alx_file *file)
 {
     struct alx_error err;
     int fd;
 
-    if (alx_file_range_fd(file, bytes, (uint64_t)offset, &fd, &err) != ALX_OK) {
-        reply_failed(request, OP_read, &err);
+    if (alx_file_range_fd(file, read->bytes, (uint64_t)read->offset, &fd, &err) != ALX_OK) {
+        fail_read(read, &err);
         return true;
     }
     if (fd >= 0) {
-        reply_spliced(request, file, fd, bytes, offset);
+        reply_spliced(read->request, file, fd, read->bytes, read->offset);
         (void)close(fd); /* only read */
     }
     return fd >= 0;
@@ -141,20 +199,23 @@ static bool take_new_content(struct mount *mount, struct node *node, const struc
     return !parted;
 }
 
-static void reply_read(fuse_req_t request, enum alx_code code, const char *data, size_t bytes,
+static void reply_read(struct read_call *read, enum alx_code code, const char *data, size_t bytes,
                        const struct alx_error *err)
 {
     if (code != ALX_OK) {
-        reply_failed(request, OP_read, err);
+        fail_read(read, err);
         return;
     }
     metric_add(fuse_metrics.bytes_read, (int64_t)bytes);
-    (void)fuse_reply_buf(request, data, bytes);
+    (void)fuse_reply_buf(read->request, data, bytes);
 }
 
-static void read_from(fuse_req_t request, struct node *node, struct alx_file *file, size_t bytes,
-                      off_t offset)
+static void read_from(struct read_call *read, struct alx_file *file)
 {
+    fuse_req_t request = read->request;
+    struct node *node = read->node;
+    size_t bytes = read->bytes;
+    off_t offset = read->offset;
     struct mount *mount = mount_of(request);
     const struct alx_status *old;
     size_t got = 0;
@@ -169,7 +230,7 @@ static void read_from(fuse_req_t request, struct node *node, struct alx_file *fi
         return;
     }
     session_set_request(request);
-    if (data == NULL && reply_range(request, file, bytes, offset)) {
+    if (data == NULL && reply_range(read, file)) {
         return;
     }
     data = data == NULL ? thread_buffer(bytes) : data;
@@ -186,7 +247,10 @@ static void read_from(fuse_req_t request, struct node *node, struct alx_file *fi
     if (code == ALX_OK && got < bytes && alx_file_fd(file) >= 0) {
         got += read_appended(mount, node, file, data + got, bytes - got, (uint64_t)offset + got);
     }
-    reply_read(request, code, data, got, &err);
+    if (moved) { /* no retry: pages can be invalidated only after the request is answered */
+        read->deadline_ms = 0;
+    }
+    reply_read(read, code, data, got, &err);
     if (moved && !mount->kernel_opens) { /* another reader may have got some of the old one */
         session_forget_answered_pages(mount->session, ino);
     }
@@ -259,24 +323,25 @@ static void look_for_more(fuse_req_t request, struct node *node, uint64_t end)
 }
 
 /* Past the kernel's page cache: what the reader has opened. */
-static void read_own(fuse_req_t request, struct node *node, struct open_file *own, size_t bytes,
-                     off_t offset)
+static void read_own(struct read_call *read, struct open_file *own)
 {
+    fuse_req_t request = read->request;
+    struct node *node = read->node;
     struct mount *mount = mount_of(request);
     struct open_file *grown = NULL;
     struct alx_file *content;
     struct alx_error err;
     enum alx_code code = open_files_content(mount->opens, own, &content, &err);
 
-    if (code == ALX_OK && (uint64_t)offset + bytes > alx_file_length(content) &&
+    if (code == ALX_OK && (uint64_t)read->offset + read->bytes > alx_file_length(content) &&
         has_grown(mount, node, alx_file_status(content))) {
         code = find_newest(request, node, own, &grown, &content, &err);
     }
     if (code != ALX_OK) {
-        reply_failed(request, OP_read, &err);
+        fail_read(read, &err);
         return;
     }
-    read_from(request, node, content, bytes, offset);
+    read_from(read, content);
     if (grown != NULL) {
         open_files_unref(mount->opens, grown);
     }
@@ -284,16 +349,8 @@ static void read_own(fuse_req_t request, struct node *node, struct open_file *ow
 
 /* --- Through the kernel's page cache --- */
 
-struct page_read {
-    fuse_req_t request;
-    struct node *node;
-    size_t bytes;
-    off_t offset;
-    bool for_pages; /* else the answer goes straight to the reader */
-};
-
 /* Before an answer that is shorter than what was asked for. */
-static enum alx_code await_length(const struct page_read *read, struct alx_error *err)
+static enum alx_code await_length(const struct read_call *read, struct alx_error *err)
 {
     return read->for_pages ? cuts_wait(mount_of(read->request)->nodes, read->node,
                                        fuse_req_ctx(read->request)->pid, err)
@@ -302,7 +359,7 @@ static enum alx_code await_length(const struct page_read *read, struct alx_error
 
 /* What this mount is writing to the file, by @writer if the reader has one. False: it does not any more, and nothing
  * was answered. */
-static bool read_written(const struct page_read *read, struct writer_handle *writer)
+static bool read_written(struct read_call *read, struct writer_handle *writer)
 {
     fuse_req_t request = read->request;
     size_t bytes = read->bytes;
@@ -326,13 +383,12 @@ static bool read_written(const struct page_read *read, struct writer_handle *wri
     if (err.code == ALX_OK && got < bytes) {
         err.code = await_length(read, &err);
     }
-    reply_read(request, err.code, data, got, &err);
+    reply_read(read, err.code, data, got, &err);
     return true;
 }
 
 /* All who have the file open share the pages. So each gets what this mount is writing, or else the newest content. */
-static void read_page(const struct page_read *read, struct writer_handle *writer,
-                      struct open_file *own)
+static void read_page(struct read_call *read, struct writer_handle *writer, struct open_file *own)
 {
     fuse_req_t request = read->request;
     struct mount *mount = mount_of(request);
@@ -358,12 +414,12 @@ static void read_page(const struct page_read *read, struct writer_handle *writer
         return;
     }
     if (code != ALX_OK) {
-        reply_failed(request, OP_read, &err);
+        fail_read(read, &err);
         return;
     }
     if ((uint64_t)read->offset + read->bytes > alx_file_length(content) &&
         await_length(read, &err) != ALX_OK) {
-        reply_failed(request, OP_read, &err);
+        fail_read(read, &err);
         open_files_unref(mount->opens, file);
         return;
     }
@@ -374,7 +430,7 @@ static void read_page(const struct page_read *read, struct writer_handle *writer
     node_note_pages(node, open_file_id(file), (uint64_t)read->offset,
                     read->for_pages ? read->bytes : 0);
     node_unlock(mount->nodes, node);
-    read_from(request, node, content, read->bytes, read->offset);
+    read_from(read, content);
     open_files_unref(mount->opens, file);
 }
 
@@ -512,16 +568,22 @@ void op_settle_pages(fuse_req_t request, struct node *node, bool cut)
 }
 
 /* The kernel has the file open by itself. It is kept for the next read(2). */
-static void read_by_node(fuse_req_t request, struct mount *mount, struct node *node, size_t bytes,
-                         off_t offset)
+static void read_by_node(struct read_call *read)
 {
+    fuse_req_t request = read->request;
+    struct mount *mount = mount_of(request);
+    struct node *node = read->node;
     enum open_mode mode = OPEN_CACHED;
     struct open_file *file;
     struct alx_error err;
     int64_t file_id;
 
     if (op_open_for_read(request, node, &file, &mode, &err) != ALX_OK) {
-        reply_node_failed(request, OP_read, &err);
+        if (alx_error_is_of_store(&err)) {
+            fail_read(read, &err);
+        } else {
+            reply_node_failed(request, OP_read, &err);
+        }
         return;
     }
     if (node->resized) {
@@ -533,7 +595,7 @@ static void read_by_node(fuse_req_t request, struct mount *mount, struct node *n
         return;
     }
     file_id = alx_file_status(file->file)->file_id;
-    read_from(request, node, file->file, bytes, offset);
+    read_from(read, file->file);
     node_lock(mount->nodes, node);
     node->has_pages = true;
     if (alx_file_status(file->file)->file_id != file_id) { /* it has found the new content */
@@ -543,30 +605,53 @@ static void read_by_node(fuse_req_t request, struct mount *mount, struct node *n
     open_files_release(mount->opens, file, mode);
 }
 
+static void read_once(struct read_call *read, struct fuse_file_info *info)
+{
+    struct writer_handle *writer = op_writer(info);
+    enum open_mode mode;
+    struct open_file *file;
+
+    if (mount_of(read->request)->kernel_opens) {
+        read_by_node(read);
+        return;
+    }
+    file = op_reader(info, &mode);
+    if (!read->for_pages) {
+        look_for_more(read->request, read->node, (uint64_t)read->offset + read->bytes);
+    }
+    if (writer != NULL || mode == OPEN_CACHED) {
+        read_page(read, writer, file);
+    } else {
+        read_own(read, file);
+    }
+}
+
 void op_read(fuse_req_t request, fuse_ino_t ino, size_t bytes, off_t offset,
              struct fuse_file_info *info)
 {
     struct mount *mount = mount_of(request);
-    struct node *node = node_of_ino(mount, ino);
-    struct writer_handle *writer = op_writer(info);
-    bool for_pages =
-        info->lock_owner == 0; /* the kernel names a reader where it reads for him alone */
-    enum open_mode mode;
-    struct open_file *file;
+    struct read_call read = {
+        .request = request,
+        .node = node_of_ino(mount, ino),
+        .bytes = bytes,
+        .offset = offset,
+        /* The kernel names a lock owner only in reads that bypass the page cache. */
+        .for_pages = info->lock_owner == 0,
+        .deadline_ms = UINT64_MAX,
+    };
+    unsigned pause_ms = OUTAGE_PAUSE_FIRST_MS;
 
-    if (mount->kernel_opens) {
-        read_by_node(request, mount, node, bytes, offset);
-        return;
-    }
-    file = op_reader(info, &mode);
-    if (!for_pages) {
-        look_for_more(request, node, (uint64_t)offset + bytes);
-    }
-    if (writer != NULL || mode == OPEN_CACHED) {
-        const struct page_read read = {request, node, bytes, offset, for_pages};
+    read_once(&read, info);
+    while (read.retry) {
+        const struct timespec pause = {.tv_nsec = pause_ms * 1000000L};
 
-        read_page(&read, writer, file);
-    } else {
-        read_own(request, node, file, bytes, offset);
+        op_may_wait(request);
+        (void)nanosleep(&pause, NULL); /* a signal only shortens the backoff */
+        pause_ms = pause_ms < OUTAGE_PAUSE_MAX_MS ? 2 * pause_ms : pause_ms;
+        read.retry = false;
+        read_once(&read, info);
+        if (!read.retry && !read.failed) {
+            outages_end(&mount->outages, read.mount_id);
+        }
     }
 }

@@ -261,6 +261,7 @@ enum alx_code serve_mount(const struct serve_request *request, void (*ready)(voi
         .uid = getuid(),
         .gid = getgid(),
         .waiter = pthread_self(),
+        .outages.lock = PTHREAD_MUTEX_INITIALIZER,
         .space_lock = PTHREAD_MUTEX_INITIALIZER,
         .directories_lock = PTHREAD_MUTEX_INITIALIZER,
         .translate_owners =

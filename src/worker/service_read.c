@@ -327,7 +327,8 @@ static void fail_from_ufs(struct read_stream *stream, const struct alx_error *er
         break;
     default:
         if (!archived) {
-            mapped.code = alx_blame_store(ALX_UNAVAILABLE, &mapped);
+            mapped.code = ALX_UNAVAILABLE;
+            mapped.posix = ALX_ERRNO_STORE_REFUSED;
         }
         break;
     }

@@ -118,7 +118,8 @@ def test_a_missing_store_is_no_missing_file(make_node, when):
     store.mkdir()
     (store / "f").write_text("f")
     node.alluxio("fs", "mount", "/sh", str(store))
-    with mounted(node, properties=[f"{key}={value}" for key, value in SHORT.items()]) as mount:
+    short = SHORT | {"alluxd.fuse.ufs.retry.max.duration": "0"}
+    with mounted(node, properties=[f"{key}={value}" for key, value in short.items()]) as mount:
         assert os.listdir(mount.point / "sh") == ["f"]
         if when != "running":
             node.master.stop()
@@ -153,7 +154,8 @@ def test_nobody_waits_long_for_a_store_that_is_away(make_node):
         (store / name).write_text(name)
     node.alluxio("fs", "mount", "/sh", str(store))
     brief = "alluxd.user.ufs.retry.max.duration=300ms"
-    with mounted(node, properties=[brief, "alluxd.user.worker.retry.max.duration=300ms"]) as mount:
+    with mounted(node, properties=[brief, "alluxd.user.worker.retry.max.duration=300ms",
+                                   "alluxd.fuse.ufs.retry.max.duration=300ms"]) as mount:
         assert sorted(os.listdir(mount.point / "sh")) == ["f", "g"]
         store.rename(away)
         began = time.monotonic()

@@ -361,6 +361,7 @@ class Away:
 
     def __init__(self, make_node, retry_s, **properties):
         self.node = make_node(PROPERTIES | limits(retry_s) | properties | {
+            "alluxd.fuse.ufs.retry.max.duration": "0",
             "alluxio.user.file.writetype.default": "CACHE_THROUGH"}).start()
         self.other = make_node({"alluxio.user.file.writetype.default": "CACHE_THROUGH"}).start()
         self.undo = []

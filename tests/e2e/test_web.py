@@ -72,6 +72,7 @@ def test_a_mounted_web_directory_is_read_cached_and_never_changed(make_node):
     for name, content in contents.items():
         (site / name).write_bytes(content)
     with mounted(node, properties=["alluxio.user.rpc.retry.max.duration=500ms",
+                                   "alluxd.fuse.ufs.retry.max.duration=500ms",
                                    "alluxio.user.block.read.retry.max.duration=500ms"]) as mount:
         web = mount.point / "web"
         with serving(site) as (url, _):

@@ -19,11 +19,16 @@ const char *alx_code_name(int code)
     return code >= 0 && code < CODE_COUNT ? codes[code].name : "UNKNOWN";
 }
 
+static bool is_store_errno(int posix)
+{
+    return posix == ALX_ERRNO_STORE || posix == ALX_ERRNO_STORE_AWAY ||
+           posix == ALX_ERRNO_STORE_REFUSED;
+}
+
 int alx_error_errno(const struct alx_error *err)
 {
     if (err->posix != 0) {
-        return err->posix == ALX_ERRNO_STORE || err->posix == ALX_ERRNO_STORE_AWAY ? EIO
-                                                                                   : err->posix;
+        return is_store_errno(err->posix) ? EIO : err->posix;
     }
     return (int)err->code >= 0 && (int)err->code < CODE_COUNT ? codes[err->code].posix : EIO;
 }
@@ -31,7 +36,7 @@ int alx_error_errno(const struct alx_error *err)
 enum alx_code alx_blame_store(enum alx_code code, struct alx_error *err)
 {
     if (err != NULL && (code == ALX_UNAVAILABLE || code == ALX_DEADLINE_EXCEEDED) &&
-        err->posix != ALX_ERRNO_STORE_AWAY) {
+        !is_store_errno(err->posix)) {
         err->posix = ALX_ERRNO_STORE;
     }
     return code;
@@ -39,7 +44,7 @@ enum alx_code alx_blame_store(enum alx_code code, struct alx_error *err)
 
 bool alx_error_is_of_store(const struct alx_error *err)
 {
-    return (err->posix == ALX_ERRNO_STORE || err->posix == ALX_ERRNO_STORE_AWAY) &&
+    return is_store_errno(err->posix) &&
            (err->code == ALX_UNAVAILABLE || err->code == ALX_DEADLINE_EXCEEDED);
 }
 

@@ -34,6 +34,8 @@ void alx_error_clear(struct alx_error *err);
 #define ALX_ERRNO_STORE EREMOTEIO
 /* The same, and others have waited for it in vain already: nobody need try again. */
 #define ALX_ERRNO_STORE_AWAY EHOSTDOWN
+/* The UFS is up and refused a worker's read. Another worker may succeed; waiting will not help. */
+#define ALX_ERRNO_STORE_REFUSED EKEYREJECTED
 
 /* Say so of what an under file system answered; other errors stay as they are. Returns @code. */
 enum alx_code alx_blame_store(enum alx_code code, struct alx_error *err);

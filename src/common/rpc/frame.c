@@ -319,6 +319,7 @@ static bool errno_travels(int error)
     case ENODATA:
     case ALX_ERRNO_STORE:
     case ALX_ERRNO_STORE_AWAY:
+    case ALX_ERRNO_STORE_REFUSED:
         return true;
     default:
         return false;
