@@ -309,6 +309,11 @@ void room_give_locked(struct store *store, struct tier_dir *dir, uint64_t bytes)
 {
     ALX_ASSERT(dir->used_bytes >= bytes);
     dir->used_bytes -= bytes;
+    /* The refused reservation fits now. If its retry came before the reaper's next round, the
+     * reaper would evict as much a second time. */
+    if (tier_dir_free_bytes(dir) >= dir->wanted_bytes) {
+        dir->wanted_bytes = 0;
+    }
     (void)pthread_cond_broadcast(&store->changed);
 }
 

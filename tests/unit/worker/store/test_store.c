@@ -900,6 +900,35 @@ static void leases_that_are_given_back_do_not_change_the_order(void **state)
     end(&fixture);
 }
 
+/* The reservation is refused, space is freed, and the retry takes it, all between two rounds of the
+ * reaper. */
+static void nothing_is_evicted_for_a_reservation_that_has_its_space(void **state)
+{
+    struct fixture fixture;
+
+    (void)state;
+    begin(&fixture, "8MB");
+    for (uint64_t i = 1; i <= 4; i++) {
+        assert_true(cache_whole(fixture.store, i, 2 * MIB));
+    }
+    store_lock(fixture.store);
+    fixture.store->pins_known = false; /* the reaper evicts nothing for now */
+    store_unlock(fixture.store);
+    assert_false(cache_whole(fixture.store, 5, 3 * MIB));
+    for (uint64_t i = 1; i <= 2; i++) {
+        struct cache_file *file = store_get(fixture.store, id_file(i));
+
+        store_detach(file, "test");
+        store_put(file);
+    }
+    wait_until(used(fixture.store) == 4 * MIB);
+    assert_true(cache_whole(fixture.store, 5, 3 * MIB));
+    assert_ok(store_set_pinned(fixture.store, NULL, 0, TEST_ERR));
+    store_run_once(fixture.store);
+    assert_int_equal(used(fixture.store), 7 * MIB);
+    end(&fixture);
+}
+
 static void a_leased_file_is_unlinked_but_its_bytes_stay_and_count(void **state)
 {
     struct fixture fixture;
@@ -3653,6 +3682,7 @@ int main(void)
         cmocka_unit_test(little_of_a_small_cache_is_kept_free),
         cmocka_unit_test(a_path_gets_its_part_of_the_cache),
         cmocka_unit_test(leases_that_are_given_back_do_not_change_the_order),
+        cmocka_unit_test(nothing_is_evicted_for_a_reservation_that_has_its_space),
         cmocka_unit_test(a_leased_file_is_unlinked_but_its_bytes_stay_and_count),
         cmocka_unit_test(a_leased_file_goes_when_all_its_blocks_shall),
         cmocka_unit_test(cold_parts_of_a_large_file_are_punched),
