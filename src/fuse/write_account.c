@@ -1,4 +1,5 @@
 /* Room on the worker for what the kernel writes by itself, the end of mappings, and of waiting for others. */
+#include "common/base/buf.h"
 #include "common/base/cond.h"
 #include "common/base/log.h"
 #include "fuse/write_internal.h"
@@ -7,23 +8,21 @@
 #define QUIET_TICKS 10u /* without a file being written */
 #define LEND_TICKS 5u /* a worker that was restarted is asked to lend again what is being written */
 
-/* The oldest handle after @after that is to be looked after, with a reference. @all: whatever is being written. */
-static struct writer_handle *next_concerned(struct writers *writers,
-                                            const struct writer_handle *after, bool all)
+/* Append the handles that need attention to @handles, oldest first, each with a reference. @all:
+ * also every handle that is being written. Under writers->lock. */
+static void collect_handles(struct writers *writers, bool all, struct buf *handles)
 {
-    bool passed = after == NULL;
-
     list_for_each (at, &writers->handles) {
         struct writer_handle *handle = container_of(at, struct writer_handle, link);
 
-        if (passed && (handle->backing_id > 0 || handle->mapped || handle->apart || handle->kept ||
-                       (all && atomic_load(&handle->writing)))) {
+        if (handle->backing_id > 0 || handle->mapped || handle->apart || handle->kept ||
+            (all && atomic_load(&handle->writing))) {
+            if (!buf_append(handles, &handle, sizeof(handle))) {
+                return; /* out of memory: the next tick tries again */
+            }
             atomic_fetch_add(&handle->references, 1);
-            return handle;
         }
-        passed = passed || handle == after;
     }
-    return NULL;
 }
 
 /* Does nobody read any more what it has written? */
@@ -79,20 +78,18 @@ static void account_one(struct writer_handle *handle)
 /* Under writers->lock, given up meanwhile. */
 static void account_all(struct writers *writers, bool all)
 {
-    struct writer_handle *handle = next_concerned(writers, NULL, all);
+    struct buf handles = {0};
+    struct writer_handle *const *handle;
 
-    while (handle != NULL) {
-        struct writer_handle *next;
-
-        (void)pthread_mutex_unlock(&writers->lock);
-        account_one(handle);
-        (void)pthread_mutex_lock(&writers->lock);
-        next = next_concerned(writers, handle, all);
-        (void)pthread_mutex_unlock(&writers->lock);
-        writer_unref(handle);
-        (void)pthread_mutex_lock(&writers->lock);
-        handle = next;
+    collect_handles(writers, all, &handles);
+    handle = (const void *)handles.data;
+    (void)pthread_mutex_unlock(&writers->lock);
+    for (size_t i = 0; i < handles.length_bytes / sizeof(*handle); i++) {
+        account_one(handle[i]);
+        writer_unref(handle[i]);
     }
+    buf_deinit(&handles);
+    (void)pthread_mutex_lock(&writers->lock);
 }
 
 void *writers_account(void *arg)
