@@ -250,13 +250,39 @@ static bool may_be_log(struct alx_file *file)
     return true;
 }
 
-/* 0: it is read through this process, and the kernel's page cache if it is small. */
+/* 0: it is read through this process, and the kernel's page cache if it is small. Reads the cache
+ * file, so never call it under node_lock(). */
 static int32_t backing_of(const struct open_files *files, struct alx_file *file)
 {
     return file == NULL || alx_file_fd(file) < 0 || alx_file_length(file) <= OPEN_SMALL_BYTES_MAX ||
                    may_be_log(file)
                ? 0
                : passthrough_open(files->passthrough, alx_file_fd(file));
+}
+
+void open_files_prepare_reuse(struct open_files *files, struct node *node)
+{
+    struct open_file *file;
+    int32_t backing_id;
+
+    node_lock(files->nodes, node);
+    file = node->use->current;
+    if (file == NULL || file->file == NULL || file->backing_id != 0 ||
+        node->use->passthrough != NULL || alx_file_length(file->file) <= OPEN_SMALL_BYTES_MAX) {
+        node_unlock(files->nodes, node);
+        return;
+    }
+    atomic_fetch_add(&file->references, 1);
+    node_unlock(files->nodes, node);
+    backing_id = backing_of(files, file->file);
+    node_lock(files->nodes, node);
+    if (file->backing_id == 0) { /* else another open was faster */
+        file->backing_id = backing_id;
+        backing_id = 0;
+    }
+    node_unlock(files->nodes, node);
+    passthrough_close(files->passthrough, backing_id);
+    open_files_unref(files, file);
 }
 
 struct open_file *open_files_reuse(struct open_files *files, struct node *node, bool direct_io,
@@ -271,9 +297,6 @@ struct open_file *open_files_reuse(struct open_files *files, struct node *node, 
         (file->file != NULL && !alx_file_fresh(file->file))) {
         detach(files, node);
         return NULL;
-    }
-    if (file->backing_id == 0 && node->use->passthrough == NULL) {
-        file->backing_id = backing_of(files, file->file); /* it became complete while it was read */
     }
     if (!atomic_load(&file->ahead)) { /* else the worker has counted it already */
         atomic_store(&file->again, true);

@@ -83,6 +83,9 @@ struct open_file *open_files_add(struct open_files *files, struct node *node, st
  * the worker does not have the file any more: what it gets next time may be newer in the store. */
 struct open_file *open_files_add_paged(struct open_files *files, struct node *node,
                                        enum open_mode *out_mode);
+/* Enable passthrough for the node's current file if it has become fully cached since it was opened.
+ * May read the cache file: call it before open_files_reuse(), without node_lock(). */
+void open_files_prepare_reuse(struct open_files *files, struct node *node);
 /* The current one if it is of the node's newest version and its worker lives, with one open
  * counted; NULL: open anew. Under node_lock(), and cheap. */
 struct open_file *open_files_reuse(struct open_files *files, struct node *node, bool direct_io,

@@ -219,6 +219,7 @@ static struct open_file *open_kept(fuse_req_t request, struct mount *mount, stru
     bool known, paged;
 
     forget_if_moved(mount, node);
+    open_files_prepare_reuse(mount->opens, node);
     node_lock(mount->nodes, node);
     /* Who reads a file that has lost its name goes on with what it was. One that only means another file by now is
      * asked for: nobody tells of later changes of it. */
