@@ -7,7 +7,8 @@
 #           masters / workers  those of all hosts in conf/masters or conf/workers, by ssh and at once
 #                              (alluxio-masters.sh -h); without such a file, that of this host
 #           all                workers, then masters
-#   -s      wait for ever: never kill -9
+#   -s      never kill -9: fail if a daemon has not ended
+# A daemon gets 120 s. A worker gets longer while it persists files that it has only in memory.
 set -u
 bin=$(cd "$(dirname "$(readlink -f "$0")")" && pwd)
 usage() { sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; }
@@ -52,16 +53,26 @@ running() { # PID NAME
     [ "$(cat "/proc/$1/comm" 2>/dev/null)" = "alluxio-$2" ] && ! grep -qs '^State:.Z' "/proc/$1/status"
 }
 
+# The last line by which a worker says that it is still persisting files.
+progress() { # NAME
+    tail -n 10000 "$logs/$1.out" 2>/dev/null | grep -a ' event=persisting_before_stop ' | tail -n 1
+}
+
 stop() { # master|worker
-    local name=$1 pid pid_file=$logs/$1.pid
+    local name=$1 pid pid_file=$logs/$1.pid i reports seen
     if ! [ -e "$pid_file" ] || ! pid=$(cat "$pid_file") || ! running "$pid" "$name"; then
         rm -f "$pid_file"
         echo "No $name is running here."
         return
     fi
+    seen=$(progress "$name")
     kill "$pid" || fail "the $name (pid $pid) cannot be stopped by this user"
-    for i in $(seq 1300); do
+    for ((i = 1; i <= 1300; i++)); do
         running "$pid" "$name" || break
+        if [ $((i % 100)) = 0 ] && reports=$(progress "$name") && [ "$reports" != "$seen" ]; then
+            echo "The $name (pid $pid) is persisting files: ${reports##*files=} left."
+            seen=$reports i=0
+        fi
         if [ "$i" = 1200 ]; then
             [ -n "$soft" ] && fail "the $name (pid $pid) is still running after 120 s"
             echo "The $name (pid $pid) does not end: kill -9" >&2
@@ -72,6 +83,10 @@ stop() { # master|worker
     done
     rm -f "$pid_file"
     echo "Stopped $name (pid $pid)."
+    if tail -n 20 "$logs/$name.out" 2>/dev/null | tac | sed '/ event=stopping /q' |
+        grep -aq ' event=stopping_with_unpersisted_files '; then
+        echo "It has files in memory that the UFS lacks; a reboot loses them: see $logs/$name.out" >&2
+    fi
 }
 
 for name in "${daemons[@]}"; do

@@ -60,6 +60,8 @@ struct worker {
      * others. */
     _Atomic unsigned writes;
     atomic_bool leaving;
+    /* Bytes that PersistFile calls have written, less those of calls that failed. */
+    _Atomic uint64_t persisted_bytes;
     atomic_bool decommissioned; /* by the master: it may take this back */
 };
 

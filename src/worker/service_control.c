@@ -28,12 +28,14 @@ struct persist_call {
     struct mount *mount;
     struct cache_file *file; /* a use; NULL: nothing of it is cached here */
     struct ufs_writer *writer;
+    uint64_t written_bytes; /* its part of worker->persisted_bytes */
 };
 
 static void end_persist(struct persist_call *persist, const struct alx_error *error)
 {
     struct rpc_call *call = persist->call;
 
+    atomic_fetch_sub(&persist->worker->persisted_bytes, persist->written_bytes);
     store_put(persist->file);
     /* The last touch: it lies in the call. */
     rpc_call_fail(call, error);
@@ -52,7 +54,14 @@ static enum alx_code write_to_ufs(void *context, const void *data, size_t bytes,
     struct persist_call *persist = context;
     enum alx_code code = check_awaited(persist, err);
 
-    return code == ALX_OK ? ufs_write(persist->writer, data, bytes, err) : code;
+    if (code == ALX_OK) {
+        code = ufs_write(persist->writer, data, bytes, err);
+    }
+    if (code == ALX_OK) {
+        persist->written_bytes += bytes;
+        atomic_fetch_add(&persist->worker->persisted_bytes, bytes);
+    }
+    return code;
 }
 
 static enum alx_code copy_to_ufs(struct persist_call *persist, struct alx_error *err)

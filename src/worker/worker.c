@@ -2,8 +2,8 @@
  *
  * worker_start() makes the pools of threads, opens the cache, and listens: gRPC, the web port and the
  * lease socket. The heartbeats begin last, since they tell the masters these ports.
- * worker_stop() lets running writes finish. Then it ends what others ask through, the jobs that still
- * run, and last what those used. */
+ * worker_stop() lets running writes finish, and has what is only in memory persisted (drain.h).
+ * Then it ends what others ask through, the jobs that still run, and last what those used. */
 #include "worker/worker.h"
 
 #include <assert.h>
@@ -18,6 +18,7 @@
 #include "common/base/log.h"
 #include "common/base/random.h"
 #include "common/rpc/client/master_link.h"
+#include "worker/drain.h"
 #include "worker/lease_server.h"
 #include "worker/scrubber.h"
 #include "worker/services.h"
@@ -627,9 +628,11 @@ enum alx_code worker_start(const struct worker_options *options, struct worker *
 static void finish_writes(struct worker *worker)
 {
     int64_t left_ms = conf_ms(worker->conf, CONF_ALLUXIO_WORKER_NETWORK_SHUTDOWN_TIMEOUT);
+    /* Without heartbeats the worker has failed to start. */
+    bool drains = worker->heartbeat != NULL && drain_is_needed(worker);
 
     atomic_store(&worker->leaving, true);
-    if (worker->server != NULL) {
+    if (worker->server != NULL && !drains) { /* a drain needs the master's PersistFile calls */
         rpc_server_leave(worker->server);
     }
     while (atomic_load(&worker->writes) > 0 && left_ms > 0) {
@@ -639,6 +642,9 @@ static void finish_writes(struct worker *worker)
     if (atomic_load(&worker->writes) > 0) {
         LOG_WARN("event=writes_cut count=%u waited=%s", atomic_load(&worker->writes),
                  CONF_ALLUXIO_WORKER_NETWORK_SHUTDOWN_TIMEOUT);
+    }
+    if (drains) {
+        drain_run(worker);
     }
 }
 

@@ -6,6 +6,7 @@
 #include "alluxio/job_master.pb-c.h"
 #include "common/base/messages.h"
 #include "master/namespace/near_read.h"
+#include "master/persist/unpersisted.h"
 
 /* --- GetPinnedFileIds --- */
 
@@ -138,9 +139,44 @@ static void find_persisted_now(struct fs_call *call)
     fs_reply(call, &reply.base);
 }
 
+static void drain_now(struct fs_call *call)
+{
+    Alluxd__Posix__FindPersistedPResponse reply = ALLUXD__POSIX__FIND_PERSISTED_PRESPONSE__INIT;
+
+    if (unpersisted_drain(call->master, call->request, call->arena, &reply, &call->err) != ALX_OK) {
+        fs_fail(call);
+        return;
+    }
+    fs_reply(call, &reply.base);
+}
+
 static void find_persisted(struct fs_call *call)
 {
-    fs_run_in(call, call->master->names, find_persisted_now);
+    const Alluxd__Posix__FindPersistedPRequest *request = call->request;
+
+    fs_run_in(call, call->master->names, request->has_drain ? drain_now : find_persisted_now);
+}
+
+/* --- GetStorageProblems --- */
+
+#define PROBLEM_NAMES_MAX 100u
+
+static void get_storage_problems_now(struct fs_call *call)
+{
+    Alluxd__Posix__GetStorageProblemsPResponse reply =
+        ALLUXD__POSIX__GET_STORAGE_PROBLEMS_PRESPONSE__INIT;
+
+    if (!unpersisted_find_problems(call->master, &call->caller, PROBLEM_NAMES_MAX, call->arena,
+                                   &reply)) {
+        fs_fail_memory(call);
+        return;
+    }
+    fs_reply(call, &reply.base);
+}
+
+static void get_storage_problems(struct fs_call *call)
+{
+    fs_run_in(call, call->master->names, get_storage_problems_now);
 }
 
 /* --- Answers of one line --- */
@@ -262,6 +298,8 @@ METHOD(MakeLink, alluxd__posix__make_link_prequest, fs_make_link, FS_CREATE_FILE
 METHOD(GetFileInfoFor, alluxd__posix__get_file_info_for_prequest, fs_get_file_info_for,
        FS_NO_METRIC, NULL)
 METHOD(FindPersisted, alluxd__posix__find_persisted_prequest, find_persisted, FS_NO_METRIC, NULL)
+METHOD(GetStorageProblems, alluxd__posix__get_storage_problems_prequest, get_storage_problems,
+       FS_NO_METRIC, NULL)
 METHOD(GetWriter, alluxd__posix__get_writer_prequest, fs_get_writer, FS_NO_METRIC, NULL)
 METHOD(ListDirectory, alluxd__posix__list_directory_prequest, fs_list_directory, FS_NO_METRIC,
        "listStatus")
@@ -375,6 +413,7 @@ static const struct rpc_method methods[] = {
     POSIX(MakeLink),
     POSIX(GetFileInfoFor),
     POSIX(FindPersisted),
+    POSIX(GetStorageProblems),
     POSIX(GetWriter),
     POSIX(ListDirectory),
     POSIX(AddBlock),

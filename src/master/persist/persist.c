@@ -30,6 +30,8 @@
 #define REFUSALS 3u         /* in a row; each attempt asks another worker, if there is one */
 #define WRITING_MS 60000u   /* stores that are away have been given up by then */
 #define REASONS_MAX 10000u  /* failures of which the text is kept */
+#define EXPEDITED_ATTEMPTS 5u
+#define EXPEDITED_DELAY_MS 400u
 
 /* A file whose attempt runs, or failed and waits to be tried again. */
 struct task {
@@ -40,7 +42,9 @@ struct task {
     uint64_t delay_ms; /* the last one; 0: never failed */
     uint64_t began_ms; /* the last attempt */
     unsigned failures;
-    unsigned refusals;  /* the last ones, in a row */
+    unsigned refusals; /* the last ones, in a row */
+    bool expedited;    /* see persist_expedite() */
+    unsigned expedited_failures;
     enum alx_code code; /* of the last failure; OK: none */
     char *reason;       /* owned; NULL: it is not kept */
 };
@@ -50,7 +54,8 @@ struct run {
     struct persist_attempt attempt;
     struct persist *owner;
     struct task *task;
-    struct list_node link; /* owner->running */
+    unsigned worker_choice; /* for persist_attempt_start() */
+    struct list_node link;  /* owner->running */
 };
 
 struct persist {
@@ -65,6 +70,7 @@ struct persist {
     unsigned reasons_count; /* tasks that have one */
     bool kicked, stopping;
     bool starved; /* the last scan stopped since too many run */
+    struct alx_error root_error;
     /* The scheduler's. */
     uint64_t file_cursor, directory_cursor;
     struct metric *succeeded, *failed, *cancelled, *bytes, *files, *persisted;
@@ -97,6 +103,12 @@ static void task_forget(struct persist *persist, struct task *task)
 }
 
 /* Under the lock. */
+static bool is_expedited(const struct task *task)
+{
+    return task->expedited && task->expedited_failures < EXPEDITED_ATTEMPTS;
+}
+
+/* Under the lock. */
 static void task_delay(struct persist *persist, struct task *task, const struct alx_error *error)
 {
     uint64_t first =
@@ -104,9 +116,14 @@ static void task_delay(struct persist *persist, struct task *task, const struct 
     uint64_t most =
         (uint64_t)conf_ms(persist->master->conf, CONF_ALLUXIO_MASTER_PERSISTENCE_MAX_INTERVAL);
 
-    task->delay_ms = task->delay_ms == 0 ? first : 2 * task->delay_ms;
-    task->delay_ms = task->delay_ms > most ? most : task->delay_ms;
-    task->retry_ms = now_ms(persist) + task->delay_ms;
+    task->expedited_failures += is_expedited(task);
+    if (is_expedited(task)) { /* the backoff does not grow meanwhile */
+        task->retry_ms = now_ms(persist) + EXPEDITED_DELAY_MS;
+    } else {
+        task->delay_ms = task->delay_ms == 0 ? first : 2 * task->delay_ms;
+        task->delay_ms = task->delay_ms > most ? most : task->delay_ms;
+        task->retry_ms = now_ms(persist) + task->delay_ms;
+    }
     task->failures++;
     task->refusals = persist_may_pass(error->code) ? 0 : task->refusals + 1;
     task->code = error->code;
@@ -167,7 +184,7 @@ static void attempt_done(struct persist_attempt *attempt, enum persist_outcome o
     if (outcome == PERSIST_FAILED) {
         task_delay(persist, task, &attempt->error);
         task->mount_id = attempt->mount_id;
-        delay_ms = task->delay_ms;
+        delay_ms = is_expedited(task) ? EXPEDITED_DELAY_MS : task->delay_ms;
         failures = task->failures;
     } else {
         task_forget(persist, task);
@@ -239,6 +256,10 @@ static bool enlist(struct run *run)
         task->running = true;
         task->began_ms = now_ms(persist);
         run->task = task;
+        /* Retries rotate through the workers, which may all be stopping: every second expedited
+         * attempt goes to the worker that has the file. */
+        run->worker_choice =
+            is_expedited(task) && task->expedited_failures % 2 == 0 ? 0 : task->failures;
         list_push_back(&persist->running, &run->link);
         persist->running_count++;
     }
@@ -264,7 +285,7 @@ static bool begin(struct persist *persist, uint64_t file_id)
         run_free(run);
         return code == ALX_FAILED_PRECONDITION; /* it does not wait */
     }
-    if (persist_attempt_start(&run->attempt, run->task->failures) != ALX_OK) {
+    if (persist_attempt_start(&run->attempt, run->worker_choice) != ALX_OK) {
         attempt_done(&run->attempt, PERSIST_FAILED);
     }
     return true;
@@ -512,6 +533,51 @@ void persist_retry_mount(struct persist *persist, int64_t mount_id)
     }
     pthread_mutex_unlock(&persist->lock);
     persist_kick(persist);
+}
+
+bool persist_expedite(struct persist *persist, uint64_t file_id, bool restart)
+{
+    pthread_mutex_lock(&persist->lock);
+    struct task *task = task_get(persist, file_id);
+    if (task != NULL && (restart || !task->expedited)) {
+        task->expedited = true;
+        task->expedited_failures = 0;
+        task->retry_ms = now_ms(persist);
+    }
+    bool pending = task != NULL && is_expedited(task);
+    pthread_mutex_unlock(&persist->lock);
+    return pending;
+}
+
+size_t persist_list_failing(struct persist *persist, uint64_t *out_ids, size_t max)
+{
+    struct map_slot slot;
+    size_t cursor = 0, count = 0;
+
+    pthread_mutex_lock(&persist->lock);
+    while (count < max && map_next(&persist->tasks, &cursor, &slot)) {
+        const struct task *task = slot.value;
+
+        if (task->failures >= REFUSALS) {
+            out_ids[count++] = task->file_id;
+        }
+    }
+    pthread_mutex_unlock(&persist->lock);
+    return count;
+}
+
+void persist_set_root_error(struct persist *persist, const struct alx_error *error)
+{
+    pthread_mutex_lock(&persist->lock);
+    persist->root_error = *error;
+    pthread_mutex_unlock(&persist->lock);
+}
+
+void persist_get_root_error(struct persist *persist, struct alx_error *out_error)
+{
+    pthread_mutex_lock(&persist->lock);
+    *out_error = persist->root_error;
+    pthread_mutex_unlock(&persist->lock);
 }
 
 bool persist_may_pass(enum alx_code code)

@@ -34,6 +34,17 @@ void persist_kick(struct persist *persist);
 /* Reset the backoff of the files whose last attempt failed on this mount, and retry them now. */
 void persist_retry_mount(struct persist *persist, int64_t mount_id);
 
+/* Persist a TO_BE_PERSISTED file at once, because a worker that has it in memory stops: the next
+ * few attempts skip the retry backoff. @restart: grant these attempts again. Call persist_kick()
+ * afterwards. Returns false once they have all failed, or when memory is short. */
+bool persist_expedite(struct persist *persist, uint64_t file_id, bool restart);
+/* Writes the ids of at most @max files whose last attempts have all failed, and returns how many.
+ * Some of them may have been removed since. */
+size_t persist_list_failing(struct persist *persist, uint64_t *out_ids, size_t max);
+/* Why the master cannot write to the root UFS; code OK: no such problem is known. */
+void persist_set_root_error(struct persist *persist, const struct alx_error *error);
+void persist_get_root_error(struct persist *persist, struct alx_error *out_error);
+
 /* Is the same worth another try? A server or a store is away, or has no room. */
 bool persist_may_pass(enum alx_code code);
 /* How it goes with a file that is TO_BE_PERSISTED. */

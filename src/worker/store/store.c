@@ -11,6 +11,7 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 
+#include "common/base/buf.h"
 #include "common/base/assert.h"
 #include "common/base/log.h"
 #include "worker/store/index.h"
@@ -392,6 +393,22 @@ size_t store_list_unsaved(struct store *store, int64_t *out_ids, size_t max)
     list_splice_back(&store->unsaved, &listed);
     store_unlock(store);
     return count;
+}
+
+bool store_list_unsaved_in_memory(struct store *store, struct buf *ids)
+{
+    bool good = true;
+
+    store_lock(store);
+    list_for_each (at, &store->unsaved) {
+        const struct cache_file *file = container_of(at, struct cache_file, unsaved_link);
+
+        if (file->dir != NULL && file->dir->memory_backed) {
+            good = good && buf_append(ids, &file->file_id, sizeof(file->file_id));
+        }
+    }
+    store_unlock(store);
+    return good;
 }
 
 /* It is no only copy any more. */

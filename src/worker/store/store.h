@@ -459,6 +459,9 @@ ALX_MUST_USE enum alx_code store_set_pinned(struct store *store, const int64_t *
  * else may. These are the ids to ask about, at most @max; those that were not asked for longest come
  * first. Returns how many. */
 size_t store_list_unsaved(struct store *store, int64_t *out_ids, size_t max);
+/* Append to @ids (int64_t) all such files that lie on a tmpfs or ramfs. False: out of memory. */
+struct buf;
+ALX_MUST_USE bool store_list_unsaved_in_memory(struct store *store, struct buf *ids);
 void store_set_saved(struct store *store, const int64_t *file_ids, size_t count);
 bool store_is_unsaved(struct store *store, uint64_t file_id);
 /* Treat a copy of what others have as if it had been written here: they may go, and no UFS has it. Blocks.
