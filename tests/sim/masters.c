@@ -523,21 +523,14 @@ static void find_unknown(void *context, const uint64_t *block_ids, size_t count,
     }
 }
 
-static bool mark_files(void *context, const uint64_t *file_ids, size_t count,
-                       enum inode_persistence persistence)
+static bool mark_files(void *context, Alluxd__Journal__SetAttributes *set)
 {
     struct master *master = context;
     struct command command;
     uint64_t index;
 
     command_init(&command, master->node, 0);
-    command.set.n_ids = count;
-    command.set.ids = (uint64_t *)(uintptr_t)file_ids; /* only read */
-    command.set.has_persistence = command.set.has_if_persistence = 1;
-    command.set.persistence = (Alluxd__Journal__Persistence)persistence;
-    command.set.if_persistence =
-        (Alluxd__Journal__Persistence)(persistence == INODE_LOST ? INODE_NOT_PERSISTED
-                                                                 : INODE_LOST);
+    command.set = *set;
     command.command.change_case = ALLUXD__JOURNAL__COMMAND__CHANGE_SET_ATTRIBUTES;
     command.command.set_attributes = &command.set;
     return propose(master->node, &command.command, &index);

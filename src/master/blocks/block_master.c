@@ -82,6 +82,7 @@ void block_master_free(struct block_master *blocks)
     map_deinit(&blocks->by_id);
     map_deinit(&blocks->by_address);
     map_deinit(&blocks->suspects);
+    map_deinit(&blocks->expected);
     block_locations_free(blocks->locations);
     pthread_rwlock_destroy(&blocks->lock);
     free(blocks);

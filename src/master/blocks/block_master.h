@@ -165,10 +165,19 @@ void block_master_serving(struct block_master *blocks);
  * this master began to serve and does not know what was there before. 0 while a living worker may
  * still have to say what it holds: until then a block without replicas need not be lost. */
 uint64_t block_master_losses(struct block_master *blocks);
+/* How many registrations have finished. */
+uint64_t block_master_registrations(struct block_master *blocks);
+/* Declare that no workers but these, and those that have registered, hold blocks. Once they have
+ * all reported, block_master_losses() does not wait worker_timeout_ms for unknown workers. */
+void block_master_expect(struct block_master *blocks, const int64_t *worker_ids, size_t count);
+/* Append the ids (int64_t) of the live workers and of those that are still expected. False: out of
+ * memory. */
+ALX_MUST_USE bool block_master_roster(struct block_master *blocks, struct buf *ids);
 
 /* True: what any worker held *out_ago_ms ago is known. A block that was somewhere then and has no replica
  * is gone for good. False: a worker that this master knows, or may not know yet, is away, or has not
- * said all that it holds. @of_lost: for a file that is LOST, which no unknown worker is expected to bring. */
+ * said all that it holds. @of_lost: for a file that is LOST, for which only workers that
+ * are just registering are awaited. */
 bool block_master_reported(struct block_master *blocks, bool of_lost, uint64_t *out_ago_ms);
 /* What any living worker held so long ago is known. */
 uint64_t block_master_heard_ago_ms(struct block_master *blocks);

@@ -86,6 +86,9 @@ struct block_master {
     size_t kind_count;
     uint64_t serving_ms; /* monotonic, 0: not yet */
     uint64_t losses;     /* see block_master_losses() */
+    uint64_t registrations;
+    struct map expected; /* ids from block_master_expect() that have not registered yet */
+    bool has_roster;     /* no other unknown worker holds blocks */
     _Atomic bool safe_mode_over;
     struct map suspects; /* blocks without a file at the last check of integrity; that thread's */
 };

@@ -210,6 +210,8 @@ void worker_set_live(struct block_master *blocks, struct worker *worker, uint16_
     worker_retire_slot(blocks, worker);
     worker->slot = slot;
     worker->state = WORKER_LIVE;
+    blocks->registrations++;
+    (void)map_remove(&blocks->expected, (uint64_t)worker->id);
     worker->untold = UNTOLD_BEATS;
     worker->leaving = false; /* its heartbeats tell */
     worker->directory_bytes = 0;
@@ -447,6 +449,12 @@ static void worker_check(struct block_master *blocks, struct worker *worker, uin
     }
 }
 
+/* Return true if this master has served for @ms. Under the lock. */
+static bool has_served(const struct block_master *blocks, uint64_t ms)
+{
+    return blocks->serving_ms != 0 && block_now_ms(blocks) >= blocks->serving_ms + ms;
+}
+
 void block_master_check_workers(struct block_master *blocks)
 {
     bool retired[BLOCK_SLOT_MAX + 1] = {0};
@@ -466,6 +474,9 @@ void block_master_check_workers(struct block_master *blocks)
     }
     for (size_t i = 0; i < count; i++) {
         worker_check(blocks, all[i], now);
+    }
+    if (has_served(blocks, blocks->options.limits.worker_timeout_ms)) {
+        map_deinit(&blocks->expected); /* they count as lost */
     }
     for (size_t i = 1; i <= BLOCK_SLOT_MAX; i++) {
         retired[i] = blocks->slot_state[i] == SLOT_RETIRED;
@@ -505,17 +516,63 @@ uint64_t block_master_losses(struct block_master *blocks)
     bool told;
 
     pthread_rwlock_rdlock(&blocks->lock);
-    told = blocks->serving_ms != 0 &&
-           block_now_ms(blocks) >= blocks->serving_ms + blocks->options.limits.worker_timeout_ms;
+    bool timed_out = has_served(blocks, blocks->options.limits.worker_timeout_ms);
+    told = timed_out || (blocks->has_roster && blocks->expected.count == 0 &&
+                         has_served(blocks, blocks->options.limits.safe_mode_ms));
     while (told && map_next(&blocks->by_id, &cursor, &slot)) {
         const struct worker *worker = slot.value;
 
         told = worker->registering == 0 && worker->state != WORKER_PENDING &&
                (worker->state != WORKER_LIVE || worker->untold == 0);
+        /* Blocks that were committed at the former leader come with a later heartbeat. */
+        told = told && (timed_out || worker->state != WORKER_LIVE ||
+                        worker->reported_ms >= blocks->serving_ms);
     }
     losses = told ? blocks->losses : 0;
     pthread_rwlock_unlock(&blocks->lock);
     return losses;
+}
+
+uint64_t block_master_registrations(struct block_master *blocks)
+{
+    pthread_rwlock_rdlock(&blocks->lock);
+    uint64_t registrations = blocks->registrations;
+    pthread_rwlock_unlock(&blocks->lock);
+    return registrations;
+}
+
+void block_master_expect(struct block_master *blocks, const int64_t *worker_ids, size_t count)
+{
+    pthread_rwlock_wrlock(&blocks->lock);
+    map_deinit(&blocks->expected);
+    blocks->has_roster = true;
+    for (size_t i = 0; i < count && blocks->has_roster; i++) {
+        const struct worker *worker = worker_find(blocks, worker_ids[i]);
+
+        if (worker == NULL || worker->state != WORKER_LIVE) { /* out of memory: no roster */
+            blocks->has_roster = map_put(&blocks->expected, (uint64_t)worker_ids[i], blocks);
+        }
+    }
+    pthread_rwlock_unlock(&blocks->lock);
+}
+
+bool block_master_roster(struct block_master *blocks, struct buf *ids)
+{
+    struct map_slot slot;
+    size_t cursor = 0;
+    bool good = true;
+
+    pthread_rwlock_rdlock(&blocks->lock);
+    while (good && map_next(&blocks->by_id, &cursor, &slot)) {
+        const struct worker *worker = slot.value;
+
+        good = worker->state != WORKER_LIVE || buf_append(ids, &worker->id, sizeof(worker->id));
+    }
+    for (cursor = 0; good && map_next(&blocks->expected, &cursor, &slot);) {
+        good = buf_append(ids, &slot.key, sizeof(slot.key));
+    }
+    pthread_rwlock_unlock(&blocks->lock);
+    return good;
 }
 
 bool block_master_reported(struct block_master *blocks, bool of_lost, uint64_t *out_ago_ms)
@@ -532,9 +589,12 @@ bool block_master_reported(struct block_master *blocks, bool of_lost, uint64_t *
     while (reported && map_next(&blocks->by_id, &cursor, &slot)) {
         const struct worker *worker = slot.value;
 
-        reported =
-            worker->state == WORKER_LIVE && worker->registering == 0 && worker->reported_ms != 0;
-        oldest_ms = worker->reported_ms < oldest_ms ? worker->reported_ms : oldest_ms;
+        reported = worker->registering == 0 &&
+                   (worker->state == WORKER_LIVE ? worker->reported_ms != 0
+                                                 : of_lost && worker->state == WORKER_LOST);
+        if (!of_lost && worker->reported_ms < oldest_ms) {
+            oldest_ms = worker->reported_ms;
+        }
     }
     pthread_rwlock_unlock(&blocks->lock);
     if (reported) {

@@ -5,15 +5,37 @@
 #include "master/namespace/near_read.h"
 
 #define BATCH 512u /* files in one command */
+#define RARE_BYTES (1u << 20)
+
+/* A change of state, for the files of @set that are in the state @from. */
+struct transition {
+    enum namespace_set set;
+    enum inode_persistence from, to;
+};
 
 struct candidate {
     uint64_t id;
     uint32_t block_count;
 };
 
-/* Files of @set behind @after; *out_last is the last that was looked at, 0 at the end. */
-static size_t gather(const struct lost_files *files, enum namespace_set set, uint64_t after,
-                     struct candidate out[BATCH], uint64_t *out_last)
+/* Return true if @change is meant for this file. Under the namespace's lock. */
+static bool applies(const struct transition *change, const struct inode_view *file,
+                    struct arena *scratch)
+{
+    const Alluxd__Journal__Rare *rare;
+
+    if (change->from != INODE_LOST) {
+        return file->completed;
+    }
+    arena_reset(scratch);
+    rare = namespace_rare(file, scratch);
+    return rare != NULL && (rare->persist_after_ms != 0) == (change->to == INODE_TO_BE_PERSISTED);
+}
+
+/* Files for @change behind @after; *out_last is the last that was looked at, 0 at the end. */
+static size_t gather(const struct lost_files *files, const struct transition *change,
+                     uint64_t after, struct arena *scratch, struct candidate out[BATCH],
+                     uint64_t *out_last)
 {
     uint64_t ids[BATCH];
     size_t found, count = 0;
@@ -21,14 +43,14 @@ static size_t gather(const struct lost_files *files, enum namespace_set set, uin
     struct inode_view file;
 
     namespace_rdlock(files->ns);
-    found = namespace_set_ids(files->ns, set, after, ids, BATCH);
+    found = namespace_set_ids(files->ns, change->set, after, ids, BATCH);
     namespace_rdunlock(files->ns);
     for (size_t i = 0; i < found; i++) {
         bool exists;
 
         do {
             near_read_begin(&read, files->ns);
-            exists = namespace_get(files->ns, ids[i], &file);
+            exists = namespace_get(files->ns, ids[i], &file) && applies(change, &file, scratch);
         } while (near_read_again(&read));
         if (exists) {
             out[count++] = (struct candidate){.id = file.id, .block_count = file.block_count};
@@ -50,15 +72,30 @@ static bool is_whole(const struct lost_files *files, const struct candidate *fil
     return true;
 }
 
-/* Files of @set that are @whole become @persistence. False: not all of them. */
-static bool check(const struct lost_files *files, enum namespace_set set, bool whole,
-                  enum inode_persistence persistence, uint64_t losses)
+static bool mark(const struct lost_files *files, const struct transition *change, uint64_t *ids,
+                 size_t count)
+{
+    Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
+
+    set.n_ids = count;
+    set.ids = ids;
+    set.has_persistence = set.has_if_persistence = set.has_persist_after_ms = 1;
+    set.persistence = (Alluxd__Journal__Persistence)change->to;
+    set.if_persistence = (Alluxd__Journal__Persistence)change->from;
+    set.persist_after_ms = change->from == INODE_TO_BE_PERSISTED; /* see lost_files.h */
+    return files->mark(files->context, &set);
+}
+
+/* Applies @change to the files that were lost, or found. False: not to all of them. */
+static bool check(const struct lost_files *files, const struct transition *change, uint64_t losses)
 {
     struct candidate candidates[BATCH];
     uint64_t ids[BATCH], last = 0;
+    struct arena *scratch = arena_new(RARE_BYTES);
+    bool whole = change->from == INODE_LOST, good = scratch != NULL;
 
-    do {
-        size_t count = gather(files, set, last, candidates, &last), changed = 0;
+    while (good) {
+        size_t count = gather(files, change, last, scratch, candidates, &last), changed = 0;
 
         for (size_t i = 0; i < count; i++) {
             if (is_whole(files, &candidates[i]) == whole) {
@@ -66,22 +103,30 @@ static bool check(const struct lost_files *files, enum namespace_set set, bool w
             }
         }
         /* Where a worker registers again meanwhile, what it did not list yet is not lost. */
-        if (changed > 0 && ((!whole && block_master_losses(files->blocks) != losses) ||
-                            !files->mark(files->context, ids, changed, persistence))) {
-            return false;
+        good = changed == 0 || ((whole || block_master_losses(files->blocks) == losses) &&
+                                mark(files, change, ids, changed));
+        if (last == 0) {
+            break;
         }
-    } while (last != 0);
-    return true;
+    }
+    arena_free(scratch);
+    return good;
 }
 
 void lost_files_check(struct lost_files *files)
 {
+    static const struct transition found[] = {{NAMESPACE_LOST, INODE_LOST, INODE_TO_BE_PERSISTED},
+                                              {NAMESPACE_LOST, INODE_LOST, INODE_NOT_PERSISTED}};
+    static const struct transition lost[] = {
+        {NAMESPACE_TO_BE_PERSISTED, INODE_TO_BE_PERSISTED, INODE_LOST},
+        {NAMESPACE_CACHED, INODE_NOT_PERSISTED, INODE_LOST}};
     uint64_t losses = block_master_losses(files->blocks);
     bool news = losses != files->losses;
 
-    (void)check(files, NAMESPACE_LOST, true, INODE_NOT_PERSISTED, losses);
-    if (losses != 0 && (news || files->again) &&
-        check(files, NAMESPACE_CACHED, false, INODE_LOST, losses)) {
+    (void)check(files, &found[0], losses); /* the next check tries again */
+    (void)check(files, &found[1], losses);
+    if (losses != 0 && (news || files->again) && check(files, &lost[0], losses) &&
+        check(files, &lost[1], losses)) {
         files->losses = losses;
         files->again = news;
     }

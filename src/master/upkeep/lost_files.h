@@ -1,7 +1,7 @@
 /* Files whose only copies were cached, and are gone: LOST, until they come back with their worker.
  *
- * Only completed files that are NOT_PERSISTED are lost: a TO_BE_PERSISTED one goes on being asked for
- * until its worker is back, and a PERSISTED one is read from its UFS. */
+ * Completed files that are NOT_PERSISTED or TO_BE_PERSISTED can be lost, and return to that state
+ * when they are found. A LOST file has a persist_after_ms only if it was TO_BE_PERSISTED. */
 #ifndef ALX_MASTER_LOST_FILES_H
 #define ALX_MASTER_LOST_FILES_H
 
@@ -12,10 +12,9 @@ struct lost_files {
     /* Set by the owner; borrowed. */
     struct namespace *ns;
     struct block_master *blocks;
-    /* Make these files @persistence, as far as they still exist. False: that could not be noted;
-     * the next check tries again. May wait. */
-    bool (*mark)(void *context, const uint64_t *file_ids, size_t count,
-                 enum inode_persistence persistence);
+    /* Journal this change of the state of files. False: that failed; the next check tries again.
+     * May wait. */
+    bool (*mark)(void *context, Alluxd__Journal__SetAttributes *set);
     void *context;
     /* Private. */
     uint64_t losses; /* of the block master, that were looked into */

@@ -131,6 +131,9 @@ static enum alx_code make_root(struct master *master, struct alx_error *err)
         code = backup == NULL ? propose_root(master, uri, options, err)
                               : backup_restore(master, backup, options->plain, options->count, err);
     }
+    if (code == ALX_OK && backup == NULL) { /* no worker has a file of a new namespace */
+        block_master_expect(master->blocks, NULL, 0);
+    }
     free(options);
     return code;
 }

@@ -13,6 +13,7 @@
 #include "master/fs/fs_moves.h"
 #include "master/namespace/near_read.h"
 #include "master/parts.h"
+#include "master/persist/persist.h"
 #include "master/sync/active_sync.h"
 #include "master/sync/ufs_sync.h"
 #include "master/ufs/ufs_mounts.h"
@@ -22,10 +23,11 @@
 #include "master/upkeep/master_metrics.h"
 #include "master/upkeep/members.h"
 #include "master/upkeep/replicas.h"
+#include "master/upkeep/roster.h"
 #include "master/upkeep/ttl.h"
 
 #define TICK_MS 500u
-#define WAITING_THREADS 9u /* one for each kind */
+#define WAITING_THREADS 10u /* one for each kind */
 #define WAITING_QUEUE_MAX 16u
 
 enum chore_kind {
@@ -34,6 +36,8 @@ enum chore_kind {
     CHORE_TIERS,
     CHORE_HANDLES,
     CHORE_LOST_FILES,
+    CHORE_REGISTRATIONS,
+    CHORE_ROSTER,
     CHORE_REPLICATION,
     CHORE_LEAVING,
     CHORE_INTEGRITY,
@@ -58,10 +62,12 @@ struct upkeep {
     _Atomic bool stop;
     struct pool *waiting; /* what asks UFSs, other masters, or much of a metastore on disk */
     struct pool_job ttl_job, root_job, clean_job, priorities_job, lost_job, moves_job, wanted_job,
-        leaving_job, hurry_job;
+        leaving_job, hurry_job, roster_job;
     _Atomic bool ttl_running, root_running, clean_running, priorities_running, lost_running,
-        moves_running, wanted_running, leaving_running, hurry_running;
+        moves_running, wanted_running, leaving_running, hurry_running, roster_running;
     struct lost_files lost_files;
+    uint64_t lost_epoch; /* see check_after_registration() */
+    struct roster roster;
     uint64_t since_ms[CHORES]; /* when its interval began; 0: it has not run, and is to at once */
     uint64_t keys_version;
     uint64_t conf_number,
@@ -216,23 +222,16 @@ static void run_priorities(struct pool_job *job)
 }
 
 /* For struct lost_files: in the namespace. */
-static bool mark_files(void *context, const uint64_t *file_ids, size_t count,
-                       enum inode_persistence persistence)
+static bool mark_files(void *context, Alluxd__Journal__SetAttributes *set)
 {
     const struct upkeep *upkeep = context;
-    bool lost = persistence == INODE_LOST;
+    bool lost = set->persistence == ALLUXD__JOURNAL__PERSISTENCE__LOST;
     Alluxd__Journal__Command command =
         journal_command(upkeep->master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_ATTRIBUTES);
-    Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
     struct namespace_result result;
     struct alx_error err;
 
-    set.n_ids = count;
-    set.ids = (uint64_t *)(uintptr_t)file_ids; /* only read */
-    set.has_persistence = set.has_if_persistence = 1;
-    set.persistence = (Alluxd__Journal__Persistence)persistence;
-    set.if_persistence = (Alluxd__Journal__Persistence)(lost ? INODE_NOT_PERSISTED : INODE_LOST);
-    command.set_attributes = &set;
+    command.set_attributes = set;
     if (journal_change(upkeep->master->journal, &command, &result, &err) == ALX_OK) {
         if (lost) {
             LOG_WARN("event=files_lost count=%" PRIu32
@@ -240,9 +239,10 @@ static bool mark_files(void *context, const uint64_t *file_ids, size_t count,
                      result.count);
         } else {
             LOG_INFO("event=lost_files_found count=%" PRIu32, result.count);
+            persist_kick(upkeep->master->persist);
         }
     } else if (err.code != ALX_NOT_FOUND && err.code != ALX_ABORTED) {
-        LOG_WARN("event=lost_files_not_marked count=%zu reason=\"%s\" action=retry", count,
+        LOG_WARN("event=lost_files_not_marked count=%zu reason=\"%s\" action=retry", set->n_ids,
                  log_text(err.message));
         return false;
     }
@@ -255,6 +255,14 @@ static void run_lost_files(struct pool_job *job)
 
     lost_files_check(&upkeep->lost_files);
     atomic_store(&upkeep->lost_running, false);
+}
+
+static void run_roster(struct pool_job *job)
+{
+    struct upkeep *upkeep = container_of(job, struct upkeep, roster_job);
+
+    roster_save(&upkeep->roster, upkeep->master->blocks);
+    atomic_store(&upkeep->roster_running, false);
 }
 
 static void run_wanted(struct pool_job *job)
@@ -314,6 +322,19 @@ static void hurry_workers(struct upkeep *upkeep)
     }
 }
 
+/* A worker that registers may bring LOST files back. Once all workers have reported, it is also
+ * known what it came back without. Neither waits for the periodic check. */
+static void check_after_registration(struct upkeep *upkeep)
+{
+    struct block_master *blocks = upkeep->master->blocks;
+    uint64_t epoch = 2 * block_master_registrations(blocks) + (block_master_losses(blocks) != 0);
+
+    if (epoch != upkeep->lost_epoch && !atomic_load(&upkeep->lost_running)) {
+        upkeep->lost_epoch = epoch;
+        start_waiting(upkeep, &upkeep->lost_job, &upkeep->lost_running);
+    }
+}
+
 static void run_chore(struct upkeep *upkeep, enum chore_kind kind)
 {
     struct master *master = upkeep->master;
@@ -334,6 +355,12 @@ static void run_chore(struct upkeep *upkeep, enum chore_kind kind)
         break;
     case CHORE_LOST_FILES:
         start_waiting(upkeep, &upkeep->lost_job, &upkeep->lost_running);
+        break;
+    case CHORE_REGISTRATIONS:
+        check_after_registration(upkeep);
+        break;
+    case CHORE_ROSTER:
+        start_waiting(upkeep, &upkeep->roster_job, &upkeep->roster_running);
         break;
     case CHORE_REPLICATION:
         check_surplus(upkeep);
@@ -395,6 +422,8 @@ static const struct chore chores[CHORES] = {
     [CHORE_HANDLES] = {.interval_ms = 5000},
     [CHORE_LOST_FILES] = {.interval_key = CONF_ALLUXIO_MASTER_LOST_WORKER_FILE_DETECTION_INTERVAL,
                           .leads = true},
+    [CHORE_REGISTRATIONS] = {.interval_ms = TICK_MS, .leads = true},
+    [CHORE_ROSTER] = {.interval_ms = TICK_MS},
     [CHORE_REPLICATION] = {.interval_key = CONF_ALLUXIO_MASTER_REPLICATION_CHECK_INTERVAL,
                            .leads = true},
     [CHORE_LEAVING] = {.interval_ms = 1000, .leads = true},
@@ -478,6 +507,7 @@ static void upkeep_free(struct upkeep *upkeep)
 {
     pthread_cond_destroy(&upkeep->changed);
     pthread_mutex_destroy(&upkeep->lock);
+    roster_deinit(&upkeep->roster);
     free(upkeep);
 }
 
@@ -501,6 +531,8 @@ enum alx_code upkeep_start(struct master *master, struct upkeep **out_upkeep, st
     upkeep->lost_job.run = run_lost_files;
     upkeep->moves_job.run = run_moves;
     upkeep->hurry_job.run = run_hurry;
+    upkeep->roster_job.run = run_roster;
+    roster_init(&upkeep->roster, master->conf, master->blocks);
     upkeep->lost_files = (struct lost_files){
         .ns = master->ns, .blocks = master->blocks, .mark = mark_files, .context = upkeep};
     master_metrics_register(master); /* here, since the journal is there now */
@@ -537,5 +569,6 @@ void upkeep_stop(struct upkeep *upkeep)
     }
     ufs_sync_wait_covers(upkeep->master->sync);
     pool_free(upkeep->waiting);
+    roster_save(&upkeep->roster, upkeep->master->blocks);
     upkeep_free(upkeep);
 }

@@ -318,6 +318,29 @@ static void losses_count_when_everybody_has_told_what_there_is(void **state)
     assert_true(block_master_losses(world->blocks) > first);
 }
 
+static void losses_count_early_once_all_expected_workers_have_reported(void **state)
+{
+    struct world *world = *state;
+    int64_t ids[] = {live_worker(world, "one", NULL, 0), 42};
+    struct buf roster = {0};
+
+    block_master_expect(world->blocks, ids, 2);
+    block_master_serving(world->blocks);
+    sim_clock_advance_ms(&world->clock, TIMEOUT_MS / 2);
+    (void)beat(world, ids[0], NULL, 0);
+    (void)beat(world, ids[0], NULL, 0);
+    assert_int_equal(block_master_losses(world->blocks), 0); /* the second one is missing */
+    assert_true(block_master_roster(world->blocks, &roster));
+    assert_int_equal(roster.length_bytes, sizeof(ids));
+    assert_memory_equal(roster.data, ids, sizeof(ids));
+    buf_deinit(&roster);
+    block_master_expect(world->blocks, ids, 1);
+    assert_true(block_master_losses(world->blocks) > 0);
+    block_master_serving(world->blocks); /* it leads again: earlier reports are not enough */
+    sim_clock_advance_ms(&world->clock, TIMEOUT_MS / 2);
+    assert_int_equal(block_master_losses(world->blocks), 0);
+}
+
 /* As after a restart without its domain socket. */
 static void a_worker_that_comes_back_with_another_address_counts_once(void **state)
 {
@@ -854,6 +877,7 @@ int main(void)
         T(a_silent_worker_is_lost_with_its_blocks_and_asked_to_register),
         T(a_worker_heard_since_the_check_began_is_not_lost),
         T(losses_count_when_everybody_has_told_what_there_is),
+        T(losses_count_early_once_all_expected_workers_have_reported),
         T(a_worker_that_comes_back_with_another_address_counts_once),
         T(a_lost_worker_is_forgotten_later),
         T(a_freed_block_is_asked_for_until_the_worker_says_it_is_gone),
