@@ -65,6 +65,24 @@ typedef void (*alx_lost_storage_fn)(void *context, const struct alx_lost_storage
 ALX_MUST_USE enum alx_code alx_admin_lost_storage(struct alx_fs *fs, alx_lost_storage_fn visit,
                                                   void *context, struct alx_error *err);
 
+/* Data that is lost or at risk. The callback runs once; what it gets is valid until it returns. The
+ * lists are samples of at most 100 files, of those that the caller may list. */
+struct alx_problem_file {
+    const char *path;
+    const char *error; /* of the last attempt to persist it; "": none */
+};
+struct alx_storage_problems {
+    uint64_t lost_total;    /* LOST files */
+    uint64_t failing_total; /* files whose persisting keeps failing; counts to 10,000 */
+    const struct alx_problem_file *lost, *failing;
+    size_t lost_count, failing_count;
+    const char *root_ufs_error; /* why the master cannot write to the root UFS; NULL: it can */
+};
+typedef void (*alx_storage_problems_fn)(void *context, const struct alx_storage_problems *problems);
+ALX_MUST_USE enum alx_code alx_admin_storage_problems(struct alx_fs *fs,
+                                                      alx_storage_problems_fn visit, void *context,
+                                                      struct alx_error *err);
+
 /* Prepare a worker for being stopped: it takes no new writes, and what only it has is copied to others. Repeat
  * it until @out says that it is done. NOT_FOUND: no live worker has announced this host and web port (0: any). */
 struct alx_decommission {

@@ -1,5 +1,6 @@
 /* `alluxio fsadmin doctor`: what is wrong with the cluster's servers. */
 #include <getopt.h>
+#include <inttypes.h>
 #include <string.h>
 
 #include "alluxd/admin.h"
@@ -75,17 +76,65 @@ static void print_lost(void *context, const struct alx_lost_storage *lost)
     printf("%s (%s)\n", lost->path, lost->tier);
 }
 
-static void note_lost_files(void *context, const struct alx_metric *metric)
+static void print_files_json(const char *key, uint64_t total, const struct alx_problem_file *files,
+                             size_t count)
 {
-    if (strcmp(metric->name, "Master.LostFileCount") == 0) {
-        *(double *)context = metric->value;
+    json_t *list = json_array();
+
+    for (size_t i = 0; i < count; i++) {
+        (void)json_array_append_new(list,
+                                    json_pack("{s:o, s:o}", "path", cli_text_json(files[i].path),
+                                              "error", cli_text_json(files[i].error)));
+    }
+    cli_write_json(stdout, json_pack("{s:s, s:I, s:o}", "category", "files", key, (json_int_t)total,
+                                     "files", list));
+}
+
+static void print_problems_json(void *context, const struct alx_storage_problems *problems)
+{
+    (void)context;
+    if (problems->root_ufs_error != NULL) {
+        cli_write_json(stdout, json_pack("{s:s, s:o}", "category", "ufs", "error",
+                                         cli_text_json(problems->root_ufs_error)));
+    }
+    if (problems->failing_total > 0) {
+        print_files_json("failing", problems->failing_total, problems->failing,
+                         problems->failing_count);
+    }
+    if (problems->lost_total > 0) {
+        print_files_json("lost", problems->lost_total, problems->lost, problems->lost_count);
+    }
+}
+
+static void print_problems(void *context, const struct alx_storage_problems *problems)
+{
+    (void)context;
+    if (problems->root_ufs_error != NULL) {
+        printf("The master cannot write to the root UFS, so new files stay in the cache: %s\n",
+               problems->root_ufs_error);
+    }
+    if (problems->failing_total > 0) {
+        printf("Persisting keeps failing for %" PRIu64 " file%s, which only the cache has:\n",
+               problems->failing_total, problems->failing_total == 1 ? "" : "s");
+    }
+    for (size_t i = 0; i < problems->failing_count; i++) {
+        printf("    %s: %s\n", problems->failing[i].path, problems->failing[i].error);
+    }
+    if (problems->lost_total > 0) {
+        printf("%" PRIu64 " file%s LOST: no worker has all of the data, and neither has the UFS.\n",
+               problems->lost_total, problems->lost_total == 1 ? " is" : "s are");
+    }
+    for (size_t i = 0; i < problems->lost_count; i++) {
+        printf("    %s\n", problems->lost[i].path);
+    }
+    if (problems->lost_total > problems->lost_count) {
+        printf("\"alluxio fs ls -R /\" shows all LOST files.\n");
     }
 }
 
 static int check_storage(struct cli *cli)
 {
     char last[HOST_BYTES] = "";
-    double lost_files = 0;
     struct alx_error err;
 
     if (alx_admin_lost_storage(cli->fs, print_lost, last, &err) != ALX_OK) {
@@ -94,15 +143,9 @@ static int check_storage(struct cli *cli)
     if (last[0] == '\0' && !cli_json()) {
         printf("All worker storage paths are in working state.\n");
     }
-    if (alx_admin_metrics(cli->fs, note_lost_files, &lost_files, &err) != ALX_OK) {
+    if (alx_admin_storage_problems(cli->fs, cli_json() ? print_problems_json : print_problems, NULL,
+                                   &err) != ALX_OK) {
         return cli_fail(&err);
-    }
-    if (lost_files > 0 && cli_json()) {
-        cli_write_json(
-            stdout, json_pack("{s:s, s:I}", "category", "files", "lost", (json_int_t)lost_files));
-    } else if (lost_files > 0) {
-        printf("Nobody has all data of %.0f files: \"alluxio fs ls -R /\" shows them as LOST.\n",
-               lost_files);
     }
     return 0;
 }

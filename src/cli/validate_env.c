@@ -1,14 +1,18 @@
 /* `alluxio validateEnv`: can master and worker run on this host as they are configured? Each check says OK, WARNING,
  * FAILED or SKIPPED, and why. */
 #include <errno.h>
+#include <grp.h>
 #include <limits.h>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "cli/cli.h"
@@ -93,6 +97,46 @@ static enum state check_processes(const struct conf *conf, const char *key, char
     return check_limit(RLIMIT_NPROC, PROCESSES_WANTED, "processes and threads", reason);
 }
 
+/* Root may write anywhere, which says nothing about the servers. Their user is taken to be the
+ * owner of the work directory. */
+static enum state check_as_servers(const struct conf *conf, const char *root, char *reason)
+{
+    const struct passwd *user;
+    struct stat work;
+    int status = -1;
+    pid_t child;
+
+    if (geteuid() != 0 || stat(conf_string(conf, CONF_ALLUXIO_WORK_DIR), &work) != 0 ||
+        work.st_uid == 0) {
+        return OK;
+    }
+    user = getpwuid(work.st_uid);
+    child = fork();
+    if (child == 0) {
+        gid_t group = user != NULL ? user->pw_gid : work.st_gid;
+
+        if ((user != NULL ? initgroups(user->pw_name, group) : setgroups(0, NULL)) != 0 ||
+            setgid(group) != 0 || setuid(work.st_uid) != 0) {
+            _exit(2);
+        }
+        _exit(access(root, R_OK | W_OK | X_OK) != 0);
+    }
+    if (child < 0 || waitpid(child, &status, 0) != child || !WIFEXITED(status) ||
+        WEXITSTATUS(status) == 2) {
+        (void)snprintf(reason, REASON_BYTES, "cannot become uid %u, the owner of %s",
+                       (unsigned)work.st_uid, CONF_ALLUXIO_WORK_DIR);
+        return SKIPPED;
+    }
+    if (WEXITSTATUS(status) != 0) {
+        (void)snprintf(reason, REASON_BYTES,
+                       "%.800s cannot be written by %s (uid %u), the owner of %s: chown it", root,
+                       user != NULL ? user->pw_name : "the servers' user", (unsigned)work.st_uid,
+                       CONF_ALLUXIO_WORK_DIR);
+        return WARNING;
+    }
+    return OK;
+}
+
 static enum state check_root_ufs(const struct conf *conf, const char *key, char *reason)
 {
     const char *root = conf_string(conf, key);
@@ -109,7 +153,7 @@ static enum state check_root_ufs(const struct conf *conf, const char *key, char 
         (void)snprintf(reason, REASON_BYTES, "%s (%s): %s", root, key, strerror(errno));
         return errno == EACCES || errno == EROFS ? WARNING : FAILED;
     }
-    return OK;
+    return check_as_servers(conf, root, reason);
 }
 
 /* Of what is to be made: the nearest directory above that is there. */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "alluxd/master.pb-c.h"
+#include "alluxd/posix.pb-c.h"
 #include "alluxio/block_master.pb-c.h"
 #include "alluxio/meta_master.pb-c.h"
 #include "alluxio/metric_master.pb-c.h"
@@ -272,6 +273,53 @@ enum alx_code alx_admin_lost_storage(struct alx_fs *fs, alx_lost_storage_fn visi
     }
     arena_free(arena);
     return ALX_OK;
+}
+
+/* NULL: out of memory. */
+static const struct alx_problem_file *problem_files(Alluxd__Posix__UnpersistedFile *const *wire,
+                                                    size_t count, struct arena *arena)
+{
+    struct alx_problem_file *files = arena_alloc(arena, (count + 1) * sizeof(*files));
+
+    for (size_t i = 0; files != NULL && i < count; i++) {
+        files[i] = (struct alx_problem_file){.path = text_or_empty(wire[i]->path),
+                                             .error = text_or_empty(wire[i]->error)};
+    }
+    return files;
+}
+
+enum alx_code alx_admin_storage_problems(struct alx_fs *fs, alx_storage_problems_fn visit,
+                                         void *context, struct alx_error *err)
+{
+    Alluxd__Posix__GetStorageProblemsPRequest request =
+        ALLUXD__POSIX__GET_STORAGE_PROBLEMS_PREQUEST__INIT;
+    struct arena *arena = NULL;
+    ProtobufCMessage *message;
+    enum alx_code code =
+        fs_call(fs, "/alluxd.posix.PosixService/GetStorageProblems", &request.base,
+                &alluxd__posix__get_storage_problems_presponse__descriptor, &arena, &message, err);
+
+    if (code != ALX_OK) {
+        return code;
+    }
+    const Alluxd__Posix__GetStorageProblemsPResponse *reply = (const void *)message;
+    const struct alx_storage_problems problems = {
+        .lost_total = reply->lost_count,
+        .failing_total = reply->failing_count,
+        .lost = problem_files(reply->lost, reply->n_lost, arena),
+        .failing = problem_files(reply->failing, reply->n_failing, arena),
+        .lost_count = reply->n_lost,
+        .failing_count = reply->n_failing,
+        .root_ufs_error = reply->root_ufs_error,
+    };
+
+    if (problems.lost == NULL || problems.failing == NULL) {
+        code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "GetStorageProblems: out of memory");
+    } else {
+        visit(context, &problems);
+    }
+    arena_free(arena);
+    return code;
 }
 
 static enum alx_code decommission(struct alx_fs *fs, Alluxd__Master__DecommissionRequest *request,

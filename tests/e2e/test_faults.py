@@ -214,7 +214,7 @@ def test_bits_that_flip_in_the_cache_are_found_while_nobody_asks(make_node):
             assert file.read() == data
         path = cache_file_of(node, "/only")
         flip_bit(path, 17)
-        wait_until(lambda: "Nobody has all data of 1 files" in node.alluxio("fsadmin", "doctor").stdout,
+        wait_until(lambda: "1 file is LOST" in node.alluxio("fsadmin", "doctor").stdout,
                    "the master knows")
         with pytest.raises(OSError):
             (mount.point / "only").read_bytes()

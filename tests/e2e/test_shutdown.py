@@ -88,6 +88,7 @@ def test_a_worker_stops_and_names_its_files_when_the_ufs_fails(start):
     assert node.worker.stop() == 0
     assert "is not there" in left(node)["/f"]
     assert "event=stopping_with_unpersisted_files count=1" in node.worker.text()
+    assert re.search(r"Persisting keeps failing for 1 file.*\n +/f: ", doctor(node))
 
 
 def test_a_worker_stops_without_a_master(start):
@@ -139,3 +140,78 @@ def test_a_worker_stops_when_persisting_makes_no_progress(start):
         assert "event=persisting_stalled" in node.worker.text()
         assert left(node) == {"/s3/f": "persisting has not finished"}
         server.shutdown()
+
+
+@needs_fuse
+@pytest.mark.parametrize("master_restarts", [False, True])
+def test_files_of_a_tier_that_comes_back_empty_are_lost(start, tier, master_restarts):
+    node = start()
+    write(node, "/delayed", DELAYED)
+    write(node, "/cached", MUST_CACHE)
+    node.alluxio("fs", "mkdir", "/private")
+    node.alluxio("fs", "chmod", "700", "/private")
+    write(node, "/private/secret", MUST_CACHE)
+    with mounted(node) as local, mounted(
+            node, point="remote", properties=["alluxio.user.short.circuit.enabled=false"]) as remote:
+        for mount in (local, remote):
+            (mount.point / "delayed").stat()  # its status is cached as TO_BE_PERSISTED
+        node.worker.kill()
+        shutil.rmtree(tier / "alluxioworker")
+        if master_restarts:
+            node.master.stop()
+            node.start_master()
+        node.start_worker()
+        wait_until(lambda: master_metric(node, "LostFileCount") == 3, "the files are LOST")
+        for mount in (local, remote):
+            for name in ("delayed", "cached"):
+                with pytest.raises(OSError) as failed:
+                    (mount.point / name).read_bytes()
+                assert failed.value.errno == errno.EIO
+            assert "no worker has it any more" in mount.daemon.text()
+    failed = node.alluxio("fs", "cat", "/delayed", check=False)
+    assert failed.returncode != 0 and "no worker has it any more" in failed.stdout + failed.stderr
+    assert {"/delayed", "/cached", "/private/secret"} <= set(doctor(node).split())
+    for said in (doctor(node, "-Dalluxio.security.login.username=alice"),
+                 json.dumps(web_json(node.web_port, "master/webui_overview"))):
+        assert "3 files are LOST" in said and "/delayed" in said and "secret" not in said
+
+
+def test_lost_files_return_to_their_state_with_the_tier(start, tier):
+    node = start()
+    write(node, "/delayed", DELAYED)
+    write(node, "/cached", MUST_CACHE)
+    node.worker.kill()
+    aside = (tier / "alluxioworker").rename(tier / "aside")
+    node.start_worker()
+    wait_until(lambda: state(node, "/delayed") == state(node, "/cached") == "LOST", "both are LOST")
+    node.worker.kill()
+    shutil.rmtree(tier / "alluxioworker")
+    aside.rename(tier / "alluxioworker")
+    node.start_worker()
+    wait_until(lambda: state(node, "/delayed") == "PERSISTED", "it is persisted after all")
+    wait_until(lambda: state(node, "/cached") == "NOT_PERSISTED", "it is found")
+    assert [file.read_text() for file in node.ufs.iterdir()] == ["/delayed"]
+
+
+@needs_root
+def test_a_root_ufs_that_cannot_be_written_is_reported(make_node):
+    node = make_node()
+    subprocess.run(["mount", "--bind", "-o", "ro", node.ufs, node.ufs], check=True)
+    try:
+        node.format_master()
+        node.start_master()
+        wait_until(lambda: "event=root_ufs_not_writable" in node.master.text(), "the log says so")
+        assert f"cannot write to the root UFS, so new files stay in the cache: writing to {node.ufs}" \
+            in doctor(node)
+    finally:
+        subprocess.run(["umount", "-l", node.ufs], check=True)
+
+
+@needs_root
+def test_validate_env_checks_the_root_ufs_as_the_user_of_the_servers(make_node):
+    node = make_node()
+    node.directory.chmod(0o755)
+    os.chown(node.work, 65534, 65534)
+    assert node.alluxio("validateEnv", "master", "ufs").stdout.startswith("WARNING")
+    os.chown(node.ufs, 65534, 65534)
+    assert node.alluxio("validateEnv", "master", "ufs").stdout.startswith("OK")

@@ -910,7 +910,7 @@ enum alx_code ufs_check_writable(struct ufs *ufs, const char *path, struct alx_e
 {
     enum alx_code code = check_change(ufs, path, err);
 
-    return code != ALX_OK || !ufs->driver->can.refuses
+    return code != ALX_OK || ufs->driver->check_writable == NULL
                ? code
                : ASK(ufs, STATUS, ufs->driver->check_writable(ufs, path, err), err);
 }

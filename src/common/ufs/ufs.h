@@ -331,7 +331,7 @@ ALX_MUST_USE enum alx_code ufs_set_attributes(struct ufs *ufs, const char *path,
                                               const struct ufs_attributes *attributes,
                                               struct alx_error *err);
 /* Does the store let us write at @path? It is asked without changing anything, so OK only means that it has not
- * said no. PERMISSION_DENIED: it has. Most stores are not asked at all: ufs_abilities.refuses. */
+ * said no. PERMISSION_DENIED: it has. Only buckets and local directories are asked. */
 ALX_MUST_USE enum alx_code ufs_check_writable(struct ufs *ufs, const char *path,
                                               struct alx_error *err);
 /* Does the store keep anything of them? */

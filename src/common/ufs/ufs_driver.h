@@ -109,7 +109,7 @@ struct ufs_driver {
                               struct alx_error *err);
     enum alx_code (*set_attributes)(struct ufs *ufs, const char *path,
                                     const struct ufs_attributes *attributes, struct alx_error *err);
-    /* Only where can.refuses. */
+    /* Required where can.refuses, else optional. */
     enum alx_code (*check_writable)(struct ufs *ufs, const char *path, struct alx_error *err);
     enum alx_code (*space)(struct ufs *ufs, int64_t *out_total_bytes, int64_t *out_used_bytes,
                            struct alx_error *err);

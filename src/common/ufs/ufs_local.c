@@ -829,6 +829,25 @@ static enum alx_code local_space(struct ufs *base, int64_t *out_total_bytes,
     return ALX_OK;
 }
 
+/* Only the root can be checked: other paths need not exist yet. */
+static enum alx_code local_check_writable(struct ufs *base, const char *path, struct alx_error *err)
+{
+    struct local_ufs *ufs = local_of(base);
+    int fd, error;
+
+    if (strcmp(path, "/") != 0) {
+        return ALX_OK;
+    }
+    fd = local_openat(ufs, "/", O_PATH | O_DIRECTORY | O_CLOEXEC);
+    error = fd >= 0 && faccessat(fd, ".", W_OK | X_OK, 0) == 0 ? 0 : errno;
+    close_root(fd);
+    if (error == EACCES || error == EPERM || error == EROFS) {
+        return alx_fail(err, ALX_PERMISSION_DENIED, "writing to %.300s: %s", ufs->root,
+                        strerror(error));
+    }
+    return error == 0 ? ALX_OK : local_fail(ufs, error, "checking the rights to", "/", err);
+}
+
 const struct ufs_driver ufs_local_driver = {
     .can = {.changes = true,
             .renames = true,
@@ -862,6 +881,7 @@ const struct ufs_driver ufs_local_driver = {
     .append = local_append,
     .mkdir = local_mkdir,
     .symlink = local_symlink,
+    .check_writable = local_check_writable,
     .remove = local_remove,
     .rename = local_rename,
     .set_attributes = local_set_attributes,

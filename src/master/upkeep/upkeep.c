@@ -68,6 +68,7 @@ struct upkeep {
     struct lost_files lost_files;
     uint64_t lost_epoch; /* see check_after_registration() */
     struct roster roster;
+    bool root_writable;        /* as run_root_ufs() last found */
     uint64_t since_ms[CHORES]; /* when its interval began; 0: it has not run, and is to at once */
     uint64_t keys_version;
     uint64_t conf_number,
@@ -159,6 +160,32 @@ static void run_ttl(struct pool_job *job)
     atomic_store(&upkeep->ttl_running, false);
 }
 
+/* Asynchronous writes succeed whether or not the UFS takes them, so their writers never notice. */
+static void check_root_writable(struct upkeep *upkeep, const struct ufs_mount *mount,
+                                struct ufs *ufs)
+{
+    struct alx_error before, now = {0};
+    enum alx_code code;
+
+    if (upkeep->root_writable && ufs_abilities(ufs)->charges) {
+        return; /* each request costs money */
+    }
+    code = mount->read_only ? ALX_OK : ufs_check_writable(ufs, "/", &now);
+    if (code != ALX_OK && code != ALX_PERMISSION_DENIED) {
+        return; /* not known: the next run asks again */
+    }
+    now.code = code;
+    upkeep->root_writable = code == ALX_OK;
+    persist_get_root_error(upkeep->master->persist, &before);
+    persist_set_root_error(upkeep->master->persist, &now);
+    if (code != ALX_OK && before.code == ALX_OK) {
+        LOG_WARN("event=root_ufs_not_writable ufs=%s user=%s error=\"%s\" effect=\"new files stay "
+                 "in the cache\" hint=\"let the servers' user write there\"",
+                 log_text(mount->uri), log_text(upkeep->master->permission.superuser),
+                 log_text(now.message));
+    }
+}
+
 static void run_root_ufs(struct pool_job *job)
 {
     struct upkeep *upkeep = container_of(job, struct upkeep, root_job);
@@ -171,6 +198,8 @@ static void run_root_ufs(struct pool_job *job)
         if (ufs_mount_open(mount, false, &ufs, &err) != ALX_OK ||
             ufs_space(ufs, &total, &used, &err) != ALX_OK) {
             total = used = -1; /* shown as unknown */
+        } else {
+            check_root_writable(upkeep, mount, ufs);
         }
         ufs_mount_unref(mount);
     }
@@ -455,6 +484,16 @@ static uint64_t interval_of(const struct upkeep *upkeep, const struct chore *cho
     return interval_ms <= 0 ? 0 : (uint64_t)interval_ms;
 }
 
+static bool has_root(const struct master *master)
+{
+    struct mount_view root;
+
+    namespace_rdlock(master->ns);
+    bool found = namespace_mount(master->ns, 1, &root);
+    namespace_rdunlock(master->ns);
+    return found;
+}
+
 static void run_due(struct upkeep *upkeep)
 {
     bool leader = journal_phase(upkeep->master->journal) == JOURNAL_LEADER;
@@ -468,7 +507,10 @@ static void run_due(struct upkeep *upkeep)
             (chores[kind].leads && !leader)) {
             continue;
         }
-        upkeep->since_ms[kind] = now;
+        /* A new namespace gets its root just after the master has begun to lead. */
+        bool too_early = kind == CHORE_ROOT_UFS && !has_root(upkeep->master);
+
+        upkeep->since_ms[kind] = too_early ? 0 : now;
         run_chore(upkeep, (enum chore_kind)kind);
     }
 }

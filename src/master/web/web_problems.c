@@ -3,6 +3,7 @@
 
 #include "common/base/messages.h"
 #include "master/fs/audit.h"
+#include "master/persist/unpersisted.h"
 #include "master/upkeep/leadership.h"
 #include "master/upkeep/master_metrics.h"
 #include "master/web/web_internal.h"
@@ -60,20 +61,49 @@ static void find_members(struct problems *problems, struct journal *journal)
     }
 }
 
-static void find_lost_files(struct problems *problems, struct namespace *ns)
+/* Writes " Among them: a, b", or "" for no files. */
+static void name_files(Alluxd__Posix__UnpersistedFile *const *files, size_t count, char *out,
+                       size_t capacity)
 {
-    size_t count;
+    size_t used = 0;
 
-    namespace_rdlock(ns);
-    count = namespace_set_count(ns, NAMESPACE_LOST);
-    namespace_rdunlock(ns);
-    if (count > 0) {
-        add(problems, LEVEL_ERROR, "overview",
-            "Nobody has all data of %zu file%s, shown as LOST: a worker that has it is away, or "
-            "its "
-            "storage was damaged.",
-            count, count == 1 ? "" : "s");
+    out[0] = '\0';
+    for (size_t i = 0; i < count && used < capacity; i++) {
+        used += (size_t)snprintf(out + used, capacity - used, "%s%s",
+                                 i == 0 ? " Among them: " : ", ", files[i]->path);
     }
+}
+
+static void find_unpersisted(struct problems *problems, struct master *master)
+{
+    Alluxd__Posix__GetStorageProblemsPResponse found =
+        ALLUXD__POSIX__GET_STORAGE_PROBLEMS_PRESPONSE__INIT;
+    const struct group_list *groups = groups_lookup(master->groups, WEB_USER);
+    struct arena *arena = arena_new(WEB_ARENA_BYTES);
+    struct caller caller;
+    char names[800];
+
+    if (groups != NULL && arena != NULL) { /* without memory web_reply() fails as well */
+        caller_init(&caller, &master->permission, WEB_USER, groups);
+        (void)!unpersisted_find_problems(master, &caller, NAMES_MAX, arena, &found);
+    }
+    if (found.lost_count > 0) {
+        name_files(found.lost, found.n_lost, names, sizeof(names));
+        add(problems, LEVEL_ERROR, "overview",
+            "%llu file%s LOST: no worker has all of the data, and neither has the UFS.%s",
+            (unsigned long long)found.lost_count, found.lost_count == 1 ? " is" : "s are", names);
+    }
+    if (found.failing_count > 0) {
+        name_files(found.failing, found.n_failing, names, sizeof(names));
+        add(problems, LEVEL_WARNING, "mounts", "Persisting keeps failing for %llu file%s.%s",
+            (unsigned long long)found.failing_count, found.failing_count == 1 ? "" : "s", names);
+    }
+    if (found.root_ufs_error != NULL) {
+        add(problems, LEVEL_WARNING, "mounts", "The master cannot write to the root UFS: %s",
+            found.root_ufs_error);
+    }
+    group_list_unref(groups);
+    arena_free(arena);
 }
 
 static void find_journal(struct problems *problems, const struct master_web *web,
@@ -116,7 +146,7 @@ static void find_journal(struct problems *problems, const struct master_web *web
         add(problems, LEVEL_ERROR, "logs",
             "Lines of the audit log are lost: its disk does not take them.");
     }
-    find_lost_files(problems, master->ns);
+    find_unpersisted(problems, master);
     if (status->phase == JOURNAL_LEADER) {
         find_members(problems, journal);
         if (block_master_in_safe_mode(master->blocks)) {
