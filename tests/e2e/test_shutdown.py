@@ -171,6 +171,8 @@ def test_files_of_a_tier_that_comes_back_empty_are_lost(start, tier, master_rest
     failed = node.alluxio("fs", "cat", "/delayed", check=False)
     assert failed.returncode != 0 and "no worker has it any more" in failed.stdout + failed.stderr
     assert {"/delayed", "/cached", "/private/secret"} <= set(doctor(node).split())
+    problem = json.loads(node.alluxio("fsadmin", "doctor", "storage", "--json").stdout)
+    assert problem["lost"] == len(problem["files"]) == 3
     for said in (doctor(node, "-Dalluxio.security.login.username=alice"),
                  json.dumps(web_json(node.web_port, "master/webui_overview"))):
         assert "3 files are LOST" in said and "/delayed" in said and "secret" not in said

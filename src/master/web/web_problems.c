@@ -146,7 +146,9 @@ static void find_journal(struct problems *problems, const struct master_web *web
         add(problems, LEVEL_ERROR, "logs",
             "Lines of the audit log are lost: its disk does not take them.");
     }
-    find_unpersisted(problems, master);
+    if (atomic_load(&master->leadership) != NULL) { /* else master->persist may not exist yet */
+        find_unpersisted(problems, master);
+    }
     if (status->phase == JOURNAL_LEADER) {
         find_members(problems, journal);
         if (block_master_in_safe_mode(master->blocks)) {
