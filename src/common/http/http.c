@@ -488,6 +488,13 @@ static void check_idle(struct http_loop *loop, struct http_request *request, uin
         http_failing_served(&loop->failing, request, now_ns / NS_PER_MS);
     }
     heard = http_silence_heard_since(&loop->silence, host, request->transfer->moved_ns / NS_PER_MS);
+    if (heard && request->may_take_long && !http_transfer_is_cut_off(request->transfer)) {
+        /* The host is alive: restart the idle time, so that it is probed again. TCP keepalive
+         * detects the loss of this connection alone. */
+        request->transfer->moved_ns = now_ns;
+        request->transfer->late_ns = 0;
+        return;
+    }
     if (!heard && idle_ns >= silent_ns(loop) / 3) {
         probe_host(loop, request);
     }

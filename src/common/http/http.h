@@ -95,6 +95,9 @@ struct http_request {
     enum alx_code (*prepare)(struct http_request *request, struct alx_error *err);
     /* Repeated also while its host is away (silence.h): @prepare may choose another one. */
     bool keeps_trying;
+    /* The server's work grows with the data, and it may send nothing until it is done. idle_ms does
+     * not apply while the host answers other requests or probes. */
+    bool may_take_long;
     /* Does the answer say that the same may succeed later? NULL: http_is_transient(). */
     bool (*is_transient)(const struct http_request *request);
 

@@ -9,7 +9,7 @@
 #include "common/http/text.h"
 #include "common/ufs/s3/s3_internal.h"
 
-/* Larger ones are copied in parts: many at a time, and none as long as a request may take. */
+/* Larger ones are copied in parts: many at a time. */
 #define COPY_WHOLE_BYTES (UINT64_C(1) << 30)
 #define COPY_PART_BYTES (UINT64_C(256) << 20)
 #define PARTS_MAX 10000u
@@ -167,6 +167,7 @@ bool s3_copies_whole(const struct s3 *s3, const struct ufs_status *status)
 bool s3_call_init_copy(struct s3_call *call, struct s3 *s3, const char *from, const char *to)
 {
     s3_call_init(call, s3, "PUT", to);
+    call->http.may_take_long = true;
     return add_source(s3, from, &call->headers) && s3_add_encryption(s3, &call->headers);
 }
 
@@ -197,6 +198,7 @@ static enum alx_code start_copying_part(struct s3_upload *upload, const char *fr
         s3_batch_call_free(call);
         return out_of_memory(err);
     }
+    call->call.http.may_take_long = true;
     upload->facts.length_bytes += last + 1 - first;
     return s3_batch_start(&upload->batch, call, err);
 }
@@ -276,6 +278,7 @@ static enum alx_code delete_by_list(struct s3 *s3, const struct s3_entry *entrie
     ok = ok && buf_append_text(&body, "</Delete>");
     s3_call_init(&call, s3, "POST", NULL);
     call.query = "delete=";
+    call.http.may_take_long = true;
     call.http.body = body.data;
     call.http.body_bytes = body.length_bytes;
     s3_md5_base64(body.data, body.length_bytes, md5);

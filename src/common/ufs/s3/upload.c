@@ -261,6 +261,7 @@ static enum alx_code try_to_complete(struct s3 *s3, const char *key, const char 
     call.query = query;
     call.http.body = body->data;
     call.http.body_bytes = body->length_bytes;
+    call.http.may_take_long = true; /* some gateways join the parts by copying them */
     call.retry = retry;
     code = s3_call_run(&call, err);
     s3_call_deinit(&call);

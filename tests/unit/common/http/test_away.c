@@ -226,6 +226,60 @@ static void time_that_the_client_stood_still_does_not_count(void **state)
     close_fixture(&f);
 }
 
+#define LONG_WORK_PROBES 4u /* each comes a third of idle_ms or more after the one before */
+
+struct long_work {
+    atomic_uint probes;
+    atomic_bool hangs; /* from the second probe on */
+};
+
+static bool answer_after_probes(void *context, struct server_request *request)
+{
+    struct long_work *work = context;
+    bool is_probe = strcmp(request->method, "HEAD") == 0;
+    unsigned probes = is_probe ? atomic_fetch_add(&work->probes, 1) : 1;
+
+    while (probes > 0 && atomic_load(&work->hangs)) {
+        (void)usleep(1000);
+    }
+    for (unsigned ms = 0; !is_probe && ms < 20000 && atomic_load(&work->probes) < LONG_WORK_PROBES;
+         ms++) {
+        (void)usleep(1000);
+    }
+    server_answer_text(request, "200 OK", "", "");
+    return true;
+}
+
+static void a_long_request_waits_while_its_host_answers_probes(void **state)
+{
+    struct long_work work = {0};
+    struct fixture f =
+        open_fixture(answer_after_probes, &work, &(struct http_options){.idle_ms = 1500});
+    struct http_request request = {.method = "POST", .url = url_of(&f, "/"), .may_take_long = true};
+
+    (void)state;
+    assert_int_equal(http_run(f.http, &request, &f.err), ALX_OK);
+    assert_int_equal(request.sent, 1);
+    assert_true(work.probes >= LONG_WORK_PROBES);
+    http_request_deinit(&request);
+    close_fixture(&f);
+}
+
+static void a_long_request_fails_when_its_host_stops_answering(void **state)
+{
+    struct long_work work = {.hangs = true};
+    struct fixture f =
+        open_fixture(answer_after_probes, &work, &(struct http_options){.idle_ms = 300});
+    struct http_request request = {.method = "POST", .url = url_of(&f, "/"), .may_take_long = true};
+
+    (void)state;
+    assert_int_equal(http_run(f.http, &request, &f.err), ALX_UNAVAILABLE);
+    atomic_store(&work.probes, LONG_WORK_PROBES);
+    atomic_store(&work.hangs, false);
+    http_request_deinit(&request);
+    close_fixture(&f);
+}
+
 enum fault { FAULT_NONE, FAULT_ERROR, FAULT_CUT };
 
 static bool fail_as_told(void *context, struct server_request *request)
@@ -278,6 +332,8 @@ int main(void)
         cmocka_unit_test(a_connection_that_is_cut_off_is_told_from_a_slow_answer),
         cmocka_unit_test(a_server_that_says_later_is_there),
         cmocka_unit_test(time_that_the_client_stood_still_does_not_count),
+        cmocka_unit_test(a_long_request_waits_while_its_host_answers_probes),
+        cmocka_unit_test(a_long_request_fails_when_its_host_stops_answering),
         cmocka_unit_test(a_server_that_only_fails_is_away),
     };
 
