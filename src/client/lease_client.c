@@ -483,6 +483,33 @@ static bool has_another_way(uint32_t op)
            op == LEASE_OPEN_MANY;
 }
 
+/* These may checksum, copy or sync a whole file. */
+static bool may_take_long(uint32_t op)
+{
+    return op == LEASE_COMMIT || op == LEASE_RESERVE || op == LEASE_KEEP;
+}
+
+/* Wait for the reply, and renew @budget each time it ends while the worker answers a probe. */
+static enum alx_code wait_while_alive(struct lease_conn *conn, const struct budget *budget,
+                                      struct alx_error *err)
+{
+    struct budget renewed = *budget;
+    struct alx_error probed;
+    enum alx_code code;
+
+    while ((code = wait_readable(conn->fd, &renewed, err)) == ALX_DEADLINE_EXCEEDED) {
+        if (probe(conn->client, PROBE_MS, budget->interrupted, &probed) != ALX_OK) {
+            if (error_is_interrupt(&probed)) {
+                *err = probed;
+            }
+            return err->code;
+        }
+        alx_error_clear(err);
+        budget_start(&renewed, budget->total_ms, budget->interrupted);
+    }
+    return code;
+}
+
 static enum alx_code wait_reply(struct lease_conn *conn, uint32_t op, const struct budget *budget,
                                 struct alx_error *err)
 {
@@ -490,6 +517,9 @@ static enum alx_code wait_reply(struct lease_conn *conn, uint32_t op, const stru
     struct budget part = *budget;
     enum alx_code code;
 
+    if (may_take_long(op)) {
+        return wait_while_alive(conn, budget, err);
+    }
     if (!has_another_way(op)) {
         return wait_readable(conn->fd, budget, err);
     }

@@ -22,6 +22,7 @@
 #define RETRY_BASE_MS 20
 #define RETRY_MAX_MS 500
 #define POLICY_TIMEOUT_MS 3000
+#define SLOWEST_BYTES_PER_MS 1000u /* of a disk or UFS that is not hung */
 
 struct write_stream {
     struct alx_fs *fs;
@@ -33,6 +34,7 @@ struct write_stream {
     struct buf first_alone; /* of a block: the same for a worker that has no substitute */
     struct buf kept;        /* the data, while @keeps */
     uint64_t sent_bytes;    /* of data */
+    uint64_t old_bytes;     /* of the previous version, which the worker may have to copy */
     bool keeps;
     bool whole; /* not one block */
 };
@@ -120,9 +122,14 @@ static enum alx_code failed(struct write_stream *stream, struct alx_error *err)
                     (unsigned)stream->worker->port);
 }
 
+/* Keepalive detects a dead worker. This limit is for a live one whose disk or UFS hangs. It grows
+ * with the file, as the worker's work does: syncing, filling holes, completing an upload. */
 static void write_budget(struct write_stream *stream, struct budget *budget, const char *key)
 {
-    fs_budget(stream->fs, budget, conf_ms(stream->fs->conf, key));
+    int64_t base_ms = conf_ms(stream->fs->conf, key);
+    int64_t work_ms = (int64_t)((stream->sent_bytes + stream->old_bytes) / SLOWEST_BYTES_PER_MS);
+
+    fs_budget(stream->fs, budget, base_ms < INT32_MAX ? base_ms + work_ms : base_ms);
 }
 
 static enum alx_code send_data(struct write_stream *stream, const uint8_t *at, size_t length_bytes,
@@ -216,7 +223,8 @@ static enum alx_code begin_again(struct write_stream *stream, struct budget *bud
         struct alx_error stopped;
 
         if (backoff->attempts == 0) {
-            write_budget(stream, budget, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION);
+            fs_budget(stream->fs, budget,
+                      conf_ms(stream->fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION));
             backoff_init(backoff, RETRY_BASE_MS, RETRY_MAX_MS);
         }
         if (backoff_store_is_away(
@@ -257,6 +265,7 @@ enum alx_code write_stream_open(struct alx_fs *fs, const struct worker_ask *ask,
     stream->fs = fs;
     stream->ask = *ask;
     stream->whole = command->file != NULL;
+    stream->old_bytes = stream->whole ? (uint64_t)command->file->old_kept : 0;
     stream->keeps = !stream->whole;
     code = begin(stream, err);
     if (code != ALX_OK) {

@@ -33,7 +33,7 @@
 #define INFOS_MAX 2048u /* of some 4 KiB each */
 #define READER_MS 5000u
 #define READERS_MAX 4096u
-/* Commits are repeated: the block lies here, and its writer waits. */
+/* Commits are retried for this long after the first failure: the writer waits. */
 #define COMMIT_MS 30000u
 
 #define LEARN_MS 1000u
@@ -57,6 +57,7 @@ struct master_client {
     char known_as[CONF_MASTERS_MAX][KNOWN_MASTER_BYTES];
     _Atomic int64_t worker_id;
     _Atomic uint64_t heard_ms;
+    atomic_bool stopping;
     const struct conf *conf;
     pthread_mutex_t lock;
     struct map infos;     /* file id -> info_entry */
@@ -181,6 +182,19 @@ int64_t master_client_worker_id(struct master_client *client)
     return atomic_load(&client->worker_id);
 }
 
+void master_client_stop(struct master_client *client)
+{
+    atomic_store(&client->stopping, true);
+}
+
+/* The client of this thread's call: a budget's callback has no argument. */
+static _Thread_local const struct master_client *calling;
+
+static bool is_stopping(void)
+{
+    return atomic_load(&calling->stopping);
+}
+
 enum alx_code master_client_call(struct master_client *client, const char *path,
                                  const ProtobufCMessage *request,
                                  const ProtobufCMessageDescriptor *reply_type, struct arena *arena,
@@ -188,8 +202,14 @@ enum alx_code master_client_call(struct master_client *client, const char *path,
 {
     struct budget budget;
 
-    budget_start(&budget, CALL_MS, NULL);
-    budget.strict = true;
+    if (master_call_may_take_long(path)) {
+        calling = client;
+        budget_start(&budget, conf_ms(client->conf, CONF_ALLUXIO_USER_MASTER_POLLING_TIMEOUT),
+                     is_stopping);
+    } else {
+        budget_start(&budget, CALL_MS, NULL);
+        budget.strict = true;
+    }
     return master_count(client->link) == 1
                ? master_call_one(client->link, 0, &budget, path, request, reply_type, arena,
                                  out_reply, err)
@@ -508,7 +528,7 @@ static enum alx_code call_until_done(struct master_client *client, const char *p
 {
     struct arena *arena = arena_new(REPLY_MAX_BYTES);
     struct timespec pause = {.tv_nsec = 50 * 1000 * 1000};
-    uint64_t end_ms = clock_mono_ms(clock_real()) + COMMIT_MS;
+    uint64_t end_ms = 0;
     ProtobufCMessage *reply = NULL;
     enum alx_code code = ALX_UNAVAILABLE;
 
@@ -520,6 +540,9 @@ static enum alx_code call_until_done(struct master_client *client, const char *p
             *worker_id = master_client_worker_id(client); /* a new worker learns it meanwhile */
         }
         code = master_client_call(client, path, request, reply_type, arena, &reply, err);
+        if (end_ms == 0) {
+            end_ms = clock_mono_ms(clock_real()) + COMMIT_MS;
+        }
         /* NOT_FOUND: the leader was started a moment ago, and this worker has yet to register there. */
         if ((code != ALX_UNAVAILABLE && (code != ALX_NOT_FOUND || worker_id == NULL)) ||
             !is_in_touch(client) || clock_mono_ms(clock_real()) >= end_ms) {

@@ -20,6 +20,8 @@ struct master_client;
 ALX_MUST_USE enum alx_code master_client_new(const struct conf *conf, struct rpc_client *rpc,
                                              struct master_client **out_client,
                                              struct alx_error *err);
+/* End the calls that have no deadline (master_call_may_take_long()) with CANCELLED, from now on. */
+void master_client_stop(struct master_client *client);
 void master_client_free(struct master_client *client); /* NULL is a no-op */
 
 /* The link to all masters that are known so far. */

@@ -657,6 +657,9 @@ void worker_stop(struct worker *worker)
     worker_web_stop(worker); /* its gauges look into the store */
     finish_writes(worker);
     ufs_stop_all();
+    if (worker->master != NULL) {
+        master_client_stop(worker->master);
+    }
     heartbeat_stop(worker->heartbeat);
     lease_server_stop(worker->leases);
     if (worker->server != NULL) {

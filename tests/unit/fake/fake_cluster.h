@@ -37,6 +37,7 @@ struct fake_trouble {
     _Atomic unsigned open_aborts;     /* so many LEASE_OPENs are ABORTED */
     _Atomic unsigned open_expires;    /* ... are DEADLINE_EXCEEDED */
     _Atomic bool worker_started;      /* just now: it does not know its id */
+    _Atomic unsigned commit_probes;   /* LEASE_COMMIT waits for so many liveness probes */
     _Atomic unsigned commits_fail;    /* so many LEASE_COMMITs are INTERNAL */
     _Atomic bool lends_nothing;       /* directories stay the master's */
     _Atomic unsigned lent_ms;         /* a directory is lent for so long; 0: 250 */

@@ -518,7 +518,11 @@ static void answer_request(struct lease_session *session, const struct lease_req
     struct fake_cluster *cluster = session->cluster;
     struct fake_node *node;
 
+    if (request->op == LEASE_CLOSE && request->lease_id == 0) {
+        (void)fake_take(&cluster->trouble.commit_probes);
+    }
     while (atomic_load(&cluster->trouble.leases_silent) ||
+           (request->op == LEASE_COMMIT && atomic_load(&cluster->trouble.commit_probes) > 0) ||
            (request->op == LEASE_FETCH && atomic_load(&cluster->trouble.leases_stall))) {
         struct timespec pause = {.tv_nsec = 1000000};
 

@@ -566,12 +566,22 @@ static enum alx_code watch_end(void *context, const struct budget *budget, struc
                           end->name);
 }
 
-/* What may work through a whole tree, move its data, wait for other masters, or find out why a new store
- * does not answer. All else is answered within the time for retries: a master that waits longer waits for
- * an under file system that is dead. */
-static bool may_take_long(const char *path)
+/* These may work through a whole tree, complete or move data in a UFS, wait for the path lock behind
+ * a call that does, wait for other masters, or find out why a new UFS does not answer. All else is
+ * answered within the time for retries: a master that waits longer waits for a UFS that is dead. */
+bool master_call_may_take_long(const char *path)
 {
-    static const char *const methods[] = {"Remove",
+    static const char *const methods[] = {"PlaceFile",
+                                          "CompleteFile",
+                                          "GrowFile",
+                                          "CreateFile",
+                                          "RewriteFile",
+                                          "MakeFile",
+                                          "CreateDirectory",
+                                          "MakeDirectory",
+                                          "MakeLink",
+                                          "SetTimes",
+                                          "Remove",
                                           "Rename",
                                           "RenameReplace",
                                           "CommitInPlace",
@@ -625,7 +635,7 @@ static enum alx_code call_primary(struct master_link *link, const struct budget 
                 attempt->unauthenticated ? end->open_channel : end->channel;
             struct call_peer peer = {
                 .watch = watch_end,
-                .probe = may_take_long(attempt->path) ? probe_end : NULL,
+                .probe = master_call_may_take_long(attempt->path) ? probe_end : NULL,
                 .context = end,
             };
 

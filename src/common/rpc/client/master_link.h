@@ -32,7 +32,10 @@ ALX_MUST_USE enum alx_code master_call(struct master_link *link, const struct bu
                                        const ProtobufCMessageDescriptor *reply_type,
                                        struct arena *arena, ProtobufCMessage **out_reply,
                                        struct alx_error *err);
-/* The same without authentication, for GetConfiguration. */
+/* Return true if the method at @path has no deadline unless its budget is strict: the call goes on
+ * while the master answers a probe once per budget. */
+bool master_call_may_take_long(const char *path);
+/* As master_call(), without authentication, for GetConfiguration. */
 ALX_MUST_USE enum alx_code master_call_open(struct master_link *link, const struct budget *budget,
                                             const char *path, const ProtobufCMessage *message,
                                             const ProtobufCMessageDescriptor *reply_type,
