@@ -1,6 +1,6 @@
 /* Writing a file. alx_file_create() has the master make it, or makes it by itself in a directory that is lent
  * to this client; the writer takes the data; alx_file_close() completes it. Where the cache has no room, it goes
- * through to the UFS: go_through(). When anything fails, undo() takes away what there is of it. */
+ * through to the UFS: go_through(). When anything fails, undo() cleans up. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -62,37 +62,44 @@ static enum alx_code create_file(struct alx_fs *fs, char *path,
     return code;
 }
 
-/* Only if it is the file that is meant. */
-static enum alx_code remove_at(struct alx_file *file, const char *path, struct alx_error *err)
+/* Return true if undo() keeps the file where the UFS has it, or where it was there before. */
+static bool is_kept(const struct alx_file *file)
 {
-    struct alx_delete_options options = {.alluxio_only = false, .unchecked = true};
+    return !file->completed && !file->stands_in && (file->rewrites || file->may_be_placed);
+}
+
+static bool is_master_unreachable(const struct alx_error *err)
+{
+    return (err->code == ALX_UNAVAILABLE || err->code == ALX_DEADLINE_EXCEEDED) &&
+           !alx_error_is_of_store(err);
+}
+
+/* Only if it is the file that is meant. */
+static enum alx_code remove_at(struct alx_file *file, const char *path, bool keep_ufs,
+                               struct alx_error *err)
+{
+    struct alx_delete_options options = {.alluxio_only = keep_ufs, .unchecked = true};
     struct alx_status *newest = NULL;
     enum alx_code code = alx_fs_get_status(file->fs, path, ALX_SYNC_NEVER, &newest, err);
 
     if (code == ALX_OK && newest->file_id != file->status->file_id) {
         code = alx_fail(err, ALX_NOT_FOUND, "%s is another file", path);
     }
-    if (code == ALX_OK) {
-        code = alx_fs_delete(file->fs, path, &options, err);
-    }
-    if (code == ALX_PERMISSION_DENIED) { /* the store keeps what it has of it, most often nothing */
-        options.alluxio_only = true;
+    /* The upload may have been completed meanwhile. */
+    if (code == ALX_OK && !(keep_ufs && newest->completed && is_kept(file))) {
         code = alx_fs_delete(file->fs, path, &options, err);
     }
     alx_status_free(newest);
     return code;
 }
 
-/* The file goes, wherever others have moved it. */
-static void remove_path(struct alx_file *file)
+/* Remove the file, wherever others have moved it. @keep_ufs: from the namespace alone, and the
+ * name then shows what the UFS has. NOT_FOUND: it is gone already. */
+static enum alx_code remove_file(struct alx_file *file, bool keep_ufs, struct alx_error *err)
 {
     enum alx_code code = ALX_NOT_FOUND;
     char path[PATH_BUFFER_BYTES];
-    struct alx_error error;
 
-    if (file->made != NULL && made_file_drop(file->made)) {
-        return;
-    }
     fs_clean_up(true);
     (void)snprintf(path, sizeof(path), "%s", file->status->path);
     for (unsigned i = 0; code == ALX_NOT_FOUND && i < MOVES_MAX &&
@@ -101,13 +108,10 @@ static void remove_path(struct alx_file *file)
         if (file->stands_in && strcmp(path_name(path), path_name(file->status->path)) != 0) {
             break; /* it has taken the other one's place, though nobody heard that */
         }
-        code = remove_at(file, path, &error);
+        code = remove_at(file, path, keep_ufs, err);
     }
     fs_clean_up(false);
-    if (code != ALX_OK && code != ALX_NOT_FOUND) {
-        LOG_WARN("event=incomplete_file_left path=%s error=\"%s\"", log_text(file->status->path),
-                 log_text(error.message));
-    }
+    return code;
 }
 
 /* Where a block was begun, and no worker has it, the master does not know how long the file is. */
@@ -123,16 +127,18 @@ static enum alx_code complete_empty(struct alx_file *file, struct alx_error *err
                         &alluxd__posix__commit_file_presponse__descriptor, err);
 }
 
-/* A file that was there before keeps its name and all that was set on it. Written through, it also has
- * its old content still, in the UFS; otherwise that is gone. False: there is nothing to keep. */
-static bool leave_old(struct alx_file *file)
+/* Complete the file without the new data, so that it keeps its name and attributes. If it is
+ * written through, its content is what the UFS has; otherwise it is empty.
+ *
+ * NOT_FOUND       there is nothing to keep
+ * ALREADY_EXISTS  it is complete: the call that failed for this client has succeeded after all */
+static enum alx_code leave_old(struct alx_file *file, struct alx_error *err)
 {
     Alluxio__Grpc__File__CompleteFilePRequest request =
         ALLUXIO__GRPC__FILE__COMPLETE_FILE_PREQUEST__INIT;
     Alluxio__Grpc__File__CompleteFilePOptions options =
         ALLUXIO__GRPC__FILE__COMPLETE_FILE_POPTIONS__INIT;
     char which[32];
-    struct alx_error error;
     enum alx_code code;
 
     (void)snprintf(which, sizeof(which), ID_WRITTEN, (uint64_t)file->status->file_id);
@@ -141,23 +147,37 @@ static bool leave_old(struct alx_file *file)
     options.contenthash = which;
     fs_clean_up(true);
     code = fs_call_only(file->fs, FS_SERVICE "CompleteFile", &request.base,
-                        &alluxio__grpc__file__complete_file_presponse__descriptor, &error);
-    if (code == ALX_INVALID_ARGUMENT) {
-        code = complete_empty(file, &error);
+                        &alluxio__grpc__file__complete_file_presponse__descriptor, err);
+    if (code == ALX_INVALID_ARGUMENT && !file->status->persisted) {
+        code = complete_empty(file, err);
     }
     fs_clean_up(false);
+    return code;
+}
+
+/* Clean up after a failed or cancelled write. No incomplete inode stays, and the UFS keeps an
+ * earlier version or a finished upload. */
+static void undo(struct alx_file *file)
+{
+    struct alx_error error;
+    enum alx_code code = is_kept(file) ? leave_old(file, &error) : ALX_NOT_FOUND;
+
+    if (code == ALX_NOT_FOUND) {
+        if (file->made != NULL && made_file_drop(file->made)) {
+            return;
+        }
+        code = remove_file(file, false, &error);
+    }
+    if (code == ALX_OK || code == ALX_NOT_FOUND || code == ALX_ALREADY_EXISTS) {
+        return;
+    }
+    /* The UFS failed, or the wait for the path lock was interrupted. This needs neither. */
+    if (!is_master_unreachable(&error)) {
+        code = remove_file(file, true, &error);
+    }
     if (code != ALX_OK && code != ALX_NOT_FOUND) {
         LOG_WARN("event=incomplete_file_left path=%s error=\"%s\"", log_text(file->status->path),
                  log_text(error.message));
-    }
-    return code != ALX_NOT_FOUND;
-}
-
-/* Nothing of what was written stays. */
-static void undo(struct alx_file *file)
-{
-    if (file->completed || !file->rewrites || !leave_old(file)) {
-        remove_path(file);
     }
 }
 
@@ -569,6 +589,7 @@ enum alx_code alx_file_complete(struct alx_file *file, struct alx_error *err)
     enum alx_code code = complete(file, err);
 
     file->completed = code == ALX_OK;
+    file->may_be_placed = writer_ufs(file->writer) == WRITER_THROUGH;
     fs_changed(file->fs, file->status->path, false);
     return code;
 }

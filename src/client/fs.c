@@ -12,6 +12,7 @@
 
 #include "alluxio/meta_master.pb-c.h"
 #include "client/client_conf.h"
+#include "common/base/clock.h"
 #include "common/base/messages.h"
 #include "common/base/log.h"
 #include "common/base/map.h"
@@ -100,18 +101,29 @@ void alx_fs_set_interrupt(struct alx_fs *fs, alx_interrupted_fn interrupted)
     atomic_store(&fs->interrupted, interrupted);
 }
 
-static _Thread_local bool cleans_up;
+static _Thread_local struct {
+    bool running;
+    uint64_t begun_ms;
+    alx_interrupted_fn interrupted;
+} clean_up;
 
 void fs_clean_up(bool begins)
 {
-    cleans_up = begins;
+    clean_up.running = begins;
+    clean_up.begun_ms = clock_mono_ms(clock_real());
+}
+
+static bool is_clean_up_interrupted(void)
+{
+    return clock_mono_ms(clock_real()) >= clean_up.begun_ms + CLEAN_UP_MS &&
+           clean_up.interrupted != NULL && clean_up.interrupted();
 }
 
 void fs_budget(struct alx_fs *fs, struct budget *budget, int64_t ms)
 {
-    if (cleans_up) {
-        budget_start(budget, ms < CLEAN_UP_MS ? ms : CLEAN_UP_MS, NULL);
-        budget->strict = true;
+    if (clean_up.running) {
+        clean_up.interrupted = atomic_load(&fs->interrupted);
+        budget_start(budget, ms < CLEAN_UP_MS ? ms : CLEAN_UP_MS, is_clean_up_interrupted);
     } else {
         budget_start(budget, ms, atomic_load(&fs->interrupted));
     }

@@ -53,8 +53,8 @@ bool fs_reads_stores_here(const struct alx_fs *fs);
 /* A budget for something longer. */
 void fs_budget(struct alx_fs *fs, struct budget *budget, int64_t ms);
 /* Between fs_clean_up(true) and fs_clean_up(false) this thread removes what a failed operation
- * left: each call ends after some seconds, but not by the interrupt that may have ended the
- * operation. */
+ * left. Its calls wait for the path lock while the master is alive, and only some seconds for one
+ * that is not. The interrupt that may have ended the operation is ignored for as long. */
 void fs_clean_up(bool begins);
 
 /* Say in the request how symbolic links are taken; fs_call() does. */

@@ -31,6 +31,7 @@ struct removal {
     uint64_t id, parent_id;
     const char *name;
     bool directory, in_ufs;
+    bool incomplete;            /* a file that is being written */
     bool persisting;            /* it may be coming there just now */
     struct ufs_attributes kept; /* of a directory */
     uint8_t persistence;
@@ -51,6 +52,9 @@ static void removed(struct fs_call *call)
     const struct removal *removal = call->state;
 
     fs_count(FS_PATHS_DELETED, call->result.count);
+    if (removal->incomplete && removal->in_ufs && removal->options->alluxioonly) {
+        ufs_sync_mark_stale(call->master->sync, call->path); /* it may have hidden a UFS file */
+    }
     if (removal->options->syncparentnexttime) {
         char parent[PATH_BUFFER_BYTES];
 
@@ -545,6 +549,7 @@ static enum alx_code look(struct fs_call *call, struct removal *removal)
     removal->parent_id = inode->parent_id;
     removal->name = path_name(call->path);
     removal->directory = inode->directory;
+    removal->incomplete = !inode->directory && !inode->completed;
     removal->in_ufs = inode_is_in_ufs(inode) || stage == PERSIST_MAY_BE_DONE;
     removal->persisting = stage != PERSIST_NOT_BEGUN;
     removal->persistence = inode->persistence;

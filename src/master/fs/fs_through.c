@@ -114,22 +114,28 @@ void fs_complete_written(struct fs_call *call)
     char fingerprint[FINGERPRINT_BYTES];
     struct ufs_status status = {.length_bytes = written->length_bytes};
     struct alx_error err = {0};
+    enum alx_code code;
 
     if (!take_attributes(call, written)) {
         fs_fail_not_written(call, written->file_id);
         return;
     }
-    if (ufs_stat(call->ufs, call->ufs_path, &status, &err) == ALX_OK) {
+    code = ufs_stat(call->ufs, call->ufs_path, &status, &err);
+    if (code == ALX_OK && status.type != UFS_DIRECTORY) {
         carry_attributes(call, &status);
         fingerprint_make(&status, ufs_type_of_uri(call->mount->uri), fingerprint);
         change.fingerprint = fingerprint;
         change.has_modification_ms = change.has_modification_rest_ns = 1;
         change.modification_ms = times_to_ms(status.mtime_ns);
         change.modification_rest_ns = times_rest_ns(status.mtime_ns);
-    } else if (err.code == ALX_NOT_FOUND) {
+    } else if (code == ALX_OK || code == ALX_NOT_FOUND) {
         (void)alx_fail(&call->err, ALX_NOT_FOUND,
                        "%.300s is not in the under file system, where it was to be written through",
                        call->path);
+        fs_fail(call);
+        return;
+    } else if (!written->has_length) { /* an empty file would hide what the UFS has */
+        call->err = err;
         fs_fail(call);
         return;
     } else { /* the data were written; comparing will find out the rest */

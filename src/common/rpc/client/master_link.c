@@ -566,9 +566,10 @@ static enum alx_code watch_end(void *context, const struct budget *budget, struc
                           end->name);
 }
 
-/* These may work through a whole tree, complete or move data in a UFS, wait for the path lock behind
- * a call that does, wait for other masters, or find out why a new UFS does not answer. All else is
- * answered within the time for retries: a master that waits longer waits for a UFS that is dead. */
+/* These may work through a whole tree, complete or move data in a UFS, wait for the path lock
+ * behind a call that does, wait for other masters, or find out why a new UFS does not answer. All
+ * else is answered within the time for retries: a master that waits longer waits for a UFS that is
+ * dead. */
 bool master_call_may_take_long(const char *path)
 {
     static const char *const methods[] = {"PlaceFile",
