@@ -374,6 +374,7 @@ static enum alx_code make_server(struct master *master, struct alx_error *err)
         .message_max_bytes =
             (size_t)conf_bytes(conf, CONF_ALLUXIO_MASTER_NETWORK_MAX_INBOUND_MESSAGE_SIZE),
         .window_bytes = (uint32_t)conf_bytes(conf, CONF_ALLUXIO_MASTER_NETWORK_FLOWCONTROL_WINDOW),
+        .servers = fs_service_server_check(master),
     };
     struct rpc_address address = {
         .host = conf_string(conf, CONF_ALLUXIO_MASTER_BIND_HOST),
@@ -528,7 +529,8 @@ enum alx_code master_start(struct conf *conf, struct master **out_master, struct
         code = fs_watch_start(master, &master->watch, err);
     }
     if (code == ALX_OK) {
-        code = worker_channels_new(conf, master->clock, &master->workers, err);
+        code = worker_channels_new(conf, master->permission.superuser, master->clock,
+                                   &master->workers, err);
     }
     if (code == ALX_OK) {
         code = persist_new(master, &master->persist, err);

@@ -1,6 +1,7 @@
 #include "worker/cache_task.h"
 
 #include <inttypes.h>
+#include <string.h>
 #include <time.h>
 
 #include "alluxio/block_worker.pb-c.h"
@@ -204,11 +205,22 @@ enum alx_code cache_task_run(struct worker *worker, struct cache_task *task, str
     }
     code = master_client_file_info(worker->master, id_file_of_block(task->block_id), false, &info,
                                    err);
+    if (code == ALX_OK && task->untrusted && task->ufs_path != NULL) {
+        if (strcmp(task->ufs_path, info.ufs_path) != 0 || task->mount_id != info.mount_id) {
+            code = master_client_file_info(worker->master, info.file_id, true, &info, err);
+        }
+        task->ufs_path = NULL; /* use the master's */
+    }
     if (code != ALX_OK) {
         return code;
     }
     if (task->source_host != NULL) {
-        code = cache_from_worker(worker, task, &info, err);
+        code = task->untrusted ? master_client_check_worker(worker->master, task->source_host,
+                                                            task->source_port, err)
+                               : ALX_OK;
+        if (code == ALX_OK) {
+            code = cache_from_worker(worker, task, &info, err);
+        }
         if (code == ALX_OK || !info.persisted || info.ufs_path[0] == '\0') {
             return code;
         }

@@ -12,8 +12,10 @@ struct cache_task {
     uint16_t source_port;
     const char *ufs_path; /* NULL: ask the master */
     int64_t mount_id;
-    bool wanted;           /* somebody asked for it; else it is only what a reader has just read */
-    bool doubled;          /* the copy is worth a place only where there is room: store_double() */
+    bool
+        untrusted; /* a user named the source and the UFS path: both are verified with the master */
+    bool wanted;   /* somebody asked for it; else it is only what a reader has just read */
+    bool doubled;  /* the copy is worth a place only where there is room: store_double() */
     uint32_t room_wait_ms; /* how long to wait for the evictor */
     uint64_t cached_bytes; /* out: what was brought */
 };

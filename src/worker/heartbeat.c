@@ -582,6 +582,13 @@ static bool run_registration(struct standing *standing)
     static _Atomic long long last_ms;
 
     while (register_worker(standing, &err) != ALX_OK) {
+        /* A worker that has served goes on: the master's group lookup may have failed. */
+        if (err.code == ALX_PERMISSION_DENIED && !atomic_load(&standing->all->registered_once)) {
+            (void)alx_wrap(&err, "run this worker as the masters' user, or as a member of their %s",
+                           CONF_ALLUXIO_SECURITY_AUTHORIZATION_PERMISSION_SUPERGROUP);
+            standing->options.gave_up(standing->options.context, &err);
+            return false;
+        }
         if (log_every(&last_ms, 10000)) {
             LOG_WARN("event=register_failed master=%s code=%s error=\"%s\" action=retry "
                      "delay_ms=%u",

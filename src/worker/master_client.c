@@ -21,6 +21,7 @@
 #include "common/base/limits.h"
 #include "common/base/log.h"
 #include "common/base/map.h"
+#include "common/base/messages.h"
 #include "common/rpc/client/known_masters.h"
 #include "common/rpc/client/master_link.h"
 
@@ -33,6 +34,8 @@
 #define INFOS_MAX 2048u /* of some 4 KiB each */
 #define READER_MS 5000u
 #define READERS_MAX 4096u
+#define CONFIRMED_MS 10000u
+#define CONFIRMED_MAX 256u
 /* Commits are retried for this long after the first failure: the writer waits. */
 #define COMMIT_MS 30000u
 
@@ -50,6 +53,12 @@ struct reader {
     char user[48];
 };
 
+/* A name that the master confirmed a short time ago. */
+struct confirmed {
+    char name[280];
+    uint64_t until_ms;
+};
+
 struct master_client {
     struct master_link *link;
     uint64_t began_ms;
@@ -63,6 +72,8 @@ struct master_client {
     struct map infos;     /* file id -> info_entry */
     const char *own_user; /* NULL: permissions are off */
     struct reader readers[READERS_MAX];
+    struct confirmed superusers[CONFIRMED_MAX];
+    struct confirmed workers[CONFIRMED_MAX]; /* "host:port" */
 };
 
 /* While no master is heard, nobody is kept waiting for an election. */
@@ -397,6 +408,45 @@ static bool may_do_all(const struct master_client *client, const char *user)
     return client->own_user == NULL || user[0] == '\0' || strcmp(user, client->own_user) == 0;
 }
 
+static bool is_confirmed(struct master_client *client, const struct confirmed *table,
+                         const char *name)
+{
+    const struct confirmed *entry = &table[hash_bytes(name, strlen(name)) % CONFIRMED_MAX];
+    bool confirmed;
+
+    (void)pthread_mutex_lock(&client->lock);
+    confirmed = entry->until_ms > clock_mono_ms(clock_real()) && strcmp(entry->name, name) == 0;
+    (void)pthread_mutex_unlock(&client->lock);
+    return confirmed;
+}
+
+static void confirm(struct master_client *client, struct confirmed *table, const char *name)
+{
+    struct confirmed *entry = &table[hash_bytes(name, strlen(name)) % CONFIRMED_MAX];
+
+    if (strlen(name) < sizeof(entry->name)) {
+        (void)pthread_mutex_lock(&client->lock);
+        memcpy(entry->name, name, strlen(name) + 1);
+        entry->until_ms = clock_mono_ms(clock_real()) + CONFIRMED_MS;
+        (void)pthread_mutex_unlock(&client->lock);
+    }
+}
+
+bool master_client_knows_superuser(struct master_client *client, const char *user)
+{
+    return may_do_all(client, user) || is_confirmed(client, client->superusers, user);
+}
+
+enum alx_code master_client_check_writer(struct master_client *client, uint64_t file_id,
+                                         const char *user, struct alx_error *err)
+{
+    struct file_info info;
+
+    return master_client_knows_superuser(client, user)
+               ? ALX_OK
+               : ask_info_for(client, file_id, user, 2, &info, err);
+}
+
 bool master_client_knows_reader(struct master_client *client, uint64_t file_id, const char *user)
 {
     const struct reader *reader = reader_at(client, file_id, user);
@@ -441,7 +491,7 @@ enum alx_code master_client_check_superuser(struct master_client *client, const 
     struct arena *arena;
     enum alx_code code;
 
-    if (may_do_all(client, user)) {
+    if (master_client_knows_superuser(client, user)) {
         return ALX_OK;
     }
     arena = arena_new(REPLY_MAX_BYTES);
@@ -454,6 +504,57 @@ enum alx_code master_client_check_superuser(struct master_client *client, const 
         master_client_call(client, "/alluxd.master.MasterControl/CheckSuperuser", &request.base,
                            &alluxd__master__check_superuser_reply__descriptor, arena, &reply, err);
     arena_free(arena);
+    if (code == ALX_OK) {
+        confirm(client, client->superusers, user);
+    }
+    return code;
+}
+
+/* --- Other workers --- */
+
+static bool is_listed(const Alluxio__Grpc__Block__GetWorkerInfoListPResponse *list,
+                      const char *host, uint16_t port)
+{
+    for (size_t i = 0; i < list->n_workerinfos; i++) {
+        const Alluxio__Grpc__WorkerNetAddress *address = list->workerinfos[i]->address;
+
+        if (address != NULL && (address->rpcport == port || address->dataport == port) &&
+            (strcmp(text_or_empty(address->host), host) == 0 ||
+             strcmp(text_or_empty(address->containerhost), host) == 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+enum alx_code master_client_check_worker(struct master_client *client, const char *host,
+                                         uint16_t port, struct alx_error *err)
+{
+    Alluxio__Grpc__Block__GetWorkerInfoListPOptions request =
+        ALLUXIO__GRPC__BLOCK__GET_WORKER_INFO_LIST_POPTIONS__INIT;
+    char name[sizeof(client->workers[0].name)];
+    ProtobufCMessage *reply = NULL;
+    struct arena *arena;
+    enum alx_code code;
+
+    (void)snprintf(name, sizeof(name), "%.255s:%u", host, port);
+    if (is_confirmed(client, client->workers, name)) {
+        return ALX_OK;
+    }
+    arena = arena_new(LIMIT_MESSAGE_BYTES);
+    if (arena == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "GetWorkerInfoList: out of memory");
+    }
+    code = master_client_call(
+        client, "/alluxio.grpc.block.BlockMasterClientService/GetWorkerInfoList", &request.base,
+        &alluxio__grpc__block__get_worker_info_list_presponse__descriptor, arena, &reply, err);
+    if (code == ALX_OK && !is_listed((const void *)reply, host, port)) {
+        code = alx_fail(err, ALX_PERMISSION_DENIED, "%s is not a registered worker", name);
+    }
+    arena_free(arena);
+    if (code == ALX_OK) {
+        confirm(client, client->workers, name);
+    }
     return code;
 }
 

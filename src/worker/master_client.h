@@ -77,6 +77,17 @@ ALX_MUST_USE enum alx_code master_client_file_at(struct master_client *client, i
 ALX_MUST_USE enum alx_code master_client_check_superuser(struct master_client *client,
                                                          const char *user, const char *command,
                                                          struct alx_error *err);
+/* Returns true if master_client_check_superuser() would succeed without asking the masters, whose
+ * consent is cached for 10 s. Never blocks. */
+bool master_client_knows_superuser(struct master_client *client, const char *user);
+/* PERMISSION_DENIED: @user neither owns the file nor may write it. NOT_FOUND: no such file. */
+ALX_MUST_USE enum alx_code master_client_check_writer(struct master_client *client,
+                                                      uint64_t file_id, const char *user,
+                                                      struct alx_error *err);
+/* PERMISSION_DENIED: no live worker is registered at this address. Success is cached for 10 s. */
+ALX_MUST_USE enum alx_code master_client_check_worker(struct master_client *client,
+                                                      const char *host, uint16_t port,
+                                                      struct alx_error *err);
 /* PERMISSION_DENIED: @user may not read the file. The master is asked once in some seconds, and not at
  * all for this worker's own user, as whom other workers come, or where permissions are off. */
 ALX_MUST_USE enum alx_code master_client_check_reader(struct master_client *client,

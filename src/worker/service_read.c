@@ -453,10 +453,13 @@ static void bound_by_file(struct read_stream *stream)
     stream->end = stream->end < length ? stream->end : length;
 }
 
-/* Its cache file, if it may be cached. NOT_FOUND: the file is gone, or the UFS path is not its own. */
-static enum alx_code take_file(struct read_stream *stream, struct alx_error *err)
+/* Its cache file, if it may be cached. NOT_FOUND: the file is gone, or the UFS path is not its own.
+ * *out_may_read, also on failure: the caller may read the UFS path that the request names. */
+static enum alx_code take_file(struct read_stream *stream, bool *out_may_read,
+                               struct alx_error *err)
 {
     struct worker *worker = stream->worker;
+    bool trusted = master_client_knows_superuser(worker->master, stream->user);
     uint64_t file_id = id_file_of_block(stream->block_id);
     struct file_info info;
     struct file_facts facts;
@@ -464,6 +467,7 @@ static enum alx_code take_file(struct read_stream *stream, struct alx_error *err
     bool same_path = false;
     enum alx_code code;
 
+    *out_may_read = trusted;
     for (unsigned tries = 0; tries < 2; tries++) {
         code = master_client_file_info(worker->master, file_id, stream->again || tries > 0, &info,
                                        err);
@@ -473,8 +477,10 @@ static enum alx_code take_file(struct read_stream *stream, struct alx_error *err
         offset = id_sequence(stream->block_id) * info.block_size_bytes;
         length = offset < info.length_bytes ? info.length_bytes - offset : 0;
         length = length < info.block_size_bytes ? length : info.block_size_bytes;
-        same_path = info.ufs_path[0] == '\0' || strcmp(info.ufs_path, stream->ufs_path) == 0;
-        if (same_path && (stream->block_length == 0 || length == stream->block_length)) {
+        same_path =
+            info.ufs_path[0] == '\0' ? trusted : strcmp(info.ufs_path, stream->ufs_path) == 0;
+        if (same_path && (trusted || info.mount_id == stream->mount_id) &&
+            (stream->block_length == 0 || length == stream->block_length)) {
             break; /* else an old answer, or the client has one */
         }
     }
@@ -482,6 +488,10 @@ static enum alx_code take_file(struct read_stream *stream, struct alx_error *err
         return alx_fail(err, ALX_NOT_FOUND, "file %" PRIu64 " is no longer %s", file_id,
                         stream->ufs_path);
     }
+    if (!trusted) { /* the same URI may be mounted from another endpoint, too */
+        stream->mount_id = info.mount_id;
+    }
+    *out_may_read = true;
     if (stream->no_cache) {
         return ALX_OK;
     }
@@ -523,6 +533,7 @@ static void look_up(struct pool_job *job)
     struct worker *worker = stream->worker;
     struct alx_error err = {0};
     enum alx_code code = ALX_OK;
+    bool may_read = true;
 
     if (master_client_check_reader(worker->master, id_file_of_block(stream->block_id), stream->user,
                                    &stream->error) != ALX_OK) {
@@ -542,9 +553,9 @@ static void look_up(struct pool_job *job)
         return;
     }
     if (stream->file == NULL && stream->ufs_path != NULL) {
-        code = take_file(stream, &err);
+        code = take_file(stream, &may_read, &err);
     }
-    if (code == ALX_NOT_FOUND) {
+    if (code == ALX_NOT_FOUND || !may_read) {
         stream->error = err;
         end_job(stream);
         return;

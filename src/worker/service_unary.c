@@ -135,9 +135,11 @@ static struct cache_call *new_cache_call(struct worker *worker, const struct cac
     return call;
 }
 
-static void start_cache(struct worker *worker, struct rpc_call *rpc, const struct cache_wire *wire,
-                        bool async, const ProtobufCMessage *reply)
+/* The caller may read the file. */
+static void cache_block(struct worker *worker, struct rpc_call *rpc, const struct cache_wire *wire,
+                        bool async)
 {
+    const struct rpc_bytes reply = {.data = (const uint8_t *)""}; /* both replies have no fields */
     struct alx_error err = {0};
     enum store_place place = PLACE_OWN;
     struct cache_call *call;
@@ -162,7 +164,7 @@ static void start_cache(struct worker *worker, struct rpc_call *rpc, const struc
         place = store_admits(worker->store, &ask);
     }
     if (here || place == PLACE_NONE) {
-        rpc_call_reply(rpc, reply);
+        rpc_call_reply_bytes(rpc, reply);
         return;
     }
     call = new_cache_call(worker, wire, &err);
@@ -171,6 +173,7 @@ static void start_cache(struct worker *worker, struct rpc_call *rpc, const struc
         return;
     }
     call->call = wait ? rpc : NULL;
+    call->task.untrusted = !master_client_knows_superuser(worker->master, rpc_call_user(rpc));
     call->task.wanted = wait;
     call->task.doubled = place == PLACE_DOUBLED;
     call->task.room_wait_ms = wait ? worker_room_wait_ms(worker) : ASYNC_ROOM_WAIT_MS;
@@ -185,14 +188,59 @@ static void start_cache(struct worker *worker, struct rpc_call *rpc, const struc
         /* Best effort: a full queue drops the request, as in Alluxio. */
     }
     if (!wait) {
-        rpc_call_reply(rpc, reply);
+        rpc_call_reply_bytes(rpc, reply);
+    }
+}
+
+/* A request that waits for the master's permission check. Lives in the call's arena. */
+struct cache_check {
+    struct worker *worker;
+    struct rpc_call *call;
+    struct cache_wire wire;
+    bool async;
+    struct pool_job job;
+};
+
+static void check_cache_job(struct pool_job *job)
+{
+    struct cache_check *check = container_of(job, struct cache_check, job);
+    struct alx_error err = {0};
+
+    if (master_client_check_reader(check->worker->master,
+                                   id_file_of_block((uint64_t)check->wire.block_id),
+                                   rpc_call_user(check->call), &err) != ALX_OK) {
+        rpc_call_fail(check->call, &err);
+    } else {
+        cache_block(check->worker, check->call, &check->wire, check->async);
+    }
+}
+
+static void start_cache(struct worker *worker, struct rpc_call *call, const struct cache_wire *wire,
+                        bool async)
+{
+    struct alx_error err = {0};
+    struct cache_check *check;
+
+    if (master_client_knows_reader(worker->master, id_file_of_block((uint64_t)wire->block_id),
+                                   rpc_call_user(call))) {
+        cache_block(worker, call, wire, async);
+        return;
+    }
+    check = arena_alloc(rpc_call_arena(call), sizeof(*check));
+    if (check == NULL) {
+        rpc_call_fail_memory(call);
+        return;
+    }
+    *check = (struct cache_check){
+        .worker = worker, .call = call, .wire = *wire, .async = async, .job.run = check_cache_job};
+    if (pool_submit(worker->lookup_pool, &check->job, &err) != ALX_OK) {
+        rpc_call_fail(call, &err);
     }
 }
 
 static void cache_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
     struct alx_error err = {0};
-    Alluxio__Grpc__Block__CacheResponse reply = ALLUXIO__GRPC__BLOCK__CACHE_RESPONSE__INIT;
     const Alluxio__Grpc__Block__CacheRequest *wire =
         (const Alluxio__Grpc__Block__CacheRequest *)rpc_call_unpack(
             call, &alluxio__grpc__block__cache_request__descriptor, request, &err);
@@ -203,14 +251,12 @@ static void cache_unary(void *service, struct rpc_call *call, struct rpc_bytes r
     }
     struct cache_wire fields = {wire->block_id, wire->length, wire->source_host, wire->source_port,
                                 wire->open_ufs_block_options};
-    start_cache(service, call, &fields, wire->async, &reply.base);
+    start_cache(service, call, &fields, wire->async);
 }
 
 static void async_cache_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
     struct alx_error err = {0};
-    Alluxio__Grpc__Block__AsyncCacheResponse reply =
-        ALLUXIO__GRPC__BLOCK__ASYNC_CACHE_RESPONSE__INIT;
     const Alluxio__Grpc__Block__AsyncCacheRequest *wire =
         (const Alluxio__Grpc__Block__AsyncCacheRequest *)rpc_call_unpack(
             call, &alluxio__grpc__block__async_cache_request__descriptor, request, &err);
@@ -221,7 +267,7 @@ static void async_cache_unary(void *service, struct rpc_call *call, struct rpc_b
     }
     struct cache_wire fields = {wire->block_id, wire->length, wire->source_host, wire->source_port,
                                 wire->open_ufs_block_options};
-    start_cache(service, call, &fields, true, &reply.base);
+    start_cache(service, call, &fields, true);
 }
 
 /* --- Calls of one job --- */
@@ -254,14 +300,15 @@ static void unary_start(struct worker *worker, struct rpc_call *call,
 
 /* --- Load --- */
 
-static enum alx_code load_block(struct worker *worker, const Alluxio__Grpc__Block__Block *block,
-                                struct alx_error *err)
+static enum alx_code load_block(struct worker *worker, const char *user,
+                                const Alluxio__Grpc__Block__Block *block, struct alx_error *err)
 {
     struct cache_task task = {
         .block_id = (uint64_t)block->block_id,
         .length_bytes = (uint64_t)block->length,
         .ufs_path = block->ufs_path,
         .mount_id = block->mountid,
+        .untrusted = !master_client_knows_superuser(worker->master, user),
         .wanted = true,
         .room_wait_ms = worker_room_wait_ms(worker),
     };
@@ -270,7 +317,10 @@ static enum alx_code load_block(struct worker *worker, const Alluxio__Grpc__Bloc
     if (block->block_id < 0 || id_is_file((uint64_t)block->block_id) || block->length < 0) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "Load: block %" PRId64, block->block_id);
     }
-    code = cache_task_run(worker, &task, err);
+    code = master_client_check_reader(worker->master, id_file_of_block(task.block_id), user, err);
+    if (code == ALX_OK) {
+        code = cache_task_run(worker, &task, err);
+    }
     count_cached(worker, &task, code);
     return code;
 }
@@ -298,7 +348,8 @@ static void load_job(struct pool_job *job)
             break;
         }
         alx_error_clear(&err);
-        if (load_block(unary->worker, request->blocks[i], &err) == ALX_OK) {
+        if (load_block(unary->worker, rpc_call_user(unary->call), request->blocks[i], &err) ==
+            ALX_OK) {
             continue;
         }
         status = arena_alloc(arena, sizeof(*status));
@@ -334,6 +385,19 @@ static void load_unary(void *service, struct rpc_call *call, struct rpc_bytes re
 
 /* --- RemoveBlock, MoveBlock, ClearMetrics, FreeWorker --- */
 
+/* Fails the call and returns false unless the caller may write the file of @block_id. */
+static bool require_writer(const struct unary_call *unary, int64_t block_id)
+{
+    struct alx_error err;
+
+    if (master_client_check_writer(unary->worker->master, id_file_of_block((uint64_t)block_id),
+                                   rpc_call_user(unary->call), &err) != ALX_OK) {
+        rpc_call_fail(unary->call, &err);
+        return false;
+    }
+    return true;
+}
+
 static void remove_job(struct pool_job *job)
 {
     struct unary_call *unary = container_of(job, struct unary_call, job);
@@ -348,7 +412,10 @@ static void remove_job(struct pool_job *job)
                            request->block_id);
         return;
     }
-    /* Anybody may call this. Masters say with the heartbeat what is to go. */
+    if (!require_writer(unary, request->block_id)) {
+        return;
+    }
+    /* Masters say with the heartbeat what is to go. */
     if (store_is_unsaved(unary->worker->store, id_file_of_block((uint64_t)request->block_id))) {
         rpc_call_fail_with(unary->call, ALX_FAILED_PRECONDITION,
                            "block %" PRId64 " stays: no under file system has its file yet",
@@ -385,6 +452,9 @@ static void move_job(struct pool_job *job)
     if (request->block_id < 0 || request->medium_type == NULL || request->medium_type[0] == '\0') {
         rpc_call_fail_with(unary->call, ALX_INVALID_ARGUMENT,
                            "MoveBlock: a block and a medium are needed");
+        return;
+    }
+    if (!require_writer(unary, request->block_id)) {
         return;
     }
     if (!store_has_block(unary->worker->store, (uint64_t)request->block_id)) {
@@ -469,35 +539,40 @@ static void free_worker_unary(void *service, struct rpc_call *call, struct rpc_b
 
 const struct rpc_method block_worker_methods[] = {
     {.path = SERVICE "ReadBlock",
+     .caller = RPC_CALLER_USER,
      .on_start = read_block_start,
      .on_message = read_block_message,
      .on_half_close = read_block_half_close,
      .on_writable = read_block_writable,
      .on_cancel = read_block_cancel},
     {.path = SERVICE "WriteBlock",
+     .caller = RPC_CALLER_USER,
      .flags = RPC_METHOD_MANUAL_WINDOW,
      .on_start = write_block_start,
      .on_message = write_block_message,
      .on_half_close = write_block_half_close,
      .on_cancel = write_block_cancel},
     {.path = SERVICE "OpenLocalBlock",
+     .caller = RPC_CALLER_USER,
      .on_start = open_local_start,
      .on_message = open_local_message,
      .on_half_close = open_local_half_close,
      .on_cancel = open_local_cancel},
     {.path = SERVICE "CreateLocalBlock",
+     .caller = RPC_CALLER_USER,
      .on_start = create_local_start,
      .on_message = create_local_message,
      .on_half_close = create_local_half_close,
      .on_cancel = create_local_cancel},
-    {.path = SERVICE "Cache", .on_unary = cache_unary},
-    {.path = SERVICE "AsyncCache", .on_unary = async_cache_unary},
-    {.path = SERVICE "Load", .on_unary = load_unary},
-    {.path = SERVICE "RemoveBlock", .on_unary = remove_block_unary},
-    {.path = SERVICE "MoveBlock", .on_unary = move_block_unary},
+    {.path = SERVICE "Cache", .caller = RPC_CALLER_USER, .on_unary = cache_unary},
+    {.path = SERVICE "AsyncCache", .caller = RPC_CALLER_USER, .on_unary = async_cache_unary},
+    {.path = SERVICE "Load", .caller = RPC_CALLER_USER, .on_unary = load_unary},
+    {.path = SERVICE "RemoveBlock", .caller = RPC_CALLER_USER, .on_unary = remove_block_unary},
+    {.path = SERVICE "MoveBlock", .caller = RPC_CALLER_USER, .on_unary = move_block_unary},
     {.path = SERVICE "ClearMetrics",
+     .caller = RPC_CALLER_USER,
      .flags = RPC_METHOD_LOWER_CASE,
      .on_unary = clear_metrics_unary},
-    {.path = SERVICE "FreeWorker", .on_unary = free_worker_unary},
+    {.path = SERVICE "FreeWorker", .caller = RPC_CALLER_USER, .on_unary = free_worker_unary},
     {.path = NULL},
 };

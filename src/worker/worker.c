@@ -449,6 +449,17 @@ static enum alx_code open_cache(struct worker *worker, struct alx_error *err)
     return code;
 }
 
+static bool is_known_server(void *context, const char *user)
+{
+    return master_client_knows_superuser(context, user);
+}
+
+static enum alx_code check_server(void *context, const char *user, const char *method,
+                                  struct alx_error *err)
+{
+    return master_client_check_superuser(context, user, method, err);
+}
+
 static enum alx_code make_server(struct worker *worker, struct alx_error *err)
 {
     const struct conf *conf = worker->conf;
@@ -462,6 +473,10 @@ static enum alx_code make_server(struct worker *worker, struct alx_error *err)
         .keepalive_ms = (uint32_t)conf_ms(conf, CONF_ALLUXIO_WORKER_NETWORK_KEEPALIVE_TIME),
         .keepalive_timeout_ms =
             (uint32_t)conf_ms(conf, CONF_ALLUXIO_WORKER_NETWORK_KEEPALIVE_TIMEOUT),
+        .servers = {.is_known = is_known_server,
+                    .check = check_server,
+                    .context = worker->master,
+                    .pool = worker->lookup_pool},
     };
     const char *type = conf_string(conf, CONF_ALLUXIO_SECURITY_AUTHENTICATION_TYPE);
     enum alx_code code = ALX_OK;

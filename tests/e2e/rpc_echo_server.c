@@ -320,12 +320,12 @@ static void echo_end(void *service, struct rpc_call *call)
 
 static const struct rpc_method methods[] = {
     {.path = "/echo.Echo/Unary", .on_unary = unary},
-    {.path = "/echo.Echo/Open", .flags = RPC_METHOD_OPEN, .on_unary = user},
+    {.path = "/echo.Echo/Open", .caller = RPC_CALLER_ANYONE, .on_unary = user},
     {.path = "/echo.Echo/User", .on_unary = user},
     {.path = "/echo.Echo/Fail", .on_unary = fail},
     {.path = "/echo.Echo/Pooled", .on_unary = pooled_unary},
     {.path = "/echo.Echo/Slow", .on_unary = slow_unary},
-    {.path = "/echo.Echo/Counts", .flags = RPC_METHOD_OPEN, .on_unary = counts},
+    {.path = "/echo.Echo/Counts", .caller = RPC_CALLER_ANYONE, .on_unary = counts},
     {.path = "/echo.Echo/ServerStream",
      .on_start = stream_start,
      .on_message = stream_message,

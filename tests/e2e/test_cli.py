@@ -854,7 +854,7 @@ def test_simulated_workers(node):
         out = node.alluxio("stress", "rpc", bench, "--tiers=10,10;20000", "--duration=50ms")
         assert json.loads(out.stdout)["mCount"] >= calls
         assert "stress-" not in node.alluxio("fsadmin", "report", "capacity").stdout
-    channel = Channel(node.master_address, user="bob")
+    channel = Channel(node.master_address, user=node.ufs.owner())
     real, = channel.call("BlockMasterClientService", "GetWorkerInfoList").workerInfos
     channel.call("BlockMasterWorkerService", "BlockHeartbeat", workerId=real.id, gone=True)
     channel.close()

@@ -1,5 +1,6 @@
 """What another user of a worker's host gets to see of its cache."""
 
+import grp
 import os
 import queue
 import subprocess
@@ -277,7 +278,8 @@ def test_members_of_the_named_group_get_leases(start_node):
 
 
 def test_root_gets_leases_of_a_worker_that_has_a_user_of_its_own(start_node):
-    node = start_node()
+    node = start_node(**{"alluxio.security.authorization.permission.supergroup":
+                         grp.getgrgid(NOBODY).gr_name})
     node.worker.stop()
     subprocess.run(["chown", "-R", str(NOBODY), node.ram, node.work / "run"], check=True)
     node.host = Host(node.host.address)

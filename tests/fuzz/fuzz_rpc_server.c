@@ -44,9 +44,10 @@ static void finish(void *service, struct rpc_call *call)
 }
 
 static const struct rpc_method methods[] = {
-    {.path = "/U", .flags = RPC_METHOD_OPEN, .on_unary = echo},
+    {.path = "/U", .caller = RPC_CALLER_ANYONE, .on_unary = echo},
     {.path = "/S",
-     .flags = RPC_METHOD_OPEN | RPC_METHOD_MANUAL_WINDOW,
+     .caller = RPC_CALLER_ANYONE,
+     .flags = RPC_METHOD_MANUAL_WINDOW,
      .on_start = start,
      .on_message = echo_message,
      .on_half_close = finish,

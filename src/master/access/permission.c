@@ -1,5 +1,6 @@
 #include "master/access/permission.h"
 
+#include <inttypes.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,6 +8,7 @@
 #include <unistd.h>
 
 #include "alluxio/file_system_master.pb-c.h"
+#include "common/base/path.h"
 
 enum alx_code permission_init(struct permission *permission, const struct conf *conf,
                               struct alx_error *err)
@@ -39,15 +41,21 @@ enum alx_code permission_init(struct permission *permission, const struct conf *
     return ALX_OK;
 }
 
+bool permission_is_superuser(const struct permission *permission, const char *user,
+                             const struct group_list *groups)
+{
+    return !permission->enabled || user[0] == '\0' || strcmp(user, permission->superuser) == 0 ||
+           (groups != NULL && permission->supergroup[0] != '\0' &&
+            group_list_has(groups, permission->supergroup));
+}
+
 void caller_init(struct caller *caller, const struct permission *permission, const char *user,
                  const struct group_list *groups)
 {
     /* Without authentication (NOSASL) there is no user: all act as the master's own. */
     caller->user = user[0] == '\0' ? permission->superuser : user;
     caller->groups = groups;
-    caller->superuser =
-        !permission->enabled || strcmp(caller->user, permission->superuser) == 0 ||
-        (permission->supergroup[0] != '\0' && group_list_has(groups, permission->supergroup));
+    caller->superuser = permission_is_superuser(permission, user, groups);
 }
 
 enum alx_code permission_check_superuser(const struct permission *permission,
@@ -62,6 +70,23 @@ enum alx_code permission_check_superuser(const struct permission *permission,
                           "own user, %s%s%s",
                           caller->user, permission->superuser,
                           group ? ", or a member of the group " : "", permission->supergroup);
+}
+
+enum alx_code permission_check_superuser_name(const struct permission *permission,
+                                              struct groups *groups, const char *user,
+                                              struct alx_error *err)
+{
+    const struct group_list *list = groups_lookup(groups, user);
+    struct caller caller;
+    enum alx_code code;
+
+    if (list == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "the master is out of memory for this call");
+    }
+    caller_init(&caller, permission, user, list);
+    code = permission_check_superuser(permission, &caller, err);
+    group_list_unref(list);
+    return code;
 }
 
 const char *caller_group(const struct caller *caller)
@@ -242,6 +267,26 @@ enum alx_code permission_lookup(const struct caller *caller, const struct namesp
     }
     if (traversal.denied) {
         return denied(caller, &traversal.closed, PERMISSION_EXECUTE, path, err);
+    }
+    return ALX_OK;
+}
+
+enum alx_code permission_check_id(const struct caller *caller, const struct namespace *ns,
+                                  uint64_t id, struct alx_error *err)
+{
+    struct traversal traversal = {.caller = caller};
+    struct namespace_lookup found;
+    char path[PATH_BUFFER_BYTES];
+
+    if (caller->superuser || !namespace_path(ns, id, path)) {
+        return ALX_OK;
+    }
+    namespace_lookup(ns, path, pass, &traversal, &found);
+    if (traversal.denied) {
+        return alx_fail(err, ALX_PERMISSION_DENIED,
+                        "Permission denied: user=%s, access=--x, fileId=%" PRIu64
+                        ": a directory above it is closed to this user",
+                        caller->user, id);
     }
     return ALX_OK;
 }

@@ -23,6 +23,11 @@ struct permission {
 ALX_MUST_USE enum alx_code permission_init(struct permission *permission, const struct conf *conf,
                                            struct alx_error *err);
 
+/* Returns true if @user is a superuser, or permission checks are off. "" is the user without
+ * authentication (NOSASL). With @groups NULL the supergroup is not considered. */
+bool permission_is_superuser(const struct permission *permission, const char *user,
+                             const struct group_list *groups);
+
 /* Who asks. */
 struct caller {
     const char *user;                /* borrowed */
@@ -46,6 +51,10 @@ ALX_MUST_USE enum alx_code permission_check(const struct caller *caller,
 ALX_MUST_USE enum alx_code permission_check_superuser(const struct permission *permission,
                                                       const struct caller *caller,
                                                       struct alx_error *err);
+/* The same for a user whose groups have to be looked up. May block on the name service. */
+ALX_MUST_USE enum alx_code permission_check_superuser_name(const struct permission *permission,
+                                                           struct groups *groups, const char *user,
+                                                           struct alx_error *err);
 /* Owner (or superuser) only. */
 ALX_MUST_USE enum alx_code permission_check_owner(const struct caller *caller,
                                                   const struct inode_view *inode, const char *path,
@@ -56,6 +65,12 @@ ALX_MUST_USE enum alx_code permission_check_owner(const struct caller *caller,
 ALX_MUST_USE enum alx_code permission_lookup(const struct caller *caller,
                                              const struct namespace *ns, const char *path,
                                              struct namespace_lookup *out, struct alx_error *err);
+/* Check a request that names an inode by @id: every directory above the inode must grant EXECUTE.
+ * Ids can be guessed, so the PERMISSION_DENIED message contains no path. An unknown id is no error.
+ * Under the namespace's lock. */
+ALX_MUST_USE enum alx_code permission_check_id(const struct caller *caller,
+                                               const struct namespace *ns, uint64_t id,
+                                               struct alx_error *err);
 /* namespace_follow() with the same rule. */
 ALX_MUST_USE enum alx_code permission_follow(const struct caller *caller,
                                              const struct namespace *ns, const char *path,

@@ -7,6 +7,7 @@
  * brings it to memory first. Or its change met another one (ABORTED): a few times at most. */
 #include "master/fs/fs_call.h"
 
+#include <inttypes.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
@@ -790,6 +791,14 @@ enum alx_code fs_lookup_for(struct fs_call *call, const char *path, unsigned bit
         return code;
     }
     return permission_check(&call->caller, &out->inode, bits, path, &call->err);
+}
+
+enum alx_code fs_path_of_id(struct fs_call *call, uint64_t id, char out_path[PATH_BUFFER_BYTES])
+{
+    return namespace_path(call->master->ns, id, out_path)
+               ? permission_check_id(&call->caller, call->master->ns, id, &call->err)
+               : alx_fail(&call->err, ALX_NOT_FOUND, "fileId %" PRId64 " does not exist.",
+                          (int64_t)id);
 }
 
 enum alx_code fs_check_parent_writable(struct fs_call *call, const struct inode_view *inode,

@@ -104,10 +104,8 @@ void fs_call_start(struct master *master, struct rpc_call *rpc, const struct fs_
 void fs_call_on_cancel(void *service, struct rpc_call *rpc);
 
 /* From now on the caller is @user (may be NULL), for whom a worker asks. Not on a network loop: the
- * user's groups may have to be looked up. The caller's word is taken for it, as Alluxio's master takes it
- * from whoever calls its workers' services. That gives nobody more rights: with SIMPLE authentication any
- * client could come under that name itself. An authentication that proves names has to be asked here
- * whether the caller may speak for others. */
+ * user's groups may have to be looked up. Only for callers that are known to be superusers, as
+ * those of RPC_CALLER_SERVER methods are. */
 ALX_MUST_USE enum alx_code fs_act_for(struct fs_call *call, const char *user);
 
 /* --- Ends: each gives the call away --- */
@@ -217,6 +215,10 @@ const char *fs_asked(const struct fs_call *call, const char *path);
 /* What links have led to from @path so far. */
 const char *fs_routed(const struct fs_call *call, const char *path);
 
+/* The path of an inode that the request names by @id. NOT_FOUND: there is no such inode.
+ * PERMISSION_DENIED: as of permission_check_id(). */
+ALX_MUST_USE enum alx_code fs_path_of_id(struct fs_call *call, uint64_t id,
+                                         char out_path[PATH_BUFFER_BYTES]);
 /* NOT_FOUND "Path "/a" does not exist." when the path is missing. */
 ALX_MUST_USE enum alx_code fs_lookup(struct fs_call *call, const char *path,
                                      struct namespace_lookup *out);

@@ -34,6 +34,9 @@ static enum alx_code check_request(struct fs_call *call)
         return alx_fail(&call->err, code, "%.100s may not write file %" PRId64, call->caller.user,
                         request->file_id);
     }
+    if (code == ALX_OK && request->has_staging_id) { /* a competing claim is told its path */
+        code = permission_check_id(&call->caller, ns, staging.id, &call->err);
+    }
     return code != ALX_OK ? code
                           : namespace_check_claim(ns, &found.inode, (uint64_t)request->staging_id,
                                                   call->arena, &call->err);

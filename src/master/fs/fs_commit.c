@@ -193,9 +193,10 @@ void fs_begin_commit(struct fs_call *call, const Alluxd__Posix__CommitFilePReque
                      const Alluxio__Grpc__File__FsOpPId *operation, struct fs_commit_steps steps)
 {
     struct master *master = call->master;
-    struct inode_view inode = {0};
+    struct namespace_lookup lookup = {0};
     char path[PATH_BUFFER_BYTES] = "";
-    bool found, done;
+    enum alx_code code;
+    bool done;
 
     if (fs_check_commit(call, commit, commit->file_id) != ALX_OK) {
         fs_fail(call);
@@ -205,23 +206,23 @@ void fs_begin_commit(struct fs_call *call, const Alluxd__Posix__CommitFilePReque
     done = operation != NULL &&
            namespace_operation_done(master->ns, (uint64_t)operation->mostsignificantbits,
                                     (uint64_t)operation->leastsignificantbits, NULL);
-    found = namespace_get(master->ns, (uint64_t)commit->file_id, &inode) &&
-            namespace_path(master->ns, inode.id, path);
-    if (found && !done) {
-        struct namespace_lookup lookup;
-
+    /* Also for a repeated request: its reply describes the file. */
+    code = fs_path_of_id(call, (uint64_t)commit->file_id, path);
+    if (code == ALX_OK && !done) {
         call->path = arena_strdup(call->arena, path);
-        found = call->path != NULL && fs_lookup(call, path, &lookup) == ALX_OK;
-    } else if (!done) {
-        (void)alx_fail(&call->err, ALX_NOT_FOUND, "file %" PRId64 " does not exist",
-                       commit->file_id);
+        code = call->path != NULL ? fs_lookup(call, path, &lookup)
+                                  : alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
+    }
+    if (code == ALX_OK && !done) {
+        code = fs_check_rewritable(call, &lookup.inode, path);
     }
     namespace_rdunlock(master->ns);
-    if (done) {
+    if (done && code != ALX_PERMISSION_DENIED) {
+        alx_error_clear(&call->err);
         steps.repeated(call);
-    } else if (!found) {
+    } else if (code != ALX_OK) {
         fs_fail(call);
-    } else if (inode.completed) {
+    } else if (lookup.inode.completed) {
         (void)alx_fail(&call->err, ALX_ALREADY_EXISTS, "File %.300s has already been completed.",
                        call->path);
         fs_fail(call);
@@ -229,7 +230,7 @@ void fs_begin_commit(struct fs_call *call, const Alluxd__Posix__CommitFilePReque
         fs_locate_blocks(call,
                          (struct fs_blocks){.commit = commit,
                                             .file_id = commit->file_id,
-                                            .block_bytes = inode.block_bytes},
+                                            .block_bytes = lookup.inode.block_bytes},
                          steps.next);
     }
 }

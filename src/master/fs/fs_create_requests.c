@@ -243,7 +243,7 @@ static bool take_child_path(struct fs_call *call, int64_t directory_id, const ch
                             char out[PATH_BUFFER_BYTES])
 {
     char parent[PATH_BUFFER_BYTES];
-    bool found;
+    enum alx_code code;
 
     if (name == NULL || name[0] == '\0' || strchr(name, '/') != NULL || strcmp(name, ".") == 0 ||
         strcmp(name, "..") == 0) {
@@ -252,11 +252,13 @@ static bool take_child_path(struct fs_call *call, int64_t directory_id, const ch
         return false;
     }
     namespace_rdlock(call->master->ns);
-    found = namespace_path(call->master->ns, (uint64_t)directory_id, parent);
+    code = fs_path_of_id(call, (uint64_t)directory_id, parent);
     namespace_rdunlock(call->master->ns);
-    if (!found) {
+    if (code == ALX_NOT_FOUND) {
         (void)alx_fail(&call->err, ALX_NOT_FOUND, "the directory of %.200s was removed meanwhile",
                        name);
+    }
+    if (code != ALX_OK) {
         return false;
     }
     if (!path_join(parent, name, out)) {

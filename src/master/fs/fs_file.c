@@ -27,7 +27,7 @@ static void block_added(struct fs_call *call)
     fs_reply(call, &reply.base);
 }
 
-/* A file by path; under the lock. */
+/* The file at call->path, which the caller must be allowed to write. Under the lock. */
 static enum alx_code look_up_file(struct fs_call *call, struct namespace_lookup *out)
 {
     enum alx_code code = fs_lookup(call, call->path, out);
@@ -36,7 +36,7 @@ static enum alx_code look_up_file(struct fs_call *call, struct namespace_lookup 
         code = alx_fail_posix(&call->err, ALX_NOT_FOUND, EISDIR, "Path \"%.400s\" must be a file.",
                               call->path);
     }
-    return code;
+    return code == ALX_OK ? fs_check_rewritable(call, &out->inode, call->path) : code;
 }
 
 static void propose_block(struct fs_call *call, uint64_t file_id,
@@ -83,8 +83,14 @@ void fs_add_block(struct fs_call *call)
     char path[PATH_BUFFER_BYTES];
 
     namespace_rdlock(call->master->ns);
-    bool there = namespace_path(call->master->ns, (uint64_t)request->file_id, path);
-    enum alx_code code = there ? fs_lookup(call, path, &found) : ALX_OK;
+    enum alx_code code = fs_path_of_id(call, (uint64_t)request->file_id, path);
+    bool there = code != ALX_NOT_FOUND;
+    if (code == ALX_OK) {
+        code = fs_lookup(call, path, &found);
+    }
+    if (code == ALX_OK) {
+        code = fs_check_rewritable(call, &found.inode, path);
+    }
     namespace_rdunlock(call->master->ns);
     if (!there) {
         fs_fail_not_written(call, (uint64_t)request->file_id);
@@ -192,21 +198,26 @@ static bool take_written_path(struct fs_call *call)
     const char *text = request->options == NULL ? NULL : request->options->contenthash;
     char path[PATH_BUFFER_BYTES];
     uint64_t file_id;
-    bool found, repeated;
+    enum alx_code code;
+    bool repeated;
 
     if (text == NULL || sscanf(text, ID_WRITTEN, &file_id) != 1) {
         return fs_take_path(call, request->path, &call->path);
     }
     namespace_rdlock(call->master->ns);
-    found = namespace_path(call->master->ns, file_id, path);
-    repeated = !found && fs_done_before(call, request->options->commonoptions);
+    code = fs_path_of_id(call, file_id, path);
+    repeated = code != ALX_OK && fs_done_before(call, request->options->commonoptions);
     namespace_rdunlock(call->master->ns);
     if (repeated) { /* others have removed or replaced it since */
         fs_reply_empty(call);
         return false;
     }
-    if (!found) {
+    if (code == ALX_NOT_FOUND) {
         fs_fail_not_written(call, file_id);
+        return false;
+    }
+    if (code != ALX_OK) {
+        fs_fail(call);
         return false;
     }
     return fs_take_path(call, path, &call->path);

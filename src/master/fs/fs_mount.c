@@ -13,7 +13,6 @@
 #include "common/base/messages.h"
 #include "common/base/random.h"
 #include "common/conf/conf.h"
-#include "common/conf/secret.h"
 #include "common/ufs/ufs_overlap.h"
 #include "master/fs/fs_delegate.h"
 #include "master/namespace/near_read.h"
@@ -784,18 +783,7 @@ static bool fill_ufs_info(struct fs_call *call, const struct mount_view *view,
     return info->uri != NULL && options->properties != NULL;
 }
 
-static bool has_secrets(const struct mount_view *view)
-{
-    bool secret = false;
-
-    for (size_t i = 0; i < view->info->n_options; i++) {
-        secret = secret || conf_is_secret(text_or_empty(view->info->options[i]->key),
-                                          view->info->options[i]->value);
-    }
-    return secret;
-}
-
-/* Workers ask, and need the keys of the store. Nobody else gets them. */
+/* An RPC_CALLER_SERVER method: the reply contains the credentials of the mount. */
 void fs_get_ufs_info(struct fs_call *call)
 {
     const Alluxio__Grpc__File__GetUfsInfoPRequest *request = call->request;
@@ -803,23 +791,13 @@ void fs_get_ufs_info(struct fs_call *call)
         ALLUXIO__GRPC__FILE__GET_UFS_INFO_PRESPONSE__INIT;
     Alluxio__Grpc__File__UfsInfo info = ALLUXIO__GRPC__FILE__UFS_INFO__INIT;
     struct mount_view view;
-    enum alx_code code = ALX_OK;
     bool whole = true;
 
     namespace_rdlock(call->master->ns);
     if (namespace_mount(call->master->ns, request->mountid, &view)) {
-        if (has_secrets(&view)) {
-            code = permission_check_superuser(&call->master->permission, &call->caller, &call->err);
-        }
-        whole = code != ALX_OK || fill_ufs_info(call, &view, &info);
+        whole = fill_ufs_info(call, &view, &info);
     }
     namespace_rdunlock(call->master->ns);
-    if (code != ALX_OK) {
-        (void)alx_wrap(&call->err, "the options of mount %" PRId64 " hold secrets",
-                       request->mountid);
-        fs_fail(call);
-        return;
-    }
     if (!whole) {
         fs_fail_memory(call);
         return;

@@ -221,11 +221,9 @@ void fs_get_file_path(struct fs_call *call)
     namespace_rdlock(call->master->ns);
     uint64_t id = (uint64_t)request->fileid;
     uint64_t newest = request->grown ? namespace_grown_into(call->master->ns, id) : 0;
-    bool found = namespace_path(call->master->ns, newest != 0 ? newest : id, path);
+    enum alx_code code = fs_path_of_id(call, newest != 0 ? newest : id, path);
     namespace_rdunlock(call->master->ns);
-    if (!found) {
-        (void)alx_fail(&call->err, ALX_NOT_FOUND, "fileId %" PRId64 " does not exist.",
-                       request->fileid);
+    if (code != ALX_OK) {
         fs_fail(call);
         return;
     }
@@ -239,6 +237,14 @@ void fs_get_writer(struct fs_call *call)
     Alluxd__Posix__GetWriterPResponse reply = ALLUXD__POSIX__GET_WRITER_PRESPONSE__INIT;
     uint64_t block_id = id_block(id_container((uint64_t)request->file_id), ID_SEQUENCE_WRITER);
 
+    namespace_rdlock(call->master->ns);
+    enum alx_code code = permission_check_id(&call->caller, call->master->ns,
+                                             id_file_of_block(block_id), &call->err);
+    namespace_rdunlock(call->master->ns);
+    if (code != ALX_OK) {
+        fs_fail(call);
+        return;
+    }
     reply.locations =
         block_master_locations(call->master->blocks, block_id, call->arena, &reply.n_locations);
     if (reply.locations == NULL) {
@@ -283,25 +289,26 @@ void fs_get_file_info(struct fs_call *call)
 }
 
 /* The path of what the request names, by its id or by where it lies in its UFS. Under the lock. */
-static bool find_named(const struct fs_call *call, char path[PATH_BUFFER_BYTES])
+static enum alx_code find_named(struct fs_call *call, char path[PATH_BUFFER_BYTES])
 {
     const Alluxd__Posix__GetFileInfoForPRequest *request = call->request;
     struct mount_view mount;
-    struct alx_error ignored;
     char joined[2 * PATH_BUFFER_BYTES];
 
     if (request->ufs_path == NULL) {
         uint64_t newest =
             request->grown ? namespace_grown_into(call->master->ns, (uint64_t)request->file_id) : 0;
 
-        return namespace_path(call->master->ns, newest != 0 ? newest : (uint64_t)request->file_id,
-                              path);
+        return fs_path_of_id(call, newest != 0 ? newest : (uint64_t)request->file_id, path);
     }
     if (!namespace_mount(call->master->ns, request->mount_id, &mount)) {
-        return false;
+        return alx_fail(&call->err, ALX_NOT_FOUND, "mount %" PRId64 " does not exist.",
+                        request->mount_id);
     }
     (void)snprintf(joined, sizeof(joined), "%s/%s", mount.path, request->ufs_path);
-    return path_normalize(joined, path, &ignored) == ALX_OK;
+    return path_normalize(joined, path, &call->err) == ALX_OK
+               ? ALX_OK
+               : alx_fail(&call->err, ALX_NOT_FOUND, "%.300s does not exist.", request->ufs_path);
 }
 
 /* In a pool: the user's groups may have to be looked up. */
@@ -317,10 +324,10 @@ static void info_for_user(struct fs_call *call)
         return;
     }
     namespace_rdlock(call->master->ns);
-    code = find_named(call, path)
-               ? fs_lookup(call, path, &found)
-               : alx_fail(&call->err, ALX_NOT_FOUND, "fileId %" PRId64 " does not exist.",
-                          request->file_id);
+    code = find_named(call, path);
+    if (code == ALX_OK) {
+        code = fs_lookup(call, path, &found);
+    }
     if (code == ALX_OK && strcmp(call->caller.user, found.inode.owner) != 0) {
         code = permission_check(&call->caller, &found.inode, request->bits, path, &call->err);
     }
@@ -385,12 +392,14 @@ static bool take_offset_id(struct fs_call *call, int64_t id, const char **out)
     char path[PATH_BUFFER_BYTES];
 
     namespace_rdlock(call->master->ns);
-    bool found = namespace_path(call->master->ns, (uint64_t)id, path);
+    enum alx_code code = fs_path_of_id(call, (uint64_t)id, path);
     namespace_rdunlock(call->master->ns);
-    if (!found) {
+    if (code == ALX_NOT_FOUND) {
         (void)alx_fail(&call->err, ALX_NOT_FOUND,
                        "the last listed item (id %" PRId64 ") is gone: start the listing again",
                        id);
+    }
+    if (code != ALX_OK) {
         fs_fail(call);
         return false;
     }
@@ -529,12 +538,16 @@ void fs_list_directory(struct fs_call *call)
     char path[PATH_BUFFER_BYTES];
 
     namespace_rdlock(ns);
-    bool found = namespace_path(ns, (uint64_t)request->directory_id, path);
+    enum alx_code code = fs_path_of_id(call, (uint64_t)request->directory_id, path);
     bool mounted = !request->has_mount_id || namespace_mount(ns, request->mount_id, &mount);
     bool torn = namespace_was_unloaded(ns, (uint64_t)request->directory_id,
                                        clock_wall_ms(call->master->clock) - TORN_MS);
     namespace_rdunlock(ns);
-    if (found) {
+    if (code == ALX_PERMISSION_DENIED) {
+        fs_fail(call);
+        return;
+    }
+    if (code == ALX_OK) {
         partial_begin(call, path,
                       (struct partial){.directory_id = (uint64_t)request->directory_id,
                                        .options = request->options});

@@ -326,35 +326,41 @@ static void on_ListStatus_start(void *service, struct rpc_call *rpc)
 
 #define CLIENT(name)                                                                               \
     {                                                                                              \
-        .path = FILE_PATH(FileSystemMasterClientService, name), .on_unary = on_##name,             \
-        .on_cancel = fs_call_on_cancel                                                             \
+        .path = FILE_PATH(FileSystemMasterClientService, name), .caller = RPC_CALLER_USER,         \
+        .on_unary = on_##name, .on_cancel = fs_call_on_cancel                                      \
     }
 #define CLIENT_LOWER_CASE(name)                                                                    \
     {                                                                                              \
-        .path = FILE_PATH(FileSystemMasterClientService, name), .flags = RPC_METHOD_LOWER_CASE,    \
-        .on_unary = on_##name, .on_cancel = fs_call_on_cancel                                      \
+        .path = FILE_PATH(FileSystemMasterClientService, name), .caller = RPC_CALLER_USER,         \
+        .flags = RPC_METHOD_LOWER_CASE, .on_unary = on_##name, .on_cancel = fs_call_on_cancel      \
     }
 #define WORKER(name)                                                                               \
     {                                                                                              \
-        .path = FILE_PATH(FileSystemMasterWorkerService, name), .flags = RPC_METHOD_LOWER_CASE,    \
-        .on_unary = on_##name                                                                      \
+        .path = FILE_PATH(FileSystemMasterWorkerService, name), .caller = RPC_CALLER_SERVER,       \
+        .flags = RPC_METHOD_LOWER_CASE, .on_unary = on_##name                                      \
     }
 #define JOB(name)                                                                                  \
     {                                                                                              \
-        .path = FILE_PATH(FileSystemMasterJobService, name), .flags = RPC_METHOD_LOWER_CASE,       \
-        .on_unary = on_##name                                                                      \
+        .path = FILE_PATH(FileSystemMasterJobService, name), .caller = RPC_CALLER_SERVER,          \
+        .flags = RPC_METHOD_LOWER_CASE, .on_unary = on_##name                                      \
     }
 #define JOBS(name)                                                                                 \
     {                                                                                              \
-        .path = JOBS_PATH(name), .on_unary = on_##name                                             \
+        .path = JOBS_PATH(name), .caller = RPC_CALLER_USER, .on_unary = on_##name                  \
     }
 #define JOB_MASTER(name)                                                                           \
     {                                                                                              \
-        .path = JOB_MASTER_PATH(name), .on_unary = on_JobMaster##name                              \
+        .path = JOB_MASTER_PATH(name), .caller = RPC_CALLER_USER, .on_unary = on_JobMaster##name   \
+    }
+#define POSIX_FOR_WORKERS(name)                                                                    \
+    {                                                                                              \
+        .path = POSIX_PATH(name), .caller = RPC_CALLER_SERVER, .on_unary = on_##name,              \
+        .on_cancel = fs_call_on_cancel                                                             \
     }
 #define POSIX(name)                                                                                \
     {                                                                                              \
-        .path = POSIX_PATH(name), .on_unary = on_##name, .on_cancel = fs_call_on_cancel            \
+        .path = POSIX_PATH(name), .caller = RPC_CALLER_USER, .on_unary = on_##name,                \
+        .on_cancel = fs_call_on_cancel                                                             \
     }
 
 static const struct rpc_method methods[] = {
@@ -371,6 +377,7 @@ static const struct rpc_method methods[] = {
     CLIENT(GetNewBlockIdForFile),
     CLIENT(GetStatus),
     {.path = FILE_PATH(FileSystemMasterClientService, ListStatus),
+     .caller = RPC_CALLER_USER,
      .on_start = on_ListStatus_start,
      .on_message = on_ListStatus,
      .on_half_close = fs_list_on_half_close,
@@ -411,15 +418,16 @@ static const struct rpc_method methods[] = {
     POSIX(MakeFile),
     POSIX(MakeDirectory),
     POSIX(MakeLink),
-    POSIX(GetFileInfoFor),
-    POSIX(FindPersisted),
+    POSIX_FOR_WORKERS(GetFileInfoFor),
+    POSIX_FOR_WORKERS(FindPersisted),
     POSIX(GetStorageProblems),
     POSIX(GetWriter),
     POSIX(ListDirectory),
     POSIX(AddBlock),
-    POSIX(PlaceFile),
-    POSIX(FindClient),
+    POSIX_FOR_WORKERS(PlaceFile),
+    POSIX_FOR_WORKERS(FindClient),
     {.path = POSIX_PATH(WatchChanges),
+     .caller = RPC_CALLER_USER,
      .flags = RPC_METHOD_WAITS,
      .on_unary = on_WatchChanges,
      .on_cancel = fs_call_on_cancel},
@@ -438,6 +446,34 @@ static const struct rpc_method methods[] = {
     JOBS(Cancel),
     {0},
 };
+
+/* Masters and workers identify themselves by a superuser's name. */
+static bool is_known_server(void *context, const char *user)
+{
+    struct master *master = context;
+    const struct group_list *groups = groups_cached(master->groups, user);
+    bool known = permission_is_superuser(&master->permission, user, groups);
+
+    group_list_unref(groups);
+    return known;
+}
+
+static enum alx_code check_server(void *context, const char *user, const char *method,
+                                  struct alx_error *err)
+{
+    struct master *master = context;
+
+    (void)method;
+    return permission_check_superuser_name(&master->permission, master->groups, user, err);
+}
+
+struct rpc_server_check fs_service_server_check(struct master *master)
+{
+    return (struct rpc_server_check){.is_known = is_known_server,
+                                     .check = check_server,
+                                     .context = master,
+                                     .pool = master->names};
+}
 
 void fs_service_add(struct master *master)
 {

@@ -5,6 +5,8 @@
 
 #include "master/fs/fs_call.h"
 
+/* The rpc_server_options.servers of master->rpc. Needs master->groups and master->names. */
+struct rpc_server_check fs_service_server_check(struct master *master);
 /* Add them all to master->rpc. */
 void fs_service_add(struct master *master);
 

@@ -374,12 +374,12 @@ void peer_message_free(struct peer_message *message, const struct alx_error *err
 /* ---------------------------------------------------------------- life */
 
 static const struct rpc_method methods[] = {
-    {.path = PATH("Hello"), .flags = RPC_METHOD_OPEN, .on_unary = on_hello},
-    {.path = PATH("Vote"), .flags = RPC_METHOD_OPEN, .on_unary = on_vote},
-    {.path = PATH("Append"), .flags = RPC_METHOD_OPEN, .on_unary = on_append},
-    {.path = PATH("OfferCheckpoint"), .flags = RPC_METHOD_OPEN, .on_unary = on_offer},
-    {.path = PATH("ReadCheckpoint"), .flags = RPC_METHOD_OPEN, .on_unary = on_read_checkpoint},
-    {.path = PATH("Elect"), .flags = RPC_METHOD_OPEN, .on_unary = on_elect},
+    {.path = PATH("Hello"), .caller = RPC_CALLER_ANYONE, .on_unary = on_hello},
+    {.path = PATH("Vote"), .caller = RPC_CALLER_ANYONE, .on_unary = on_vote},
+    {.path = PATH("Append"), .caller = RPC_CALLER_ANYONE, .on_unary = on_append},
+    {.path = PATH("OfferCheckpoint"), .caller = RPC_CALLER_ANYONE, .on_unary = on_offer},
+    {.path = PATH("ReadCheckpoint"), .caller = RPC_CALLER_ANYONE, .on_unary = on_read_checkpoint},
+    {.path = PATH("Elect"), .caller = RPC_CALLER_ANYONE, .on_unary = on_elect},
     {.path = NULL},
 };
 

@@ -23,8 +23,9 @@ struct worker_channels {
     struct map entries; /* "host:port" -> struct entry; under the lock */
 };
 
-enum alx_code worker_channels_new(const struct conf *conf, const struct clock *clock,
-                                  struct worker_channels **out_channels, struct alx_error *err)
+enum alx_code worker_channels_new(const struct conf *conf, const char *user,
+                                  const struct clock *clock, struct worker_channels **out_channels,
+                                  struct alx_error *err)
 {
     struct worker_channels *channels = calloc(1, sizeof(*channels));
     enum alx_code code;
@@ -38,6 +39,7 @@ enum alx_code worker_channels_new(const struct conf *conf, const struct clock *c
         free(channels);
         return code;
     }
+    rpc_client_set_user(channels->client, user);
     pthread_mutex_init(&channels->lock, NULL);
     *out_channels = channels;
     return ALX_OK;

@@ -18,8 +18,9 @@ struct worker_channel {
     const char *address; /* "host:port" */
 };
 
-/* @conf and @clock are borrowed. */
-ALX_MUST_USE enum alx_code worker_channels_new(const struct conf *conf, const struct clock *clock,
+/* @conf and @clock are borrowed. The channels log in as @user, who must be a superuser. */
+ALX_MUST_USE enum alx_code worker_channels_new(const struct conf *conf, const char *user,
+                                               const struct clock *clock,
                                                struct worker_channels **out_channels,
                                                struct alx_error *err);
 /* All that were taken have been given back. NULL is a no-op. */

@@ -6,6 +6,7 @@
 #include "common/base/messages.h"
 #include "master/namespace/near_read.h"
 #include "master/services/services.h"
+#include "master/upkeep/call_job.h"
 
 #define PATH(method) "/alluxio.grpc.block.BlockMasterClientService/" method
 
@@ -43,19 +44,37 @@ static bool block_length(struct master *master, uint64_t block_id, struct arena 
     return found;
 }
 
-static void get_block_info(void *service, struct rpc_call *call, struct rpc_bytes request)
+static enum alx_code check_block_visible(struct master *master, const struct caller *caller,
+                                         uint64_t block_id, struct alx_error *err)
 {
-    struct master *master = service;
+    struct near_read read = {0};
+    enum alx_code code;
+
+    do {
+        near_read_begin(&read, master->ns);
+        code = permission_check_id(caller, master->ns, id_file_of_block(block_id), err);
+    } while (near_read_again(&read));
+    return code == ALX_OK && read.unread ? namespace_fail_unread(err) : code;
+}
+
+/* Takes the reference to @groups, which are the caller's. */
+static void reply_block_info(struct master *master, struct rpc_call *call,
+                             const Alluxio__Grpc__Block__GetBlockInfoPRequest *wire,
+                             const struct group_list *groups)
+{
     struct arena *arena = rpc_call_arena(call);
     Alluxio__Grpc__Block__GetBlockInfoPResponse reply =
         ALLUXIO__GRPC__BLOCK__GET_BLOCK_INFO_PRESPONSE__INIT;
     Alluxio__Grpc__BlockInfo info = ALLUXIO__GRPC__BLOCK_INFO__INIT;
     bool lost = false;
     struct alx_error err;
-    const Alluxio__Grpc__Block__GetBlockInfoPRequest *wire = (const void *)rpc_call_unpack(
-        call, &alluxio__grpc__block__get_block_info_prequest__descriptor, request, &err);
+    struct caller caller;
+    enum alx_code code;
 
-    if (wire == NULL) {
+    caller_init(&caller, &master->permission, rpc_call_user(call), groups);
+    code = check_block_visible(master, &caller, (uint64_t)wire->blockid, &err);
+    group_list_unref(groups);
+    if (code != ALX_OK) {
         rpc_call_fail(call, &err);
         return;
     }
@@ -80,6 +99,39 @@ static void get_block_info(void *service, struct rpc_call *call, struct rpc_byte
     }
     reply.blockinfo = &info;
     rpc_call_reply(call, &reply.base);
+}
+
+static void run_block_info(struct call_job *job)
+{
+    const struct group_list *groups = groups_lookup(job->master->groups, rpc_call_user(job->call));
+
+    if (groups == NULL) {
+        rpc_call_fail_memory(job->call);
+    } else {
+        reply_block_info(job->master, job->call, (const void *)job->request, groups);
+    }
+}
+
+static void get_block_info(void *service, struct rpc_call *call, struct rpc_bytes request)
+{
+    const ProtobufCMessageDescriptor *type =
+        &alluxio__grpc__block__get_block_info_prequest__descriptor;
+    struct master *master = service;
+    const struct group_list *groups = groups_cached(master->groups, rpc_call_user(call));
+    const ProtobufCMessage *wire;
+    struct alx_error err;
+
+    if (groups == NULL) { /* the name service may block */
+        call_job_start_for_all(master, call, type, request, run_block_info);
+        return;
+    }
+    wire = rpc_call_unpack(call, type, request, &err);
+    if (wire == NULL) {
+        group_list_unref(groups);
+        rpc_call_fail(call, &err);
+    } else {
+        reply_block_info(master, call, (const void *)wire, groups);
+    }
 }
 
 /* --- Totals --- */
@@ -285,13 +337,21 @@ static void remove_decommissioned_worker(void *service, struct rpc_call *call,
 }
 
 const struct rpc_method block_client_methods[] = {
-    {.path = PATH("GetBlockInfo"), .on_unary = get_block_info},
-    {.path = PATH("GetBlockMasterInfo"), .on_unary = get_block_master_info},
-    {.path = PATH("GetCapacityBytes"), .on_unary = get_capacity_bytes},
-    {.path = PATH("GetUsedBytes"), .on_unary = get_used_bytes},
-    {.path = PATH("GetWorkerInfoList"), .on_unary = get_worker_info_list},
-    {.path = PATH("GetWorkerReport"), .on_unary = get_worker_report},
-    {.path = PATH("GetWorkerLostStorage"), .on_unary = get_worker_lost_storage},
-    {.path = PATH("RemoveDecommissionedWorker"), .on_unary = remove_decommissioned_worker},
+    {.path = PATH("GetBlockInfo"), .caller = RPC_CALLER_USER, .on_unary = get_block_info},
+    {.path = PATH("GetBlockMasterInfo"),
+     .caller = RPC_CALLER_USER,
+     .on_unary = get_block_master_info},
+    {.path = PATH("GetCapacityBytes"), .caller = RPC_CALLER_USER, .on_unary = get_capacity_bytes},
+    {.path = PATH("GetUsedBytes"), .caller = RPC_CALLER_USER, .on_unary = get_used_bytes},
+    {.path = PATH("GetWorkerInfoList"),
+     .caller = RPC_CALLER_USER,
+     .on_unary = get_worker_info_list},
+    {.path = PATH("GetWorkerReport"), .caller = RPC_CALLER_USER, .on_unary = get_worker_report},
+    {.path = PATH("GetWorkerLostStorage"),
+     .caller = RPC_CALLER_USER,
+     .on_unary = get_worker_lost_storage},
+    {.path = PATH("RemoveDecommissionedWorker"),
+     .caller = RPC_CALLER_USER,
+     .on_unary = remove_decommissioned_worker},
     {.path = NULL},
 };

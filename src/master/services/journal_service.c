@@ -241,11 +241,20 @@ static void reset_priorities(void *service, struct rpc_call *call, struct rpc_by
 }
 
 const struct rpc_method journal_methods[] = {
-    {.path = PATH("GetQuorumInfo"), .flags = RPC_METHOD_LOWER_CASE, .on_unary = get_quorum_info},
-    {.path = PATH("RemoveQuorumServer"), .on_unary = remove_quorum_server},
-    {.path = PATH("TransferLeadership"), .on_unary = transfer_leadership},
-    {.path = PATH("ResetPriorities"), .on_unary = reset_priorities},
-    {.path = PATH("GetTransferLeaderMessage"), .on_unary = get_transfer_leader_message},
-    {.path = PATH("GetNodeState"), .on_unary = get_node_state},
+    {.path = PATH("GetQuorumInfo"),
+     .caller = RPC_CALLER_USER,
+     .flags = RPC_METHOD_LOWER_CASE,
+     .on_unary = get_quorum_info},
+    {.path = PATH("RemoveQuorumServer"),
+     .caller = RPC_CALLER_USER,
+     .on_unary = remove_quorum_server},
+    {.path = PATH("TransferLeadership"),
+     .caller = RPC_CALLER_USER,
+     .on_unary = transfer_leadership},
+    {.path = PATH("ResetPriorities"), .caller = RPC_CALLER_USER, .on_unary = reset_priorities},
+    {.path = PATH("GetTransferLeaderMessage"),
+     .caller = RPC_CALLER_USER,
+     .on_unary = get_transfer_leader_message},
+    {.path = PATH("GetNodeState"), .caller = RPC_CALLER_USER, .on_unary = get_node_state},
     {.path = NULL},
 };

@@ -270,12 +270,16 @@ static void get_backup_status(void *service, struct rpc_call *call, struct rpc_b
 }
 
 const struct rpc_method meta_client_methods[] = {
-    {.path = PATH("Backup"), .on_unary = start_backup},
-    {.path = PATH("GetBackupStatus"), .on_unary = get_backup_status},
+    {.path = PATH("Backup"), .caller = RPC_CALLER_USER, .on_unary = start_backup},
+    {.path = PATH("GetBackupStatus"), .caller = RPC_CALLER_USER, .on_unary = get_backup_status},
     {.path = PATH("GetConfigReport"),
+     .caller = RPC_CALLER_USER,
      .flags = RPC_METHOD_LOWER_CASE,
      .on_unary = get_config_report},
-    {.path = PATH("GetMasterInfo"), .flags = RPC_METHOD_LOWER_CASE, .on_unary = get_master_info},
-    {.path = PATH("Checkpoint"), .on_unary = make_checkpoint},
+    {.path = PATH("GetMasterInfo"),
+     .caller = RPC_CALLER_USER,
+     .flags = RPC_METHOD_LOWER_CASE,
+     .on_unary = get_master_info},
+    {.path = PATH("Checkpoint"), .caller = RPC_CALLER_USER, .on_unary = make_checkpoint},
     {.path = NULL},
 };

@@ -142,9 +142,13 @@ static void get_metrics(void *service, struct rpc_call *call, struct rpc_bytes r
 
 const struct rpc_method metrics_methods[] = {
     {.path = PATH("MetricsHeartbeat"),
+     .caller = RPC_CALLER_USER,
      .flags = RPC_METHOD_LOWER_CASE,
      .on_unary = metrics_heartbeat},
-    {.path = PATH("GetMetrics"), .on_unary = get_metrics},
-    {.path = PATH("ClearMetrics"), .flags = RPC_METHOD_LOWER_CASE, .on_unary = clear_metrics},
+    {.path = PATH("GetMetrics"), .caller = RPC_CALLER_USER, .on_unary = get_metrics},
+    {.path = PATH("ClearMetrics"),
+     .caller = RPC_CALLER_USER,
+     .flags = RPC_METHOD_LOWER_CASE,
+     .on_unary = clear_metrics},
     {.path = NULL},
 };

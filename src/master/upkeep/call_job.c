@@ -8,18 +8,8 @@
 enum alx_code call_job_check_user(const struct call_job *job, const char *user,
                                   struct alx_error *err)
 {
-    const struct permission *permission = &job->master->permission;
-    const struct group_list *groups = groups_lookup(job->master->groups, user);
-    struct caller caller;
-    enum alx_code code;
-
-    if (groups == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "the master is out of memory for this call");
-    }
-    caller_init(&caller, permission, user, groups);
-    code = permission_check_superuser(permission, &caller, err);
-    group_list_unref(groups);
-    return code;
+    return permission_check_superuser_name(&job->master->permission, job->master->groups, user,
+                                           err);
 }
 
 enum alx_code call_job_check_caller(const struct call_job *job, struct alx_error *err)

@@ -191,7 +191,8 @@ static inline void open_journal(void)
 
 static inline void serve(void)
 {
-    const struct rpc_server_options options = {.name = "master", .loops = 1};
+    const struct rpc_server_options options = {
+        .name = "master", .loops = 1, .servers = fs_service_server_check(&master)};
     struct rpc_address address = {.host = "127.0.0.1"};
     struct rpc_channel_options to = {.address = {.host = "127.0.0.1"}};
     struct alx_error err;

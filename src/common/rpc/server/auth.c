@@ -431,7 +431,7 @@ static void on_end(void *service, struct rpc_call *call)
 
 static const struct rpc_method methods[] = {
     {.path = "/alluxio.grpc.sasl.SaslAuthenticationService/authenticate",
-     .flags = RPC_METHOD_OPEN,
+     .caller = RPC_CALLER_ANYONE,
      .on_start = on_start,
      .on_message = on_message,
      .on_half_close = on_end,

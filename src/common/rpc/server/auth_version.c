@@ -60,7 +60,7 @@ void rpc_version_add_service(struct rpc_server *server, const struct rpc_service
 {
     static const struct rpc_method methods[] = {
         {.path = "/alluxio.grpc.version.ServiceVersionClientService/getServiceVersion",
-         .flags = RPC_METHOD_OPEN,
+         .caller = RPC_CALLER_ANYONE,
          .on_unary = get_version},
         {.path = NULL},
     };

@@ -113,6 +113,12 @@ void rpc_server_add(struct rpc_server *server, const struct rpc_method *methods,
 
         ALX_ASSERT(method != NULL); /* start-up may give up */
         ALX_ASSERT((methods->on_unary == NULL) != (methods->on_start == NULL));
+        /* A server that tells servers from users has a caller class for every method. */
+        ALX_ASSERT(methods->caller !=
+                   (server->options.servers.check != NULL ? RPC_CALLER_UNSET : RPC_CALLER_SERVER));
+        /* Data that arrives during the caller check has been given its window back already. */
+        ALX_ASSERT(methods->caller != RPC_CALLER_SERVER ||
+                   (methods->flags & RPC_METHOD_MANUAL_WINDOW) == 0);
         *method = (struct server_method){
             .method = methods, .service = service, .time = method_time(server, methods)};
         ALX_ASSERT(map_get_text(&server->methods, methods->path, strlen(methods->path)) == NULL);

@@ -13,8 +13,28 @@
 struct rpc_server;
 struct rpc_call;
 struct rpc_auth; /* auth.h */
+struct pool;
 
-#define RPC_METHOD_OPEN 1u          /* may be called without authentication */
+/* Who may call a method. The server checks this before the handler sees the call. */
+enum rpc_caller {
+    RPC_CALLER_UNSET,  /* as RPC_CALLER_USER; not allowed on a server with an rpc_server_check */
+    RPC_CALLER_ANYONE, /* no authentication needed */
+    RPC_CALLER_USER,   /* any authenticated user; the handler checks the user's permissions */
+    RPC_CALLER_SERVER, /* masters and workers only, as the rpc_server_check decides */
+};
+
+/* Decides whether a user is one that the masters and workers run as. */
+struct rpc_server_check {
+    /* Returns true if @user is already known to be one. Runs on a loop and must not block. */
+    bool (*is_known)(void *context, const char *user);
+    /* Runs in @pool for all other users and may block. Its error fails the call. @method is the
+     * method's name without its service. */
+    enum alx_code (*check)(void *context, const char *user, const char *method,
+                           struct alx_error *err);
+    void *context;
+    struct pool *pool; /* borrowed until rpc_server_stop() returns */
+};
+
 #define RPC_METHOD_MANUAL_WINDOW 2u /* the handler gives window back by rpc_call_consume() */
 #define RPC_METHOD_WAITS 4u         /* for news: however long that takes, it is not slow */
 #define RPC_METHOD_LOWER_CASE 8u /* its metrics begin so, as Alluxio's: "Master.blockHeartbeat" */
@@ -23,6 +43,7 @@ struct rpc_auth; /* auth.h */
  * any streaming kind sets on_start and the others it needs. */
 struct rpc_method {
     const char *path; /* "/alluxio.grpc.file.FileSystemMasterClientService/GetStatus" */
+    enum rpc_caller caller;
     unsigned flags;
     /* The whole request is there. @request lives until the call is finished. */
     void (*on_unary)(void *service, struct rpc_call *call, struct rpc_bytes request);
@@ -52,6 +73,8 @@ struct rpc_server_options {
     uint32_t keepalive_timeout_ms; /* drop it without an answer; 0: 30 s */
     unsigned connections_max;      /* 0: LIMIT_CONNECTIONS */
     uint32_t slow_ms;              /* calls that take longer are logged; 0: none */
+    /* Required for RPC_CALLER_SERVER methods; zeroed on a server without them. */
+    struct rpc_server_check servers;
 };
 
 ALX_MUST_USE enum alx_code rpc_server_new(const struct rpc_server_options *options,
@@ -69,7 +92,7 @@ ALX_MUST_USE enum alx_code rpc_server_listen(struct rpc_server *server,
                                              struct alx_error *err);
 
 /* Refuse new calls with UNAVAILABLE "<reason>" (starting up, standby); NULL serves again. Methods
- * with RPC_METHOD_OPEN are refused too, except the paths in @except (NULL-terminated, may be NULL).
+ * for RPC_CALLER_ANYONE are refused too, except the paths in @except (NULL-terminated, may be NULL).
  */
 void rpc_server_set_unavailable(struct rpc_server *server, const char *reason,
                                 const char *const *except);

@@ -229,6 +229,7 @@ struct rpc_call {
     struct auth_channel *channel; /* referenced; NULL: nobody */
     char channel_id[AUTH_CHANNEL_ID_BYTES];
     bool has_channel_id;
+    struct caller_check *check; /* owned by the pool job; NULL unless the caller is being checked */
 
     /* The handler's. */
     bool owned; /* not yet finished by the handler */

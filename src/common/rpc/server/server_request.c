@@ -3,9 +3,12 @@
  * connection and its other calls go on. */
 #include "common/rpc/server/server_internal.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/clock.h"
+#include "common/base/log.h"
+#include "common/base/pool.h"
 
 #define HEADER_OVERHEAD_BYTES 32u /* RFC 9113, section 6.5.2: of one field in the list */
 
@@ -83,7 +86,7 @@ static enum alx_code authenticate(struct rpc_call *call, struct alx_error *err)
 {
     struct server_connection *connection = call->connection;
     struct rpc_auth *auth = call->loop->server->options.auth;
-    bool open = (call->method->method->flags & RPC_METHOD_OPEN) != 0;
+    bool open = call->method->method->caller == RPC_CALLER_ANYONE;
 
     if (auth == NULL || !rpc_auth_checks(auth)) {
         return ALX_OK;
@@ -167,22 +170,11 @@ static void leave(void)
     (void)trace_set_request(0);
 }
 
-void server_request_start(struct rpc_call *call)
+/* Hands a stream to its handler. A unary call is handed over when its request is complete. */
+static void start_handler(struct rpc_call *call)
 {
-    const struct rpc_method *method;
-    struct alx_error err;
+    const struct rpc_method *method = call->method->method;
 
-    call->started = true;
-    call->loop->calls_counted++;
-    if (check(call, &err) != ALX_OK) {
-        server_call_abort(call, &err);
-        return;
-    }
-    method = call->method->method;
-    if (call->timeout_ms != 0) {
-        call->deadline_ms = clock_mono_ms(clock_real()) + call->timeout_ms;
-        server_loop_add_deadline(call->loop, call);
-    }
     if (method->on_unary == NULL) {
         take_turns(call);
         call->owned = true;
@@ -191,6 +183,112 @@ void server_request_start(struct rpc_call *call)
         method->on_start(call->method->service, call);
         leave();
         server_call_unpin(call);
+    }
+}
+
+/* --- RPC_CALLER_SERVER --- */
+
+/* A check of the caller that may block. It runs in a pool while the call is pinned. The request
+ * is buffered meanwhile, and replayed on the loop if the caller is allowed. */
+struct caller_check {
+    struct rpc_call *call;
+    struct pool_job job;
+    struct loop_task done;
+    enum alx_code code;
+    struct alx_error error;
+    struct buf request; /* only the loop touches it */
+};
+
+static void note_held(struct rpc_call *call)
+{
+    size_t held = call->reader.body.length_bytes +
+                  (call->check != NULL ? call->check->request.length_bytes : 0);
+
+    call->connection->held_bytes += held - call->held_bytes;
+    call->held_bytes = held;
+}
+
+static void run_caller_check(struct pool_job *job)
+{
+    static struct log_rate rate;
+    struct caller_check *check = container_of(job, struct caller_check, job);
+    struct rpc_call *call = check->call;
+    const struct rpc_server_check *servers = &call->loop->server->options.servers;
+    const char *name = strrchr(call->method->method->path, '/') + 1;
+
+    check->code = servers->check(servers->context, rpc_call_user(call), name, &check->error);
+    if (check->code == ALX_PERMISSION_DENIED) {
+        (void)alx_wrap(&check->error, "%s is for masters and workers", name);
+        if (log_some(&rate)) {
+            LOG_WARN("event=call_refused method=%s user=%s peer=%s reason=\"not a server's user\"",
+                     name, log_text(rpc_call_user(call)), rpc_call_peer(call));
+        }
+    }
+    loop_post(call->loop->loop, &check->done);
+}
+
+static void finish_caller_check(struct loop_task *task)
+{
+    struct caller_check *check = container_of(task, struct caller_check, done);
+    struct rpc_call *call = check->call;
+
+    call->check = NULL;
+    if (call->stream_open) {
+        note_held(call);
+    }
+    if (check->code != ALX_OK) {
+        server_call_abort(call, &check->error);
+    } else if (call->stream_open && !call->ended) {
+        start_handler(call);
+        server_request_data(call, check->request.data, check->request.length_bytes);
+        if (call->remote_closed) {
+            server_request_half_close(call);
+        }
+    }
+    buf_deinit(&check->request);
+    free(check);
+    server_call_unpin(call);
+}
+
+static enum alx_code start_caller_check(struct rpc_call *call, struct alx_error *err)
+{
+    struct caller_check *check = calloc(1, sizeof(*check));
+
+    if (check == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory for this call");
+    }
+    check->call = call;
+    check->job.run = run_caller_check;
+    check->done.run = finish_caller_check;
+    if (pool_submit(call->loop->server->options.servers.pool, &check->job, err) != ALX_OK) {
+        free(check);
+        return err->code;
+    }
+    call->check = check;
+    server_call_pin(call);
+    return ALX_OK;
+}
+
+void server_request_start(struct rpc_call *call)
+{
+    const struct rpc_server_check *servers = &call->loop->server->options.servers;
+    struct alx_error err;
+
+    call->started = true;
+    call->loop->calls_counted++;
+    if (check(call, &err) != ALX_OK) {
+        server_call_abort(call, &err);
+        return;
+    }
+    if (call->timeout_ms != 0) {
+        call->deadline_ms = clock_mono_ms(clock_real()) + call->timeout_ms;
+        server_loop_add_deadline(call->loop, call);
+    }
+    if (call->method->method->caller != RPC_CALLER_SERVER ||
+        servers->is_known(servers->context, rpc_call_user(call))) {
+        start_handler(call);
+    } else if (start_caller_check(call, &err) != ALX_OK) {
+        server_call_abort(call, &err);
     }
 }
 
@@ -245,14 +343,6 @@ static void deliver(struct rpc_call *call, struct rpc_bytes message)
     }
 }
 
-static void note_held(struct rpc_call *call)
-{
-    size_t held = call->reader.body.length_bytes;
-
-    call->connection->held_bytes += held - call->held_bytes;
-    call->held_bytes = held;
-}
-
 /* Messages that many calls never finish would add up to any size. */
 static enum alx_code count_held(struct rpc_call *call, struct alx_error *err)
 {
@@ -268,12 +358,30 @@ static enum alx_code count_held(struct rpc_call *call, struct alx_error *err)
     return ALX_OK;
 }
 
+static void buffer_during_check(struct rpc_call *call, const uint8_t *data, size_t bytes)
+{
+    struct alx_error err;
+
+    if (call->ended || !call->stream_open) {
+        return;
+    }
+    if (!buf_append(&call->check->request, data, bytes)) {
+        abort_with(call, ALX_RESOURCE_EXHAUSTED, "no memory for the request: try again later");
+    } else if (count_held(call, &err) != ALX_OK) {
+        server_call_abort(call, &err);
+    }
+}
+
 void server_request_data(struct rpc_call *call, const uint8_t *data, size_t bytes)
 {
     struct rpc_bytes message;
     struct alx_error err;
     bool ready;
 
+    if (call->check != NULL) {
+        buffer_during_check(call, data, bytes);
+        return;
+    }
     server_call_pin(call);
     call->data_bytes += server_call_has_manual_window(call) ? bytes : 0;
     while (bytes > 0 && wanted(call)) {
@@ -305,7 +413,7 @@ void server_request_half_close(struct rpc_call *call)
     const struct rpc_method *method;
 
     call->remote_closed = true;
-    if (!wanted(call)) {
+    if (call->check != NULL || !wanted(call)) {
         return;
     }
     method = call->method->method;

@@ -159,7 +159,7 @@ static int begin(void **state)
     must(conf_set(conf, CONF_ALLUXIO_MASTER_PERSISTENCE_INITIAL_INTERVAL, "1ms",
                   CONF_SOURCE_RUNTIME, &err),
          &err);
-    must(worker_channels_new(conf, &eventful, &master.workers, &err), &err);
+    must(worker_channels_new(conf, "master", &eventful, &master.workers, &err), &err);
     must(rpc_server_new(&options, &worker, &err), &err);
     rpc_server_add(worker, methods, NULL);
     must(rpc_server_listen(worker, &address, &port, &err), &err);

@@ -22,8 +22,9 @@ static int set_up(void **state)
     assert_non_null(world);
     sim_clock_init(&world->clock, 1000000);
     assert_int_equal(conf_load(&args, &world->conf, &err), ALX_OK);
-    assert_int_equal(worker_channels_new(world->conf, &world->clock.clock, &world->channels, &err),
-                     ALX_OK);
+    assert_int_equal(
+        worker_channels_new(world->conf, "master", &world->clock.clock, &world->channels, &err),
+        ALX_OK);
     *state = world;
     return 0;
 }

@@ -162,7 +162,7 @@ static void tell_user(void *service, struct rpc_call *call, struct rpc_bytes req
 
 static const struct rpc_method methods[] = {
     {.path = "/t.T/User", .on_unary = tell_user},
-    {.path = "/t.T/Open", .flags = RPC_METHOD_OPEN, .on_unary = tell_user},
+    {.path = "/t.T/Open", .caller = RPC_CALLER_ANYONE, .on_unary = tell_user},
     {.path = NULL},
 };
 
