@@ -20,6 +20,7 @@
 #include "common/rpc/server/auth.h"
 #include "common/ufs/ufs.h"
 #include "master/access/delegations.h"
+#include "master/access/mount_policy.h"
 #include "master/access/turns.h"
 #include "master/fs/audit.h"
 #include "master/fs/fs_delegate.h"
@@ -153,6 +154,9 @@ enum alx_code master_check_conf(const struct conf *conf, struct alx_error *err)
 
     if (code == ALX_OK) {
         code = metastore_conf_read(conf, &metastore, err);
+    }
+    if (code == ALX_OK) {
+        code = mount_policy_check_conf(conf, err);
     }
     if (code == ALX_OK) {
         code = fill_journal_options(conf, &addresses, err);

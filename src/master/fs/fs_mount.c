@@ -14,6 +14,7 @@
 #include "common/base/random.h"
 #include "common/conf/conf.h"
 #include "common/ufs/ufs_overlap.h"
+#include "master/access/mount_policy.h"
 #include "master/fs/fs_delegate.h"
 #include "master/namespace/near_read.h"
 #include "master/persist/persist.h"
@@ -161,6 +162,29 @@ static enum alx_code take_options(struct fs_call *call, struct mounting *mountin
     mounting->shared = options != NULL && options->shared;
     mounting->mount_id = random_mount_id();
     return ALX_OK;
+}
+
+/* Checks that the caller may make, update or remove a mount like @info. */
+static enum alx_code check_policy(struct fs_call *call, const Alluxd__Journal__MountInfo *info)
+{
+    enum alx_code code;
+
+    if (call->caller.superuser) {
+        return ALX_OK;
+    }
+    if (strcmp(call->path, "/") == 0) { /* it has no parent whose mode could protect it */
+        return permission_check_superuser(&call->master->permission, &call->caller, &call->err);
+    }
+    code = mount_policy_check_uri(call->master->conf, info->ufs_uri, &call->err);
+    if (code == ALX_OK && info->shared) { /* it opens the directory whatever its mode in the UFS */
+        code = alx_fail(&call->err, ALX_PERMISSION_DENIED,
+                        "Permission denied: shared mounts are for superusers");
+    }
+    for (size_t i = 0; code == ALX_OK && i < info->n_options; i++) {
+        code = mount_policy_check_option(text_or_empty(info->options[i]->key),
+                                         text_or_empty(info->options[i]->value), &call->err);
+    }
+    return code;
 }
 
 /* Every failure of Mount has this code, whatever the cause, as clients of 2.9.3 expect. */
@@ -360,6 +384,15 @@ static void fill_info(const struct mounting *mounting, const char *path,
     info->options = mounting->options;
 }
 
+/* check_policy() of the mount that the request describes. */
+static enum alx_code check_requested(struct fs_call *call)
+{
+    Alluxd__Journal__MountInfo info = ALLUXD__JOURNAL__MOUNT_INFO__INIT;
+
+    fill_info(call->state, call->path, &info);
+    return check_policy(call, &info);
+}
+
 static enum alx_code make_mount(struct fs_call *call, const struct ufs_status *status)
 {
     const struct mounting *mounting = call->state;
@@ -399,9 +432,16 @@ static enum alx_code make_mount(struct fs_call *call, const struct ufs_status *s
 
 static void mount_waiting(struct fs_call *call)
 {
+    const struct mounting *mounting = call->state;
     struct ufs_status status;
-    enum alx_code code = probe(call, &status);
+    enum alx_code code =
+        call->caller.superuser
+            ? ALX_OK
+            : mount_policy_check_links(call->master->conf, mounting->ufs_uri, &call->err);
 
+    if (code == ALX_OK) {
+        code = probe(call, &status);
+    }
     if (code == ALX_OK) {
         code = make_mount(call, &status);
     }
@@ -412,8 +452,7 @@ static void mount_waiting(struct fs_call *call)
     ufs_sync_forget_all(call->master->sync);
     fs_count(FS_PATHS_MOUNTED, 1);
     LOG_INFO("event=mounted path=%s ufs=%s user=%s", log_text(call->path),
-             log_text(((const struct mounting *)call->state)->ufs_uri),
-             log_text(call->caller.user));
+             log_text(mounting->ufs_uri), log_text(call->caller.user));
     reply_mounted(call);
 }
 
@@ -452,7 +491,8 @@ void fs_mount(struct fs_call *call)
         (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT,
                        "everybody is shown this URI: it must not have a password");
         fail_mount(call);
-    } else if (take_options(call, mounting, request->options) != ALX_OK) {
+    } else if (take_options(call, mounting, request->options) != ALX_OK ||
+               check_requested(call) != ALX_OK) {
         fail_mount(call);
     } else {
         /* What the UFS above has under this name would be hidden. */
@@ -465,7 +505,7 @@ void fs_mount(struct fs_call *call)
 
 /* --- Unmount, UpdateMount --- */
 
-/* The mount whose point the path is. Under the lock. */
+/* The mount whose point the path is, if the caller may change it. Under the lock. */
 static enum alx_code look_up_mount(struct fs_call *call, struct mount_view *out)
 {
     struct namespace_lookup found;
@@ -479,7 +519,8 @@ static enum alx_code look_up_mount(struct fs_call *call, struct mount_view *out)
                         call->path);
     }
     *out = found.mount;
-    return fs_check_parent_writable(call, &found.inode, call->path);
+    code = fs_check_parent_writable(call, &found.inode, call->path);
+    return code == ALX_OK ? check_policy(call, out->info) : code;
 }
 
 static void drop_old(struct fs_call *call)
@@ -695,6 +736,9 @@ void fs_update_mount(struct fs_call *call)
         mounting->old_id = view.id;
         (void)snprintf(mounting->ufs_uri, sizeof(mounting->ufs_uri), "%s", view.ufs_uri);
         mounting->left_out = find_left_out(call, &view);
+        code = check_requested(call);
+    }
+    if (code == ALX_OK) {
         code = check_overlap(call, &view);
     }
     namespace_rdunlock(call->master->ns);
