@@ -143,7 +143,7 @@ static void say_finding(const char *key, const char *source, bool wrong, const c
         cli_write_json(stdout, json_pack("{s:o, s:o, s:b, s:o}", "key", cli_text_json(key),
                                          "source", cli_text_json(source), "wrong", wrong, "message",
                                          cli_text_json(message)));
-    } else if (wrong) {
+    } else if (wrong && source != NULL) {
         printf("%s: %s\n", source, message);
     } else {
         printf("%s\n", message);
@@ -179,13 +179,25 @@ static void check_property(void *context, const char *key, const char *value, co
     say_finding(key, source, true, message);
 }
 
-/* A master knows what keeps it from starting. False: something does. */
-static bool ask_master(const struct cli *cli)
+#define FINDING_BYTES (2 * ALX_ERROR_MESSAGE_MAX)
+
+/* Returns the part of a daemon's line that follows "<program>: ". */
+static const char *without_program(const char *line, const char *program)
+{
+    size_t bytes = strlen(program);
+
+    return strncmp(line, program, bytes) == 0 && line[bytes] == ':' ? line + bytes + 1 : line;
+}
+
+/* Lets @program run its own start-up checks, and prints its findings. @last holds the previous
+ * finding, which is not repeated: all daemons object to the settings that they share. Returns false
+ * if @program would not start. */
+static bool ask_daemon(const struct cli *cli, const char *program, char last[FINDING_BYTES])
 {
     static const char *const arguments[] = {"--validate-conf", NULL};
-    FILE *said = cli_json() ? tmpfile() : NULL; /* without one it prints text */
-    bool valid = cli_run_program(cli, "alluxio-master", arguments, said) == 0;
-    char line[2 * ALX_ERROR_MESSAGE_MAX];
+    FILE *said = tmpfile(); /* without one the program prints by itself */
+    bool valid = cli_run_program(cli, program, arguments, said) == 0;
+    char line[FINDING_BYTES];
 
     if (said == NULL) {
         return valid;
@@ -193,17 +205,36 @@ static bool ask_master(const struct cli *cli)
     rewind(said);
     while (fgets(line, sizeof(line), said) != NULL) {
         line[strcspn(line, "\n")] = '\0';
-        if (!isdigit((unsigned char)line[0])) { /* lines of its log begin with the year */
-            say_finding(NULL, NULL, !valid, line);
+        if (isdigit((unsigned char)line[0]) || /* lines of its log begin with the year */
+            strcmp(without_program(line, program), last) == 0) {
+            continue;
         }
+        (void)snprintf(last, FINDING_BYTES, "%s", without_program(line, program));
+        say_finding(NULL, NULL, !valid, line);
     }
     (void)fclose(said); /* it was only read */
     return valid;
 }
 
+static void say_site_file(const struct conf *conf)
+{
+    const char *path = conf_site_file(conf);
+    bool named =
+        conf_is_set(conf, CONF_ALLUXIO_CONF_DIR) && !conf_is_set(conf, CONF_ALLUXIO_SITE_CONF_DIR);
+
+    if (path != NULL) {
+        printf("Site file: %s\n", path);
+    } else {
+        printf("Site file: none found in %s\n",
+               conf_string(conf, named ? CONF_ALLUXIO_CONF_DIR : CONF_ALLUXIO_SITE_CONF_DIR));
+    }
+}
+
 static int run_validate_conf(struct cli *cli, int argc, char **argv)
 {
+    static const char *const daemons[] = {"alluxio-master", "alluxio-worker", "alluxio-fuse"};
     struct validation validation = {.conf = cli->conf};
+    char last[FINDING_BYTES] = "";
     bool valid;
 
     (void)argv;
@@ -211,10 +242,17 @@ static int run_validate_conf(struct cli *cli, int argc, char **argv)
         printf("Usage: alluxio %s\n", cli->command->usage);
         return 1;
     }
+    if (!cli_json()) {
+        say_site_file(cli->conf);
+    }
     conf_for_each(cli->conf, true, check_property, &validation);
-    valid = ask_master(cli) && validation.wrong_count == 0;
+    for (size_t i = 0; i < sizeof(daemons) / sizeof(daemons[0]); i++) {
+        validation.wrong_count += !ask_daemon(cli, daemons[i], last);
+    }
+    valid = validation.wrong_count == 0;
     if (cli_json()) {
-        cli_write_json(stdout, json_pack("{s:b}", "valid", valid));
+        cli_write_json(stdout, json_pack("{s:b, s:o}", "valid", valid, "siteFile",
+                                         cli_text_json(conf_site_file(cli->conf))));
     } else if (valid) {
         printf("Configuration is valid.\n");
     }
@@ -262,7 +300,7 @@ const struct cli_command cli_conf_commands[] = {
      run_get_conf},
     {"validateConf", "validateConf [--json]",
      "Tells of keys that nothing understands, of those that have no effect here, of values that no "
-     "cluster works with, and of what keeps a master from starting.",
+     "cluster works with, and of what keeps a master, worker or mount from starting.",
      run_validate_conf},
     {"validateEnv",
      "validateEnv [local|master|worker|masters|workers|all|list] [<beginning of a name>]",

@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "common/rpc/client/client.h"
+
 struct alx_conf {
     struct conf *conf;
     bool owned; /* made by alx_conf_new(): freed with this */
@@ -25,6 +27,11 @@ struct alx_conf *alx_conf_wrap(struct conf *conf)
 struct conf *alx_conf_unwrap(struct alx_conf *conf)
 {
     return conf->conf;
+}
+
+enum alx_code client_conf_check(const struct conf *conf, struct alx_error *err)
+{
+    return rpc_client_check_conf(conf, err);
 }
 
 enum alx_code alx_conf_new(const char *conf_dir, const char *const *overrides,

@@ -21,6 +21,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "client/client_conf.h"
 #include "client/uri.h"
 #include "common/base/daemon.h"
 #include "common/base/io.h"
@@ -41,6 +42,7 @@ static const char usage_text[] =
     "       alluxio-fuse mount                       show the mounts\n"
     "       alluxio-fuse umount|unmount [-f] [-w seconds] <mount point>\n"
     "       alluxio-fuse stat                        show process, mount point and path of each\n"
+    "       alluxio-fuse --validate-conf             check the settings of mounts\n"
     "       alluxio-fuse <Alluxio path> <mount point> [-o options]     as /etc/fstab has it:\n"
     "         /data  /mnt/data  fuse.alluxio-fuse  conf_dir=/etc/alluxio,allow_other,_netdev  0 0\n"
     "  -n  stay in the foreground\n"
@@ -380,6 +382,36 @@ static int serve_in_background(struct mount_command *command, struct conf *conf,
     return say_error(err);
 }
 
+/* Reads the mount options and the Alluxio path, from the command line or else from @conf. */
+static enum alx_code read_settings(struct mount_command *command, const struct conf *conf,
+                                   struct mount_options *out_options, struct alx_error *err)
+{
+    const char *path = command->path_text != NULL
+                           ? command->path_text
+                           : conf_string(conf, CONF_ALLUXIO_FUSE_MOUNT_ALLUXIO_PATH);
+    enum alx_code code = client_conf_check(conf, err);
+
+    if (code == ALX_OK) {
+        code = mount_options_parse(conf, command->options, command->option_count, out_options, err);
+    }
+    return code == ALX_OK ? uri_path(conf, path, command->path, err) : code;
+}
+
+static int validate_main(struct mount_command *command)
+{
+    struct mount_options options;
+    struct conf *conf = NULL;
+    struct alx_error err;
+    bool valid;
+
+    log_set_level(LOG_LEVEL_ERROR); /* `alluxio validateConf` reports unknown keys itself */
+    valid = conf_load(&command->conf_args, &conf, &err) == ALX_OK &&
+            read_settings(command, conf, &options, &err) == ALX_OK &&
+            serve_check_conf(conf, &err) == ALX_OK;
+    conf_free(conf);
+    return valid ? 0 : say_error(&err);
+}
+
 static int run_mount(struct mount_command *command)
 {
     struct mount_options options;
@@ -395,14 +427,7 @@ static int run_mount(struct mount_command *command)
     code = conf_load(&command->conf_args, &conf, &err);
 
     if (code == ALX_OK) {
-        code = mount_options_parse(conf, command->options, command->option_count, &options, &err);
-    }
-    if (code == ALX_OK) {
-        code = uri_path(conf,
-                        command->path_text != NULL
-                            ? command->path_text
-                            : conf_string(conf, CONF_ALLUXIO_FUSE_MOUNT_ALLUXIO_PATH),
-                        command->path, &err);
+        code = read_settings(command, conf, &options, &err);
     }
     if (code == ALX_OK) {
         code = resolve_point(command, conf, options.nonempty, &err);
@@ -624,6 +649,8 @@ int main(int argc, char **argv)
         result = unmount_main(argc - 1, argv + 1);
     } else if (strcmp(argv[1], "stat") == 0) {
         result = stat_main();
+    } else if (strcmp(argv[1], "--validate-conf") == 0) {
+        result = validate_main(&command);
     } else if (argv[1][0] == '/' || strncmp(argv[1], "alluxio:", 8) == 0) {
         result = fstab_main(&command, argc, argv);
     } else {

@@ -18,6 +18,7 @@
 #include "common/base/clock.h"
 #include "common/base/daemon.h"
 #include "common/base/log.h"
+#include "common/conf/listeners.h"
 #include "common/net/web.h"
 #include "fuse/ahead.h"
 #include "fuse/mounts.h"
@@ -252,6 +253,25 @@ static void stop(struct mount *mount, const char *point)
     alx_fs_close(mount->fs);
 }
 
+enum alx_code serve_check_conf(const struct conf *conf, struct alx_error *err)
+{
+    static const struct conf_listener web = {CONF_ALLUXIO_FUSE_WEB_BIND_HOST,
+                                             CONF_ALLUXIO_FUSE_WEB_PORT};
+    const char *policy = CONF_ALLUXIO_FUSE_AUTH_POLICY_CLASS;
+    enum alx_code code = conf_check_value(conf, CONF_ALLUXIO_USER_FILE_WRITETYPE_DEFAULT, err);
+
+    if (code == ALX_OK && conf_no_effect(conf, policy) != NULL) {
+        code = alx_fail(err, ALX_INVALID_ARGUMENT,
+                        "%s=%.200s is not implemented: new files would get the wrong owner; use "
+                        "LaunchUserGroupAuthPolicy, SystemUserGroupAuthPolicy or CustomAuthPolicy",
+                        policy, conf_string(conf, policy));
+    }
+    if (code == ALX_OK && conf_bool(conf, CONF_ALLUXIO_FUSE_WEB_ENABLED)) {
+        code = conf_check_listeners(conf, &web, 1, err);
+    }
+    return code;
+}
+
 enum alx_code serve_mount(const struct serve_request *request, void (*ready)(void *context),
                           void *context, struct alx_error *err)
 {
@@ -286,7 +306,7 @@ enum alx_code serve_mount(const struct serve_request *request, void (*ready)(voi
         code = check_path(&mount, request->path, err);
     }
     if (code == ALX_OK) { /* the cluster's defaults are known by now */
-        code = conf_check_value(mount.conf, CONF_ALLUXIO_USER_FILE_WRITETYPE_DEFAULT, err);
+        code = serve_check_conf(mount.conf, err);
     }
     if (code == ALX_OK) {
         code = start_session(&mount, request, err);

@@ -17,6 +17,8 @@
 #include "common/base/cond.h"
 #include "common/base/io.h"
 #include "common/base/log.h"
+#include "common/conf/listeners.h"
+#include "common/rpc/client/client.h"
 #include "common/rpc/server/auth.h"
 #include "common/ufs/ufs.h"
 #include "master/access/delegations.h"
@@ -146,22 +148,55 @@ static enum alx_code fill_journal_options(const struct conf *conf,
     return fill_election_times(conf, options, err);
 }
 
-enum alx_code master_check_conf(const struct conf *conf, struct alx_error *err)
+static enum alx_code check_listeners(const struct conf *conf, struct alx_error *err)
+{
+    static const struct conf_listener listeners[] = {
+        {CONF_ALLUXIO_MASTER_BIND_HOST, CONF_ALLUXIO_MASTER_RPC_PORT},
+        {CONF_ALLUXIO_MASTER_WEB_BIND_HOST, CONF_ALLUXIO_MASTER_WEB_PORT},
+        {CONF_ALLUXIO_MASTER_BIND_HOST, CONF_ALLUXIO_MASTER_EMBEDDED_JOURNAL_PORT},
+    };
+    size_t masters;
+
+    /* A single master does not listen on the journal's port. */
+    (void)conf_list(conf, CONF_ALLUXIO_MASTER_EMBEDDED_JOURNAL_ADDRESSES, &masters);
+    return conf_check_listeners(conf, listeners, masters > 1 ? 3 : 2, err);
+}
+
+static enum alx_code check_metastore(const struct conf *conf, struct alx_error *err)
+{
+    struct metastore_conf metastore;
+
+    return metastore_conf_read(conf, &metastore, err);
+}
+
+static enum alx_code check_permission(const struct conf *conf, struct alx_error *err)
+{
+    struct permission permission;
+
+    return permission_init(&permission, conf, err);
+}
+
+static enum alx_code check_journal(const struct conf *conf, struct alx_error *err)
 {
     struct journal_addresses addresses = {0};
-    struct metastore_conf metastore;
-    enum alx_code code = check_journal_type(conf, err);
+    enum alx_code code = fill_journal_options(conf, &addresses, err);
 
-    if (code == ALX_OK) {
-        code = metastore_conf_read(conf, &metastore, err);
-    }
-    if (code == ALX_OK) {
-        code = mount_policy_check_conf(conf, err);
-    }
-    if (code == ALX_OK) {
-        code = fill_journal_options(conf, &addresses, err);
-    }
     return code == ALX_OK ? journal_check_addresses(&addresses.options, err) : code;
+}
+
+enum alx_code master_check_conf(const struct conf *conf, struct alx_error *err)
+{
+    static enum alx_code (*const checks[])(const struct conf *conf, struct alx_error *err) = {
+        rpc_client_check_conf, check_journal_type,      check_metastore,       check_permission,
+        groups_check_conf,     mount_policy_check_conf, root_mount_check_conf, check_listeners,
+        check_journal, /* last: validateConf accepts its NOT_FOUND */
+    };
+    enum alx_code code = ALX_OK;
+
+    for (size_t i = 0; code == ALX_OK && i < sizeof(checks) / sizeof(checks[0]); i++) {
+        code = checks[i](conf, err);
+    }
+    return code;
 }
 
 enum alx_code master_format(const struct conf *conf, struct alx_error *err)

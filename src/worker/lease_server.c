@@ -299,15 +299,25 @@ static enum alx_code admit(const char *socket_path, const char *group, struct al
                                          : alx_from_errno(err, errno, "chmod of %s", socket_path);
 }
 
-static enum alx_code open_socket(struct lease_server *server, const char *socket_path,
-                                 struct alx_error *err)
+enum alx_code lease_server_check_path(const char *socket_path, struct alx_error *err)
 {
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-    enum alx_code code;
+    struct sockaddr_un address;
 
     if (socket_path[0] != '/' || strlen(socket_path) >= sizeof(address.sun_path)) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "%s=%s: want an absolute path below %zu bytes",
                         CONF_ALLUXD_WORKER_LEASE_SOCKET, socket_path, sizeof(address.sun_path));
+    }
+    return ALX_OK;
+}
+
+static enum alx_code open_socket(struct lease_server *server, const char *socket_path,
+                                 struct alx_error *err)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    enum alx_code code = lease_server_check_path(socket_path, err);
+
+    if (code != ALX_OK) {
+        return code;
     }
     memcpy(address.sun_path, socket_path, strlen(socket_path) + 1);
     code = make_parents(socket_path, err);

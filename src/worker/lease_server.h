@@ -10,6 +10,9 @@
 
 struct lease_server;
 
+/* INVALID_ARGUMENT: @socket_path is not absolute, or too long for a socket. */
+ALX_MUST_USE enum alx_code lease_server_check_path(const char *socket_path, struct alx_error *err);
+
 /* Missing folders above @socket_path are made. A stale socket is replaced.
  * ALREADY_EXISTS: another worker listens there. */
 ALX_MUST_USE enum alx_code lease_server_start(struct worker *worker, const char *socket_path,

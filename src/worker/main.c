@@ -23,10 +23,11 @@
 #include "worker/worker.h"
 
 static const char usage[] =
-    "usage: alluxio-worker [-C DIR] [-Dkey=value]... [--format]\n"
+    "usage: alluxio-worker [-C DIR] [-Dkey=value]... [--format | --validate-conf]\n"
     "  -C DIR        directory of alluxio-site.properties\n"
     "  -Dkey=value   set a property\n"
-    "  --format      empty the storage directories (what is cached only there is lost) and exit\n";
+    "  --format      empty the storage directories (what is cached only there is lost) and exit\n"
+    "  --validate-conf  say what of the configuration keeps a worker from starting, and exit\n";
 
 struct life {
     struct worker *_Atomic worker; /* once it was started */
@@ -110,7 +111,7 @@ int main(int argc, char **argv)
     struct conf_args args = {0};
     struct conf *conf = NULL;
     struct alx_error err = {0};
-    bool format = false;
+    bool format = false, validate = false;
     int result;
 
     daemon_set_revision(ALLUXD_REVISION);
@@ -124,15 +125,22 @@ int main(int argc, char **argv)
             free(args.overrides);
             return EXIT_SUCCESS;
         }
-        if (strcmp(argv[i], "--format") != 0) {
+        if (strcmp(argv[i], "--format") == 0) {
+            format = true;
+        } else if (strcmp(argv[i], "--validate-conf") == 0) {
+            validate = true;
+        } else {
             (void)fprintf(stderr, "alluxio-worker: %s is unknown\n%s", argv[i], usage);
             free(args.overrides);
             return EXIT_FAILURE;
         }
-        format = true;
     }
-    if (log_open(NULL, LOG_LEVEL_INFO, &err) != ALX_OK || conf_load(&args, &conf, &err) != ALX_OK) {
+    /* `alluxio validateConf` reports unknown keys itself. */
+    if (log_open(NULL, validate ? LOG_LEVEL_ERROR : LOG_LEVEL_INFO, &err) != ALX_OK ||
+        conf_load(&args, &conf, &err) != ALX_OK) {
         result = say_failure(&err);
+    } else if (validate) {
+        result = worker_check_conf(conf, &err) == ALX_OK ? EXIT_SUCCESS : say_failure(&err);
     } else if (!format) {
         ufs_set_site(conf);
         metrics_watch_pools();

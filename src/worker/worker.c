@@ -17,6 +17,7 @@
 #include "common/base/ids.h"
 #include "common/base/log.h"
 #include "common/base/random.h"
+#include "common/conf/listeners.h"
 #include "common/rpc/client/master_link.h"
 #include "worker/drain.h"
 #include "worker/lease_server.h"
@@ -354,10 +355,9 @@ static enum alx_code copy_text(char *out, size_t out_bytes, const char *key, con
 
 /* alluxio.worker.hostname, else the node of the locality, else the host's name; the same text
  * everywhere. */
-static enum alx_code fill_names(struct worker *worker, struct alx_error *err)
+static enum alx_code fill_names(const struct conf *conf, struct worker_address *address,
+                                struct alx_error *err)
 {
-    const struct conf *conf = worker->conf;
-    struct worker_address *address = &worker->address;
     const char *host = conf_string(conf, CONF_ALLUXIO_WORKER_HOSTNAME);
     enum alx_code code;
 
@@ -502,11 +502,10 @@ static enum alx_code make_server(struct worker *worker, struct alx_error *err)
 
 /* With as.uuid the property is a directory, and the name of the socket in it a random UUID, which
  * clients in other containers look for. */
-static enum alx_code domain_socket_path(struct worker *worker, struct alx_error *err)
+static enum alx_code domain_socket_path(const struct conf *conf, struct worker_address *address,
+                                        struct alx_error *err)
 {
-    const struct conf *conf = worker->conf;
     const char *path = conf_string(conf, CONF_ALLUXIO_WORKER_DATA_SERVER_DOMAIN_SOCKET_ADDRESS);
-    struct worker_address *address = &worker->address;
     char id[UUID_BYTES];
 
     if (path == NULL || path[0] == '\0' ||
@@ -536,7 +535,7 @@ static enum alx_code listen_all(struct worker *worker, struct alx_error *err)
     if (code != ALX_OK) {
         return alx_wrap(err, "%s", CONF_ALLUXIO_WORKER_RPC_PORT);
     }
-    code = domain_socket_path(worker, err);
+    code = domain_socket_path(conf, &worker->address, err);
     if (code == ALX_OK && worker->address.domain_socket_path[0] != '\0') {
         struct rpc_address local = {.unix_path = worker->address.domain_socket_path};
 
@@ -580,6 +579,32 @@ uint32_t worker_room_wait_ms(const struct worker *worker)
     return within(conf_ms(worker->conf, CONF_ALLUXIO_WORKER_FREE_SPACE_TIMEOUT), 0, 600000);
 }
 
+enum alx_code worker_check_conf(const struct conf *conf, struct alx_error *err)
+{
+    static const struct conf_listener listeners[] = {
+        {CONF_ALLUXIO_WORKER_BIND_HOST, CONF_ALLUXIO_WORKER_RPC_PORT},
+        {CONF_ALLUXIO_WORKER_WEB_BIND_HOST, CONF_ALLUXIO_WORKER_WEB_PORT},
+    };
+    struct worker_address address = {0};
+    enum alx_code code = rpc_client_check_conf(conf, err);
+
+    if (code == ALX_OK) {
+        code = fill_names(conf, &address, err);
+    }
+    if (code == ALX_OK) {
+        code = domain_socket_path(conf, &address, err);
+    }
+    if (code == ALX_OK) {
+        code = store_check_conf(conf, err);
+    }
+    if (code == ALX_OK) {
+        code = lease_server_check_path(conf_string(conf, CONF_ALLUXD_WORKER_LEASE_SOCKET), err);
+    }
+    return code == ALX_OK ? conf_check_listeners(conf, listeners,
+                                                 sizeof(listeners) / sizeof(listeners[0]), err)
+                          : code;
+}
+
 enum alx_code worker_start(const struct worker_options *options, struct worker **out_worker,
                            struct alx_error *err)
 {
@@ -592,7 +617,10 @@ enum alx_code worker_start(const struct worker_options *options, struct worker *
     worker->conf = options->conf;
     worker->slow_ns =
         (uint64_t)conf_ms(options->conf, CONF_ALLUXD_SERVER_LOGGING_THRESHOLD) * 1000000u;
-    code = fill_names(worker, err);
+    code = worker_check_conf(worker->conf, err);
+    if (code == ALX_OK) {
+        code = fill_names(worker->conf, &worker->address, err);
+    }
     if (code == ALX_OK) {
         metrics_set_worker_host(worker->address.host);
         make_metrics(&worker->metrics);

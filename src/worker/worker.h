@@ -12,6 +12,10 @@ struct worker_options {
     void *context;
 };
 
+/* The checks of worker_start() that need only the configuration, not this host's directories and
+ * ports. INVALID_ARGUMENT names the property. */
+ALX_MUST_USE enum alx_code worker_check_conf(const struct conf *conf, struct alx_error *err);
+
 /* Opens the cache, the ports and the sockets, begins to register. Errors are sentences for the
  * operator. */
 ALX_MUST_USE enum alx_code worker_start(const struct worker_options *options,

@@ -282,8 +282,9 @@ static enum alx_code start_server(struct worker_web *web, struct alx_error *err)
                          &web->server, err) != ALX_OK) {
         return err->code;
     }
-    web->job_server = web_site_start_for_jobs(
-        conf, host, (uint16_t)conf_int(conf, CONF_ALLUXIO_JOB_WORKER_WEB_PORT));
+    web->job_server =
+        web_site_start_for_jobs(conf, CONF_ALLUXIO_JOB_WORKER_WEB_BIND_HOST, host,
+                                (uint16_t)conf_int(conf, CONF_ALLUXIO_JOB_WORKER_WEB_PORT));
     return ALX_OK;
 }
 

@@ -30,6 +30,14 @@ def refused(node, program, *arguments):
     return complaint(node.run(program, *arguments, check=False))
 
 
+def validate(node):
+    """Runs validateConf. The result's stdout lacks the first line, which names the site file."""
+    done = node.run("alluxio", "validateConf", check=False)
+    first, done.stdout = done.stdout.split("\n", 1)
+    assert first == f"Site file: {node.conf}/alluxio-site.properties"
+    return done
+
+
 @contextmanager
 def listener():
     with socket.socket() as taken:
@@ -45,6 +53,21 @@ class TestEveryProgram:
         line = refused(node, program, *ORDINARY[program])
         assert "alluxio-site.properties:" in line
         assert "alluxio.worker.ramdisk.size" in line and "5furlongs" in line and "KB, MB" in line
+
+    @pytest.mark.parametrize("key, value", [
+        ("alluxio.network.tls.enabled", "true"),
+        ("alluxio.security.authentication.type", "KERBEROS"),
+        ("alluxio.security.authentication.type", "CUSTOM"),
+        ("alluxio.hadoop.security.authentication", "kerberos"),
+        ("alluxio.master.mount.table.root.option.alluxio.hadoop.security.authentication", "KERBEROS"),
+        ("alluxio.security.authorization.capability.enabled", "true"),
+    ])
+    def test_security_setting_that_is_not_implemented(self, make_node, program, key, value):
+        node = make_node({key: value})
+        line = refused(node, program, *ORDINARY[program])
+        assert key in line and ("is not implemented" in line or "unknown security setting" in line)
+        done = validate(node)
+        assert done.returncode != 0 and done.stdout.count(line.split(": ", 1)[1]) == 1
 
     def test_line_without_a_value(self, make_node, program):
         node = make_node()
@@ -75,13 +98,13 @@ class TestEveryProgram:
 def test_unknown_property_of_the_site_file(make_node):
     """Alluxio takes it, since a site file outlives releases; so it is told, and validateConf fails."""
     node = make_node({"alluxio.worker.rpc.prot": "1", "my.own.key": "1"})
-    line = refused(node, "alluxio", "validateConf")
+    line = complaint(validate(node))
     assert "alluxio-site.properties" in line
     assert "alluxio.worker.rpc.prot" in line and "alluxio.worker.rpc.port" in line
     node.format_master()
     node.start_master()
     assert "event=unknown_property" in node.master.text()
-    assert make_node().alluxio("validateConf").stdout == "Configuration is valid.\n"
+    assert validate(make_node()).stdout == "Configuration is valid.\n"
 
 
 WITHOUT_EFFECT = {  # key: (value, how the reason begins, the program that it is for)
@@ -89,7 +112,7 @@ WITHOUT_EFFECT = {  # key: (value, how the reason begins, the program that it is
     "alluxio.master.journal.gc.period": ("2min", "no journal lies in", "master"),
     "alluxio.master.metastore.dir": ("/rocks", "unless alluxio.master.metastore.inode=ROCKS", "master"),
     "alluxio.master.throttle.enabled": ("true", "throttling is not built yet", "master"),
-    "alluxio.network.tls.enabled": ("true", "TLS is not built yet", "master worker fuse"),
+    "alluxio.network.tls.ssl.context.provider.classname": ("a.B", "TLS is not built yet", "master worker fuse"),
     "alluxio.user.conf.sync.interval": ("5min", "only Java clients have a thread that", "fuse"),
     "alluxio.worker.network.netty.boss.threads": ("2", "only Alluxio's Java programs have Netty", "worker"),
     "alluxio.worker.tieredstore.level1.alias": ("SSD", "unless alluxio.worker.tieredstore.levels>1", "worker"),
@@ -100,7 +123,7 @@ WITHOUT_EFFECT = {  # key: (value, how the reason begins, the program that it is
 def test_properties_without_effect(make_node):
     """A site file of Alluxio's serves as it is; but it is told, to each program, what does nothing."""
     node = make_node({key: value for key, (value, *_) in WITHOUT_EFFECT.items()})
-    *told, verdict = node.alluxio("validateConf").stdout.splitlines()
+    *told, verdict = validate(node).stdout.splitlines()
     assert verdict == "Configuration is valid."
     assert len(told) == len(WITHOUT_EFFECT)
     for line, (key, (value, reason, _)) in zip(told, WITHOUT_EFFECT.items()):
@@ -126,22 +149,70 @@ ELECTION = "alluxio.master.embedded.journal.election.timeout"
     ({ADDRESSES: "OWN,:19200"}, f'{ADDRESSES}: ":19200" is not host:port'),
     ({"alluxio.master.hostname": ""}, "alluxio.master.hostname"),
     ({f"{ELECTION}.min": "2s", f"{ELECTION}.max": "1s"}, f"{ELECTION}.min=2000ms"),
+    ({"alluxio.security.authorization.permission.umask": "8"}, "umask=8"),
+    ({"alluxio.security.group.mapping.class": "my.Groups"}, "mapping.class=my.Groups"),
+    ({"alluxio.master.mount.table.root.ufs": "nosuch://a"}, "no under file system for the URI"),
+    ({"alluxio.master.rpc.addresses": "a"}, '"a" is not host:port'),
+    ({"alluxio.master.rpc.port": "1", "alluxio.master.web.port": "1"}, "are both 1"),
+    ({"alluxd.master.mount.allowed.prefixes": "s3://"}, '"s3://" is not a prefix'),
 ])
 def test_validate_conf_says_what_the_master_says(make_node, properties, named):
     node = make_node()
     own = f"127.0.0.1:{node.properties['alluxio.master.embedded.journal.port']}"
     node.properties.update({key: value.replace("OWN", own) for key, value in properties.items()})
     node.write_conf()
-    line = refused(node, "alluxio", "validateConf")
-    assert named in line
+    done = validate(node)
+    line = done.stdout.splitlines()[0]  # the worker may have an objection of its own
+    assert done.returncode != 0 and named in line
     assert line == refused(node, "alluxio-master")
+
+
+@pytest.mark.parametrize("program, key, value", [
+    ("alluxio-worker", "alluxio.worker.tieredstore.levels", "0"),
+    ("alluxio-worker", "alluxio.worker.tieredstore.level0.dirs.path", "relative"),
+    ("alluxio-worker", "alluxio.worker.page.store.page.size", "5000"),
+    ("alluxio-worker", "alluxio.worker.data.folder.permissions", "700"),
+    ("alluxio-worker", "alluxio.worker.bind.host", "not..a.host"),
+    ("alluxio-worker", "alluxd.worker.lease.socket", "relative"),
+    ("alluxio-fuse", "alluxio.fuse.mount.options", "nosuch"),
+])
+def test_validate_conf_says_what_workers_and_mounts_say(make_node, program, key, value):
+    node = make_node({key: value})
+    assert complaint(validate(node)) == refused(node, program, *ORDINARY[program])
+
+
+@needs_fuse
+def test_no_mount_starts_with_an_unknown_auth_policy(node, tmp_path):
+    node.properties["alluxio.fuse.auth.policy.class"] = "my.Policy"
+    node.write_conf()
+    line = refused(node, "alluxio-fuse", "mount", "-n", str(tmp_path))
+    assert "my.Policy is not implemented" in line
+    done = validate(node)
+    assert done.returncode != 0 and line in done.stdout
+
+
+def test_validate_conf_says_that_there_is_no_site_file(tmp_path):
+    done = subprocess.run([binaries() / "alluxio", "-C", tmp_path, "validateConf"], text=True,
+                          capture_output=True, timeout=DEADLINE_S, check=False)
+    assert done.stdout.startswith(f"Site file: none found in {tmp_path}\n")
+
+
+def test_the_job_web_port_binds_its_own_host(make_node):
+    port = free_ports(1)[0]
+    node = make_node({"alluxd.job.master.enabled": "true", "alluxio.job.master.web.port": port,
+                      "alluxio.job.master.web.bind.host": "127.0.0.2"})
+    node.format_master()
+    node.start_master()
+    socket.create_connection(("127.0.0.2", port), DEADLINE_S).close()
+    with pytest.raises(ConnectionRefusedError):
+        socket.create_connection(("127.0.0.1", port), DEADLINE_S)
 
 
 def test_a_valid_configuration_need_not_name_the_hosts_of_workers(make_node):
     node = make_node({ADDRESSES: "a:19200,b:19200"})
     del node.properties["alluxio.master.hostname"]
     node.write_conf()
-    note, verdict = node.alluxio("validateConf").stdout.splitlines()
+    note, verdict = validate(node).stdout.splitlines()
     assert "No master can run on this host" in note and f"{ADDRESSES}=a:19200,b:19200" in note
     assert verdict == "Configuration is valid."
 

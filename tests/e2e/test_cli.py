@@ -552,11 +552,12 @@ def test_json(node, fs, tree):
         {"path": "/t/hello.txt", "fileId": status["fileId"], "nodes": ["127.0.0.1"]}]
     assert objects("getConf", "alluxio.master.rpc.port")[0]["value"] == str(node.rpc_port)
     assert len(objects("getConf", "--master")) > 500
-    assert objects("validateConf")[-1] == {"valid": True}
+    site_file = f"{node.conf}/alluxio-site.properties"
+    assert objects("validateConf")[-1] == {"valid": True, "siteFile": site_file}
     *found, verdict = objects("validateConf", "-Dalluxio.master.worker.timeout=0",
                               "-Dalluxio.master.embedded.journal.addresses=other:1", code=FAILED)
     assert [one["key"] for one in found if one["wrong"]] == ["alluxio.master.worker.timeout", None]
-    assert verdict == {"valid": False}
+    assert verdict == {"valid": False, "siteFile": site_file}
     assert objects("validateConf", "-Dalluxio.master.worker.timeout=soon", code=FAILED)[0]["done"] is False
     assert objects("fsadmin", "doctor") == objects("fsadmin", "pathConf", "list") == []
     node.alluxio("fsadmin", "pathConf", "add", "--property", "alluxio.user.file.writetype.default=THROUGH", "/t")

@@ -107,6 +107,8 @@ ALX_MUST_USE enum alx_code conf_parse_args(int *argc, char **argv, struct conf_a
 ALX_MUST_USE enum alx_code conf_load(const struct conf_args *args, struct conf **out_conf,
                                      struct alx_error *err);
 void conf_free(struct conf *conf);
+/* The path of the site file that conf_load() read; NULL: it found none. */
+const char *conf_site_file(const struct conf *conf);
 
 /* A copy to be changed by itself, such as for one mount. @base (NULL: the table's defaults alone) must
  * outlive it; what is set there later is not seen. */

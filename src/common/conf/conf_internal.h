@@ -70,6 +70,7 @@ struct conf {
     struct arena *arena;        /* all texts and values, also replaced ones */
     struct conf_entry *entries; /* one a row of the table */
     struct map extras;          /* name -> struct conf_entry: set by name, not a row */
+    const char *site_file;      /* in @arena; NULL: none was found */
     char *updates_path;         /* conf_keep_updates(); NULL: nowhere */
     char *updates_kept;         /* the text that is there */
 };

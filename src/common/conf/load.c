@@ -226,6 +226,7 @@ static enum alx_code load_site_file(struct loading *loading, const char *dir, bo
     loading->origin = path;
     code = properties_read_file(path, load_site_entry, loading, err);
     *out_found = code == ALX_OK;
+    loading->conf->site_file = *out_found ? path : NULL;
     return code == ALX_NOT_FOUND ? ALX_OK : code;
 }
 
@@ -314,6 +315,11 @@ enum alx_code conf_load(const struct conf_args *args, struct conf **out_conf, st
     }
     *out_conf = conf;
     return ALX_OK;
+}
+
+const char *conf_site_file(const struct conf *conf)
+{
+    return conf->site_file;
 }
 
 /* The texts stay in @base, which keeps them. */

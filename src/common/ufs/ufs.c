@@ -122,6 +122,11 @@ static enum alx_code fail_unknown_scheme(const char *uri, struct alx_error *err)
                     "no under file system for the URI \"%.200s\": use %s", uri, known);
 }
 
+enum alx_code ufs_check_uri(const char *uri, struct alx_error *err)
+{
+    return ufs_abilities_of_uri(uri) != NULL ? ALX_OK : fail_unknown_scheme(uri, err);
+}
+
 enum alx_code ufs_open(const char *uri, const struct ufs_option *options, size_t option_count,
                        struct ufs **out_ufs, struct alx_error *err)
 {

@@ -106,6 +106,8 @@ const struct ufs_abilities *ufs_abilities(const struct ufs *ufs);
 const char *ufs_type_of_uri(const char *uri);
 /* What stores of this kind can do; NULL: no driver has the URI's scheme. */
 const struct ufs_abilities *ufs_abilities_of_uri(const char *uri);
+/* INVALID_ARGUMENT, as of ufs_open(): no driver has the URI's scheme. */
+ALX_MUST_USE enum alx_code ufs_check_uri(const char *uri, struct alx_error *err);
 
 /* A path under the root as the full URI text the wire carries (FileInfo.ufsPath): root + path.
  * False when it does not fit. */

@@ -57,9 +57,11 @@ int web_site_page(void *context, const struct web_request *request, struct web_a
     return buf_append(&answer->body, page->data, (size_t)(page->end - page->data)) ? 200 : 500;
 }
 
-struct web_server *web_site_start_for_jobs(const struct conf *conf, const char *bind_host,
-                                           uint16_t port)
+struct web_server *web_site_start_for_jobs(const struct conf *conf, const char *host_key,
+                                           const char *default_host, uint16_t port)
 {
+    const char *bind_host =
+        conf_is_set(conf, host_key) ? conf_string(conf, host_key) : default_host;
     struct web_server *server = NULL;
     struct alx_error err;
 

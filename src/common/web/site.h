@@ -19,9 +19,10 @@ struct web_site {
 #define WEB_USER "(web)"
 
 /* Alluxio's logLevel goes to job masters and job workers, too, whose work these daemons do: a server on @port
- * with only the routes that all have. NULL: alluxd.job.master.enabled=false, or another program has the port. */
-struct web_server *web_site_start_for_jobs(const struct conf *conf, const char *bind_host,
-                                           uint16_t port);
+ * with only the routes that all have. NULL: alluxd.job.master.enabled=false, or another program has the port.
+ * It binds the host under @host_key if that is set, else @default_host. */
+struct web_server *web_site_start_for_jobs(const struct conf *conf, const char *host_key,
+                                           const char *default_host, uint16_t port);
 
 /* GET /, the files that it needs, and the addresses of Alluxio's pages. 404 with alluxio.web.ui.enabled=false. */
 #define WEB_SITE_PAGES(site)                                                                       \

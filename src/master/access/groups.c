@@ -67,18 +67,29 @@ static bool class_is(const char *name, const char *wanted)
     return strcmp(dot == NULL ? name : dot + 1, wanted) == 0;
 }
 
-enum alx_code groups_new(const struct conf *conf, const struct clock *clock,
-                         struct groups **out_groups, struct alx_error *err)
+enum alx_code groups_check_conf(const struct conf *conf, struct alx_error *err)
 {
     const char *mapping = conf_string(conf, CONF_ALLUXIO_SECURITY_GROUP_MAPPING_CLASS);
-    bool identity = class_is(mapping, "IdentityUserGroupsMapping");
 
-    if (!identity && !class_is(mapping, "ShellBasedUnixGroupsMapping")) {
+    if (!class_is(mapping, "IdentityUserGroupsMapping") &&
+        !class_is(mapping, "ShellBasedUnixGroupsMapping")) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
                         "alluxio.security.group.mapping.class=%s: use "
                         "ShellBasedUnixGroupsMapping (the system's groups) or "
                         "IdentityUserGroupsMapping",
                         mapping);
+    }
+    return ALX_OK;
+}
+
+enum alx_code groups_new(const struct conf *conf, const struct clock *clock,
+                         struct groups **out_groups, struct alx_error *err)
+{
+    const char *mapping = conf_string(conf, CONF_ALLUXIO_SECURITY_GROUP_MAPPING_CLASS);
+    enum alx_code code = groups_check_conf(conf, err);
+
+    if (code != ALX_OK) {
+        return code;
     }
     struct groups *groups = calloc(1, sizeof(*groups));
     if (groups == NULL) {
@@ -86,7 +97,7 @@ enum alx_code groups_new(const struct conf *conf, const struct clock *clock,
     }
     groups->conf = conf;
     groups->clock = clock;
-    groups->identity = identity;
+    groups->identity = class_is(mapping, "IdentityUserGroupsMapping");
     pthread_rwlock_init(&groups->lock, NULL);
     *out_groups = groups;
     return ALX_OK;

@@ -20,7 +20,8 @@ struct group_list {
     const char *names[];
 };
 
-/* INVALID_ARGUMENT: another mapping class. */
+/* INVALID_ARGUMENT, of both: another mapping class. */
+ALX_MUST_USE enum alx_code groups_check_conf(const struct conf *conf, struct alx_error *err);
 ALX_MUST_USE enum alx_code groups_new(const struct conf *conf, const struct clock *clock,
                                       struct groups **out_groups, struct alx_error *err);
 void groups_free(struct groups *groups);

@@ -13,6 +13,7 @@
 #include "common/base/messages.h"
 #include "common/base/random.h"
 #include "common/conf/conf.h"
+#include "common/conf/security.h"
 #include "common/ufs/ufs_overlap.h"
 #include "master/access/mount_policy.h"
 #include "master/fs/fs_delegate.h"
@@ -152,7 +153,8 @@ static enum alx_code take_options(struct fs_call *call, struct mounting *mountin
                             "the mount option %.100s is longer than %u bytes", option->key,
                             LIMIT_MOUNT_OPTION_BYTES);
         }
-        if (check_option(option->key, &call->err) != ALX_OK) {
+        if (check_option(option->key, &call->err) != ALX_OK ||
+            conf_check_security_setting(option->key, option->value, &call->err) != ALX_OK) {
             return call->err.code;
         }
         mounting->options[i] = option;

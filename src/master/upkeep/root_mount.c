@@ -9,6 +9,13 @@
 #include "common/ufs/ufs.h"
 #include "master/upkeep/backup.h"
 
+enum alx_code root_mount_check_conf(const struct conf *conf, struct alx_error *err)
+{
+    const char *key = CONF_ALLUXIO_MASTER_MOUNT_TABLE_ROOT_UFS;
+
+    return ufs_check_uri(conf_string(conf, key), err) == ALX_OK ? ALX_OK : alx_wrap(err, "%s", key);
+}
+
 enum alx_code root_mount_prepare(const struct conf *conf, struct alx_error *err)
 {
     const char *uri = conf_string(conf, CONF_ALLUXIO_MASTER_MOUNT_TABLE_ROOT_UFS);

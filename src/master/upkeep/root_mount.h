@@ -4,6 +4,9 @@
 
 #include "master/parts.h"
 
+/* INVALID_ARGUMENT: no driver has the scheme of the root UFS. Does not access the UFS. */
+ALX_MUST_USE enum alx_code root_mount_check_conf(const struct conf *conf, struct alx_error *err);
+
 /* Make the directory of the root UFS where it is that of the default configuration. Any other must
  * be there. */
 ALX_MUST_USE enum alx_code root_mount_prepare(const struct conf *conf, struct alx_error *err);

@@ -76,6 +76,20 @@ static enum alx_code read_settings(struct store *store, const struct conf *conf,
     return ALX_OK;
 }
 
+enum alx_code store_check_conf(const struct conf *conf, struct alx_error *err)
+{
+    struct store *scratch = calloc(1, sizeof(*scratch));
+    struct policy_options policy = {0};
+    enum alx_code code;
+
+    if (scratch == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "cache store: out of memory");
+    }
+    code = read_settings(scratch, conf, &policy, err);
+    free(scratch);
+    return code == ALX_OK ? tiers_check_conf(conf, err) : code;
+}
+
 static enum alx_code open_indexes(struct store *store, struct alx_error *err)
 {
     char path[PATH_MAX];

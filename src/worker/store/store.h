@@ -49,6 +49,8 @@ struct store_options {
     struct store_observer observer; /* may be all zero */
 };
 
+/* INVALID_ARGUMENT: store_open() would refuse these settings. Touches no directory. */
+ALX_MUST_USE enum alx_code store_check_conf(const struct conf *conf, struct alx_error *err);
 /* Opens the directories, adopts what their indexes list, removes other files, starts the thread.
  * Errors are sentences for the operator. Blocks. */
 ALX_MUST_USE enum alx_code store_open(const struct store_options *options, struct store **out_store,

@@ -468,6 +468,19 @@ static enum alx_code open_all(const struct conf *conf, bool can_spare, struct ti
     return ALX_OK;
 }
 
+enum alx_code tiers_check_conf(const struct conf *conf, struct alx_error *err)
+{
+    struct tiers tiers = {0};
+    mode_t mode;
+    enum alx_code code = read_mode(conf, &mode, err);
+
+    if (code == ALX_OK) {
+        code = read_tiers(conf, &tiers, err);
+    }
+    tiers_close(&tiers);
+    return code;
+}
+
 enum alx_code tiers_open(const struct conf *conf, struct tiers *out_tiers, struct alx_error *err)
 {
     return open_all(conf, true, out_tiers, err);

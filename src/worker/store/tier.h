@@ -80,6 +80,8 @@ struct tiers {
  * FAILED_PRECONDITION: one belongs to another user, who could read and change what is cached. */
 ALX_MUST_USE enum alx_code tiers_open(const struct conf *conf, struct tiers *out_tiers,
                                       struct alx_error *err);
+/* The INVALID_ARGUMENT errors of tiers_open() that can be found without looking at a directory. */
+ALX_MUST_USE enum alx_code tiers_check_conf(const struct conf *conf, struct alx_error *err);
 /* @dir failed with @code as it was opened. Is it just out of order, as a dead disk, and is there another? */
 bool tiers_can_spare(const struct tiers *tiers, const struct tier_dir *dir, enum alx_code code);
 void tiers_close(struct tiers *tiers);

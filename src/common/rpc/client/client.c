@@ -12,6 +12,8 @@
 #include <unistd.h>
 
 #include "common/base/assert.h"
+#include "common/conf/masters.h"
+#include "common/conf/security.h"
 #include "common/rpc/client/client_internal.h"
 
 #define STREAM_KEEPALIVE_MS 2000u
@@ -371,14 +373,21 @@ static enum alx_code read_conf(struct rpc_client *client, const struct conf *con
     if (strcmp(type, "NOSASL") == 0) {
         return ALX_OK;
     }
-    if (strcmp(type, "SIMPLE") != 0 && strcmp(type, "CUSTOM") != 0) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT,
-                        "alluxio.security.authentication.type is %s; the client knows NOSASL, "
-                        "SIMPLE and CUSTOM",
-                        type);
-    }
     client->authenticate = true;
     return read_user(conf, client->user, err);
+}
+
+enum alx_code rpc_client_check_conf(const struct conf *conf, struct alx_error *err)
+{
+    struct conf_master masters[CONF_MASTERS_MAX];
+    char user[USER_MAX_BYTES];
+    size_t count;
+    enum alx_code code = conf_check_security(conf, err);
+
+    if (code == ALX_OK) {
+        code = read_user(conf, user, err);
+    }
+    return code == ALX_OK ? conf_masters(conf, masters, &count, err) : code;
 }
 
 enum alx_code rpc_client_new(const struct conf *conf, unsigned loops,
@@ -400,7 +409,10 @@ enum alx_code rpc_client_new(const struct conf *conf, unsigned loops,
         goto out;
     }
     memset(client->loops, 0, loops * sizeof(*client->loops));
-    code = read_conf(client, conf, err);
+    code = conf_check_security(conf, err);
+    if (code == ALX_OK) {
+        code = read_conf(client, conf, err);
+    }
     while (code == ALX_OK && client->loop_count < loops) {
         code = client_loop_open(client, &client->loops[client->loop_count], false, err);
         if (code == ALX_OK) {

@@ -18,6 +18,9 @@ struct rpc_stream;
  * @loops 0: one. @conf is borrowed. */
 ALX_MUST_USE enum alx_code rpc_client_new(const struct conf *conf, unsigned loops,
                                           struct rpc_client **out_client, struct alx_error *err);
+/* Checks, without connecting, the settings that a client of the masters needs: security settings,
+ * user name and masters' addresses. INVALID_ARGUMENT names the one that is wrong. */
+ALX_MUST_USE enum alx_code rpc_client_check_conf(const struct conf *conf, struct alx_error *err);
 /* Act as @user, whatever alluxio.security.login.username says. Call it before the first channel. */
 void rpc_client_set_user(struct rpc_client *client, const char *user);
 const char *rpc_client_user(const struct rpc_client *client);

@@ -22,6 +22,7 @@
 #include "common/base/log.h"
 #include "common/base/map.h"
 #include "common/base/pool.h"
+#include "common/conf/security.h"
 #include "common/rpc/server/server_internal.h"
 
 #define SHARDS 16u
@@ -460,11 +461,8 @@ enum alx_code rpc_auth_new(const struct conf *conf, struct rpc_auth **out_auth,
     bool simple = strcmp(type, "SIMPLE") == 0;
     struct rpc_auth *auth;
 
-    if (!simple && strcmp(type, "NOSASL") != 0) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT,
-                        "alluxio.security.authentication.type %s needs a provider that is not "
-                        "there: set it to SIMPLE or NOSASL",
-                        type);
+    if (conf_check_security(conf, err) != ALX_OK) {
+        return err->code;
     }
     auth = aligned_alloc(_Alignof(struct rpc_auth), sizeof(*auth));
     if (auth == NULL) {

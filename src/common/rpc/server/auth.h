@@ -11,7 +11,7 @@
  * (alluxio.master.security.impersonation.<user>.users|groups) and
  * alluxio.security.stale.channel.purge.interval. @conf is borrowed until rpc_auth_free().
  *
- * INVALID_ARGUMENT  the type is CUSTOM or KERBEROS, which need a provider we do not have */
+ * INVALID_ARGUMENT  as of conf_check_security(): the type is CUSTOM or KERBEROS, for example */
 ALX_MUST_USE enum alx_code rpc_auth_new(const struct conf *conf, struct rpc_auth **out_auth,
                                         struct alx_error *err);
 /* After the servers that use it were freed. NULL is a no-op. */
