@@ -79,7 +79,9 @@ def test_what_a_command_finds_changed_in_the_store_is_seen_by_mounts(node):
 
 @pytest.mark.parametrize("reader", ["passthrough", "no_passthrough", "no_short_circuit"])
 def test_what_was_changed_in_the_store_is_read_whole(node, reader):
-    with mounted(node, **READERS[reader]) as mount:
+    """This holds for a file that is not cached, so the mount must not prefetch it."""
+    properties = [*READERS[reader].get("properties", ()), "alluxd.fuse.ahead.files.max=0"]
+    with mounted(node, options=READERS[reader].get("options", ()), properties=properties) as mount:
         for number in range(12):
             name = f"f{number}"
             (node.ufs / name).write_bytes(content(number))
