@@ -11,8 +11,9 @@ from contextlib import contextmanager
 
 import pytest
 
-from conftest import DEADLINE_S, stop_process, wait_until
+from conftest import DEADLINE_S, free_ports, master_metric, stop_process, wait_until
 from mounts import mounted, needs_fuse
+from test_ahead import metrics
 
 pytestmark = needs_fuse
 
@@ -161,36 +162,45 @@ def test_a_mount_of_a_directory_shows_the_one_that_takes_its_place(node):
         assert (one.point / "new").read_text() == "new"
 
 
+def fuse_requests(port):
+    """The number of kernel requests that the mount with this web port has served."""
+    count = sum(int(line.split()[-1]) for line in metrics(port).splitlines()
+                if line.startswith("Fuse_TotalCalls_count"))
+    assert count > 0
+    return count
+
+
 def test_what_is_cached_is_read_without_the_mount_or_the_master(node):
-    """A process stands still meanwhile: any request would wait for it. On a slow machine the mount may not have heard
-    its master for a moment, and then it is asked."""
+    """A read-only mount gets no request, and a writable one sends none to the master. A mount that
+    has just started, or has lost contact with the master for a moment, caches metadata only briefly.
+    So the files are read repeatedly until it has settled."""
     (node.ufs / "d").mkdir()
     for number in range(20):
         (node.ufs / f"d/f{number}").write_bytes(b"%d" % number * 5000)
 
-    def content(point, without=None):
-        if without is not None:
-            time.sleep(1.1)  # more than what is known for a while alone
-            stop_process(without)
-        try:
-            with subprocess.Popen(["cat", *[f"{point}/d/f{number}" for number in range(20)]],
-                                  stdout=subprocess.PIPE) as reader:
-                try:
-                    return reader.communicate(timeout=DEADLINE_S / (1 if without is None else 10))[0]
-                except subprocess.TimeoutExpired:
-                    reader.kill()
-                    os.kill(without.pid, signal.SIGCONT)
-                    return None
-        finally:
-            if without is not None:
-                os.kill(without.pid, signal.SIGCONT)
+    def read_all(point):
+        """With cat: Python's open() asks whether the file is a terminal, which is a request."""
+        paths = [point / f"d/f{number}" for number in range(20)]
+        data = subprocess.check_output(["cat", *paths], timeout=DEADLINE_S)
+        assert data == b"".join(b"%d" % number * 5000 for number in range(20))
 
-    with mounted(node, options=["ro"]) as mount, mounted(node, point="writable") as writable:
-        for point, without in ((mount.point, mount.daemon), (writable.point, node.master)):
-            first = content(point)
-            assert len(first) == 150000
-            assert wait_until(lambda at=point, process=without: content(at) and content(at, process),
-                              "it is read") == first
+    def reads_without(point, count_requests):
+        read_all(point)
+        before = count_requests()
+        time.sleep(1.1)  # longer than the brief cache timeout
+        read_all(point)
+        return count_requests() == before
+
+    port, = free_ports(1)
+    web = ["alluxio.fuse.web.enabled=true", "alluxio.fuse.web.bind.host=127.0.0.1",
+           f"alluxio.fuse.web.port={port}"]
+    with mounted(node, options=["ro"], properties=web) as mount, \
+            mounted(node, point="writable") as writable:
+        wait_until(lambda: reads_without(mount.point, lambda: fuse_requests(port)),
+                   "the kernel reads without the mount")
+        wait_until(lambda: reads_without(writable.point,
+                                         lambda: master_metric(node, "GetFileInfoOps")),
+                   "the mount reads without the master")
         os.truncate(writable.point / "d/f1", 1)
         assert (mount.point / "d/f1").read_bytes() == b"1"
         node.alluxio("fs", "rm", "/d/f1")
