@@ -11,7 +11,14 @@ TARGET = JAVA / "target/hdfs"
 
 # Short pages, so that few names make several. Data nodes look for the active name node more often.
 SETTINGS = ["dfs.ls.limit=40", "dfs.client.failover.sleep.base.millis=100",
-            "dfs.client.failover.sleep.max.millis=500"]
+            "dfs.client.failover.sleep.max.millis=500",
+            # The data node closes a WebHDFS upload on an event loop, and sleeps there until the name
+            # node has heard of the last block: by default 400 ms, doubled on each retry.
+            "dfs.client.block.write.locateFollowingBlock.initial.delay.ms=10",
+            "dfs.client.block.write.locateFollowingBlock.max.delay.ms=200",
+            "dfs.client.block.write.locateFollowingBlock.retries=300"]
+# A blocked event loop stalls all of its connections. The default is two loops per processor.
+EVENT_LOOPS = "-Dio.netty.eventLoopThreads=32"
 # Thousands of calls go to it, one after the other. Beside many other tests each would wait for its turn on a processor.
 AHEAD = ["nice", "-n", "-10"] if os.geteuid() == 0 else []
 LOGGING = """log4j.rootLogger=WARN,A
@@ -47,7 +54,8 @@ class Hdfs:
             (self.site.parent / name).write_text(LOGGING)
         with open(self.home / "output", "w", encoding="utf-8") as output:
             self.process = subprocess.Popen(
-                [*AHEAD, "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx384m", "--add-opens",
+                [*AHEAD, "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx384m",
+                 EVENT_LOOPS, "--add-opens",
                  "java.base/java.lang=ALL-UNNAMED", "-cp", f"{self.site.parent}:{TARGET}/hdfs-1.jar:{TARGET}/lib/*",
                  "HdfsCluster", str(self.home), "2", *SETTINGS],
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=output, text=True)
