@@ -58,7 +58,7 @@ end_all() {
     unmount
     for name in "${daemons[@]}"; do
         if pid=$(running "$name"); then
-            kill -KILL "$pid" 2>/dev/null
+            kill -KILL "$pid" 2>/dev/null || true # ceph-fuse exits by itself once unmounted
             while running "$name" >/dev/null; do sleep 0.02; done
         fi
     done

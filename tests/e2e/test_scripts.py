@@ -10,7 +10,7 @@ import tarfile
 
 import pytest
 
-from conftest import DEADLINE_S, binaries, wait_until
+from conftest import DEADLINE_S, ROOT, binaries, wait_until
 
 
 @pytest.fixture
@@ -270,3 +270,17 @@ def test_an_installed_tree_runs(make_node, tmp_path):
         run("alluxio-stop.sh", "all")
     units = {path.name for path in tmp_path.rglob("*.service")}
     assert units == {"alluxio-master.service", "alluxio-worker.service", "alluxio-fuse@.service"}
+
+
+def test_ceph_is_stopped_although_a_daemon_exits_by_itself(tmp_path):
+    """ceph-fuse does, once it is unmounted. Here it happens right after the script has found it."""
+    home = tmp_path / "ceph"
+    (home / "run").mkdir(parents=True)
+    (home / "lock").touch()
+    (home / "run/fuse.pid").write_text("fake")
+    grep = tmp_path / "grep"  # finds the daemon once; "fake" is no process that could be killed
+    grep.write_text('#!/bin/sh\nrm "$0"\n')
+    grep.chmod(0o755)
+    subprocess.run([ROOT / "scripts/ceph.sh", "stop", home], check=True, timeout=DEADLINE_S,
+                   env={**os.environ, "PATH": f"{tmp_path}:{os.environ['PATH']}"})
+    assert not grep.exists() and not home.exists()
