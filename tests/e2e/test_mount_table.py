@@ -5,12 +5,14 @@ import random
 import re
 import signal
 import stat
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from conftest import DEADLINE_S, random_bytes, stop_process, wait_until
+from fault_proxy import FaultProxy
 from mounts import mounted, needs_fuse
 from real_ceph import needs_ceph
 from test_s3 import keys, options
@@ -69,12 +71,20 @@ def test_a_key_that_may_only_read_is_told_when_it_is_mounted_and_at_each_write(c
                "the log says why it is not persisted")
 
 
+@pytest.fixture
+def proxy(ceph):
+    with FaultProxy(ceph.env["S3_ENDPOINT"]) as started:
+        yield started
+
+
 @pytest.mark.parametrize("killed", ["master", "worker"])
-def test_who_dies_between_an_upload_and_its_end_loses_nothing(ceph, make_node, killed):
+def test_who_dies_between_an_upload_and_its_end_loses_nothing(ceph, make_node, proxy, killed):
     node, bucket, size = make_node().start(), ceph.bucket(), 18_000_000
     content = random_bytes(random.Random(3), size)
     (node.directory / "source").write_bytes(content)
-    node.alluxio("fs", "mount", *words(options(ceph)), "/s3", f"s3://{bucket}")
+    through_proxy = [option.replace(ceph.env["S3_ENDPOINT"], proxy.url) for option in options(ceph)]
+    node.alluxio("fs", "mount", *words(through_proxy), "/s3", f"s3://{bucket}")
+    proxy.add(r"^PUT .*partNumber=", hold=threading.Event())  # until the master is stopped
 
     def uploads():
         return re.findall("<UploadId>([^<]+)", ceph.s3("GET", f"{bucket}?uploads=").decode())
@@ -83,17 +93,10 @@ def test_who_dies_between_an_upload_and_its_end_loses_nothing(ceph, make_node, k
         parts = ceph.s3("GET", f"{bucket}/file?uploadId={upload}").decode()
         return sum(int(part) for part in re.findall("<Size>([0-9]+)", parts)) == size
 
-    def stop_master_in_time():
-        node.alluxio("fs", "copyFromLocal", str(node.directory / "source"), "/s3/file")  # persisted afterwards
-        wait_until(lambda: uploads() or keys(ceph, bucket), "the upload begins")
-        stop_process(node.master)
-        under_way = uploads()
-        if not under_way:  # it was quicker than we are
-            node.master.process.send_signal(signal.SIGCONT)
-            node.alluxio("fs", "rm", "/s3/file")
-        return under_way
-
-    upload = wait_until(stop_master_in_time, "the master stands still during an upload")[0]
+    node.alluxio("fs", "copyFromLocal", str(node.directory / "source"), "/s3/file")  # persisted afterwards
+    upload, = wait_until(uploads, "the upload begins")
+    stop_process(node.master)
+    proxy.clear()
     wait_until(uploaded, "all of it is there, and nobody has completed it")
     assert keys(ceph, bucket) == []
     if killed == "master":
