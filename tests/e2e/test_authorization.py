@@ -3,12 +3,13 @@
 import importlib
 import os
 import socket
+import threading
 
 import grpc
 import pytest
 
 from conftest import DEADLINE_S, wait_until
-from wire import ROOT, Channel, posix_pb2
+from wire import ROOT, Channel, block_worker_pb2, posix_pb2
 
 DATA = b"some bytes\n" * 1000
 USER = "eve"
@@ -175,3 +176,27 @@ def test_a_block_is_cached_only_from_registered_workers_and_its_own_ufs_path(clu
         with pytest.raises(BlockingIOError):
             stranger.accept()
     assert cluster.alluxio("fs", "cat", "/open").stdout == DATA.decode()
+
+
+def test_a_ufs_path_that_the_worker_cannot_verify_is_not_read(cluster):
+    """The worker does not keep a UFS path that is longer than PATH_MAX."""
+    cluster.admin.fs("CreateDirectory", path="/pub")
+    cluster.admin.fs("SetAttribute", path="/pub", options={"owner": USER})
+    path = "/pub" + ("/" + "n" * 254) * 16
+    own = cluster.as_user.fs("CreateFile", path=path,
+                             options={"writeType": "MUST_CACHE", "recursive": True}).fileInfo
+    request = block_worker_pb2.ReadRequest(
+        block_id=own.fileId & ~0xFFFFFF, offset=0, length=len(DATA),
+        open_ufs_block_options={"ufs_path": f"{cluster.ufs}/closed", "mountId": own.mountId,
+                                "no_cache": True, "block_size": len(DATA)})
+    ended = threading.Event()
+
+    def requests():
+        yield request
+        ended.wait(DEADLINE_S)
+
+    try:
+        with pytest.raises(grpc.RpcError, match="is no longer"):
+            next(cluster.worker_as_user.bidi("BlockWorker", "ReadBlock", requests()))
+    finally:
+        ended.set()

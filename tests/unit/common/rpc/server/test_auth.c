@@ -1,9 +1,12 @@
 /* PLAIN, impersonation rules, and the registry of channels behind a server. */
 #include "server_peer.h"
 
+#include <semaphore.h>
 #include <signal.h>
+#include <stdatomic.h>
 
 #include "alluxio/sasl_server.pb-c.h"
+#include "common/base/pool.h"
 #include "common/rpc/server/auth.h"
 #include "common/rpc/server/auth_internal.h"
 
@@ -150,6 +153,32 @@ static struct conf *conf;
 static struct rpc_auth *auth;
 static struct rpc_server *server;
 static uint16_t port;
+static struct pool *check_pool;
+static sem_t check_permits; /* each caller check waits for one */
+static atomic_uint server_calls;
+
+static bool is_known_server(void *context, const char *user)
+{
+    (void)context;
+    return strcmp(user, "master") == 0;
+}
+
+static enum alx_code check_server(void *context, const char *user, const char *method,
+                                  struct alx_error *err)
+{
+    (void)context;
+    (void)method;
+    while (sem_wait(&check_permits) != 0) {
+    }
+    return strcmp(user, "worker") == 0 ? ALX_OK : alx_fail(err, ALX_PERMISSION_DENIED, "no");
+}
+
+static void echo_for_servers(void *service, struct rpc_call *call, struct rpc_bytes request)
+{
+    (void)service;
+    server_calls++;
+    rpc_call_reply_bytes(call, request);
+}
 
 static void tell_user(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
@@ -161,7 +190,8 @@ static void tell_user(void *service, struct rpc_call *call, struct rpc_bytes req
 }
 
 static const struct rpc_method methods[] = {
-    {.path = "/t.T/User", .on_unary = tell_user},
+    {.path = "/t.T/Server", .caller = RPC_CALLER_SERVER, .on_unary = echo_for_servers},
+    {.path = "/t.T/User", .caller = RPC_CALLER_USER, .on_unary = tell_user},
     {.path = "/t.T/Open", .caller = RPC_CALLER_ANYONE, .on_unary = tell_user},
     {.path = NULL},
 };
@@ -177,7 +207,12 @@ static int setup(void **state)
     (void)state;
     conf = conf_of(overrides, 1);
     assert_int_equal(rpc_auth_new(conf, &auth, &err), ALX_OK);
+    assert_int_equal(pool_new("checks", 1, 16, &check_pool, &err), ALX_OK);
+    assert_int_equal(sem_init(&check_permits, 0, 0), 0);
+    server_calls = 0;
     options.auth = auth;
+    options.servers = (struct rpc_server_check){
+        .is_known = is_known_server, .check = check_server, .pool = check_pool};
     assert_int_equal(rpc_server_new(&options, &server, &err), ALX_OK);
     rpc_server_add(server, methods, NULL);
     rpc_auth_add_service(auth, server);
@@ -189,6 +224,8 @@ static int teardown(void **state)
 {
     (void)state;
     rpc_server_stop(server, 0);
+    pool_free(check_pool);
+    assert_int_equal(sem_destroy(&check_permits), 0);
     rpc_server_free(server);
     rpc_auth_free(auth);
     conf_free(conf);
@@ -332,6 +369,68 @@ static void a_stream_without_message_ends_quietly(void **state)
     peer_free(peer);
 }
 
+/* Sends a whole request, and returns once the server has read it. */
+static struct peer_call *start_server_call(struct peer *peer, const char *id)
+{
+    const char *const more[] = {"channel-id", id, NULL};
+    struct peer_call *call = peer_start(peer, "/t.T/Server", more);
+
+    peer_message(peer, call, "body", 4, true);
+    assert_int_equal(ask(peer, "/t.T/Open", NULL)->grpc_status, ALX_OK);
+    return call;
+}
+
+static void a_request_waits_for_the_caller_check(void **state)
+{
+    struct peer *peer = peer_new(port);
+    struct peer_call *allowed, *refused;
+
+    (void)state;
+    assert_success(login(peer, ID_1, "worker"));
+    assert_success(login(peer, ID_2, "alice"));
+    allowed = start_server_call(peer, ID_1);
+    refused = start_server_call(peer, ID_2);
+    assert_int_equal(server_calls, 0);
+    assert_int_equal(sem_post(&check_permits), 0);
+    assert_int_equal(sem_post(&check_permits), 0);
+    assert_status(peer, refused, ALX_PERMISSION_DENIED);
+    assert_status(peer, allowed, ALX_OK);
+    assert_user(allowed, "body");
+    assert_int_equal(server_calls, 1);
+    peer_free(peer);
+}
+
+static void a_known_server_is_not_checked(void **state)
+{
+    struct peer *peer = peer_new(port);
+
+    (void)state;
+    assert_success(login(peer, ID_1, "master"));
+    assert_int_equal(ask(peer, "/t.T/Server", ID_1)->grpc_status, ALX_OK);
+    peer_free(peer);
+}
+
+static void a_call_that_ends_during_the_caller_check_is_not_handled(void **state)
+{
+    const char *const short_deadline[] = {"channel-id", ID_1, "grpc-timeout", "1m", NULL};
+    struct peer *peer = peer_new(port);
+    struct peer_call *call;
+
+    (void)state;
+    assert_success(login(peer, ID_1, "worker"));
+    call = peer_start(peer, "/t.T/Server", short_deadline);
+    peer_message(peer, call, "body", 4, true);
+    assert_status(peer, call, ALX_DEADLINE_EXCEEDED);
+    call = start_server_call(peer, ID_1); /* checked after the first one */
+    assert_int_equal(sem_post(&check_permits), 0);
+    assert_int_equal(sem_post(&check_permits), 0);
+    assert_status(peer, call, ALX_OK);
+    assert_int_equal(server_calls, 1);
+    (void)start_server_call(peer, ID_1);
+    peer_free(peer); /* the teardown waits until this call is freed */
+    assert_int_equal(sem_post(&check_permits), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -349,6 +448,9 @@ int main(void)
         TEST(idle_channels_are_purged_and_their_streams_end),
         TEST(a_second_message_ends_the_stream),
         TEST(a_stream_without_message_ends_quietly),
+        TEST(a_request_waits_for_the_caller_check),
+        TEST(a_known_server_is_not_checked),
+        TEST(a_call_that_ends_during_the_caller_check_is_not_handled),
     };
 
     (void)signal(SIGPIPE, SIG_IGN);
