@@ -602,8 +602,12 @@ ALX_MUST_USE enum alx_code alx_fs_take_turn(struct alx_fs *fs, const char *path,
 /* Reading: frees. Writing: completes the file, unless it is; on an error the file is cancelled and
  * freed all the same. */
 ALX_MUST_USE enum alx_code alx_file_close(struct alx_file *file, struct alx_error *err);
-/* Reading: frees, as closing does. Writing: throws away what was written and the path with it. */
+/* Reading: frees, as closing does. Writing: discards what was written. If the UFS has a previous
+ * version, the path shows that again; otherwise the path is removed, or stays as an empty file if
+ * it was created with an existing_id. */
 void alx_file_cancel(struct alx_file *file);
+/* As alx_file_cancel(). Returns the id of the restored version, or else that of @file. */
+int64_t alx_file_roll_back(struct alx_file *file);
 /* The same, but leaves the path alone: for a file whose path was deleted meanwhile. */
 void alx_file_abandon(struct alx_file *file);
 /* Writing: is this host's worker away, which has what was written? When it is back it completes the file, unless

@@ -31,6 +31,7 @@ struct alx_file {
     struct made_file *made;    /* not NULL: the master may not have been told of it */
     struct writer_times times; /* writing: to have at the end */
     bool rewrites;             /* what was there before is to stay when this fails */
+    bool hides_ufs_version;    /* it replaces a file that the UFS still has */
     bool may_be_placed;        /* its completion was tried: the UFS may have all of it */
     bool needs_cache;          /* alx_file_need_cache() */
     bool completed;

@@ -62,10 +62,17 @@ static enum alx_code create_file(struct alx_fs *fs, char *path,
     return code;
 }
 
+/* Return true if the UFS may have the previous version of the file, or all of the new one. */
+static bool has_ufs_version(const struct alx_file *file)
+{
+    return file->hides_ufs_version ||
+           (file->status->persisted && (file->rewrites || file->may_be_placed));
+}
+
 /* Return true if undo() keeps the file where the UFS has it, or where it was there before. */
 static bool is_kept(const struct alx_file *file)
 {
-    return !file->completed && !file->stands_in && (file->rewrites || file->may_be_placed);
+    return !file->completed && !file->stands_in && (file->rewrites || has_ufs_version(file));
 }
 
 static bool is_master_unreachable(const struct alx_error *err)
@@ -114,7 +121,7 @@ static enum alx_code remove_file(struct alx_file *file, bool keep_ufs, struct al
     return code;
 }
 
-/* Where a block was begun, and no worker has it, the master does not know how long the file is. */
+/* Complete the file without data, so that it keeps its name and attributes. */
 static enum alx_code complete_empty(struct alx_file *file, struct alx_error *err)
 {
     Alluxd__Posix__CommitFilePRequest request = ALLUXD__POSIX__COMMIT_FILE_PREQUEST__INIT;
@@ -127,49 +134,65 @@ static enum alx_code complete_empty(struct alx_file *file, struct alx_error *err
                         &alluxd__posix__commit_file_presponse__descriptor, err);
 }
 
-/* Complete the file without the new data, so that it keeps its name and attributes. If it is
- * written through, its content is what the UFS has; otherwise it is empty.
+/* Replace the file by the version that the UFS has, which gets the id *out_id. */
+static enum alx_code restore_ufs_version(struct alx_file *file, int64_t *out_id,
+                                         struct alx_error *err)
+{
+    Alluxd__Posix__RestoreFilePRequest request = ALLUXD__POSIX__RESTORE_FILE_PREQUEST__INIT;
+    Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(file->fs);
+    struct arena *arena = NULL;
+    ProtobufCMessage *reply = NULL;
+    enum alx_code code;
+
+    request.has_file_id = true;
+    request.file_id = file->status->file_id;
+    request.operation_id = &operation;
+    code = fs_call(file->fs, POSIX_SERVICE "RestoreFile", &request.base,
+                   &alluxd__posix__restore_file_presponse__descriptor, &arena, &reply, err);
+    if (code == ALX_OK) {
+        *out_id = ((const Alluxd__Posix__RestoreFilePResponse *)reply)->file_id;
+        arena_free(arena);
+    }
+    return code;
+}
+
+/* Give up the new data, but keep the name: with the UFS version, or else empty if the file was
+ * there before. *out_id changes if the name gets another file id.
  *
  * NOT_FOUND       there is nothing to keep
  * ALREADY_EXISTS  it is complete: the call that failed for this client has succeeded after all */
-static enum alx_code leave_old(struct alx_file *file, struct alx_error *err)
+static enum alx_code keep_name(struct alx_file *file, int64_t *out_id, struct alx_error *err)
 {
-    Alluxio__Grpc__File__CompleteFilePRequest request =
-        ALLUXIO__GRPC__FILE__COMPLETE_FILE_PREQUEST__INIT;
-    Alluxio__Grpc__File__CompleteFilePOptions options =
-        ALLUXIO__GRPC__FILE__COMPLETE_FILE_POPTIONS__INIT;
-    char which[32];
-    enum alx_code code;
+    enum alx_code code = ALX_NOT_FOUND;
 
-    (void)snprintf(which, sizeof(which), ID_WRITTEN, (uint64_t)file->status->file_id);
-    request.path = (char *)(uintptr_t)file->status->path;
-    request.options = &options;
-    options.contenthash = which;
     fs_clean_up(true);
-    code = fs_call_only(file->fs, FS_SERVICE "CompleteFile", &request.base,
-                        &alluxio__grpc__file__complete_file_presponse__descriptor, err);
-    if (code == ALX_INVALID_ARGUMENT && !file->status->persisted) {
+    if (has_ufs_version(file)) {
+        code = restore_ufs_version(file, out_id, err);
+    }
+    if (code == ALX_NOT_FOUND && file->rewrites && !file->status->persisted) {
         code = complete_empty(file, err);
     }
     fs_clean_up(false);
+    fs_changed(file->fs, file->status->path, false);
     return code;
 }
 
 /* Clean up after a failed or cancelled write. No incomplete inode stays, and the UFS keeps an
- * earlier version or a finished upload. */
-static void undo(struct alx_file *file)
+ * earlier version or a finished upload. Returns the id of the file, or of the restored version. */
+static int64_t undo(struct alx_file *file)
 {
+    int64_t id = file->status->file_id;
     struct alx_error error;
-    enum alx_code code = is_kept(file) ? leave_old(file, &error) : ALX_NOT_FOUND;
+    enum alx_code code = is_kept(file) ? keep_name(file, &id, &error) : ALX_NOT_FOUND;
 
     if (code == ALX_NOT_FOUND) {
         if (file->made != NULL && made_file_drop(file->made)) {
-            return;
+            return id;
         }
         code = remove_file(file, false, &error);
     }
     if (code == ALX_OK || code == ALX_NOT_FOUND || code == ALX_ALREADY_EXISTS) {
-        return;
+        return id;
     }
     /* The UFS failed, or the wait for the path lock was interrupted. This needs neither. */
     if (!is_master_unreachable(&error)) {
@@ -179,6 +202,7 @@ static void undo(struct alx_file *file)
         LOG_WARN("event=incomplete_file_left path=%s error=\"%s\"", log_text(file->status->path),
                  log_text(error.message));
     }
+    return id;
 }
 
 /* A file that is rewritten keeps its own. */
@@ -232,17 +256,16 @@ enum alx_code alx_file_create(struct alx_fs *fs, const char *path,
             return code;
         }
     }
-    if (code == ALX_OK) {
-        code = writer_open(fs, file->status, type, file->made, options, &file->writer, err);
-    }
+    file->rewrites = options->existing_id != 0 ||
+                     ((options->overwrite || options->rewrite) && file->status->persisted);
+    file->hides_ufs_version = !file->status->persisted && file->status->ufs_fingerprint != NULL &&
+                              file->status->ufs_fingerprint[0] != '\0';
+    code = writer_open(fs, file->status, type, file->made, options, &file->writer, err);
     if (code != ALX_OK) {
-        file->rewrites = options->existing_id != 0;
-        undo(file);
+        (void)undo(file);
         file_free(file);
         return code;
     }
-    file->rewrites = options->existing_id != 0 || ((options->overwrite || options->rewrite) &&
-                                                   writer_ufs(file->writer) == WRITER_THROUGH);
     *out_file = file;
     return ALX_OK;
 }
@@ -715,22 +738,30 @@ enum alx_code alx_file_close(struct alx_file *file, struct alx_error *err)
     if (file->writer != NULL && !file->completed) {
         code = alx_file_complete(file, err);
         if (code != ALX_OK) {
-            undo(file);
+            (void)undo(file);
         }
     }
     file_free(file);
     return code;
 }
 
+int64_t alx_file_roll_back(struct alx_file *file)
+{
+    int64_t id = file->status->file_id;
+
+    if (file->writer != NULL) {
+        writer_free(file->writer);
+        file->writer = NULL;
+        id = undo(file);
+    }
+    file_free(file);
+    return id;
+}
+
 void alx_file_cancel(struct alx_file *file)
 {
     if (file != NULL) {
-        if (file->writer != NULL) {
-            writer_free(file->writer);
-            file->writer = NULL;
-            undo(file);
-        }
-        file_free(file);
+        (void)alx_file_roll_back(file);
     }
 }
 

@@ -599,16 +599,16 @@ static struct alx_status *newest_status(const struct writer_handle *handle, stru
 /* Another file will be made instead of @file, which goes, from the private one. */
 static void prepare_anew(struct writer_handle *handle, struct alx_file *file, bool aside)
 {
-    int64_t existing_id = writer_existing_id(handle);
+    int64_t existing_id = writer_existing_id(handle), remaining_id;
 
-    if (existing_id != 0 &&
-        !aside) { /* that one was emptied, and is this one since: it stays, empty */
-        existing_id = alx_file_status(file)->file_id;
-    } else if (existing_id == 0) { /* it was created here */
+    if (existing_id == 0) { /* it was created here */
         alx_status_free(handle->old);
         handle->old = newest_status(handle, file);
     }
-    alx_file_cancel(file);
+    remaining_id = alx_file_roll_back(file);
+    if (existing_id != 0 && !aside) { /* @file had taken its place */
+        existing_id = remaining_id;
+    }
     handle->completed = true; /* the private file stays the one that the kernel writes to */
     handle->completed_id = existing_id;
 }

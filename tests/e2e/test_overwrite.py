@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from conftest import WRITE_TYPES, Node, wait_until
+from conftest import RETRY, WRITE_TYPES, Node, wait_until
 from mounts import mounted, needs_fuse
 
 pytestmark = needs_fuse
@@ -91,3 +91,22 @@ def test_an_outdated_temporary_file_does_not_replace_the_ufs_version(node, mount
     assert {path.name: path.read_bytes() for path in (node.ufs / folder).iterdir()} == {"last": OLD}
     persist(node, f"{folder}/last")
     wait_until(lambda: (node.ufs / folder / "last").read_bytes() == NEW, "the new version is persisted")
+
+
+@pytest.mark.parametrize("write_type", CACHED_FIRST)
+def test_a_failed_overwrite_shows_the_ufs_version_again(make_node, write_type):
+    node = make_node({RETRY: "30s", "alluxd.user.worker.retry.max.duration": "1s"}).start()
+    (node.ufs / "last").write_bytes(OLD)
+    properties = [f"alluxio.user.file.writetype.default={write_type}", *HOSTS["remote"]]
+    with mounted(node, properties=properties) as mount:
+        path = mount.point / "last"
+        path.chmod(0o640)
+        file = open(path, "w+b", buffering=0)
+        file.write(NEW)
+        node.worker.kill()
+        with pytest.raises(OSError):
+            file.close()
+        node.start_worker()
+        assert wait_until(lambda: path.stat().st_size, "the old version is back") == len(OLD)
+        assert path.stat().st_mode & 0o777 == 0o640
+    assert node.alluxio("fs", "cat", "/last").stdout.encode() == OLD

@@ -19,7 +19,7 @@ TYPE = "alluxio.user.file.writetype.default"
 CLOSE_TIMEOUT = "alluxio.user.streaming.writer.close.timeout"
 REMOTE = "alluxio.user.short.circuit.enabled=false"  # as where no worker runs
 THROUGH = ["CACHE_THROUGH", "THROUGH"]
-OLD, NEW = b"old" * 100, b"new" * 200
+OLD, NEW = b"old" * 200, b"new" * 200  # of one length: cached blocks of NEW would pass for OLD
 
 
 class Bucket:
@@ -146,6 +146,13 @@ def test_a_failed_close_cleans_up_once_the_path_lock_is_free(bucket):
     # On a slow machine a writer may give up before its upload has got so far.
     bucket.check({key: NEW if variant == "finished" and bucket.proxy.count(bucket.completion(key))
                   else old for key, _, old, variant in cases})
+
+
+def test_a_refused_overwrite_does_not_leave_its_data_in_the_cache(bucket):
+    cases = bucket.cases(bucket.writers(["CACHE_THROUGH"]), ["refused"])
+    bucket.proxy.add(r"^POST .*\?uploadId", status=403, code="AccessDenied")
+    assert write_all(cases) == set()
+    bucket.check({key: old for key, _, old, _ in cases})
 
 
 def test_a_failed_close_hides_nothing_though_the_ufs_fails_the_clean_up_too(bucket):

@@ -288,6 +288,8 @@ METHOD(TakeTurn, alluxd__posix__take_turn_prequest, fs_take_turn, FS_NO_METRIC, 
 METHOD(ClaimFile, alluxd__posix__claim_file_prequest, fs_claim_file, FS_NO_METRIC, NULL)
 METHOD(RewriteFile, alluxd__posix__rewrite_file_prequest, fs_rewrite_file, FS_CREATE_FILE_OPS,
        "createFile")
+METHOD(RestoreFile, alluxd__posix__restore_file_prequest, fs_restore_file, FS_COMPLETE_FILE_OPS,
+       "completeFile")
 METHOD(CommitFile, alluxd__posix__commit_file_prequest, fs_commit_file, FS_COMPLETE_FILE_OPS,
        "completeFile")
 METHOD(MakeFile, alluxd__posix__make_file_prequest, fs_make_file, FS_CREATE_FILE_OPS, "createFile")
@@ -414,6 +416,7 @@ static const struct rpc_method methods[] = {
     POSIX(TakeTurn),
     POSIX(ClaimFile),
     POSIX(RewriteFile),
+    POSIX(RestoreFile),
     POSIX(CommitFile),
     POSIX(MakeFile),
     POSIX(MakeDirectory),

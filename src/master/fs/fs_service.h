@@ -20,6 +20,7 @@ void fs_list_directory(struct fs_call *call);
 void fs_get_writer(struct fs_call *call);
 void fs_take_turn(struct fs_call *call);
 void fs_claim_file(struct fs_call *call);
+void fs_restore_file(struct fs_call *call);
 void fs_get_file_info(struct fs_call *call);
 void fs_get_file_info_for(struct fs_call *call);
 /* fs_datasets.c: what workers are told with the list of pinned files. False: out of memory. */

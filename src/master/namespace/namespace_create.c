@@ -232,6 +232,9 @@ static enum alx_code create_chain(struct change *change,
     if (code == ALX_OK && create->has_if_existing_id && replaced.id != create->if_existing_id) {
         code = alx_fail(change->err, ALX_ABORTED, "another file was put in its place meanwhile");
     }
+    if (code == ALX_OK && create->if_existing_incomplete && replaced.completed) {
+        code = alx_fail(change->err, ALX_ABORTED, "the file was completed meanwhile");
+    }
     if (code == ALX_OK && replaced.id != 0) {
         code = namespace_check_persistence(change, create->has_if_existing_persistence,
                                            create->if_existing_persistence, &replaced);

@@ -574,6 +574,8 @@ bool master_call_may_take_long(const char *path)
 {
     static const char *const methods[] = {"PlaceFile",
                                           "CompleteFile",
+                                          "RestoreFile",
+                                          "ClaimFile",
                                           "GrowFile",
                                           "CreateFile",
                                           "RewriteFile",
