@@ -251,9 +251,12 @@ void drain_run(struct worker *worker)
         LOG_WARN("event=persisting_impossible error=\"%s\" action=stop", log_text(err.message));
         last.left = log_file_ids(worker);
     }
-    if (last.left > 0) {
-        LOG_ERROR("event=stopping_with_unpersisted_files count=%zu effect=\"a reboot of this host "
-                  "loses them, unless another worker has a copy\"",
-                  last.left);
+    /* The store does not list what is still open, although a part of it may have been synced. */
+    unsigned writes = atomic_load(&worker->writes);
+
+    if (last.left > 0 || writes > 0) {
+        LOG_ERROR("event=stopping_with_unpersisted_files count=%zu open_for_writing=%u effect=\"a "
+                  "reboot of this host loses them, unless another worker has a copy\"",
+                  last.left, writes);
     }
 }

@@ -100,6 +100,19 @@ def test_a_worker_stops_without_a_master(start):
     assert f"event=file_not_persisted file={file_id} " in node.worker.text()
 
 
+@needs_fuse
+def test_a_worker_reports_synced_changes_to_a_file_that_is_still_open(start):
+    node = start({TIMEOUT: "1s"})
+    (node.ufs / "f").write_text("old")
+    with mounted(node) as mount, open(mount.point / "f", "r+b", buffering=0) as file:
+        file.write(b"new")
+        os.fsync(file.fileno())
+        assert node.worker.stop() == 0
+        log = node.worker.text()
+        node.start_worker()
+    assert "event=stopping_with_unpersisted_files count=0 open_for_writing=1 " in log
+
+
 class HangingBucket(http.server.BaseHTTPRequestHandler):
     """An empty bucket that never answers an upload."""
 
