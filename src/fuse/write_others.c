@@ -513,6 +513,18 @@ static bool must_complete(const struct writer_handle *handle)
                                      alx_file_is_forgotten(handle->file)));
 }
 
+/* Claim the file @file_id for what is being written, once. */
+static enum alx_code claim(struct writer_handle *handle, int64_t file_id, struct alx_error *err)
+{
+    enum alx_code code = ALX_OK;
+
+    if (!handle->claimed && !writer_is_unlinked(handle)) {
+        code = alx_fs_claim(handle->writers->fs, file_id, handle->file, err);
+        handle->claimed = code == ALX_OK;
+    }
+    return code;
+}
+
 /* Make sure that the staging file becomes the next version: the worker commits it should this mount
  * die, and the master refuses competing versions. In that order, so that a mount which dies in
  * between leaves no claim that never ends. */
@@ -524,11 +536,7 @@ static enum alx_code secure_staging_file(struct writer_handle *handle, struct al
     if (code == ALX_UNIMPLEMENTED || (code != ALX_OK && alx_file_is_forgotten(handle->file))) {
         return writer_settle(handle, err);
     }
-    if (code == ALX_OK && !handle->claimed && id != 0 && !writer_is_unlinked(handle)) {
-        code = alx_fs_claim(handle->writers->fs, id, handle->file, err);
-        handle->claimed = code == ALX_OK;
-    }
-    return code;
+    return code == ALX_OK && id != 0 ? claim(handle, id, err) : code;
 }
 
 /* What was written is on the disk. Now see that it does not go with this mount. */
@@ -552,6 +560,9 @@ static enum alx_code keep_synced(struct writer_handle *handle, struct alx_error 
         /* It has its place already. Should this mount die, the worker completes it, if the master knows it. */
         code = alx_file_tell(handle->file, err);
         code = code == ALX_OK ? check_place(handle, err) : code;
+        if (code == ALX_OK && handle->old != NULL) { /* else its UFS version would be restored */
+            code = claim(handle, alx_file_status(handle->file)->file_id, err);
+        }
     }
     return code;
 }

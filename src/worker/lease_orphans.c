@@ -57,6 +57,7 @@ struct orphan {
     uint64_t since_ms; /* the client has hung up */
     int process;       /* -1: it is gone, or cannot be seen */
     bool unseen;
+    bool restored;  /* see restore_ufs_version() */
     bool undecided; /* it waits for him, or for the next worker */
     /* Under server->lock. */
     struct list_node link; /* in server->orphans, until something is done with it */
@@ -598,6 +599,28 @@ static enum alx_code complete_itself(struct orphan *orphan, const struct stat *w
     return code;
 }
 
+/* A fragment that was neither synced nor closed must not replace the good version in the UFS.
+ * OK: the name shows that version again. NOT_FOUND: this does not apply to the file. */
+static enum alx_code restore_ufs_version(const struct orphan *orphan, struct alx_error *err)
+{
+    const struct worker *worker = orphan->server->worker;
+    Alluxd__Posix__RestoreFilePRequest request = ALLUXD__POSIX__RESTORE_FILE_PREQUEST__INIT;
+    struct arena *arena = arena_new(REPLY_BYTES);
+    ProtobufCMessage *reply;
+    enum alx_code code;
+
+    if (arena == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
+    }
+    request.has_file_id = request.has_if_unsynced = request.if_unsynced = true;
+    request.file_id = (int64_t)orphan->facts.file_id;
+    code =
+        master_client_call(worker->master, "/alluxd.posix.PosixService/RestoreFile", &request.base,
+                           &alluxd__posix__restore_file_presponse__descriptor, arena, &reply, err);
+    arena_free(arena);
+    return code == ALX_FAILED_PRECONDITION ? ALX_NOT_FOUND : code;
+}
+
 static enum alx_code complete(struct orphan *orphan, struct alx_error *err)
 {
     bool replaces = orphan->left->kept.replaced_id != 0;
@@ -614,6 +637,11 @@ static enum alx_code complete(struct orphan *orphan, struct alx_error *err)
     if (code == ALX_OK && info.completed) {
         code = alx_fail(err, ALX_ALREADY_EXISTS, "it is complete");
     } else if (code == ALX_OK) {
+        code = replaces || committed ? ALX_NOT_FOUND : restore_ufs_version(orphan, err);
+        if (code != ALX_NOT_FOUND) {
+            orphan->restored = code == ALX_OK;
+            return code;
+        }
         orphan->facts.block_size_bytes = info.block_size_bytes;
         code = complete_itself(orphan, &written, err);
     }
@@ -685,7 +713,11 @@ static void run(struct pool_job *job)
     enum alx_code code = wanted ? complete(orphan, &err) : ALX_OK;
     bool stays = is_undecided(code) || code == ALX_RESOURCE_EXHAUSTED;
 
-    if (wanted && code == ALX_OK) {
+    if (orphan->restored) {
+        LOG_WARN("event=write_abandoned file=%" PRIu64 " reason=\"its mount died before fsync or "
+                 "close\" action=restore_ufs_version",
+                 orphan->facts.file_id);
+    } else if (wanted && code == ALX_OK) {
         LOG_INFO("event=left_file_completed file=%" PRIu64 " bytes=%" PRIu64
                  " reason=\"its writer has died\"",
                  orphan->facts.file_id, orphan->facts.length_bytes);

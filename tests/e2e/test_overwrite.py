@@ -13,6 +13,7 @@ pytestmark = needs_fuse
 
 OLD, NEW = b"old checkpoint", b"NEW CHECKPOINT"  # checkpoints of one model have the same length
 HOSTS = {"local": [], "remote": ["alluxio.user.short.circuit.enabled=false"]}
+ABANDONED = "alluxd.master.abandoned.write.timeout"
 CACHED_FIRST = ["MUST_CACHE", "ASYNC_THROUGH"]
 
 
@@ -110,3 +111,51 @@ def test_a_failed_overwrite_shows_the_ufs_version_again(make_node, write_type):
         assert wait_until(lambda: path.stat().st_size, "the old version is back") == len(OLD)
         assert path.stat().st_mode & 0o777 == 0o640
     assert node.alluxio("fs", "cat", "/last").stdout.encode() == OLD
+
+
+def kill_while_open(mount, *files):
+    mount.daemon.kill()
+    for file in files:
+        with pytest.raises(OSError):
+            file.close()
+
+
+@pytest.mark.parametrize("host", HOSTS)
+@pytest.mark.parametrize("write_type", ["ASYNC_THROUGH", "CACHE_THROUGH"])
+def test_a_killed_mount_keeps_the_old_version_unless_the_new_one_was_synced(make_node, write_type,
+                                                                            host):
+    node = make_node({ABANDONED: "2s"}).start()
+    for name in ("unsynced", "synced"):
+        (node.ufs / name).write_bytes(OLD)
+    properties = [f"alluxio.user.file.writetype.default={write_type}", *HOSTS[host]]
+    with mounted(node, properties=properties) as mount:
+        unsynced, synced = (open(mount.point / name, "wb", buffering=0)
+                            for name in ("unsynced", "synced"))
+        synced.write(b"NEW")
+        os.fsync(synced.fileno())
+        unsynced.write(b"NEW")
+        kill_while_open(mount, unsynced, synced)
+    for name, expected in {"unsynced": OLD, "synced": b"NEW"}.items():
+        wait_until(lambda name=name: node.alluxio("fs", "cat", f"/{name}", check=False).returncode == 0,
+                   f"{name} is complete", pause_s=0.2)
+        assert node.alluxio("fs", "cat", f"/{name}").stdout.encode() == expected
+    assert (node.ufs / "unsynced").read_bytes() == OLD
+
+
+def test_a_claim_ends_when_the_worker_returns_without_the_data(make_node):
+    """As after the reboot of a host with a memory tier."""
+    node = make_node({ABANDONED: "2s"}).start()
+    (node.ufs / "db").write_bytes(OLD)
+    with mounted(node) as mount:
+        file = open(mount.point / "db", "r+b", buffering=0)
+        file.write(b"NEW")
+        os.fsync(file.fileno())
+        node.worker.kill()
+        kill_while_open(mount, file)
+    node.format_worker()
+    node.start_worker()
+    wait_until(lambda: "action=release_claim" in node.master.text(), "the claim ends", pause_s=0.2)
+    with mounted(node) as mount, open(mount.point / "db", "r+b", buffering=0) as file:
+        assert file.read() == OLD
+        file.write(b"more")
+        os.fsync(file.fileno())

@@ -17,7 +17,8 @@ static enum alx_code check_request(struct fs_call *call)
     enum alx_code code;
 
     if (!namespace_path(ns, (uint64_t)request->file_id, path) ||
-        (request->has_staging_id && !namespace_get(ns, (uint64_t)request->staging_id, &staging))) {
+        (request->has_staging_id &&
+         (!namespace_get(ns, (uint64_t)request->staging_id, &staging) || staging.completed))) {
         return alx_fail_posix(&call->err, ALX_ABORTED, ESTALE,
                               "file %" PRId64 " was changed or deleted by another client",
                               request->file_id);
@@ -36,6 +37,9 @@ static enum alx_code check_request(struct fs_call *call)
     }
     if (code == ALX_OK && request->has_staging_id) { /* a competing claim is told its path */
         code = permission_check_id(&call->caller, ns, staging.id, &call->err);
+    }
+    if (code == ALX_OK && request->has_staging_id) {
+        code = fs_check_rewritable(call, &staging, "the staging file");
     }
     return code != ALX_OK ? code
                           : namespace_check_claim(ns, &found.inode, (uint64_t)request->staging_id,

@@ -622,6 +622,10 @@ void create_start(struct fs_call *call, struct create *create)
         freshness.load = SYNC_LOAD_NEVER;
         freshness.interval_ms = -1;
     }
+    if (create->rewrite && watchers_have(call->master->watchers, client_of(create))) {
+        create->rare.has_writer_id = create->has_rare = true; /* see upkeep/abandoned.h */
+        create->rare.writer_id = client_of(create);
+    }
     call->state = create;
     fs_freshen(call, create->path, freshness, create_fresh);
 }

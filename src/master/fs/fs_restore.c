@@ -1,16 +1,50 @@
 /* RestoreFile (posix.proto). Under the file's path lock, an inode that describes the UFS version
  * replaces the incomplete one. If the UFS cannot be asked, the call fails and changes nothing. */
-#include "master/fs/fs_service.h"
+#include "master/fs/fs_restore.h"
 
 #include <string.h>
 
 #include "common/base/times.h"
-#include "master/ufs/fingerprint.h"
+#include "master/fs/fs_service.h"
 
-struct restore {
+struct restore_call {
     Alluxio__Grpc__File__FileSystemMasterCommonPOptions common;
-    uint64_t parent_id, block_bytes;
+    struct restore restore;
 };
+
+void restore_fill_command(struct restore *restore, struct namespace *ns, const char *ufs_uri,
+                          const struct ufs_status *status, Alluxd__Journal__Command *command)
+{
+    Alluxd__Journal__CreateInodes *create = &restore->create;
+    Alluxd__Journal__NewInode *inode = &restore->inode;
+
+    alluxd__journal__create_inodes__init(create);
+    alluxd__journal__new_inode__init(inode);
+    fingerprint_make(status, ufs_type_of_uri(ufs_uri), restore->fingerprint);
+    inode->name = (char *)(uintptr_t)restore->name; /* protobuf-c's structs know no const */
+    inode->fingerprint = restore->fingerprint;
+    inode->has_container = inode->has_persistence = inode->has_completed = inode->completed = 1;
+    inode->container = namespace_allocate(ns, 1);
+    inode->persistence = ALLUXD__JOURNAL__PERSISTENCE__PERSISTED;
+    inode->has_length_bytes = inode->has_block_bytes = 1;
+    inode->length_bytes = status->length_bytes;
+    inode->block_bytes = restore->block_bytes;
+    if (status->mtime_ns != UFS_TIME_LEAVE) {
+        inode->has_modification_ms = inode->has_modification_rest_ns = 1;
+        inode->modification_ms = times_to_ms(status->mtime_ns);
+        inode->modification_rest_ns = times_rest_ns(status->mtime_ns);
+    }
+    restore->inodes = inode;
+    create->n_inodes = 1;
+    create->inodes = &restore->inodes;
+    create->has_parent_id = create->has_if_existing_id = 1;
+    create->parent_id = restore->parent_id;
+    create->if_existing_id = restore->file_id;
+    create->has_overwrite = create->overwrite = create->has_rewrite = create->rewrite = 1;
+    create->has_if_existing_incomplete = create->if_existing_incomplete = 1;
+    create->has_if_existing_unsynced = create->if_existing_unsynced = restore->if_unsynced;
+    command->create_inodes = create;
+}
 
 static void reply_restored(struct fs_call *call)
 {
@@ -21,42 +55,6 @@ static void reply_restored(struct fs_call *call)
     fs_reply(call, &reply.base);
 }
 
-static void propose_version(struct fs_call *call, const struct ufs_status *status)
-{
-    const Alluxd__Posix__RestoreFilePRequest *request = call->request;
-    const struct restore *restore = call->state;
-    Alluxd__Journal__Command command =
-        fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_CREATE_INODES, &restore->common);
-    Alluxd__Journal__CreateInodes create = ALLUXD__JOURNAL__CREATE_INODES__INIT;
-    Alluxd__Journal__NewInode inode = ALLUXD__JOURNAL__NEW_INODE__INIT, *inodes = &inode;
-    char fingerprint[FINGERPRINT_BYTES];
-
-    fingerprint_make(status, ufs_type_of_uri(call->mount->uri), fingerprint);
-    inode.name = (char *)path_name(call->path);
-    inode.fingerprint = fingerprint;
-    inode.has_container = inode.has_persistence = inode.has_completed = 1;
-    inode.container = namespace_allocate(call->master->ns, 1);
-    inode.persistence = ALLUXD__JOURNAL__PERSISTENCE__PERSISTED;
-    inode.completed = 1;
-    inode.has_length_bytes = inode.has_block_bytes = 1;
-    inode.length_bytes = status->length_bytes;
-    inode.block_bytes = restore->block_bytes;
-    if (status->mtime_ns != UFS_TIME_LEAVE) {
-        inode.has_modification_ms = inode.has_modification_rest_ns = 1;
-        inode.modification_ms = times_to_ms(status->mtime_ns);
-        inode.modification_rest_ns = times_rest_ns(status->mtime_ns);
-    }
-    create.n_inodes = 1;
-    create.inodes = &inodes;
-    create.has_parent_id = create.has_if_existing_id = 1;
-    create.parent_id = restore->parent_id;
-    create.if_existing_id = (uint64_t)request->file_id;
-    create.has_overwrite = create.overwrite = create.has_rewrite = create.rewrite = 1;
-    create.has_if_existing_incomplete = create.if_existing_incomplete = 1;
-    command.create_inodes = &create;
-    fs_propose(call, &command, reply_restored);
-}
-
 static enum alx_code fail_no_version(struct fs_call *call)
 {
     return alx_fail(&call->err, ALX_NOT_FOUND, "the UFS has no version of %.300s", call->path);
@@ -65,6 +63,9 @@ static enum alx_code fail_no_version(struct fs_call *call)
 /* On the mount's pool. */
 static void restore_from_ufs(struct fs_call *call)
 {
+    struct restore_call *state = call->state;
+    Alluxd__Journal__Command command =
+        fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_CREATE_INODES, &state->common);
     struct ufs_status status;
     enum alx_code code = ufs_stat(call->ufs, call->ufs_path, &status, &call->err);
 
@@ -75,7 +76,8 @@ static void restore_from_ufs(struct fs_call *call)
         fs_fail(call);
         return;
     }
-    propose_version(call, &status);
+    restore_fill_command(&state->restore, call->master->ns, call->mount->uri, &status, &command);
+    fs_propose(call, &command, reply_restored);
 }
 
 /* Set call->path to the file's present path, and check the request. Under the namespace lock. */
@@ -101,26 +103,37 @@ static enum alx_code check_request(struct fs_call *call, struct restore *restore
         return alx_fail(&call->err, ALX_ALREADY_EXISTS, "File %.300s has already been completed.",
                         call->path);
     }
-    restore->parent_id = found.inode.parent_id;
-    restore->block_bytes = found.inode.block_bytes;
+    const Alluxd__Journal__Rare *rare = namespace_rare(&found.inode, call->arena);
+    if (rare == NULL) {
+        return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
+    }
+    if (request->if_unsynced && (!rare->alone || rare->synced)) {
+        return alx_fail(&call->err, ALX_FAILED_PRECONDITION, "%.300s is new, or has been synced",
+                        call->path);
+    }
+    *restore = (struct restore){.file_id = found.inode.id,
+                                .parent_id = found.inode.parent_id,
+                                .block_bytes = found.inode.block_bytes,
+                                .name = path_name(call->path),
+                                .if_unsynced = request->if_unsynced};
     return inode_is_in_ufs(&found.inode) ? ALX_OK : fail_no_version(call);
 }
 
 void fs_restore_file(struct fs_call *call)
 {
     const Alluxd__Posix__RestoreFilePRequest *request = call->request;
-    struct restore *restore = arena_alloc(call->arena, sizeof(*restore));
+    struct restore_call *state = arena_alloc(call->arena, sizeof(*state));
 
-    if (restore == NULL) {
+    if (state == NULL) {
         fs_fail_memory(call);
         return;
     }
-    alluxio__grpc__file__file_system_master_common_poptions__init(&restore->common);
-    restore->common.operationid = request->operation_id;
-    call->state = restore;
+    alluxio__grpc__file__file_system_master_common_poptions__init(&state->common);
+    state->common.operationid = request->operation_id;
+    call->state = state;
     namespace_rdlock(call->master->ns);
-    bool repeated = fs_done_before(call, &restore->common);
-    enum alx_code code = repeated ? ALX_OK : check_request(call, restore);
+    bool repeated = fs_done_before(call, &state->common);
+    enum alx_code code = repeated ? ALX_OK : check_request(call, &state->restore);
     namespace_rdunlock(call->master->ns);
     if (code != ALX_OK) {
         fs_fail(call);

@@ -3,6 +3,7 @@
  * the change from the others. */
 #include <string.h>
 
+#include "common/base/aside.h"
 #include "common/base/assert.h"
 #include "common/base/times.h"
 #include "master/namespace/namespace_internal.h"
@@ -142,6 +143,8 @@ enum alx_code namespace_take_over(struct change *change, const struct inode_view
     rare.grown_id = !grows ? 0 : kept.has_grown_id ? kept.grown_id : old->id;
     rare.has_displaced_id = displaces || (grows && kept.has_displaced_id);
     rare.displaced_id = displaces ? old->id : kept.displaced_id;
+    /* Falling back to writing through keeps a claim. Taking the claimed file's place ends it. */
+    rare.has_synced = rare.synced = rename == NULL && kept.synced && aside_is_rewritten(old->name);
     rare.has_ttl_ms = kept.has_ttl_ms;
     rare.ttl_ms = kept.ttl_ms;
     rare.has_ttl_action = kept.has_ttl_action;

@@ -206,6 +206,25 @@ static enum alx_code note_alone(struct change *change, struct inode_view *inode)
     return code == ALX_OK ? namespace_pack_rare(change, &rare, inode) : code;
 }
 
+/* ABORTED: the file to be replaced is not in the state that the leader saw. */
+static enum alx_code check_replaced(struct change *change,
+                                    const Alluxd__Journal__CreateInodes *create,
+                                    const struct inode_view *replaced)
+{
+    Alluxd__Journal__Rare rare;
+    enum alx_code code = namespace_copy_rare(change, replaced, &rare);
+
+    if (code != ALX_OK) {
+        return code;
+    }
+    if ((create->if_existing_incomplete && replaced->completed) ||
+        (create->if_existing_unsynced && rare.synced)) {
+        return alx_fail(change->err, ALX_ABORTED, "the file was completed or synced meanwhile");
+    }
+    return namespace_check_persistence(change, create->has_if_existing_persistence,
+                                       create->if_existing_persistence, replaced);
+}
+
 static enum alx_code create_chain(struct change *change,
                                   const Alluxd__Journal__CreateInodes *create, bool mount_point)
 {
@@ -232,12 +251,8 @@ static enum alx_code create_chain(struct change *change,
     if (code == ALX_OK && create->has_if_existing_id && replaced.id != create->if_existing_id) {
         code = alx_fail(change->err, ALX_ABORTED, "another file was put in its place meanwhile");
     }
-    if (code == ALX_OK && create->if_existing_incomplete && replaced.completed) {
-        code = alx_fail(change->err, ALX_ABORTED, "the file was completed meanwhile");
-    }
     if (code == ALX_OK && replaced.id != 0) {
-        code = namespace_check_persistence(change, create->has_if_existing_persistence,
-                                           create->if_existing_persistence, &replaced);
+        code = check_replaced(change, create, &replaced);
     }
     for (size_t i = 0; code == ALX_OK && i < create->n_inodes; i++) {
         if (!places[i].exists) {

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/base/aside.h"
 #include "common/base/assert.h"
 #include "common/base/times.h"
 #include "master/namespace/namespace_internal.h"
@@ -208,7 +209,8 @@ enum alx_code namespace_complete(struct change *change,
         after.persistence = (uint8_t)complete->persistence;
     }
     rare.has_blocks_committed = rare.has_partial_index = rare.has_partial_bytes = 0;
-    rare.has_alone = 0;
+    rare.has_alone = rare.has_writer_id = 0;
+    rare.has_synced = rare.has_synced && aside_is_rewritten(before.name); /* until it is renamed */
     if (complete->has_persist_after_ms) {
         rare.has_persist_after_ms = 1;
         rare.persist_after_ms = complete->persist_after_ms;

@@ -17,6 +17,7 @@
 #include "master/sync/active_sync.h"
 #include "master/sync/ufs_sync.h"
 #include "master/ufs/ufs_mounts.h"
+#include "master/upkeep/abandoned.h"
 #include "master/upkeep/backup.h"
 #include "master/upkeep/conf_overrides.h"
 #include "master/upkeep/lost_files.h"
@@ -27,7 +28,7 @@
 #include "master/upkeep/ttl.h"
 
 #define TICK_MS 500u
-#define WAITING_THREADS 10u /* one for each kind */
+#define WAITING_THREADS 11u /* one for each kind */
 #define WAITING_QUEUE_MAX 16u
 
 enum chore_kind {
@@ -50,6 +51,7 @@ enum chore_kind {
     CHORE_MOVES,
     CHORE_SYNC_POINTS,
     CHORE_COVERS,
+    CHORE_ABANDONED,
     CHORES,
 };
 
@@ -62,9 +64,11 @@ struct upkeep {
     _Atomic bool stop;
     struct pool *waiting; /* what asks UFSs, other masters, or much of a metastore on disk */
     struct pool_job ttl_job, root_job, clean_job, priorities_job, lost_job, moves_job, wanted_job,
-        leaving_job, hurry_job, roster_job;
+        leaving_job, hurry_job, roster_job, abandoned_job;
     _Atomic bool ttl_running, root_running, clean_running, priorities_running, lost_running,
-        moves_running, wanted_running, leaving_running, hurry_running, roster_running;
+        moves_running, wanted_running, leaving_running, hurry_running, roster_running,
+        abandoned_running;
+    struct abandoned abandoned;
     struct lost_files lost_files;
     uint64_t lost_epoch; /* see check_after_registration() */
     struct roster roster;
@@ -286,6 +290,14 @@ static void run_lost_files(struct pool_job *job)
     atomic_store(&upkeep->lost_running, false);
 }
 
+static void run_abandoned(struct pool_job *job)
+{
+    struct upkeep *upkeep = container_of(job, struct upkeep, abandoned_job);
+
+    abandoned_check(&upkeep->abandoned, upkeep->master, &upkeep->stop);
+    atomic_store(&upkeep->abandoned_running, false);
+}
+
 static void run_roster(struct pool_job *job)
 {
     struct upkeep *upkeep = container_of(job, struct upkeep, roster_job);
@@ -430,6 +442,9 @@ static void run_chore(struct upkeep *upkeep, enum chore_kind kind)
     case CHORE_COVERS: /* most clients never have the namespace compared */
         ufs_sync_covers(master->sync);
         break;
+    case CHORE_ABANDONED:
+        start_waiting(upkeep, &upkeep->abandoned_job, &upkeep->abandoned_running);
+        break;
     case CHORES:
         break;
     }
@@ -472,6 +487,7 @@ static const struct chore chores[CHORES] = {
     [CHORE_MOVES] = {.interval_ms = TICK_MS, .leads = true, .at_start = true},
     [CHORE_SYNC_POINTS] = {.interval_ms = TICK_MS, .at_start = true},
     [CHORE_COVERS] = {.interval_ms = TICK_MS, .leads = true},
+    [CHORE_ABANDONED] = {.interval_ms = 2000, .leads = true},
 };
 
 /* 0: switched off. */
@@ -550,6 +566,7 @@ static void upkeep_free(struct upkeep *upkeep)
     pthread_cond_destroy(&upkeep->changed);
     pthread_mutex_destroy(&upkeep->lock);
     roster_deinit(&upkeep->roster);
+    abandoned_deinit(&upkeep->abandoned);
     free(upkeep);
 }
 
@@ -574,6 +591,7 @@ enum alx_code upkeep_start(struct master *master, struct upkeep **out_upkeep, st
     upkeep->moves_job.run = run_moves;
     upkeep->hurry_job.run = run_hurry;
     upkeep->roster_job.run = run_roster;
+    upkeep->abandoned_job.run = run_abandoned;
     roster_init(&upkeep->roster, master->conf, master->blocks);
     upkeep->lost_files = (struct lost_files){
         .ns = master->ns, .blocks = master->blocks, .mark = mark_files, .context = upkeep};
