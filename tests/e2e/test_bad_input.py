@@ -152,6 +152,7 @@ ELECTION = "alluxio.master.embedded.journal.election.timeout"
     ({"alluxio.security.authorization.permission.umask": "8"}, "umask=8"),
     ({"alluxio.security.group.mapping.class": "my.Groups"}, "mapping.class=my.Groups"),
     ({"alluxio.master.mount.table.root.ufs": "nosuch://a"}, "no under file system for the URI"),
+    ({"alluxio.master.mount.table.root.ufs": "s3://"}, "a bucket is missing"),
     ({"alluxio.master.rpc.addresses": "a"}, '"a" is not host:port'),
     ({"alluxio.master.rpc.port": "1", "alluxio.master.web.port": "1"}, "are both 1"),
     ({"alluxd.master.mount.allowed.prefixes": "s3://"}, '"s3://" is not a prefix'),

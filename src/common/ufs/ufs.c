@@ -124,7 +124,14 @@ static enum alx_code fail_unknown_scheme(const char *uri, struct alx_error *err)
 
 enum alx_code ufs_check_uri(const char *uri, struct alx_error *err)
 {
-    return ufs_abilities_of_uri(uri) != NULL ? ALX_OK : fail_unknown_scheme(uri, err);
+    const char *root;
+    const struct store *store = find_store(uri, &root);
+
+    if (store == NULL) {
+        return fail_unknown_scheme(uri, err);
+    }
+    return store->driver->check_root == NULL ? ALX_OK
+                                             : store->driver->check_root(store->scheme, root, err);
 }
 
 enum alx_code ufs_open(const char *uri, const struct ufs_option *options, size_t option_count,

@@ -28,6 +28,8 @@ struct ufs_driver {
      * and ->uri. */
     enum alx_code (*open)(const char *scheme, const char *root, const struct ufs_option *options,
                           size_t option_count, struct ufs **out_ufs, struct alx_error *err);
+    /* Check the syntax of @root, as open() does, without contacting the UFS. May be NULL. */
+    enum alx_code (*check_root)(const char *scheme, const char *root, struct alx_error *err);
     void (*close)(struct ufs *ufs); /* frees @ufs, not its uri */
 
     enum alx_code (*stat)(struct ufs *ufs, const char *path, struct ufs_status *out,

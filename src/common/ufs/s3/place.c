@@ -101,22 +101,45 @@ static void region_of_host(const char *host, char out[S3_REGION_BYTES])
 
 /* --- The URI --- */
 
+/* Return the prefix of "BUCKET/PREFIX", and its length without trailing slashes. */
+static const char *find_prefix(const char *root, size_t *out_bytes)
+{
+    const char *prefix = root + strcspn(root, "/");
+    size_t bytes;
+
+    prefix += strspn(prefix, "/");
+    for (bytes = strlen(prefix); bytes > 0 && prefix[bytes - 1] == '/'; bytes--) {
+    }
+    *out_bytes = bytes;
+    return prefix;
+}
+
+enum alx_code s3_check_root(const char *scheme, const char *root, struct alx_error *err)
+{
+    size_t bytes = strcspn(root, "/"), rest;
+    const char *prefix = find_prefix(root, &rest);
+
+    if (bytes == 0 || bytes > BUCKET_BYTES_MAX) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "a bucket is missing: write %s://BUCKET/PREFIX",
+                        scheme);
+    }
+    if (rest >= S3_KEY_BYTES_MAX || memmem(prefix, rest, "//", 2) != NULL) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT,
+                        "%s://%.200s: a prefix has at most %u bytes and no \"//\"", scheme, root,
+                        S3_KEY_BYTES_MAX);
+    }
+    return ALX_OK;
+}
+
 static enum alx_code take_root(struct s3_place *place, const char *root, const char *app_id,
                                struct alx_error *err)
 {
     size_t bytes = strcspn(root, "/"), rest;
-    const char *prefix = root + bytes + strspn(root + bytes, "/");
+    const char *prefix = find_prefix(root, &rest);
+    enum alx_code code = s3_check_root(place->dialect->scheme, root, err);
 
-    if (bytes == 0 || bytes > BUCKET_BYTES_MAX) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "a bucket is missing: write %s://BUCKET/PREFIX",
-                        place->dialect->scheme);
-    }
-    for (rest = strlen(prefix); rest > 0 && prefix[rest - 1] == '/'; rest--) {
-    }
-    if (rest >= S3_KEY_BYTES_MAX || memmem(prefix, rest, "//", 2) != NULL) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT,
-                        "%s://%.200s: a prefix has at most %u bytes and no \"//\"",
-                        place->dialect->scheme, root, S3_KEY_BYTES_MAX);
+    if (code != ALX_OK) {
+        return code;
     }
     /* Tencent's buckets have the number of their owner at the end. */
     if (asprintf(&place->bucket, "%.*s%s%s", (int)bytes, root, app_id != NULL ? "-" : "",

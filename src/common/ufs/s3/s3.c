@@ -597,6 +597,7 @@ static enum alx_code s3_space(struct ufs *ufs, int64_t *out_total_bytes, int64_t
 
 const struct ufs_driver ufs_s3_driver = {
     .can = {.changes = true, .async = true, .refuses = true, .trees = true, .charges = true},
+    .check_root = s3_check_root,
     .open = s3_open,
     .close = s3_close,
     .stat = s3_stat,

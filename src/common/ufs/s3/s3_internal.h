@@ -43,6 +43,8 @@ struct s3_place {
 ALX_MUST_USE enum alx_code s3_place_init(struct s3_place *place, const char *scheme,
                                          const char *root, const struct conf *conf,
                                          struct alx_error *err);
+ALX_MUST_USE enum alx_code s3_check_root(const char *scheme, const char *root,
+                                         struct alx_error *err);
 void s3_place_deinit(struct s3_place *place);
 /* Host, and path for @key (NULL: the bucket), as a signature needs them. False when memory runs out. */
 ALX_MUST_USE bool s3_place_locate(struct s3_place *place, const char *key, struct buf *out_host,
