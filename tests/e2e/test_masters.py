@@ -166,7 +166,7 @@ def test_what_a_leader_had_half_done_when_it_died_is_made_once(patient_masters):
             assert error.code() == grpc.StatusCode.UNAVAILABLE, error
             return None
 
-    other = {"create", "mkdir/d", "rm", "rmdir"}
+    other = {"create/f", "mkdir/d", "rm", "rmdir"}
     half = other | {"mv/f", "mvdir/d/f", "replace/f", "replace/g", "unlisted/d/f", "unlisted/f"}
     done = other | {"mv/g", "mvdir/e/f", "replace/g", "unlisted/e/f", "unlisted/g"}
     channel = masters.channel()

@@ -219,8 +219,8 @@ static inline void start(void)
     open_journal();
     must(permission_init(&master.permission, conf, &err), &err);
     must(groups_new(conf, master.clock, &master.groups, &err), &err);
-    must(root_mount_settle(&master, &err), &err);
     must(block_master_new(&blocks, &master.blocks, &err), &err);
+    must(root_mount_settle(&master, &err), &err);
     must(pool_new("names", 4, 100, &master.names, &err), &err);
     must(pool_new("lists", 4, 100, &master.lists, &err), &err);
     must(pool_new("reads", 4, 100, &master.reads, &err), &err);

@@ -404,6 +404,16 @@ static inline void fake_find_client(void *service, struct rpc_call *call, struct
     rpc_call_reply(call, &reply.base);
 }
 
+static inline void fake_restore_file(void *service, struct rpc_call *call, struct rpc_bytes bytes)
+{
+    struct alx_error err;
+
+    (void)service;
+    (void)bytes;
+    (void)alx_fail(&err, ALX_FAILED_PRECONDITION, "the file is new");
+    rpc_call_fail(call, &err);
+}
+
 static inline void fake_place_file(void *service, struct rpc_call *call, struct rpc_bytes bytes)
 {
     struct fake_master *master = service;
@@ -467,6 +477,7 @@ static const struct rpc_method fake_methods[] = {
     {.path = "/alluxd.posix.PosixService/FindClient", .on_unary = fake_find_client},
     {.path = "/alluxd.posix.PosixService/FindPersisted", .on_unary = fake_find_persisted},
     {.path = "/alluxd.posix.PosixService/PlaceFile", .on_unary = fake_place_file},
+    {.path = "/alluxd.posix.PosixService/RestoreFile", .on_unary = fake_restore_file},
     {.path = FAKE_FILE "GetUfsInfo", .on_unary = fake_ufs_info},
     {.path = NULL},
 };

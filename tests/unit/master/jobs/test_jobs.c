@@ -60,9 +60,9 @@ static int set_up(void **state)
     }
     must(permission_init(&master.permission, conf, &err), &err);
     must(groups_new(conf, master.clock, &master.groups, &err), &err);
-    must(root_mount_settle(&master, &err), &err);
     blocks.clock = master.clock;
     must(block_master_new(&blocks, &master.blocks, &err), &err);
+    must(root_mount_settle(&master, &err), &err);
     must(jobs_new(&master, &jobs, &err), &err);
     arena = arena_new(64u << 20);
     return 0;

@@ -84,6 +84,9 @@ static int set_up(void **state)
     }
     must(permission_init(&master.permission, conf, &err), &err);
     must(groups_new(conf, master.clock, &master.groups, &err), &err);
+    must(block_master_new(&(struct block_master_options){.clock = master.clock}, &master.blocks,
+                          &err),
+         &err);
     must(root_mount_settle(&master, &err), &err);
     mounts.ns = master.ns;
     must(ufs_mounts_new(&mounts, &master.mounts, &err), &err);
@@ -111,6 +114,7 @@ static int tear_down(void **state)
     ufs_sync_free(master.sync);
     ufs_guard_free(master.guard);
     delegations_free(master.delegations);
+    block_master_free(master.blocks);
     groups_free(master.groups);
     namespace_free(master.ns);
     conf_free(conf);
