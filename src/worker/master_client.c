@@ -560,6 +560,17 @@ enum alx_code master_client_check_worker(struct master_client *client, const cha
 
 /* --- Mounts --- */
 
+void mount_info_free(struct mount_info *info)
+{
+    for (size_t i = 0; i < info->option_count; i++) {
+        free((char *)(uintptr_t)info->options[i].key);
+        free((char *)(uintptr_t)info->options[i].value);
+    }
+    free(info->options);
+    free(info->uri);
+    *info = (struct mount_info){0};
+}
+
 static enum alx_code copy_mount(const Alluxio__Grpc__File__UfsInfo *wire, int64_t mount_id,
                                 struct mount_info *out, struct alx_error *err)
 {

@@ -11,10 +11,20 @@
 #include "alluxio/common.pb-c.h"
 #include "common/conf/masters.h"
 #include "common/rpc/client/client.h"
-#include "worker/mounts.h"
+#include "common/ufs/ufs.h"
 #include "worker/store/tier.h"
 
 struct master_client;
+
+#define MOUNT_OPTIONS_MAX 256u
+
+/* What the master says of a mount. Ownership: mount_info_free(). */
+struct mount_info {
+    char *uri;
+    struct ufs_option *options; /* keys and values owned */
+    size_t option_count;
+};
+void mount_info_free(struct mount_info *info);
 
 /* @conf and @rpc are borrowed. INVALID_ARGUMENT: an address in the configuration is none. */
 ALX_MUST_USE enum alx_code master_client_new(const struct conf *conf, struct rpc_client *rpc,

@@ -45,17 +45,6 @@ struct mounts {
     struct mount *all; /* also those that were replaced: what runs may still use them */
 };
 
-void mount_info_free(struct mount_info *info)
-{
-    for (size_t i = 0; i < info->option_count; i++) {
-        free((char *)(uintptr_t)info->options[i].key);
-        free((char *)(uintptr_t)info->options[i].value);
-    }
-    free(info->options);
-    free(info->uri);
-    *info = (struct mount_info){0};
-}
-
 enum alx_code mounts_new(mount_lookup_fn lookup, void *context, const struct mounts_limits *limits,
                          struct mounts **out_mounts, struct alx_error *err)
 {

@@ -10,19 +10,10 @@
 #include "common/base/status.h"
 #include "common/ufs/ufs.h"
 #include "worker/flight.h"
+#include "worker/master_client.h"
 
 struct mounts;
 struct mount;
-
-#define MOUNT_OPTIONS_MAX 256u
-
-/* What the master says of a mount. Ownership: mount_info_free(). */
-struct mount_info {
-    char *uri;
-    struct ufs_option *options; /* keys and values owned */
-    size_t option_count;
-};
-void mount_info_free(struct mount_info *info);
 
 /* Blocks. NOT_FOUND: no such mount. */
 typedef enum alx_code (*mount_lookup_fn)(void *context, int64_t mount_id, struct mount_info *out,

@@ -6,7 +6,6 @@
  * Then it ends what others ask through, the jobs that still run, and last what those used. */
 #include "worker/worker.h"
 
-#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -38,77 +37,6 @@ static const struct rpc_service_version versions[] = {
     {ALLUXIO__GRPC__VERSION__SERVICE_TYPE__BLOCK_WORKER_CLIENT_SERVICE, 1},
     {0, 0},
 };
-
-/* --- Shared by the services --- */
-
-enum alx_code worker_write_facts(struct worker *worker, const struct rpc_call *call,
-                                 uint64_t block_id, struct file_facts *out, struct alx_error *err)
-{
-    uint64_t file_id = id_file_of_block(block_id);
-    struct file_info info;
-    enum alx_code code =
-        master_client_file_to_write(worker->master, file_id, rpc_call_user(call), &info, err);
-
-    if (code != ALX_OK) {
-        return code;
-    }
-    if (info.completed) {
-        return alx_fail(err, ALX_FAILED_PRECONDITION,
-                        "file %" PRIu64 " is complete: nobody writes its blocks any more", file_id);
-    }
-    *out = (struct file_facts){.file_id = file_id,
-                               .length_bytes = STORE_LENGTH_UNKNOWN,
-                               .block_size_bytes = info.block_size_bytes};
-    return ALX_OK;
-}
-
-enum alx_code worker_commit_block(struct worker *worker, uint64_t block_id, uint64_t length_bytes,
-                                  const struct tier_dir *dir, struct alx_error *err)
-{
-    struct commit_info commit = {
-        .block_id = block_id,
-        .length_bytes = length_bytes,
-        .dir = dir,
-        .tier_used_bytes = store_tier_usage(worker->store, dir->level).used_bytes,
-    };
-    struct alx_error ignored = {0};
-    enum alx_code code = master_client_commit_block(worker->master, &commit, err);
-
-    if (code != ALX_OK) {
-        /* The writer is told that it failed, so it must not be here; what cannot go now is listed
-         * at the next registration, and freed then. */
-        (void)!store_remove_block(worker->store, block_id, NULL, &ignored);
-    } else { /* the leader alone knows of it: another may lead soon */
-        store_tell_block(worker->store, block_id);
-    }
-    return code;
-}
-
-enum alx_code worker_write_begin(struct worker *worker, struct alx_error *err)
-{
-    atomic_fetch_add(&worker->writes, 1); /* first: who leaves looks at it after telling so */
-    if (atomic_load(&worker->leaving)) {
-        worker_write_end(worker);
-        return alx_fail(err, ALX_UNAVAILABLE, "the worker is being stopped");
-    }
-    if (atomic_load(&worker->decommissioned)) {
-        worker_write_end(worker);
-        return alx_fail(err, ALX_UNAVAILABLE, "the worker was decommissioned");
-    }
-    return ALX_OK;
-}
-
-void worker_write_end(struct worker *worker)
-{
-    atomic_fetch_sub(&worker->writes, 1);
-}
-
-bool worker_call_is_local(const struct rpc_call *call)
-{
-    const char *peer = rpc_call_peer(call);
-
-    return peer == NULL || strchr(peer, ':') == NULL || strncmp(peer, "unix", 4) == 0;
-}
 
 /* --- Metrics --- */
 
@@ -171,26 +99,12 @@ static void make_metrics(struct worker_metrics *metrics)
     };
 }
 
-const char *const worker_lease_names[] = {[LEASE_OPEN] = "LeaseOpen",
-                                          [LEASE_FETCH] = "LeaseFetch",
-                                          [LEASE_CREATE] = "LeaseCreate",
-                                          [LEASE_COMMIT] = "LeaseCommit",
-                                          [LEASE_CLOSE] = "LeaseClose",
-                                          [LEASE_RESERVE] = "LeaseReserve",
-                                          [LEASE_READ_AGAIN] = "LeaseReadAgain",
-                                          [LEASE_KEEP] = "LeaseKeep",
-                                          [LEASE_DEPARTURES] = "LeaseDepartures",
-                                          [LEASE_AHEAD] = "LeaseAhead",
-                                          [LEASE_OPEN_MANY] = "LeaseOpenMany"};
-
 /* Beside the worker's other calls. */
 static void make_lease_metrics(struct worker_metrics *metrics)
 {
     struct metric *calls =
         metric_timer("Worker.RpcTime", "Time from the headers of a call to the end of its handler");
 
-    static_assert(sizeof(worker_lease_names) / sizeof(worker_lease_names[0]) == LEASE_OPS,
-                  "each request has a timer");
     for (size_t i = LEASE_OPEN; i < LEASE_OPS; i++) {
         const struct metric_tag tags[] = {{"Operation", worker_lease_names[i]}, {NULL, NULL}};
         char name[64];
@@ -555,28 +469,6 @@ static enum alx_code listen_all(struct worker *worker, struct alx_error *err)
                                   &worker->leases, err);
     }
     return code;
-}
-
-static uint32_t within(int64_t value, uint32_t lowest, uint32_t highest)
-{
-    return value < lowest ? lowest : value > highest ? highest : (uint32_t)value;
-}
-
-uint32_t worker_chunk_bytes_max(const struct worker *worker)
-{
-    return within(conf_bytes(worker->conf, CONF_ALLUXIO_WORKER_NETWORK_READER_MAX_CHUNK_SIZE_BYTES),
-                  4096, 64u << 20);
-}
-
-uint32_t worker_read_buffer_bytes(const struct worker *worker)
-{
-    return within(conf_bytes(worker->conf, CONF_ALLUXIO_WORKER_NETWORK_READER_BUFFER_SIZE),
-                  1u << 20 /* on_writable()'s mark */, 256u << 20);
-}
-
-uint32_t worker_room_wait_ms(const struct worker *worker)
-{
-    return within(conf_ms(worker->conf, CONF_ALLUXIO_WORKER_FREE_SPACE_TIMEOUT), 0, 600000);
 }
 
 enum alx_code worker_check_conf(const struct conf *conf, struct alx_error *err)
