@@ -637,13 +637,6 @@ bool alx_file_is_lent(const struct alx_file *file)
     return file->writer != NULL && writer_fd(file->writer) >= 0 && !writer_is_on_disk(file->writer);
 }
 
-uint64_t alx_fs_anywhere_bytes(const struct alx_fs *fs)
-{
-    int64_t bytes = conf_bytes(fs->conf, CONF_ALLUXD_USER_FILE_PRIVATE_SIZE);
-
-    return bytes > 0 ? (uint64_t)bytes : 0;
-}
-
 bool alx_file_evicted(struct alx_file *file)
 {
     return file->unfinished || (file->local != NULL && local_reader_evicted(file->local));

@@ -22,8 +22,9 @@ struct alx_file {
     struct writer *writer;                  /* not NULL: open for writing */
     struct alx_status *replaced;            /* before go_through(); else NULL */
     bool unfinished;                        /* reading: it was not complete at the open */
-    struct so_far *so_far;      /* of an unfinished one; NULL: not written on this host */
-    struct alx_file *continued; /* alx_file_continue() */
+    struct so_far *so_far;         /* of an unfinished one; NULL: not written on this host */
+    struct alx_file *continued;    /* alx_file_continue() */
+    struct version_reader as_base; /* reading: for the writer that continues this file */
     /* Reading: which file gives the bytes; see the diagram in file.c. */
     _Atomic(struct alx_file *) settled;
     _Atomic int copy_fd; /* reading: all of it, on this host's own disk; -1: none */

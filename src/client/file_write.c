@@ -13,6 +13,7 @@
 #include "common/base/ids.h"
 #include "common/base/io.h"
 #include "common/base/io_memory.h"
+#include "common/base/list.h"
 #include "common/base/log.h"
 #include "common/base/times.h"
 
@@ -464,6 +465,13 @@ enum alx_code alx_file_set_length(struct alx_file *file, uint64_t length_bytes,
     return code;
 }
 
+static enum alx_code read_base(struct version_reader *reader, void *data, size_t length_bytes,
+                               uint64_t offset_bytes, size_t *out_bytes, struct alx_error *err)
+{
+    return alx_file_pread(container_of(reader, struct alx_file, as_base), data, length_bytes,
+                          offset_bytes, out_bytes, err);
+}
+
 bool alx_file_continue(struct alx_file *file, struct alx_file *old)
 {
     struct alx_file *settled = atomic_load(&old->settled);
@@ -472,8 +480,10 @@ bool alx_file_continue(struct alx_file *file, struct alx_file *old)
     if (file->writer == NULL || old->unfinished || (settled != NULL && settled != old)) {
         return false;
     }
-    continued = writer_is_on_disk(file->writer) ? writer_continue_base(file->writer, old)
-                                                : writer_continue(file->writer, old);
+    old->as_base = (struct version_reader){
+        .status = alx_file_status(old), .fd = alx_file_fd(old), .pread = read_base};
+    continued = writer_is_on_disk(file->writer) ? writer_continue_base(file->writer, &old->as_base)
+                                                : writer_continue(file->writer, &old->as_base);
     if (!continued) {
         return false;
     }

@@ -46,6 +46,13 @@ enum alx_code own_disk_check(const struct alx_fs *fs, int fd, uint64_t bytes, co
                           path);
 }
 
+uint64_t alx_fs_anywhere_bytes(const struct alx_fs *fs)
+{
+    int64_t bytes = conf_bytes(fs->conf, CONF_ALLUXD_USER_FILE_PRIVATE_SIZE);
+
+    return bytes > 0 ? (uint64_t)bytes : 0;
+}
+
 uint64_t own_disk_copy_max(const struct alx_fs *fs)
 {
     uint64_t anywhere_bytes = alx_fs_anywhere_bytes(fs);

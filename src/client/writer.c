@@ -297,8 +297,8 @@ static enum alx_code read_at(const struct writer *writer, int fd, void *data, ui
     ssize_t got;
 
     if (fd < 0) {
-        return alx_file_pread(writer->old_file, data, (size_t)(end_bytes - offset_bytes),
-                              offset_bytes, out_bytes, err);
+        return writer->old_file->pread(writer->old_file, data, (size_t)(end_bytes - offset_bytes),
+                                       offset_bytes, out_bytes, err);
     }
     got = io_read(fd, data, (size_t)(end_bytes - offset_bytes), offset_bytes);
     *out_bytes = got < 0 ? 0 : (size_t)got;
@@ -735,10 +735,10 @@ enum alx_code writer_set_length(struct writer *writer, uint64_t length_bytes, st
     return code;
 }
 
-bool writer_continue(struct writer *writer, struct alx_file *old_file)
+bool writer_continue(struct writer *writer, struct version_reader *old_file)
 {
-    const struct alx_status *old = alx_file_status(old_file);
-    int old_fd = alx_file_fd(old_file);
+    const struct alx_status *old = old_file->status;
+    int old_fd = old_file->fd;
     bool in_store = old->persisted && writer_goes_to_ufs(writer->type);
 
     if (writer->lease.conn == NULL || old->length_bytes == 0 || (old_fd < 0 && !in_store) ||

@@ -5,6 +5,7 @@
 #define ALX_CLIENT_WRITER_H
 
 #include "client/fs_internal.h"
+#include "client/version_reader.h"
 
 struct writer;
 
@@ -31,9 +32,9 @@ ALX_MUST_USE enum alx_code writer_set_length(struct writer *writer, uint64_t len
 /* Let a new file begin with the content of @old, which is open for reading and borrowed until the writer is gone. This
  * host's worker has all of it, or the store, which need not be given it again. It is copied only when it must be: who
  * appends does not wait for it. False: write it as anything else. */
-ALX_MUST_USE bool writer_continue(struct writer *writer, struct alx_file *old);
+ALX_MUST_USE bool writer_continue(struct writer *writer, struct version_reader *old);
 /* The same for one on this host's own disk: @base is read instead, and borrowed as long. */
-ALX_MUST_USE bool writer_continue_base(struct writer *writer, struct alx_file *base);
+ALX_MUST_USE bool writer_continue_base(struct writer *writer, struct version_reader *base);
 /* The old content is not to be had from its cached file: the caller writes it to the private file. */
 void writer_forget_old(struct writer *writer);
 /* It has not all of its content: whoever completes it gets this error. */

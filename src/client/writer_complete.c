@@ -218,7 +218,7 @@ static enum alx_code commit_once(struct writer *writer, uint64_t length_bytes,
 static struct worker *worker_of_base(const struct writer *writer)
 {
     const struct alx_block *first =
-        writer->base == NULL ? NULL : block_ref_find(alx_file_status(writer->base), 0);
+        writer->base == NULL ? NULL : block_ref_find(writer->base->status, 0);
 
     return first == NULL ? NULL
                          : workers_nearest(writer->fs->workers, first->locations,

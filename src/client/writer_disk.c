@@ -135,9 +135,9 @@ static bool is_here(const struct writer *writer, uint64_t offset_bytes, uint64_t
     return own;
 }
 
-bool writer_continue_base(struct writer *writer, struct alx_file *base)
+bool writer_continue_base(struct writer *writer, struct version_reader *base)
 {
-    const struct alx_status *status = alx_file_status(base);
+    const struct alx_status *status = base->status;
 
     if (!writer_is_on_disk(writer) || status->length_bytes == 0 ||
         status->length_bytes > writer->reserved_bytes ||
@@ -158,8 +158,8 @@ static enum alx_code read_base(const struct writer *writer, void *data, size_t b
     enum alx_code code = ALX_OK;
 
     while (code == ALX_OK && got > 0 && done < bytes) {
-        code = alx_file_pread(writer->base, (char *)data + done, bytes - done, offset_bytes + done,
-                              &got, err);
+        code = writer->base->pread(writer->base, (char *)data + done, bytes - done,
+                                   offset_bytes + done, &got, err);
         done += code == ALX_OK ? got : 0;
     }
     if (code ==

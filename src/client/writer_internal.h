@@ -28,12 +28,12 @@ struct writer {
     uint64_t reserved_bytes, taken_bytes;
     /* The first bytes are still in another cached file alone, and a hole in the private one. */
     struct lease_file old;
-    int old_fd;                /* -1: this host has not all of it */
-    struct alx_file *old_file; /* borrowed */
-    bool old_in_store;         /* which may be able to put the rest at its end */
+    int old_fd;                      /* -1: this host has not all of it */
+    struct version_reader *old_file; /* borrowed */
+    bool old_in_store;               /* which may be able to put the rest at its end */
     /* On the disk, writer_disk.c: instead of @old_fd who reads that file (borrowed; NULL: there is none), how long it is,
      * and which pages of it are in the private one by now. */
-    struct alx_file *base;
+    struct version_reader *base;
     uint64_t base_bytes;
     struct map own_pages;
     /* writer_outlive(): as the worker was told last. */
