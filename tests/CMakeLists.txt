@@ -120,17 +120,17 @@ if(TARGET alx_client AND TARGET alx_fuse)
     target_include_directories(alx_fake PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/unit/fake)
     target_link_libraries(alx_fake PUBLIC alx_rpc alx_net alx_conf alx_proto)
     foreach(source ${unit_tests})
-        if(source MATCHES "/unit/(client|fuse)/(test_[^/]*)\\.c$")
-            target_link_libraries(${CMAKE_MATCH_1}_${CMAKE_MATCH_2} PRIVATE alx_fake)
+        if(source MATCHES "/unit/(client|fuse)/([a-z]+/)?(test_[^/]*)\\.c$")
+            target_link_libraries(${CMAKE_MATCH_1}_${CMAKE_MATCH_3} PRIVATE alx_fake)
             if(CMAKE_MATCH_1 STREQUAL "fuse")
-                add_dependencies(${CMAKE_MATCH_1}_${CMAKE_MATCH_2} alluxio-fuse)
+                add_dependencies(${CMAKE_MATCH_1}_${CMAKE_MATCH_3} alluxio-fuse)
             endif()
         endif()
     endforeach()
 endif()
 
 # Those that take longest begin first, so that the others run beside them.
-foreach(slow client/test_data client/test_namespace client/test_on_disk fuse/test_mount master/test_copy_job
+foreach(slow client/test_data client/test_namespace client/test_spill fuse/test_mount master/test_copy_job
         master/test_far_disk master/test_fs_store master/test_journal master/test_journal_alone
         master/test_journal_cluster master/test_journal_copy master/test_metastore master/test_metastore_rocks
         master/test_namespace master/test_namespace_replay master/test_state_crash master/test_watchers

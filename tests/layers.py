@@ -20,7 +20,7 @@ BELOW = COMMON + PUBLIC + PROTO      # of master and worker
 
 # What struct master (master/parts.h) is made of, and with it may be used by all that use it.
 MASTER_STATE = ["master/" + folder for folder in (
-    "access", "blocks", "journal", "metastore", "namespace", "parts.h", "ufs")]
+    "access", "audit", "blocks", "journal", "metastore", "namespace", "parts.h", "session", "ufs")]
 MASTER_FS = MASTER_STATE + ["master/fs", "master/jobs", "master/persist", "master/sync"]
 
 # folder, or one header that stands for itself -> what it may include besides itself
@@ -38,12 +38,13 @@ MAY = {
     "common/ufs/hdfs": ["common/base", "common/conf", "common/http", "common/ufs"],
     "common/ufs/s3": ["common/base", "common/conf", "common/http", "common/ufs"],
     "common/ufs/cephfs": ["common/base", "common/conf", "common/ufs"],
-    "client": BELOW_RPC + ["common/rpc", "common/rpc/client"] + PUBLIC,
     "master/blocks": BELOW,
     "master/metastore": BELOW,
     "master/quorum": BELOW,
     "master/namespace": BELOW + ["master/metastore"],
     "master/access": BELOW + ["master/namespace"],
+    "master/audit": BELOW + ["master/access", "master/metastore"],
+    "master/session": BELOW + ["master/namespace"],
     "master/ufs": BELOW + ["master/namespace"],
     "master/journal/disk": BELOW + ["master/metastore", "master/namespace"],
     "master/journal": BELOW + ["master/journal/disk", "master/namespace", "master/quorum"],
@@ -56,14 +57,28 @@ MAY = {
     "master/services": BELOW + MASTER_FS + ["master/upkeep"],
     "master/web": BELOW + MASTER_FS + ["master/upkeep"],
     "master": BELOW + MASTER_FS + ["master/services", "master/upkeep", "master/web"],
-    "worker/store": BELOW,
-    "worker": BELOW + ["worker/store"],
     "alluxd": [],
 }
+
+
+def add_stack(top, folders, below):
+    """Add the folders of `top`, lowest first. Each may use `below` and the ones before it."""
+    names = [f"{top}/{folder}" for folder in folders.split()] + [top]
+    for index, name in enumerate(names):
+        MAY[name] = below + names[:index]
+    return names
+
+
+add_stack("worker", "store master ufs parts.h tasks rpc local", BELOW)
+CLIENT = add_stack("client", "status workers meta admin read write",
+                   BELOW_RPC + ["common/rpc", "common/rpc/client"] + PUBLIC)
 # Programs over the client library: its own headers too, where the public ones do not suffice.
-OVER_CLIENT = ["common/base", "common/conf", "common/metrics", "common/net", "client"] + PUBLIC
-for program in ("fuse", "cli", "stress", "proxy", "csi"):
+OVER_CLIENT = ["common/base", "common/conf", "common/metrics", "common/net"] + CLIENT + PUBLIC
+add_stack("fuse", "kernel inode dir read write ops", OVER_CLIENT)
+for program in ("proxy", "csi"):
     MAY[program] = OVER_CLIENT
+# Private headers that a whole top-level folder shares.
+SHARED_PRIVATE = {"client/meta/fs_internal.h": "client/"}
 MAY["cli"] = OVER_CLIENT + ["common/http", "common/web", "stress"]  # it asks web ports, and answers in JSON
 MAY["stress"] = OVER_CLIENT + ["common/ufs", "common/rpc", "common/rpc/client"] + PROTO
 
@@ -78,8 +93,9 @@ COMMENT = re.compile(r'/\*.*?\*/|"(?:\\.|[^"\\\n])*"', re.DOTALL)
 
 def folder_of(path):
     """The layer of an include or a file, by its path from src/ or include/."""
-    if path in MAY:
-        return path
+    header = path.removesuffix(".c").removesuffix(".h") + ".h"
+    if header in MAY:
+        return header
     folder = path.rpartition("/")[0]
     if path.endswith(".pb-c.h"):
         # proto/alluxd/ and include/alluxd/ share their first name.
@@ -103,7 +119,8 @@ def faults(path, text):
         elif other != own and other not in MAY[own]:
             yield '%s: "%s" climbs or crosses: %s may include %s' % (
                 path, name, own, ", ".join(MAY[own]) or "nothing of ours")
-        elif other != own and name.endswith("_internal.h"):
+        elif (other != own and name.endswith("_internal.h")
+              and not path.startswith(SHARED_PRIVATE.get(name, "/"))):
             yield '%s: "%s" is private to %s' % (path, name, other)
 
 
@@ -171,7 +188,11 @@ def self_test():
         "master/fs/x.c": "master/journal/disk/checkpoint.h",
         "worker/x.h": "client/fs.h",
         "worker/store/x.c": "worker/parts.h",
+        "worker/ufs/x.c": "worker/rpc/services.h",
         "fuse/x.c": "master/inode.h",
+        "fuse/read/x.c": "fuse/write/write_file.h",
+        "fuse/ops/x.c": "client/meta/fs_internal.h",
+        "client/meta/x.c": "client/write/writer.h",
         "client/x.c": "common/net/../ufs/ufs.h",
         "cli/x.c": "common/conf/conf_internal.h",
         "master/y.c": "inode.h",
@@ -182,7 +203,7 @@ def self_test():
         "master/fs/x.c": "master/parts.h",
         "worker/x.c": "alluxd/journal.pb-c.h",
         "client/x.c": "alluxd/status.h",
-        "fuse/x.c": "client/file_info.h",
+        "fuse/x.c": "client/status/file_info.h",
         "common/conf/x.c": "common/conf/conf_internal.h",
     }
     for path, name in bad.items():

@@ -19,7 +19,7 @@
 #include "alluxd/alluxd.h"
 #include "alluxio/block_master.pb-c.h"
 #include "alluxio/file_system_master.pb-c.h"
-#include "client/client_conf.h"
+#include "client/status/client_conf.h"
 #include "common/base/arena.h"
 #include "common/base/clock.h"
 #include "common/base/ids.h"
@@ -83,7 +83,8 @@ static bool take_file(void *context, const struct alx_status *status)
  * the master numbers what it finds in a directory in order of name. */
 static void find_files(void)
 {
-    struct alx_list_options load = {.load_metadata_only = true, .sync_interval_ms = ALX_SYNC_ALWAYS};
+    struct alx_list_options load = {.load_metadata_only = true,
+                                    .sync_interval_ms = ALX_SYNC_ALWAYS};
     struct alx_error err;
     struct alx_fs *fs;
 

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/client_conf.h"
+#include "client/status/client_conf.h"
 #include "common/base/clock.h"
 #include "common/base/format.h"
 #include "common/base/io_memory.h"

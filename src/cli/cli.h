@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "alluxd/alluxd.h"
-#include "client/uri.h"
+#include "client/status/uri.h"
 #include "common/conf/conf.h"
 
 #define CLI_FAILED 255

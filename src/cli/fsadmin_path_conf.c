@@ -5,7 +5,7 @@
 
 #include "alluxd/admin.h"
 #include "cli/cli.h"
-#include "client/path_defaults.h"
+#include "client/meta/path_defaults.h"
 #include "common/base/path.h"
 
 #define PROPERTIES_MAX 128u

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "cli/cli.h"
-#include "client/client_conf.h"
+#include "client/status/client_conf.h"
 #include "common/base/log.h"
 
 static int run(const struct conf_args *args, const struct cli_command *command, int argc,

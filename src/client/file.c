@@ -15,8 +15,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/block_ref.h"
 #include "client/file_internal.h"
+#include "client/status/block_ref.h"
 
 #define READ_AGAIN_MS 1000  /* a courtesy */
 #define LOOK_MS 1000        /* at a file in its store, when it is opened */

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "client/file_internal.h"
-#include "client/own_disk.h"
+#include "client/write/spill.h"
 #include "common/base/io.h"
 #include "common/base/io_memory.h"
 

@@ -4,11 +4,11 @@
 
 #include <stdatomic.h>
 
-#include "client/fs_internal.h"
-#include "client/local_reader.h"
-#include "client/remote_reader.h"
-#include "client/so_far.h"
-#include "client/writer.h"
+#include "client/meta/fs_internal.h"
+#include "client/read/incomplete_reader.h"
+#include "client/read/local_reader.h"
+#include "client/read/remote_reader.h"
+#include "client/write/writer.h"
 
 struct alx_file {
     struct alx_fs *fs;

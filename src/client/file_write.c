@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "alluxd/posix.pb-c.h"
-#include "client/file_info.h"
 #include "client/file_internal.h"
-#include "client/own_disk.h"
+#include "client/status/file_info.h"
+#include "client/write/spill.h"
 #include "common/base/ids.h"
 #include "common/base/io.h"
 #include "common/base/io_memory.h"

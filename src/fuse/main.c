@@ -21,16 +21,16 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client/client_conf.h"
-#include "client/uri.h"
+#include "client/status/client_conf.h"
+#include "client/status/uri.h"
 #include "common/base/daemon.h"
 #include "common/base/io.h"
 #include "common/base/log.h"
 #include "common/base/log_file.h"
 #include "common/base/path.h"
 #include "common/conf/log_limits.h"
-#include "fuse/mounts.h"
-#include "fuse/rescuer.h"
+#include "fuse/kernel/watchdog.h"
+#include "fuse/mount_list.h"
 #include "fuse/serve.h"
 
 #define OPTIONS_MAX 64u

@@ -14,17 +14,17 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client/client_conf.h"
+#include "client/status/client_conf.h"
 #include "common/base/clock.h"
 #include "common/base/daemon.h"
 #include "common/base/log.h"
 #include "common/conf/listeners.h"
 #include "common/net/web.h"
-#include "fuse/ahead.h"
-#include "fuse/mounts.h"
-#include "fuse/news.h"
-#include "fuse/ops.h"
-#include "fuse/rescuer.h"
+#include "fuse/kernel/watchdog.h"
+#include "fuse/mount_list.h"
+#include "fuse/ops/invalidate.h"
+#include "fuse/ops/ops.h"
+#include "fuse/read/prefetch.h"
 
 #define KEPT_FILES_MAX 20000u
 #define READ_FILES_MAX 1024u /* where the kernel opens files: those being read, or opened ahead */

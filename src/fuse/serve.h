@@ -3,7 +3,7 @@
 #define ALX_FUSE_SERVE_H
 
 #include "common/conf/conf.h"
-#include "fuse/options.h"
+#include "fuse/kernel/options.h"
 
 struct serve_request {
     struct conf *conf; /* borrowed */

@@ -8,8 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/client_conf.h"
-#include "client/uri.h"
+#include "client/status/client_conf.h"
+#include "client/status/uri.h"
 #include "common/base/clock.h"
 #include "common/base/io_memory.h"
 #include "common/base/path.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/client_conf.h"
+#include "client/status/client_conf.h"
 #include "common/base/clock.h"
 #include "common/base/io.h"
 #include "common/base/io_memory.h"

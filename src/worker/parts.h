@@ -5,16 +5,16 @@
 
 #include "common/conf/conf.h"
 #include "common/metrics/metrics.h"
-#include "common/net/lease.h"
+#include "common/net/cache_handle.h"
 #include "common/rpc/client/client.h"
 #include "common/rpc/server/auth.h"
 #include "common/rpc/server/server.h"
-#include "worker/fetch.h"
-#include "worker/heartbeat.h"
-#include "worker/master_client.h"
-#include "worker/mounts.h"
-#include "worker/report.h"
+#include "worker/master/heartbeat.h"
+#include "worker/master/master_client.h"
+#include "worker/master/report.h"
 #include "worker/store/store.h"
+#include "worker/ufs/fetch.h"
+#include "worker/ufs/ufs_mounts.h"
 
 struct lease_server;
 struct scrubber;

@@ -18,10 +18,10 @@
 #include "common/base/random.h"
 #include "common/conf/listeners.h"
 #include "common/rpc/client/master_link.h"
-#include "worker/drain.h"
-#include "worker/lease_server.h"
-#include "worker/scrubber.h"
-#include "worker/services.h"
+#include "worker/local/cache_handle_server.h"
+#include "worker/rpc/services.h"
+#include "worker/tasks/drain.h"
+#include "worker/tasks/scrubber.h"
 #include "worker/worker_web.h"
 
 #define MOUNT_TRUST_MS                                                                             \

@@ -13,9 +13,9 @@
 
 #include "common/base/clock.h"
 #include "common/base/map.h"
-#include "master/access/delegations.h"
 #include "master/blocks/block_master.h"
 #include "master/namespace/namespace.h"
+#include "master/session/delegations.h"
 #include "master/upkeep/lost_files.h"
 
 #define CLUSTER_WORKERS 3u

@@ -1,4 +1,4 @@
-/* What worker/heartbeat.c and worker/report.c say to each master, as far as masters can tell: who
+/* What worker/master/heartbeat.c and worker/master/report.c say to each master, as far as masters can tell: who
  * it is; the list of blocks, taken then, a while before the master sees it; then what came and went
  * since the last heartbeat that was answered. Only calls whose answers are lost are repeated; none
  * overtakes another. */

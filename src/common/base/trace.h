@@ -1,7 +1,7 @@
 /* For whom a thread works, and what that had to wait for.
  *
  * A mount numbers the requests of the kernel. The number goes with each call to master and worker
- * (common/rpc, common/net/lease.h) and from thread to thread (common/base/pool.h), and log.c adds it to each line:
+ * (common/rpc, common/net/cache_handle.h) and from thread to thread (common/base/pool.h), and log.c adds it to each line:
  * `request=..` finds what all servers said about one request.
  *
  * Who waits for something says so here. Whoever answers a slow request logs the sum. Thread: each has its own. */

@@ -11,13 +11,13 @@
 #include "alluxd/posix.pb-c.h"
 #include "alluxio/file_system_master.pb-c.h"
 #include "common/base/path.h"
+#include "master/audit/audit.h"
 #include "master/fs/fs_metrics.h"
-#include "master/fs/watchers.h"
 #include "master/metastore/metastore.h"
 #include "master/parts.h"
+#include "master/session/watchers.h"
 #include "master/sync/ufs_sync.h"
 #include "master/ufs/ufs_guard.h"
-#include "master/fs/audit.h"
 #include "master/ufs/ufs_mounts.h"
 
 struct fs_call;

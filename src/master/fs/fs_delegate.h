@@ -2,8 +2,8 @@
 #ifndef ALX_MASTER_FS_DELEGATE_H
 #define ALX_MASTER_FS_DELEGATE_H
 
-#include "master/access/delegations.h"
 #include "master/fs/fs_call.h"
+#include "master/session/delegations.h"
 
 /* Calls that begin anew after a while. NULL when memory runs out. */
 struct fs_delays *fs_delays_new(struct master *master);

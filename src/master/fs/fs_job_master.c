@@ -11,7 +11,7 @@
 #include "master/fs/fs_jobs.h"
 #include "master/fs/fs_service.h"
 #include "master/jobs/load_walk.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 
 #define LISTED_MAX 10u   /* jobs of each kind in a summary, as its reader expects */
 #define PAGE_FILES 1000u /* looked at under one lock */

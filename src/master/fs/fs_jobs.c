@@ -7,7 +7,7 @@
 #include "master/fs/fs_jobs.h"
 #include "master/fs/fs_service.h"
 #include "master/jobs/load_report.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 
 /* --- Submit --- */
 

@@ -17,7 +17,7 @@
 #include "common/ufs/ufs_overlap.h"
 #include "master/access/mount_policy.h"
 #include "master/fs/fs_delegate.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 #include "master/persist/persist.h"
 #include "master/ufs/fingerprint.h"
 

@@ -5,7 +5,7 @@
 #include "alluxd/posix.pb-c.h"
 #include "alluxio/job_master.pb-c.h"
 #include "common/base/messages.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 #include "master/persist/unpersisted.h"
 
 /* --- GetPinnedFileIds --- */

@@ -14,7 +14,7 @@
 #include "common/base/assert.h"
 #include "common/base/cond.h"
 #include "common/base/messages.h"
-#include "master/access/conf_news.h"
+#include "master/access/conf_updates.h"
 #include "master/fs/fs_service.h"
 #include "master/sync/ufs_sync.h"
 

@@ -2,8 +2,8 @@
 #ifndef ALX_MASTER_FS_WATCH_H
 #define ALX_MASTER_FS_WATCH_H
 
-#include "master/fs/watchers.h"
 #include "master/parts.h"
+#include "master/session/watchers.h"
 
 /* A thread that answers what waits for too long, and forgets the silent. */
 ALX_MUST_USE enum alx_code fs_watch_start(struct master *master, struct fs_watch **out_watch,

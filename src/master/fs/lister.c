@@ -11,7 +11,7 @@
 #include "common/base/path.h"
 #include "master/fs/file_info.h"
 #include "master/fs/fs_call.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 
 #define PAGE 128u                 /* inodes under one lock */
 #define SCRATCH_BYTES (64u << 20) /* of one page: rare attributes */

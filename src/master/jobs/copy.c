@@ -15,7 +15,7 @@
 #include "master/jobs/copy_internal.h"
 #include "master/jobs/tree_names.h"
 #include "master/metastore/inode_version.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 #include "master/persist/persist.h"
 
 #define ARENA_BYTES (32u << 20)

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "master/jobs/copy_internal.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 #include "master/persist/persist.h"
 
 #define LOOK_FILES 1000u /* at their copies, under one lock */

@@ -6,7 +6,7 @@
 #include "common/base/times.h"
 #include "master/jobs/copy_internal.h"
 #include "master/metastore/inode_version.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 
 #define ADDED "it stays: it was changed or added after the tree was copied"
 

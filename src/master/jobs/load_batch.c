@@ -8,7 +8,7 @@
 #include "common/base/ids.h"
 #include "common/ufs/ufs.h"
 #include "master/jobs/load_internal.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 
 #define BATCH_FILES 200u
 #define BATCH_BYTES                                                                                \

@@ -11,7 +11,7 @@
 #include "common/base/ids.h"
 #include "common/base/map.h"
 #include "master/jobs/load_internal.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 
 #define IDS 256u               /* taken from a set at a time */
 #define FILES_MIN 4096u        /* so many are looked at for any load */

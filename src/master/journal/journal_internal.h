@@ -8,7 +8,7 @@
  *   journal_rivals.c      masters of other clusters, and giving way to them
  *   journal_checkpoint.c  checkpoints in files, their manifests in libraft's snapshots
  *   journal_install.c     a checkpoint that comes from the leader
- *   journal_mend.c        a metastore on disk that is damaged
+ *   journal_repair.c        a metastore on disk that is damaged
  *   journal_copy.c        the whole state out of the journal and into it
  *   journal_store.c       the Raft log on the disk, by libraft's raft_io
  *   journal_folder.c      identity, lock, formatting
@@ -385,7 +385,7 @@ void journal_install_step(struct journal *journal);
 /* It need not come to an end; @wait: until it has. */
 void journal_install_abandon(struct journal *journal, bool wait);
 
-/* ---------------------------------------------------------------- journal_mend.c */
+/* ---------------------------------------------------------------- journal_repair.c */
 
 /* The metastore is damaged, and nobody has looked yet what can be done. */
 bool journal_can_mend(const struct journal *journal);

@@ -14,8 +14,8 @@
 #include "common/metrics/metrics.h"
 #include "master/metastore/metastore_lend.h"
 #include "master/metastore/metastore_rocks.h"
+#include "master/namespace/memory_read.h"
 #include "master/namespace/namespace_internal.h"
-#include "master/namespace/near_read.h"
 
 enum alx_code namespace_init_tables(struct namespace *ns, struct alx_error *err)
 {

@@ -15,7 +15,7 @@
 #include "common/base/log.h"
 #include "common/base/map.h"
 #include "common/metrics/metrics.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 #include "master/parts.h"
 #include "master/persist/persist_attempt.h"
 #include "master/persist/worker_channels.h"

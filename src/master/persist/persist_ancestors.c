@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "common/base/path.h"
-#include "master/access/delegations.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
+#include "master/session/delegations.h"
 #include "master/ufs/fingerprint.h"
 
 enum alx_code persist_directory(struct ufs *ufs, const char *ufs_uri, const char *ufs_path,

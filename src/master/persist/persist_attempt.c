@@ -21,7 +21,7 @@
 #include "common/base/messages.h"
 #include "common/base/path.h"
 #include "common/base/times.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 #include "master/parts.h"
 #include "master/persist/persist_ancestors.h"
 #include "master/ufs/fingerprint.h"

@@ -4,7 +4,7 @@
 
 #include "common/base/messages.h"
 #include "common/base/path.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 #include "master/parts.h"
 #include "master/persist/persist.h"
 

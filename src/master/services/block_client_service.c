@@ -4,7 +4,7 @@
 
 #include "common/base/ids.h"
 #include "common/base/messages.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 #include "master/services/services.h"
 #include "master/upkeep/call_job.h"
 

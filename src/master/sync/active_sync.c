@@ -17,7 +17,7 @@
 #include "common/base/cond.h"
 #include "common/base/log.h"
 #include "master/parts.h"
-#include "master/sync/store_news.h"
+#include "master/sync/ufs_events.h"
 #include "master/sync/ufs_sync.h"
 #include "master/ufs/ufs_mounts.h"
 

@@ -4,7 +4,7 @@
 
 #include <time.h>
 
-#include "master/access/delegations.h"
+#include "master/session/delegations.h"
 
 static void change_made(struct proposal *proposal)
 {

@@ -11,7 +11,7 @@
 #include "common/base/log.h"
 #include "common/base/messages.h"
 #include "common/base/path.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 
 #define PAGE 256u   /* inodes looked at under one lock */
 #define BATCH 1000u /* inodes of one command */

@@ -6,7 +6,7 @@
 
 #include "common/base/log.h"
 #include "common/base/path.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 #include "master/sync/ufs_sync_internal.h"
 
 #define REPORTS_MS 5000 /* who is silent for longer is not waited for */

@@ -4,8 +4,8 @@
 #include <time.h>
 
 #include "common/base/path.h"
-#include "master/access/delegations.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
+#include "master/session/delegations.h"
 
 enum alx_code sync_no_memory(struct sync_run *run)
 {

@@ -10,7 +10,7 @@
 #include "common/base/log.h"
 #include "common/base/messages.h"
 #include "common/base/path.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 #include "master/ufs/fingerprint.h"
 
 #define PAGE 256u /* inodes looked at under one lock */

@@ -1,6 +1,6 @@
 /* What the files of one run share: ufs_sync_look.c (the namespace's and the UFS's word on a path),
  * ufs_sync_difference.c (what brings an inode to what the UFS says), ufs_sync_list.c (what the UFS has in
- * a directory), ufs_sync_ahead.c (in those that come next), ufs_sync_children.c (a directory's children),
+ * a directory), ufs_sync_prefetch.c (in those that come next), ufs_sync_children.c (a directory's children),
  * ufs_sync_tree.c (all below a directory) and ufs_sync_run.c (the path itself). */
 #ifndef ALX_MASTER_UFS_SYNC_RUN_H
 #define ALX_MASTER_UFS_SYNC_RUN_H
@@ -204,7 +204,7 @@ bool sync_listing_add(struct sync_listing *listing, const char *name,
                       const struct ufs_status *status);
 void sync_listing_sort(struct sync_listing *listing);
 
-/* --- ufs_sync_ahead.c --- */
+/* --- ufs_sync_prefetch.c --- */
 
 /* A store that is far away is asked for several directories at a time. @top comes next: begin to list the
  * directories of it and of those above, and forget what lies behind. */

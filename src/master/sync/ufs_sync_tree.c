@@ -5,7 +5,7 @@
 
 #include "common/base/log.h"
 #include "common/base/path.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 #include "master/sync/ufs_sync_run.h"
 
 #define PAGE 256u /* inodes looked at under one lock */

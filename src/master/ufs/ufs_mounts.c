@@ -23,7 +23,7 @@
 #include "common/base/log.h"
 #include "common/base/map.h"
 #include "common/base/path.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 
 #define QUEUE_MAX 100000u
 #define PROBE_MS 10000u       /* between two calls that try a silent UFS */

@@ -6,9 +6,9 @@
 #include "common/base/ids.h"
 #include "common/base/log.h"
 #include "master/fs/fs_restore.h"
-#include "master/fs/watchers.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 #include "master/parts.h"
+#include "master/session/watchers.h"
 #include "master/ufs/ufs_guard.h"
 #include "master/ufs/ufs_mounts.h"
 

@@ -2,7 +2,7 @@
 
 #include "common/base/log.h"
 #include "common/base/messages.h"
-#include "master/fs/audit.h"
+#include "master/audit/audit.h"
 #include "master/parts.h"
 
 enum alx_code call_job_check_user(const struct call_job *job, const char *user,

@@ -11,8 +11,8 @@
 
 #include "common/base/log.h"
 #include "common/rpc/client/follow_conf.h"
+#include "master/audit/audit.h"
 #include "master/persist/worker_channels.h"
-#include "master/fs/audit.h"
 
 #define ARENA_BYTES (64u << 20)
 #define HURRY_MS 500u /* after that a regular heartbeat is as soon */

@@ -4,7 +4,7 @@
 #ifndef ALX_MASTER_CONF_OVERRIDES_H
 #define ALX_MASTER_CONF_OVERRIDES_H
 
-#include "master/access/conf_news.h"
+#include "master/access/conf_updates.h"
 #include "master/parts.h"
 
 /* INVALID_ARGUMENT: no property that may be changed at run time, or not a value of it. @value NULL

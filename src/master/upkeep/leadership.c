@@ -8,11 +8,11 @@
 
 #include "common/base/cond.h"
 #include "common/base/log.h"
-#include "master/access/delegations.h"
 #include "master/fs/fs_moves.h"
 #include "master/fs/fs_watch.h"
 #include "master/parts.h"
 #include "master/persist/persist.h"
+#include "master/session/delegations.h"
 #include "master/sync/ufs_sync.h"
 #include "master/upkeep/conf_overrides.h"
 #include "master/upkeep/root_mount.h"

@@ -2,7 +2,7 @@
  * leader does not know what its predecessor, or it itself, was told before a crash. */
 #include "master/upkeep/lost_files.h"
 
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 
 #define BATCH 512u /* files in one command */
 #define RARE_BYTES (1u << 20)

@@ -9,13 +9,13 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "alluxio/block_worker.pb-c.h"
 #include "alluxd/worker.pb-c.h"
+#include "alluxio/block_worker.pb-c.h"
 #include "common/base/ids.h"
 #include "common/base/log.h"
 #include "common/rpc/client/client.h"
 #include "master/blocks/block_locations.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 #include "master/parts.h"
 #include "master/persist/worker_channels.h"
 

@@ -13,7 +13,7 @@
 #include "common/base/path.h"
 #include "common/metrics/metrics.h"
 #include "master/metastore/id_stack.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 #include "master/parts.h"
 #include "master/persist/persist.h"
 #include "master/ufs/ufs_guard.h"

@@ -11,7 +11,7 @@
 #include "common/base/log.h"
 #include "common/conf/conf.h"
 #include "master/fs/fs_moves.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 #include "master/parts.h"
 #include "master/persist/persist.h"
 #include "master/sync/active_sync.h"

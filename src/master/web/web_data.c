@@ -5,7 +5,7 @@
 #include "common/base/format.h"
 #include "common/base/ids.h"
 #include "common/base/times.h"
-#include "master/namespace/near_read.h"
+#include "master/namespace/memory_read.h"
 #include "master/web/web_internal.h"
 
 #define FILES_MAX 10000

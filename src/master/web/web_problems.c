@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "common/base/messages.h"
-#include "master/fs/audit.h"
+#include "master/audit/audit.h"
 #include "master/persist/unpersisted.h"
 #include "master/upkeep/leadership.h"
 #include "master/upkeep/master_metrics.h"

@@ -28,7 +28,7 @@ struct extent {
     struct cache_file *file;
 };
 
-/* What the store's table has of a file: this begins a struct cache_file, or what stands for one (store_dormant.c). */
+/* What the store's table has of a file: this begins a struct cache_file, or what stands for one (store_compact.c). */
 struct file_entry {
     uint64_t file_id;
     bool dormant;
@@ -280,7 +280,7 @@ void file_stamp(struct cache_file *file, int fd);
  * again. The caller has a use of it. Does not wait. */
 void file_notice_change(struct cache_file *file);
 
-/* --- store_dormant.c: the table, in which small files that nobody uses take little memory --- */
+/* --- store_compact.c: the table, in which small files that nobody uses take little memory --- */
 
 /* The file, awake until the lock is given up, and then as long as it has a reference. NULL: there is none, or no
  * memory to wake it. */

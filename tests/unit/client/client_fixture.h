@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 #include "alluxd/alluxd.h"
-#include "client/client_conf.h"
+#include "client/status/client_conf.h"
 #include "fake_cluster.h"
 
 struct fixture {

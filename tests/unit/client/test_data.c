@@ -7,8 +7,8 @@
 #include <unistd.h>
 
 #include "client_fixture.h"
-#include "client/fs_internal.h"
-#include "client/workers.h"
+#include "client/meta/fs_internal.h"
+#include "client/workers/workers.h"
 #include "common/base/clock.h"
 
 #define MIB (1u << 20)

@@ -67,7 +67,7 @@ struct fake_cluster {
     uint16_t master_ports[FAKE_MASTERS_MAX];
     _Atomic uint16_t worker_port;
     unsigned master_count;
-    /* lease.c */
+    /* cache_handle.c */
     struct departures *departures;
     int lease_fd;
     pthread_t lease_thread;

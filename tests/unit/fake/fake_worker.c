@@ -15,7 +15,7 @@
 #include "common/base/assert.h"
 #include "common/base/io.h"
 #include "common/base/path.h"
-#include "common/net/lease.h"
+#include "common/net/cache_handle.h"
 #include "fake_internal.h"
 
 #define CHUNK_BYTES (256u << 10)

@@ -14,7 +14,7 @@
 #include "alluxd/worker.pb-c.h"
 #include "alluxio/block_worker.pb-c.h"
 #include "common/base/departures.h"
-#include "common/net/lease.h"
+#include "common/net/cache_handle.h"
 #include "unit/common/http/http_server.h"
 
 /* --- The UFS and the namespace --- */

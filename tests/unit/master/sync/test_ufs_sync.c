@@ -16,7 +16,7 @@
 
 #include "common/base/path.h"
 #include "common/ufs/ufs_driver.h"
-#include "master/access/delegations.h"
+#include "master/session/delegations.h"
 #include "master/sync/ufs_sync_internal.h"
 #include "master/upkeep/root_mount.h"
 #include "unit/common/http/http_server.h"

@@ -10,7 +10,7 @@
 #include <sys/statvfs.h>
 
 #include "common/metrics/metrics.h"
-#include "common/net/lease.h"
+#include "common/net/cache_handle.h"
 #include "effort.h"
 #include "worker/store/index.h"
 #include "worker/store/store_internal.h"

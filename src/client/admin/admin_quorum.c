@@ -1,0 +1,614 @@
+/* The masters and what changes them. All are asked at once: a dead one delays nobody, and a cluster
+ * without a leader can be looked at, too. What the leader (or who knows most) says of the members
+ * is joined with what each says of itself. */
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "alluxd/admin.h"
+#include "alluxd/master.pb-c.h"
+#include "alluxio/journal_master.pb-c.h"
+#include "alluxio/meta_master.pb-c.h"
+#include "client/meta/fs_internal.h"
+#include "common/base/clock.h"
+#include "common/base/list.h"
+
+#define QUORUM_TIMEOUT_MS 3000u /* the default of alx_admin_quorum() */
+#define CONTROL "/alluxd.master.MasterControl/"
+#define JOURNAL "/alluxio.grpc.journal.JournalMasterClientService/"
+#define MEMBERS_MAX 128u /* answers, and members that gave none */
+#define ARENA_BYTES (4u << 20)
+#define CHECKPOINT_MS 60000 /* without a sign of life */
+
+static const char *text_or_empty(const char *text)
+{
+    return text != NULL ? text : "";
+}
+
+/* --- Asking all --- */
+
+struct gathering {
+    pthread_mutex_t lock;
+    pthread_cond_t ended;
+    size_t running;
+};
+
+struct question {
+    struct rpc_request request;
+    struct gathering *gathering;
+    struct arena *arena;
+    const Alluxd__Master__GetMasterReply *reply; /* NULL: request.error says why */
+    uint64_t began_ns;
+    int64_t round_trip_us;
+};
+
+static void question_done(struct rpc_request *request)
+{
+    struct question *question = container_of(request, struct question, request);
+    struct gathering *gathering = question->gathering;
+
+    question->round_trip_us = (int64_t)((clock_mono_ns(clock_real()) - question->began_ns) / 1000);
+    if (request->error.code == ALX_OK) {
+        question->reply = alluxd__master__get_master_reply__unpack(
+            arena_protobuf(question->arena), request->reply.length_bytes, request->reply.data);
+        if (question->reply == NULL) {
+            (void)alx_fail(&request->error, ALX_INTERNAL, "GetMaster: the answer is malformed");
+        }
+    }
+    pthread_mutex_lock(&gathering->lock);
+    gathering->running--;
+    pthread_cond_signal(&gathering->ended);
+    pthread_mutex_unlock(&gathering->lock);
+}
+
+static void ask_all(struct alx_fs *fs, struct question *questions, size_t count,
+                    uint32_t timeout_ms)
+{
+    struct gathering gathering = {
+        .lock = PTHREAD_MUTEX_INITIALIZER, .ended = PTHREAD_COND_INITIALIZER, .running = count};
+
+    for (size_t i = 0; i < count; i++) {
+        struct question *question = &questions[i];
+
+        question->request = (struct rpc_request){
+            .path = CONTROL "GetMaster", .timeout_ms = timeout_ms, .done = question_done};
+        question->gathering = &gathering;
+        question->reply = NULL;
+        arena_reset(question->arena);
+        question->began_ns = clock_mono_ns(clock_real());
+        rpc_channel_call(master_channel_at(fs->master, i), &question->request);
+    }
+    pthread_mutex_lock(&gathering.lock);
+    while (gathering.running > 0) {
+        pthread_cond_wait(&gathering.ended, &gathering.lock);
+    }
+    pthread_mutex_unlock(&gathering.lock);
+}
+
+/* --- Putting it together --- */
+
+struct quorum_holder {
+    struct alx_quorum quorum;
+    struct question *questions; /* whose arenas have the texts */
+    size_t question_count;
+    struct arena *arena; /* for the rest */
+    struct alx_member members[MEMBERS_MAX];
+};
+
+void alx_quorum_free(struct alx_quorum *quorum)
+{
+    struct quorum_holder *holder;
+
+    if (quorum == NULL) {
+        return;
+    }
+    holder = container_of(quorum, struct quorum_holder, quorum);
+    for (size_t i = 0; i < holder->question_count; i++) {
+        arena_free(holder->questions[i].arena);
+    }
+    free(holder->questions);
+    arena_free(holder->arena);
+    free(holder);
+}
+
+/* Who leads knows best who the members are, and who gave way to another cluster nothing of it. */
+static int standing_of(const Alluxd__Master__GetMasterReply *reply)
+{
+    const char *state = text_or_empty(reply->state);
+
+    return strcmp(state, "LEADER") == 0 ? 2 : strcmp(state, "FOREIGN") == 0 ? 0 : 1;
+}
+
+/* The leader of the newest term; without one, who has most of the log. */
+static const Alluxd__Master__GetMasterReply *choose_witness(const struct quorum_holder *holder)
+{
+    const Alluxd__Master__GetMasterReply *best = NULL;
+
+    for (size_t i = 0; i < holder->question_count; i++) {
+        const Alluxd__Master__GetMasterReply *reply = holder->questions[i].reply;
+        int better;
+
+        if (reply == NULL || (reply->n_members == 0 && standing_of(reply) != 0)) {
+            continue;
+        }
+        better = best == NULL ? 1 : standing_of(reply) - standing_of(best);
+        if (better > 0 ||
+            (better == 0 && (reply->term > best->term || (reply->term == best->term &&
+                                                          reply->last_index > best->last_index)))) {
+            best = reply;
+        }
+    }
+    return best;
+}
+
+static struct alx_member *add_member(struct quorum_holder *holder, const char *address)
+{
+    struct alx_member *member = &holder->members[holder->quorum.member_count];
+
+    if (holder->quorum.member_count + 1 < MEMBERS_MAX) {
+        holder->quorum.member_count++; /* what is beyond shares the last place */
+    }
+    *member = (struct alx_member){.address = address,
+                                  .client_address = "",
+                                  .priority = 1,
+                                  .error = "alluxio.master.rpc.addresses does not name it",
+                                  .state = "UNKNOWN",
+                                  .state_error = "",
+                                  .version = "",
+                                  .cluster_id = ""};
+    return member;
+}
+
+static struct alx_member *member_of(struct quorum_holder *holder, const char *address)
+{
+    for (size_t i = 0; i < holder->quorum.member_count; i++) {
+        if (strcmp(holder->members[i].address, address) == 0) {
+            return &holder->members[i];
+        }
+    }
+    return add_member(holder, address);
+}
+
+static void take_members(struct quorum_holder *holder, const Alluxd__Master__GetMasterReply *from)
+{
+    for (size_t i = 0; i < from->n_members; i++) {
+        const Alluxd__Master__Member *wire = from->members[i];
+        struct alx_member *member = add_member(holder, text_or_empty(wire->address));
+
+        member->member = true;
+        member->voter = wire->voter;
+        member->leader = wire->leader;
+        member->reachable = wire->reachable;
+        member->priority = wire->priority;
+        member->lag = wire->match_index != 0 && from->last_index > wire->match_index
+                          ? from->last_index - wire->match_index
+                          : 0;
+        holder->quorum.voters += wire->voter != 0;
+        holder->quorum.voters_reachable += wire->voter && wire->reachable;
+        if (wire->leader) {
+            holder->quorum.leader = member->address;
+        }
+    }
+}
+
+static void take_answer(struct alx_member *member, const struct question *question,
+                        const char *cluster_id)
+{
+    const Alluxd__Master__GetMasterReply *reply = question->reply;
+
+    member->error = NULL;
+    member->state = text_or_empty(reply->state);
+    member->state_error = text_or_empty(reply->error);
+    member->fresh = reply->fresh;
+    member->paused = reply->paused;
+    member->round_trip_us = question->round_trip_us;
+    member->term = reply->term;
+    member->last_index = reply->last_index;
+    member->committed_index = reply->committed_index;
+    member->applied_index = reply->applied_index;
+    member->checkpoint_index = reply->checkpoint_index;
+    member->checkpoint_bytes = reply->checkpoint_bytes;
+    member->checkpoint_time_ms = reply->checkpoint_ms;
+    member->free_bytes = reply->free_bytes;
+    member->version = text_or_empty(reply->version);
+    member->cluster_id = text_or_empty(reply->cluster_id);
+    member->foreign = strcmp(member->state, "FOREIGN") == 0 ||
+                      (!member->fresh && strcmp(member->cluster_id, cluster_id) != 0);
+}
+
+static bool is_on_host_of(const char *address, const char *other)
+{
+    const char *port = strrchr(other, ':');
+
+    return port != NULL && strncmp(address, other, (size_t)(port + 1 - other)) == 0;
+}
+
+/* A master that gives no answer does not say which member it is. @witness may know who is at
+ * @client_address; else it is one on that host of which that is not known. */
+static struct alx_member *silent_member(struct quorum_holder *holder,
+                                        const Alluxd__Master__GetMasterReply *witness,
+                                        const char *client_address)
+{
+    struct alx_member *neighbour = NULL;
+
+    for (size_t i = 0; i < witness->n_members; i++) {
+        const Alluxd__Master__Member *wire = witness->members[i];
+        struct alx_member *member = member_of(holder, text_or_empty(wire->address));
+
+        if (member->client_address[0] != '\0') {
+            continue; /* it answered, or was found */
+        }
+        if (strcmp(text_or_empty(wire->client_address), client_address) == 0) {
+            return member;
+        }
+        if (wire->client_address == NULL && is_on_host_of(member->address, client_address)) {
+            neighbour = member;
+        }
+    }
+    return neighbour == NULL ? add_member(holder, "") : neighbour;
+}
+
+static void join(struct alx_fs *fs, struct quorum_holder *holder,
+                 const Alluxd__Master__GetMasterReply *witness, bool answered)
+{
+    for (size_t i = 0; i < holder->question_count; i++) {
+        const struct question *question = &holder->questions[i];
+        struct master_address at = master_address_at(fs->master, i);
+        const char *client_address;
+        struct alx_member *member;
+
+        if ((question->reply != NULL) != answered) {
+            continue;
+        }
+        client_address =
+            text_or_empty(arena_printf(holder->arena, "%s:%u", at.host, (unsigned)at.port));
+        member = answered ? member_of(holder, text_or_empty(question->reply->address))
+                          : silent_member(holder, witness, client_address);
+        if (answered) {
+            take_answer(member, question, holder->quorum.cluster_id);
+        } else {
+            member->error = question->request.error.message;
+        }
+        member->client_address = client_address;
+    }
+}
+
+/* It was read in the middle of the round trip, as far as one can know. */
+static int64_t clock_of(const struct question *question)
+{
+    return question->reply->wall_ms -
+           (int64_t)(question->began_ns / 1000000 + (uint64_t)question->round_trip_us / 2000);
+}
+
+static int compare_times(const void *a, const void *b)
+{
+    int64_t left = *(const int64_t *)a, right = *(const int64_t *)b;
+
+    return (left > right) - (left < right);
+}
+
+/* Each against the middle of the others: so of three it is the one that is wrong that stands out. */
+static void compare_clocks(struct quorum_holder *holder)
+{
+    struct alx_member *members[CONF_MASTERS_MAX];
+    int64_t clocks[CONF_MASTERS_MAX], others[CONF_MASTERS_MAX];
+    size_t count = 0;
+
+    for (size_t i = 0; i < holder->question_count; i++) {
+        const Alluxd__Master__GetMasterReply *reply = holder->questions[i].reply;
+
+        if (reply != NULL && reply->has_wall_ms) {
+            members[count] = member_of(holder, text_or_empty(reply->address));
+            clocks[count] = clock_of(&holder->questions[i]);
+            count += !members[count]->foreign;
+        }
+    }
+    for (size_t i = 0; count > 1 && i < count; i++) {
+        int64_t low, high;
+
+        memcpy(others, clocks, i * sizeof(clocks[0]));
+        memcpy(&others[i], &clocks[i + 1], (count - i - 1) * sizeof(clocks[0]));
+        qsort(others, count - 1, sizeof(others[0]), compare_times);
+        low = others[(count - 2) / 2];
+        high = others[(count - 1) / 2];
+        members[i]->clock_ahead_ms = clocks[i] < low    ? clocks[i] - low
+                                     : clocks[i] > high ? clocks[i] - high
+                                                        : 0;
+    }
+}
+
+static enum alx_code prepare(struct alx_fs *fs, struct quorum_holder **out, struct alx_error *err)
+{
+    struct quorum_holder *holder = calloc(1, sizeof(*holder));
+    size_t count = master_count(fs->master); /* it may grow meanwhile */
+    bool made = holder != NULL;
+
+    if (made) {
+        holder->arena = arena_new(ARENA_BYTES);
+        holder->questions = calloc(count, sizeof(*holder->questions));
+        made = holder->arena != NULL && holder->questions != NULL;
+        holder->question_count = holder->questions == NULL ? 0 : count;
+    }
+    for (size_t i = 0; made && i < holder->question_count; i++) {
+        holder->questions[i].arena = arena_new(ARENA_BYTES);
+        made = holder->questions[i].arena != NULL;
+    }
+    if (!made) {
+        alx_quorum_free(holder == NULL ? NULL : &holder->quorum);
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
+    }
+    *out = holder;
+    return ALX_OK;
+}
+
+static bool has_answered(const struct quorum_holder *holder, const char *address)
+{
+    for (size_t i = 0; i < holder->question_count; i++) {
+        const Alluxd__Master__GetMasterReply *reply = holder->questions[i].reply;
+
+        if (reply != NULL && strcmp(text_or_empty(reply->address), address) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Members that the configuration lacks: others know where they are. True: there were some. */
+static bool learn_members(struct alx_fs *fs, const struct quorum_holder *holder)
+{
+    const Alluxd__Master__GetMasterReply *witness = choose_witness(holder);
+    bool learned = false;
+
+    for (size_t i = 0; witness != NULL && i < witness->n_members; i++) {
+        const Alluxd__Master__Member *member = witness->members[i];
+        struct conf_master at;
+        struct alx_error ignored; /* it is told as one that was not asked */
+
+        if (member->client_address != NULL &&
+            !has_answered(holder, text_or_empty(member->address)) &&
+            conf_parse_master("GetMaster", member->client_address, &at, &ignored) == ALX_OK) {
+            learned |= master_link_add(fs->master, &at);
+        }
+    }
+    return learned;
+}
+
+static enum alx_code ask_everybody(struct alx_fs *fs, uint32_t timeout_ms,
+                                   struct quorum_holder **out, struct alx_error *err)
+{
+    struct quorum_holder *holder = NULL;
+    bool learned;
+
+    do {
+        enum alx_code code = prepare(fs, &holder, err);
+
+        if (code != ALX_OK) {
+            return code;
+        }
+        ask_all(fs, holder->questions, holder->question_count, timeout_ms);
+        learned = learn_members(fs, holder);
+        if (learned) {
+            alx_quorum_free(&holder->quorum);
+        }
+    } while (learned);
+    *out = holder;
+    return ALX_OK;
+}
+
+enum alx_code alx_admin_quorum(struct alx_fs *fs, uint32_t timeout_ms,
+                               struct alx_quorum **out_quorum, struct alx_error *err)
+{
+    const Alluxd__Master__GetMasterReply *witness;
+    struct quorum_holder *holder = NULL;
+    enum alx_code code;
+
+    timeout_ms = timeout_ms != 0 ? timeout_ms : QUORUM_TIMEOUT_MS;
+    code = ask_everybody(fs, timeout_ms, &holder, err);
+    if (code != ALX_OK) {
+        return code;
+    }
+    if (choose_witness(holder) != NULL) {
+        /* Once more: the time of the first one is that of connecting. */
+        ask_all(fs, holder->questions, holder->question_count, timeout_ms);
+    }
+    witness = choose_witness(holder);
+    if (witness == NULL) {
+        *err = holder->questions[0].request.error;
+        alx_quorum_free(&holder->quorum);
+        err->code = ALX_UNAVAILABLE;
+        return alx_wrap(err, "no master answers");
+    }
+    holder->quorum.cluster_id = text_or_empty(witness->cluster_id);
+    holder->quorum.leader = "";
+    holder->quorum.members = holder->members;
+    take_members(holder, witness);
+    join(fs, holder, witness, true); /* those without an answer get the places that are left */
+    join(fs, holder, witness, false);
+    compare_clocks(holder);
+    *out_quorum = &holder->quorum;
+    return ALX_OK;
+}
+
+/* --- The leader --- */
+
+enum alx_code alx_admin_member_add(struct alx_fs *fs, const char *address, bool force,
+                                   struct alx_error *err)
+{
+    Alluxd__Master__MemberRequest request = ALLUXD__MASTER__MEMBER_REQUEST__INIT;
+
+    request.address = (char *)(uintptr_t)address; /* protobuf-c's structs know no const */
+    request.has_force = 1;
+    request.force = force;
+    return fs_call_only(fs, CONTROL "AddMember", &request.base,
+                        &alluxd__master__member_reply__descriptor, err);
+}
+
+/* Alluxio's own call takes out nothing else. */
+static enum alx_code remove_if_away(struct alx_fs *fs, const char *address, struct alx_error *err)
+{
+    Alluxio__Grpc__Journal__RemoveQuorumServerPRequest request =
+        ALLUXIO__GRPC__JOURNAL__REMOVE_QUORUM_SERVER_PREQUEST__INIT;
+    Alluxio__Grpc__NetAddress server = ALLUXIO__GRPC__NET_ADDRESS__INIT;
+    const char *colon = strrchr(address, ':');
+    char host[300];
+
+    if (colon == NULL || (size_t)(colon - address) >= sizeof(host)) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "%.300s is not host:port", address);
+    }
+    (void)snprintf(host, sizeof(host), "%.*s", (int)(colon - address), address);
+    server.host = host;
+    server.has_rpcport = 1;
+    server.rpcport = (int32_t)strtol(colon + 1, NULL, 10);
+    request.serveraddress = &server;
+    return fs_call_only(fs, JOURNAL "RemoveQuorumServer", &request.base,
+                        &alluxio__grpc__journal__remove_quorum_server_presponse__descriptor, err);
+}
+
+enum alx_code alx_admin_member_remove(struct alx_fs *fs, const char *address,
+                                      enum alx_removal removal, struct alx_error *err)
+{
+    Alluxd__Master__MemberRequest request = ALLUXD__MASTER__MEMBER_REQUEST__INIT;
+
+    if (removal == ALX_REMOVE_IF_AWAY) {
+        return remove_if_away(fs, address, err);
+    }
+    request.address = (char *)(uintptr_t)address;
+    request.has_force = 1;
+    request.force = removal == ALX_REMOVE_ANYHOW;
+    return fs_call_only(fs, CONTROL "RemoveMember", &request.base,
+                        &alluxd__master__member_reply__descriptor, err);
+}
+
+enum alx_code alx_admin_member_priority(struct alx_fs *fs, const char *address, int32_t priority,
+                                        struct alx_error *err)
+{
+    Alluxd__Master__SetPriorityRequest request = ALLUXD__MASTER__SET_PRIORITY_REQUEST__INIT;
+
+    request.address = (char *)(uintptr_t)address;
+    request.has_priority = 1;
+    request.priority = priority;
+    return fs_call_only(fs, CONTROL "SetPriority", &request.base,
+                        &alluxd__master__set_priority_reply__descriptor, err);
+}
+
+enum alx_code alx_admin_transfer(struct alx_fs *fs, const char *from, const char *to,
+                                 bool *out_reset, struct alx_error *err)
+{
+    Alluxd__Master__TransferRequest request = ALLUXD__MASTER__TRANSFER_REQUEST__INIT;
+    struct arena *arena = NULL;
+    ProtobufCMessage *reply;
+    enum alx_code code;
+
+    request.from = (char *)(uintptr_t)from;
+    request.to = (char *)(uintptr_t)to;
+    code = fs_call(fs, CONTROL "TransferLeadership", &request.base,
+                   &alluxd__master__transfer_reply__descriptor, &arena, &reply, err);
+    if (code == ALX_OK) {
+        *out_reset = ((const Alluxd__Master__TransferReply *)reply)->priorities_reset != 0;
+    }
+    arena_free(arena);
+    return code;
+}
+
+enum alx_code alx_admin_reset_priorities(struct alx_fs *fs, struct alx_error *err)
+{
+    Alluxio__Grpc__Journal__ResetPrioritiesPRequest request =
+        ALLUXIO__GRPC__JOURNAL__RESET_PRIORITIES_PREQUEST__INIT;
+
+    return fs_call_only(fs, JOURNAL "ResetPriorities", &request.base,
+                        &alluxio__grpc__journal__reset_priorities_presponse__descriptor, err);
+}
+
+enum alx_code alx_admin_checkpoint(struct alx_fs *fs, char *out_host, size_t out_bytes,
+                                   struct alx_error *err)
+{
+    Alluxio__Grpc__Meta__CheckpointPOptions request =
+        ALLUXIO__GRPC__META__CHECKPOINT_POPTIONS__INIT;
+    struct arena *arena = NULL;
+    ProtobufCMessage *reply;
+    enum alx_code code =
+        fs_call(fs, "/alluxio.grpc.meta.MetaMasterClientService/Checkpoint", &request.base,
+                &alluxio__grpc__meta__checkpoint_presponse__descriptor, &arena, &reply, err);
+
+    if (code == ALX_OK) {
+        (void)snprintf(
+            out_host, out_bytes, "%s",
+            text_or_empty(
+                ((const Alluxio__Grpc__Meta__CheckpointPResponse *)reply)->masterhostname));
+    }
+    arena_free(arena);
+    return code;
+}
+
+/* --- One master --- */
+
+static enum alx_code call_member(struct alx_fs *fs, const struct alx_member *member,
+                                 const char *path, const ProtobufCMessage *message,
+                                 const ProtobufCMessageDescriptor *reply_type,
+                                 struct arena **out_arena, ProtobufCMessage **out_reply,
+                                 struct alx_error *err)
+{
+    struct budget budget;
+    enum alx_code code;
+
+    for (size_t i = 0; i < master_count(fs->master); i++) {
+        struct master_address at = master_address_at(fs->master, i);
+        char address[320];
+
+        (void)snprintf(address, sizeof(address), "%s:%u", at.host, (unsigned)at.port);
+        if (strcmp(address, member->client_address) != 0) {
+            continue;
+        }
+        *out_arena = arena_new(ARENA_BYTES);
+        if (*out_arena == NULL) {
+            return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
+        }
+        fs_budget(fs, &budget, CHECKPOINT_MS);
+        code = master_call_one(fs->master, i, &budget, path, message, reply_type, *out_arena,
+                               out_reply, err);
+        if (code != ALX_OK) {
+            arena_free(*out_arena);
+            *out_arena = NULL;
+        }
+        return code;
+    }
+    return alx_fail(err, ALX_UNAVAILABLE, "%s: alluxio.master.rpc.addresses does not name it",
+                    member->address);
+}
+
+enum alx_code alx_admin_member_pause(struct alx_fs *fs, const struct alx_member *member,
+                                     bool paused, struct alx_error *err)
+{
+    Alluxd__Master__PauseRequest request = ALLUXD__MASTER__PAUSE_REQUEST__INIT;
+    struct arena *arena = NULL;
+    ProtobufCMessage *reply;
+    enum alx_code code;
+
+    request.has_paused = 1;
+    request.paused = paused;
+    code = call_member(fs, member, CONTROL "PauseElections", &request.base,
+                       &alluxd__master__pause_reply__descriptor, &arena, &reply, err);
+    arena_free(arena);
+    return code;
+}
+
+enum alx_code alx_admin_member_checkpoint(struct alx_fs *fs, const struct alx_member *member,
+                                          struct alx_checkpoint *out, struct alx_error *err)
+{
+    Alluxd__Master__TakeCheckpointRequest request = ALLUXD__MASTER__TAKE_CHECKPOINT_REQUEST__INIT;
+    struct arena *arena = NULL;
+    ProtobufCMessage *message;
+    enum alx_code code =
+        call_member(fs, member, CONTROL "TakeCheckpoint", &request.base,
+                    &alluxd__master__take_checkpoint_reply__descriptor, &arena, &message, err);
+
+    if (code == ALX_OK) {
+        const Alluxd__Master__TakeCheckpointReply *reply =
+            (const Alluxd__Master__TakeCheckpointReply *)message;
+
+        *out = (struct alx_checkpoint){.index = reply->index, .bytes = reply->bytes};
+    }
+    arena_free(arena);
+    return code;
+}

@@ -1,0 +1,161 @@
+#include "client/read/incomplete_reader.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "alluxd/posix.pb-c.h"
+#include "alluxd/worker.pb-c.h"
+#include "common/base/io.h"
+
+#define ARENA_BYTES (4u << 20) /* of an answer with a megabyte of data */
+
+struct so_far {
+    struct alx_fs *fs;
+    struct lease lease;
+};
+
+enum alx_code so_far_open(struct alx_fs *fs, int64_t file_id, struct so_far **out_so_far,
+                          struct alx_error *err)
+{
+    struct lease_file file = {
+        .file_id = (uint64_t)file_id, .block_size_bytes = 1, .flags = LEASE_SO_FAR};
+    struct so_far *so_far;
+    struct budget budget;
+    enum alx_code code;
+
+    if (fs->leases == NULL || !lease_client_available(fs->leases)) {
+        return alx_fail(err, ALX_NOT_FOUND, "this host has no worker");
+    }
+    so_far = calloc(1, sizeof(*so_far));
+    if (so_far == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "opening a file: out of memory");
+    }
+    so_far->fs = fs;
+    fs_budget(fs, &budget, conf_ms(fs->conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION));
+    code = lease_open(fs->leases, &budget, &file, &so_far->lease, NULL, err);
+    if (code != ALX_OK) {
+        free(so_far);
+        return code;
+    }
+    *out_so_far = so_far;
+    return ALX_OK;
+}
+
+void so_far_free(struct so_far *so_far)
+{
+    if (so_far != NULL) {
+        lease_close(&so_far->lease);
+        free(so_far);
+    }
+}
+
+enum alx_code so_far_read(const struct so_far *so_far, void *data, size_t length_bytes,
+                          uint64_t offset_bytes, size_t *out_bytes, struct alx_error *err)
+{
+    ssize_t got = io_read(so_far->lease.fd, data, length_bytes, offset_bytes);
+
+    if (got < 0) {
+        return alx_from_errno(err, errno, "a file that is being written");
+    }
+    *out_bytes = (size_t)got;
+    traffic_add_read(so_far->fs->traffic, (uint64_t)got);
+    return ALX_OK;
+}
+
+uint64_t so_far_length(const struct so_far *so_far)
+{
+    struct stat status;
+
+    return fstat(so_far->lease.fd, &status) == 0 ? (uint64_t)status.st_size : 0;
+}
+
+/* --- Written on another host --- */
+
+static struct worker *worker_at(struct alx_fs *fs, const Alluxd__Posix__GetWriterPResponse *reply)
+{
+    const Alluxio__Grpc__WorkerNetAddress *address =
+        reply->n_locations == 0 ? NULL : reply->locations[0]->workeraddress;
+    struct alx_location location;
+
+    if (address == NULL || address->host == NULL) {
+        return NULL;
+    }
+    location = (struct alx_location){
+        .worker_id = reply->locations[0]->workerid,
+        .host = address->host,
+        .port = (uint16_t)address->dataport,
+        .rpc_port = (uint16_t)address->rpcport,
+        .container_host = address->containerhost == NULL ? "" : address->containerhost,
+        .domain_socket_path = "",
+    };
+    return workers_nearest(fs->workers, &location, 1, true, NULL);
+}
+
+static enum alx_code find_worker(struct alx_fs *fs, int64_t file_id, struct worker **out_worker,
+                                 struct alx_error *err)
+{
+    Alluxd__Posix__GetWriterPRequest request = ALLUXD__POSIX__GET_WRITER_PREQUEST__INIT;
+    struct arena *arena = NULL;
+    ProtobufCMessage *reply = NULL;
+    enum alx_code code;
+
+    request.has_file_id = true;
+    request.file_id = file_id;
+    code = fs_call(fs, POSIX_SERVICE "GetWriter", &request.base,
+                   &alluxd__posix__get_writer_presponse__descriptor, &arena, &reply, err);
+    if (code != ALX_OK) {
+        return code;
+    }
+    *out_worker = worker_at(fs, (const Alluxd__Posix__GetWriterPResponse *)reply);
+    arena_free(arena);
+    return *out_worker != NULL
+               ? ALX_OK
+               : alx_fail(err, ALX_NOT_FOUND, "no worker knows who writes the file");
+}
+
+enum alx_code so_far_fetch(struct alx_fs *fs, int64_t file_id, void *data, size_t length_bytes,
+                           uint64_t offset_bytes, size_t *out_bytes, uint64_t *out_length,
+                           struct alx_error *err)
+{
+    Alluxd__Worker__ReadSoFarRequest request = ALLUXD__WORKER__READ_SO_FAR_REQUEST__INIT;
+    struct worker *worker = NULL;
+    struct budget budget;
+    size_t done = 0, got;
+    enum alx_code code = find_worker(fs, file_id, &worker, err);
+
+    if (code != ALX_OK) {
+        return code;
+    }
+    fs_budget(fs, &budget, conf_ms(fs->conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION));
+    request.has_file_id = request.has_offset = request.has_length = true;
+    request.file_id = file_id;
+    do {
+        struct arena *arena = arena_new(ARENA_BYTES);
+        ProtobufCMessage *reply = NULL;
+
+        if (arena == NULL) {
+            return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "reading a file: out of memory");
+        }
+        request.offset = (int64_t)(offset_bytes + done);
+        request.length = (int64_t)(length_bytes - done);
+        code = workers_call(fs->workers, &budget, worker, "/alluxd.worker.WorkerControl/ReadSoFar",
+                            &request.base, &alluxd__worker__read_so_far_response__descriptor, arena,
+                            &reply, err);
+        const Alluxd__Worker__ReadSoFarResponse *part =
+            (const Alluxd__Worker__ReadSoFarResponse *)reply;
+
+        got = code == ALX_OK && part->data.len <= length_bytes - done ? part->data.len : 0;
+        if (got > 0) {
+            memcpy((char *)data + done, part->data.data, got);
+            done += got;
+        }
+        if (code == ALX_OK) {
+            *out_length = (uint64_t)part->length;
+        }
+        arena_free(arena);
+    } while (code == ALX_OK && got > 0 && done < length_bytes);
+    *out_bytes = done;
+    return code;
+}

@@ -1,0 +1,470 @@
+/* A complete file needs no lock: its lease is kept until the end, even when the worker is restarted
+ * meanwhile (a cache file is only ever unlinked while somebody may hold it). A partial one is read
+ * under a shared lock, since a new lease replaces it when its worker went away.
+ *
+ * Once it is removed or replaced nobody can fetch what is missing. So the descriptor of the file in its store is kept
+ * until all is in the cache. It is read only then: else the worker reads stores, for all. */
+#include "client/read/local_reader.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client/status/block_ref.h"
+#include "common/base/fingerprint.h"
+#include "common/base/io.h"
+#include "common/base/log.h"
+#include "common/base/status.h"
+
+/* A sequential reader fetches so much at once, so that the worker asks the UFS in large pieces. */
+#define SEQUENTIAL_FETCH_BYTES (4u << 20)
+#define TELL_BYTES (4u << 20)
+
+struct local_reader {
+    struct alx_fs *fs;
+    const struct alx_status *status;
+    enum alx_read_type read_type;
+    pthread_rwlock_t lock; /* of lease, while it is not complete */
+    struct lease lease;
+    _Atomic int ufs_fd; /* changed with the lock for oneself; -1: none */
+    int64_t ufs_mtime_ns;
+    _Atomic bool removed; /* all is read from there */
+    _Atomic uint64_t last_end;
+    _Atomic uint64_t tell_at; /* who reads on from here tells the worker so */
+    _Atomic int64_t mtime_ns; /* of the cache file when it was first seen complete; 0: not yet */
+};
+
+static int64_t mtime_ns(const struct stat *status)
+{
+    return (int64_t)status->st_mtim.tv_sec * 1000000000 + status->st_mtim.tv_nsec;
+}
+
+/* With the lock for itself. The first one stays: bytes of that file were read. */
+static void take_ufs_fd(struct local_reader *reader, int fd)
+{
+    struct stat status;
+
+    if (fd >= 0 && (reader->ufs_fd >= 0 || fstat(fd, &status) != 0)) {
+        (void)close(fd); /* only read, as are all here */
+    } else if (fd >= 0) {
+        reader->ufs_fd = fd;
+        reader->ufs_mtime_ns = mtime_ns(&status);
+    }
+}
+
+static enum alx_code take_lease(struct local_reader *reader, const struct budget *budget,
+                                struct alx_error *err)
+{
+    const struct alx_status *status = reader->status;
+    bool elsewhere = status->block_count > 0 && status->blocks[0].location_count > 0;
+    bool only_cached = reader->read_type == ALX_READ_NO_CACHE || !fs_reads_stores_here(reader->fs);
+    struct lease_file file = {
+        .file_id = (uint64_t)status->file_id,
+        .block_size_bytes = status->block_size_bytes,
+        .length_bytes = status->length_bytes,
+        .ufs_path = status->persisted && status->ufs_path[0] != '\0' ? status->ufs_path : NULL,
+        .mount_id = status->mount_id,
+        .content_hash = fingerprint_content_hash(status->ufs_fingerprint),
+        .flags = (only_cached ? LEASE_NO_CACHE : 0) | (elsewhere ? LEASE_ELSEWHERE : 0),
+    };
+    int ufs_fd = -1;
+    enum alx_code code =
+        lease_open(reader->fs->leases, budget, &file, &reader->lease, &ufs_fd, err);
+
+    take_ufs_fd(reader, ufs_fd);
+    return code;
+}
+
+/* Nobody writes a complete cache file. One that changes is damaged: the worker finds out. */
+static bool is_unchanged(struct local_reader *reader)
+{
+    struct stat status;
+    int64_t first = 0, now;
+
+    if (fstat(reader->lease.fd, &status) != 0 ||
+        (uint64_t)status.st_size < reader->status->length_bytes) {
+        return false;
+    }
+    now = mtime_ns(&status);
+    return atomic_compare_exchange_strong(&reader->mtime_ns, &first, now) || first == now;
+}
+
+static struct local_reader *new_reader(struct alx_fs *fs, const struct alx_status *status,
+                                       enum alx_read_type read_type)
+{
+    struct local_reader *reader = calloc(1, sizeof(*reader));
+
+    if (reader != NULL) {
+        reader->fs = fs;
+        reader->status = status;
+        reader->read_type = read_type;
+        reader->lease.fd = -1;
+        reader->ufs_fd = -1;
+        (void)pthread_rwlock_init(&reader->lock, NULL);
+    }
+    return reader;
+}
+
+struct local_reader *local_reader_new(struct alx_fs *fs, const struct alx_status *status,
+                                      struct lease *lease)
+{
+    struct local_reader *reader = new_reader(fs, status, ALX_READ_NO_CACHE);
+
+    if (reader == NULL) {
+        lease_close(lease);
+        return NULL;
+    }
+    reader->lease = *lease;
+    (void)is_unchanged(reader); /* remembers how it is */
+    return reader;
+}
+
+enum alx_code local_reader_open(struct alx_fs *fs, const struct budget *budget,
+                                const struct alx_status *status, enum alx_read_type read_type,
+                                struct local_reader **out_reader, struct alx_error *err)
+{
+    struct local_reader *reader = new_reader(fs, status, read_type);
+    enum alx_code code;
+
+    if (reader == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "reading %s: out of memory", status->path);
+    }
+    code = take_lease(reader, budget, err);
+    if (code != ALX_OK) {
+        local_reader_free(reader);
+        return code;
+    }
+    if (atomic_load(&reader->lease.complete)) {
+        (void)is_unchanged(reader); /* remembers how it is */
+    }
+    *out_reader = reader;
+    return ALX_OK;
+}
+
+void local_reader_free(struct local_reader *reader)
+{
+    if (reader != NULL) {
+        lease_close(&reader->lease);
+        if (reader->ufs_fd >= 0) {
+            (void)close(reader->ufs_fd);
+        }
+        (void)pthread_rwlock_destroy(&reader->lock);
+        free(reader);
+    }
+}
+
+static bool is_nameless(int fd)
+{
+    struct stat status;
+
+    return fd >= 0 && fstat(fd, &status) == 0 && status.st_nlink == 0;
+}
+
+/* Under the lock: is it still what was opened? */
+static enum alx_code check_ufs_fd(const struct local_reader *reader, struct alx_error *err)
+{
+    struct stat status;
+
+    return fstat(atomic_load(&reader->ufs_fd), &status) == 0 &&
+                   mtime_ns(&status) == reader->ufs_mtime_ns &&
+                   (uint64_t)status.st_size == reader->status->length_bytes
+               ? ALX_OK
+               : alx_fail_posix(err, ALX_NOT_FOUND, ESTALE, "%s was removed or replaced",
+                                reader->status->path);
+}
+
+bool local_reader_go_on(struct local_reader *reader)
+{
+    struct alx_error ignored; /* the caller knows what is wrong */
+    bool goes_on;
+
+    (void)pthread_rwlock_rdlock(&reader->lock);
+    goes_on = check_ufs_fd(reader, &ignored) == ALX_OK;
+    if (goes_on) {
+        atomic_store(&reader->removed, true);
+    }
+    (void)pthread_rwlock_unlock(&reader->lock);
+    return goes_on;
+}
+
+static enum alx_code read_fd(const struct local_reader *reader, int fd, uint8_t *data,
+                             size_t length_bytes, uint64_t offset_bytes, struct alx_error *err)
+{
+    enum alx_code code =
+        io_read_all(fd, data, length_bytes, offset_bytes, reader->status->path, err);
+
+    if (code == ALX_OK) {
+        traffic_add_read(reader->fs->traffic, length_bytes);
+    }
+    return code;
+}
+
+static bool has_range(const struct local_reader *reader, uint64_t offset_bytes, size_t length_bytes)
+{
+    return reader->lease.map != NULL &&
+           lease_map_has_range(reader->lease.map, reader->lease.page_bytes, offset_bytes,
+                               length_bytes);
+}
+
+static uint64_t count_pages(const struct local_reader *reader, struct lease_range range)
+{
+    uint64_t page_bytes = reader->lease.page_bytes, count = 0;
+
+    for (uint64_t at = range.offset_bytes - range.offset_bytes % page_bytes;
+         at < range.offset_bytes + range.length_bytes; at += page_bytes) {
+        count += has_range(reader, at, 1);
+    }
+    return count;
+}
+
+/* As long as pages of it come, the time begins anew. A worker that does not answer at all is UNAVAILABLE long before
+ * the time is over: so then it is the store. */
+static enum alx_code wait_for_range(struct local_reader *reader, const struct budget *budget,
+                                    struct lease_range range, struct alx_error *err)
+{
+    struct budget renewed = *budget;
+
+    for (;;) {
+        uint64_t before = count_pages(reader, range);
+        enum alx_code code = lease_fetch(&reader->lease, &renewed, range, err);
+
+        if (code != ALX_DEADLINE_EXCEEDED || !reader->status->persisted) {
+            return code;
+        }
+        if (count_pages(reader, range) == before) {
+            return block_ref_blame_store(reader->status, &renewed, err);
+        }
+        budget_start(&renewed, budget->total_ms, budget->interrupted);
+    }
+}
+
+static enum alx_code fetch(struct local_reader *reader, const struct budget *budget,
+                           size_t length_bytes, uint64_t offset_bytes, struct alx_error *err)
+{
+    uint64_t end = offset_bytes + length_bytes;
+
+    if (offset_bytes == atomic_load(&reader->last_end) && length_bytes < SEQUENTIAL_FETCH_BYTES) {
+        end = offset_bytes + SEQUENTIAL_FETCH_BYTES;
+    }
+    if (end > reader->status->length_bytes) {
+        end = reader->status->length_bytes;
+    }
+    return wait_for_range(reader, budget,
+                          (struct lease_range){.offset_bytes = offset_bytes,
+                                               .length_bytes = length_bytes,
+                                               .more_bytes = end - offset_bytes - length_bytes},
+                          err);
+}
+
+/* Have the worker bring what is missing of this range. Under the shared lock. */
+static enum alx_code make_ready(struct local_reader *reader, const struct budget *budget,
+                                size_t length_bytes, uint64_t offset_bytes, struct alx_error *err)
+{
+    struct alx_error ignored; /* what is read is here whatever the worker says */
+    enum alx_code code = ALX_OK;
+
+    if (reader->lease.conn == NULL) {
+        return alx_fail(err, ALX_UNAVAILABLE, "no lease of %s", reader->status->path);
+    }
+    if (!has_range(reader, offset_bytes, length_bytes)) {
+        code = fetch(reader, budget, length_bytes, offset_bytes, err);
+    } else if (offset_bytes == atomic_load(&reader->last_end) &&
+               offset_bytes >= atomic_load(&reader->tell_at)) {
+        /* All of it is here. The worker hears how far the reader is, and goes on ahead of it. */
+        atomic_store(&reader->tell_at, offset_bytes + TELL_BYTES);
+        if (lease_fetch(
+                &reader->lease, budget,
+                (struct lease_range){.offset_bytes = offset_bytes, .length_bytes = length_bytes},
+                &ignored) != ALX_OK) {
+            LOG_DEBUG("event=worker_not_told path=%s error=\"%s\"", reader->status->path,
+                      ignored.message);
+        }
+    }
+    atomic_store(&reader->last_end, offset_bytes + length_bytes);
+    return code;
+}
+
+/* The worker went away under a partial lease: take a new one from its successor. */
+static enum alx_code renew(struct local_reader *reader, const struct budget *budget,
+                           struct alx_error *err)
+{
+    enum alx_code code = ALX_OK;
+
+    (void)pthread_rwlock_wrlock(&reader->lock);
+    if (!atomic_load(&reader->lease.complete) && !lease_alive(&reader->lease)) {
+        lease_close(&reader->lease);
+        code = take_lease(reader, budget, err);
+    }
+    (void)pthread_rwlock_unlock(&reader->lock);
+    return code;
+}
+
+/* The descriptor that has this range. Under the shared lock. */
+static enum alx_code find_range(struct local_reader *reader, const struct budget *budget,
+                                size_t length_bytes, uint64_t offset_bytes, int *out_fd,
+                                struct alx_error *err)
+{
+    bool removed = atomic_load(&reader->removed);
+    enum alx_code code =
+        removed ? ALX_NOT_FOUND : make_ready(reader, budget, length_bytes, offset_bytes, err);
+
+    if (code == ALX_OK) {
+        *out_fd = reader->lease.fd;
+        return ALX_OK;
+    }
+    if (!removed && !is_nameless(atomic_load(&reader->ufs_fd))) {
+        return code;
+    }
+    code = check_ufs_fd(reader, err);
+    if (code == ALX_OK) {
+        atomic_store(&reader->removed, true);
+        *out_fd = atomic_load(&reader->ufs_fd);
+    }
+    return code;
+}
+
+enum alx_code local_reader_read(struct local_reader *reader, const struct budget *budget,
+                                void *data, size_t length_bytes, uint64_t offset_bytes,
+                                struct alx_error *err)
+{
+    enum alx_code code = ALX_OK;
+    int fd;
+
+    if (atomic_load_explicit(&reader->lease.complete, memory_order_acquire)) {
+        return read_fd(reader, reader->lease.fd, data, length_bytes, offset_bytes, err);
+    }
+    for (unsigned attempt = 0; attempt < 2; attempt++) {
+        (void)pthread_rwlock_rdlock(&reader->lock);
+        code = find_range(reader, budget, length_bytes, offset_bytes, &fd, err);
+        if (code == ALX_OK) {
+            code = read_fd(reader, fd, data, length_bytes, offset_bytes, err);
+        }
+        (void)pthread_rwlock_unlock(&reader->lock);
+        if (code != ALX_UNAVAILABLE || attempt > 0) {
+            break;
+        }
+        code = renew(reader, budget, err);
+        if (code != ALX_OK) {
+            break;
+        }
+    }
+    return code;
+}
+
+enum alx_code local_reader_range_fd(struct local_reader *reader, const struct budget *budget,
+                                    size_t length_bytes, uint64_t offset_bytes, int *out_fd,
+                                    struct alx_error *err)
+{
+    enum alx_code code;
+    int fd;
+
+    (void)pthread_rwlock_rdlock(&reader->lock);
+    code = find_range(reader, budget, length_bytes, offset_bytes, &fd, err);
+    if (code == ALX_OK) {
+        fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+        if (fd < 0) {
+            code = alx_from_errno(err, errno, "%s", reader->status->path);
+        } else {
+            *out_fd = fd;
+        }
+    }
+    (void)pthread_rwlock_unlock(&reader->lock);
+    return code;
+}
+
+/* Others fetch pages too: the map may have become full without a word to us. */
+static bool map_is_full(const struct local_reader *reader)
+{
+    return reader->status->length_bytes > 0 && reader->lease.map != NULL &&
+           lease_map_has_range(reader->lease.map, reader->lease.page_bytes, 0,
+                               reader->status->length_bytes);
+}
+
+/* All is in the cache file. Another time, if somebody reads now. */
+static void close_ufs_fd(struct local_reader *reader)
+{
+    if (pthread_rwlock_trywrlock(&reader->lock) == 0) {
+        int fd = atomic_exchange(&reader->ufs_fd, -1);
+
+        if (fd >= 0) {
+            (void)close(fd);
+        }
+        (void)pthread_rwlock_unlock(&reader->lock);
+    }
+}
+
+int local_reader_fd(struct local_reader *reader)
+{
+    int fd;
+
+    if (atomic_load_explicit(&reader->lease.complete, memory_order_acquire)) {
+        if (atomic_load_explicit(&reader->ufs_fd, memory_order_relaxed) >= 0) {
+            close_ufs_fd(reader);
+        }
+        return reader->lease.fd;
+    }
+    (void)pthread_rwlock_rdlock(&reader->lock);
+    if (lease_alive(&reader->lease) && map_is_full(reader)) {
+        atomic_store(&reader->lease.complete, true);
+    }
+    fd = atomic_load(&reader->lease.complete) ? reader->lease.fd : -1;
+    (void)pthread_rwlock_unlock(&reader->lock);
+    return fd;
+}
+
+bool local_reader_holds(struct local_reader *reader)
+{
+    return local_reader_fd(reader) >= 0 || atomic_load(&reader->ufs_fd) >= 0;
+}
+
+enum alx_code local_reader_fetch_all(struct local_reader *reader, const struct budget *budget,
+                                     struct alx_error *err)
+{
+    uint64_t length = reader->status->length_bytes;
+    enum alx_code code = ALX_OK;
+
+    for (uint64_t at = 0; code == ALX_OK && local_reader_fd(reader) < 0 && at < length;
+         at += SEQUENTIAL_FETCH_BYTES) {
+        (void)pthread_rwlock_rdlock(&reader->lock);
+        code = make_ready(reader, budget,
+                          length - at < SEQUENTIAL_FETCH_BYTES ? (size_t)(length - at)
+                                                               : SEQUENTIAL_FETCH_BYTES,
+                          at, err);
+        (void)pthread_rwlock_unlock(&reader->lock);
+    }
+    return code != ALX_OK || local_reader_fd(reader) >= 0
+               ? code
+               : alx_fail(err, ALX_UNAVAILABLE, "the local worker does not keep all of %s",
+                          reader->status->path);
+}
+
+bool local_reader_evicted(struct local_reader *reader)
+{
+    bool evicted;
+
+    (void)pthread_rwlock_rdlock(&reader->lock);
+    evicted = is_nameless(reader->lease.fd) || is_nameless(atomic_load(&reader->ufs_fd));
+    (void)pthread_rwlock_unlock(&reader->lock);
+    return evicted;
+}
+
+bool local_reader_passing(const struct local_reader *reader)
+{
+    return atomic_load(&reader->lease.passing); /* renew() may be taking another lease */
+}
+
+bool local_reader_alive(struct local_reader *reader)
+{
+    bool alive;
+
+    if (atomic_load_explicit(&reader->lease.complete, memory_order_acquire)) {
+        return lease_alive(&reader->lease) && is_unchanged(reader);
+    }
+    (void)pthread_rwlock_rdlock(&reader->lock);
+    alive = lease_alive(&reader->lease);
+    (void)pthread_rwlock_unlock(&reader->lock);
+    return alive;
+}

@@ -1,0 +1,168 @@
+/* Which worker has a block: what its file's status says, after a failure also what the master says now. What no
+ * worker has, any of them gets from the store. */
+#include "alluxio/block_master.pb-c.h"
+#include "client/read/remote_reader_internal.h"
+#include "client/status/block_ref.h"
+#include "client/status/file_info.h"
+#include "common/base/clock.h"
+#include "common/base/status.h"
+
+#define LOCATIONS_TIMEOUT_MS 3000
+#define OTHER_TIMEOUT_MS 300 /* somebody reads meanwhile */
+
+/* The master's newest word on where the block is; NULL when it does not know (and then the caller
+ * goes on with what it has). *out_gone: it has heard of all that the workers held at @since_ms, and none
+ * has the block. */
+static struct alx_status *ask_locations(struct remote_reader *reader, int64_t timeout_ms,
+                                        uint64_t block_index, uint64_t since_ms, bool *out_gone)
+{
+    uint64_t waited_ms = clock_mono_ms(clock_real()) - since_ms;
+    struct budget budget;
+    Alluxio__Grpc__Block__GetBlockInfoPRequest request =
+        ALLUXIO__GRPC__BLOCK__GET_BLOCK_INFO_PREQUEST__INIT;
+    struct arena *arena = arena_new(REPLY_ARENA_BYTES);
+    struct alx_status *found = NULL;
+    ProtobufCMessage *reply = NULL;
+    struct alx_error ignored;
+
+    /* Short: with the masters away, what the workers hold must stay readable. */
+    fs_budget(reader->fs, &budget, timeout_ms);
+    request.has_blockid = true;
+    request.blockid = (int64_t)block_ref_id(reader->status, block_index);
+    if (arena != NULL &&
+        master_call(reader->fs->master, &budget,
+                    "/alluxio.grpc.block.BlockMasterClientService/GetBlockInfo", &request.base,
+                    &alluxio__grpc__block__get_block_info_presponse__descriptor, arena, &reply,
+                    &ignored) == ALX_OK) {
+        Alluxio__Grpc__File__FileBlockInfo block = ALLUXIO__GRPC__FILE__FILE_BLOCK_INFO__INIT;
+        Alluxio__Grpc__File__FileBlockInfo *list[] = {&block};
+        Alluxio__Grpc__File__FileInfo info = ALLUXIO__GRPC__FILE__FILE_INFO__INIT;
+
+        const Alluxio__Grpc__Block__GetBlockInfoPResponse *answer =
+            (Alluxio__Grpc__Block__GetBlockInfoPResponse *)reply;
+
+        block.blockinfo = answer->blockinfo;
+        info.fileblockinfos = list;
+        info.n_fileblockinfos = 1;
+        if (block.blockinfo == NULL || file_info_to_status(&info, &found, &ignored) != ALX_OK) {
+            found = NULL;
+        }
+        *out_gone = found != NULL && block.blockinfo->n_locations == 0 && answer->has_reportedms &&
+                    answer->reportedms < waited_ms;
+    }
+    arena_free(arena);
+    return found;
+}
+
+static bool was_persisted_since(const struct remote_reader *reader)
+{
+    struct alx_status *newest = NULL;
+    struct alx_error ignored; /* then it is waited for */
+    bool persisted =
+        alx_fs_find(reader->fs, reader->status->file_id, &newest, &ignored) == ALX_OK &&
+        block_ref_persisted(newest);
+
+    alx_status_free(newest);
+    return persisted;
+}
+
+static enum worker_policy store_policy(const struct conf *conf)
+{
+    return worker_policy_parse(conf_class(conf, CONF_ALLUXIO_USER_UFS_BLOCK_READ_LOCATION_POLICY));
+}
+
+bool fs_reads_stores_here(const struct alx_fs *fs)
+{
+    enum worker_policy policy = store_policy(fs->conf);
+
+    return policy == WORKER_POLICY_LOCAL_FIRST ||
+           policy == WORKER_POLICY_LOCAL_FIRST_AVOID_EVICTION;
+}
+
+enum alx_code remote_choose(struct remote_reader *reader, const struct budget *budget,
+                            uint64_t block_index, const struct failed_tries *failed,
+                            struct worker **out_worker, bool *out_from_ufs, struct alx_error *err)
+{
+    struct alx_fs *fs = reader->fs;
+    const struct alx_block *block = block_ref_find(reader->status, block_index);
+    struct worker_ask ask = {.block_id = block_ref_id(reader->status, block_index)};
+    struct worker *worker = NULL;
+    bool only_cached = !block_ref_persisted(reader->status); /* wait for who has it */
+    bool gone = false;
+
+    *out_from_ufs = false;
+    if (failed->since_ms != 0) { /* what we knew of the block did not help */
+        struct alx_status *newest =
+            ask_locations(reader, LOCATIONS_TIMEOUT_MS, block_index, failed->since_ms, &gone);
+
+        if (newest != NULL) {
+            worker = workers_nearest(fs->workers, newest->blocks[0].locations,
+                                     newest->blocks[0].location_count, only_cached, NULL);
+        }
+        /* Nobody need wait for a worker that may come back with it: follow() in file.c opens it in the store. */
+        if (newest != NULL && worker == NULL && only_cached && was_persisted_since(reader)) {
+            alx_status_free(newest);
+            return alx_fail(err, ALX_DATA_LOSS,
+                            "%s: block %llu is in its store by now, and in no cache",
+                            reader->status->path, (unsigned long long)ask.block_id);
+        }
+        alx_status_free(newest);
+        /* What was to be persisted may lie in the store by now. But by this status workers look for it elsewhere. */
+        if (gone && only_cached && (failed->not_found || !block_ref_may_read_ufs(reader->status))) {
+            return alx_fail(err, ALX_DATA_LOSS,
+                            "%s: block %llu is unavailable in both Alluxio and UFS: its store "
+                            "does not have the file, and no worker has it any more",
+                            reader->status->path, (unsigned long long)ask.block_id);
+        }
+    }
+    if (worker == NULL && block != NULL && !gone) {
+        worker = workers_nearest(fs->workers, block->locations, block->location_count, only_cached,
+                                 NULL);
+    }
+    if (worker != NULL) {
+        *out_worker = worker;
+        return ALX_OK;
+    }
+    if (!block_ref_may_read_ufs(reader->status)) {
+        return alx_fail(err, ALX_UNAVAILABLE,
+                        "%s: block %llu is unavailable in both Alluxio and UFS",
+                        reader->status->path, (unsigned long long)ask.block_id);
+    }
+    *out_from_ufs = !only_cached;
+    return workers_pick(fs->workers, budget, store_policy(fs->conf), &ask, out_worker, err);
+}
+
+struct worker *remote_choose_other(struct remote_reader *reader, uint64_t block_index,
+                                   const struct worker *asked, bool *out_from_ufs)
+{
+    struct alx_fs *fs = reader->fs;
+    const struct alx_block *block = block_ref_find(reader->status, block_index);
+    struct worker_ask ask = {.block_id = block_ref_id(reader->status, block_index),
+                             .except = asked};
+    struct worker *worker = NULL;
+    struct budget budget;
+    struct alx_error ignored; /* then there is nobody */
+
+    *out_from_ufs = false;
+    if (block != NULL) {
+        worker =
+            workers_nearest(fs->workers, block->locations, block->location_count, false, asked);
+    }
+    if (worker == NULL) { /* there may be more copies by now */
+        bool gone;
+        struct alx_status *newest = ask_locations(reader, OTHER_TIMEOUT_MS, block_index,
+                                                  clock_mono_ms(clock_real()), &gone);
+
+        if (newest != NULL) {
+            worker = workers_nearest(fs->workers, newest->blocks[0].locations,
+                                     newest->blocks[0].location_count, false, asked);
+        }
+        alx_status_free(newest);
+    }
+    if (worker == NULL && block_ref_persisted(reader->status) && !remote_caches_nothing(reader)) {
+        *out_from_ufs = true;
+        fs_budget(fs, &budget, OTHER_TIMEOUT_MS);
+        (void)!workers_pick(fs->workers, &budget, store_policy(fs->conf), &ask, &worker, &ignored);
+    }
+    return worker;
+}

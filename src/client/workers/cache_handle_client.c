@@ -1,0 +1,797 @@
+/* Each connection carries one request at a time, so a request that waits for a UFS would hold up
+ * the others: a new request takes a connection that is idle, and a new one is dialled while all are
+ * busy. A caller that was interrupted leaves its reply behind on the connection; whoever uses the
+ * connection next drains it first (and gives back the lease that came with it).
+ * A worker that stands still is found out by asking it on another connection, which a living one
+ * answers at once; then it is left alone for a while. Its connections stay, since its leases do: a
+ * cache file may be punched when nobody holds a lease of it.
+ * One thread per client waits for hang-ups, so that asking whether a lease lives costs nothing. Now and
+ * then it also drains the connections that nobody uses. */
+#include "client/workers/cache_handle_internal.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <sys/mman.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "common/base/assert.h"
+#include "common/base/buf.h"
+#include "common/base/clock.h"
+#include "common/base/list.h"
+#include "common/base/log.h"
+#include "common/base/status.h"
+#include "common/base/trace.h"
+
+#define CONNECTIONS_MAX 256u
+#define DIAL_SECONDS 1
+#define RETRY_AFTER_NS 1000000000ull /* a socket nobody listens on is not tried more often */
+#define CLOSE_TIMEOUT_MS 20          /* giving back is a courtesy: the worker sees hang-ups */
+/* After SILENCE_NS without a reply the client asks for a sign of life, and waits PROBE_MS for it. The
+ * same holds for gRPC connections. */
+#define SILENCE_NS 2000000000ull
+#define PROBE_MS 5000
+/* The same where another worker has the file (budget.elsewhere). */
+#define ELSEWHERE_SILENCE_NS 200000000ull
+#define ELSEWHERE_PROBE_MS 300
+/* A silent worker is asked again after AVOID_NS. When it is well it answers within REVIVE_MS. */
+#define AVOID_NS 5000000000ull
+#define REVIVE_MS 100
+#define TIDY_EVERY_MS 2000
+#define CLOSE_MORE_MAX 127u
+#define LATE_CLOSES_MAX 64u /* the worker hangs up on a client that reads no replies */
+
+void lease_conn_unref(struct lease_conn *conn)
+{
+    if (atomic_fetch_sub(&conn->references, 1) == 1) {
+        (void)close(conn->fd);
+        (void)pthread_mutex_destroy(&conn->lock);
+        buf_deinit(&conn->unsent);
+        free(conn);
+    }
+}
+
+/* Take it off the list: nobody finds it any more; its leases learn that it is dead. */
+static void kill_conn(struct lease_conn *conn)
+{
+    struct lease_client *client = conn->client;
+    bool listed;
+
+    (void)pthread_mutex_lock(&client->lock);
+    listed = !list_empty(&conn->link);
+    if (listed) {
+        list_remove(&conn->link);
+        client->count--;
+    }
+    atomic_store(&conn->dead, true);
+    (void)pthread_mutex_unlock(&client->lock);
+    if (listed) {
+        (void)epoll_ctl(client->epoll_fd, EPOLL_CTL_DEL, conn->fd, NULL);
+        (void)shutdown(conn->fd, SHUT_RDWR);
+        lease_conn_unref(conn);
+    }
+}
+
+static bool drain(struct lease_conn *conn);
+
+/* What callers left behind would keep its leases for as long as nobody comes to use the connection. */
+static void tidy(struct lease_client *client)
+{
+    (void)pthread_mutex_lock(&client->lock);
+    list_for_each (node, &client->conns) {
+        struct lease_conn *conn = container_of(node, struct lease_conn, link);
+
+        if (pthread_mutex_trylock(&conn->lock) == 0) {
+            (void)drain(conn); /* if not now, the next time */
+            (void)pthread_mutex_unlock(&conn->lock);
+        }
+    }
+    (void)pthread_mutex_unlock(&client->lock);
+}
+
+static void *monitor_connections(void *context)
+{
+    struct lease_client *client = context;
+    struct epoll_event event;
+
+    (void)pthread_setname_np(pthread_self(), "lease-monitor");
+    for (;;) {
+        if (epoll_wait(client->epoll_fd, &event, 1, TIDY_EVERY_MS) != 1) {
+            tidy(client);
+            continue;
+        }
+        if (event.data.ptr == client) {
+            return NULL; /* lease_client_free() */
+        }
+        /* A connection leaves the epoll set in kill_conn() only, and this thread alone turns
+         * events into pointers: it must hold a reference before another thread kills it. */
+        struct lease_conn *found = NULL;
+
+        (void)pthread_mutex_lock(&client->lock);
+        list_for_each (node, &client->conns) {
+            struct lease_conn *conn = container_of(node, struct lease_conn, link);
+
+            if (conn == event.data.ptr) {
+                atomic_fetch_add(&conn->references, 1);
+                found = conn;
+                break;
+            }
+        }
+        (void)pthread_mutex_unlock(&client->lock);
+        if (found != NULL) {
+            kill_conn(found);
+            lease_conn_unref(found);
+        }
+    }
+}
+
+enum alx_code lease_client_new(const char *path, struct lease_client **out_client,
+                               struct alx_error *err)
+{
+    struct lease_client *client = calloc(1, sizeof(*client));
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = client};
+
+    if (client == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "lease client: out of memory");
+    }
+    client->address.sun_family = AF_UNIX;
+    if (strlen(path) >= sizeof(client->address.sun_path)) {
+        free(client);
+        return alx_fail(
+            err, ALX_INVALID_ARGUMENT,
+            "alluxd.worker.lease.socket: %s is longer than a socket's path may be (%zu)", path,
+            sizeof(client->address.sun_path) - 1);
+    }
+    memcpy(client->address.sun_path, path, strlen(path) + 1);
+    (void)pthread_mutex_init(&client->lock, NULL);
+    list_init(&client->conns);
+    client->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+    client->stop_fd = eventfd(0, EFD_CLOEXEC);
+    if (client->epoll_fd < 0 || client->stop_fd < 0 ||
+        epoll_ctl(client->epoll_fd, EPOLL_CTL_ADD, client->stop_fd, &event) != 0 ||
+        pthread_create(&client->monitor, NULL, monitor_connections, client) != 0) {
+        enum alx_code code = alx_from_errno(err, errno, "lease client");
+
+        (void)close(client->epoll_fd);
+        (void)close(client->stop_fd);
+        free(client);
+        return code;
+    }
+    *out_client = client;
+    return ALX_OK;
+}
+
+void lease_client_free(struct lease_client *client)
+{
+    if (client == NULL) {
+        return;
+    }
+    (void)eventfd_write(client->stop_fd, 1);
+    (void)pthread_join(client->monitor, NULL);
+    while (!list_empty(&client->conns)) {
+        kill_conn(container_of(client->conns.next, struct lease_conn, link));
+    }
+    (void)close(client->epoll_fd);
+    (void)close(client->stop_fd);
+    (void)pthread_mutex_destroy(&client->lock);
+    free(client);
+}
+
+/* --- Connections --- */
+
+/* A worker that stands still takes connections until its queue is full. Then connect(2) waits. */
+static int connect_soon(struct lease_client *client, int fd)
+{
+    const struct timeval patience = {.tv_sec = DIAL_SECONDS}, forever = {0};
+
+    return setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience)) != 0 ||
+                   connect(fd, (const struct sockaddr *)&client->address,
+                           sizeof(client->address)) != 0
+               ? -1
+               : setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &forever, sizeof(forever));
+}
+
+/* Called under client->lock; the result carries a reference for the caller and is locked. */
+static enum alx_code dial(struct lease_client *client, struct lease_conn **out_conn,
+                          struct alx_error *err)
+{
+    uint64_t now_ns = clock_mono_ns(clock_real());
+    struct lease_conn *conn;
+    struct epoll_event event = {.events = EPOLLRDHUP}; /* EPOLLHUP is always reported */
+    int fd;
+
+    if (client->failed_ns != 0 && now_ns - client->failed_ns < RETRY_AFTER_NS) {
+        return alx_fail(err, ALX_UNAVAILABLE, "no worker on this host (%s)",
+                        client->address.sun_path);
+    }
+    fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
+    conn = fd < 0 ? NULL : calloc(1, sizeof(*conn));
+    if (conn == NULL) {
+        int error = fd < 0 ? errno : ENOMEM;
+
+        if (fd >= 0) {
+            (void)close(fd);
+        }
+        return alx_from_errno(err, error, "connecting to the local worker");
+    }
+    event.data.ptr = conn;
+    if (connect_soon(client, fd) != 0 ||
+        epoll_ctl(client->epoll_fd, EPOLL_CTL_ADD, fd, &event) != 0) {
+        (void)alx_from_errno(err, errno, "no worker on this host (%s)", client->address.sun_path);
+        if (err->posix == EACCES && !client->refused) {
+            client->refused = true;
+            LOG_INFO("event=no_leases_for_this_user socket=%s action=read_by_grpc "
+                     "mend=alluxd.worker.lease.socket.group",
+                     client->address.sun_path);
+        }
+        err->code = ALX_UNAVAILABLE;
+        err->posix = 0;
+        client->failed_ns = clock_mono_ns(clock_real()); /* it may have taken as long */
+        if (atomic_load(&client->away_ns) == 0) {
+            atomic_store(&client->away_ns, now_ns);
+        }
+        (void)close(fd);
+        free(conn);
+        return err->code;
+    }
+    client->failed_ns = 0;
+    atomic_store(&client->away_ns, 0);
+    atomic_store(&client->is_old, false); /* it may be another worker */
+    conn->client = client;
+    conn->fd = fd;
+    (void)pthread_mutex_init(&conn->lock, NULL);
+    /* Nobody has it yet, so it is free. Not pthread_mutex_lock(): the order is the other way round,
+     * a connection's lock and then the client's. */
+    (void)pthread_mutex_trylock(&conn->lock);
+    atomic_init(&conn->dead, false);
+    atomic_init(&conn->references, 2);
+    list_push_back(&client->conns, &conn->link);
+    client->count++;
+    *out_conn = conn;
+    return ALX_OK;
+}
+
+static uint64_t take_unsent(struct lease_conn *conn)
+{
+    uint64_t id;
+
+    memcpy(&id, conn->unsent.data, sizeof(id));
+    buf_consume(&conn->unsent, sizeof(id));
+    return id;
+}
+
+/* Ask for what is to be given back, as far as the worker takes requests. */
+static void send_unsent(struct lease_conn *conn)
+{
+    struct {
+        struct lease_request head;
+        char more[CLOSE_MORE_MAX * LEASE_ID_DIGITS];
+    } packet;
+    struct pollfd ready = {.fd = conn->fd, .events = POLLOUT};
+    struct alx_error ignored; /* a broken connection gives the leases back by itself */
+
+    while (conn->unsent.length_bytes > 0 && conn->late_closes < LATE_CLOSES_MAX &&
+           poll(&ready, 1, 0) > 0) {
+        packet.head = (struct lease_request){
+            .magic = LEASE_MAGIC, .op = LEASE_CLOSE, .lease_id = take_unsent(conn)};
+        while (conn->closes_many && conn->unsent.length_bytes > 0 &&
+               packet.head.path_bytes < sizeof(packet.more)) {
+            lease_put_id(packet.more + packet.head.path_bytes, take_unsent(conn));
+            packet.head.path_bytes += LEASE_ID_DIGITS;
+        }
+        if (lease_send(conn->fd, &packet, sizeof(packet.head) + packet.head.path_bytes, NULL, 0,
+                       &ignored) == ALX_OK) {
+            conn->late_closes++;
+        }
+    }
+}
+
+static void add_unsent(struct lease_conn *conn, uint64_t lease_id)
+{
+    /* Without memory the worker takes it back with the connection. */
+    (void)!buf_append(&conn->unsent, &lease_id, sizeof(lease_id));
+}
+
+bool lease_one_of_many(const char *text, size_t text_bytes, size_t index, uint64_t *out_id,
+                       uint64_t *out_flags)
+{
+    return 2 * (index + 1) * LEASE_ID_DIGITS <= text_bytes &&
+           lease_get_id(text + 2 * index * LEASE_ID_DIGITS, out_id) &&
+           lease_get_id(text + (2 * index + 1) * LEASE_ID_DIGITS, out_flags);
+}
+
+/* What has come with a successful reply to @op that nobody has a use for. */
+static void give_back_all(struct lease_conn *conn, uint32_t op, const struct lease_reply *reply,
+                          const char *text, size_t text_bytes)
+{
+    uint64_t id, flags;
+
+    if (op == LEASE_OPEN || op == LEASE_CREATE) {
+        add_unsent(conn, reply->lease_id);
+    }
+    for (size_t i = 0; op == LEASE_OPEN_MANY && lease_one_of_many(text, text_bytes, i, &id, &flags);
+         i++) {
+        if (id != 0) {
+            add_unsent(conn, id);
+        }
+    }
+    send_unsent(conn);
+}
+
+/* Take in the replies that nobody waited for, if they are there. True when the connection is free for a
+ * request. Never waits: callers hold the client's lock. */
+static bool drain(struct lease_conn *conn)
+{
+    send_unsent(conn);
+    while (conn->late_op != 0 || conn->late_closes > 0) {
+        struct pollfd ready = {.fd = conn->fd, .events = POLLIN};
+        struct {
+            struct lease_reply head;
+            char text[LEASE_PACKET_MAX_BYTES - sizeof(struct lease_reply)];
+        } packet;
+        int fds[LEASE_FDS_MAX];
+        size_t fd_count = 0, bytes = 0;
+        struct alx_error ignored; /* a broken connection is met again by the next request */
+        uint32_t op = conn->late_op;
+
+        if (poll(&ready, 1, 0) <= 0) {
+            return false;
+        }
+        if (lease_recv(conn->fd, &packet, sizeof(packet), &bytes, fds, &fd_count, &ignored) !=
+            ALX_OK) {
+            return true;
+        }
+        conn->late_closes -= op == 0;
+        conn->late_op = 0;
+        for (size_t i = 0; i < fd_count; i++) {
+            (void)close(fds[i]);
+        }
+        if (bytes >= sizeof(packet.head) && packet.head.code == ALX_OK) {
+            give_back_all(conn, op, &packet.head, packet.text, bytes - sizeof(packet.head));
+        }
+        send_unsent(conn);
+    }
+    return true;
+}
+
+/* A connection that is idle, locked, with a reference for the caller. Replies to LEASE_CLOSEs may still be to
+ * come: the worker sends them at once, so the caller waits for them, without the client's lock. */
+static enum alx_code take_conn(struct lease_client *client, struct lease_conn **out_conn,
+                               struct alx_error *err)
+{
+    struct lease_conn *busy = NULL;
+    enum alx_code code = ALX_OK;
+
+    (void)pthread_mutex_lock(&client->lock);
+    list_for_each (node, &client->conns) {
+        struct lease_conn *conn = container_of(node, struct lease_conn, link);
+
+        if (pthread_mutex_trylock(&conn->lock) == 0) {
+            if (drain(conn) || conn->late_op == 0) {
+                atomic_fetch_add(&conn->references, 1);
+                (void)pthread_mutex_unlock(&client->lock);
+                *out_conn = conn;
+                return ALX_OK;
+            }
+            (void)pthread_mutex_unlock(&conn->lock);
+        }
+        busy = conn;
+    }
+    if (client->count < CONNECTIONS_MAX) {
+        code = dial(client, out_conn, err);
+        (void)pthread_mutex_unlock(&client->lock);
+        return code;
+    }
+    /* All are busy: queue behind the one used longest ago, which goes to the end for the next. */
+    busy = container_of(client->conns.next, struct lease_conn, link);
+    list_remove(&busy->link);
+    list_push_back(&client->conns, &busy->link);
+    atomic_fetch_add(&busy->references, 1);
+    (void)pthread_mutex_unlock(&client->lock);
+    (void)pthread_mutex_lock(&busy->lock);
+    *out_conn = busy;
+    return ALX_OK;
+}
+
+/* --- Silence --- */
+
+/* Wait until the socket can be read; slices, as call.c. */
+static enum alx_code wait_readable(int fd, const struct budget *budget, struct alx_error *err)
+{
+    for (;;) {
+        struct pollfd ready = {.fd = fd, .events = POLLIN};
+        uint32_t ms = budget_remaining_ms(budget);
+        enum alx_code code;
+
+        if (budget->interrupted != NULL && ms > WAIT_SLICE_MS) {
+            ms = WAIT_SLICE_MS;
+        }
+        if (poll(&ready, 1, (int)ms) > 0) {
+            return ALX_OK;
+        }
+        code = budget_check(budget, err);
+        if (code != ALX_OK) {
+            return code == ALX_DEADLINE_EXCEEDED ? alx_wrap(err, "the worker of this host") : code;
+        }
+    }
+}
+
+/* Does the worker answer at all? A lease that nobody has is dealt with at once. */
+static enum alx_code probe(const struct lease_client *client, int64_t patience_ms,
+                           alx_interrupted_fn interrupted, struct alx_error *err)
+{
+    const struct lease_request request = {.magic = LEASE_MAGIC, .op = LEASE_CLOSE};
+    const struct timeval send_time = {.tv_sec = 1}; /* also of connect(2) */
+    struct budget budget;
+    enum alx_code code;
+    int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
+
+    budget_start(&budget, patience_ms, interrupted);
+    if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &send_time, sizeof(send_time)) != 0 ||
+        connect(fd, (const struct sockaddr *)&client->address, sizeof(client->address)) != 0) {
+        code = alx_from_errno(err, errno, "connecting to the local worker");
+    } else {
+        code = lease_send(fd, &request, sizeof(request), NULL, 0, err);
+    }
+    if (code == ALX_OK) {
+        code = wait_readable(fd, &budget, err);
+    }
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return code;
+}
+
+static bool is_silent(struct lease_client *client)
+{
+    uint64_t until_ns = atomic_load(&client->silent_until_ns);
+    uint64_t now_ns = until_ns == 0 ? 0 : clock_mono_ns(clock_real());
+    struct alx_error ignored; /* then it is silent still */
+
+    if (until_ns == 0) {
+        return false;
+    }
+    /* One asks, the others go elsewhere meanwhile. */
+    if (now_ns >= until_ns &&
+        atomic_compare_exchange_strong(&client->silent_until_ns, &until_ns, now_ns + AVOID_NS) &&
+        probe(client, REVIVE_MS, NULL, &ignored) == ALX_OK) {
+        atomic_store(&client->silent_until_ns, 0);
+        return false;
+    }
+    return true;
+}
+
+static enum alx_code fail_silent(struct alx_error *err)
+{
+    return alx_fail_posix(err, ALX_UNAVAILABLE, ETIMEDOUT, "the local worker does not answer");
+}
+
+/* What can be had without the local worker is not waited for when that is silent; a lease is given
+ * back with its connection at the latest. */
+static bool has_another_way(uint32_t op)
+{
+    return op == LEASE_OPEN || op == LEASE_FETCH || op == LEASE_CREATE || op == LEASE_CLOSE ||
+           op == LEASE_READ_AGAIN || op == LEASE_DEPARTURES || op == LEASE_AHEAD ||
+           op == LEASE_OPEN_MANY;
+}
+
+/* These may checksum, copy or sync a whole file. */
+static bool may_take_long(uint32_t op)
+{
+    return op == LEASE_COMMIT || op == LEASE_RESERVE || op == LEASE_KEEP;
+}
+
+/* Wait for the reply, and renew @budget each time it ends while the worker answers a probe. */
+static enum alx_code wait_while_alive(struct lease_conn *conn, const struct budget *budget,
+                                      struct alx_error *err)
+{
+    struct budget renewed = *budget;
+    struct alx_error probed;
+    enum alx_code code;
+
+    while ((code = wait_readable(conn->fd, &renewed, err)) == ALX_DEADLINE_EXCEEDED) {
+        if (probe(conn->client, PROBE_MS, budget->interrupted, &probed) != ALX_OK) {
+            if (error_is_interrupt(&probed)) {
+                *err = probed;
+            }
+            return err->code;
+        }
+        alx_error_clear(err);
+        budget_start(&renewed, budget->total_ms, budget->interrupted);
+    }
+    return code;
+}
+
+static enum alx_code wait_reply(struct lease_conn *conn, uint32_t op, const struct budget *budget,
+                                struct alx_error *err)
+{
+    struct lease_client *client = conn->client;
+    struct budget part = *budget;
+    enum alx_code code;
+
+    if (may_take_long(op)) {
+        return wait_while_alive(conn, budget, err);
+    }
+    if (!has_another_way(op)) {
+        return wait_readable(conn->fd, budget, err);
+    }
+    do {
+        uint64_t probe_ns =
+            clock_mono_ns(clock_real()) + (budget->elsewhere ? ELSEWHERE_SILENCE_NS : SILENCE_NS);
+
+        part.deadline_ns = probe_ns < budget->deadline_ns ? probe_ns : budget->deadline_ns;
+        code = wait_readable(conn->fd, &part, err);
+        if (code != ALX_DEADLINE_EXCEEDED || part.deadline_ns == budget->deadline_ns) {
+            return code;
+        }
+        alx_error_clear(err);
+        code = probe(client, budget->elsewhere ? ELSEWHERE_PROBE_MS : PROBE_MS, budget->interrupted,
+                     err);
+    } while (code == ALX_OK);
+    if (error_is_interrupt(err)) {
+        return code;
+    }
+    if (atomic_exchange(&client->silent_until_ns, clock_mono_ns(clock_real()) + AVOID_NS) == 0) {
+        LOG_WARN("event=local_worker_silent socket=%s action=go_elsewhere_until_it_answers",
+                 client->address.sun_path);
+    }
+    return fail_silent(err);
+}
+
+bool lease_client_available(struct lease_client *client)
+{
+    struct lease_conn *conn = NULL;
+    struct alx_error ignored; /* the answer is all that is asked for */
+    bool available;
+
+    if (is_silent(client)) {
+        return false;
+    }
+    (void)pthread_mutex_lock(&client->lock);
+    available = client->count > 0 || dial(client, &conn, &ignored) == ALX_OK;
+    (void)pthread_mutex_unlock(&client->lock);
+    if (conn != NULL) {
+        (void)pthread_mutex_unlock(&conn->lock);
+        lease_conn_unref(conn);
+    }
+    return available;
+}
+
+uint64_t lease_client_away_ms(struct lease_client *client)
+{
+    uint64_t away_ns = atomic_load(&client->away_ns);
+
+    return away_ns == 0 ? 0 : clock_elapsed(clock_mono_ns(clock_real()), away_ns) / 1000000u;
+}
+
+/* --- Requests --- */
+
+void lease_close_fds(struct exchange *exchange)
+{
+    for (size_t i = 0; i < exchange->fd_count; i++) {
+        (void)close(exchange->fds[i]);
+    }
+    exchange->fd_count = 0;
+}
+
+static enum alx_code receive(struct lease_conn *conn, struct exchange *exchange,
+                             struct alx_error *err)
+{
+    struct {
+        struct lease_reply head;
+        char text[LEASE_PACKET_MAX_BYTES - sizeof(struct lease_reply)];
+    } packet;
+    size_t bytes = 0, text_bytes;
+    enum alx_code code = lease_recv(conn->fd, &packet, sizeof(packet), &bytes, exchange->fds,
+                                    &exchange->fd_count, err);
+
+    if (code != ALX_OK) {
+        return code;
+    }
+    if (bytes < sizeof(packet.head) || packet.head.magic != LEASE_MAGIC ||
+        packet.head.message_bytes != bytes - sizeof(packet.head) ||
+        (packet.head.fd_count != exchange->fd_count && exchange->fd_count != 0)) {
+        lease_close_fds(exchange);
+        return alx_fail(err, ALX_UNAVAILABLE, "the local worker's lease reply is malformed");
+    }
+    text_bytes = packet.head.message_bytes;
+    if (text_bytes >= sizeof(exchange->text)) {
+        text_bytes = sizeof(exchange->text) - 1;
+    }
+    memcpy(exchange->text, packet.text, text_bytes);
+    exchange->text[text_bytes] = '\0';
+    exchange->reply = packet.head;
+    conn->closes_many |= exchange->request.op == LEASE_OPEN_MANY && packet.head.code == ALX_OK;
+    return ALX_OK;
+}
+
+/* One request on a locked connection whose late replies are drained. A broken connection is taken
+ * out of use. */
+static enum alx_code exchange_on(struct lease_conn *conn, const struct budget *budget,
+                                 struct exchange *exchange, struct alx_error *err)
+{
+    union {
+        struct lease_request head;
+        char bytes[LEASE_PACKET_MAX_BYTES];
+    } packet;
+    size_t path_bytes = exchange->path_bytes;
+    enum alx_code code;
+
+    if (path_bytes > sizeof(packet) - sizeof(packet.head)) {
+        return alx_fail_posix(err, ALX_INVALID_ARGUMENT, ENAMETOOLONG,
+                              "the UFS path is longer than %zu bytes",
+                              sizeof(packet) - sizeof(packet.head));
+    }
+    packet.head = exchange->request;
+    packet.head.magic = LEASE_MAGIC;
+    packet.head.path_bytes = (uint32_t)path_bytes;
+    *lease_trace(&packet.head) = trace_request();
+    if (path_bytes > 0) {
+        memcpy(packet.bytes + sizeof(packet.head), exchange->path, path_bytes);
+    }
+    code = lease_send(conn->fd, &packet, sizeof(packet.head) + path_bytes, NULL, 0, err);
+    if (code == ALX_OK) {
+        uint64_t began_ns = clock_mono_ns(clock_real());
+
+        code = wait_reply(conn, exchange->request.op, budget, err);
+        call_waited(TRACE_WORKER, "lease", began_ns);
+        if (code != ALX_OK) {
+            conn->late_op = exchange->request.op;
+            return code;
+        }
+        code = receive(conn, exchange, err);
+    }
+    if (code != ALX_OK) {
+        kill_conn(conn);
+        err->code = ALX_UNAVAILABLE;
+        return alx_wrap(err, "the local worker");
+    }
+    if (exchange->reply.code != ALX_OK) {
+        lease_close_fds(exchange);
+        return alx_fail(err,
+                        exchange->reply.code <= ALX_UNAUTHENTICATED
+                            ? (enum alx_code)exchange->reply.code
+                            : ALX_UNKNOWN,
+                        "%s", exchange->text);
+    }
+    if (exchange->fd_count < exchange->reply.fd_count) {
+        give_back_all(conn, exchange->request.op, &exchange->reply, exchange->text,
+                      strlen(exchange->text));
+        return alx_fail_posix(
+            err, ALX_RESOURCE_EXHAUSTED, EMFILE,
+            "this process has too many open files for one more of the local worker");
+    }
+    return ALX_OK;
+}
+
+/* Drain within the budget: for requests that are to use this connection. */
+static enum alx_code drain_wait(struct lease_conn *conn, uint32_t op, const struct budget *budget,
+                                struct alx_error *err)
+{
+    if (has_another_way(op) && is_silent(conn->client)) {
+        return fail_silent(err);
+    }
+    while (!drain(conn)) {
+        enum alx_code code = wait_reply(conn, op, budget, err);
+
+        if (code != ALX_OK) {
+            return code;
+        }
+    }
+    return ALX_OK;
+}
+
+enum alx_code lease_exchange_any(struct lease_client *client, const struct budget *budget,
+                                 struct exchange *exchange, struct lease_conn **out_conn,
+                                 struct alx_error *err)
+{
+    /* A connection may turn out to be dead just now: the worker was restarted. One more try. */
+    for (unsigned attempt = 0;; attempt++) {
+        struct lease_conn *conn = NULL;
+        enum alx_code code = take_conn(client, &conn, err);
+
+        if (code != ALX_OK) {
+            return code;
+        }
+        code = drain_wait(conn, exchange->request.op, budget, err);
+        if (code == ALX_OK) {
+            code = exchange_on(conn, budget, exchange, err);
+        }
+        (void)pthread_mutex_unlock(&conn->lock);
+        if (code == ALX_OK) {
+            *out_conn = conn; /* the reference goes to the lease */
+            return ALX_OK;
+        }
+        bool dead = atomic_load(&conn->dead);
+
+        lease_conn_unref(conn);
+        if (!dead || attempt > 0) {
+            return code;
+        }
+    }
+}
+
+enum alx_code lease_exchange(struct lease *lease, const struct budget *budget,
+                             struct exchange *exchange, struct alx_error *err)
+{
+    struct lease_conn *conn = lease->conn;
+    enum alx_code code;
+
+    if (atomic_load(&conn->dead)) {
+        return alx_fail(err, ALX_UNAVAILABLE, "the local worker was restarted");
+    }
+    exchange->request.lease_id = lease->id;
+    (void)pthread_mutex_lock(&conn->lock);
+    code = drain_wait(conn, exchange->request.op, budget, err);
+    if (code == ALX_OK) {
+        code = exchange_on(conn, budget, exchange, err);
+    }
+    (void)pthread_mutex_unlock(&conn->lock);
+    if (code == ALX_OK && (exchange->request.flags & LEASE_MAY_MOVE) == 0) {
+        lease_close_fds(exchange); /* these requests have none to give */
+    }
+    return code;
+}
+
+/* --- Leases --- */
+
+bool lease_alive(const struct lease *lease)
+{
+    return lease->conn != NULL && !atomic_load_explicit(&lease->conn->dead, memory_order_relaxed);
+}
+
+bool lease_holds(const struct lease *lease)
+{
+    struct pollfd hangup = {.fd = lease->conn->fd, .events = POLLRDHUP};
+
+    return lease_alive(lease) && poll(&hangup, 1, 0) == 0;
+}
+
+/* Who closes a file need not wait for that. The next request on this connection comes after it. */
+static void give_back(struct lease *lease)
+{
+    struct lease_conn *conn = lease->conn;
+    struct budget budget;
+    struct alx_error ignored; /* the worker takes it back with the connection, at the latest */
+
+    (void)pthread_mutex_lock(&conn->lock);
+    add_unsent(conn, lease->id);
+    if (lease->in_no_hurry && conn->unsent.length_bytes < LEASE_MANY_MAX * sizeof(lease->id)) {
+        (void)pthread_mutex_unlock(&conn->lock);
+        return;
+    }
+    send_unsent(conn);
+    if (conn->unsent.length_bytes > 0 && conn->late_op == 0) {
+        /* Too many at a time: perhaps no other request follows. */
+        budget_start(&budget, CLOSE_TIMEOUT_MS, NULL);
+        (void)drain_wait(conn, LEASE_CLOSE, &budget, &ignored);
+    }
+    (void)pthread_mutex_unlock(&conn->lock);
+}
+
+void lease_close(struct lease *lease)
+{
+    if (lease->conn != NULL) {
+        if (lease->id != 0 && !atomic_load(&lease->conn->dead)) {
+            give_back(lease);
+        }
+        lease_conn_unref(lease->conn);
+        lease->conn = NULL;
+    }
+    if (lease->fd >= 0) {
+        (void)close(lease->fd);
+        lease->fd = -1;
+    }
+    if (lease->map != NULL) {
+        (void)munmap((void *)(uintptr_t)lease->map, lease->map_bytes);
+        lease->map = NULL;
+    }
+}

@@ -1,0 +1,852 @@
+/* Happy path: workers_pick() has refresh() ask the master who is there, if that was long ago. The policy
+ * chooses one of them. workers_call() or workers_stream() talks to it, over a channel that
+ * make_channel() opens once. workers_answered() notes that one is well.
+ *
+ * Workers are kept for ever once seen (a cluster has few, and their channels are worth keeping);
+ * what the newest list does not name is not live. One mutex guards the registry; the master is
+ * asked outside it, by one thread at a time. */
+#include "client/workers/workers.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "alluxio/block_master.pb-c.h"
+#include "alluxio/block_worker.pb-c.h"
+#include "alluxio/version.pb-c.h"
+#include "client/status/block_ref.h"
+#include "common/base/clock.h"
+#include "common/base/list.h"
+#include "common/base/map.h"
+#include "common/base/status.h"
+
+#define WORKERS_MAX 16384u
+#define DATA_CHANNELS 4u
+#define FAILED_FOR_NS 5000000000ull
+#define FAILED_MAX_NS (8 * FAILED_FOR_NS)
+#define REPLY_ARENA_BYTES (64u << 20)
+#define SILENT_NS 5000000000ull /* it takes so long to find out that a worker stands still */
+#define SLOW_FOR_NS 1000000000ull
+#define FULL_FOR_NS 30000000000ull /* who asks it waits for 10 s before he is refused */
+#define ANSWER_TRIES 3u
+#define VERSION_PATH "/alluxio.grpc.version.ServiceVersionClientService/getServiceVersion"
+#define LIST_PATH "/alluxio.grpc.block.BlockMasterClientService/GetWorkerInfoList"
+
+struct entry {
+    struct worker worker; /* texts are owned */
+    struct rpc_channel *data[DATA_CHANNELS], *rpc;
+    _Atomic unsigned turn;
+};
+
+struct workers {
+    const struct conf *conf;
+    struct rpc_client *client;
+    struct master_link *master;
+    const char *host, *rack; /* of this client */
+    uint64_t salt;
+    _Atomic uint64_t turn;
+    struct pace_credit credit;
+    /* Since when none has answered (0: one has), when that was found out the last time, and until when nobody
+     * has to find out again. */
+    _Atomic uint64_t away_ns, found_ns, silent_until_ns;
+    pthread_mutex_t refresh_lock; /* one question to the master at a time */
+    pthread_mutex_t lock;         /* everything below */
+    bool listed;                  /* the master has said which there are */
+    uint64_t fresh_until_ns;
+    struct entry **entries; /* in order of host and port */
+    size_t count;
+};
+
+enum alx_code workers_open(const struct conf *conf, struct rpc_client *client,
+                           struct master_link *master, struct workers **out_workers,
+                           struct alx_error *err)
+{
+    struct workers *workers;
+
+    workers = calloc(1, sizeof(*workers));
+    if (workers == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "list of workers: out of memory");
+    }
+    workers->conf = conf;
+    workers->client = client;
+    workers->master = master;
+    workers->host = conf_string(conf, CONF_ALLUXIO_USER_HOSTNAME);
+    if (workers->host == NULL || workers->host[0] == '\0') {
+        workers->host = conf_string(conf, CONF_ALLUXIO_LOCALITY_NODE);
+    }
+    workers->rack = conf_string(conf, CONF_ALLUXIO_LOCALITY_RACK);
+    workers->salt = hash_u64(clock_mono_ns(clock_real()) ^ (uint64_t)getpid());
+    (void)pthread_mutex_init(&workers->refresh_lock, NULL);
+    (void)pthread_mutex_init(&workers->lock, NULL);
+    *out_workers = workers;
+    return ALX_OK;
+}
+
+static void free_texts(struct worker *worker)
+{
+    free((char *)(uintptr_t)worker->host);
+    free((char *)(uintptr_t)worker->container_host);
+    free((char *)(uintptr_t)worker->socket_path);
+    free((char *)(uintptr_t)worker->node);
+    free((char *)(uintptr_t)worker->rack);
+}
+
+static void free_entry(struct entry *entry)
+{
+    if (entry != NULL) {
+        for (unsigned i = 0; i < DATA_CHANNELS; i++) {
+            rpc_channel_close(entry->data[i]);
+        }
+        rpc_channel_close(entry->rpc);
+        free_texts(&entry->worker);
+        free(entry);
+    }
+}
+
+void workers_close(struct workers *workers)
+{
+    if (workers != NULL) {
+        for (size_t i = 0; i < workers->count; i++) {
+            free_entry(workers->entries[i]);
+        }
+        free(workers->entries);
+        (void)pthread_mutex_destroy(&workers->lock);
+        (void)pthread_mutex_destroy(&workers->refresh_lock);
+        free(workers);
+    }
+}
+
+/* --- The registry --- */
+
+static int compare(const struct entry *entry, const char *host, uint16_t port)
+{
+    int order = strcmp(entry->worker.host, host);
+
+    return order != 0 ? order : (int)entry->worker.port - (int)port;
+}
+
+/* Where host:port is, or where it belongs. Under the lock. */
+static size_t find_slot(const struct workers *workers, const char *host, uint16_t port)
+{
+    size_t low = 0, high = workers->count;
+
+    while (low < high) {
+        size_t middle = (low + high) / 2;
+
+        if (compare(workers->entries[middle], host, port) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+static struct entry *find_entry(const struct workers *workers, const char *host, uint16_t port)
+{
+    size_t slot = find_slot(workers, host, port);
+
+    return slot < workers->count && compare(workers->entries[slot], host, port) == 0
+               ? workers->entries[slot]
+               : NULL;
+}
+
+static int nearness_of(const struct workers *workers, const char *host, const char *node,
+                       const char *rack)
+{
+    if (workers->host != NULL &&
+        (strcmp(host, workers->host) == 0 || (node != NULL && strcmp(node, workers->host) == 0))) {
+        return WORKER_NEAR_LOCAL;
+    }
+    if (workers->rack != NULL && rack != NULL && strcmp(rack, workers->rack) == 0) {
+        return WORKER_NEAR_RACK;
+    }
+    return WORKER_NEAR_FAR;
+}
+
+static char *copy_text(const char *text)
+{
+    return strdup(text == NULL ? "" : text);
+}
+
+struct sighting { /* what the list, or a block's location, says of a worker */
+    int64_t id;
+    const char *host, *container_host, *socket_path, *node, *rack;
+    int32_t port, rpc_port;
+};
+
+/* Under the lock. NULL: no memory, or nonsense. */
+static struct entry *add_entry(struct workers *workers, const struct sighting *seen)
+{
+    size_t slot = find_slot(workers, seen->host, (uint16_t)seen->port);
+    struct entry **grown;
+    struct entry *entry;
+
+    if (slot < workers->count &&
+        compare(workers->entries[slot], seen->host, (uint16_t)seen->port) == 0) {
+        workers->entries[slot]->worker.id = seen->id;
+        return workers->entries[slot];
+    }
+    if (workers->count == WORKERS_MAX) {
+        return NULL;
+    }
+    grown = realloc(workers->entries, (workers->count + 1) * sizeof(struct entry *));
+    entry = grown == NULL ? NULL : calloc(1, sizeof(*entry));
+    if (grown != NULL) {
+        workers->entries = grown;
+    }
+    if (entry == NULL) {
+        return NULL;
+    }
+    entry->worker = (struct worker){
+        .id = seen->id,
+        .host = copy_text(seen->host),
+        .container_host = copy_text(seen->container_host),
+        .socket_path = copy_text(seen->socket_path),
+        .node = copy_text(seen->node),
+        .rack = copy_text(seen->rack),
+        .port = (uint16_t)seen->port,
+        .rpc_port = (uint16_t)seen->rpc_port,
+        .nearness = nearness_of(workers, seen->host, seen->node, seen->rack),
+    };
+    if (entry->worker.host == NULL || entry->worker.container_host == NULL ||
+        entry->worker.socket_path == NULL || entry->worker.node == NULL ||
+        entry->worker.rack == NULL) {
+        free_entry(entry);
+        return NULL;
+    }
+    memmove(&workers->entries[slot + 1], &workers->entries[slot],
+            (workers->count - slot) * sizeof(struct entry *));
+    workers->entries[slot] = entry;
+    workers->count++;
+    return entry;
+}
+
+static const char *identity_value(const Alluxio__Grpc__TieredIdentity *identity, const char *tier)
+{
+    for (size_t i = 0; identity != NULL && i < identity->n_tiers; i++) {
+        if (identity->tiers[i]->tiername != NULL &&
+            strcmp(identity->tiers[i]->tiername, tier) == 0) {
+            return identity->tiers[i]->value;
+        }
+    }
+    return NULL;
+}
+
+/* Under the lock. */
+static void take_list(struct workers *workers,
+                      const Alluxio__Grpc__Block__GetWorkerInfoListPResponse *list)
+{
+    workers->listed = true;
+    for (size_t i = 0; i < workers->count; i++) {
+        workers->entries[i]->worker.live = false;
+    }
+    for (size_t i = 0; i < list->n_workerinfos; i++) {
+        const Alluxio__Grpc__Block__WorkerInfo *info = list->workerinfos[i];
+        const Alluxio__Grpc__WorkerNetAddress *address = info->address;
+        struct entry *entry;
+
+        if (address == NULL || address->host == NULL || address->host[0] == '\0' ||
+            address->dataport <= 0 || address->dataport > UINT16_MAX) {
+            continue; /* cannot be reached by anyone */
+        }
+        entry = add_entry(workers, &(struct sighting){
+                                       .id = info->id,
+                                       .host = address->host,
+                                       .container_host = address->containerhost,
+                                       .socket_path = address->domainsocketpath,
+                                       .node = identity_value(address->tieredidentity, "node"),
+                                       .rack = identity_value(address->tieredidentity, "rack"),
+                                       .port = address->dataport,
+                                       .rpc_port = address->rpcport,
+                                   });
+        if (entry != NULL) {
+            entry->worker.live = true;
+            entry->worker.capacity_bytes = (uint64_t)info->capacitybytes;
+            entry->worker.used_bytes = (uint64_t)info->usedbytes;
+        }
+    }
+}
+
+static bool is_fresh(struct workers *workers)
+{
+    bool fresh;
+
+    (void)pthread_mutex_lock(&workers->lock);
+    fresh = clock_mono_ns(clock_real()) < workers->fresh_until_ns;
+    (void)pthread_mutex_unlock(&workers->lock);
+    return fresh;
+}
+
+static enum alx_code refresh(struct workers *workers, const struct budget *budget,
+                             struct alx_error *err)
+{
+    Alluxio__Grpc__Block__GetWorkerInfoListPOptions message =
+        ALLUXIO__GRPC__BLOCK__GET_WORKER_INFO_LIST_POPTIONS__INIT;
+    struct arena *arena;
+    ProtobufCMessage *reply = NULL;
+    enum alx_code code = ALX_OK;
+
+    if (is_fresh(workers)) {
+        return ALX_OK;
+    }
+    arena = arena_new(REPLY_ARENA_BYTES);
+    if (arena == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "list of workers: out of memory");
+    }
+    /* Who holds it may have far more time for a master that does not answer. */
+    code = budget_lock(budget, &workers->refresh_lock, err);
+    if (code != ALX_OK) {
+        arena_free(arena);
+        return code;
+    }
+    if (!is_fresh(workers)) { /* nobody asked while we waited */
+        code = master_call(workers->master, budget, LIST_PATH, &message.base,
+                           &alluxio__grpc__block__get_worker_info_list_presponse__descriptor, arena,
+                           &reply, err);
+        if (code == ALX_OK) {
+            (void)pthread_mutex_lock(&workers->lock);
+            take_list(workers, (const Alluxio__Grpc__Block__GetWorkerInfoListPResponse *)reply);
+            workers->fresh_until_ns =
+                clock_mono_ns(clock_real()) +
+                (uint64_t)conf_ms(workers->conf, CONF_ALLUXIO_USER_WORKER_LIST_REFRESH_INTERVAL) *
+                    1000000u;
+            (void)pthread_mutex_unlock(&workers->lock);
+        }
+    }
+    (void)pthread_mutex_unlock(&workers->refresh_lock);
+    arena_free(arena);
+    return code;
+}
+
+/* Ask the master again at the next pick. */
+static void expire(struct workers *workers)
+{
+    (void)pthread_mutex_lock(&workers->lock);
+    workers->fresh_until_ns = 0;
+    (void)pthread_mutex_unlock(&workers->lock);
+}
+
+/* --- None answers --- */
+
+static uint64_t patience_ns(const struct workers *workers)
+{
+    int64_t own_ms = conf_ms(workers->conf, CONF_ALLUXD_USER_WORKER_RETRY_MAX_DURATION);
+    int64_t all_ms = conf_ms(workers->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION);
+
+    return (uint64_t)(own_ms < all_ms ? own_ms : all_ms) * 1000000u;
+}
+
+uint64_t workers_patience_ms(const struct workers *workers)
+{
+    return patience_ns(workers) / 1000000u;
+}
+
+static void note_away(struct workers *workers, bool silent)
+{
+    uint64_t now_ns = clock_mono_ns(clock_real());
+    uint64_t found_ns = atomic_exchange(&workers->found_ns, now_ns);
+
+    /* What was found out long ago may have been another time. */
+    if (atomic_load(&workers->away_ns) == 0 ||
+        clock_elapsed(now_ns, found_ns) > SILENT_NS + patience_ns(workers)) {
+        atomic_store(&workers->away_ns, now_ns - (silent ? SILENT_NS : 0));
+    }
+    if (silent) {
+        atomic_store(&workers->silent_until_ns, now_ns + SILENT_NS);
+    }
+}
+
+void workers_answered(struct workers *workers)
+{
+    if (atomic_load_explicit(&workers->away_ns, memory_order_relaxed) != 0) {
+        atomic_store(&workers->silent_until_ns, 0);
+        atomic_store(&workers->away_ns, 0);
+    }
+}
+
+static bool failed_lately(const struct worker *worker)
+{
+    uint64_t until_ns = atomic_load(&worker->failed_until_ns);
+
+    return until_ns != 0 && clock_mono_ns(clock_real()) < until_ns;
+}
+
+static bool full_lately(const struct worker *worker)
+{
+    uint64_t until_ns = atomic_load(&worker->full_until_ns);
+
+    return until_ns != 0 && clock_mono_ns(clock_real()) < until_ns;
+}
+
+/* Is there one that has not failed lately? */
+static bool any_may_answer(struct workers *workers)
+{
+    bool any;
+
+    (void)pthread_mutex_lock(&workers->lock);
+    any = !workers->listed;
+    for (size_t i = 0; i < workers->count && !any; i++) {
+        any = workers->entries[i]->worker.live && !failed_lately(&workers->entries[i]->worker);
+    }
+    (void)pthread_mutex_unlock(&workers->lock);
+    return any;
+}
+
+bool workers_are_away(struct workers *workers, struct alx_error *err)
+{
+    uint64_t away_ns = atomic_load(&workers->away_ns), now_ns = clock_mono_ns(clock_real());
+    unsigned long long away_s = clock_elapsed(now_ns, away_ns) / 1000000000u;
+
+    if (away_ns == 0 || clock_elapsed(now_ns, away_ns) < patience_ns(workers) ||
+        any_may_answer(workers)) {
+        return false;
+    }
+    if (err->code != ALX_OK) {
+        err->posix = EIO;
+        (void)alx_wrap(err, "no worker has answered for %llu s", away_s);
+        return true;
+    }
+    if (now_ns >= atomic_load(&workers->silent_until_ns)) {
+        return false;
+    }
+    (void)alx_fail(err, ALX_UNAVAILABLE, "no worker has answered for %llu s", away_s);
+    return true;
+}
+
+/* --- Choosing --- */
+
+enum leave_out { NOBODY, FAILED, FAILED_AND_FULL };
+
+/* Under the lock. */
+static struct worker *pick_once(struct workers *workers, enum worker_policy policy,
+                                const struct worker_ask *ask, enum leave_out leave_out)
+{
+    struct worker_choice *choices = calloc(workers->count, sizeof(*choices));
+    struct worker *picked = NULL;
+    int index;
+
+    if (choices == NULL) {
+        return NULL;
+    }
+    for (size_t i = 0; i < workers->count; i++) {
+        const struct worker *worker = &workers->entries[i]->worker;
+
+        choices[i] = (struct worker_choice){
+            .host = worker->host,
+            .port = worker->port,
+            .capacity_bytes = worker->capacity_bytes,
+            .used_bytes = worker->used_bytes,
+            .nearness = worker->nearness,
+            .excluded = !worker->live || worker == ask->except ||
+                        (leave_out >= FAILED && failed_lately(worker)) ||
+                        (leave_out == FAILED_AND_FULL && full_lately(worker)),
+        };
+    }
+    index = worker_policy_pick(policy, choices, workers->count, ask);
+    if (index >= 0) {
+        picked = &workers->entries[index]->worker;
+    }
+    free(choices);
+    return picked;
+}
+
+static struct worker_ask complete_ask(struct workers *workers, const struct worker_ask *ask)
+{
+    const struct conf *conf = workers->conf;
+
+    return (struct worker_ask){
+        .block_id = ask->block_id,
+        .need_bytes = ask->need_bytes,
+        .except = ask->except,
+        .reserved_bytes = (uint64_t)conf_bytes(
+            conf, CONF_ALLUXIO_USER_BLOCK_AVOID_EVICTION_POLICY_RESERVED_SIZE_BYTES),
+        .specific_host = conf_string(conf, CONF_ALLUXIO_WORKER_HOSTNAME),
+        .shards = (unsigned)conf_int(
+            conf, CONF_ALLUXIO_USER_UFS_BLOCK_READ_LOCATION_POLICY_DETERMINISTIC_HASH_SHARDS),
+        .turn = atomic_fetch_add(&workers->turn, 1),
+        .taken_max = (unsigned)conf_int(conf, CONF_ALLUXD_USER_ROUND_ROBIN_WORKERS),
+        .salt = workers->salt,
+    };
+}
+
+enum alx_code workers_pick(struct workers *workers, const struct budget *budget,
+                           enum worker_policy policy, const struct worker_ask *ask,
+                           struct worker **out_worker, struct alx_error *err)
+{
+    struct worker_ask full = complete_ask(workers, ask);
+    struct worker *worker = NULL;
+    bool too_small = false;
+    enum alx_code code = refresh(workers, budget, err);
+
+    if (code != ALX_OK) {
+        return code;
+    }
+    (void)pthread_mutex_lock(&workers->lock);
+    /* One that was full may have room again; one that failed may be gone. */
+    for (int leave_out = ask->need_bytes > 0 ? FAILED_AND_FULL : FAILED;
+         worker == NULL && leave_out >= NOBODY; leave_out--) {
+        worker = pick_once(workers, policy, &full, (enum leave_out)leave_out);
+    }
+    if (worker == NULL && ask->except == NULL) {
+        workers->fresh_until_ns = 0; /* one may have registered by the next question */
+        full.need_bytes = 1;         /* one that has yet to register has nothing */
+        too_small = pick_once(workers, policy, &full, NOBODY) != NULL;
+    }
+    (void)pthread_mutex_unlock(&workers->lock);
+    if (too_small) {
+        return alx_fail_posix(
+            err, ALX_RESOURCE_EXHAUSTED, ENOSPC,
+            "No available Alluxio worker found: all are smaller than a block (%llu bytes)",
+            (unsigned long long)ask->need_bytes);
+    }
+    if (worker == NULL) {
+        if (ask->except == NULL) { /* else there is that one */
+            note_away(workers, false);
+        }
+        return alx_fail(err, ALX_UNAVAILABLE, "No available Alluxio worker found");
+    }
+    *out_worker = worker;
+    return ALX_OK;
+}
+
+size_t workers_count_as_large(struct workers *workers, const struct budget *budget,
+                              uint64_t need_bytes)
+{
+    struct alx_error ignored; /* workers_pick() tells */
+    size_t count = 0;
+
+    if (refresh(workers, budget, &ignored) != ALX_OK) {
+        return 0;
+    }
+    (void)pthread_mutex_lock(&workers->lock);
+    for (size_t i = 0; i < workers->count; i++) {
+        const struct worker *worker = &workers->entries[i]->worker;
+
+        count += worker->live && worker->capacity_bytes >= need_bytes;
+    }
+    (void)pthread_mutex_unlock(&workers->lock);
+    return count;
+}
+
+/* What counts of a block's holder, the most important first; less is better. */
+struct rank {
+    bool failed, slow;
+    int nearness;
+    uint64_t cost_ns;
+};
+
+static struct rank rank_of(const struct worker *worker, uint64_t now_ns)
+{
+    return (struct rank){
+        .failed = failed_lately(worker),
+        .slow = now_ns < atomic_load(&worker->slow_until_ns),
+        .nearness = worker->nearness,
+        .cost_ns = pace_cost_ns(&worker->cached, atomic_load(&worker->reading), now_ns),
+    };
+}
+
+/* Costs are guesses, so only a large difference counts. Else all clients would run to the same worker. */
+static bool is_better(const struct rank *rank, const struct rank *than)
+{
+    if (rank->failed != than->failed) {
+        return than->failed;
+    }
+    if (rank->slow != than->slow) {
+        return than->slow;
+    }
+    return rank->nearness != than->nearness ? rank->nearness < than->nearness
+                                            : 2 * rank->cost_ns < than->cost_ns;
+}
+
+struct worker *workers_nearest(struct workers *workers, const struct alx_location *locations,
+                               size_t count, bool failed_too, const struct worker *except)
+{
+    struct worker *best = NULL;
+    struct rank best_rank = {0};
+    uint64_t turn = atomic_fetch_add(&workers->turn, 1), now_ns = clock_mono_ns(clock_real());
+
+    (void)pthread_mutex_lock(&workers->lock);
+    for (size_t i = 0; i < count; i++) {
+        /* Start anywhere, so that equally near holders share the readers. */
+        const struct alx_location *at = &locations[(turn + i) % count];
+        struct entry *entry;
+
+        if (at->host[0] == '\0' || at->port == 0) {
+            continue;
+        }
+        entry = find_entry(workers, at->host, at->port);
+        if (entry == NULL) {
+            entry = add_entry(workers, &(struct sighting){
+                                           .id = at->worker_id,
+                                           .host = at->host,
+                                           .container_host = at->container_host,
+                                           .socket_path = at->domain_socket_path,
+                                           .node = at->node,
+                                           .rack = at->rack,
+                                           .port = at->port,
+                                           .rpc_port = at->rpc_port,
+                                       });
+        }
+        if (entry == NULL || &entry->worker == except) {
+            continue;
+        }
+        struct rank rank = rank_of(&entry->worker, now_ns);
+
+        if ((failed_too || !rank.failed) && (best == NULL || is_better(&rank, &best_rank))) {
+            best = &entry->worker;
+            best_rank = rank;
+        }
+    }
+    (void)pthread_mutex_unlock(&workers->lock);
+    return best;
+}
+
+bool workers_any_far(const struct workers *workers, const struct alx_location *locations,
+                     size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (locations[i].host[0] != '\0' &&
+            nearness_of(workers, locations[i].host, locations[i].node, locations[i].rack) !=
+                WORKER_NEAR_LOCAL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+size_t workers_count(struct workers *workers, const struct budget *budget)
+{
+    size_t count = 0;
+    struct alx_error ignored; /* the old list, or none, is the answer then */
+
+    (void)!refresh(workers, budget, &ignored);
+    (void)pthread_mutex_lock(&workers->lock);
+    for (size_t i = 0; i < workers->count; i++) {
+        count += workers->entries[i]->worker.live;
+    }
+    (void)pthread_mutex_unlock(&workers->lock);
+    return count;
+}
+
+struct worker *workers_local(struct workers *workers, const struct budget *budget)
+{
+    int64_t port = conf_int(workers->conf, CONF_ALLUXIO_WORKER_RPC_PORT);
+    struct worker *found = NULL;
+    struct alx_error ignored; /* the old list, or none, is the answer then */
+
+    (void)!refresh(workers, budget, &ignored);
+    (void)pthread_mutex_lock(&workers->lock);
+    for (size_t i = 0; i < workers->count; i++) {
+        struct worker *worker = &workers->entries[i]->worker;
+
+        if (worker->live && worker->nearness == WORKER_NEAR_LOCAL &&
+            (found == NULL || worker->rpc_port == port)) {
+            found = worker;
+        }
+    }
+    (void)pthread_mutex_unlock(&workers->lock);
+    return found;
+}
+
+/* Nothing came from the worker, not even a refusal of its own. */
+static bool is_unreachable(const struct alx_error *err)
+{
+    switch (err->posix) {
+    case ECONNREFUSED:
+    case ECONNRESET:
+    case EPIPE:
+    case ETIMEDOUT:
+    case EHOSTUNREACH:
+    case ENETUNREACH:
+        return err->code == ALX_UNAVAILABLE;
+    default:
+        return false;
+    }
+}
+
+void workers_failed(struct workers *workers, struct worker *worker, const struct alx_error *err)
+{
+    uint64_t now_ns = clock_mono_ns(clock_real());
+    uint64_t until_ns = atomic_load(&worker->failed_until_ns);
+    uint64_t for_ns = atomic_load(&worker->failed_for_ns);
+
+    if (until_ns <= now_ns) { /* else others have told of the same */
+        for_ns = now_ns - until_ns > for_ns ? FAILED_FOR_NS
+                 : for_ns < FAILED_MAX_NS   ? 2 * for_ns
+                                            : for_ns;
+        atomic_store(&worker->failed_for_ns, for_ns);
+        atomic_store(&worker->failed_until_ns, now_ns + for_ns);
+    }
+    if (is_unreachable(err)) {
+        note_away(workers, err->posix == ETIMEDOUT);
+    } else {
+        workers_answered(workers);
+    }
+    expire(workers);
+}
+
+bool workers_have_other(struct workers *workers, const struct worker *worker, uint64_t need_bytes)
+{
+    bool other = false;
+
+    (void)pthread_mutex_lock(&workers->lock);
+    for (size_t i = 0; i < workers->count && !other; i++) {
+        const struct worker *at = &workers->entries[i]->worker;
+
+        other = at != worker && at->live && at->capacity_bytes >= need_bytes &&
+                !failed_lately(at) && !full_lately(at);
+    }
+    (void)pthread_mutex_unlock(&workers->lock);
+    return other;
+}
+
+bool workers_full(struct workers *workers, struct worker *worker, uint64_t need_bytes)
+{
+    atomic_store(&worker->full_until_ns, clock_mono_ns(clock_real()) + FULL_FOR_NS);
+    return workers_have_other(workers, worker, need_bytes);
+}
+
+/* --- How soon they answer --- */
+
+void workers_count_read(struct workers *workers)
+{
+    pace_credit_earn(&workers->credit);
+}
+
+bool workers_may_ask_twice(struct workers *workers)
+{
+    return pace_credit_take(&workers->credit, clock_mono_ns(clock_real()));
+}
+
+void workers_read_answered(struct worker *worker, bool stored, uint64_t took_ns)
+{
+    pace_answered(stored ? &worker->stored : &worker->cached, took_ns, clock_mono_ns(clock_real()));
+    atomic_store_explicit(&worker->outrun_ns, 0, memory_order_relaxed);
+}
+
+void workers_outrun(struct workers *workers, struct worker *worker)
+{
+    uint64_t now_ns = clock_mono_ns(clock_real()), since_ns = 0;
+    struct alx_error silence;
+
+    atomic_store(&worker->slow_until_ns, now_ns + SLOW_FOR_NS);
+    if (!atomic_compare_exchange_strong(&worker->outrun_ns, &since_ns, now_ns) &&
+        clock_elapsed(now_ns, since_ns) >= SLOW_FOR_NS) {
+        (void)alx_fail(&silence, ALX_UNAVAILABLE, "worker %s:%u says nothing", worker->host,
+                       (unsigned)worker->port);
+        workers_failed(workers, worker, &silence);
+    }
+}
+
+void workers_local_is_silent(struct workers *workers, const struct budget *budget,
+                             const struct alx_error *err)
+{
+    struct worker *local = err->posix == ETIMEDOUT ? workers_local(workers, budget) : NULL;
+
+    if (local != NULL) {
+        workers_failed(workers, local, err);
+    }
+}
+
+/* --- Channels --- */
+
+static const char *host_of(const struct worker *worker)
+{
+    return worker->container_host[0] != '\0' ? worker->container_host : worker->host;
+}
+
+static enum alx_code make_channel(struct workers *workers, struct entry *entry,
+                                  struct rpc_channel **slot, enum rpc_group group,
+                                  struct alx_error *err)
+{
+    const struct worker *worker = &entry->worker;
+    struct rpc_channel_options options = {
+        .address = {.host = host_of(worker), .port = worker->port},
+        .group = group,
+    };
+    enum alx_code code = ALX_OK;
+
+    (void)pthread_mutex_lock(&workers->lock);
+    if (*slot == NULL) {
+        code = rpc_channel_new(workers->client, &options, slot, err);
+    }
+    (void)pthread_mutex_unlock(&workers->lock);
+    return code;
+}
+
+enum alx_code workers_stream(struct workers *workers, struct worker *worker, const char *path,
+                             struct rpc_stream **out_stream, struct alx_error *err)
+{
+    struct entry *entry = container_of(worker, struct entry, worker);
+    struct rpc_channel **slot = &entry->data[atomic_fetch_add(&entry->turn, 1) % DATA_CHANNELS];
+    enum alx_code code = make_channel(workers, entry, slot, RPC_GROUP_STREAMING, err);
+
+    return code != ALX_OK ? code : rpc_stream_open(*slot, path, RPC_NO_DEADLINE, out_stream, err);
+}
+
+enum alx_code workers_call(struct workers *workers, const struct budget *budget,
+                           struct worker *worker, const char *path, const ProtobufCMessage *request,
+                           const ProtobufCMessageDescriptor *reply_type, struct arena *arena,
+                           ProtobufCMessage **out_reply, struct alx_error *err)
+{
+    struct entry *entry = container_of(worker, struct entry, worker);
+    enum alx_code code = make_channel(workers, entry, &entry->rpc, RPC_GROUP_RPC, err);
+    uint64_t began_ns = clock_mono_ns(clock_real());
+
+    if (code == ALX_OK) {
+        code =
+            call_unary(entry->rpc, budget, NULL, path, request, reply_type, arena, out_reply, err);
+        call_waited(TRACE_WORKER, path, began_ns);
+    }
+    return code;
+}
+
+bool workers_any_answers(struct workers *workers, const struct budget *budget,
+                         enum worker_policy policy)
+{
+    const struct worker_ask ask = {0};
+    Alluxio__Grpc__Version__GetServiceVersionPRequest message =
+        ALLUXIO__GRPC__VERSION__GET_SERVICE_VERSION_PREQUEST__INIT;
+    struct worker *worker;
+
+    for (unsigned i = 0; i < ANSWER_TRIES; i++) {
+        struct alx_error err = {0};
+
+        if (workers_pick(workers, budget, policy, &ask, &worker, &err) != ALX_OK) {
+            return false;
+        }
+        if (workers_call(workers, budget, worker, VERSION_PATH, &message.base, NULL, NULL, NULL,
+                         &err) == ALX_OK ||
+            err.code != ALX_UNAVAILABLE) {
+            return true;
+        }
+        workers_failed(workers, worker, &err); /* the next one is another, if there is one */
+    }
+    return false;
+}
+
+enum alx_code workers_cache(struct workers *workers, const struct budget *budget,
+                            const struct cache_ask *ask, struct alx_error *err)
+{
+    const struct worker *source = ask->source == NULL ? ask->worker : ask->source;
+    Alluxio__Grpc__Block__CacheRequest request = ALLUXIO__GRPC__BLOCK__CACHE_REQUEST__INIT;
+    Alluxio__Proto__Dataserver__OpenUfsBlockOptions ufs;
+
+    block_ref_ufs_options(workers->conf, ask->status, ask->block_index, false, &ufs);
+    request.has_block_id = true;
+    request.block_id = (int64_t)block_ref_id(ask->status, ask->block_index);
+    request.source_host = (char *)(uintptr_t)host_of(source);
+    request.has_source_port = true;
+    request.source_port = source->port;
+    request.open_ufs_block_options = &ufs;
+    request.has_length = true;
+    request.length = (int64_t)block_ref_length(ask->status, ask->block_index);
+    request.has_async = true;
+    request.async = ask->async;
+    return workers_call(workers, budget, ask->worker, "/alluxio.grpc.block.BlockWorker/Cache",
+                        &request.base, NULL, NULL, NULL, err);
+}

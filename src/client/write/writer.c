@@ -1,0 +1,796 @@
+/* Happy paths:
+ *   worker here:             LEASE_CREATE, pwrite, LEASE_COMMIT, PosixService/CommitFile
+ *     appending:             the same, and the worker has the old content already
+ *     (CACHE_)THROUGH:       LEASE_CREATE, pwrite; all of it by a UFS_FILE stream, whose end completes
+ *                            the file; LEASE_COMMIT if it is to be cached, too
+ *   worker away:             per block PosixService/AddBlock and a stream; CompleteFile
+ *     (CACHE_)THROUGH:       the UFS_FILE stream from the beginning, and beside it the blocks if it is
+ *                            to be cached, too
+ *     to be written anywhere: a file on this host's disk, and all of that at the end
+ * Where the UFS has it all, a cache that fails is dropped and the write goes on; elsewhere it fails
+ * the write. A failed writer stays failed. */
+#include "client/write/writer_internal.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "alluxd/posix.pb-c.h"
+#include "client/status/file_info.h"
+#include "client/write/spill.h"
+#include "common/base/assert.h"
+#include "common/base/ids.h"
+#include "common/base/io.h"
+#include "common/base/io_memory.h"
+#include "common/base/limits.h"
+#include "common/base/log.h"
+
+#define RESERVE_MIN_BYTES (1u << 20)
+#define RESERVE_MAX_BYTES (64u << 20)
+#define DISK_BLOCK_BYTES 4096u /* the least that data take */
+#define COPY_BYTES (1u << 20)
+#define WORKERS_MS 3000 /* for the list of them */
+
+static bool type_caches(Alluxio__Grpc__File__WritePType type)
+{
+    return type != ALLUXIO__GRPC__FILE__WRITE_PTYPE__THROUGH;
+}
+
+bool writer_goes_to_ufs(Alluxio__Grpc__File__WritePType type)
+{
+    return type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__THROUGH ||
+           type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__CACHE_THROUGH;
+}
+
+/* --- Opening --- */
+
+enum alx_code writer_open_ufs(struct writer *writer, struct alx_error *err)
+{
+    Alluxio__Grpc__Block__WriteRequestCommand command =
+        ALLUXIO__GRPC__BLOCK__WRITE_REQUEST_COMMAND__INIT;
+    Alluxio__Proto__Dataserver__CreateUfsFileOptions ufs =
+        ALLUXIO__PROTO__DATASERVER__CREATE_UFS_FILE_OPTIONS__INIT;
+    struct worker_ask ask = {.block_id = (uint64_t)writer->status->file_id};
+
+    command.has_type = true;
+    command.type = ALLUXIO__GRPC__BLOCK__REQUEST_TYPE__UFS_FILE;
+    command.has_id = true;
+    command.id = writer->status->file_id; /* the end of the stream completes it */
+    command.create_ufs_file_options = &ufs;
+    ufs.ufs_path = (char *)(uintptr_t)writer->status->ufs_path;
+    ufs.owner = (char *)(uintptr_t)writer->status->owner;
+    ufs.group = (char *)(uintptr_t)writer->status->group;
+    ufs.has_mode = true;
+    ufs.mode = (int32_t)writer->status->mode;
+    ufs.has_mount_id = true;
+    ufs.mount_id = writer->status->mount_id;
+    ufs.has_mtime_ms = writer->written_ms != 0;
+    ufs.mtime_ms = writer->written_ms;
+    return write_stream_open(writer->fs, &ask, &command, &writer->ufs, err);
+}
+
+/* For requests that the worker answers when it has room. */
+static void budget_for_room(struct alx_fs *fs, struct budget *budget)
+{
+    fs_budget(fs, budget,
+              conf_ms(fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION) +
+                  conf_ms(fs->conf, CONF_ALLUXIO_WORKER_FREE_SPACE_TIMEOUT));
+}
+
+/* Without a lease all goes to workers by streams. */
+static enum alx_code open_local(struct writer *writer, const struct alx_create_options *options,
+                                struct alx_error *err)
+{
+    struct alx_fs *fs = writer->fs;
+    struct lease_file *file = &writer->lent;
+    struct budget budget;
+    enum alx_code code;
+
+    *file = (struct lease_file){
+        .file_id = (uint64_t)writer->status->file_id,
+        .block_size_bytes = writer->status->block_size_bytes,
+        .length_bytes = options->expected_bytes <= LIMIT_FILE_BYTES ? options->expected_bytes : 0,
+        .flags = (writer_goes_to_ufs(writer->type) ? 0 : LEASE_UNSAVED) |
+                 (writer_ufs(writer) == WRITER_NEVER ? LEASE_CACHED_ONLY : 0) |
+                 (options->outlives ? LEASE_OUTLIVES : 0),
+        .path = writer->status->path,
+        .client_id = writer_heard_as(writer->fs),
+    };
+    if (fs->leases == NULL || !write_stream_prefers_local(fs, writer->status->block_size_bytes) ||
+        !lease_client_available(fs->leases)) {
+        return ALX_OK;
+    }
+    budget_for_room(fs, &budget);
+    code = lease_create(fs->leases, &budget, file, &writer->lease, err);
+    if (code == ALX_OK) {
+        workers_answered(fs->workers);
+    } else {
+        workers_local_is_silent(fs->workers, &budget, err);
+    }
+    return code == ALX_RESOURCE_EXHAUSTED || code == ALX_UNAVAILABLE ||
+                   code == ALX_DEADLINE_EXCEEDED
+               ? ALX_OK
+               : code;
+}
+
+enum alx_code writer_open(struct alx_fs *fs, const struct alx_status *status,
+                          Alluxio__Grpc__File__WritePType type, struct made_file *made,
+                          const struct alx_create_options *options, struct writer **out_writer,
+                          struct alx_error *err)
+{
+    struct writer *writer = calloc(1, sizeof(*writer));
+    enum alx_code code = ALX_OK;
+
+    if (writer == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "writing %s: out of memory", status->path);
+    }
+    writer->fs = fs;
+    writer->status = status;
+    writer->type = type;
+    writer->made = made;
+    writer->caching = type_caches(type);
+    writer->may_move = true;
+    writer->lease.fd = -1;
+    code = open_local(writer, options, err);
+    if (code == ALX_OK && writer->lease.conn == NULL && options->anywhere) {
+        writer_open_on_disk(writer);
+    }
+    if (code == ALX_OK && writer_goes_to_ufs(type) && writer_fd(writer) < 0) {
+        code = writer_open_ufs(writer, err);
+    }
+    if (code == ALX_OK && made != NULL && writer->lease.conn == NULL) {
+        bool before; /* the same to us */
+
+        code = made_file_tell(made, NULL, &before, err); /* it is asked for each block */
+    }
+    if (code != ALX_OK) {
+        writer_free(writer);
+        return code;
+    }
+    *out_writer = writer;
+    return ALX_OK;
+}
+
+static void drop_cache(struct writer *writer)
+{
+    lease_close(&writer->lease); /* not committed: the worker throws the file away */
+    for (size_t i = 0; i < writer->block_count; i++) {
+        write_stream_close(writer->blocks[i]);
+    }
+    free(writer->blocks);
+    writer->blocks = NULL;
+    writer->block_count = 0;
+    writer->caching = false;
+}
+
+void writer_free(struct writer *writer)
+{
+    if (writer != NULL) {
+        writer_forget_base(writer);
+        drop_cache(writer);
+        write_stream_close(writer->whole);
+        write_stream_close(writer->ufs);
+        free(writer);
+    }
+}
+
+/* --- The private file --- */
+
+/* Room for @bytes more than the file takes. @may_move: as of lease_reserve(). */
+static enum alx_code reserve(struct writer *writer, uint64_t bytes, bool may_move,
+                             struct alx_error *err)
+{
+    struct budget budget;
+    uint64_t more_bytes, step_bytes;
+    enum alx_code code;
+
+    if (writer_is_on_disk(writer)) {
+        return writer_check_disk(writer, bytes, err);
+    }
+    writer->taken_bytes += bytes;
+    if (writer->taken_bytes > writer->reserved_bytes) { /* some was written over */
+        writer->taken_bytes = writer_measure_taken(writer) + bytes;
+    }
+    if (writer->taken_bytes <= writer->reserved_bytes) {
+        return ALX_OK;
+    }
+    more_bytes = writer->taken_bytes - writer->reserved_bytes;
+    step_bytes = writer->taken_bytes;
+    /* In proportion to what was written: few requests for a large file, little unused room under
+     * many small ones. */
+    if (step_bytes < RESERVE_MIN_BYTES) {
+        step_bytes = RESERVE_MIN_BYTES;
+    }
+    if (step_bytes > RESERVE_MAX_BYTES) {
+        step_bytes = RESERVE_MAX_BYTES;
+    }
+    if (writer->lent.length_bytes > writer->reserved_bytes &&
+        step_bytes > writer->lent.length_bytes - writer->reserved_bytes) {
+        step_bytes = writer->lent.length_bytes - writer->reserved_bytes + DISK_BLOCK_BYTES;
+    }
+    if (more_bytes < step_bytes) {
+        more_bytes = step_bytes;
+    }
+    budget_for_room(writer->fs, &budget);
+    code = lease_reserve(&writer->lease, &budget, more_bytes, may_move, err);
+    if (code == ALX_UNAVAILABLE && !lease_holds(&writer->lease)) {
+        /* What the worker lent takes the data while that is away. In the end it has them, or another one gets them. */
+        return writer_lend_again(writer, false, err) == ALX_OK ? reserve(writer, 0, may_move, err)
+                                                               : ALX_OK;
+    }
+    if (code == ALX_OK) {
+        writer->reserved_bytes += more_bytes;
+    }
+    return code;
+}
+
+/* The first bytes of the old content into the private file; the rest of it is not wanted. */
+static enum alx_code take_old(struct writer *writer, uint64_t bytes, struct alx_error *err)
+{
+    struct stat status;
+    uint64_t room = bytes;
+    enum alx_code code;
+
+    if (writer->old_fd < 0) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "%s: its old content is not cached here",
+                        writer->status->path);
+    }
+    if (fstat(writer->old_fd, &status) == 0 && (uint64_t)status.st_blocks * 512 < room) {
+        room = (uint64_t)status.st_blocks * 512; /* it has holes, too */
+    }
+    code = reserve(writer, room, writer->may_move, err);
+    if (code == ALX_OK && !io_copy_data(writer->old_fd, writer->lease.fd, 0, bytes)) {
+        code = alx_from_errno(err, errno, "copying the cache file of %s", writer->status->path);
+    }
+    if (code == ALX_OK) {
+        writer->old.length_bytes = 0;
+    }
+    return code;
+}
+
+static enum alx_code write_private(struct writer *writer, const uint8_t *data, size_t length_bytes,
+                                   uint64_t offset_bytes, struct alx_error *err)
+{
+    uint64_t first = offset_bytes / DISK_BLOCK_BYTES;
+    uint64_t end = (offset_bytes + length_bytes + DISK_BLOCK_BYTES - 1) / DISK_BLOCK_BYTES;
+    enum alx_code code = writer_check_length(writer, offset_bytes + length_bytes, err);
+
+    if (code == ALX_OK && writer->base != NULL) {
+        code = writer_begin_pages(writer, length_bytes, offset_bytes, err);
+    } else if (code == ALX_OK && offset_bytes < writer->old.length_bytes) {
+        code = take_old(writer, writer->old.length_bytes, err);
+    }
+    if (code == ALX_OK) {
+        code = reserve(writer, (end - first) * DISK_BLOCK_BYTES, writer->may_move, err);
+    }
+    if (code == ALX_OK && !io_write(writer->lease.fd, data, length_bytes, offset_bytes)) {
+        code = alx_from_errno(err, errno, "cache file of %s", writer->status->path);
+    }
+    return code;
+}
+
+static uint64_t private_length(const struct writer *writer)
+{
+    struct stat status;
+
+    return fstat(writer->lease.fd, &status) == 0 ? (uint64_t)status.st_size : 0;
+}
+
+/* Where the bytes from @offset_bytes on lie; -1: in writer->old_file. *end_bytes becomes less where they end before it. */
+static int fd_at(const struct writer *writer, uint64_t offset_bytes, uint64_t *end_bytes)
+{
+    if (offset_bytes >= writer->old.length_bytes) {
+        return writer->lease.fd;
+    }
+    if (*end_bytes > writer->old.length_bytes) {
+        *end_bytes = writer->old.length_bytes;
+    }
+    return writer->old_fd;
+}
+
+/* Up to @end_bytes, as fd_at() said it of @fd. */
+static enum alx_code read_at(const struct writer *writer, int fd, void *data, uint64_t offset_bytes,
+                             uint64_t end_bytes, size_t *out_bytes, struct alx_error *err)
+{
+    ssize_t got;
+
+    if (fd < 0) {
+        return writer->old_file->pread(writer->old_file, data, (size_t)(end_bytes - offset_bytes),
+                                       offset_bytes, out_bytes, err);
+    }
+    got = io_read(fd, data, (size_t)(end_bytes - offset_bytes), offset_bytes);
+    *out_bytes = got < 0 ? 0 : (size_t)got;
+    return got < 0 ? alx_from_errno(err, errno, "cache file of %s", writer->status->path) : ALX_OK;
+}
+
+enum alx_code writer_send_private(const struct writer *writer, uint64_t length_bytes,
+                                  struct write_stream *to, struct alx_error *err)
+{
+    void *buffer;
+    enum alx_code code = ALX_OK;
+
+    if (writer_is_on_disk(writer)) {
+        return writer_send_pages(writer, length_bytes, true, to, err);
+    }
+    buffer = io_memory_new(COPY_BYTES);
+    if (buffer == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "writing through: out of memory");
+    }
+    for (uint64_t at = 0; at < length_bytes && code == ALX_OK;) {
+        uint64_t end = length_bytes;
+        int fd = fd_at(writer, at, &end);
+        uint64_t data = fd < 0 ? at : io_skip_hole(fd, at, end);
+        size_t want = end - data < COPY_BYTES ? (size_t)(end - data) : COPY_BYTES;
+        size_t got = 0;
+
+        if (data > at) {
+            code = write_stream_skip(to, data - at, err);
+        }
+        if (code == ALX_OK && want > 0) {
+            code = read_at(writer, fd, buffer, data, data + want, &got, err);
+        }
+        if (code == ALX_OK && got < want) {
+            code = alx_fail(err, ALX_DATA_LOSS, "%s ends at %" PRIu64 ", not at %" PRIu64,
+                            writer->status->path, data + got, end);
+        }
+        if (code == ALX_OK && want > 0) {
+            code = write_stream_send(to, buffer, want, err);
+        }
+        at = data + want;
+    }
+    free(buffer);
+    return code;
+}
+
+/* --- Blocks by stream --- */
+
+static enum alx_code next_block_id(struct writer *writer, int64_t *out_id, struct alx_error *err)
+{
+    Alluxd__Posix__AddBlockPRequest request = ALLUXD__POSIX__ADD_BLOCK_PREQUEST__INIT;
+    Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(writer->fs);
+    struct arena *arena = NULL;
+    ProtobufCMessage *reply = NULL;
+    enum alx_code code;
+
+    request.has_file_id = true;
+    request.file_id = writer->status->file_id;
+    request.operation_id = &operation;
+    code = fs_call(writer->fs, POSIX_SERVICE "AddBlock", &request.base,
+                   &alluxio__grpc__file__get_new_block_id_for_file_presponse__descriptor, &arena,
+                   &reply, err);
+    if (code == ALX_OK) {
+        *out_id = ((const Alluxio__Grpc__File__GetNewBlockIdForFilePResponse *)reply)->id;
+    }
+    arena_free(arena);
+    return code;
+}
+
+/* How large a worker has to be. What cannot go to the UFS instead tries one that is smaller than a block: it may be
+ * short. */
+static uint64_t capacity_needed(struct writer *writer)
+{
+    uint64_t block_bytes = writer->status->block_size_bytes;
+    struct budget budget;
+
+    if (writer_ufs(writer) != WRITER_NEVER) {
+        return block_bytes;
+    }
+    fs_budget(writer->fs, &budget, WORKERS_MS);
+    return workers_count_as_large(writer->fs->workers, &budget, block_bytes) > 0 ? block_bytes : 1;
+}
+
+static enum alx_code open_block(struct writer *writer, struct alx_error *err)
+{
+    const struct conf *conf = writer->fs->conf;
+    Alluxio__Grpc__Block__WriteRequestCommand command =
+        ALLUXIO__GRPC__BLOCK__WRITE_REQUEST_COMMAND__INIT;
+    const char *medium = conf_string(conf, CONF_ALLUXIO_USER_FILE_TARGET_MEDIA);
+    int64_t reserve_bytes = conf_bytes(conf, CONF_ALLUXIO_USER_FILE_RESERVED_BYTES);
+    int64_t block_bytes = (int64_t)writer->status->block_size_bytes;
+    struct worker_ask ask = {0};
+    struct write_stream **grown;
+    enum alx_code code = next_block_id(writer, &command.id, err);
+
+    if (code != ALX_OK) {
+        return code;
+    }
+    ask.block_id = (uint64_t)command.id;
+    ask.need_bytes = capacity_needed(writer);
+    grown = realloc(writer->blocks, (writer->block_count + 1) * sizeof(struct write_stream *));
+    if (grown == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "writing %s: out of memory",
+                        writer->status->path);
+    }
+    writer->blocks = grown;
+    command.has_type = true;
+    command.type = ALLUXIO__GRPC__BLOCK__REQUEST_TYPE__ALLUXIO_BLOCK;
+    command.has_id = true;
+    command.has_tier = true;
+    command.tier = (int32_t)path_defaults_number(writer->fs->path_defaults, writer->status->path,
+                                                 CONF_ALLUXIO_USER_FILE_WRITE_TIER_DEFAULT);
+    command.medium_type = (char *)(uintptr_t)(medium == NULL ? "" : medium);
+    command.has_pin_on_create = true;
+    command.pin_on_create = writer->type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__ASYNC_THROUGH;
+    command.has_space_to_reserve = true;
+    command.space_to_reserve = reserve_bytes < block_bytes ? reserve_bytes : block_bytes;
+    code = write_stream_open(writer->fs, &ask, &command, &writer->blocks[writer->block_count], err);
+    if (code == ALX_OK) {
+        writer->block_count++;
+    }
+    return code;
+}
+
+static enum alx_code write_blocks(struct writer *writer, const uint8_t *data, size_t length_bytes,
+                                  struct alx_error *err)
+{
+    uint64_t block_size = writer->status->block_size_bytes;
+
+    while (length_bytes > 0) {
+        struct write_stream *block =
+            writer->block_count == 0 ? NULL : writer->blocks[writer->block_count - 1];
+        size_t bytes;
+        enum alx_code code;
+
+        if (block == NULL || write_stream_sent(block) == block_size) {
+            code = open_block(writer, err);
+            if (code != ALX_OK) {
+                return code;
+            }
+            block = writer->blocks[writer->block_count - 1];
+        }
+        ALX_ASSERT(write_stream_sent(block) <= block_size);
+        bytes = block_size - write_stream_sent(block) < length_bytes
+                    ? (size_t)(block_size - write_stream_sent(block))
+                    : length_bytes;
+        code = write_stream_send(block, data, bytes, err);
+        if (code != ALX_OK) {
+            return code;
+        }
+        data += bytes;
+        length_bytes -= bytes;
+    }
+    return ALX_OK;
+}
+
+/* --- From the private file on --- */
+
+/* A stream of a block cannot leave holes. */
+static enum alx_code send_to_blocks(const struct writer *old, uint64_t length_bytes,
+                                    struct writer *to, struct alx_error *err)
+{
+    void *buffer = io_memory_new(COPY_BYTES);
+    enum alx_code code =
+        buffer == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "sending a file: out of memory")
+                       : ALX_OK;
+
+    for (uint64_t at = 0; at < length_bytes && code == ALX_OK; at += COPY_BYTES) {
+        size_t bytes = length_bytes - at < COPY_BYTES ? (size_t)(length_bytes - at) : COPY_BYTES;
+
+        code = writer_read_pages(old, buffer, bytes, at, &bytes, err);
+        if (code == ALX_OK) {
+            code = write_blocks(to, buffer, bytes, err);
+        }
+    }
+    free(buffer);
+    return code;
+}
+
+/* A writer without a private file, as @as says, which has the first bytes of @old. Behind the end of that they are
+ * zeros. */
+static enum alx_code go_on(const struct writer *old, const struct writer *as,
+                           struct writer **out_writer, struct alx_error *err)
+{
+    uint64_t old_bytes = writer_length(old);
+    bool grows = writer_fd(old) >= 0 && as->length_bytes > old_bytes;
+    struct writer *writer = calloc(1, sizeof(*writer));
+    enum alx_code code = ALX_OK;
+
+    if (writer == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "writing %s: out of memory", as->status->path);
+    }
+    *writer = *as;
+    writer->fs = old->fs;
+    writer->lease.fd = -1;
+    if (grows && ftruncate(old->lease.fd, (off_t)as->length_bytes) != 0) {
+        code = alx_from_errno(err, errno, "private file of %s", as->status->path);
+    }
+    if (code == ALX_OK && writer_goes_to_ufs(writer->type)) {
+        code = writer_open_ufs(writer, err);
+    }
+    if (code == ALX_OK && writer->caching &&
+        send_to_blocks(old, writer->length_bytes, writer, err) != ALX_OK) {
+        code = writer_cache_failed(writer, err);
+    }
+    if (code == ALX_OK && writer->ufs != NULL) {
+        code = writer_send_private(old, writer->length_bytes, writer->ufs, err);
+    }
+    if (code != ALX_OK) {
+        writer_free(writer);
+        if (grows) { /* nothing was written there after all */
+            (void)!ftruncate(old->lease.fd, (off_t)old_bytes);
+        }
+        return code;
+    }
+    *out_writer = writer;
+    return ALX_OK;
+}
+
+enum alx_code writer_go_through(const struct writer *old, const struct alx_status *status,
+                                uint64_t keep_bytes, struct writer **out_writer,
+                                struct alx_error *err)
+{
+    const struct writer as = {.status = status,
+                              .type = ALLUXIO__GRPC__FILE__WRITE_PTYPE__THROUGH,
+                              .length_bytes = keep_bytes};
+
+    return go_on(old, &as, out_writer, err);
+}
+
+enum alx_code writer_go_elsewhere(struct writer *old, uint64_t keep_bytes,
+                                  struct writer **out_writer, struct alx_error *err)
+{
+    uint64_t old_bytes = writer_length(old);
+    enum alx_code code = old->error.code;
+    const struct writer as = {.status = old->status,
+                              .type = old->type,
+                              .made = old->made,
+                              .caching = old->caching,
+                              .written_ms = old->written_ms,
+                              .length_bytes = keep_bytes};
+
+    if (code != ALX_OK) {
+        *err = old->error;
+        return code;
+    }
+    if (keep_bytes > old_bytes && keep_bytes - old_bytes > own_disk_copy_max(old->fs)) {
+        code = alx_fail(err, ALX_RESOURCE_EXHAUSTED,
+                        "%s: this host's disk takes no more of it, and workers elsewhere no hole",
+                        old->status->path);
+    }
+    if (code != ALX_OK) {
+        return code;
+    }
+    code = go_on(old, &as, out_writer, err);
+    /* The blocks that this try was given stay the first of the file. So no other try can send them. */
+    if (code != ALX_OK && code != ALX_NOT_FOUND) {
+        if (writer_goes_to_ufs(old->type)) {
+            old->caching = false;
+        } else {
+            (void)writer_note_failure(old, err);
+        }
+    }
+    return code;
+}
+
+/* --- Writing --- */
+
+enum alx_code writer_note_failure(struct writer *writer, const struct alx_error *err)
+{
+    writer->error = *err;
+    if (error_is_interrupt(err)) { /* else whoever tries again on EINTR does so for ever */
+        (void)alx_fail_posix(&writer->error, ALX_ABORTED, EIO, "%s: a write was interrupted",
+                             writer->status->path);
+    }
+    return err->code;
+}
+
+enum alx_code writer_cache_failed(struct writer *writer, struct alx_error *err)
+{
+    if (writer->ufs == NULL || error_is_interrupt(err)) {
+        return writer_note_failure(writer, err);
+    }
+    LOG_WARN("event=cache_write_dropped path=%s error=\"%s\" action=ufs_only",
+             log_text(writer->status->path), log_text(err->message));
+    drop_cache(writer);
+    return ALX_OK;
+}
+
+enum alx_code writer_write(struct writer *writer, const void *data, size_t length_bytes,
+                           struct alx_error *err)
+{
+    enum alx_code code = writer->error.code;
+
+    if (code != ALX_OK) {
+        *err = writer->error;
+        return code;
+    }
+    if (writer_length(writer) + length_bytes > LIMIT_FILE_BYTES) {
+        return alx_fail_posix(err, ALX_OUT_OF_RANGE, EFBIG, "%s would be larger than %llu bytes",
+                              writer->status->path, (unsigned long long)LIMIT_FILE_BYTES);
+    }
+    if (writer_fd(writer) >= 0) {
+        code = write_private(writer, data, length_bytes, private_length(writer), err);
+        return code != ALX_OK ? writer_note_failure(writer, err) : ALX_OK;
+    }
+    if (writer->caching) {
+        code = write_blocks(writer, data, length_bytes, err);
+        if (code != ALX_OK && writer_cache_failed(writer, err) != ALX_OK) {
+            return code;
+        }
+        code = ALX_OK;
+    }
+    if (writer->ufs != NULL) {
+        code = write_stream_send(writer->ufs, data, length_bytes, err);
+        if (code != ALX_OK) {
+            return writer_note_failure(writer, err);
+        }
+    }
+    writer->length_bytes += length_bytes;
+    return ALX_OK;
+}
+
+enum alx_code writer_pwrite(struct writer *writer, const void *data, size_t length_bytes,
+                            uint64_t offset_bytes, struct alx_error *err)
+{
+    enum alx_code code;
+
+    if (writer->error.code != ALX_OK) {
+        *err = writer->error;
+        return err->code;
+    }
+    if (writer_fd(writer) < 0) {
+        if (offset_bytes == writer->length_bytes) {
+            return writer_write(writer, data, length_bytes, err);
+        }
+        return alx_fail_posix(err, ALX_UNIMPLEMENTED, EOPNOTSUPP,
+                              "%s is written in order, at %llu, not at %llu", writer->status->path,
+                              (unsigned long long)writer->length_bytes,
+                              (unsigned long long)offset_bytes);
+    }
+    if (offset_bytes > LIMIT_CACHED_FILE_BYTES ||
+        length_bytes > LIMIT_CACHED_FILE_BYTES - offset_bytes) {
+        return alx_fail_posix(err, ALX_OUT_OF_RANGE, EFBIG, "%s would be larger than %llu bytes",
+                              writer->status->path, (unsigned long long)LIMIT_CACHED_FILE_BYTES);
+    }
+    code = write_private(writer, data, length_bytes, offset_bytes, err);
+    /* Who finds no room keeps what he has written so far. With ASYNC_THROUGH the file may have been made
+     * anew by then, to be written through: only that can go on. */
+    if (code == ALX_RESOURCE_EXHAUSTED &&
+        (writer_ufs(writer) != WRITER_LATER || writer_is_on_disk(writer))) {
+        return code;
+    }
+    return code != ALX_OK ? writer_note_failure(writer, err) : ALX_OK;
+}
+
+int writer_fd(const struct writer *writer)
+{
+    return writer->lease.fd;
+}
+
+bool writer_is_on_disk(const struct writer *writer)
+{
+    return writer->lease.fd >= 0 && writer->lease.conn == NULL;
+}
+
+enum writer_ufs writer_ufs(const struct writer *writer)
+{
+    return writer_goes_to_ufs(writer->type)                                  ? WRITER_THROUGH
+           : writer->type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__ASYNC_THROUGH ? WRITER_LATER
+                                                                             : WRITER_NEVER;
+}
+
+uint64_t writer_length(const struct writer *writer)
+{
+    return writer_fd(writer) >= 0 ? private_length(writer) : writer->length_bytes;
+}
+
+enum alx_code writer_account(struct writer *writer, struct alx_error *err)
+{
+    enum alx_code code;
+
+    if (writer_fd(writer) < 0) {
+        return ALX_OK;
+    }
+    if (writer->lease.conn != NULL && !lease_alive(&writer->lease)) {
+        (void)!writer_lend_again(writer, false, err); /* if not now, the next time */
+    }
+    writer->taken_bytes = writer_measure_taken(writer);
+    code = reserve(writer, 0, false, err);
+    return code == ALX_RESOURCE_EXHAUSTED && writer_ufs(writer) != WRITER_NEVER ? ALX_OK : code;
+}
+
+enum alx_code writer_pread(const struct writer *writer, void *data, size_t length_bytes,
+                           uint64_t offset_bytes, size_t *out_bytes, struct alx_error *err)
+{
+    enum alx_code code = ALX_OK;
+    size_t done = 0, got = 1;
+
+    if (writer_fd(writer) < 0) {
+        return alx_fail_posix(err, ALX_UNIMPLEMENTED, EOPNOTSUPP,
+                              "%s is written to a worker elsewhere: it can be read when closed",
+                              writer->status->path);
+    }
+    if (writer->base != NULL) {
+        return writer_read_pages(writer, data, length_bytes, offset_bytes, out_bytes, err);
+    }
+    while (code == ALX_OK && got > 0 && done < length_bytes) {
+        uint64_t end = offset_bytes + length_bytes;
+        int fd = fd_at(writer, offset_bytes + done, &end);
+
+        code = read_at(writer, fd, (char *)data + done, offset_bytes + done, end, &got, err);
+        done += got;
+    }
+    if (code == ALX_OK) {
+        *out_bytes = done;
+    }
+    return code;
+}
+
+enum alx_code writer_set_length(struct writer *writer, uint64_t length_bytes, struct alx_error *err)
+{
+    enum alx_code code = writer_check_length(writer, length_bytes, err);
+
+    if (code == ALX_OK && length_bytes < writer->old.length_bytes) {
+        if (writer->base == NULL) {
+            code = take_old(writer, length_bytes, err);
+        } else {
+            writer->old.length_bytes = length_bytes;
+        }
+    }
+    if (code == ALX_OK && ftruncate(writer->lease.fd, (off_t)length_bytes) != 0) {
+        code = alx_from_errno(err, errno, "cache file of %s", writer->status->path);
+    }
+    return code;
+}
+
+bool writer_continue(struct writer *writer, struct version_reader *old_file)
+{
+    const struct alx_status *old = old_file->status;
+    int old_fd = old_file->fd;
+    bool in_store = old->persisted && writer_goes_to_ufs(writer->type);
+
+    if (writer->lease.conn == NULL || old->length_bytes == 0 || (old_fd < 0 && !in_store) ||
+        old->block_size_bytes != writer->status->block_size_bytes || private_length(writer) > 0 ||
+        ftruncate(writer->lease.fd, (off_t)old->length_bytes) != 0) {
+        return false;
+    }
+    writer->old_fd = old_fd;
+    writer->old_file = old_file;
+    writer->old_in_store = in_store;
+    writer->old = (struct lease_file){
+        .file_id = (uint64_t)old->file_id,
+        .length_bytes = old->length_bytes,
+    };
+    return true;
+}
+
+void writer_forget_old(struct writer *writer)
+{
+    writer->old = (struct lease_file){0};
+    writer->error.code = ALX_OK;
+}
+
+void writer_fail(struct writer *writer, const struct alx_error *err)
+{
+    (void)writer_note_failure(writer, err);
+}
+
+void writer_share_fd(struct writer *writer)
+{
+    writer->may_move = false;
+}
+
+void writer_sync_at_end(struct writer *writer)
+{
+    writer->syncs = true;
+}
+
+void writer_place_at_end(struct writer *writer, struct writer_placing *placing)
+{
+    writer->placing = placing;
+}
+
+uint64_t writer_continued_bytes(const struct writer *writer)
+{
+    return writer->old.length_bytes;
+}
+
+enum alx_code writer_own(struct writer *writer, struct alx_error *err)
+{
+    if (writer->base != NULL) {
+        return writer_own_pages(writer, err);
+    }
+    return writer->old.length_bytes == 0 ? ALX_OK : take_old(writer, writer->old.length_bytes, err);
+}

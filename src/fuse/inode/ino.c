@@ -1,0 +1,176 @@
+#include "fuse/inode/ino.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+
+#include "common/base/id_set.h"
+#include "common/base/ids.h"
+#include "common/base/map.h"
+
+#define SHARDS 64u
+#define SPARE (UINT64_C(1) << 62) /* of the second node of a file: one that was left behind */
+#define REWRITTEN_MAX (1u << 20)
+
+struct shard {
+    pthread_mutex_t lock;
+    struct id_set nodes; /* by number */
+};
+
+struct numbers {
+    struct shard shards[SHARDS];
+    _Atomic uint64_t spares;
+    /* Of files that were written anew and have no node. The values are numbers, not pointers. */
+    pthread_mutex_t lock;
+    struct map file_of, number_of;
+    _Atomic size_t rewritten;
+};
+
+struct numbers *numbers_new(void)
+{
+    struct numbers *numbers = calloc(1, sizeof(*numbers));
+
+    if (numbers != NULL) {
+        (void)pthread_mutex_init(&numbers->lock, NULL);
+        for (unsigned i = 0; i < SHARDS; i++) {
+            (void)pthread_mutex_init(&numbers->shards[i].lock, NULL);
+        }
+    }
+    return numbers;
+}
+
+void numbers_free(struct numbers *numbers)
+{
+    if (numbers == NULL) {
+        return;
+    }
+    for (unsigned i = 0; i < SHARDS; i++) {
+        id_set_deinit(&numbers->shards[i].nodes);
+        (void)pthread_mutex_destroy(&numbers->shards[i].lock);
+    }
+    map_deinit(&numbers->file_of);
+    map_deinit(&numbers->number_of);
+    (void)pthread_mutex_destroy(&numbers->lock);
+    free(numbers);
+}
+
+/* --- Numbers and ids: twice the container, one more for a file. 0: an id that has none. --- */
+
+static uint64_t own_number(int64_t file_id)
+{
+    uint64_t id = (uint64_t)file_id, container = id_container(id);
+
+    if (file_id <= 0 || container == 0) {
+        return 0;
+    }
+    return id_is_file(id) ? container << 1 | 1 : id == id_directory(container) ? container << 1 : 0;
+}
+
+static int64_t own_file(uint64_t number)
+{
+    uint64_t container = number >> 1;
+
+    if (container == 0 || container > ID_CONTAINER_MAX) {
+        return 0;
+    }
+    return (int64_t)((number & 1) != 0 ? id_file(container) : id_directory(container));
+}
+
+/* --- With a node --- */
+
+/* By another hash than that of its place there. */
+static struct shard *shard_of(struct numbers *numbers, uint64_t number)
+{
+    return &numbers->shards[hash_u64(~number) % SHARDS];
+}
+
+/* False: another node has it, or no memory. */
+static bool put(struct numbers *numbers, uint64_t number, struct node *node)
+{
+    struct shard *shard = shard_of(numbers, number);
+    bool done;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    *(uint64_t *)node = number;
+    done = id_set_get(&shard->nodes, number) == NULL && id_set_add(&shard->nodes, (uint64_t *)node);
+    (void)pthread_mutex_unlock(&shard->lock);
+    return done;
+}
+
+struct node *numbers_node(struct numbers *numbers, uint64_t number)
+{
+    struct shard *shard = shard_of(numbers, number);
+    struct node *node;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    node = (struct node *)id_set_get(&shard->nodes, number);
+    (void)pthread_mutex_unlock(&shard->lock);
+    return node;
+}
+
+/* --- Written anew --- */
+
+static void remember(struct numbers *numbers, uint64_t number, int64_t file_id)
+{
+    (void)pthread_mutex_lock(&numbers->lock);
+    if (numbers->number_of.count >= REWRITTEN_MAX) {
+        map_deinit(&numbers->file_of);
+        map_deinit(&numbers->number_of);
+    }
+    /* Without memory its handles are stale. */
+    if (map_put(&numbers->file_of, number, (void *)(uintptr_t)file_id)) {
+        (void)!map_put(&numbers->number_of, (uint64_t)file_id, (void *)(uintptr_t)number);
+    }
+    atomic_store(&numbers->rewritten, numbers->number_of.count);
+    (void)pthread_mutex_unlock(&numbers->lock);
+}
+
+/* 0: nothing. */
+static uint64_t recall(struct numbers *numbers, const struct map *map, uint64_t key)
+{
+    uint64_t value;
+
+    if (atomic_load_explicit(&numbers->rewritten, memory_order_relaxed) == 0) {
+        return 0;
+    }
+    (void)pthread_mutex_lock(&numbers->lock);
+    value = (uintptr_t)map_get(map, key);
+    (void)pthread_mutex_unlock(&numbers->lock);
+    return value;
+}
+
+/* --- Taking and giving back --- */
+
+uint64_t numbers_number(struct numbers *numbers, int64_t file_id)
+{
+    uint64_t number = recall(numbers, &numbers->number_of, (uint64_t)file_id);
+
+    return number != 0 ? number : own_number(file_id);
+}
+
+bool numbers_take(struct numbers *numbers, struct node *node, int64_t file_id)
+{
+    uint64_t number = numbers_number(numbers, file_id);
+
+    return (number != 0 && put(numbers, number, node)) ||
+           put(numbers, SPARE | atomic_fetch_add(&numbers->spares, 1), node);
+}
+
+void numbers_give_back(struct numbers *numbers, uint64_t number, int64_t file_id)
+{
+    struct shard *shard = shard_of(numbers, number);
+
+    if (file_id != 0 && number < SPARE && own_number(file_id) != number) {
+        remember(numbers, number, file_id);
+    }
+    (void)pthread_mutex_lock(&shard->lock);
+    id_set_remove(&shard->nodes, number);
+    (void)pthread_mutex_unlock(&shard->lock);
+}
+
+int64_t numbers_file(struct numbers *numbers, uint64_t number)
+{
+    int64_t file_id = (int64_t)recall(numbers, &numbers->file_of, number);
+
+    return file_id != 0 ? file_id : own_file(number);
+}

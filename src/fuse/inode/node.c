@@ -1,0 +1,790 @@
+/* Happy path: the kernel looks a name up, and node_look_up() finds its node in the hash or makes
+ * one. node_forget() takes the look-ups back; collect_dead() frees a node that nobody needs, and
+ * the parents that lived through it alone.
+ *
+ * Order of locks: table->lock (the tree and the hash), then node_lock() (one node's attributes). */
+#include "fuse/inode/node_internal.h"
+
+#include <assert.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/status/compact_status.h"
+#include "common/base/assert.h"
+#include "common/base/clock.h"
+#include "common/base/map.h"
+
+#define BUCKETS_MIN 1024u
+
+static_assert(sizeof(void *) != 8 || sizeof(struct node) == 128, "the kernel may know millions");
+static_assert(offsetof(struct node, ino) == 0, "as numbers.h wants it");
+
+struct node_table *node_table_new(const char *path, uint64_t trust_ns)
+{
+    struct node_table *table = calloc(1, sizeof(*table));
+
+    if (table == NULL) {
+        return NULL;
+    }
+    table->buckets = calloc(BUCKETS_MIN, sizeof(*table->buckets));
+    table->numbers = numbers_new();
+    table->briefs = briefs_new();
+    if (table->buckets == NULL || table->numbers == NULL || table->briefs == NULL) {
+        briefs_free(table->briefs);
+        free(table->buckets);
+        numbers_free(table->numbers);
+        free(table);
+        return NULL;
+    }
+    table->bucket_count = BUCKETS_MIN;
+    table->trust_ns = trust_ns;
+    (void)pthread_mutex_init(&table->lock, NULL);
+    (void)pthread_mutex_init(&table->lapsed_lock, NULL);
+    for (unsigned i = 0; i < NODE_LOCKS; i++) {
+        (void)pthread_mutex_init(&table->locks[i].mutex, NULL);
+    }
+    memcpy(table->root_path, path, strlen(path) + 1);
+    table->root.lookups = 1; /* the kernel never forgets it */
+    return table;
+}
+
+static void free_node(struct node *node)
+{
+    node_free_status(node);
+    free(node->name);
+    free(node);
+}
+
+void node_table_free(struct node_table *table)
+{
+    if (table == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < table->bucket_count; i++) {
+        while (table->buckets[i] != NULL) {
+            struct node *node = table->buckets[i];
+
+            table->buckets[i] = node->hash_next;
+            free_node(node);
+        }
+    }
+    node_free_status(&table->root);
+    briefs_free(table->briefs);
+    free(table->buckets);
+    numbers_free(table->numbers);
+    for (unsigned i = 0; i < NODE_LOCKS; i++) {
+        (void)pthread_mutex_destroy(&table->locks[i].mutex);
+        free(table->locks[i].spare);
+    }
+    buf_deinit(&table->lapsed);
+    (void)pthread_mutex_destroy(&table->lapsed_lock);
+    (void)pthread_mutex_destroy(&table->lock);
+    free(table);
+}
+
+struct node *node_of(struct node_table *table, fuse_ino_t ino)
+{
+    struct node *node = ino == FUSE_ROOT_ID ? &table->root : numbers_node(table->numbers, ino);
+
+    ALX_ASSERT(node != NULL); /* it lives as long as the kernel knows it */
+    return node;
+}
+
+fuse_ino_t node_ino(struct node_table *table, const struct node *node)
+{
+    return node == &table->root ? FUSE_ROOT_ID : node->ino;
+}
+
+/* --- The hash: under table->lock --- */
+
+uint64_t node_name_hash(const struct node *parent, const char *name)
+{
+    return hash_u64(hash_u64((uintptr_t)parent) ^ hash_bytes(name, strlen(name)));
+}
+
+static struct node **bucket_of(const struct node_table *table, const struct node *parent,
+                               const char *name)
+{
+    return &table->buckets[node_name_hash(parent, name) & (table->bucket_count - 1)];
+}
+
+struct node *node_find_name(const struct node_table *table, const struct node *parent,
+                            const char *name)
+{
+    for (struct node *node = *bucket_of(table, parent, name); node != NULL;
+         node = node->hash_next) {
+        if (node->parent == parent && !node->gone && strcmp(node->name, name) == 0) {
+            return node;
+        }
+    }
+    return NULL;
+}
+
+struct node *node_next_known(const struct node_table *table, const struct node *parent,
+                             const char *name, const struct node *last)
+{
+    struct node *node = last == NULL ? *bucket_of(table, parent, name) : last->hash_next;
+
+    while (node != NULL &&
+           (node->parent != parent || node->lookups == 0 || strcmp(node->name, name) != 0)) {
+        node = node->hash_next;
+    }
+    return node;
+}
+
+/* Twice the buckets; without memory the chains grow longer instead. */
+static void grow(struct node_table *table)
+{
+    size_t old_count = table->bucket_count;
+    struct node **old = table->buckets;
+    struct node **buckets = calloc(old_count * 2, sizeof(*buckets));
+
+    if (buckets == NULL) {
+        return;
+    }
+    table->buckets = buckets;
+    table->bucket_count = old_count * 2;
+    for (size_t i = 0; i < old_count; i++) {
+        while (old[i] != NULL) {
+            struct node *node = old[i];
+            struct node **bucket = bucket_of(table, node->parent, node->name);
+
+            old[i] = node->hash_next;
+            node->hash_next = *bucket;
+            *bucket = node;
+        }
+    }
+    free(old);
+}
+
+static void insert(struct node_table *table, struct node *node)
+{
+    struct node **bucket;
+
+    if (table->count >= table->bucket_count) {
+        grow(table);
+    }
+    bucket = bucket_of(table, node->parent, node->name);
+    node->hash_next = *bucket;
+    *bucket = node;
+    table->count++;
+}
+
+static void take_out(struct node_table *table, struct node *node)
+{
+    struct node **at = bucket_of(table, node->parent, node->name);
+
+    while (*at != node) {
+        at = &(*at)->hash_next;
+    }
+    *at = node->hash_next;
+    node->hash_next = NULL;
+    table->count--;
+}
+
+/* --- Lifetime --- */
+
+/* Under table->lock: collect @node, and the parents that lived through it alone, on a list. */
+static struct node *collect_dead(struct node_table *table, struct node *node)
+{
+    struct node *dead = NULL;
+
+    while (node != NULL && node != &table->root && node->lookups == 0 && node->holds == 0) {
+        struct node *parent = node->parent;
+
+        take_out(table, node);
+        numbers_give_back(table->numbers, node->ino, node->unlinked ? 0 : node->file_id);
+        node->hash_next = dead;
+        dead = node;
+        ALX_ASSERT(parent->holds > 0);
+        parent->holds--;
+        node = parent;
+    }
+    return dead;
+}
+
+static void free_dead(struct node *dead)
+{
+    while (dead != NULL) {
+        struct node *next = dead->hash_next;
+
+        free_node(dead);
+        dead = next;
+    }
+}
+
+/* Under table->lock: it is no longer only foreseen. The dead, as above. */
+static struct node *stop_foreseeing(struct node_table *table, struct node *node)
+{
+    if (node == NULL || !node->foreseen) {
+        return NULL;
+    }
+    node->foreseen = false;
+    ALX_ASSERT(node->holds > 0);
+    node->holds--;
+    return collect_dead(table, node);
+}
+
+static void count_lookup(struct node *node)
+{
+    node->lookups += node->lookups < UINT32_MAX;
+}
+
+void node_hold(struct node_table *table, struct node *node)
+{
+    (void)pthread_mutex_lock(&table->lock);
+    node->holds++;
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+void node_unhold(struct node_table *table, struct node *node)
+{
+    struct node *dead;
+
+    (void)pthread_mutex_lock(&table->lock);
+    ALX_ASSERT(node->holds > 0);
+    node->holds--;
+    dead = collect_dead(table, node);
+    (void)pthread_mutex_unlock(&table->lock);
+    free_dead(dead);
+}
+
+void node_forget(struct node_table *table, struct node *node, uint64_t lookups)
+{
+    struct node *dead;
+
+    if (node == &table->root) {
+        return;
+    }
+    (void)pthread_mutex_lock(&table->lock);
+    if (node->lookups < UINT32_MAX) {
+        node->lookups -= lookups < node->lookups ? (uint32_t)lookups : node->lookups;
+    }
+    dead = collect_dead(table, node);
+    (void)pthread_mutex_unlock(&table->lock);
+    free_dead(dead);
+}
+
+static struct node *new_node(struct node_table *table, struct node *parent, const char *name,
+                             const struct alx_status *status, uint64_t asked_ns)
+{
+    struct node *node = calloc(1, sizeof(*node));
+
+    if (node == NULL) {
+        return NULL;
+    }
+    node->name = strdup(name);
+    if (node->name == NULL || !numbers_take(table->numbers, node, status->file_id)) {
+        free(node->name);
+        free(node);
+        return NULL;
+    }
+    node->parent = parent;
+    node->is_directory = status->folder;
+    node->file_id = status->file_id;
+    node->owns_pages = true; /* the kernel has none yet */
+    node_lock(table, node);
+    node_set_attributes(node, alx_status_ref(status));
+    node_unlock(table, node);
+    node_trust_from(table, node, asked_ns);
+    return node;
+}
+
+void node_directory_changed(struct node_table *table, struct node *node)
+{
+    char name[LIMIT_NAME_BYTES + 1];
+    struct node *directory = node_parent(table, node, name);
+
+    if (directory != NULL) {
+        node_lock(table, directory);
+        node_changed(directory, NULL);
+        node_unlock(table, directory);
+        node_unhold(table, directory);
+    }
+}
+
+/* Under table->lock: does the node still mean @status? Else its name does not lead to it any more.
+ * @made: this mount made that one just now. */
+static bool stays(struct node_table *table, struct node *node, const struct alx_status *status,
+                  bool made)
+{
+    bool same;
+
+    node_lock(table, node);
+    /* A file this mount is writing becomes another one in the namespace when it is completed, of the same origin. */
+    same = node->file_id == status->file_id ||
+           (node->writer != NULL && !made &&
+            (node_status(node) == NULL || node_status(node)->origin_id == status->origin_id)) ||
+           (!made && node_grows(node, status));
+    same = same && node->is_directory == status->folder;
+    if (!same) {
+        node->gone = true; /* it lives as long as it is held */
+        /* The name was free: another client has removed the file, or moved it. Who writes it has to find out which. */
+        node->unlinked = node->unlinked || (made && node->writer == NULL);
+    }
+    node_unlock(table, node);
+    return same;
+}
+
+/* Under table->lock: did this mount change what the name means, or its file, since @asked_ns? */
+static bool is_late(struct node_table *table, struct node *parent, const char *name,
+                    uint64_t asked_ns)
+{
+    struct node *node = node_find_name(table, parent, name);
+    bool late = changes_since(&table->names, node_name_hash(parent, name), asked_ns);
+
+    if (!late && node != NULL) {
+        node_lock(table, node);
+        late = node->changed_ns > asked_ns;
+        node_unlock(table, node);
+    }
+    return late;
+}
+
+/* Under table->lock: to the new place, whose name is free. Takes @new_name. */
+static struct node *put_at(struct node_table *table, struct node *node, struct node *new_parent,
+                           char *new_name)
+{
+    struct node *parent = node->parent;
+
+    take_out(table, node);
+    free(node->name);
+    node->name = new_name;
+    new_parent->holds++;
+    node->parent = new_parent;
+    insert(table, node);
+    ALX_ASSERT(parent->holds > 0);
+    parent->holds--;
+    return collect_dead(table, parent);
+}
+
+/* Under table->lock: the node of a directory that has another place by now, with one more lookup. It is
+ * the same for who has it open, or is in it. NULL: there is none, or it cannot be there. */
+static struct node *take_moved(struct node_table *table, struct node *parent, const char *name,
+                               const struct alx_status *status, struct node **out_left)
+{
+    struct node *node =
+        !status->folder
+            ? NULL
+            : numbers_node(table->numbers, numbers_number(table->numbers, status->file_id));
+    const struct node *above = parent;
+    char *copy;
+
+    while (above != NULL && above != node) {
+        above = above->parent;
+    }
+    if (node == NULL || node->unlinked || node->file_id != status->file_id || above != NULL ||
+        (copy = strdup(name)) == NULL) {
+        return NULL;
+    }
+    count_lookup(node);
+    *out_left = put_at(table, node, parent, copy);
+    node_lock(table, node);
+    node->gone = false;
+    node_unlock(table, node);
+    atomic_store(&table->renamed, true);
+    return node;
+}
+
+struct node *node_look_up(struct node_table *table, struct node *parent, const char *name,
+                          const struct alx_status *status, uint64_t asked_ns, bool *out_late)
+{
+    struct node *node, *old, *dead = NULL, *left = NULL;
+    bool made = out_late == NULL, late;
+
+    (void)pthread_mutex_lock(&table->lock);
+    late = is_late(table, parent, name, asked_ns);
+    if (!made) {
+        *out_late = late;
+    }
+    if (late && !made) {
+        (void)pthread_mutex_unlock(&table->lock);
+        return NULL;
+    }
+    asked_ns = late ? 0 : asked_ns; /* another client may have removed it by now */
+    old = node_find_name(table, parent, name);
+    if (old != NULL && stays(table, old, status, made)) {
+        node = old;
+        count_lookup(node);
+        (void)stop_foreseeing(table, node); /* it lives by the lookup */
+        node_lock(table, node);
+        if (node->writer == NULL) {
+            (void)node_update(table, node, status, asked_ns);
+        }
+        node_unlock(table, node);
+    } else if (!made && (node = take_moved(table, parent, name, status, &left)) != NULL) {
+        dead = stop_foreseeing(table, old);
+        (void)stop_foreseeing(table, node); /* it lives by the lookup */
+        node_lock(table, node);
+        (void)node_update(table, node, status, asked_ns);
+        node_unlock(table, node);
+    } else if ((node = new_node(table, parent, name, status, asked_ns)) != NULL) {
+        node->lookups = 1;
+        parent->holds++;
+        insert(table, node);
+        dead = stop_foreseeing(table, old);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    free_dead(left);
+    free_dead(dead);
+    return node;
+}
+
+void node_foresee(struct node_table *table, struct node *parent, const char *name,
+                  const struct alx_status *status, uint64_t asked_ns)
+{
+    struct node *node, *dead = NULL;
+
+    (void)pthread_mutex_lock(&table->lock);
+    node = node_find_name(table, parent, name);
+    if (node != NULL) {
+        node_lock(table, node);
+        if (node->writer == NULL && node->file_id == status->file_id) {
+            (void)node_update(table, node, status, asked_ns);
+        }
+        node_unlock(table, node);
+    } else if (!changes_since(&table->names, node_name_hash(parent, name), asked_ns) &&
+               (node = new_node(table, parent, name, status, asked_ns)) != NULL) {
+        node->holds = 1;
+        parent->holds++;
+        insert(table, node);
+        dead = stop_foreseeing(table,
+                               numbers_node(table->numbers, table->foreseen[table->foreseen_next]));
+        node->foreseen = true;
+        table->foreseen[table->foreseen_next] = node->ino;
+        table->foreseen_next = (table->foreseen_next + 1) % NODE_FORESEEN_MAX;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    free_dead(dead);
+}
+
+struct node *node_look_up_again(struct node_table *table, fuse_ino_t ino)
+{
+    struct node *node;
+
+    (void)pthread_mutex_lock(&table->lock); /* under which nodes die */
+    node = ino == FUSE_ROOT_ID ? &table->root : numbers_node(table->numbers, ino);
+    if (node != NULL) {
+        count_lookup(node);
+        (void)stop_foreseeing(table, node); /* it lives by the lookup */
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return node;
+}
+
+int64_t node_file_of(struct node_table *table, fuse_ino_t ino)
+{
+    return numbers_file(table->numbers, ino);
+}
+
+fuse_ino_t node_ino_of(struct node_table *table, int64_t file_id)
+{
+    return numbers_number(table->numbers, file_id);
+}
+
+struct node *node_look_up_known(struct node_table *table, struct node *parent, const char *name,
+                                uint64_t now_ns, struct alx_status **out_status)
+{
+    struct node *node;
+    bool known = false;
+
+    (void)pthread_mutex_lock(&table->lock);
+    node = node_find_name(table, parent, name);
+    if (node != NULL) {
+        node_lock(table, node);
+        known = node->writer == NULL && node_is_fresh(table, node, now_ns);
+        if (known) {
+            *out_status = alx_status_ref(node_status(node));
+        }
+        node_unlock(table, node);
+    }
+    if (known) {
+        count_lookup(node);
+        (void)stop_foreseeing(table, node); /* it lives by the lookup */
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return known ? node : NULL;
+}
+
+struct node *node_find(struct node_table *table, struct node *parent, const char *name)
+{
+    struct node *node;
+
+    (void)pthread_mutex_lock(&table->lock);
+    node = node_find_name(table, parent, name);
+    if (node != NULL) {
+        node->holds++;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return node;
+}
+
+struct node *node_parent(struct node_table *table, struct node *node, char *out_name)
+{
+    struct node *parent = NULL;
+
+    (void)pthread_mutex_lock(&table->lock);
+    if (node != &table->root && !node->gone) {
+        parent = node->parent;
+        parent->holds++;
+        memcpy(out_name, node->name, strlen(node->name) + 1);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return parent;
+}
+
+/* --- Paths: under table->lock --- */
+
+/* Builds from the end: components are found from the leaf up. */
+static bool build_path(const struct node_table *table, const struct node *node, const char *leaf,
+                       char *out)
+{
+    char buffer[PATH_BUFFER_BYTES];
+    size_t at = sizeof(buffer) - 1;
+    size_t root_bytes = strlen(table->root_path);
+
+    if (root_bytes == 1) {
+        root_bytes = 0; /* "/" */
+    }
+    buffer[at] = '\0';
+    while (leaf != NULL || node != &table->root) {
+        const char *name = leaf != NULL ? leaf : node->name;
+        size_t bytes = strlen(name);
+
+        if (leaf == NULL) {
+            if (node->gone) {
+                return false;
+            }
+            node = node->parent;
+        }
+        leaf = NULL;
+        if (bytes + 1 > at) {
+            return false;
+        }
+        at -= bytes;
+        memcpy(buffer + at, name, bytes);
+        buffer[--at] = '/';
+    }
+    if (root_bytes + sizeof(buffer) - at > PATH_BUFFER_BYTES) {
+        return false;
+    }
+    memcpy(out, table->root_path, root_bytes);
+    memcpy(out + root_bytes, buffer + at, sizeof(buffer) - at);
+    if (out[0] == '\0') {
+        memcpy(out, "/", 2);
+    }
+    return true;
+}
+
+bool node_path(struct node_table *table, struct node *node, char *out)
+{
+    bool built;
+
+    (void)pthread_mutex_lock(&table->lock);
+    built = build_path(table, node, NULL, out);
+    (void)pthread_mutex_unlock(&table->lock);
+    return built;
+}
+
+bool node_directory_path(struct node_table *table, struct node *node, char *out)
+{
+    bool built = false;
+
+    (void)pthread_mutex_lock(&table->lock);
+    for (node = node->parent; node != NULL && !built; node = node->parent) {
+        built = build_path(table, node, NULL, out);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return built;
+}
+
+bool node_child_path(struct node_table *table, struct node *parent, const char *name, char *out)
+{
+    bool built;
+
+    (void)pthread_mutex_lock(&table->lock);
+    built = build_path(table, parent, name, out);
+    (void)pthread_mutex_unlock(&table->lock);
+    return built;
+}
+
+/* Under table->lock: its name means nothing now, or another file. */
+static void unlink_node(struct node_table *table, struct node *node)
+{
+    node_lock(table, node);
+    node->gone = true;
+    node->unlinked = true;
+    node_unlock(table, node);
+}
+
+void node_unlink(struct node_table *table, struct node *parent, const char *name)
+{
+    struct node *node, *dead = NULL;
+
+    (void)pthread_mutex_lock(&table->lock);
+    changes_note(&table->names, node_name_hash(parent, name), clock_mono_ns(clock_real()));
+    node = node_find_name(table, parent, name);
+    if (node != NULL) {
+        unlink_node(table, node);
+        dead = stop_foreseeing(table, node);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    free_dead(dead);
+}
+
+void node_part(struct node_table *table, struct node *node)
+{
+    (void)pthread_mutex_lock(&table->lock);
+    node_lock(table, node);
+    node->gone = node->gone || node->writer == NULL;
+    node_unlock(table, node);
+    (void)stop_foreseeing(table, node); /* the caller keeps it */
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+bool node_rejoin(struct node_table *table, struct node *node)
+{
+    bool joined = false;
+
+    (void)pthread_mutex_lock(&table->lock);
+    if (node->gone && node_find_name(table, node->parent, node->name) == NULL) {
+        node_lock(table, node);
+        joined = !node->unlinked && !node->misnamed && !node_is_open(node);
+        node->gone = !joined;
+        node_unlock(table, node);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return joined;
+}
+
+/* Under table->lock: what has the name loses it to @node (may be NULL). */
+static struct node *clear_name(struct node_table *table, struct node *parent, const char *name,
+                               const struct node *node)
+{
+    struct node *replaced = node_find_name(table, parent, name);
+
+    if (replaced == NULL || replaced == node) {
+        return NULL;
+    }
+    node_lock(table, replaced);
+    replaced->gone = true;
+    /* What others have taken from this name was not replaced: it may be elsewhere. */
+    replaced->unlinked = replaced->unlinked || replaced->writer == NULL || !replaced->displaced;
+    node_unlock(table, replaced);
+    return stop_foreseeing(table, replaced);
+}
+
+/* Under table->lock: the kernel moves what it has by this name, also a file that lost the name to another one. False:
+ * there is no such file. */
+static bool mark_misnamed(struct node_table *table, const struct node *parent, const char *name)
+{
+    bool known = false;
+
+    for (struct node *node = *bucket_of(table, parent, name); node != NULL;
+         node = node->hash_next) {
+        if (node->parent == parent && node->gone && !node->unlinked &&
+            strcmp(node->name, name) == 0) {
+            node_lock(table, node);
+            node->misnamed = true;
+            node_unlock(table, node);
+            known = known || node->lookups > 0;
+        }
+    }
+    return known;
+}
+
+void node_misname(struct node_table *table, struct node *node)
+{
+    (void)pthread_mutex_lock(&table->lock);
+    node_lock(table, node);
+    node->misnamed = node->gone;
+    node_unlock(table, node);
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+bool node_rename(struct node_table *table, struct node *parent, const char *name,
+                 struct node *new_parent, const char *new_name, bool *out_misnamed)
+{
+    char *copy = strdup(new_name);
+    struct node *node, *dead, *left = NULL;
+    uint64_t now_ns;
+    bool misnamed;
+
+    if (copy == NULL) {
+        return false;
+    }
+    (void)pthread_mutex_lock(&table->lock);
+    now_ns = clock_mono_ns(clock_real());
+    changes_note(&table->names, node_name_hash(parent, name), now_ns);
+    changes_note(&table->names, node_name_hash(new_parent, new_name), now_ns);
+    node = node_find_name(table, parent, name);
+    dead = clear_name(table, new_parent, new_name, node);
+    misnamed = mark_misnamed(table, parent, name);
+    if (node != NULL) {
+        left = put_at(table, node, new_parent, copy);
+        copy = NULL;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    atomic_store(&table->renamed, true);
+    free_dead(dead);
+    free_dead(left);
+    free(copy);
+    if (out_misnamed != NULL) {
+        *out_misnamed = misnamed;
+    }
+    return true;
+}
+
+bool node_move(struct node_table *table, struct node *node, struct node *new_parent,
+               const char *new_name)
+{
+    char *copy = strdup(new_name);
+    struct node *dead, *left, *other;
+
+    if (copy == NULL) {
+        return false;
+    }
+    (void)pthread_mutex_lock(&table->lock);
+    other = node_find_name(table, new_parent, new_name);
+    if (other != NULL && other != node && other->writer != NULL) {
+        other->displaced = true;
+    }
+    dead = clear_name(table, new_parent, new_name, node);
+    left = put_at(table, node, new_parent, copy);
+    node_lock(table, node);
+    node->gone = false;
+    node_unlock(table, node);
+    (void)pthread_mutex_unlock(&table->lock);
+    atomic_store(&table->renamed, true);
+    free_dead(dead);
+    free_dead(left);
+    return true;
+}
+
+bool node_table_renamed(const struct node_table *table)
+{
+    return atomic_load_explicit(&table->renamed, memory_order_relaxed);
+}
+
+bool node_is_below(struct node_table *table, struct node *node, struct node *ancestor)
+{
+    bool below = false;
+
+    (void)pthread_mutex_lock(&table->lock);
+    for (; node != NULL && !below; node = node->parent) {
+        below = node == ancestor;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return below;
+}
+
+size_t node_count(struct node_table *table)
+{
+    size_t count;
+
+    (void)pthread_mutex_lock(&table->lock);
+    count = table->count;
+    (void)pthread_mutex_unlock(&table->lock);
+    return count;
+}

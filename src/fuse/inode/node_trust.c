@@ -1,0 +1,479 @@
+/* Which of what the master said is trusted, and until when. */
+#include <string.h>
+
+#include "common/base/clock.h"
+#include "fuse/inode/node_internal.h"
+
+#define BUCKETS_AT_ONCE 1024u /* looked at under one lock */
+#define SETTLED_NS 2000000000ull
+
+void node_table_trust(struct node_table *table, uint64_t until_ns)
+{
+    atomic_store(&table->trusted_until_ns, until_ns);
+}
+
+void node_table_keep(struct node_table *table, enum node_memory memory)
+{
+    if (memory != NODE_TRUSTED_BRIEFLY) {
+        atomic_store(&table->kept, true);
+    } else {
+        atomic_store(&table->brief_ns, clock_mono_ns(clock_real()));
+    }
+    atomic_store(&table->memory, memory);
+}
+
+void node_table_closed(struct node_table *table)
+{
+    atomic_store(&table->closed_ns, clock_mono_ns(clock_real()));
+}
+
+bool node_table_knows_paths(const struct node_table *table, uint64_t since_ns)
+{
+    return since_ns > atomic_load(&table->trusted_from_ns) &&
+           clock_mono_ns(clock_real()) < atomic_load(&table->trusted_until_ns);
+}
+
+bool node_table_keeps(const struct node_table *table)
+{
+    return atomic_load(&table->memory) == NODE_KERNEL_TRUSTS;
+}
+
+/* node_distrust() notes the time first, and looks for what is known then: it finds this, or this finds the time. */
+void node_trust_from(const struct node_table *table, struct node *node, uint64_t asked_ns)
+{
+    atomic_store(&node->asked_ns, asked_ns);
+    if (asked_ns <= atomic_load(&table->trusted_from_ns)) {
+        atomic_store(&node->asked_ns, 0);
+    }
+}
+
+/* Nobody tells us of what this mount does, and some of that comes to the master a moment later: a new file, which
+ * changes the time of its directory (client/meta/delegation.h). So what was asked for soon after a change is not trusted for
+ * long. Nor is what was asked for while, or before, somebody had to ask so that files were compared with their store. */
+static bool is_settled(const struct node_table *table, const struct node *node, uint64_t asked_ns)
+{
+    enum node_memory memory = atomic_load(&table->memory);
+
+    return asked_ns > atomic_load(&table->brief_ns) &&
+           (memory == NODE_KERNEL_TRUSTS /* nothing is changed there */ ||
+            (memory == NODE_TRUSTED_LONG && asked_ns >= node->changed_ns + SETTLED_NS &&
+             asked_ns > atomic_load(&table->closed_ns)));
+}
+
+/* When trust in what was asked for at @asked_ns ends, if it is trusted for @trust_ns. */
+static uint64_t trusted_until(const struct node_table *table, const struct node *node,
+                              uint64_t asked_ns, uint64_t trust_ns)
+{
+    uint64_t until_ns = atomic_load(&table->trusted_until_ns);
+
+    if (asked_ns == 0) {
+        return 0;
+    }
+    if (trust_ns < NODE_KEPT_NS && is_settled(table, node, asked_ns)) {
+        trust_ns = NODE_KEPT_NS;
+    }
+    return asked_ns + trust_ns < until_ns ? asked_ns + trust_ns : until_ns;
+}
+
+bool node_is_fresh(const struct node_table *table, const struct node *node, uint64_t now_ns)
+{
+    /* Nobody tells of a file that is being written: it changes all the time. */
+    return node_status(node) != NULL &&
+           (node_status(node)->folder || node_status(node)->completed || node->writer != NULL) &&
+           now_ns < trusted_until(table, node, node->asked_ns, table->trust_ns);
+}
+
+bool node_holds_since(const struct node_table *table, const struct node *node, uint64_t asked_ns)
+{
+    return node->changed_ns <= asked_ns && asked_ns > atomic_load(&table->trusted_from_ns) &&
+           clock_mono_ns(clock_real()) < trusted_until(table, node, asked_ns, table->trust_ns);
+}
+
+uint64_t node_trust_left_ns(const struct node_table *table, const struct node *node,
+                            uint64_t timeout_ns)
+{
+    uint64_t now_ns = clock_mono_ns(clock_real());
+    uint64_t asked_ns = node->writer != NULL ? now_ns : node->asked_ns;
+    uint64_t until_ns = trusted_until(table, node, asked_ns, timeout_ns);
+    uint64_t left_ns = clock_elapsed(until_ns, now_ns);
+
+    switch (atomic_load(&table->memory)) {
+    case NODE_KERNEL_TRUSTS: /* trust goes on, or the kernel is told */
+        return left_ns > 0 && is_settled(table, node, asked_ns)
+                   ? clock_elapsed(asked_ns + NODE_KEPT_NS, now_ns)
+                   : left_ns;
+    case NODE_TRUSTED_LONG:
+        return left_ns < timeout_ns ? left_ns : timeout_ns;
+    default:
+        return left_ns;
+    }
+}
+
+/* --- Files that the kernel remembers for long, though they may be changed here --- */
+
+void node_table_entrust(struct node_table *table, bool on)
+{
+    atomic_store(&table->entrusts, on);
+}
+
+/* To the kernel. @known may be NULL. */
+static bool looks_the_same(const struct alx_status *told, const struct alx_status *known)
+{
+    return known != NULL && told->file_id == known->file_id && told->mode == known->mode &&
+           told->completed == known->completed && told->length_bytes == known->length_bytes &&
+           told->modification_time_ns == known->modification_time_ns &&
+           told->access_time_ns == known->access_time_ns &&
+           told->change_time_ns == known->change_time_ns &&
+           strcmp(told->owner, known->owner) == 0 && strcmp(told->group, known->group) == 0;
+}
+
+/* node_lapse_all() comes after what it is called for, and takes the lock: it finds this, or this finds that. */
+uint64_t node_entrust(struct node_table *table, struct node *node, const struct alx_status *status)
+{
+    uint64_t now_ns, left_ns = 0;
+
+    if (status->folder || !atomic_load(&table->entrusts)) {
+        return 0;
+    }
+    now_ns = clock_mono_ns(clock_real());
+    node_lock(table, node);
+    if (atomic_load(&table->entrusts) && looks_the_same(status, node_status(node)) && !node->gone &&
+        node_is_fresh(table, node, now_ns) && is_settled(table, node, node->asked_ns) &&
+        !node_is_unsettled(node)) {
+        node->entrusted = true;
+        node->outdated = false;
+        left_ns = clock_elapsed(node->asked_ns + NODE_KEPT_NS, now_ns);
+    }
+    node_unlock(table, node);
+    return left_ns;
+}
+
+/* Where memory runs out, the next node_unlock() tries again. */
+void node_lapse(struct node_table *table, struct node *node)
+{
+    (void)pthread_mutex_lock(&table->lapsed_lock);
+    node->entrusted = !buf_append(&table->lapsed, &node->ino, sizeof(node->ino));
+    (void)pthread_mutex_unlock(&table->lapsed_lock);
+}
+
+void node_lapse_all(struct node_table *table)
+{
+    /* A table that grows meanwhile moves its nodes only to buckets further behind. */
+    for (size_t at = 0, count = 1; at < count;) {
+        (void)pthread_mutex_lock(&table->lock);
+        count = table->bucket_count;
+        for (size_t i = 0; i < BUCKETS_AT_ONCE && at < count; i++, at++) {
+            for (struct node *node = table->buckets[at]; node != NULL; node = node->hash_next) {
+                node_lock(table, node);
+                node->outdated = true;
+                node_unlock(table, node);
+            }
+        }
+        (void)pthread_mutex_unlock(&table->lock);
+    }
+}
+
+void node_take_lapsed(struct node_table *table, struct buf *inos)
+{
+    struct buf empty = *inos;
+
+    (void)pthread_mutex_lock(&table->lapsed_lock);
+    *inos = table->lapsed;
+    table->lapsed = empty;
+    (void)pthread_mutex_unlock(&table->lapsed_lock);
+}
+
+bool node_kernel_name(struct node_table *table, fuse_ino_t ino, fuse_ino_t *out_directory,
+                      char out_name[LIMIT_NAME_BYTES + 1])
+{
+    const struct node *node;
+    bool known;
+
+    (void)pthread_mutex_lock(&table->lock);
+    node = numbers_node(table->numbers, ino);
+    known = node != NULL && node->lookups > 0;
+    if (known) {
+        *out_directory = node_ino(table, node->parent);
+        memcpy(out_name, node->name, strlen(node->name) + 1);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return known;
+}
+
+/* --- What others have changed --- */
+
+/* Under table->lock. The rest of @path below the table's root, without its first '/'; NULL: it does not
+ * lie there. */
+static const char *below_root(const struct node_table *table, const char *path)
+{
+    size_t bytes = table->root_path[1] == '\0' ? 0 : strlen(table->root_path);
+
+    if (!path_has_prefix(path, table->root_path)) {
+        return NULL;
+    }
+    return path[bytes] == '/' ? path + bytes + 1 : path + bytes;
+}
+
+/* Under table->lock: the node at @path. What is on its way for the last name is late. */
+static struct node *find_path(struct node_table *table, const char *path)
+{
+    const char *rest = below_root(table, path);
+    struct node *node = rest == NULL ? NULL : &table->root;
+    char name[LIMIT_NAME_BYTES + 1];
+
+    while (node != NULL && *rest != '\0') {
+        size_t bytes = strcspn(rest, "/");
+
+        if (bytes > LIMIT_NAME_BYTES) {
+            return NULL;
+        }
+        memcpy(name, rest, bytes);
+        name[bytes] = '\0';
+        rest += bytes + (rest[bytes] == '/');
+        if (*rest == '\0') {
+            changes_note(&table->names, node_name_hash(node, name), clock_mono_ns(clock_real()));
+        }
+        node = node_find_name(table, node, name);
+    }
+    return node;
+}
+
+bool node_root_is_at(const struct node_table *table, const char *path)
+{
+    return path_has_prefix(table->root_path, path);
+}
+
+struct node *node_at(struct node_table *table, const char *path)
+{
+    struct node *node;
+
+    (void)pthread_mutex_lock(&table->lock);
+    node = find_path(table, path);
+    if (node != NULL) {
+        node->holds++;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return node;
+}
+
+bool node_is_known(struct node_table *table, struct node *node)
+{
+    bool known;
+
+    (void)pthread_mutex_lock(&table->lock);
+    known = node->lookups > 0;
+    (void)pthread_mutex_unlock(&table->lock);
+    return known;
+}
+
+/* Under table->lock. The first node that the kernel has looked up by the last name of @path, and is @wanted. */
+static struct node *find_known(struct node_table *table, const char *path,
+                               bool (*wanted)(struct node_table *table, struct node *node),
+                               fuse_ino_t *out_directory, char out_name[LIMIT_NAME_BYTES + 1])
+{
+    const char *name = strrchr(path, '/') + 1;
+    char above[PATH_BUFFER_BYTES];
+    const struct node *directory;
+    struct node *node = NULL;
+
+    path_parent(path, above);
+    directory = strlen(name) > LIMIT_NAME_BYTES ? NULL : find_path(table, above);
+    if (directory != NULL) {
+        do {
+            node = node_next_known(table, directory, name, node);
+        } while (node != NULL && !wanted(table, node));
+    }
+    if (node != NULL) {
+        *out_directory = node_ino(table, directory);
+        memcpy(out_name, name, strlen(name) + 1);
+    }
+    return node;
+}
+
+static bool is_any(struct node_table *table, struct node *node)
+{
+    (void)table;
+    (void)node;
+    return true;
+}
+
+bool node_known_name(struct node_table *table, const char *path, fuse_ino_t *out_directory,
+                     char out_name[LIMIT_NAME_BYTES + 1])
+{
+    bool known;
+
+    (void)pthread_mutex_lock(&table->lock);
+    known = find_known(table, path, is_any, out_directory, out_name) != NULL;
+    (void)pthread_mutex_unlock(&table->lock);
+    return known;
+}
+
+static bool is_lost(struct node_table *table, struct node *node)
+{
+    bool lost;
+
+    node_lock(table, node);
+    lost = node->gone && node_is_open(node);
+    node_unlock(table, node);
+    return lost && atomic_exchange(&node->name_kept, false);
+}
+
+struct node *node_lost(struct node_table *table, const char *path, fuse_ino_t *out_directory,
+                       char out_name[LIMIT_NAME_BYTES + 1])
+{
+    struct node *node;
+
+    (void)pthread_mutex_lock(&table->lock);
+    node = find_known(table, path, is_lost, out_directory, out_name);
+    if (node != NULL) {
+        node->holds++;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return node;
+}
+
+/* Under table->lock. The inode whose attributes the kernel has to forget; 0: it has none. */
+static fuse_ino_t distrust(struct node_table *table, struct node *node)
+{
+    node_lock(table, node);
+    node_changed(node, NULL);
+    node_unlock(table, node);
+    node->untold = false;
+    return node->lookups == 0 ? 0 : node_ino(table, node);
+}
+
+static bool is_below(const struct node *node, const struct node *ancestor)
+{
+    while (node != NULL && node != ancestor) {
+        node = node->parent;
+    }
+    return node != NULL;
+}
+
+/* Under table->lock. The table's root when that lies at or below @path. */
+static struct node *find_top(struct node_table *table, const char *path)
+{
+    return node_root_is_at(table, path) ? &table->root : find_path(table, path);
+}
+
+/* Is there anything to forget? */
+static bool is_trusted(const struct node *node, uint64_t now_ns, uint64_t trust_ns)
+{
+    return node->untold || (node->asked_ns != 0 && now_ns < node->asked_ns + trust_ns);
+}
+
+/* Under table->lock. The next inodes whose attributes the kernel has to forget, from bucket *@at on. A bucket
+ * that has more of them is looked at again. */
+static size_t distrust_some(struct node_table *table, const struct node *top, size_t *at,
+                            fuse_ino_t inos[BUCKETS_AT_ONCE])
+{
+    uint64_t now_ns = clock_mono_ns(clock_real());
+    uint64_t trust_ns = atomic_load(&table->kept) ? NODE_KEPT_NS : table->trust_ns;
+    size_t count = 0;
+
+    for (size_t i = 0; i < BUCKETS_AT_ONCE && *at < table->bucket_count; i++, (*at)++) {
+        for (struct node *node = table->buckets[*at]; node != NULL; node = node->hash_next) {
+            if (count == BUCKETS_AT_ONCE) {
+                return count;
+            }
+            if (is_trusted(node, now_ns, trust_ns) && is_below(node, top)) {
+                inos[count] = distrust(table, node);
+                count += inos[count] != 0;
+            }
+        }
+    }
+    return count;
+}
+
+/* The kernel does not know it yet, though it was looked up. */
+static void tell_again(struct node_table *table, fuse_ino_t ino)
+{
+    struct node *node;
+
+    (void)pthread_mutex_lock(&table->lock);
+    node = numbers_node(table->numbers, ino);
+    if (node != NULL) {
+        node->untold = true;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+static bool distrust_below(struct node_table *table, const char *path,
+                           const struct node_forgetter *forgetter)
+{
+    fuse_ino_t inos[BUCKETS_AT_ONCE];
+    bool all = true, more = true;
+
+    /* A table that grows meanwhile moves its nodes only to buckets further behind. */
+    for (size_t at = 0; more;) {
+        const struct node *top;
+        size_t count;
+
+        (void)pthread_mutex_lock(&table->lock);
+        top = find_top(table, path);
+        count = top == NULL ? 0 : distrust_some(table, top, &at, inos);
+        more = top != NULL && at < table->bucket_count;
+        (void)pthread_mutex_unlock(&table->lock);
+        for (size_t i = 0; i < count; i++) {
+            if (!forgetter->forget(forgetter->context, inos[i])) {
+                tell_again(table, inos[i]);
+                all = false;
+            }
+        }
+    }
+    return all;
+}
+
+bool node_distrust(struct node_table *table, const char *path, bool below,
+                   const struct node_forgetter *forgetter)
+{
+    struct node *node;
+    fuse_ino_t ino;
+    bool all;
+
+    if (below) {
+        atomic_store(&table->trusted_from_ns, clock_mono_ns(clock_real()));
+    }
+    (void)pthread_mutex_lock(&table->lock);
+    node = below ? find_top(table, path) : find_path(table, path);
+    if (node == NULL) {
+        atomic_store(&table->missed_ns, clock_mono_ns(clock_real()));
+    }
+    ino = node == NULL ? 0 : distrust(table, node);
+    (void)pthread_mutex_unlock(&table->lock);
+    all = ino == 0 || forgetter->forget(forgetter->context, ino);
+    return below ? distrust_below(table, path, forgetter) && all : all;
+}
+
+bool node_missed_since(const struct node_table *table, uint64_t since_ns)
+{
+    return atomic_load(&table->missed_ns) >= since_ns;
+}
+
+/* Under table->lock. */
+static struct node *find_kept(const struct node_table *table, size_t *at)
+{
+    for (; *at < table->bucket_count; (*at)++) {
+        for (struct node *node = table->buckets[*at]; node != NULL; node = node->hash_next) {
+            if (atomic_exchange(&node->name_kept, false)) {
+                return node;
+            }
+        }
+    }
+    return NULL;
+}
+
+bool node_next_kept(struct node_table *table, size_t *at, fuse_ino_t *out_directory,
+                    char out_name[LIMIT_NAME_BYTES + 1])
+{
+    const struct node *node;
+
+    (void)pthread_mutex_lock(&table->lock);
+    node = find_kept(table, at);
+    if (node != NULL) {
+        *out_directory = node_ino(table, node->parent);
+        memcpy(out_name, node->name, strlen(node->name) + 1);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return node != NULL;
+}

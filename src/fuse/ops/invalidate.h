@@ -1,0 +1,24 @@
+/* What other clients change reaches the kernel before they hear that it succeeded. So who opens a file
+ * here after it was closed there sees all of it, and names that went are gone, though neither this
+ * process nor the kernel asks each time. */
+#ifndef ALX_FUSE_INVALIDATE_H
+#define ALX_FUSE_INVALIDATE_H
+
+#include "fuse/ops/mount.h"
+
+struct news;
+
+/* Sets mount->news, for news_stop(). Call it once the session runs: until then, as whenever the master
+ * is silent, nothing is trusted. */
+ALX_MUST_USE enum alx_code news_start(struct mount *mount, struct alx_error *err);
+/* Nothing is trusted any more. NULL is a no-op. */
+void news_stop(struct news *news);
+/* This mount has renamed a directory to @path, and began at @since_ns. What others have changed there was told by the new
+ * path, maybe before that was known here. */
+void news_follow_rename(struct mount *mount, const char *path, uint64_t since_ns);
+/* May the kernel remember the names of files? Where it opens those by itself, it has to forget a name before
+ * a change succeeds, and for that waits for who works in the directory. Where files are compared with their
+ * store, that may be who found the change, and waits for us. There it has to ask for names each time. */
+bool news_let_names_last(const struct mount *mount);
+
+#endif

@@ -1,0 +1,830 @@
+/* Order of locks: node_lock(), then files->lock. Files are closed by the keeper thread alone, so
+ * that neither an open nor a release waits for the worker.
+ *
+ * The kernel's rule for passthrough: while an inode is open in it, every other open must be, too,
+ * with the same backing file; and it does not begin while the inode is open through the page cache,
+ * which direct I/O is, too, once it is mapped. So a node counts its opens by mode. An open of
+ * another content (the file was replaced, or is about to be) needs an inode of its own. */
+#include "fuse/read/open_file.h"
+
+#include <ctype.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+
+#include "common/base/assert.h"
+#include "common/base/clock.h"
+#include "common/base/cond.h"
+#include "common/base/io.h"
+#include "common/base/map.h"
+#include "common/base/times.h"
+#include "fuse/kernel/session.h"
+
+#define KEEPER_MS 100
+#define DEAD_MANY 32 /* are closed at once */
+#define IDLE_MAX_NS (600ull * 1000000000u)
+/* How often idle files are looked at: writers may wait for the room that evicted ones take. And while readers find
+ * no room. */
+#define CHECK_NS 1000000000ull
+#define CHECK_CROWDED_NS 200000000ull
+#define AGAIN_MAX 65536u /* what was read again in a second; the worker is not told of more */
+/* An open that lasts for longer gets its content, though the kernel has all of it. */
+#define BRIEF_NS 1000000000ull
+#define LOG_END_BYTES 256u
+#define ESCAPE 0x1b /* begins a colour */
+#define AWAITED_MAX 64u
+#define AWAITED_NS 1000000000ull
+
+struct open_files {
+    struct alx_fs *fs;
+    struct node_table *nodes;
+    struct passthrough *passthrough;
+    unsigned kept_max;
+    pthread_mutex_t lock;
+    pthread_cond_t wake;   /* the keeper */
+    pthread_cond_t stop;   /* the holder */
+    struct list_node idle; /* the front was used last */
+    size_t idle_count;
+    struct list_node empty; /* open without a file; the front is the oldest */
+    struct list_node dead;  /* to be closed */
+    size_t dead_count;
+    _Atomic bool
+        crowded; /* the worker had no room for a file, since the idle ones were looked at */
+    struct list_node all; /* all there are */
+    struct awaited {      /* open_files_await_writer() */
+        _Atomic int64_t origin_id;
+        _Atomic uint64_t until_ns;
+    } awaited[AWAITED_MAX];
+    bool stopping;
+    bool holding;              /* the holder runs */
+    pthread_t keeper;          /* closes files */
+    pthread_t holder;          /* asks for the content of those that are open for long */
+    size_t again_count;        /* the keeper's own: */
+    uint64_t again[AGAIN_MAX]; /* ids of what was read again without asking the worker */
+};
+
+static void *keep(void *arg);
+static void *hold(void *arg);
+
+enum alx_code open_files_new(struct alx_fs *fs, struct node_table *nodes,
+                             struct passthrough *passthrough, unsigned kept_max,
+                             struct open_files **out_files, struct alx_error *err)
+{
+    struct open_files *files = calloc(1, sizeof(*files));
+
+    if (files == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "open files: out of memory");
+    }
+    files->fs = fs;
+    files->nodes = nodes;
+    files->passthrough = passthrough;
+    files->kept_max = kept_max;
+    (void)pthread_mutex_init(&files->lock, NULL);
+    (void)pthread_cond_init(&files->wake, NULL);
+    (void)pthread_cond_init(&files->stop, NULL);
+    list_init(&files->idle);
+    list_init(&files->empty);
+    list_init(&files->dead);
+    list_init(&files->all);
+    if (pthread_create(&files->keeper, NULL, keep, files) != 0) {
+        free(files);
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "open files: cannot start a thread");
+    }
+    files->holding = true;
+    if (pthread_create(&files->holder, NULL, hold, files) != 0) {
+        files->holding = false;
+        open_files_free(files);
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "open files: cannot start a thread");
+    }
+    *out_files = files;
+    return ALX_OK;
+}
+
+/* --- References --- */
+
+/* Under files->lock. */
+static void leave_idle(struct open_files *files, struct open_file *file)
+{
+    if (file->idle) {
+        list_remove(&file->link);
+        file->idle = false;
+        files->idle_count--;
+    }
+}
+
+int64_t open_file_id(const struct open_file *file)
+{
+    return (file->file != NULL ? alx_file_status(file->file) : file->status)->file_id;
+}
+
+void open_files_unref(struct open_files *files, struct open_file *file)
+{
+    if (atomic_fetch_sub(&file->references, 1) == 1) {
+        (void)pthread_mutex_lock(&files->lock);
+        ALX_ASSERT(!file->idle);
+        list_remove(&file->link); /* of the empty ones */
+        list_push_back(&files->dead, &file->link);
+        files->dead_count++;
+        if (files->dead_count == DEAD_MANY) {
+            (void)pthread_cond_signal(&files->wake);
+        }
+        (void)pthread_mutex_unlock(&files->lock);
+    }
+}
+
+/* Under node_lock(). */
+static void detach(struct open_files *files, struct node *node)
+{
+    struct open_file *file = node->use->current;
+
+    node->use->current = NULL;
+    (void)pthread_mutex_lock(&files->lock);
+    leave_idle(files, file);
+    (void)pthread_mutex_unlock(&files->lock);
+    open_files_unref(files, file);
+}
+
+void open_files_forget(struct open_files *files, struct node *node)
+{
+    if (node->use->current != NULL) {
+        detach(files, node);
+    }
+}
+
+enum open_mode open_mode_begin(struct node *node, const void *owner, int32_t backing_id,
+                               bool direct_io)
+{
+    if (backing_id > 0 && node->use->plain_opens == 0 &&
+        (node->use->passthrough == NULL || node->use->passthrough == owner)) {
+        node->use->passthrough = owner;
+        node->use->passthrough_opens++;
+        return OPEN_PASSTHROUGH;
+    }
+    if (node->use->passthrough_opens > 0) {
+        return OPEN_REFUSED;
+    }
+    node->use->plain_opens++;
+    return direct_io ? OPEN_DIRECT : OPEN_CACHED;
+}
+
+void open_mode_end(struct node *node, enum open_mode mode)
+{
+    if (mode == OPEN_PASSTHROUGH) {
+        ALX_ASSERT(node->use->passthrough_opens > 0);
+        node->use->passthrough_opens--;
+        if (node->use->passthrough_opens == 0) {
+            node->use->passthrough = NULL;
+        }
+    } else if (mode != OPEN_REFUSED) {
+        ALX_ASSERT(node->use->plain_opens > 0);
+        node->use->plain_opens--;
+    }
+    if (node->writer == NULL && !node_is_open(node)) {
+        node->use->number = 0;
+    }
+}
+
+static struct awaited *awaited_of(struct open_files *files, int64_t origin_id)
+{
+    return &files->awaited[hash_u64((uint64_t)origin_id) % AWAITED_MAX];
+}
+
+void open_files_await_writer(struct open_files *files, struct node *node, bool awaits)
+{
+    node_lock(files->nodes, node);
+    if (node_status(node) != NULL) {
+        struct awaited *awaited = awaited_of(files, node_status(node)->origin_id);
+
+        if (awaits || awaited->origin_id == node_status(node)->origin_id) {
+            awaited->origin_id = node_status(node)->origin_id;
+            awaited->until_ns = awaits ? clock_mono_ns(clock_real()) + AWAITED_NS : 0;
+        }
+    }
+    node_unlock(files->nodes, node);
+}
+
+/* Under node_lock(). */
+static bool awaits_writer(struct open_files *files, const struct node *node)
+{
+    const struct awaited *awaited;
+
+    if (node_status(node) == NULL) {
+        return false;
+    }
+    awaited = awaited_of(files, node_status(node)->origin_id);
+    return awaited->origin_id == node_status(node)->origin_id &&
+           clock_mono_ns(clock_real()) < awaited->until_ns;
+}
+
+/* Under node_lock(). In passthrough a reader stays with the content that he has opened, so a log is not read like that. */
+static enum open_mode count_open(struct open_files *files, struct open_file *file, bool direct_io)
+{
+    struct node *node = file->node;
+    bool plain =
+        node->use->passthrough_opens == 0 && (awaits_writer(files, node) || node_is_log(node));
+
+    file->opens++;
+    atomic_fetch_add(&file->references, 1);
+    node->use->reader = file;
+    return open_mode_begin(node, file, plain ? 0 : file->backing_id, direct_io);
+}
+
+/* Lines of text that were written lately: more may follow, for tail -f. */
+static bool may_be_log(struct alx_file *file)
+{
+    const struct alx_status *status = alx_file_status(file);
+    unsigned char end[LOG_END_BYTES];
+
+    if (status->modification_time_ns <
+            times_from_ms(clock_wall_ms(clock_real()), 0) - NODE_LOG_NS ||
+        io_read(alx_file_fd(file), end, sizeof(end), status->length_bytes - sizeof(end)) !=
+            sizeof(end) ||
+        end[sizeof(end) - 1] != '\n') {
+        return false;
+    }
+    for (size_t i = 0; i < sizeof(end); i++) {
+        if (end[i] < ' ' && !isspace(end[i]) && end[i] != ESCAPE) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* 0: it is read through this process, and the kernel's page cache if it is small. Reads the cache
+ * file, so never call it under node_lock(). */
+static int32_t backing_of(const struct open_files *files, struct alx_file *file)
+{
+    return file == NULL || alx_file_fd(file) < 0 || alx_file_length(file) <= OPEN_SMALL_BYTES_MAX ||
+                   may_be_log(file)
+               ? 0
+               : passthrough_open(files->passthrough, alx_file_fd(file));
+}
+
+void open_files_prepare_reuse(struct open_files *files, struct node *node)
+{
+    struct open_file *file;
+    int32_t backing_id;
+
+    node_lock(files->nodes, node);
+    file = node->use->current;
+    if (file == NULL || file->file == NULL || file->backing_id != 0 ||
+        node->use->passthrough != NULL || alx_file_length(file->file) <= OPEN_SMALL_BYTES_MAX) {
+        node_unlock(files->nodes, node);
+        return;
+    }
+    atomic_fetch_add(&file->references, 1);
+    node_unlock(files->nodes, node);
+    backing_id = backing_of(files, file->file);
+    node_lock(files->nodes, node);
+    if (file->backing_id == 0) { /* else another open was faster */
+        file->backing_id = backing_id;
+        backing_id = 0;
+    }
+    node_unlock(files->nodes, node);
+    passthrough_close(files->passthrough, backing_id);
+    open_files_unref(files, file);
+}
+
+struct open_file *open_files_reuse(struct open_files *files, struct node *node, bool direct_io,
+                                   enum open_mode *out_mode)
+{
+    struct open_file *file = node->use->current;
+
+    if (file == NULL) {
+        return NULL;
+    }
+    if (file->page_version != node->page_version ||
+        (file->file != NULL && !alx_file_fresh(file->file))) {
+        detach(files, node);
+        return NULL;
+    }
+    if (!atomic_load(&file->ahead)) { /* else the worker has counted it already */
+        atomic_store(&file->again, true);
+    }
+    if (file->opens == 0) {
+        (void)pthread_mutex_lock(&files->lock);
+        leave_idle(files, file);
+        (void)pthread_mutex_unlock(&files->lock);
+    }
+    *out_mode = count_open(files, file, direct_io);
+    return file;
+}
+
+/* With one reference, and nothing else. */
+static struct open_file *new_file(struct open_files *files, struct node *node)
+{
+    struct open_file *file = calloc(1, sizeof(*file));
+
+    if (file != NULL) {
+        node_hold(files->nodes, node);
+        file->node = node;
+        file->since_ns = clock_mono_ns(clock_real());
+        list_init(&file->link);
+        atomic_init(&file->references, 1);
+        (void)pthread_mutex_lock(&files->lock);
+        list_push_back(&files->all, &file->all);
+        (void)pthread_mutex_unlock(&files->lock);
+    }
+    return file;
+}
+
+/* Under node_lock(). Takes the reference. */
+static void make_current(struct node *node, struct open_file *file)
+{
+    ALX_ASSERT(node->use->current == NULL);
+    file->page_version = node->page_version;
+    node->use->current = file;
+}
+
+struct open_file *open_files_add(struct open_files *files, struct node *node, struct alx_file *file,
+                                 bool direct_io, enum open_mode *out_mode)
+{
+    struct open_file *added = new_file(files, node), *current;
+
+    if (added == NULL) {
+        alx_file_cancel(file);
+        return NULL;
+    }
+    added->file = file;
+    added->backing_id = backing_of(files, file);
+    node_lock(files->nodes, node);
+    node->granted = true;
+    node->fetched = false;
+    node->presence = alx_file_presence(file);
+    /* Another open may have been faster: all shall share one backing file. */
+    current = open_files_reuse(files, node, direct_io, out_mode);
+    if (current == NULL) {
+        make_current(node, added);
+        current = added;
+        *out_mode = count_open(files, added, direct_io);
+    } else {
+        open_files_unref(files, added);
+    }
+    node_unlock(files->nodes, node);
+    return current;
+}
+
+/* Under node_lock(): @file stands for the node's present content. */
+static void expect_content(struct open_files *files, struct node *node, struct open_file *file)
+{
+    file->status = alx_status_ref(node_status(node));
+    make_current(node, file);
+    if (file->status->length_bytes > 0) {
+        (void)pthread_mutex_lock(&files->lock);
+        list_push_back(&files->empty, &file->link);
+        (void)pthread_mutex_unlock(&files->lock);
+    }
+}
+
+struct open_file *open_files_add_paged(struct open_files *files, struct node *node,
+                                       enum open_mode *out_mode)
+{
+    uint64_t presence = alx_fs_presence(files->fs, node->file_id);
+    struct open_file *added = presence == 0 ? NULL : new_file(files, node), *current = NULL;
+
+    if (added == NULL) {
+        return NULL;
+    }
+    node_lock(files->nodes, node);
+    if (node_is_paged(node) && node->presence == presence &&
+        node_is_fresh(files->nodes, node, added->since_ns)) {
+        current = open_files_reuse(files, node, false, out_mode);
+        if (current == NULL) {
+            expect_content(files, node, added);
+            current = added;
+            *out_mode = count_open(files, added, false);
+        }
+    }
+    if (current != added) {
+        open_files_unref(files, added);
+    }
+    node_unlock(files->nodes, node);
+    return current;
+}
+
+/* Under node_lock(). Who has the content already is better than who has to ask for it: the file may be gone by now. */
+static struct open_file *find_newest(const struct node *node, struct open_file *own)
+{
+    struct open_file *const known[] = {own, node->use->current, node->use->reader};
+    struct open_file *file = NULL;
+
+    for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
+        if (known[i] != NULL && open_file_id(known[i]) == node->file_id &&
+            (file == NULL || file->file == NULL)) {
+            file = known[i];
+        }
+    }
+    return file;
+}
+
+struct open_file *open_files_join(struct open_files *files, struct node *node, bool direct_io,
+                                  enum open_mode *out_mode)
+{
+    struct open_file *file = NULL;
+
+    node_lock(files->nodes, node);
+    if (node->gone && !node->misnamed && !node->name_kept && node_is_open(node)) {
+        file = find_newest(node, NULL);
+    }
+    file = file != NULL && file->file != NULL && file->opens > 0 ? file : NULL;
+    if (file != NULL) {
+        *out_mode = count_open(files, file, direct_io);
+    }
+    node_unlock(files->nodes, node);
+    return file;
+}
+
+int open_files_newest_fd(const struct node *node)
+{
+    const struct open_file *file = find_newest(node, NULL);
+
+    return file == NULL || file->file == NULL ? -1 : alx_file_fd(file->file);
+}
+
+/* Under node_lock(). */
+static struct open_file *ref(struct open_file *file)
+{
+    if (file != NULL) {
+        atomic_fetch_add(&file->references, 1);
+    }
+    return file;
+}
+
+struct open_file *open_files_newest(struct open_files *files, struct node *node,
+                                    struct open_file *own)
+{
+    struct open_file *file, *added;
+
+    node_lock(files->nodes, node);
+    file = ref(find_newest(node, own));
+    node_unlock(files->nodes, node);
+    if (file != NULL || (added = new_file(files, node)) == NULL) {
+        return file;
+    }
+    node_lock(files->nodes, node);
+    file = ref(find_newest(node, own));
+    /* It stays as long as somebody has the node open: see open_files_rest(). */
+    if (file == NULL && node->use->plain_opens > 0 && node_status(node) != NULL &&
+        node_status(node)->completed && node_status(node)->file_id == node->file_id) {
+        open_files_forget(files, node);
+        expect_content(files, node, added);
+        file = ref(added);
+    }
+    if (file != added) {
+        open_files_unref(files, added);
+    }
+    node_unlock(files->nodes, node);
+    return file;
+}
+
+enum alx_code open_files_content(struct open_files *files, struct open_file *file,
+                                 struct alx_file **out_file, struct alx_error *err)
+{
+    struct alx_file *opened = NULL, *other = NULL;
+    enum alx_code code;
+
+    *out_file = file->file;
+    if (*out_file != NULL) {
+        return ALX_OK;
+    }
+    code = alx_file_open(files->fs, file->status->path, file->status, ALX_READ_SAME, &opened, err);
+    if (code != ALX_OK) {
+        return code;
+    }
+    if (!atomic_compare_exchange_strong(&file->file, &other, opened)) {
+        alx_file_cancel(opened); /* another thread was faster */
+        opened = other;
+    }
+    *out_file = opened;
+    return ALX_OK;
+}
+
+/* Or else another worker has it, and the one here keeps its room for other files. */
+static bool had_no_room(struct alx_file *file)
+{
+    const struct alx_status *status = alx_file_status(file);
+
+    return alx_file_fd(file) < 0 &&
+           (status->block_count == 0 || status->blocks[0].location_count == 0);
+}
+
+/* Under node_lock(). Has the next open no use for it? */
+static bool is_useless(const struct node *node, const struct open_file *file)
+{
+    return file->file == NULL || node->unlinked ||
+           (!atomic_load(&file->ahead) && (node_is_paged(node) || alx_file_passing(file->file)));
+}
+
+void open_files_rest(struct open_files *files, struct node *node)
+{
+    struct open_file *file = node->use->current;
+
+    if (file == NULL || file->opens > 0 || node->use->plain_opens > 0 || file->idle) {
+        return;
+    }
+    if (is_useless(node, file)) {
+        if (file->file != NULL && had_no_room(file->file)) {
+            atomic_store(&files->crowded, true);
+        }
+        detach(files, node);
+        return;
+    }
+    (void)pthread_mutex_lock(&files->lock);
+    file->idle = true;
+    file->since_ns = clock_mono_ns(clock_real());
+    list_remove(&file->link); /* of the empty ones: it was read meanwhile */
+    list_push_front(&files->idle, &file->link);
+    files->idle_count++;
+    (void)pthread_mutex_unlock(&files->lock);
+}
+
+void open_files_release(struct open_files *files, struct open_file *file, enum open_mode mode)
+{
+    struct node *node = file->node;
+
+    node_lock(files->nodes, node);
+    open_mode_end(node, mode);
+    ALX_ASSERT(file->opens > 0);
+    file->opens--;
+    if (file->opens == 0 && node->use->reader == file) {
+        node->use->reader = NULL;
+    }
+    open_files_rest(files, node);
+    open_files_unref(files, file); /* cannot be the last one of an idle file: the node holds one */
+    node_unlock(files->nodes, node);
+}
+
+/* --- The keeper --- */
+
+static void close_file(struct open_files *files, struct open_file *file)
+{
+    bool untold = file->file == NULL ? file->status != NULL : atomic_load(&file->again);
+
+    if (untold && files->again_count < AGAIN_MAX) {
+        files->again[files->again_count++] = (uint64_t)open_file_id(file);
+    }
+    passthrough_close(files->passthrough, file->backing_id);
+    alx_file_cancel(file->file);
+    alx_status_free(file->status);
+    (void)pthread_mutex_lock(&files->lock);
+    list_remove(&file->all);
+    (void)pthread_mutex_unlock(&files->lock);
+    node_unhold(files->nodes, file->node);
+    free(file);
+}
+
+/* The reference is the caller's, and is given back: take an idle file out of its node. */
+static void drop_idle(struct open_files *files, struct open_file *file)
+{
+    struct node *node = file->node;
+
+    node_lock(files->nodes, node);
+    if (node->use->current == file && file->opens == 0) {
+        detach(files, node);
+    }
+    node_unlock(files->nodes, node);
+    open_files_unref(files, file);
+}
+
+/* Under files->lock, which is given up meanwhile. */
+static void drop_surplus(struct open_files *files, unsigned kept_max)
+{
+    while (files->idle_count > kept_max) {
+        struct open_file *file = container_of(files->idle.prev, struct open_file, link);
+
+        /* An idle file has its node's reference: it cannot have gone yet. */
+        atomic_fetch_add(&file->references, 1);
+        (void)pthread_mutex_unlock(&files->lock);
+        drop_idle(files, file);
+        (void)pthread_mutex_lock(&files->lock);
+    }
+}
+
+/* The worker has evicted it, or waits for the lease to do so. What was opened ahead is kept for its reader. */
+static bool is_leaving(struct open_files *files, struct open_file *file)
+{
+    uint64_t presence = alx_file_presence(file->file);
+
+    return (presence != 0 && !atomic_load(&file->ahead) &&
+            presence != alx_fs_presence(files->fs, open_file_id(file))) ||
+           alx_file_evicted(file->file);
+}
+
+/* The worker hears what was read again, and what leaves its cache is closed; all, when it has lost a disk. Under
+ * files->lock, which is given up meanwhile: looking at a file costs a system call. */
+static void drop_stale(struct open_files *files, uint64_t now_ns)
+{
+    struct open_file **seen = calloc(files->idle_count + 1, sizeof(*seen));
+    size_t count = 0;
+    bool broken;
+
+    if (seen == NULL) {
+        return; /* another time */
+    }
+    list_for_each (node, &files->idle) {
+        seen[count] = container_of(node, struct open_file, link);
+        atomic_fetch_add(&seen[count++]->references, 1);
+    }
+    (void)pthread_mutex_unlock(&files->lock);
+    for (size_t i = 0; i < count && files->again_count < AGAIN_MAX; i++) {
+        if (atomic_exchange(&seen[i]->again, false)) {
+            files->again[files->again_count++] = (uint64_t)open_file_id(seen[i]);
+        }
+    }
+    broken = alx_fs_read_again(files->fs, files->again, files->again_count);
+    files->again_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (broken || is_leaving(files, seen[i]) ||
+            clock_elapsed(now_ns, seen[i]->since_ns) > IDLE_MAX_NS) {
+            drop_idle(files, seen[i]);
+        } else {
+            open_files_unref(files, seen[i]);
+        }
+    }
+    free(seen);
+    (void)pthread_mutex_lock(&files->lock);
+}
+
+static void close_dead(struct open_files *files)
+{
+    struct list_node dead;
+
+    list_init(&dead);
+    list_splice_back(&dead, &files->dead);
+    files->dead_count = 0;
+    (void)pthread_mutex_unlock(&files->lock);
+    for (struct list_node *node; (node = list_pop_front(&dead)) != NULL;) {
+        close_file(files, container_of(node, struct open_file, link));
+    }
+    (void)pthread_mutex_lock(&files->lock);
+}
+
+static void *keep(void *arg)
+{
+    struct open_files *files = arg;
+    uint64_t checked_ns = clock_mono_ns(clock_real());
+
+    (void)pthread_setname_np(pthread_self(), "fuse-keeper");
+    (void)pthread_mutex_lock(&files->lock);
+    while (!files->stopping) {
+        uint64_t now_ns = clock_mono_ns(clock_real());
+
+        drop_surplus(files, files->kept_max);
+        if (now_ns - checked_ns > (atomic_load(&files->crowded) ? CHECK_CROWDED_NS : CHECK_NS)) {
+            atomic_store(&files->crowded, false);
+            drop_stale(files, now_ns);
+            checked_ns = now_ns;
+        }
+        close_dead(files);
+        (void)cond_wait_ms(&files->wake, &files->lock, KEEPER_MS);
+    }
+    drop_surplus(files, 0);
+    close_dead(files);
+    (void)pthread_mutex_unlock(&files->lock);
+    return NULL;
+}
+
+/* --- The holder --- */
+
+/* The next one of @node (NULL: of any) that has been open without a file since @until_ns, with a reference; NULL: there
+ * is none. Under files->lock. */
+static struct open_file *take_empty(struct open_files *files, const struct node *node,
+                                    uint64_t until_ns)
+{
+    list_for_each_safe (at, &files->empty) {
+        struct open_file *file = container_of(at, struct open_file, link);
+
+        if (file->since_ns > until_ns) {
+            return NULL;
+        }
+        if (open_file_id(file) !=
+            file->node->file_id) { /* written anew here: nobody reads it any more */
+            list_remove(&file->link);
+            continue;
+        }
+        if (node != NULL && file->node != node) {
+            continue;
+        }
+        if (atomic_fetch_add(&file->references, 1) > 0) {
+            list_remove(&file->link);
+            return file;
+        }
+        atomic_fetch_sub(&file->references, 1); /* its last user waits for the lock */
+    }
+    return NULL;
+}
+
+/* Under files->lock, which is given up meanwhile. If the worker of this host does not have the file now, or is silent,
+ * it is asked again later. */
+static void hold_content(struct open_files *files, struct open_file *file, uint64_t patience_ns)
+{
+    struct alx_file *content = NULL, *none = NULL;
+    struct alx_error ignored; /* who reads it will hear */
+
+    (void)pthread_mutex_unlock(&files->lock);
+    if (file->file == NULL) {
+        session_give_up_after(patience_ns);
+        (void)!alx_file_open(files->fs, file->status->path, file->status, ALX_READ_SAME, &content,
+                             &ignored);
+        session_give_up_after(0);
+    }
+    if (content != NULL && (alx_file_fd(content) < 0 ||
+                            !atomic_compare_exchange_strong(&file->file, &none, content))) {
+        alx_file_cancel(content);
+    }
+    (void)pthread_mutex_lock(&files->lock);
+    if (file->file == NULL) {
+        file->since_ns = clock_mono_ns(clock_real());
+        list_push_back(&files->empty, &file->link);
+    }
+    (void)pthread_mutex_unlock(&files->lock);
+    open_files_unref(files, file);
+    (void)pthread_mutex_lock(&files->lock);
+}
+
+void open_files_hold(struct open_files *files, const struct node *node)
+{
+    uint64_t begun_ns = clock_mono_ns(clock_real()), now_ns = begun_ns;
+    struct open_file *file;
+
+    (void)pthread_mutex_lock(&files->lock);
+    while (now_ns < begun_ns + OPEN_HOLD_NS && (file = take_empty(files, node, begun_ns)) != NULL) {
+        hold_content(files, file, begun_ns + OPEN_HOLD_NS - now_ns);
+        now_ns = clock_mono_ns(clock_real());
+    }
+    (void)pthread_mutex_unlock(&files->lock);
+}
+
+/* One at a time, on a thread of its own: the worker may be slow. */
+static void *hold(void *arg)
+{
+    struct open_files *files = arg;
+
+    (void)pthread_setname_np(pthread_self(), "fuse-holder");
+    (void)pthread_mutex_lock(&files->lock);
+    while (files->holding) {
+        struct open_file *file = take_empty(files, NULL, clock_mono_ns(clock_real()) - BRIEF_NS);
+
+        if (file != NULL) {
+            hold_content(files, file, BRIEF_NS);
+        } else {
+            (void)cond_wait_ms(&files->stop, &files->lock, KEEPER_MS);
+        }
+    }
+    (void)pthread_mutex_unlock(&files->lock);
+    return NULL;
+}
+
+void open_files_stop(struct open_files *files)
+{
+    bool holding;
+
+    if (files == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&files->lock);
+    holding = files->holding;
+    files->holding = false;
+    (void)pthread_cond_signal(&files->stop);
+    (void)pthread_mutex_unlock(&files->lock);
+    if (holding) {
+        (void)pthread_join(files->holder, NULL);
+    }
+}
+
+size_t open_files_kept(struct open_files *files)
+{
+    size_t count;
+
+    (void)pthread_mutex_lock(&files->lock);
+    count = files->idle_count;
+    (void)pthread_mutex_unlock(&files->lock);
+    return count;
+}
+
+void open_files_free(struct open_files *files)
+{
+    if (files == NULL) {
+        return;
+    }
+    open_files_stop(files);
+    (void)pthread_mutex_lock(&files->lock);
+    files->stopping = true;
+    (void)pthread_cond_signal(&files->wake);
+    (void)pthread_mutex_unlock(&files->lock);
+    (void)pthread_join(files->keeper, NULL);
+    while (!list_empty(&files->all)) {
+        struct open_file *file = container_of(files->all.next, struct open_file, all);
+
+        node_lock(files->nodes, file->node);
+        if (file->node->use->current == file) {
+            file->node->use->current = NULL;
+        }
+        node_unlock(files->nodes, file->node);
+        close_file(files, file);
+    }
+    (void)pthread_cond_destroy(&files->stop);
+    (void)pthread_cond_destroy(&files->wake);
+    (void)pthread_mutex_destroy(&files->lock);
+    free(files);
+}

@@ -1,0 +1,809 @@
+/* A walk is an ordered list of what comes: files to fetch, and directories (or the rest of one) to
+ * list, each of which is replaced by its entries. So small directories are listed side by side. The
+ * order is that of the names, with a directory's content where the directory stands; a reader's may
+ * differ a little (a.b before a/b), for which the window is wide enough. */
+#include "fuse/read/prefetch.h"
+
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/clock.h"
+#include "common/base/log.h"
+#include "common/base/pool.h"
+#include "common/metrics/metrics.h"
+#include "fuse/read/open_order.h"
+
+#define WALKS_MAX 8u
+#define RUN_MIN 4u /* files in order begin a walk */
+#define WINDOW_MIN 8u
+#define WINDOW_BYTES_MIN (8u << 20)
+#define WINDOW_BYTES_MAX (128u << 20)
+#define CREDIT_MAX 32u
+#define PAUSE_MAX 4096u
+#define YOUNG_OPENS 64u
+#define STALE_OPENS 4096u
+#define THREADS_MAX 16u
+#define LIST_ENTRIES 256u
+#define FILE_BYTES_MAX (16u << 20) /* larger ones are left to the readahead within a file */
+#define NEIGHBOUR_BYTES_MAX (1u << 20)
+#define NEIGHBOURS_BYTES_MAX (8u << 20)
+#define SHUFFLED_PAUSE_NS 10000000000ull /* after that, opens are counted anew */
+
+struct item {
+    struct pool_job job;
+    struct list_node link;
+    struct ahead *ahead;
+    struct walk *walk;                /* NULL: it has no more use for this */
+    struct node *node;                /* held */
+    bool directory;                   /* to be listed; else a file to be fetched */
+    uint64_t length_bytes;            /* of a file */
+    char after[LIMIT_NAME_BYTES + 1]; /* of a directory: what follows this name */
+    unsigned height;                  /* above the directory that the walk began in */
+    bool running;                     /* a directory is being listed */
+    uint64_t opened_at;               /* walk->used when a file was asked for */
+};
+
+/* Files for one request to the worker. */
+struct batch {
+    struct pool_job job;
+    struct ahead *ahead;
+    struct walk *walk; /* NULL: they are neighbours */
+    uint64_t begun;    /* walk->begun: else it is another walk by now */
+    uint64_t bytes;
+    size_t count;
+    struct alx_status *files[AHEAD_BATCH_FILES];
+    size_t node_count;                     /* to be opened afterwards, cached before or not */
+    struct node *nodes[AHEAD_BATCH_FILES]; /* held */
+};
+
+struct walk {
+    struct list_node coming; /* items, in order */
+    struct list_node
+        opened; /* files that were fetched, or are on their way, and were not read yet */
+    unsigned window, opened_count;
+    uint64_t opened_bytes;
+    uint64_t used, used_bytes; /* what was read of it */
+    unsigned height;           /* the reader got so far up */
+    unsigned credit;           /* it ends at 0 */
+    uint64_t begun, seen;      /* after so many opens; 0: this walk is none */
+    pid_t reader;              /* the last that it served */
+};
+
+struct ahead {
+    struct ahead_options options;
+    struct pool *pool;
+    struct metric *files_asked, *files_opened, *files_used;
+    pthread_mutex_t lock; /* of what follows; before those of nodes and open files */
+    struct open_order order;
+    struct walk walks[WALKS_MAX];
+    uint64_t resume; /* no walk begins before so many opens */
+    unsigned pause;  /* how long the last one was kept off, in opens */
+    unsigned running;
+    struct {
+        uint64_t opens, last_ns; /* of uncached files, in no order */
+        uint64_t resume;         /* as of walks */
+        unsigned pause;
+    } shuffled;
+    bool stopping;
+};
+
+/* --- Items and walks: under the lock --- */
+
+static void free_item(struct item *item)
+{
+    node_unhold(item->ahead->options.nodes, item->node);
+    free(item);
+}
+
+/* Takes the hold of @node. NULL when memory runs out. */
+static struct item *new_item(struct ahead *ahead, struct node *node, unsigned height)
+{
+    struct item *item = calloc(1, sizeof(*item));
+
+    if (item == NULL) {
+        node_unhold(ahead->options.nodes, node);
+        return NULL;
+    }
+    item->ahead = ahead;
+    item->node = node;
+    item->directory = true;
+    item->height = height;
+    return item;
+}
+
+/* One that runs is freed by its job. */
+static void drop_item(struct item *item)
+{
+    list_remove(&item->link);
+    item->walk = NULL;
+    if (!item->running) {
+        free_item(item);
+    }
+}
+
+static void drop_opened(struct walk *walk, struct item *item)
+{
+    walk->opened_count--;
+    walk->opened_bytes -= item->length_bytes;
+    drop_item(item);
+}
+
+/* What brought little is not tried again soon. */
+static void end_walk(struct ahead *ahead, struct walk *walk)
+{
+    list_for_each_safe (at, &walk->coming) {
+        drop_item(container_of(at, struct item, link));
+    }
+    list_for_each_safe (at, &walk->opened) {
+        drop_item(container_of(at, struct item, link));
+    }
+    walk->seen = 0;
+    if (walk->used >= RUN_MIN) {
+        ahead->pause = RUN_MIN;
+    } else if (ahead->pause < PAUSE_MAX) {
+        ahead->pause *= 2;
+    }
+    ahead->resume = ahead->order.opens + ahead->pause;
+}
+
+/* The reader did not do what was expected. */
+static void lose_credit(struct ahead *ahead, struct walk *walk)
+{
+    if (--walk->credit == 0) {
+        end_walk(ahead, walk);
+    }
+}
+
+/* What follows @node in its directory, then what follows that in its own, up to the root. */
+static void begin_walk(struct ahead *ahead, struct walk *walk, struct node *node, pid_t reader)
+{
+    char name[LIMIT_NAME_BYTES + 1];
+    struct node *directory = node_parent(ahead->options.nodes, node, name);
+
+    *walk = (struct walk){.window = ahead->options.files_max < WINDOW_MIN ? ahead->options.files_max
+                                                                          : WINDOW_MIN,
+                          .credit = RUN_MIN,
+                          .begun = ahead->order.opens,
+                          .seen = ahead->order.opens,
+                          .reader = reader};
+    list_init(&walk->coming);
+    list_init(&walk->opened);
+    for (unsigned height = 0; directory != NULL; height++) {
+        struct item *item = new_item(ahead, directory, height);
+
+        if (item == NULL) {
+            break; /* it ends there */
+        }
+        item->walk = walk;
+        memcpy(item->after, name, sizeof(name));
+        list_push_back(&walk->coming, &item->link);
+        directory = node_parent(ahead->options.nodes, directory, name);
+    }
+}
+
+/* --- Work: what the threads do --- */
+
+static void run_fetch(struct pool_job *job);
+static void run_list(struct pool_job *job);
+
+/* Further up only a little is tried until the reader comes there, too. */
+static unsigned window_for(const struct walk *walk, const struct item *next)
+{
+    return next->height > walk->height && walk->window > WINDOW_MIN ? WINDOW_MIN : walk->window;
+}
+
+/* A quarter of the window, so that the reader has the rest while they come. */
+static unsigned batch_files(unsigned window)
+{
+    return window < 4 ? 1 : window / 4 < AHEAD_BATCH_FILES ? window / 4 : AHEAD_BATCH_FILES;
+}
+
+static bool has_room(const struct walk *walk, const struct item *next, unsigned files)
+{
+    uint64_t bytes = walk->used_bytes < WINDOW_BYTES_MIN   ? WINDOW_BYTES_MIN
+                     : walk->used_bytes > WINDOW_BYTES_MAX ? WINDOW_BYTES_MAX
+                                                           : walk->used_bytes;
+
+    return walk->opened_count + files <= window_for(walk, next) && walk->opened_bytes < bytes;
+}
+
+static bool is_window_full(const struct walk *walk, const struct item *next)
+{
+    return !has_room(walk, next, batch_files(window_for(walk, next)));
+}
+
+static bool start(struct ahead *ahead, struct pool_job *job, void (*run)(struct pool_job *job))
+{
+    struct alx_error ignored; /* then the reader has it fetched himself */
+
+    job->run = run;
+    if (pool_submit(ahead->pool, job, &ignored) != ALX_OK) {
+        return false;
+    }
+    ahead->running++;
+    return true;
+}
+
+/* Unless a worker has the file, or was asked for it before, also by an open. */
+static void add_file(struct batch *batch, struct node *node)
+{
+    struct node_table *nodes = batch->ahead->options.nodes;
+
+    node_lock(nodes, node);
+    if (!node->fetched && !node->granted && node->writer == NULL && node_status(node) != NULL &&
+        alx_status_is_uncached(node_status(node))) {
+        node->fetched = true;
+        batch->bytes += node_status(node)->length_bytes;
+        batch->files[batch->count++] = alx_status_ref(node_status(node));
+    }
+    node_unlock(nodes, node);
+}
+
+static void clear_batch(struct batch *batch)
+{
+    while (batch->count > 0) {
+        alx_status_free(batch->files[--batch->count]);
+    }
+    while (batch->node_count > 0) {
+        node_unhold(batch->ahead->options.nodes, batch->nodes[--batch->node_count]);
+    }
+}
+
+static struct item *next_item(struct walk *walk)
+{
+    return list_empty(&walk->coming) ? NULL : container_of(walk->coming.next, struct item, link);
+}
+
+/* The files at the front of what comes. False: there is no memory or no thread for them. */
+static bool start_batch(struct ahead *ahead, struct walk *walk)
+{
+    struct batch *batch = calloc(1, sizeof(*batch));
+    struct item *item = next_item(walk);
+    unsigned files = batch_files(window_for(walk, item));
+
+    if (batch == NULL) {
+        return false;
+    }
+    *batch = (struct batch){.ahead = ahead, .walk = walk, .begun = walk->begun};
+    for (; files > 0 && item != NULL && !item->directory && has_room(walk, item, 1); files--) {
+        add_file(batch, item->node);
+        node_hold(ahead->options.nodes, item->node);
+        batch->nodes[batch->node_count++] = item->node;
+        list_remove(&item->link);
+        list_push_back(&walk->opened, &item->link);
+        item->opened_at = walk->used;
+        walk->opened_count++;
+        walk->opened_bytes += item->length_bytes;
+        item = next_item(walk);
+    }
+    if (start(ahead, &batch->job, run_fetch)) {
+        return true;
+    }
+    clear_batch(batch);
+    free(batch);
+    return false;
+}
+
+static bool may_begin(const struct ahead *ahead, const struct walk *walk, const struct item *next)
+{
+    return next != NULL && ahead->running < THREADS_MAX && ahead->running <= walk->window / 2 &&
+           !is_window_full(walk, next);
+}
+
+/* Files are fetched in order, so that those which fill the window are the next to be read: none
+ * before all directories in front of it are listed. Those are listed side by side, but no further
+ * than a window's length. */
+static void work_on(struct ahead *ahead, struct walk *walk)
+{
+    unsigned passed = 0;
+    bool listing = false;
+
+    while (may_begin(ahead, walk, next_item(walk)) && !next_item(walk)->directory) {
+        if (!start_batch(ahead, walk)) {
+            return;
+        }
+    }
+    list_for_each (at, &walk->coming) {
+        struct item *item = container_of(at, struct item, link);
+
+        if (!may_begin(ahead, walk, item) || passed >= walk->window) {
+            break;
+        }
+        if (!item->directory) {
+            passed++;
+        } else if (!item->running) {
+            if ((listing && item->after[0] != '\0') || !start(ahead, &item->job, run_list)) {
+                break;
+            }
+            item->running = true;
+        }
+        listing = true;
+    }
+}
+
+static void work(struct ahead *ahead)
+{
+    for (unsigned i = 0; i < WALKS_MAX && !ahead->stopping; i++) {
+        struct walk *walk = &ahead->walks[i];
+
+        if (walk->seen != 0 && list_empty(&walk->coming) && list_empty(&walk->opened)) {
+            walk->seen = 0; /* all was read */
+        } else if (walk->seen != 0) {
+            work_on(ahead, walk);
+        }
+    }
+}
+
+static enum alx_code fetch(struct batch *batch, struct alx_error *err)
+{
+    enum alx_code code = batch->count == 0 ? ALX_OK
+                                           : alx_fs_fetch_ahead(batch->ahead->options.fs,
+                                                                batch->files, batch->count, err);
+
+    metric_add(batch->ahead->files_asked, (int64_t)batch->count);
+    if (code != ALX_OK) {
+        LOG_DEBUG("event=ahead_ends error=\"%s\"", log_text(err->message));
+    }
+    return code;
+}
+
+/* What the namespace says of the file. NULL: its reader will not have to ask the worker, or it is being written, or it
+ * was moved since. */
+static struct alx_status *status_to_open(struct node_table *nodes, struct node *node,
+                                         uint32_t *out_version)
+{
+    struct alx_status *status = NULL;
+    char path[PATH_BUFFER_BYTES];
+
+    if (!node_path(nodes, node, path)) {
+        return NULL;
+    }
+    node_lock(nodes, node);
+    if (node->use->current == NULL && node->writer == NULL && node_status(node) != NULL &&
+        !node_is_paged(node) && strcmp(node_status(node)->path, path) == 0) {
+        status = alx_status_ref(node_status(node));
+        *out_version = node->page_version;
+    }
+    node_unlock(nodes, node);
+    return status;
+}
+
+/* Takes @file, which is kept for the next open unless the node has changed since @version. */
+static void keep_open(struct ahead *ahead, struct node *node, uint32_t version,
+                      struct alx_file *file)
+{
+    const struct ahead_options *options = &ahead->options;
+    struct open_file *opened;
+    enum open_mode mode;
+    bool usable;
+
+    node_lock(options->nodes, node);
+    usable = node->writer == NULL && node->page_version == version;
+    node_unlock(options->nodes, node);
+    if (!usable) {
+        alx_file_cancel(file);
+        return;
+    }
+    opened = open_files_add(options->opens, node, file, options->direct_io, &mode);
+    if (opened == NULL) {
+        return;
+    }
+    if (opened->file == file) { /* else a reader was faster */
+        opened->ahead = true;
+        metric_add(ahead->files_opened, 1);
+    }
+    open_files_release(options->opens, opened, mode);
+}
+
+/* Those of the batch that the worker has whole. */
+static void open_cached(struct batch *batch)
+{
+    const struct ahead_options *options = &batch->ahead->options;
+    struct alx_status *statuses[AHEAD_BATCH_FILES];
+    struct alx_file *files[AHEAD_BATCH_FILES];
+    struct node *nodes[AHEAD_BATCH_FILES];
+    uint32_t versions[AHEAD_BATCH_FILES];
+    size_t count = 0;
+
+    for (size_t i = 0; i < batch->node_count; i++) {
+        nodes[count] = batch->nodes[i];
+        statuses[count] = status_to_open(options->nodes, nodes[count], &versions[count]);
+        count += statuses[count] != NULL;
+    }
+    alx_fs_open_cached(options->fs, statuses, count, files);
+    for (size_t i = 0; i < count; i++) {
+        if (files[i] != NULL) {
+            keep_open(batch->ahead, nodes[i], versions[i], files[i]);
+        }
+        alx_status_free(statuses[i]);
+    }
+}
+
+static void run_fetch(struct pool_job *job)
+{
+    struct batch *batch = container_of(job, struct batch, job);
+    struct ahead *ahead = batch->ahead;
+    struct walk *walk = batch->walk;
+    struct alx_error err;
+    enum alx_code code = fetch(batch, &err);
+
+    if (code == ALX_OK) {
+        open_cached(batch);
+    }
+    clear_batch(batch);
+    (void)pthread_mutex_lock(&ahead->lock);
+    ahead->running--;
+    if (code != ALX_OK && walk->seen != 0 && walk->begun == batch->begun) {
+        walk->used = 0; /* the reader came, and found nothing */
+        end_walk(ahead, walk);
+    }
+    work(ahead);
+    (void)pthread_mutex_unlock(&ahead->lock);
+    free(batch);
+}
+
+struct listing {
+    const struct item *directory;
+    struct list_node items;
+    unsigned count;
+    uint64_t asked_ns;
+    char last[LIMIT_NAME_BYTES + 1];
+};
+
+static bool take_entry(void *context, const struct alx_status *status)
+{
+    struct listing *listing = context;
+    const struct item *directory = listing->directory;
+    struct node_table *nodes = directory->ahead->options.nodes;
+    struct item *item;
+    struct node *node;
+
+    listing->count++;
+    (void)snprintf(listing->last, sizeof(listing->last), "%s", status->name);
+    node_foresee(nodes, directory->node, status->name, status, listing->asked_ns);
+    if (!status->folder && (!status->completed || status->link != NULL ||
+                            status->length_bytes == 0 || status->length_bytes > FILE_BYTES_MAX)) {
+        return true;
+    }
+    node = node_find(nodes, directory->node, status->name);
+    item = node == NULL ? NULL : new_item(directory->ahead, node, directory->height);
+    if (item != NULL) {
+        item->directory = status->folder;
+        item->length_bytes = status->folder ? 0 : status->length_bytes;
+        list_push_back(&listing->items, &item->link);
+    }
+    return true;
+}
+
+/* Under the lock: the entries take the place of their directory, or stand before what is left of
+ * it. */
+static void expand(struct ahead *ahead, struct item *directory, struct listing *listing)
+{
+    for (struct list_node *at; (at = list_pop_front(&listing->items)) != NULL;) {
+        struct item *entry = container_of(at, struct item, link);
+
+        if (directory->walk == NULL) {
+            free_item(entry);
+        } else {
+            entry->walk = directory->walk;
+            list_push_back(&directory->link, &entry->link);
+        }
+    }
+    if (directory->walk == NULL) {
+        free_item(directory);
+    } else if (listing->count == LIST_ENTRIES) {
+        memcpy(directory->after, listing->last, sizeof(directory->after));
+    } else {
+        drop_item(directory);
+    }
+    work(ahead);
+}
+
+static void run_list(struct pool_job *job)
+{
+    struct item *item = container_of(job, struct item, job);
+    struct ahead *ahead = item->ahead;
+    struct listing listing = {.directory = item, .asked_ns = clock_mono_ns(clock_real())};
+    struct alx_list_options options = {
+        .sync_interval_ms = ALX_SYNC_DEFAULT,
+        .start_after = item->after[0] == '\0' ? NULL : item->after,
+        .count_max = LIST_ENTRIES,
+    };
+    char path[PATH_BUFFER_BYTES];
+    struct alx_error err;
+    enum alx_code code = ALX_NOT_FOUND;
+
+    list_init(&listing.items);
+    if (node_path(ahead->options.nodes, item->node, path)) {
+        code = alx_fs_list(ahead->options.fs, path, &options, take_entry, &listing, &err);
+    }
+    (void)pthread_mutex_lock(&ahead->lock);
+    ahead->running--;
+    if (code != ALX_OK && code != ALX_NOT_FOUND && item->walk != NULL) {
+        LOG_DEBUG("event=ahead_ends error=\"%s\"", log_text(err.message));
+        end_walk(ahead, item->walk); /* takes all but this one, which runs */
+    }
+    item->running = false;
+    expand(ahead, item, &listing);
+    (void)pthread_mutex_unlock(&ahead->lock);
+}
+
+/* --- The neighbours of what is read in no order --- */
+
+struct neighbours {
+    struct batch batch;
+    struct node *directory;          /* held */
+    char name[LIMIT_NAME_BYTES + 1]; /* of what is read */
+    unsigned listed;
+    uint64_t asked_ns;
+};
+
+static bool take_neighbour(void *context, const struct alx_status *status)
+{
+    struct neighbours *neighbours = context;
+    struct node_table *nodes = neighbours->batch.ahead->options.nodes;
+    struct node *node;
+
+    node_foresee(nodes, neighbours->directory, status->name, status, neighbours->asked_ns);
+    if (status->length_bytes <= NEIGHBOUR_BYTES_MAX &&
+        neighbours->batch.bytes < NEIGHBOURS_BYTES_MAX &&
+        (node = node_find(nodes, neighbours->directory, status->name)) != NULL) {
+        add_file(&neighbours->batch, node);
+        node_unhold(nodes, node);
+    }
+    return ++neighbours->listed < AHEAD_BATCH_FILES;
+}
+
+/* Behind the name, and then from the directory's beginning. */
+static enum alx_code list_neighbours(struct neighbours *neighbours, struct alx_error *err)
+{
+    const struct ahead_options *options = &neighbours->batch.ahead->options;
+    const char *const after[] = {neighbours->name, NULL};
+    char path[PATH_BUFFER_BYTES];
+    enum alx_code code = ALX_OK;
+
+    if (!node_path(options->nodes, neighbours->directory, path)) {
+        return alx_fail(err, ALX_NOT_FOUND, "the directory is gone");
+    }
+    for (unsigned i = 0; i < 2 && code == ALX_OK && neighbours->listed < AHEAD_BATCH_FILES; i++) {
+        const struct alx_list_options page = {.sync_interval_ms = ALX_SYNC_DEFAULT,
+                                              .start_after = after[i],
+                                              .count_max = AHEAD_BATCH_FILES - neighbours->listed};
+
+        neighbours->asked_ns = clock_mono_ns(clock_real());
+        code = alx_fs_list(options->fs, path, &page, take_neighbour, neighbours, err);
+    }
+    return code;
+}
+
+static void run_neighbours(struct pool_job *job)
+{
+    struct neighbours *neighbours = container_of(job, struct neighbours, batch.job);
+    struct ahead *ahead = neighbours->batch.ahead;
+    struct alx_error ignored; /* readers meet it by themselves */
+    bool fetched = alx_fs_can_fetch_ahead(ahead->options.fs) &&
+                   !alx_fs_has_several_workers(ahead->options.fs) &&
+                   list_neighbours(neighbours, &ignored) == ALX_OK &&
+                   fetch(&neighbours->batch, &ignored) == ALX_OK;
+
+    clear_batch(&neighbours->batch);
+    node_unhold(ahead->options.nodes, neighbours->directory);
+    free(neighbours);
+    (void)pthread_mutex_lock(&ahead->lock);
+    ahead->running--;
+    if (fetched) {
+        ahead->shuffled.pause = RUN_MIN;
+    } else {
+        ahead->shuffled.pause *= ahead->shuffled.pause < PAUSE_MAX ? 2 : 1;
+        ahead->shuffled.resume = ahead->order.opens + ahead->shuffled.pause;
+    }
+    work(ahead);
+    (void)pthread_mutex_unlock(&ahead->lock);
+}
+
+/* Under the lock. An uncached file is opened, and nothing says which comes next. */
+static void note_shuffled(struct ahead *ahead, struct node *node)
+{
+    uint64_t now_ns = clock_mono_ns(clock_real());
+    struct neighbours *neighbours;
+
+    if (now_ns >= ahead->shuffled.last_ns + SHUFFLED_PAUSE_NS) {
+        ahead->shuffled.opens = 0;
+    }
+    ahead->shuffled.last_ns = now_ns;
+    if (++ahead->shuffled.opens <= AHEAD_SHUFFLED_MIN ||
+        ahead->order.opens < ahead->shuffled.resume || ahead->running >= THREADS_MAX ||
+        ahead->stopping || (neighbours = calloc(1, sizeof(*neighbours))) == NULL) {
+        return;
+    }
+    neighbours->batch.ahead = ahead;
+    neighbours->directory = node_parent(ahead->options.nodes, node, neighbours->name);
+    if (neighbours->directory == NULL) {
+        free(neighbours);
+    } else if (!start(ahead, &neighbours->batch.job, run_neighbours)) {
+        node_unhold(ahead->options.nodes, neighbours->directory);
+        free(neighbours);
+    }
+}
+
+/* --- What readers do: under the lock --- */
+
+static struct item *find_item(struct list_node *items, const struct node *node)
+{
+    list_for_each (at, items) {
+        struct item *item = container_of(at, struct item, link);
+
+        if (item->node == node) {
+            return item;
+        }
+    }
+    return NULL;
+}
+
+static void note_used(struct ahead *ahead, struct walk *walk, struct item *item)
+{
+    walk->used++;
+    walk->used_bytes += item->length_bytes;
+    walk->credit += walk->credit < CREDIT_MAX;
+    walk->window += walk->window < ahead->options.files_max;
+    walk->height = item->height > walk->height ? item->height : walk->height;
+    drop_opened(walk, item);
+    /* What was opened long before this, and not read, was passed by. */
+    list_for_each_safe (at, &walk->opened) {
+        item = container_of(at, struct item, link);
+        if (walk->used - item->opened_at < 2ull * walk->window) {
+            break;
+        }
+        drop_opened(walk, item);
+        lose_credit(ahead, walk);
+        if (walk->seen == 0) {
+            break;
+        }
+    }
+}
+
+/* A walk foresaw this open. */
+static bool take_foreseen(struct ahead *ahead, const struct node *node, pid_t reader)
+{
+    for (unsigned i = 0; i < WALKS_MAX; i++) {
+        struct walk *walk = &ahead->walks[i];
+        struct item *item;
+
+        if (walk->seen == 0) {
+            continue;
+        }
+        item = find_item(&walk->opened, node);
+        if (item != NULL) {
+            walk->seen = ahead->order.opens;
+            walk->reader = reader;
+            note_used(ahead, walk, item);
+            return true;
+        }
+        item = find_item(&walk->coming, node);
+        if (item != NULL) {
+            bool passed_by = is_window_full(walk, item);
+
+            walk->seen = ahead->order.opens;
+            walk->reader = reader;
+            drop_item(item);
+            if (passed_by) { /* all that was opened; else the reader is only faster */
+                lose_credit(ahead, walk);
+            }
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_listing(const struct walk *walk)
+{
+    return !list_empty(&walk->coming) &&
+           container_of(walk->coming.next, struct item, link)->running;
+}
+
+static void note_miss(struct ahead *ahead, struct node *node, pid_t reader, unsigned run)
+{
+    struct walk *oldest = &ahead->walks[0];
+    bool young = false;
+
+    for (unsigned i = 0; i < WALKS_MAX; i++) {
+        struct walk *walk = &ahead->walks[i];
+
+        if (walk->seen != 0 && ahead->order.opens - walk->seen > STALE_OPENS) {
+            end_walk(ahead, walk);
+        } else if (walk->seen != 0 && walk->reader == reader && !is_listing(walk)) {
+            lose_credit(ahead, walk);
+        }
+        /* One at a time is tried: threads that share a list of files need only one. */
+        young = young || (walk->seen != 0 && walk->used == 0 &&
+                          ahead->order.opens - walk->begun < YOUNG_OPENS);
+        oldest = walk->seen < oldest->seen ? walk : oldest;
+    }
+    if (run >= RUN_MIN && !young && ahead->order.opens >= ahead->resume) {
+        if (oldest->seen != 0) {
+            end_walk(ahead, oldest);
+        }
+        begin_walk(ahead, oldest, node, reader);
+    }
+}
+
+static bool has_to_be_fetched(struct node_table *nodes, struct node *node)
+{
+    bool missing;
+
+    node_lock(nodes, node);
+    missing = !node->fetched && !node->granted && node_status(node) != NULL &&
+              alx_status_is_uncached(node_status(node));
+    node_unlock(nodes, node);
+    return missing;
+}
+
+void ahead_see_open(struct ahead *ahead, struct node *node, bool kept, pid_t reader)
+{
+    char path[PATH_BUFFER_BYTES];
+    unsigned run;
+
+    if (ahead->options.files_max == 0 || !node_path(ahead->options.nodes, node, path)) {
+        return;
+    }
+    metric_add(ahead->files_used, kept);
+    (void)pthread_mutex_lock(&ahead->lock);
+    run = open_order_note(&ahead->order, reader, path);
+    if (!take_foreseen(ahead, node, reader) && !kept) {
+        note_miss(ahead, node, reader, run);
+        if (run < RUN_MIN && has_to_be_fetched(ahead->options.nodes, node)) {
+            note_shuffled(ahead, node);
+        }
+    }
+    work(ahead);
+    (void)pthread_mutex_unlock(&ahead->lock);
+}
+
+/* --- Life --- */
+
+enum alx_code ahead_new(const struct ahead_options *options, struct ahead **out_ahead,
+                        struct alx_error *err)
+{
+    struct ahead *ahead = calloc(1, sizeof(*ahead));
+    enum alx_code code;
+
+    if (ahead == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "fetching ahead: out of memory");
+    }
+    ahead->options = *options;
+    ahead->pause = ahead->shuffled.pause = RUN_MIN;
+    code = pool_new("fuse-ahead", THREADS_MAX, THREADS_MAX, &ahead->pool, err);
+    if (code != ALX_OK) {
+        free(ahead);
+        return code;
+    }
+    (void)pthread_mutex_init(&ahead->lock, NULL);
+    ahead->files_asked = metric_counter(
+        "Fuse.AheadFiles", "Files that the worker was asked to fetch before their reader came");
+    ahead->files_opened =
+        metric_counter("Fuse.AheadOpens", "Files opened before their reader came");
+    ahead->files_used =
+        metric_counter("Fuse.AheadOpensUsed", "Those of them that a reader then opened");
+    *out_ahead = ahead;
+    return ALX_OK;
+}
+
+void ahead_free(struct ahead *ahead)
+{
+    if (ahead == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&ahead->lock);
+    ahead->stopping = true;
+    for (unsigned i = 0; i < WALKS_MAX; i++) {
+        if (ahead->walks[i].seen != 0) {
+            end_walk(ahead, &ahead->walks[i]);
+        }
+    }
+    (void)pthread_mutex_unlock(&ahead->lock);
+    pool_free(ahead->pool);
+    (void)pthread_mutex_destroy(&ahead->lock);
+    free(ahead);
+}

@@ -1,0 +1,917 @@
+/* What a mount was writing when it died. On a local disk that would still be there, and so it is here: the worker
+ * completes the file with what has arrived. Others have waited for nothing meanwhile. Who has emptied the file made
+ * another one of it, and then there is nothing to complete. Who has appended to it made a newer content of it: what the
+ * dead one wrote then gets its place before that, as it would have had when he closed the file.
+ *
+ * What he wrote to a file that was there before lies beside it, and has been written whole once he has synced it
+ * (LEASE_KEEP). Then it takes the place of the old content, unless others have changed that.
+ *
+ * Only for a client that has said so (LEASE_OUTLIVES), and whose process is gone. A process in another container cannot
+ * be seen: then the master tells whether it still hears the client. So it does where the worker ended, too, alone or with
+ * the whole host: the next worker finds the private files.
+ *
+ * Who lives has the descriptor still. He comes back for his lease (LEASE_AGAIN), or sends the file by another worker. If
+ * he lets go of it, and has not completed it, he has given up, and it is completed for him as well. */
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/pidfd.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "alluxd/posix.pb-c.h"
+#include "common/base/clock.h"
+#include "common/base/fingerprint.h"
+#include "common/base/io.h"
+#include "common/base/log.h"
+#include "common/base/random.h"
+#include "common/base/times.h"
+#include "worker/local/cache_handle_internal.h"
+#include "worker/rpc/copy.h"
+#include "worker/tasks/content.h"
+
+#define HEARD_MAX_MS 5000u /* who is heard for so long after he hung up lives */
+#define HEARD_PAUSE_MS 500
+#define SILENT_TIMES 2u    /* one that is merely slow is heard again */
+#define HELD_MAX_MS 30000u /* who has not come back by then is looked after again later */
+#define REPLY_BYTES (4u << 20)
+#define TRY_MAX_MS 300000u /* others change the file all the time */
+#define TRY_PAUSE_MS 100
+#define TRY_DOUBLINGS_MAX 3u
+#define PERSIST_WAIT_MS 300 /* by then the file has its name */
+#define TURN_MS 10000u      /* in which nobody else changes it */
+#define LEFT_AT_ONCE 64u    /* of an earlier worker, or of who has not come back for a while */
+
+struct orphan {
+    struct lease_server *server;
+    struct lease_left *left;
+    struct private_file *private; /* or */
+    struct cache_file *file;      /* a use: it was committed, and the master perhaps not told yet */
+    struct file_facts facts;
+    bool unsaved, cached_only;
+    bool inherited;    /* from an earlier worker */
+    uint64_t since_ms; /* the client has hung up */
+    int process;       /* -1: it is gone, or cannot be seen */
+    bool unseen;
+    bool restored;  /* see restore_ufs_version() */
+    bool undecided; /* it waits for him, or for the next worker */
+    /* Under server->lock. */
+    struct list_node link; /* in server->orphans, until something is done with it */
+    atomic_bool taken_back;
+    struct pool_job job;
+};
+
+/* The process at the other end. */
+static void find_process(struct orphan *orphan, int socket)
+{
+    struct ucred peer = {0};
+    socklen_t bytes = sizeof(peer);
+
+    orphan->process = -1;
+    orphan->unseen =
+        getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &peer, &bytes) != 0 || peer.pid <= 0;
+    if (!orphan->unseen) {
+        orphan->process = pidfd_open(peer.pid, 0);
+        orphan->unseen = orphan->process < 0 && errno != ESRCH;
+    }
+}
+
+/* He may have left many files: the first of them finds it out for all. False: nobody has found it out. */
+static bool know_silence(const struct orphan *orphan, bool *out_silent)
+{
+    struct lease_server *server = orphan->server;
+    struct lease_client_seen seen;
+
+    (void)pthread_mutex_lock(&server->lock);
+    seen = server->seen;
+    (void)pthread_mutex_unlock(&server->lock);
+    *out_silent = !seen.heard;
+    return seen.client_id == orphan->left->client_id &&
+           seen.at_ms >= orphan->since_ms + (seen.heard ? HEARD_MAX_MS : 0);
+}
+
+/* A master that is away says nothing; nor does it know a worker's files before that has registered. */
+static bool ask_master(const struct orphan *orphan, bool *out_heard)
+{
+    struct master_client *master = orphan->server->worker->master;
+    struct alx_error ignored; /* it is asked again */
+
+    return master_client_worker_id(master) != 0 &&
+           master_client_find_client(master, orphan->left->client_id, out_heard, &ignored) ==
+               ALX_OK;
+}
+
+static bool is_silent(const struct orphan *orphan)
+{
+    const struct timespec pause = {.tv_nsec = HEARD_PAUSE_MS * 1000000};
+    struct lease_server *server = orphan->server;
+    unsigned silent_times = 0;
+    bool silent = false, heard;
+
+    while (!know_silence(orphan, &silent)) {
+        uint64_t now_ms = clock_mono_ms(clock_real());
+
+        if (atomic_load(&server->stopping)) {
+            return false;
+        }
+        if (!ask_master(orphan, &heard)) {
+            if (atomic_load(&server->worker->leaving)) {
+                return false; /* who stops the cluster has stopped the master first */
+            }
+            silent_times = 0;
+        } else if (heard ? now_ms >= orphan->since_ms + HEARD_MAX_MS
+                         : ++silent_times == SILENT_TIMES) {
+            (void)pthread_mutex_lock(&server->lock);
+            server->seen = (struct lease_client_seen){
+                .client_id = orphan->left->client_id, .heard = heard, .at_ms = now_ms};
+            (void)pthread_mutex_unlock(&server->lock);
+            return !heard;
+        } else if (heard) {
+            silent_times = 0;
+        }
+        (void)nanosleep(&pause, NULL); /* woken early it only asks earlier */
+    }
+    return silent;
+}
+
+/* Did the master not answer? Then nothing is decided. */
+static bool is_undecided(enum alx_code code)
+{
+    return code == ALX_UNAVAILABLE || code == ALX_DEADLINE_EXCEEDED;
+}
+
+/* Under server->lock: else he could take it back meanwhile. */
+static bool is_held(struct orphan *orphan, bool unsure)
+{
+    struct lease_server *server = orphan->server;
+    bool held = unsure;
+
+    (void)pthread_mutex_lock(&server->lock);
+    if (orphan->taken_back) {
+        held = true;
+    } else if (orphan->private != NULL) {
+        held = private_is_held(orphan->private, unsure);
+    }
+    (void)pthread_mutex_unlock(&server->lock);
+    return held;
+}
+
+/* Who is cut off from the master, or stands still, is silent, too. But he has the file open, and goes on writing it. So
+ * it is with a program that writes on past a dead mount, as the kernel lets it. @unsure: does he live where nobody can
+ * tell whether he has it open? */
+static bool is_let_go(struct orphan *orphan, bool unsure)
+{
+    struct pollfd died = {.fd = orphan->process, .events = POLLIN};
+    const struct lease_server *server = orphan->server;
+    uint64_t end_ms = orphan->since_ms + HELD_MAX_MS;
+
+    while (is_held(orphan, unsure)) {
+        if (orphan->taken_back || atomic_load(&server->stopping) ||
+            atomic_load(&server->worker->leaving) || clock_mono_ms(clock_real()) >= end_ms) {
+            orphan->undecided = true;
+            return false;
+        }
+        if (poll(&died, 1, HEARD_PAUSE_MS) == 1) { /* without a process it only waits */
+            return true;
+        }
+    }
+    return true;
+}
+
+static bool has_died(struct orphan *orphan)
+{
+    if (!is_held(orphan, true)) {
+        return true; /* nobody has it: he will write no more */
+    }
+    return orphan->unseen ? orphan->left->client_id != 0 && is_let_go(orphan, !is_silent(orphan))
+                          : orphan->process < 0 || is_let_go(orphan, true);
+}
+
+/* Who lives, and has let go of a file, has perhaps written it anew: that is not to be joined with it. */
+static bool has_ended(const struct orphan *orphan)
+{
+    struct pollfd died = {.fd = orphan->process, .events = POLLIN};
+    uint64_t end_ms = clock_mono_ms(clock_real()) + HELD_MAX_MS;
+
+    if (orphan->unseen) {
+        return is_silent(orphan);
+    }
+    while (orphan->process >= 0 && poll(&died, 1, HEARD_PAUSE_MS) != 1) {
+        if (atomic_load(&orphan->server->stopping) || clock_mono_ms(clock_real()) >= end_ms) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* From now on he comes too late. False: he was here. */
+static bool is_given_up(struct orphan *orphan)
+{
+    struct lease_server *server = orphan->server;
+
+    (void)pthread_mutex_lock(&server->lock);
+    list_remove(&orphan->link);
+    (void)pthread_mutex_unlock(&server->lock);
+    return !orphan->taken_back;
+}
+
+/* *out_file stays NULL for an empty one. Takes the private file. */
+static enum alx_code commit(struct orphan *orphan, struct cache_file **out_file,
+                            struct alx_error *err)
+{
+    struct worker *worker = orphan->server->worker;
+    const struct private_commit commit = {
+        .facts = orphan->facts,
+        .sync = !orphan->cached_only,
+        .unsaved = true,
+        .withhold = true,
+        .timeout_ms = worker_room_wait_ms(worker),
+    };
+    struct private_file *private = orphan->private;
+
+    orphan->private = NULL;
+    if (orphan->facts.length_bytes == 0) {
+        private_abort(private);
+        return ALX_OK;
+    }
+    return private_commit_file(private, &commit, out_file, err);
+}
+
+/* --- Others have appended to the file --- */
+
+static enum alx_code find_newest(const struct orphan *orphan, struct arena *arena,
+                                 const Alluxio__Grpc__File__FileInfo **out_info,
+                                 struct alx_error *err)
+{
+    Alluxio__Grpc__File__GetStatusPRequest request = ALLUXIO__GRPC__FILE__GET_STATUS_PREQUEST__INIT;
+    const Alluxio__Grpc__File__FileInfo *info;
+    ProtobufCMessage *reply;
+    enum alx_code code;
+
+    request.path = orphan->left->path;
+    code = master_client_call(orphan->server->worker->master,
+                              "/alluxio.grpc.file.FileSystemMasterClientService/GetStatus",
+                              &request.base, &alluxio__grpc__file__get_status_presponse__descriptor,
+                              arena, &reply, err);
+    if (code != ALX_OK) {
+        return code;
+    }
+    info = ((const Alluxio__Grpc__File__GetStatusPResponse *)reply)->fileinfo;
+    if (info == NULL || info->displacedid != (int64_t)orphan->facts.file_id) {
+        return alx_fail(err, ALX_NOT_FOUND, "%s is another file by now, or was written anew",
+                        orphan->left->path);
+    }
+    *out_info = info;
+    return info->completed ? ALX_OK
+                           : alx_fail(err, ALX_ABORTED, "%s is being written", orphan->left->path);
+}
+
+/* Else those who append all the time would always be faster. */
+static void take_turn(const struct orphan *orphan, int64_t asker, struct arena *arena)
+{
+    Alluxd__Posix__TakeTurnPRequest request = ALLUXD__POSIX__TAKE_TURN_PREQUEST__INIT;
+    Alluxio__Grpc__File__FsOpPId operation = ALLUXIO__GRPC__FILE__FS_OP_PID__INIT;
+    struct alx_error ignored; /* then it is tried without one */
+    ProtobufCMessage *reply;
+
+    operation.has_mostsignificantbits = operation.has_leastsignificantbits = true;
+    operation.mostsignificantbits = asker;
+    random_fill(&operation.leastsignificantbits, sizeof(operation.leastsignificantbits));
+    request.path = orphan->left->path;
+    request.operation_id = &operation;
+    request.has_ms = true;
+    request.ms = TURN_MS;
+    (void)!master_client_call(orphan->server->worker->master, "/alluxd.posix.PosixService/TakeTurn",
+                              &request.base, &alluxd__posix__take_turn_presponse__descriptor, arena,
+                              &reply, &ignored);
+}
+
+/* @operation is the same each time: the answer to one that went well may have been lost. */
+static enum alx_code join_once(const struct orphan *orphan, const struct copy_front *front,
+                               int64_t asker, int64_t operation, struct arena *arena,
+                               struct alx_error *err)
+{
+    Alluxd__Worker__CopyRequest request = ALLUXD__WORKER__COPY_REQUEST__INIT;
+    Alluxd__Worker__Piece piece = ALLUXD__WORKER__PIECE__INIT;
+    const Alluxio__Grpc__File__FileInfo *info = NULL;
+    enum alx_code code = find_newest(orphan, arena, &info, err);
+
+    if (code != ALX_OK) {
+        return code;
+    }
+    piece.file_id = info->fileid;
+    piece.file_length = info->length;
+    piece.block_size = info->blocksizebytes;
+    piece.ufs_path = info->ufspath;
+    piece.content_hash = fingerprint_content_hash(info->ufsfingerprint);
+    request.file = &piece;
+    request.has_mount_id = info->persisted;
+    request.mount_id = info->mountid;
+    request.target = orphan->left->path;
+    request.owner = info->owner;
+    request.group = info->group;
+    request.mode = info->mode;
+    request.overwrite = true;
+    request.persist = info->persisted || !orphan->cached_only;
+    request.job_id = asker;
+    request.has_operation = true;
+    request.operation = operation;
+    code = copy_behind(orphan->server->worker, front, &request, err);
+    if (code == ALX_ABORTED) {
+        take_turn(orphan, asker, arena);
+    }
+    return code;
+}
+
+/* Back off, and return true if the call is to be retried. The data may have no other copy, so only
+ * a definite result or the worker's shutdown ends the retries. *retries is 0 at first. */
+static bool may_ask_again(const struct orphan *orphan, enum alx_code code, unsigned *retries)
+{
+    const struct timespec pause = {.tv_nsec = (TRY_PAUSE_MS * 1000000L) << *retries};
+
+    if (!is_undecided(code)) {
+        return false;
+    }
+    *retries += *retries < TRY_DOUBLINGS_MAX;
+    (void)nanosleep(&pause, NULL); /* woken early it only tries earlier */
+    return !atomic_load(&orphan->server->stopping);
+}
+
+/* Until the master answers. A worker that is to go leaves the question to the next one. */
+static enum alx_code ask_info(const struct orphan *orphan, struct file_info *out_info,
+                              struct alx_error *err)
+{
+    const struct worker *worker = orphan->server->worker;
+    unsigned retries = 0;
+    enum alx_code code;
+
+    do {
+        code = master_client_file_info(worker->master, orphan->facts.file_id, true, out_info, err);
+    } while (!atomic_load(&worker->leaving) && may_ask_again(orphan, code, &retries));
+    return code;
+}
+
+static enum alx_code join(const struct orphan *orphan, int fd, struct alx_error *err)
+{
+    const struct copy_front front = {.fd = fd, .length_bytes = orphan->facts.length_bytes};
+    uint64_t end_ms = clock_mono_ms(clock_real()) + TRY_MAX_MS;
+    int64_t asker, operation;
+    unsigned retries = 0;
+    enum alx_code code;
+
+    if (orphan->left->path[0] == '\0') {
+        return alx_fail(err, ALX_NOT_FOUND, "the worker before this one knew where it was");
+    }
+    random_fill(&asker, sizeof(asker));
+    random_fill(&operation, sizeof(operation));
+    do {
+        struct arena *arena = arena_new(REPLY_BYTES);
+
+        code = arena == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
+                             : join_once(orphan, &front, asker, operation, arena, err);
+        arena_free(arena);
+        if (code == ALX_ABORTED && clock_mono_ms(clock_real()) < end_ms) { /* others were faster */
+            code = ALX_UNAVAILABLE;
+            retries = 0; /* the turn that was just taken is short */
+        }
+    } while (may_ask_again(orphan, code, &retries));
+    return code;
+}
+
+/* --- It is a new content for another file --- */
+
+struct old_content {
+    int fd; /* gets it */
+    uint64_t written_bytes;
+};
+
+static enum alx_code write_old(void *context, const void *data, size_t bytes, struct alx_error *err)
+{
+    struct old_content *old = context;
+
+    if (data != NULL && !io_write(old->fd, data, bytes, old->written_bytes)) {
+        return alx_from_errno(err, errno, "private file");
+    }
+    old->written_bytes += bytes;
+    return ALX_OK;
+}
+
+/* From its UFS, or from other workers. */
+static enum alx_code read_old(const struct orphan *orphan, struct alx_error *err)
+{
+    struct worker *worker = orphan->server->worker;
+    struct old_content old = {.fd = private_fd(orphan->private)};
+    struct content content = {.take = write_old, .context = &old};
+    struct file_info info;
+    enum alx_code code =
+        master_client_file_info(worker->master, orphan->left->kept.continued_id, true, &info, err);
+
+    if (code != ALX_OK) {
+        return code;
+    }
+    if (!info.completed || info.length_bytes != orphan->left->kept.continued_bytes) {
+        return alx_fail(err, ALX_DATA_LOSS, "what it was appended to has changed");
+    }
+    content.facts = (struct file_facts){.file_id = info.file_id,
+                                        .length_bytes = info.length_bytes,
+                                        .block_size_bytes = info.block_size_bytes};
+    if (info.persisted) {
+        content.source =
+            fetch_source_new(worker->fetcher, info.mount_id, info.ufs_path, info.content_hash);
+        code = content.source == NULL
+                   ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
+                   : store_obtain(worker->store, &content.facts, &content.file, err);
+    } else {
+        content.file = store_get(worker->store, info.file_id);
+    }
+    if (code == ALX_OK) {
+        code = content_read(worker, &content, err);
+    }
+    store_put(content.file);
+    fetch_source_unref(content.source);
+    return code;
+}
+
+/* What was appended to it lies behind a hole. */
+static enum alx_code fill_hole(const struct orphan *orphan, struct alx_error *err)
+{
+    const struct lease_kept *left = &orphan->left->kept;
+    struct cache_file *old;
+    enum alx_code code;
+    int fd;
+
+    if (left->continued_id == 0) {
+        return ALX_OK;
+    }
+    old = store_get(orphan->server->worker->store, left->continued_id);
+    if (old != NULL && cache_file_facts(old).complete &&
+        cache_file_facts(old).length_bytes == left->continued_bytes) {
+        code = cache_file_fd(old, &fd, err);
+        if (code == ALX_OK &&
+            !io_copy_data(fd, private_fd(orphan->private), 0, left->continued_bytes)) {
+            code = alx_from_errno(err, errno, "private file");
+        }
+    } else {
+        unsigned retries = 0;
+
+        do {
+            code = read_old(orphan, err);
+        } while (may_ask_again(orphan, code, &retries));
+    }
+    store_put(old);
+    return code == ALX_NOT_FOUND
+               ? alx_fail(err, ALX_DATA_LOSS, "what it was appended to is nowhere any more")
+               : code;
+}
+
+/* By now. */
+static enum alx_code find_path(const struct orphan *orphan, uint64_t file_id, struct arena *arena,
+                               char **out_path, struct alx_error *err)
+{
+    Alluxio__Grpc__File__GetFilePathPRequest request =
+        ALLUXIO__GRPC__FILE__GET_FILE_PATH_PREQUEST__INIT;
+    ProtobufCMessage *reply;
+    enum alx_code code;
+
+    request.has_fileid = true;
+    request.fileid = (int64_t)file_id;
+    code = master_client_call(
+        orphan->server->worker->master,
+        "/alluxio.grpc.file.FileSystemMasterClientService/GetFilePath", &request.base,
+        &alluxio__grpc__file__get_file_path_presponse__descriptor, arena, &reply, err);
+    if (code != ALX_OK) {
+        return code;
+    }
+    *out_path = ((const Alluxio__Grpc__File__GetFilePathPResponse *)reply)->path;
+    return *out_path != NULL ? ALX_OK : alx_fail(err, ALX_NOT_FOUND, "a file without a path");
+}
+
+static enum alx_code put_in_place_once(const struct orphan *orphan,
+                                       Alluxio__Grpc__File__FsOpPId *operation, struct arena *arena,
+                                       struct alx_error *err)
+{
+    uint64_t replaced_id = orphan->left->kept.replaced_id;
+    Alluxd__Posix__RenameReplacePRequest request = ALLUXD__POSIX__RENAME_REPLACE_PREQUEST__INIT;
+    ProtobufCMessage *reply;
+    enum alx_code code = find_path(orphan, orphan->facts.file_id, arena, &request.path, err);
+
+    request.dst_path = orphan->left->path;
+    if (code == ALX_OK && request.dst_path[0] == '\0') { /* only an earlier worker knew it */
+        code = find_path(orphan, replaced_id, arena, &request.dst_path, err);
+    }
+    if (code != ALX_OK || strcmp(request.path, request.dst_path) == 0) {
+        return code; /* the client has done it */
+    }
+    request.operation_id = operation;
+    request.has_existing_id = true;
+    request.existing_id = (int64_t)replaced_id;
+    return master_client_call(
+        orphan->server->worker->master, "/alluxd.posix.PosixService/RenameReplace", &request.base,
+        &alluxd__posix__rename_replace_presponse__descriptor, arena, &reply, err);
+}
+
+/* ABORTED: others have changed or removed that file, and the content stays beside it. */
+static enum alx_code put_in_place(const struct orphan *orphan, struct alx_error *err)
+{
+    Alluxio__Grpc__File__FsOpPId operation = ALLUXIO__GRPC__FILE__FS_OP_PID__INIT;
+    unsigned retries = 0;
+    enum alx_code code;
+
+    operation.has_mostsignificantbits = operation.has_leastsignificantbits = true;
+    random_fill(&operation.mostsignificantbits, sizeof(operation.mostsignificantbits));
+    random_fill(&operation.leastsignificantbits, sizeof(operation.leastsignificantbits));
+    do {
+        struct arena *arena = arena_new(REPLY_BYTES);
+
+        code = arena == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
+                             : put_in_place_once(orphan, &operation, arena, err);
+        arena_free(arena);
+    } while (may_ask_again(orphan, code, &retries));
+    return code;
+}
+
+/* --- One --- */
+
+/* A cache file of what was written; @code tells what came of it. */
+static void drop(struct cache_file *file, enum alx_code code)
+{
+    if (code == ALX_OK || code == ALX_NOT_FOUND || code == ALX_ALREADY_EXISTS) {
+        store_discard(file, "its writer has died, and another file has its content, or its place");
+    } else {
+        store_detach(file, "its writer has died, and it could not be completed");
+    }
+}
+
+/* What there is, and how long it is. */
+static enum alx_code look(struct orphan *orphan, int *out_fd, struct stat *out_written,
+                          struct alx_error *err)
+{
+    enum alx_code code = ALX_OK;
+
+    if (orphan->file != NULL) {
+        code = cache_file_fd(orphan->file, out_fd, err);
+    } else {
+        code = private_open(orphan->private, err);
+        *out_fd = private_fd(orphan->private);
+    }
+    if (code == ALX_OK && fstat(*out_fd, out_written) != 0) {
+        code = alx_from_errno(err, errno, "what a writer has left");
+    }
+    if (code == ALX_OK) {
+        orphan->facts.length_bytes = orphan->file != NULL
+                                         ? cache_file_facts(orphan->file).length_bytes
+                                         : (uint64_t)out_written->st_size;
+    }
+    return code;
+}
+
+/* The file itself, unless the client has. */
+static enum alx_code complete_itself(struct orphan *orphan, const struct stat *written,
+                                     struct alx_error *err)
+{
+    struct left_file left = {
+        .file_id = orphan->facts.file_id,
+        .length_bytes = orphan->facts.length_bytes,
+        .modification_ms = times_to_ms(times_from_timespec(&written->st_mtim)),
+        .persists = !orphan->cached_only,
+        .persist_wait_ms = orphan->left->kept.replaced_id == 0 ? 0 : PERSIST_WAIT_MS,
+        .unsent = !orphan->unsaved,
+    };
+    unsigned retries = 0;
+    enum alx_code code = ALX_OK;
+
+    if (orphan->file == NULL) {
+        code = fill_hole(orphan, err);
+        code = code == ALX_OK ? commit(orphan, &orphan->file, err) : code;
+    }
+    if (code != ALX_OK) {
+        return code;
+    }
+    left.dir = orphan->file == NULL ? NULL : cache_file_facts(orphan->file).dir;
+    random_fill(left.operation, sizeof(left.operation));
+    do {
+        code = master_client_complete_left(orphan->server->worker->master, &left, err);
+    } while (may_ask_again(orphan, code, &retries));
+    return code;
+}
+
+/* A fragment that was neither synced nor closed must not replace the good version in the UFS.
+ * OK: the name shows that version again. NOT_FOUND: this does not apply to the file. */
+static enum alx_code restore_ufs_version(const struct orphan *orphan, struct alx_error *err)
+{
+    const struct worker *worker = orphan->server->worker;
+    Alluxd__Posix__RestoreFilePRequest request = ALLUXD__POSIX__RESTORE_FILE_PREQUEST__INIT;
+    struct arena *arena = arena_new(REPLY_BYTES);
+    ProtobufCMessage *reply;
+    enum alx_code code;
+
+    if (arena == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
+    }
+    request.has_file_id = request.has_if_unsynced = request.if_unsynced = true;
+    request.file_id = (int64_t)orphan->facts.file_id;
+    code =
+        master_client_call(worker->master, "/alluxd.posix.PosixService/RestoreFile", &request.base,
+                           &alluxd__posix__restore_file_presponse__descriptor, arena, &reply, err);
+    arena_free(arena);
+    return code == ALX_FAILED_PRECONDITION ? ALX_NOT_FOUND : code;
+}
+
+static enum alx_code complete(struct orphan *orphan, struct alx_error *err)
+{
+    bool replaces = orphan->left->kept.replaced_id != 0;
+    bool committed = orphan->file != NULL, joined = false;
+    struct file_info info;
+    struct stat written;
+    int fd;
+    enum alx_code code = look(orphan, &fd, &written, err);
+
+    if (code != ALX_OK) {
+        return code;
+    }
+    code = ask_info(orphan, &info, err);
+    if (code == ALX_OK && info.completed) {
+        code = alx_fail(err, ALX_ALREADY_EXISTS, "it is complete");
+    } else if (code == ALX_OK) {
+        code = replaces || committed ? ALX_NOT_FOUND : restore_ufs_version(orphan, err);
+        if (code != ALX_NOT_FOUND) {
+            orphan->restored = code == ALX_OK;
+            return code;
+        }
+        orphan->facts.block_size_bytes = info.block_size_bytes;
+        code = complete_itself(orphan, &written, err);
+    }
+    if (code == ALX_NOT_FOUND && !replaces && orphan->facts.length_bytes > 0 &&
+        (orphan->file != NULL || orphan->private != NULL) && has_ended(orphan) &&
+        look(orphan, &fd, &written, err) == ALX_OK) {
+        code = join(orphan, fd, err);
+        joined = true;
+    }
+    /* Where nobody knows what the master has done, the file stays: it may be complete. */
+    if (orphan->file != NULL && (joined || !is_undecided(code))) {
+        if (!joined && (code == ALX_OK || (committed && code == ALX_ALREADY_EXISTS))) {
+            store_tell(orphan->file);
+        } else {
+            drop(orphan->file, code);
+        }
+        store_put(orphan->file);
+        orphan->file = NULL;
+    }
+    return replaces && (code == ALX_OK || code == ALX_ALREADY_EXISTS) ? put_in_place(orphan, err)
+                                                                      : code;
+}
+
+static void end(struct orphan *orphan)
+{
+    struct lease_server *server = orphan->server;
+
+    (void)is_given_up(orphan);  /* else he could take it back while it goes */
+    if (orphan->file != NULL) { /* as if the client had given it back */
+        store_tell(orphan->file);
+        store_put(orphan->file);
+    }
+    private_abort(orphan->private);
+    worker_write_end(server->worker);
+    if (orphan->process >= 0) {
+        (void)close(orphan->process);
+    }
+    free(orphan->left);
+    (void)pthread_mutex_lock(&server->lock);
+    server->inherited -= orphan->inherited;
+    server->jobs--;
+    if (server->jobs == 0) {
+        (void)pthread_cond_signal(&server->idle);
+    }
+    (void)pthread_mutex_unlock(&server->lock);
+    free(orphan);
+}
+
+/* He may come back for it, or the next worker sees to it. */
+static void put_back(struct orphan *orphan)
+{
+    (void)pthread_mutex_lock(&orphan->server->lock);
+    if (orphan->private != NULL) {
+        store_put_left(orphan->private);
+        orphan->private = NULL;
+    }
+    (void)pthread_mutex_unlock(&orphan->server->lock);
+}
+
+static void take_next(struct lease_server *server);
+
+static void run(struct pool_job *job)
+{
+    struct orphan *orphan = container_of(job, struct orphan, job);
+    struct lease_server *server = orphan->server;
+    struct alx_error err = {0};
+    bool died = has_died(orphan) && is_given_up(orphan);
+    bool wanted = died && (orphan->left->outlives || orphan->left->kept.replaced_id != 0);
+    enum alx_code code = wanted ? complete(orphan, &err) : ALX_OK;
+    bool stays = is_undecided(code) || code == ALX_RESOURCE_EXHAUSTED;
+
+    if (orphan->restored) {
+        LOG_WARN("event=write_abandoned file=%" PRIu64 " reason=\"its mount died before fsync or "
+                 "close\" action=restore_ufs_version",
+                 orphan->facts.file_id);
+    } else if (wanted && code == ALX_OK) {
+        LOG_INFO("event=left_file_completed file=%" PRIu64 " bytes=%" PRIu64
+                 " reason=\"its writer has died\"",
+                 orphan->facts.file_id, orphan->facts.length_bytes);
+    } else if (wanted && code != ALX_NOT_FOUND && code != ALX_ALREADY_EXISTS) {
+        LOG_WARN("event=%s file=%" PRIu64 " error=\"%s\"",
+                 stays && (orphan->private != NULL || orphan->file != NULL) ? "left_file_waits"
+                                                                            : "left_file_lost",
+                 orphan->facts.file_id, log_text(err.message));
+    }
+    if (stays || orphan->undecided || (!died && atomic_load(&server->worker->leaving))) {
+        put_back(orphan);
+    }
+    if (!atomic_load(&server->stopping) && !atomic_load(&server->worker->leaving)) {
+        take_next(server);
+    }
+    end(orphan);
+}
+
+/* Takes it. The write is counted already. */
+static void start(struct orphan *orphan)
+{
+    struct lease_server *server = orphan->server;
+    struct alx_error err;
+
+    orphan->job.run = run;
+    (void)pthread_mutex_lock(&server->lock);
+    server->jobs++;
+    list_push_back(&server->orphans, &orphan->link);
+    (void)pthread_mutex_unlock(&server->lock);
+    if (pool_submit(server->worker->write_pool, &orphan->job, &err) != ALX_OK) {
+        put_back(orphan);
+        end(orphan);
+    }
+}
+
+void lease_leave(struct lease_connection *connection, struct lease *lease)
+{
+    struct lease_server *server = connection->server;
+    const struct lease_left *left = lease->left;
+    struct orphan *orphan;
+
+    if ((lease->private == NULL && !lease->withheld) || atomic_load(&server->stopping) ||
+        left == NULL || (!left->outlives && left->client_id == 0) ||
+        (orphan = calloc(1, sizeof(*orphan))) == NULL) {
+        return;
+    }
+    if (lease->withheld) {
+        orphan->file = lease->file;
+        store_ref(lease->file);
+        lease->withheld = false;
+    }
+    find_process(orphan, connection->fd);
+    orphan->since_ms = clock_mono_ms(clock_real());
+    orphan->server = server;
+    orphan->private = lease->private;
+    orphan->left = lease->left;
+    lease->left = NULL;
+    orphan->facts =
+        (struct file_facts){.file_id = lease->file_id, .block_size_bytes = lease->block_size_bytes};
+    orphan->unsaved = lease->unsaved;
+    orphan->cached_only = lease->cached_only;
+    lease->private = NULL;
+    lease->writes = false; /* it counts until the orphan's end */
+    start(orphan);
+}
+
+/* --- Of an earlier worker --- */
+
+#define NOTE_NUMBERS 5
+
+void lease_write_note(const struct lease *lease, char out_note[PRIVATE_NOTE_BYTES])
+{
+    const struct lease_left *left = lease->left;
+    unsigned flags = (lease->unsaved ? LEASE_UNSAVED : 0) |
+                     (lease->cached_only ? LEASE_CACHED_ONLY : 0) |
+                     (left->outlives ? LEASE_OUTLIVES : 0);
+
+    (void)snprintf(out_note, PRIVATE_NOTE_BYTES, "%x.%" PRIx64 ".%" PRIx64 ".%" PRIx64 ".%" PRIx64,
+                   flags, (uint64_t)left->client_id, left->kept.replaced_id,
+                   left->kept.continued_id, left->kept.continued_bytes);
+}
+
+static unsigned read_note(const char *note, uint64_t *out_client_id, struct lease_kept *out_kept)
+{
+    unsigned flags = 0;
+
+    *out_client_id = 0; /* nobody, and it goes */
+    *out_kept = (struct lease_kept){0};
+    return sscanf(note, "%x.%" SCNx64 ".%" SCNx64 ".%" SCNx64 ".%" SCNx64, &flags, out_client_id,
+                  &out_kept->replaced_id, &out_kept->continued_id,
+                  &out_kept->continued_bytes) == NOTE_NUMBERS
+               ? flags
+               : flags | LEASE_OUTLIVES; /* an older worker noted only such files */
+}
+
+struct private_file *lease_take_back(struct lease_server *server, uint64_t file_id,
+                                     struct lease_kept *out_kept)
+{
+    struct private_file *private = NULL;
+    char note[PRIVATE_NOTE_BYTES];
+    uint64_t client_id;
+
+    (void)pthread_mutex_lock(&server->lock);
+    list_for_each (at, &server->orphans) {
+        struct orphan *orphan = container_of(at, struct orphan, link);
+
+        if (orphan->facts.file_id == file_id && orphan->private != NULL) {
+            private = orphan->private;
+            orphan->private = NULL;
+            orphan->taken_back = true;
+            *out_kept = orphan->left->kept;
+            break;
+        }
+    }
+    if (private == NULL) {
+        private = store_take_left_of(server->worker->store, file_id, note);
+        if (private != NULL) {
+            (void)read_note(note, &client_id, out_kept);
+        }
+    }
+    (void)pthread_mutex_unlock(&server->lock);
+    return private;
+}
+
+/* False: no memory, or the worker is to stop. */
+static bool take_one(struct lease_server *server, struct private_file *private, uint64_t file_id,
+                     const char *note)
+{
+    struct orphan *orphan = calloc(1, sizeof(*orphan));
+    struct lease_left *left = calloc(1, sizeof(*left) + 1); /* its path is not known */
+    struct alx_error ignored;
+    unsigned flags;
+    uint64_t client_id;
+
+    if (orphan == NULL || left == NULL || worker_write_begin(server->worker, &ignored) != ALX_OK) {
+        free(orphan);
+        free(left);
+        return false;
+    }
+    flags = read_note(note, &client_id, &left->kept);
+    left->client_id = (int64_t)client_id;
+    left->outlives = (flags & LEASE_OUTLIVES) != 0;
+    *orphan = (struct orphan){
+        .server = server,
+        .private = private,
+        .left = left,
+        .facts = {.file_id = file_id},
+        .unsaved = (flags & LEASE_UNSAVED) != 0,
+        .cached_only = (flags & LEASE_CACHED_ONLY) != 0,
+        .inherited = true,
+        .since_ms = clock_mono_ms(clock_real()),
+        .process = -1,
+        .unseen = true,
+    };
+    start(orphan);
+    return true;
+}
+
+/* Those who write now need threads, too. */
+static bool may_take_another(struct lease_server *server)
+{
+    bool may;
+
+    (void)pthread_mutex_lock(&server->lock);
+    may = server->inherited < LEFT_AT_ONCE;
+    server->inherited += may;
+    (void)pthread_mutex_unlock(&server->lock);
+    return may;
+}
+
+static void take_next(struct lease_server *server)
+{
+    char note[PRIVATE_NOTE_BYTES];
+    struct private_file *private;
+    uint64_t file_id;
+
+    if (!may_take_another(server)) {
+        return;
+    }
+    private = store_take_left(server->worker->store, &file_id, note);
+    if (private != NULL && take_one(server, private, file_id, note)) {
+        return;
+    }
+    if (private != NULL) {
+        store_put_left(private);
+    }
+    (void)pthread_mutex_lock(&server->lock);
+    server->inherited--;
+    (void)pthread_mutex_unlock(&server->lock);
+}
+
+void lease_take_left(struct lease_server *server)
+{
+    for (unsigned i = 0; i < LEFT_AT_ONCE; i++) {
+        take_next(server); /* each brings another one at its end */
+    }
+}

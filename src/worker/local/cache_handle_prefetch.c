@@ -1,0 +1,227 @@
+/* The requests for many files, whose reader is still to come. LEASE_AHEAD is a load (load.h), which ends at the first
+ * trouble that is not of one file alone. LEASE_OPEN_MANY leases what is here. */
+#include <stdlib.h>
+
+#include "worker/local/cache_handle_internal.h"
+#include "worker/tasks/load.h"
+
+static struct file_facts facts_of(const struct lease_connection *connection,
+                                  const struct lease_ahead_file *file)
+{
+    return (struct file_facts){.file_id = file->file_id,
+                               .length_bytes = file->length_bytes,
+                               .block_size_bytes = file->block_size_bytes,
+                               .ufs_path = file->ufs_path[0] != '\0' ? file->ufs_path : NULL,
+                               .mount_id = connection->request.mount_id};
+}
+
+/* --- AHEAD --- */
+
+struct ahead_load {
+    struct load load;
+    struct lease_connection *connection;
+    atomic_bool failed;
+    struct alx_error error; /* of who has set @failed */
+    struct load_piece pieces[LEASE_AHEAD_MAX];
+};
+
+static bool is_over(struct load *load)
+{
+    const struct ahead_load *ahead = container_of(load, struct ahead_load, load);
+
+    return atomic_load(&ahead->failed) || atomic_load(&ahead->connection->server->stopping);
+}
+
+/* Its reader will hear of that. */
+static bool is_of_file(enum alx_code code)
+{
+    return code == ALX_NOT_FOUND || code == ALX_ABORTED || code == ALX_PERMISSION_DENIED ||
+           code == ALX_FAILED_PRECONDITION || code == ALX_OUT_OF_RANGE;
+}
+
+static void note_piece(struct load *load, size_t index, const struct alx_error *error)
+{
+    struct ahead_load *ahead = container_of(load, struct ahead_load, load);
+
+    (void)index;
+    if (error != NULL && !is_of_file(error->code) && !atomic_exchange(&ahead->failed, true)) {
+        ahead->error = *error;
+    }
+}
+
+static void answer(struct load *load, const struct alx_error *error)
+{
+    struct ahead_load *ahead = container_of(load, struct ahead_load, load);
+
+    if (error == NULL && atomic_load(&ahead->failed)) {
+        error = &ahead->error;
+    }
+    if (error == NULL) {
+        lease_answer(ahead->connection, &(struct lease_reply){0}, NULL, NULL);
+    }
+    lease_finish_job(ahead->connection, error);
+    free(ahead);
+}
+
+/* False: the request has no list of files. */
+static bool take_files(struct ahead_load *ahead)
+{
+    char *text = ahead->connection->path;
+    struct lease_ahead_file file;
+
+    while (*text != '\0') {
+        if (ahead->load.count == LEASE_AHEAD_MAX || !lease_get_file(&text, &file)) {
+            return false;
+        }
+        ahead->pieces[ahead->load.count++] = (struct load_piece){
+            .facts = facts_of(ahead->connection, &file),
+            .content_hash = file.content_hash,
+            .length_bytes = file.length_bytes,
+        };
+    }
+    return true;
+}
+
+void lease_handle_ahead(struct lease_connection *connection)
+{
+    struct ahead_load *ahead = calloc(1, sizeof(*ahead));
+
+    if (ahead == NULL) {
+        lease_answer_fail(connection, ALX_RESOURCE_EXHAUSTED, "AHEAD: out of memory");
+        return;
+    }
+    ahead->connection = connection;
+    ahead->load = (struct load){.worker = connection->server->worker,
+                                .mount_id = connection->request.mount_id,
+                                .pieces = ahead->pieces,
+                                .ahead = true,
+                                .is_over = is_over,
+                                .ended = note_piece,
+                                .done = answer};
+    if (!take_files(ahead)) {
+        free(ahead);
+        lease_answer_fail(connection, ALX_INVALID_ARGUMENT, "AHEAD: what follows are no files");
+        return;
+    }
+    lease_job_begin(connection);
+    load_start(&ahead->load);
+}
+
+/* --- OPEN_MANY --- */
+
+struct many {
+    struct lease_connection *connection;
+    struct pool_job job;
+    atomic_size_t checking; /* files, and the job itself */
+    size_t count;
+    struct one_of_many {
+        struct many *many;
+        struct file_facts facts;
+        struct fetch check; /* .file: a use; NULL: it is not all here */
+    } files[LEASE_MANY_MAX];
+};
+
+static void lease_and_answer(struct many *many)
+{
+    struct lease_connection *connection = many->connection;
+    char text[2 * LEASE_ID_DIGITS * LEASE_MANY_MAX + 1] = "";
+    struct cache_file *leased[LEASE_MANY_MAX];
+    int fds[LEASE_MANY_MAX] = {0};
+    uint32_t count = 0;
+
+    for (size_t i = 0; i < many->count; i++) {
+        struct cache_file *file = many->files[i].check.file;
+        struct lease_reply one = {0};
+        struct lease *lease = NULL;
+        struct alx_error ignored; /* its reader will hear */
+
+        if (file != NULL && cache_file_fd(file, &fds[count], &ignored) == ALX_OK) {
+            lease = lease_take_complete(connection, &many->files[i].facts, &one, &fds[count]);
+        }
+        if (lease != NULL) {
+            leased[count++] = lease->file;
+        }
+        store_put(file);
+        lease_put_id(text + 2 * i * LEASE_ID_DIGITS, one.lease_id);
+        lease_put_id(text + (2 * i + 1) * LEASE_ID_DIGITS, one.flags);
+    }
+    lease_answer(connection, &(struct lease_reply){.fd_count = count}, text, fds);
+    while (count > 0) {
+        store_put(leased[--count]);
+    }
+    lease_finish_job(connection, NULL);
+    free(many);
+}
+
+static void end_check(struct many *many)
+{
+    if (atomic_fetch_sub(&many->checking, 1) == 1) {
+        lease_and_answer(many);
+    }
+}
+
+static void checked(struct fetch *check, const struct alx_error *error)
+{
+    (void)error; /* then the file is not complete, and gets no lease */
+    end_check(container_of(check, struct one_of_many, check)->many);
+}
+
+/* In the pool of the disks. What an earlier life has left is checked first. */
+static void check_many(struct pool_job *job)
+{
+    struct many *many = container_of(job, struct many, job);
+    struct worker *worker = many->connection->server->worker;
+
+    atomic_store(&many->checking, 1);
+    for (size_t i = 0; i < many->count; i++) {
+        struct one_of_many *one = &many->files[i];
+        struct cache_file *file = store_get(worker->store, one->facts.file_id);
+        struct cache_facts cached = file == NULL ? (struct cache_facts){0} : cache_file_facts(file);
+
+        if (!cached.whole || !store_matches(file, &one->facts) ||
+            (!cached.complete && cached.length_bytes > LEASE_VERIFY_IN_OPEN_BYTES)) {
+            store_put(file);
+            continue;
+        }
+        one->many = many;
+        one->check = (struct fetch){
+            .fetcher = worker->fetcher, .file = file, .count = cached.page_count, .done = checked};
+        if (!cached.complete) {
+            atomic_fetch_add(&many->checking, 1);
+            fetch_start(&one->check);
+        }
+    }
+    end_check(many);
+}
+
+static enum alx_code take_many(struct many *many, struct alx_error *err)
+{
+    struct lease_ahead_file file;
+
+    for (char *text = many->connection->path; *text != '\0';) {
+        if (many->count == LEASE_MANY_MAX || !lease_get_file(&text, &file)) {
+            return alx_fail(err, ALX_INVALID_ARGUMENT, "OPEN_MANY: what follows are no files");
+        }
+        many->files[many->count++].facts = facts_of(many->connection, &file);
+    }
+    return ALX_OK;
+}
+
+void lease_handle_open_many(struct lease_connection *connection)
+{
+    struct many *many = calloc(1, sizeof(*many));
+    struct alx_error err = {0};
+
+    if (many == NULL) {
+        lease_answer_fail(connection, ALX_RESOURCE_EXHAUSTED, "OPEN_MANY: out of memory");
+        return;
+    }
+    many->connection = connection;
+    many->job.run = check_many;
+    lease_job_begin(connection);
+    if (take_many(many, &err) != ALX_OK ||
+        pool_submit(connection->server->worker->disk_pool, &many->job, &err) != ALX_OK) {
+        free(many);
+        lease_finish_job(connection, &err);
+    }
+}

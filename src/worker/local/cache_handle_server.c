@@ -1,0 +1,432 @@
+/* The lease socket, its connections, and the table of leases that each connection has.
+ *
+ * The server's thread accepts a connection, receives a packet, checks it, and gives the request to
+ * lease_handle() (cache_handle_requests.c). A request that must wait becomes a job. The thread does not listen
+ * to the connection from lease_job_begin() to lease_job_end(). When the client hangs up, the thread
+ * releases all leases of the connection. */
+#include "worker/local/cache_handle_server.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "common/base/assert.h"
+#include "common/base/clock.h"
+#include "common/base/io.h"
+#include "common/base/log.h"
+#include "common/base/trace.h"
+#include "common/ufs/ufs_users.h"
+#include "worker/local/cache_handle_internal.h"
+
+#define EVENTS_MAX 64
+
+/* --- Leases of a connection --- */
+
+uint64_t lease_id_of(const struct lease_connection *connection, const struct lease *lease)
+{
+    return (uint64_t)lease->generation << 32 | (uint64_t)(lease - connection->leases);
+}
+
+struct lease *lease_find(struct lease_connection *connection, uint64_t lease_id)
+{
+    uint32_t slot = (uint32_t)lease_id;
+    struct lease *lease = slot < connection->lease_count ? &connection->leases[slot] : NULL;
+
+    return lease != NULL && lease->used && lease->generation == lease_id >> 32 ? lease : NULL;
+}
+
+struct lease *lease_new(struct lease_connection *connection, struct alx_error *err)
+{
+    struct lease *lease;
+    uint32_t generation;
+
+    if (connection->free_count == 0 && connection->lease_count == connection->lease_capacity) {
+        uint32_t capacity = connection->lease_capacity == 0 ? 16 : 2 * connection->lease_capacity;
+        struct lease *leases = NULL;
+        uint32_t *slots = NULL;
+
+        if (capacity <= LEASES_PER_CONNECTION_MAX) {
+            leases = realloc(connection->leases, capacity * sizeof(*leases));
+            connection->leases = leases != NULL ? leases : connection->leases;
+            slots = realloc(connection->free_slots, capacity * sizeof(*slots));
+            connection->free_slots = slots != NULL ? slots : connection->free_slots;
+        }
+        if (leases == NULL || slots == NULL) {
+            (void)alx_fail(err, ALX_RESOURCE_EXHAUSTED,
+                           "this connection holds %u leases; give some back",
+                           connection->lease_count);
+            return NULL;
+        }
+        memset(leases + connection->lease_capacity, 0,
+               (capacity - connection->lease_capacity) * sizeof(*leases));
+        connection->lease_capacity = capacity;
+    }
+    lease = connection->free_count > 0
+                ? &connection->leases[connection->free_slots[--connection->free_count]]
+                : &connection->leases[connection->lease_count++];
+    generation = lease->generation + 1;
+    *lease = (struct lease){.used = true, .generation = generation};
+    return lease;
+}
+
+void lease_forget(struct lease_connection *connection, struct lease *lease)
+{
+    lease->used = false;
+    connection->free_slots[connection->free_count++] = (uint32_t)(lease - connection->leases);
+}
+
+/* --- Connections --- */
+
+static void listen_to(struct lease_connection *connection, int operation, uint32_t events)
+{
+    struct epoll_event event = {.events = events, .data.ptr = connection};
+
+    /* Fails only for want of memory when adding; a connection that is not listened to is ended by
+     * the client's own deadline. */
+    if (epoll_ctl(connection->server->epoll_fd, operation, connection->fd, &event) != 0) {
+        LOG_WARN("event=lease_epoll_failed error=\"%s\"", strerrordesc_np(errno));
+    }
+}
+
+void lease_job_begin(struct lease_connection *connection)
+{
+    struct lease_server *server = connection->server;
+
+    /* Taken out altogether: a hang-up would be reported whatever events are asked for. */
+    (void)epoll_ctl(server->epoll_fd, EPOLL_CTL_DEL, connection->fd, NULL);
+    (void)pthread_mutex_lock(&server->lock);
+    server->jobs++;
+    (void)pthread_mutex_unlock(&server->lock);
+}
+
+void lease_job_end(struct lease_connection *connection)
+{
+    struct lease_server *server = connection->server;
+
+    /* Under the lock: a stopping server frees connections once there are no jobs. */
+    (void)pthread_mutex_lock(&server->lock);
+    listen_to(connection, EPOLL_CTL_ADD, EPOLLIN);
+    server->jobs--;
+    if (server->jobs == 0) {
+        (void)pthread_cond_signal(&server->idle);
+    }
+    (void)pthread_mutex_unlock(&server->lock);
+}
+
+static void close_connection(struct lease_connection *connection)
+{
+    struct lease_server *server = connection->server;
+    struct lease_connection *last = server->connections[--server->connection_count];
+
+    server->connections[connection->position] = last;
+    last->position = connection->position;
+    for (uint32_t i = 0; i < connection->lease_count; i++) {
+        if (connection->leases[i].used) {
+            lease_leave(connection, &connection->leases[i]);
+            lease_release(connection, &connection->leases[i]);
+        }
+    }
+    (void)close(connection->fd); /* takes it out of the epoll set */
+    free(connection->leases);
+    free(connection->free_slots);
+    free(connection);
+}
+
+static void accept_connection(struct lease_server *server)
+{
+    struct lease_connection *connection;
+    int fd = accept4(server->listen_fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
+
+    if (fd < 0) {
+        return; /* the peer went already, or descriptors are short: it tries again */
+    }
+    if (server->connection_count == LEASE_CONNECTIONS_MAX) {
+        (void)close(fd);
+        return;
+    }
+    if (server->connection_count == server->connection_capacity) {
+        unsigned capacity = server->connection_capacity == 0 ? 16 : 2 * server->connection_capacity;
+        struct lease_connection **grown =
+            realloc(server->connections, capacity * sizeof(struct lease_connection *));
+
+        if (grown == NULL) {
+            (void)close(fd);
+            return;
+        }
+        server->connections = grown;
+        server->connection_capacity = capacity;
+    }
+    connection = calloc(1, sizeof(*connection));
+    if (connection == NULL) {
+        (void)close(fd);
+        return;
+    }
+    connection->server = server;
+    connection->fd = fd;
+    connection->position = server->connection_count;
+    server->connections[server->connection_count++] = connection;
+    listen_to(connection, EPOLL_CTL_ADD, EPOLLIN);
+}
+
+static bool good_request(const struct lease_connection *connection, const uint8_t *packet,
+                         size_t bytes)
+{
+    const struct lease_request *request = &connection->request;
+
+    return bytes >= sizeof(*request) && request->magic == LEASE_MAGIC &&
+           request->path_bytes == bytes - sizeof(*request) &&
+           request->path_bytes < sizeof(connection->path) &&
+           memchr(packet + sizeof(*request), '\0', request->path_bytes) == NULL;
+}
+
+static void receive(struct lease_connection *connection)
+{
+    uint8_t packet[LEASE_PACKET_MAX_BYTES];
+    int fds[LEASE_FDS_MAX];
+    size_t bytes, fd_count = 0;
+    struct alx_error err = {0};
+
+    if (lease_recv(connection->fd, packet, sizeof(packet), &bytes, fds, &fd_count, &err) !=
+        ALX_OK) {
+        close_connection(connection);
+        return;
+    }
+    for (size_t i = 0; i < fd_count; i++) {
+        (void)close(fds[i]); /* requests bring none */
+    }
+    if (bytes >= sizeof(connection->request)) {
+        memcpy(&connection->request, packet, sizeof(connection->request));
+    }
+    if (!good_request(connection, packet, bytes)) {
+        static _Atomic long long last_ms;
+
+        if (log_every(&last_ms, 10000)) {
+            LOG_WARN("event=lease_bad_packet bytes=%zu action=close", bytes);
+        }
+        close_connection(connection);
+        return;
+    }
+    memcpy(connection->path, packet + sizeof(connection->request), connection->request.path_bytes);
+    connection->path[connection->request.path_bytes] = '\0';
+    connection->began_ns = clock_mono_ns(clock_real());
+    trace_take_waits(NULL);
+    (void)trace_set_request(*lease_trace(&connection->request));
+    lease_handle(connection);
+    (void)trace_set_request(0);
+}
+
+static void *run_thread(void *arg)
+{
+    struct lease_server *server = arg;
+    struct epoll_event events[EVENTS_MAX];
+
+    (void)pthread_setname_np(pthread_self(), "leases"); /* only for the eyes of a human */
+    while (!atomic_load(&server->stopping)) {
+        int count = epoll_wait(server->epoll_fd, events, EVENTS_MAX, -1);
+
+        for (int i = 0; i < count; i++) {
+            if (events[i].data.ptr == server) {
+                accept_connection(server);
+            } else if (events[i].data.ptr != NULL) {
+                receive(events[i].data.ptr);
+            }
+        }
+    }
+    return NULL;
+}
+
+/* --- Starting and stopping --- */
+
+static enum alx_code make_parents(const char *path, struct alx_error *err)
+{
+    char folder[sizeof(((struct sockaddr_un *)0)->sun_path)];
+
+    (void)snprintf(folder, sizeof(folder), "%.*s", (int)(strrchr(path, '/') - path), path);
+    if (folder[0] != '\0' && io_make_directories(folder, err) != ALX_OK) {
+        return alx_wrap(err, "the folder of the lease socket (%s)",
+                        CONF_ALLUXD_WORKER_LEASE_SOCKET);
+    }
+    return ALX_OK;
+}
+
+/* A socket file that nobody listens on is left from a crash. */
+static enum alx_code remove_stale(const struct sockaddr_un *address, struct alx_error *err)
+{
+    int probe = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
+    bool alive;
+
+    if (probe < 0) {
+        return alx_from_errno(err, errno, "making a socket");
+    }
+    alive = connect(probe, (const struct sockaddr *)address, sizeof(*address)) == 0;
+    (void)close(probe);
+    if (alive) {
+        return alx_fail(err, ALX_ALREADY_EXISTS, "another worker listens on %s: stop it, or set %s",
+                        address->sun_path, CONF_ALLUXD_WORKER_LEASE_SOCKET);
+    }
+    (void)unlink(address->sun_path); /* what cannot be removed is met by bind(2) */
+    return ALX_OK;
+}
+
+/* Who has a lease has the file, whoever may read it in the namespace: so root, the worker's own user,
+ * and whom the site names. */
+static enum alx_code admit(const char *socket_path, const char *group, struct alx_error *err)
+{
+    mode_t mode = 0600;
+    gid_t gid;
+
+    if (group != NULL && group[0] != '\0') {
+        if (!ufs_group_id(group, &gid)) {
+            return alx_fail(err, ALX_INVALID_ARGUMENT, "%s=%s: there is no such group",
+                            CONF_ALLUXD_WORKER_LEASE_SOCKET_GROUP, group);
+        }
+        if (chown(socket_path, (uid_t)-1, gid) != 0) {
+            (void)alx_from_errno(err, errno, "chown of %s", socket_path);
+            return alx_wrap(err, "%s=%s: the worker's own user must be a member",
+                            CONF_ALLUXD_WORKER_LEASE_SOCKET_GROUP, group);
+        }
+        mode = 0660;
+    }
+    return chmod(socket_path, mode) == 0 ? ALX_OK
+                                         : alx_from_errno(err, errno, "chmod of %s", socket_path);
+}
+
+enum alx_code lease_server_check_path(const char *socket_path, struct alx_error *err)
+{
+    struct sockaddr_un address;
+
+    if (socket_path[0] != '/' || strlen(socket_path) >= sizeof(address.sun_path)) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "%s=%s: want an absolute path below %zu bytes",
+                        CONF_ALLUXD_WORKER_LEASE_SOCKET, socket_path, sizeof(address.sun_path));
+    }
+    return ALX_OK;
+}
+
+static enum alx_code open_socket(struct lease_server *server, const char *socket_path,
+                                 struct alx_error *err)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    enum alx_code code = lease_server_check_path(socket_path, err);
+
+    if (code != ALX_OK) {
+        return code;
+    }
+    memcpy(address.sun_path, socket_path, strlen(socket_path) + 1);
+    code = make_parents(socket_path, err);
+    if (code == ALX_OK) {
+        code = remove_stale(&address, err);
+    }
+    if (code != ALX_OK) {
+        return code;
+    }
+    server->listen_fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (server->listen_fd < 0 ||
+        bind(server->listen_fd, (const struct sockaddr *)&address, sizeof(address)) != 0) {
+        return alx_from_errno(err, errno, "binding %s", socket_path);
+    }
+    memcpy(server->socket_path, socket_path, strlen(socket_path) + 1);
+    code = admit(socket_path,
+                 conf_string(server->worker->conf, CONF_ALLUXD_WORKER_LEASE_SOCKET_GROUP), err);
+    /* Nobody can connect before this. */
+    if (code == ALX_OK && listen(server->listen_fd, 1024) != 0) {
+        code = alx_from_errno(err, errno, "listening on %s", socket_path);
+    }
+    return code;
+}
+
+static enum alx_code open_epoll(struct lease_server *server, struct alx_error *err)
+{
+    struct epoll_event listening = {.events = EPOLLIN, .data.ptr = server};
+    struct epoll_event waking = {.events = EPOLLIN, .data.ptr = NULL};
+
+    server->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+    server->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (server->epoll_fd < 0 || server->wake_fd < 0 ||
+        epoll_ctl(server->epoll_fd, EPOLL_CTL_ADD, server->listen_fd, &listening) != 0 ||
+        epoll_ctl(server->epoll_fd, EPOLL_CTL_ADD, server->wake_fd, &waking) != 0) {
+        return alx_from_errno(err, errno, "lease socket");
+    }
+    return ALX_OK;
+}
+
+static void free_server(struct lease_server *server)
+{
+    if (server->listen_fd >= 0) {
+        (void)close(server->listen_fd);
+    }
+    if (server->epoll_fd >= 0) {
+        (void)close(server->epoll_fd);
+    }
+    if (server->wake_fd >= 0) {
+        (void)close(server->wake_fd);
+    }
+    if (server->socket_path[0] != '\0') {
+        (void)unlink(server->socket_path);
+    }
+    free(server->connections);
+    (void)pthread_mutex_destroy(&server->lock);
+    (void)pthread_cond_destroy(&server->idle);
+    free(server);
+}
+
+enum alx_code lease_server_start(struct worker *worker, const char *socket_path,
+                                 struct lease_server **out_server, struct alx_error *err)
+{
+    struct lease_server *server = calloc(1, sizeof(*server));
+    enum alx_code code;
+
+    if (server == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "lease socket: out of memory");
+    }
+    server->worker = worker;
+    server->listen_fd = server->epoll_fd = server->wake_fd = -1;
+    (void)pthread_mutex_init(&server->lock, NULL); /* cannot fail with default attributes */
+    (void)pthread_cond_init(&server->idle, NULL);
+    list_init(&server->orphans);
+    code = open_socket(server, socket_path, err);
+    if (code == ALX_OK) {
+        code = open_epoll(server, err);
+    }
+    if (code == ALX_OK) {
+        int error = pthread_create(&server->thread, NULL, run_thread, server);
+
+        code = error == 0 ? ALX_OK : alx_from_errno(err, error, "starting the lease thread");
+    }
+    if (code != ALX_OK) {
+        free_server(server);
+        return code;
+    }
+    lease_take_left(server);
+    *out_server = server;
+    return ALX_OK;
+}
+
+void lease_server_stop(struct lease_server *server)
+{
+    uint64_t one = 1;
+
+    if (server == NULL) {
+        return;
+    }
+    atomic_store(&server->stopping, true);
+    bool woken = io_write(server->wake_fd, &one, sizeof(one), IO_NEXT);
+    ALX_ASSERT(woken);
+    (void)pthread_join(server->thread, NULL);
+    (void)pthread_mutex_lock(&server->lock);
+    while (server->jobs > 0) {
+        (void)pthread_cond_wait(&server->idle, &server->lock);
+    }
+    (void)pthread_mutex_unlock(&server->lock);
+    while (server->connection_count > 0) {
+        close_connection(server->connections[server->connection_count - 1]);
+    }
+    free_server(server);
+}

@@ -1,0 +1,40 @@
+/* The messages of registration and heartbeat, built in an arena. Thread: one at a time. */
+#ifndef ALX_WORKER_HEARTBEAT_MESSAGES_H
+#define ALX_WORKER_HEARTBEAT_MESSAGES_H
+
+#include "alluxio/block_master.pb-c.h"
+#include "worker/master/heartbeat.h"
+#include "worker/master/metrics_report.h"
+
+struct messages;
+
+/* All functions here that build something return NULL when memory runs out. What they build lives until
+ * messages_end(). */
+struct messages *messages_begin(struct store *store, const struct worker_address *address);
+void messages_end(struct messages *messages); /* NULL is a no-op */
+struct arena *messages_arena(struct messages *messages);
+
+Alluxio__Grpc__WorkerNetAddress *messages_address(struct messages *messages);
+
+/* Blocks with where they lie. */
+struct block_entry {
+    uint64_t block_id;
+    const struct tier_dir *dir;
+};
+struct block_list {
+    struct block_entry *entries;
+    size_t count, capacity;
+    bool failed;
+};
+ALX_MUST_USE bool block_list_fill(struct block_list *list, struct store *store);
+void block_list_deinit(struct block_list *list);
+
+/* @first: with tiers, sizes and configuration. The master knows the first message by them. */
+const ProtobufCMessage *messages_register(struct messages *messages, const struct conf *conf,
+                                          int64_t worker_id, const struct block_entry *blocks,
+                                          size_t block_count, bool first);
+Alluxio__Grpc__Block__BlockHeartbeatPRequest *
+messages_heartbeat(struct messages *messages, int64_t worker_id, const struct map *changes,
+                   uint64_t configuration, struct metrics_report *metrics);
+
+#endif

@@ -1,0 +1,664 @@
+/* WorkerControl/Copy: the content goes from the cache, or through it, into a private file. That becomes a file of
+ * the namespace under a hidden name, by the same calls as a client's, and then gets its own name in one step. The
+ * calls are made for the owner of the copy, who may do no more by them than he could himself.
+ *
+ * Where the cache has no room for a copy that is to be persisted, that is written through instead.
+ *
+ * The master may have given this copy up, and asked for another one of the same file, which runs at the same time.
+ * So each has a hidden name of its own.
+ *
+ * copy_behind() is the same with something before the content, and takes the place of the file that is copied. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "alluxd/posix.pb-c.h"
+#include "alluxd/worker.pb-c.h"
+#include "common/base/clock.h"
+#include "common/base/ids.h"
+#include "common/base/io.h"
+#include "common/base/limits.h"
+#include "common/base/messages.h"
+#include "common/base/path.h"
+#include "common/base/random.h"
+#include "worker/parts.h"
+#include "worker/rpc/copy.h"
+#include "worker/rpc/services.h"
+#include "worker/tasks/content.h"
+#include "worker/tasks/ufs_file.h"
+
+#define FS(name) "/alluxio.grpc.file.FileSystemMasterClientService/" name
+#define POSIX(name) "/alluxd.posix.PosixService/" name
+#define REPLIES_BYTES (4u << 20)
+#define PERSIST_WAIT_MS 300 /* by then the file has its name */
+#define ROOM_WAIT_MS 200u   /* for the evictor, where the copy can be written through */
+#define PAUSE_US 20000u     /* under a bandwidth */
+
+struct copy_call {
+    struct worker *worker;
+    struct rpc_call *call;          /* NULL: copy_behind() */
+    const struct copy_front *front; /* and what it is given; else NULL */
+    const Alluxd__Worker__CopyRequest *request;
+    struct pool_job job;
+    bool through;
+    int fd; /* of the private file; or, with @through, */
+    struct ufs_file ufs;
+    uint64_t written_bytes;
+    uint64_t began_ms;              /* monotonic: with the first of them */
+    struct arena *arena;            /* of the master's answers */
+    char hidden[PATH_BUFFER_BYTES]; /* a file's name until it is whole */
+    /* RequestExtension.user, as it is sent. */
+    uint8_t *user;
+    size_t user_bytes;
+};
+
+static enum alx_code check_wanted(const struct copy_call *copy, struct alx_error *err)
+{
+    return copy->call != NULL && rpc_call_cancelled(copy->call)
+               ? alx_fail(err, ALX_CANCELLED, "the master does not wait any more")
+               : ALX_OK;
+}
+
+/* Of the new file. */
+static uint64_t length_of(const struct copy_call *copy)
+{
+    return (uint64_t)copy->request->file->file_length +
+           (copy->front == NULL ? 0 : copy->front->length_bytes);
+}
+
+/* --- What is asked of the master --- */
+
+/* So that a call that is repeated changes nothing twice. */
+static Alluxio__Grpc__File__FsOpPId new_operation(void)
+{
+    Alluxio__Grpc__File__FsOpPId id = ALLUXIO__GRPC__FILE__FS_OP_PID__INIT;
+
+    id.has_mostsignificantbits = id.has_leastsignificantbits = true;
+    random_fill(&id.mostsignificantbits, sizeof(id.mostsignificantbits));
+    random_fill(&id.leastsignificantbits, sizeof(id.leastsignificantbits));
+    return id;
+}
+
+/* The one that gives the copy its name: the master may know it again. */
+static Alluxio__Grpc__File__FsOpPId naming_operation(const struct copy_call *copy)
+{
+    Alluxio__Grpc__File__FsOpPId id = new_operation();
+
+    if (copy->request->has_operation) {
+        id.mostsignificantbits = copy->request->job_id;
+        id.leastsignificantbits = copy->request->operation;
+    }
+    return id;
+}
+
+static Alluxio__Grpc__PMode mode_from(int32_t mode)
+{
+    Alluxio__Grpc__PMode wire = ALLUXIO__GRPC__PMODE__INIT;
+
+    wire.ownerbits = (Alluxio__Grpc__Bits)((mode >> 6 & 7) + 1);
+    wire.groupbits = (Alluxio__Grpc__Bits)((mode >> 3 & 7) + 1);
+    wire.otherbits = (Alluxio__Grpc__Bits)((mode & 7) + 1);
+    return wire;
+}
+
+static Alluxio__Grpc__File__WritePType write_type(const struct copy_call *copy)
+{
+    if (copy->through) {
+        return ALLUXIO__GRPC__FILE__WRITE_PTYPE__THROUGH;
+    }
+    return copy->request->persist ? ALLUXIO__GRPC__FILE__WRITE_PTYPE__ASYNC_THROUGH
+                                  : ALLUXIO__GRPC__FILE__WRITE_PTYPE__MUST_CACHE;
+}
+
+#define USER_TAG_BYTES 2u /* before what protobuf-c has as the data of an unknown field */
+
+static enum alx_code set_user(struct copy_call *copy, struct alx_error *err)
+{
+    Alluxd__Posix__RequestExtension extension = ALLUXD__POSIX__REQUEST_EXTENSION__INIT;
+    size_t bytes;
+
+    extension.user = copy->request->owner;
+    bytes = alluxd__posix__request_extension__get_packed_size(&extension);
+    copy->user = arena_alloc(rpc_call_arena(copy->call), bytes);
+    if (copy->user == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
+    }
+    copy->user_bytes = alluxd__posix__request_extension__pack(&extension, copy->user);
+    return ALX_OK;
+}
+
+static enum alx_code ask(struct copy_call *copy, const char *path, ProtobufCMessage *request,
+                         const ProtobufCMessageDescriptor *reply_type, ProtobufCMessage **out_reply,
+                         struct alx_error *err)
+{
+    ProtobufCMessageUnknownField user = {
+        .tag = REQUEST_USER_FIELD,
+        .wire_type = PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED,
+    };
+
+    if (copy->user != NULL) {
+        user.len = copy->user_bytes - USER_TAG_BYTES;
+        user.data = copy->user + USER_TAG_BYTES;
+        request->n_unknown_fields = 1;
+        request->unknown_fields = &user;
+    }
+    return master_client_call(copy->worker->master, path, request, reply_type, copy->arena,
+                              out_reply, err);
+}
+
+static enum alx_code create_file(struct copy_call *copy,
+                                 const Alluxio__Grpc__File__FileInfo **out_info,
+                                 struct alx_error *err)
+{
+    const Alluxd__Worker__CopyRequest *wanted = copy->request;
+    Alluxio__Grpc__File__CreateFilePRequest request =
+        ALLUXIO__GRPC__FILE__CREATE_FILE_PREQUEST__INIT;
+    Alluxio__Grpc__File__CreateFilePOptions options =
+        ALLUXIO__GRPC__FILE__CREATE_FILE_POPTIONS__INIT;
+    Alluxio__Grpc__File__FileSystemMasterCommonPOptions common =
+        ALLUXIO__GRPC__FILE__FILE_SYSTEM_MASTER_COMMON_POPTIONS__INIT;
+    Alluxio__Grpc__File__FsOpPId operation = new_operation();
+    Alluxio__Grpc__PMode mode = mode_from(wanted->mode);
+    const Alluxio__Grpc__File__CreateFilePResponse *response;
+    ProtobufCMessage *reply;
+    enum alx_code code;
+
+    common.operationid = &operation;
+    options.commonoptions = &common;
+    options.has_blocksizebytes = options.has_recursive = options.has_writetype = true;
+    options.blocksizebytes = wanted->file->block_size;
+    options.recursive = true;
+    options.writetype = write_type(copy);
+    options.mode = &mode;
+    options.owner = wanted->owner;
+    options.group = wanted->group;
+    options.has_copyof = wanted->has_version;
+    options.copyof = wanted->version;
+    options.has_replicationmin = wanted->has_replication_min;
+    options.replicationmin = wanted->replication_min;
+    options.has_replicationmax = wanted->has_replication_max;
+    options.replicationmax = wanted->replication_max;
+    options.has_replicationdurable = wanted->has_replication_durable;
+    options.replicationdurable = wanted->replication_durable;
+    common.has_ttl = common.has_ttlaction = wanted->has_ttl_ms;
+    common.ttl = wanted->ttl_ms;
+    common.ttlaction = (Alluxio__Grpc__TtlAction)wanted->ttl_action;
+    request.path = copy->hidden;
+    request.options = &options;
+    code = ask(copy, FS("CreateFile"), &request.base,
+               &alluxio__grpc__file__create_file_presponse__descriptor, &reply, err);
+    response = code == ALX_OK ? (const void *)reply : NULL;
+    if (response != NULL && (response->fileinfo == NULL || response->fileinfo->fileid <= 0)) {
+        return alx_fail(err, ALX_INTERNAL, "CreateFile: an answer without the file");
+    }
+    *out_info = response == NULL ? NULL : response->fileinfo;
+    return code;
+}
+
+static enum alx_code complete_file(struct copy_call *copy, uint64_t file_id,
+                                   struct cache_file *file, struct alx_error *err)
+{
+    Alluxd__Posix__CommitFilePRequest request = ALLUXD__POSIX__COMMIT_FILE_PREQUEST__INIT;
+    Alluxio__Grpc__File__FsOpPId operation = new_operation();
+    const struct tier_dir *dir = file == NULL ? NULL : cache_file_facts(file).dir;
+    ProtobufCMessage *reply;
+
+    request.has_file_id = request.has_length = true;
+    request.file_id = (int64_t)file_id;
+    request.length = (int64_t)length_of(copy);
+    if (dir != NULL) {
+        request.has_worker_id = true;
+        request.worker_id = master_client_worker_id(copy->worker->master);
+        request.tier_alias = (char *)(uintptr_t)dir->alias;
+        request.medium_type = (char *)(uintptr_t)dir->medium;
+    }
+    request.has_async_persist = request.has_persist_wait_ms = true;
+    request.async_persist = copy->request->persist;
+    request.persist_wait_ms = PERSIST_WAIT_MS;
+    request.operation_id = &operation;
+    return ask(copy, POSIX("CommitFile"), &request.base,
+               &alluxd__posix__commit_file_presponse__descriptor, &reply, err);
+}
+
+static enum alx_code name_file(struct copy_call *copy, struct alx_error *err)
+{
+    const Alluxd__Worker__CopyRequest *wanted = copy->request;
+    Alluxio__Grpc__File__FsOpPId operation = naming_operation(copy);
+    ProtobufCMessage *reply;
+
+    if (wanted->overwrite) {
+        Alluxd__Posix__RenameReplacePRequest request = ALLUXD__POSIX__RENAME_REPLACE_PREQUEST__INIT;
+
+        request.path = copy->hidden;
+        request.dst_path = wanted->target;
+        request.has_existing_id = copy->front != NULL;
+        request.existing_id = wanted->file->file_id;
+        request.operation_id = &operation;
+        return ask(copy, POSIX("RenameReplace"), &request.base,
+                   &alluxd__posix__rename_replace_presponse__descriptor, &reply, err);
+    }
+    Alluxio__Grpc__File__RenamePRequest request = ALLUXIO__GRPC__FILE__RENAME_PREQUEST__INIT;
+    Alluxio__Grpc__File__RenamePOptions options = ALLUXIO__GRPC__FILE__RENAME_POPTIONS__INIT;
+    Alluxio__Grpc__File__FileSystemMasterCommonPOptions common =
+        ALLUXIO__GRPC__FILE__FILE_SYSTEM_MASTER_COMMON_POPTIONS__INIT;
+
+    common.operationid = &operation;
+    options.commonoptions = &common;
+    request.path = copy->hidden;
+    request.dstpath = wanted->target;
+    request.options = &options;
+    return ask(copy, FS("Rename"), &request.base,
+               &alluxio__grpc__file__rename_presponse__descriptor, &reply, err);
+}
+
+static enum alx_code remove_with(struct copy_call *copy, char *path,
+                                 Alluxio__Grpc__File__DeletePOptions *options,
+                                 struct alx_error *err)
+{
+    Alluxio__Grpc__File__DeletePRequest request = ALLUXIO__GRPC__FILE__DELETE_PREQUEST__INIT;
+    ProtobufCMessage *reply;
+
+    request.path = path;
+    request.options = options;
+    return ask(copy, FS("Remove"), &request.base,
+               &alluxio__grpc__file__delete_presponse__descriptor, &reply, err);
+}
+
+static enum alx_code remove_path(struct copy_call *copy, char *path, struct alx_error *err)
+{
+    return remove_with(copy, path, NULL, err);
+}
+
+/* What was moved, if it is still that, in its store, too. */
+static enum alx_code remove_wanted(struct copy_call *copy, struct alx_error *err)
+{
+    const Alluxd__Worker__CopyRequest *wanted = copy->request;
+    Alluxio__Grpc__File__DeletePOptions options = ALLUXIO__GRPC__FILE__DELETE_POPTIONS__INIT;
+    Alluxio__Grpc__File__FileSystemMasterCommonPOptions common =
+        ALLUXIO__GRPC__FILE__FILE_SYSTEM_MASTER_COMMON_POPTIONS__INIT;
+    Alluxio__Grpc__File__FsOpPId operation = new_operation();
+
+    /* Without an id: what may be a repetition is not compared with the store under a new leader. To remove it twice is
+     * harmless. */
+    common.operationid = wanted->has_version ? NULL : &operation;
+    common.has_syncintervalms = true;
+    common.syncintervalms = 0; /* compare them now */
+    options.commonoptions = &common;
+    options.has_folder = true;
+    options.folder = wanted->directory;
+    options.has_ifversion = wanted->has_version;
+    options.ifversion = wanted->version;
+    return remove_with(copy, wanted->target, &options, err);
+}
+
+/* --- A file --- */
+
+/* Until the bandwidth allows for what was written so far. */
+static enum alx_code await_turn(const struct copy_call *copy, struct alx_error *err)
+{
+    uint64_t bandwidth = copy->request->bandwidth;
+
+    while (check_wanted(copy, err) == ALX_OK) {
+        if (bandwidth == 0 || clock_mono_ms(clock_real()) >=
+                                  copy->began_ms + copy->written_bytes * 1000 / bandwidth) {
+            return ALX_OK;
+        }
+        (void)usleep(PAUSE_US); /* woken early it only looks earlier */
+    }
+    return err->code;
+}
+
+static enum alx_code write_copy(void *context, const void *data, size_t bytes,
+                                struct alx_error *err)
+{
+    struct copy_call *copy = context;
+
+    if (await_turn(copy, err) != ALX_OK) {
+        return err->code;
+    }
+    if (copy->through) {
+        if (ufs_write(copy->ufs.writer, data, bytes, err) != ALX_OK) {
+            return err->code;
+        }
+        metric_add(copy->worker->metrics.bytes_written_ufs, (int64_t)bytes);
+        mount_count_written(copy->ufs.mount, bytes);
+    } else if (data != NULL && !io_write(copy->fd, data, bytes, copy->written_bytes)) {
+        return alx_from_errno(err, errno, "writing to the cache");
+    }
+    copy->written_bytes += bytes;
+    return ALX_OK;
+}
+
+static enum alx_code fill(struct copy_call *copy, struct alx_error *err)
+{
+    const Alluxd__Worker__Piece *wire = copy->request->file;
+    struct content content = {
+        .facts = {.file_id = (uint64_t)wire->file_id,
+                  .length_bytes = (uint64_t)wire->file_length,
+                  .block_size_bytes = (uint64_t)wire->block_size},
+        .take = write_copy,
+        .context = copy,
+    };
+    enum alx_code code = ALX_OK;
+
+    if (copy->front != NULL) {
+        copy->written_bytes = copy->front->length_bytes;
+        if (!io_copy_data(copy->front->fd, copy->fd, 0, copy->written_bytes)) {
+            return alx_from_errno(err, errno, "writing to the cache");
+        }
+    }
+    if (copy->request->has_mount_id) {
+        content.source = fetch_source_new(copy->worker->fetcher, copy->request->mount_id,
+                                          wire->ufs_path, wire->content_hash);
+        code = content.source == NULL
+                   ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
+                   : store_obtain(copy->worker->store, &content.facts, &content.file, err);
+    } else {
+        content.file = store_get(copy->worker->store, content.facts.file_id);
+    }
+    if (code == ALX_OK) {
+        code = content_read(copy->worker, &content, err);
+    }
+    if (code == ALX_OK && !copy->through &&
+        ftruncate(copy->fd, (off_t)length_of(copy)) != 0) { /* it may end with a hole */
+        code = alx_from_errno(err, errno, "writing to the cache");
+    }
+    store_put(content.file);
+    fetch_source_unref(content.source);
+    return code;
+}
+
+static bool may_go_through(const struct copy_call *copy)
+{
+    return copy->request->persist && copy->front == NULL && !copy->through;
+}
+
+/* That completes it, too. Not in the pool of its mount: that may be the one which has to read the source meanwhile. */
+static enum alx_code write_through(struct copy_call *copy,
+                                   const Alluxio__Grpc__File__FileInfo *info, struct alx_error *err)
+{
+    const Alluxd__Worker__CopyRequest *wanted = copy->request;
+    enum alx_code code;
+
+    copy->ufs = (struct ufs_file){
+        .worker = copy->worker,
+        .file_id = (uint64_t)info->fileid,
+        .completes = true,
+        .attributes = {.owner = wanted->owner,
+                       .group = wanted->group[0] == '\0' ? NULL : wanted->group,
+                       .mode = info->mode,
+                       .mtime_ns = UFS_TIME_LEAVE},
+    };
+    code = ufs_file_locate(&copy->ufs, info->mountid, text_or_empty(info->ufspath), err);
+    code = code == ALX_OK ? ufs_file_create(&copy->ufs, err) : code;
+    code = code == ALX_OK ? fill(copy, err) : code;
+    code = code == ALX_OK ? ufs_file_commit(&copy->ufs, wanted->owner, err) : code;
+    ufs_file_deinit(&copy->ufs);
+    return code;
+}
+
+/* *out_file: a use of the new cache file. */
+static enum alx_code cache_copy(struct copy_call *copy, uint64_t file_id,
+                                struct cache_file **out_file, struct alx_error *err)
+{
+    const Alluxd__Worker__Piece *wire = copy->request->file;
+    const struct private_options options = {
+        .id = file_id,
+        .reserve_bytes = length_of(copy),
+        .timeout_ms = may_go_through(copy) ? ROOM_WAIT_MS : worker_room_wait_ms(copy->worker),
+    };
+    const struct private_commit commit = {
+        .facts = {.file_id = file_id,
+                  .length_bytes = length_of(copy),
+                  .block_size_bytes = (uint64_t)wire->block_size},
+        .sync = copy->request->persist,
+        .unsaved = true,
+        .withhold = true,
+        .timeout_ms = worker_room_wait_ms(copy->worker),
+    };
+    struct private_file *private = NULL;
+    enum alx_code code = private_create(copy->worker->store, &options, &private, err);
+
+    if (code != ALX_OK) {
+        return code;
+    }
+    copy->fd = private_fd(private);
+    code = fill(copy, err);
+    if (code != ALX_OK) {
+        private_abort(private);
+        return code;
+    }
+    return private_commit_file(private, &commit, out_file, err);
+}
+
+static enum alx_code hide(struct copy_call *copy, struct alx_error *err)
+{
+    char parent[PATH_BUFFER_BYTES], name[64];
+    uint64_t number;
+
+    random_fill(&number, sizeof(number));
+    (void)snprintf(name, sizeof(name), ".%016" PRIx64 ".%016" PRIx64 ".alluxio-copy",
+                   (uint64_t)copy->request->job_id, number);
+    path_parent(copy->request->target, parent);
+    return path_join(parent, name, copy->hidden)
+               ? ALX_OK
+               : alx_fail(err, ALX_INVALID_ARGUMENT, "its new path is too long");
+}
+
+static enum alx_code try_copy(struct copy_call *copy, struct alx_error *err)
+{
+    struct cache_file *file = NULL;
+    struct alx_error ignored; /* where the master is away: it looks for what is left */
+    const Alluxio__Grpc__File__FileInfo *info = NULL;
+    enum alx_code code = hide(copy, err);
+
+    code = code == ALX_OK ? create_file(copy, &info, err) : code;
+    if (code != ALX_OK) {
+        return code;
+    }
+    copy->written_bytes = 0;
+    copy->began_ms = clock_mono_ms(clock_real());
+    if (copy->through) {
+        code = write_through(copy, info, err);
+    } else if (length_of(copy) > 0) {
+        code = cache_copy(copy, (uint64_t)info->fileid, &file, err);
+    }
+    if (code == ALX_OK && !copy->through) {
+        code = complete_file(copy, (uint64_t)info->fileid, file, err);
+    }
+    if (code == ALX_OK) {
+        if (file != NULL) {
+            store_tell(file);
+        }
+        code = check_wanted(copy, err);
+        code = code == ALX_OK ? name_file(copy, err) : code;
+    } else if (file != NULL) {
+        store_discard(file, "its copy was given up");
+    }
+    store_put(file);
+    /* Where the master knows the operation, another attempt may have named its own copy by it: then this one is
+     * still there. */
+    if (code != ALX_OK || copy->request->has_operation) {
+        (void)remove_path(copy, copy->hidden, &ignored);
+    }
+    return code;
+}
+
+static enum alx_code copy_file(struct copy_call *copy, struct alx_error *err)
+{
+    enum alx_code code = try_copy(copy, err);
+
+    if (code == ALX_RESOURCE_EXHAUSTED && may_go_through(copy)) {
+        alx_error_clear(err);
+        copy->through = true;
+        code = try_copy(copy, err);
+    }
+    return code;
+}
+
+/* --- Links and directories --- */
+
+static enum alx_code make_link(struct copy_call *copy, struct alx_error *err)
+{
+    const Alluxd__Worker__CopyRequest *wanted = copy->request;
+    Alluxd__Posix__MakeLinkPRequest request = ALLUXD__POSIX__MAKE_LINK_PREQUEST__INIT;
+    Alluxio__Grpc__File__FsOpPId operation = naming_operation(copy);
+    ProtobufCMessage *reply;
+
+    request.path = wanted->target;
+    request.target = wanted->link;
+    request.has_write_type = true;
+    request.write_type = write_type(copy);
+    request.operation_id = &operation;
+    request.owner = wanted->owner;
+    request.group = wanted->group;
+    return ask(copy, POSIX("MakeLink"), &request.base,
+               &alluxd__posix__make_link_presponse__descriptor, &reply, err);
+}
+
+static enum alx_code copy_link(struct copy_call *copy, struct alx_error *err)
+{
+    enum alx_code code = make_link(copy, err);
+
+    if (code == ALX_ALREADY_EXISTS && copy->request->overwrite) {
+        code = remove_path(copy, copy->request->target, err);
+        code = code == ALX_OK || code == ALX_NOT_FOUND ? make_link(copy, err) : code;
+    }
+    return code;
+}
+
+static enum alx_code make_directory(struct copy_call *copy, struct alx_error *err)
+{
+    const Alluxd__Worker__CopyRequest *wanted = copy->request;
+    Alluxio__Grpc__File__CreateDirectoryPRequest request =
+        ALLUXIO__GRPC__FILE__CREATE_DIRECTORY_PREQUEST__INIT;
+    Alluxio__Grpc__File__CreateDirectoryPOptions options =
+        ALLUXIO__GRPC__FILE__CREATE_DIRECTORY_POPTIONS__INIT;
+    Alluxio__Grpc__PMode mode = mode_from(wanted->mode);
+    ProtobufCMessage *reply;
+
+    options.has_recursive = options.has_allowexists = options.has_writetype = true;
+    options.recursive = options.allowexists = true;
+    options.writetype = write_type(copy);
+    options.mode = &mode;
+    options.owner = wanted->owner;
+    options.group = wanted->group;
+    request.path = wanted->target;
+    request.options = &options;
+    return ask(copy, FS("CreateDirectory"), &request.base,
+               &alluxio__grpc__file__create_directory_presponse__descriptor, &reply, err);
+}
+
+static enum alx_code set_mode(struct copy_call *copy, struct alx_error *err)
+{
+    Alluxio__Grpc__File__SetAttributePRequest request =
+        ALLUXIO__GRPC__FILE__SET_ATTRIBUTE_PREQUEST__INIT;
+    Alluxio__Grpc__File__SetAttributePOptions options =
+        ALLUXIO__GRPC__FILE__SET_ATTRIBUTE_POPTIONS__INIT;
+    Alluxio__Grpc__PMode mode = mode_from(copy->request->mode);
+    ProtobufCMessage *reply;
+
+    options.mode = &mode;
+    request.path = copy->request->target;
+    request.options = &options;
+    return ask(copy, FS("SetAttribute"), &request.base,
+               &alluxio__grpc__file__set_attribute_presponse__descriptor, &reply, err);
+}
+
+/* --- The call --- */
+
+enum alx_code copy_behind(struct worker *worker, const struct copy_front *front,
+                          const Alluxd__Worker__CopyRequest *request, struct alx_error *err)
+{
+    struct copy_call copy = {
+        .worker = worker, .front = front, .request = request, .arena = arena_new(REPLIES_BYTES)};
+    enum alx_code code = copy.arena == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
+                                            : copy_file(&copy, err);
+
+    arena_free(copy.arena);
+    return code;
+}
+
+static enum alx_code copy_one(struct copy_call *copy, struct alx_error *err)
+{
+    const Alluxd__Worker__CopyRequest *request = copy->request;
+    enum alx_code code = check_wanted(copy, err); /* it may have waited in the pool */
+
+    code = code == ALX_OK ? set_user(copy, err) : code;
+    code = code == ALX_OK ? worker_write_begin(copy->worker, err) : code;
+    if (code != ALX_OK) {
+        return code;
+    }
+    code = request->file != NULL   ? copy_file(copy, err)
+           : request->link != NULL ? copy_link(copy, err)
+           : request->set_mode     ? set_mode(copy, err)
+           : request->remove       ? remove_wanted(copy, err)
+                                   : make_directory(copy, err);
+    worker_write_end(copy->worker);
+    return code;
+}
+
+static void copy_job(struct pool_job *job)
+{
+    struct copy_call *copy = container_of(job, struct copy_call, job);
+    Alluxd__Worker__CopyResponse reply = ALLUXD__WORKER__COPY_RESPONSE__INIT;
+    struct rpc_call *call = copy->call;
+    struct alx_error err = {0};
+    enum alx_code code;
+
+    copy->arena = arena_new(REPLIES_BYTES);
+    code = copy->arena == NULL ? alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "out of memory")
+                               : copy_one(copy, &err);
+    arena_free(copy->arena);
+    if (code == ALX_OK) {
+        rpc_call_reply(call, &reply.base);
+    } else {
+        rpc_call_fail(call, &err);
+    }
+}
+
+static bool is_good(const Alluxd__Worker__CopyRequest *request)
+{
+    const Alluxd__Worker__Piece *file = request->file;
+
+    if (request->target == NULL || request->owner == NULL || request->group == NULL) {
+        return false;
+    }
+    return file == NULL
+               ? request->link != NULL || request->directory || request->remove
+               : file->file_id > 0 && id_is_file((uint64_t)file->file_id) &&
+                     file->file_length >= 0 && (uint64_t)file->file_length <= LIMIT_FILE_BYTES &&
+                     file->block_size > 0 && (uint64_t)file->block_size <= LIMIT_BLOCK_BYTES &&
+                     (!request->has_mount_id || file->ufs_path != NULL);
+}
+
+void copy_unary(void *service, struct rpc_call *call, struct rpc_bytes message)
+{
+    struct worker *worker = service;
+    struct copy_call *copy = arena_zalloc(rpc_call_arena(call), sizeof(*copy));
+    struct alx_error err = {0};
+    const Alluxd__Worker__CopyRequest *request =
+        (const Alluxd__Worker__CopyRequest *)rpc_call_unpack(
+            call, &alluxd__worker__copy_request__descriptor, message, &err);
+
+    if (request != NULL && !is_good(request)) {
+        (void)alx_fail(&err, ALX_INVALID_ARGUMENT, "Copy: it does not say what to copy whereto");
+        request = NULL;
+    }
+    if (request == NULL) {
+        rpc_call_fail(call, &err);
+        return;
+    }
+    if (copy == NULL) {
+        rpc_call_fail_memory(call);
+        return;
+    }
+    copy->worker = worker;
+    copy->call = call;
+    copy->request = request;
+    copy->job.run = copy_job;
+    if (pool_submit(worker->write_pool, &copy->job, &err) != ALX_OK) {
+        rpc_call_fail(call, &err);
+    }
+}

@@ -1,0 +1,100 @@
+/* ReadSoFar: what a program on this host is still writing, for clients on others. */
+#include <errno.h>
+#include <inttypes.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "alluxd/worker.pb-c.h"
+#include "common/base/ids.h"
+#include "common/base/io.h"
+#include "common/base/limits.h"
+#include "worker/parts.h"
+#include "worker/rpc/services.h"
+
+#define ANSWER_BYTES_MAX (1u << 20)
+
+struct so_far_call {
+    struct worker *worker;
+    struct rpc_call *call;
+    const Alluxd__Worker__ReadSoFarRequest *request; /* in the call's arena */
+    struct pool_job job;
+};
+
+static enum alx_code read_so_far(const struct so_far_call *so_far, int fd,
+                                 Alluxd__Worker__ReadSoFarResponse *out, struct alx_error *err)
+{
+    const Alluxd__Worker__ReadSoFarRequest *request = so_far->request;
+    size_t bytes =
+        request->length < ANSWER_BYTES_MAX ? (size_t)request->length : (size_t)ANSWER_BYTES_MAX;
+    uint8_t *data = arena_alloc(rpc_call_arena(so_far->call), bytes + 1);
+    struct stat status;
+    ssize_t got;
+
+    if (data == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "ReadSoFar: out of memory");
+    }
+    got = io_read(fd, data, bytes, (uint64_t)request->offset);
+    if (got < 0 || fstat(fd, &status) != 0) {
+        return alx_from_errno(err, errno, "what is written of file %" PRId64, request->file_id);
+    }
+    out->has_data = out->has_length = true;
+    out->data = (ProtobufCBinaryData){.data = data, .len = (size_t)got};
+    out->length = status.st_size;
+    return ALX_OK;
+}
+
+/* In the look-up pool: the master may have to be asked for the right. */
+static void read_job(struct pool_job *job)
+{
+    struct so_far_call *so_far = container_of(job, struct so_far_call, job);
+    Alluxd__Worker__ReadSoFarResponse reply = ALLUXD__WORKER__READ_SO_FAR_RESPONSE__INIT;
+    struct worker *worker = so_far->worker;
+    uint64_t file_id = (uint64_t)so_far->request->file_id;
+    struct alx_error err = {0};
+    int fd = -1;
+    enum alx_code code =
+        master_client_check_reader(worker->master, file_id, rpc_call_user(so_far->call), &err);
+
+    if (code == ALX_OK) {
+        code = private_open_so_far(worker->store, file_id, &fd, &err);
+    }
+    if (code == ALX_OK) {
+        code = read_so_far(so_far, fd, &reply, &err);
+        (void)close(fd); /* only read */
+    }
+    if (code == ALX_OK) {
+        rpc_call_reply(so_far->call, &reply.base);
+    } else {
+        rpc_call_fail(so_far->call, &err);
+    }
+}
+
+void read_so_far_unary(void *service, struct rpc_call *call, struct rpc_bytes message)
+{
+    struct worker *worker = service;
+    struct so_far_call *so_far = arena_zalloc(rpc_call_arena(call), sizeof(*so_far));
+    const Alluxd__Worker__ReadSoFarRequest *request;
+    struct alx_error err = {0};
+
+    if (so_far == NULL) {
+        rpc_call_fail_memory(call);
+        return;
+    }
+    request = (const Alluxd__Worker__ReadSoFarRequest *)rpc_call_unpack(
+        call, &alluxd__worker__read_so_far_request__descriptor, message, &err);
+    if (request != NULL &&
+        (request->file_id <= 0 || !id_is_file((uint64_t)request->file_id) || request->offset < 0 ||
+         (uint64_t)request->offset > LIMIT_FILE_BYTES || request->length < 0)) {
+        (void)alx_fail(&err, ALX_INVALID_ARGUMENT, "ReadSoFar: a number is out of its range");
+        request = NULL;
+    }
+    if (request == NULL) {
+        rpc_call_fail(call, &err);
+        return;
+    }
+    *so_far = (struct so_far_call){
+        .worker = worker, .call = call, .request = request, .job.run = read_job};
+    if (pool_submit(worker->lookup_pool, &so_far->job, &err) != ALX_OK) {
+        rpc_call_fail(call, &err);
+    }
+}

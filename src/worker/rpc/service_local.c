@@ -1,0 +1,510 @@
+/* Short circuit for Alluxio's own clients: the path of a cached block, and of a file to write one
+ * into. Each stream is one request at a time, worked on in a pool; the stream lies in its call. */
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "alluxio/block_worker.pb-c.h"
+#include "common/base/ids.h"
+#include "common/base/limits.h"
+#include "common/base/log.h"
+#include "worker/parts.h"
+#include "worker/rpc/services.h"
+
+/* --- OpenLocalBlock --- */
+
+/* For the copy of a block. About what streaming it would take. */
+#define COPY_WAIT_MS 100u
+
+struct open_local {
+    struct worker *worker;
+    struct rpc_call *call;
+    pthread_mutex_t lock;
+    bool asked, busy, half_closed, cancelled, ended;
+    uint64_t block_id;
+    bool promote;
+    struct cache_file *file; /* a use, while somebody works on it */
+    struct block_share share;
+    struct pool_job job;
+    struct fetch fetch;
+};
+
+/* End it if nobody works on it and there is a reason. @error: one; else half-close or cancel. */
+static void settle_open(struct open_local *stream, const struct alx_error *error)
+{
+    struct alx_error cancelled = {0};
+    bool end, was_cancelled;
+
+    (void)pthread_mutex_lock(&stream->lock);
+    was_cancelled = stream->cancelled;
+    end = !stream->ended && !stream->busy &&
+          (error != NULL || stream->half_closed || stream->cancelled);
+    stream->ended = stream->ended || end;
+    (void)pthread_mutex_unlock(&stream->lock);
+    if (!end) {
+        return;
+    }
+    block_share_close(&stream->share);
+    if (error == NULL && was_cancelled) {
+        (void)alx_fail(&cancelled, ALX_CANCELLED, "the reader went away");
+        error = &cancelled;
+    }
+    if (error != NULL) {
+        rpc_call_fail(stream->call, error);
+    } else {
+        rpc_call_finish(stream->call);
+    }
+}
+
+static void end_open_job(struct open_local *stream, const struct alx_error *error)
+{
+    store_put(stream->file);
+    stream->file = NULL;
+    (void)pthread_mutex_lock(&stream->lock);
+    stream->busy = false;
+    (void)pthread_mutex_unlock(&stream->lock);
+    settle_open(stream, error);
+}
+
+/* For this code alone the client reads through this process, instead of giving up the worker. */
+static void end_without_path(struct open_local *stream, struct alx_error err)
+{
+    err.code = ALX_NOT_FOUND;
+    end_open_job(stream, &err);
+}
+
+/* All pages of the block are ready: what its reader gets is right. */
+static void share_job(struct pool_job *job)
+{
+    struct open_local *stream = container_of(job, struct open_local, job);
+    Alluxio__Grpc__Block__OpenLocalBlockResponse reply =
+        ALLUXIO__GRPC__BLOCK__OPEN_LOCAL_BLOCK_RESPONSE__INIT;
+    struct alx_error err = {0};
+
+    if (block_share_open(stream->file, id_sequence(stream->block_id), COPY_WAIT_MS, &stream->share,
+                         &err) != ALX_OK) {
+        end_without_path(stream, err);
+        return;
+    }
+    reply.path = stream->share.path;
+    rpc_call_send(stream->call, &reply.base);
+    metric_add(stream->worker->metrics.blocks_read_local, 1);
+    end_open_job(stream, NULL);
+}
+
+/* On the thread that checked the last page, which must not wait for a copy. */
+static void block_checked(struct fetch *fetch, const struct alx_error *error)
+{
+    struct open_local *stream = container_of(fetch, struct open_local, fetch);
+    struct alx_error err = {0};
+
+    stream->job.run = share_job;
+    if (error != NULL) {
+        end_without_path(stream, *error);
+    } else if (pool_submit(stream->worker->lookup_pool, &stream->job, &err) != ALX_OK) {
+        end_without_path(stream, err);
+    }
+}
+
+static void check_and_share(struct open_local *stream)
+{
+    struct cache_facts cached = cache_file_facts(stream->file);
+    uint32_t sequence = id_sequence(stream->block_id);
+    uint64_t length = piece_length(cached.length_bytes, cached.block_size_bytes, sequence);
+    uint32_t first = (uint32_t)(sequence * cached.block_size_bytes / cached.page_bytes);
+    uint32_t count = (uint32_t)((length + cached.page_bytes - 1) / cached.page_bytes);
+
+    if (store_first_not_ready(stream->file, first, count) == first + count) {
+        share_job(&stream->job);
+        return;
+    }
+    stream->fetch = (struct fetch){
+        .fetcher = stream->worker->fetcher,
+        .file = stream->file,
+        .first = first,
+        .count = count,
+        .done = block_checked,
+    };
+    fetch_start(&stream->fetch);
+}
+
+static void open_job(struct pool_job *job)
+{
+    struct open_local *stream = container_of(job, struct open_local, job);
+    struct store *store = stream->worker->store;
+    struct alx_error err = {0};
+    uint64_t file_id = id_file_of_block(stream->block_id);
+
+    if (!conf_bool(stream->worker->conf, CONF_ALLUXIO_USER_SHORT_CIRCUIT_ENABLED)) {
+        (void)alx_fail(&err, ALX_NOT_FOUND, /* the client reads through this process */
+                       "alluxio.user.short.circuit.enabled=false: no block is given by path");
+        end_open_job(stream, &err);
+        return;
+    }
+    if (master_client_check_reader(stream->worker->master, file_id, rpc_call_user(stream->call),
+                                   &err) != ALX_OK) {
+        end_open_job(stream, &err);
+        return;
+    }
+    if (stream->promote && store_tier_count(store) > 1 &&
+        store_move(store, file_id, "", &err) != ALX_OK) {
+        LOG_DEBUG("event=promote_failed block=%" PRIu64 " error=\"%s\"", stream->block_id,
+                  log_text(err.message));
+    }
+    if (store_has_block(store, stream->block_id)) {
+        stream->file = store_get(store, file_id);
+    }
+    if (stream->file == NULL) {
+        (void)alx_fail(&err, ALX_NOT_FOUND, "BlockMeta not found for blockId %" PRIu64,
+                       stream->block_id);
+        end_open_job(stream, &err);
+        return;
+    }
+    check_and_share(stream);
+}
+
+void open_local_start(void *service, struct rpc_call *call)
+{
+    struct open_local *stream = arena_zalloc(rpc_call_arena(call), sizeof(*stream));
+
+    if (stream == NULL) {
+        rpc_call_fail_memory(call);
+        return;
+    }
+    stream->worker = service;
+    stream->call = call;
+    (void)pthread_mutex_init(&stream->lock, NULL); /* in the arena, so never destroyed */
+    rpc_call_set_state(call, stream);
+}
+
+void open_local_message(void *service, struct rpc_call *call, struct rpc_bytes message)
+{
+    struct open_local *stream = rpc_call_state(call);
+    struct worker *worker = service;
+    struct alx_error err = {0};
+    Alluxio__Grpc__Block__OpenLocalBlockRequest *wire;
+
+    if (stream == NULL) {
+        return;
+    }
+    wire = (Alluxio__Grpc__Block__OpenLocalBlockRequest *)rpc_call_unpack(
+        call, &alluxio__grpc__block__open_local_block_request__descriptor, message, &err);
+    (void)pthread_mutex_lock(&stream->lock);
+    if (wire != NULL && (wire->block_id < 0 || id_is_file((uint64_t)wire->block_id))) {
+        (void)alx_fail(&err, ALX_INVALID_ARGUMENT, "OpenLocalBlock: %" PRId64 " is no block id",
+                       wire->block_id);
+        wire = NULL;
+    } else if (wire != NULL && stream->asked) {
+        (void)alx_fail(&err, ALX_INTERNAL, "OpenLocalBlock: one request a stream");
+        wire = NULL;
+    } else if (wire != NULL) {
+        stream->asked = stream->busy = true;
+        stream->block_id = (uint64_t)wire->block_id;
+        stream->promote = wire->promote;
+        stream->job.run = open_job;
+    }
+    (void)pthread_mutex_unlock(&stream->lock);
+    if (wire == NULL) {
+        settle_open(stream, &err);
+    } else if (pool_submit(worker->lookup_pool, &stream->job, &err) != ALX_OK) {
+        end_open_job(stream, &err);
+    }
+}
+
+static void open_ends(struct open_local *stream, bool cancelled)
+{
+    if (stream == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&stream->lock);
+    stream->half_closed = true;
+    stream->cancelled = stream->cancelled || cancelled;
+    (void)pthread_mutex_unlock(&stream->lock);
+    settle_open(stream, NULL);
+}
+
+void open_local_half_close(void *service, struct rpc_call *call)
+{
+    (void)service;
+    open_ends(rpc_call_state(call), false);
+}
+
+void open_local_cancel(void *service, struct rpc_call *call)
+{
+    (void)service;
+    open_ends(rpc_call_state(call), true);
+}
+
+/* --- CreateLocalBlock --- */
+
+struct create_item {
+    struct list_node link;
+    uint64_t block_id, reserve_bytes;
+    bool only_reserve, keep_on_failure, pin;
+    char medium[TIER_NAME_BYTES];
+};
+
+struct create_local {
+    struct worker *worker;
+    struct rpc_call *call;
+    pthread_mutex_t lock;
+    struct list_node items; /* in the call's arena */
+    bool half_closed, cancelled, running, ended;
+    struct alx_error refused; /* a message that could not be taken */
+    struct pool_job job;
+    /* The job's alone. */
+    struct private_file *file;
+    uint64_t block_id;
+    bool keep_on_failure, pin;
+};
+
+static void end_create(struct create_local *stream, const struct alx_error *error)
+{
+    private_abort(stream->file);
+    stream->file = NULL;
+    (void)pthread_mutex_lock(&stream->lock);
+    stream->ended = true;
+    (void)pthread_mutex_unlock(&stream->lock);
+    if (error != NULL) {
+        rpc_call_fail(stream->call, error);
+    } else {
+        rpc_call_finish(stream->call);
+    }
+}
+
+static enum alx_code create_block(struct create_local *stream, const struct create_item *item,
+                                  struct alx_error *err)
+{
+    struct worker *worker = stream->worker;
+    Alluxio__Grpc__Block__CreateLocalBlockResponse reply =
+        ALLUXIO__GRPC__BLOCK__CREATE_LOCAL_BLOCK_RESPONSE__INIT;
+    struct private_options options = {
+        .id = item->block_id,
+        .reserve_bytes = item->reserve_bytes,
+        .timeout_ms = worker_room_wait_ms(worker),
+        .medium = item->medium,
+        .shared = true,
+    };
+    enum alx_code code;
+
+    if (stream->file != NULL) {
+        return alx_fail(err, ALX_INTERNAL, "CreateLocalBlock: one block a stream");
+    }
+    if (store_has_block(worker->store, item->block_id)) {
+        return alx_fail(err, ALX_INTERNAL, "block %" PRIu64 " is cached already", item->block_id);
+    }
+    code = private_create(worker->store, &options, &stream->file, err);
+    if (code == ALX_ALREADY_EXISTS) {
+        err->code = code = ALX_INTERNAL; /* what Alluxio's worker answers */
+    }
+    if (code != ALX_OK) {
+        return code;
+    }
+    stream->block_id = item->block_id;
+    stream->keep_on_failure = item->keep_on_failure;
+    stream->pin = item->pin;
+    reply.path = (char *)(uintptr_t)private_path(stream->file);
+    rpc_call_send(stream->call, &reply.base);
+    return ALX_OK;
+}
+
+static enum alx_code reserve_more(struct create_local *stream, const struct create_item *item,
+                                  struct alx_error *err)
+{
+    /* Without a path: with one the client would fail. */
+    Alluxio__Grpc__Block__CreateLocalBlockResponse reply =
+        ALLUXIO__GRPC__BLOCK__CREATE_LOCAL_BLOCK_RESPONSE__INIT;
+    enum alx_code code;
+
+    if (stream->file == NULL) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "CreateLocalBlock: reserve before create");
+    }
+    code = private_reserve(stream->file, item->reserve_bytes, worker_room_wait_ms(stream->worker),
+                           err);
+    if (code == ALX_OK) {
+        rpc_call_send(stream->call, &reply.base);
+    }
+    return code;
+}
+
+static enum alx_code commit_created(struct create_local *stream, struct alx_error *err)
+{
+    struct worker *worker = stream->worker;
+    /* It is pinned because it is to be persisted later. */
+    struct private_commit commit = {
+        .unsaved = true, .sync = stream->pin, .timeout_ms = worker_room_wait_ms(worker)};
+    struct private_file *file = stream->file;
+    struct cache_file *cached;
+    const struct tier_dir *dir = NULL;
+    uint64_t length = 0;
+    enum alx_code code;
+
+    if (file == NULL) {
+        return ALX_OK;
+    }
+    code = worker_write_facts(worker, stream->call, stream->block_id, &commit.facts, err);
+    if (code != ALX_OK) {
+        return code;
+    }
+    stream->file = NULL;
+    code = private_commit_block(file, stream->block_id, &commit, &length, err);
+    if (code == ALX_OK) {
+        cached = store_get(worker->store, commit.facts.file_id);
+        dir = cached != NULL ? cache_file_facts(cached).dir : NULL;
+        store_put(cached);
+        code = dir != NULL ? worker_commit_block(worker, stream->block_id, length, dir, err)
+                           : alx_fail(err, ALX_ABORTED, "block %" PRIu64 " was removed at once",
+                                      stream->block_id);
+    }
+    return code;
+}
+
+static void create_job(struct pool_job *job)
+{
+    struct create_local *stream = container_of(job, struct create_local, job);
+    struct alx_error err = {0};
+
+    for (;;) {
+        struct list_node *node;
+        bool cancelled, half_closed;
+        enum alx_code code = ALX_OK;
+
+        (void)pthread_mutex_lock(&stream->lock);
+        node = list_pop_front(&stream->items);
+        cancelled = stream->cancelled;
+        half_closed = stream->half_closed;
+        err = stream->refused;
+        stream->running = node != NULL || cancelled || half_closed || err.code != ALX_OK;
+        (void)pthread_mutex_unlock(&stream->lock);
+        if (cancelled) {
+            code = alx_fail(&err, ALX_CANCELLED, "the writer went away");
+        } else if (err.code != ALX_OK) {
+            code = err.code;
+        } else if (node != NULL) {
+            const struct create_item *item = container_of(node, struct create_item, link);
+
+            code = item->only_reserve ? reserve_more(stream, item, &err)
+                                      : create_block(stream, item, &err);
+        } else if (half_closed) {
+            code = commit_created(stream, &err);
+            end_create(stream, code == ALX_OK ? NULL : &err);
+            return;
+        } else {
+            return;
+        }
+        if (code != ALX_OK) {
+            end_create(stream, &err);
+            return;
+        }
+    }
+}
+
+/* Under the lock: start the job unless it runs; it then looks again. */
+static void run_create_and_unlock(struct create_local *stream)
+{
+    struct alx_error err = {0};
+    bool start = !stream->running && !stream->ended;
+
+    stream->running = stream->running || start;
+    (void)pthread_mutex_unlock(&stream->lock);
+    if (start && pool_submit(stream->worker->write_pool, &stream->job, &err) != ALX_OK) {
+        end_create(stream, &err);
+    }
+}
+
+void create_local_start(void *service, struct rpc_call *call)
+{
+    struct create_local *stream = arena_zalloc(rpc_call_arena(call), sizeof(*stream));
+
+    if (stream == NULL) {
+        rpc_call_fail_memory(call);
+        return;
+    }
+    stream->worker = service;
+    stream->call = call;
+    stream->job.run = create_job;
+    list_init(&stream->items);
+    (void)pthread_mutex_init(&stream->lock, NULL); /* in the arena, so never destroyed */
+    rpc_call_set_state(call, stream);
+}
+
+static struct create_item *read_item(struct rpc_call *call, struct rpc_bytes message,
+                                     struct alx_error *err)
+{
+    const Alluxio__Grpc__Block__CreateLocalBlockRequest *wire =
+        (const Alluxio__Grpc__Block__CreateLocalBlockRequest *)rpc_call_unpack(
+            call, &alluxio__grpc__block__create_local_block_request__descriptor, message, err);
+    struct create_item *item;
+
+    if (wire == NULL) {
+        return NULL;
+    }
+    if (wire->block_id < 0 || id_is_file((uint64_t)wire->block_id) || wire->space_to_reserve < 0 ||
+        (uint64_t)wire->space_to_reserve > LIMIT_BLOCK_BYTES ||
+        (wire->medium_type != NULL && strlen(wire->medium_type) >= TIER_NAME_BYTES)) {
+        (void)alx_fail(err, ALX_INVALID_ARGUMENT,
+                       "CreateLocalBlock: block %" PRId64 ", %" PRId64 " bytes", wire->block_id,
+                       wire->space_to_reserve);
+        return NULL;
+    }
+    item = arena_zalloc(rpc_call_arena(call), sizeof(*item));
+    if (item == NULL) {
+        (void)alx_fail(err, ALX_RESOURCE_EXHAUSTED, "CreateLocalBlock: too many requests");
+        return NULL;
+    }
+    list_init(&item->link);
+    item->block_id = (uint64_t)wire->block_id;
+    item->reserve_bytes = (uint64_t)wire->space_to_reserve;
+    item->only_reserve = wire->only_reserve_space;
+    item->keep_on_failure = wire->has_cleanup_on_failure && !wire->cleanup_on_failure;
+    item->pin = wire->pin_on_create;
+    if (wire->medium_type != NULL) {
+        memcpy(item->medium, wire->medium_type, strlen(wire->medium_type));
+    }
+    return item;
+}
+
+void create_local_message(void *service, struct rpc_call *call, struct rpc_bytes message)
+{
+    struct create_local *stream = rpc_call_state(call);
+    struct alx_error err = {0};
+    struct create_item *item;
+
+    (void)service;
+    if (stream == NULL) {
+        return;
+    }
+    item = read_item(call, message, &err);
+    (void)pthread_mutex_lock(&stream->lock);
+    if (item != NULL) {
+        list_push_back(&stream->items, &item->link);
+    } else if (stream->refused.code == ALX_OK) {
+        stream->refused = err;
+    }
+    run_create_and_unlock(stream);
+}
+
+void create_local_half_close(void *service, struct rpc_call *call)
+{
+    struct create_local *stream = rpc_call_state(call);
+
+    (void)service;
+    if (stream != NULL) {
+        (void)pthread_mutex_lock(&stream->lock);
+        stream->half_closed = true;
+        run_create_and_unlock(stream);
+    }
+}
+
+void create_local_cancel(void *service, struct rpc_call *call)
+{
+    struct create_local *stream = rpc_call_state(call);
+
+    (void)service;
+    if (stream != NULL) {
+        (void)pthread_mutex_lock(&stream->lock);
+        stream->cancelled = true;
+        run_create_and_unlock(stream);
+    }
+}

@@ -1,0 +1,578 @@
+/* The unary calls of BlockWorker, and the table of all its methods. What may block runs in a pool;
+ * the request lives in the call's arena until it is answered. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "alluxio/block_worker.pb-c.h"
+#include "common/base/ids.h"
+#include "common/base/limits.h"
+#include "common/base/log.h"
+#include "common/base/path.h"
+#include "worker/parts.h"
+#include "worker/rpc/services.h"
+#include "worker/tasks/cache_task.h"
+
+/* Nobody waits for these: a thread of the pool is better used for the next one. */
+#define ASYNC_ROOM_WAIT_MS 1000u
+/* RemoveBlock and MoveBlock come right after the block was written or cached, too. */
+#define IN_USE_WAIT_MS 1000u
+
+#define SERVICE "/alluxio.grpc.block.BlockWorker/"
+#define LOAD_BLOCKS_MAX 100000u
+
+/* --- Cache, AsyncCache --- */
+
+struct cache_call {
+    struct worker *worker;
+    struct rpc_call *call; /* NULL: answered already */
+    struct cache_task task;
+    struct pool_job job;
+    char *texts; /* owned: source host, UFS path */
+};
+
+static void count_cached(struct worker *worker, const struct cache_task *task, enum alx_code code)
+{
+    const struct worker_metrics *metrics = &worker->metrics;
+    bool remote = task->source_host != NULL, async = !task->wanted;
+
+    if (code != ALX_OK) {
+        metric_add(metrics->cache_failed, 1);
+        metric_add(metrics->async_failed, async);
+        return;
+    }
+    metric_add(metrics->cache_succeeded, 1);
+    metric_add(metrics->async_succeeded, async);
+    metric_add(remote ? metrics->cache_remote : metrics->cache_ufs, 1);
+    metric_add(remote ? metrics->async_remote : metrics->async_ufs, async);
+    metric_add(metrics->cache_bytes, (int64_t)task->cached_bytes);
+}
+
+static void cache_job(struct pool_job *job)
+{
+    struct cache_call *call = container_of(job, struct cache_call, job);
+    Alluxio__Grpc__Block__CacheResponse reply = ALLUXIO__GRPC__BLOCK__CACHE_RESPONSE__INIT;
+    struct alx_error err = {0};
+    enum alx_code code = cache_task_run(call->worker, &call->task, &err);
+
+    count_cached(call->worker, &call->task, code);
+    if (call->call != NULL && code == ALX_OK) {
+        rpc_call_reply(call->call, &reply.base);
+    } else if (call->call != NULL) {
+        if (code == ALX_RESOURCE_EXHAUSTED) {
+            err.code = ALX_CANCELLED; /* as Alluxio's worker puts a lack of room */
+        }
+        rpc_call_fail(call->call, &err);
+    } else if (code != ALX_OK) {
+        static _Atomic long long last_ms;
+
+        if (log_every(&last_ms, 10000)) {
+            LOG_WARN("event=cache_failed block=%" PRIu64 " code=%s error=\"%s\" action=none",
+                     call->task.block_id, alx_code_name((int)code), log_text(err.message));
+        }
+    }
+    free(call->texts);
+    free(call);
+}
+
+struct cache_wire {
+    int64_t block_id, length;
+    const char *source_host;
+    int32_t source_port;
+    const Alluxio__Proto__Dataserver__OpenUfsBlockOptions *ufs;
+};
+
+static bool is_this_worker(const struct worker *worker, const char *host, int32_t port)
+{
+    return port == worker->address.rpc_port &&
+           (strcmp(host, worker->address.host) == 0 ||
+            (worker->address.container_host[0] != '\0' &&
+             strcmp(host, worker->address.container_host) == 0));
+}
+
+/* Is it to be copied from another worker? */
+static bool is_elsewhere(const struct worker *worker, const struct cache_wire *wire)
+{
+    return wire->source_host != NULL && wire->source_host[0] != '\0' &&
+           !is_this_worker(worker, wire->source_host, wire->source_port);
+}
+
+static struct cache_call *new_cache_call(struct worker *worker, const struct cache_wire *wire,
+                                         struct alx_error *err)
+{
+    const char *host = wire->source_host != NULL ? wire->source_host : "";
+    const char *path = wire->ufs != NULL && wire->ufs->ufs_path != NULL ? wire->ufs->ufs_path : "";
+    struct cache_call *call;
+
+    if (wire->block_id < 0 || id_is_file((uint64_t)wire->block_id) || wire->length < 0 ||
+        (uint64_t)wire->length > LIMIT_BLOCK_BYTES || strlen(host) > 255 ||
+        strlen(path) > LIMIT_PATH_BYTES) {
+        (void)alx_fail(err, ALX_INVALID_ARGUMENT, "Cache: block %" PRId64 ", length %" PRId64,
+                       wire->block_id, wire->length);
+        return NULL;
+    }
+    call = calloc(1, sizeof(*call));
+    if (call != NULL) {
+        call->texts = malloc(strlen(host) + strlen(path) + 2);
+    }
+    if (call == NULL || call->texts == NULL) {
+        free(call);
+        (void)alx_fail(err, ALX_RESOURCE_EXHAUSTED, "Cache: out of memory");
+        return NULL;
+    }
+    memcpy(call->texts, host, strlen(host) + 1);
+    memcpy(call->texts + strlen(host) + 1, path, strlen(path) + 1);
+    call->worker = worker;
+    call->job.run = cache_job;
+    call->task = (struct cache_task){
+        .block_id = (uint64_t)wire->block_id,
+        .length_bytes = (uint64_t)wire->length,
+        .source_host = is_elsewhere(worker, wire) ? call->texts : NULL,
+        .source_port = (uint16_t)wire->source_port,
+        .ufs_path = path[0] != '\0' ? call->texts + strlen(host) + 1 : NULL,
+        .mount_id = wire->ufs != NULL ? wire->ufs->mountid : -1,
+    };
+    return call;
+}
+
+/* The caller may read the file. */
+static void cache_block(struct worker *worker, struct rpc_call *rpc, const struct cache_wire *wire,
+                        bool async)
+{
+    const struct rpc_bytes reply = {.data = (const uint8_t *)""}; /* both replies have no fields */
+    struct alx_error err = {0};
+    enum store_place place = PLACE_OWN;
+    struct cache_call *call;
+    bool wait = !async, here;
+
+    metric_add(worker->metrics.cache_requests, 1);
+    metric_add(async ? worker->metrics.cache_requests_async : worker->metrics.cache_requests_sync,
+               1);
+    here = wire->block_id >= 0 && (wait ? store_want_block(worker->store, (uint64_t)wire->block_id)
+                                        : store_has_block(worker->store, (uint64_t)wire->block_id));
+    metric_add(worker->metrics.async_requests, async);
+    metric_add(worker->metrics.async_duplicates, async && here);
+    if (async && !here && wire->block_id >= 0 && wire->length > 0) {
+        const struct store_ask ask = {
+            .block_id = (uint64_t)wire->block_id,
+            .bytes = (uint64_t)wire->length,
+            .elsewhere = is_elsewhere(worker, wire),
+            .ufs_path = wire->ufs != NULL ? wire->ufs->ufs_path : NULL,
+            .mount_id = wire->ufs != NULL ? wire->ufs->mountid : -1,
+        };
+
+        place = store_admits(worker->store, &ask);
+    }
+    if (here || place == PLACE_NONE) {
+        rpc_call_reply_bytes(rpc, reply);
+        return;
+    }
+    call = new_cache_call(worker, wire, &err);
+    if (call == NULL) {
+        rpc_call_fail(rpc, &err);
+        return;
+    }
+    call->call = wait ? rpc : NULL;
+    call->task.untrusted = !master_client_knows_superuser(worker->master, rpc_call_user(rpc));
+    call->task.wanted = wait;
+    call->task.doubled = place == PLACE_DOUBLED;
+    call->task.room_wait_ms = wait ? worker_room_wait_ms(worker) : ASYNC_ROOM_WAIT_MS;
+    if (pool_submit(worker->cache_pool, &call->job, &err) != ALX_OK) {
+        count_cached(worker, &call->task, err.code);
+        free(call->texts);
+        free(call);
+        if (wait) {
+            rpc_call_fail(rpc, &err);
+            return;
+        }
+        /* Best effort: a full queue drops the request, as in Alluxio. */
+    }
+    if (!wait) {
+        rpc_call_reply_bytes(rpc, reply);
+    }
+}
+
+/* A request that waits for the master's permission check. Lives in the call's arena. */
+struct cache_check {
+    struct worker *worker;
+    struct rpc_call *call;
+    struct cache_wire wire;
+    bool async;
+    struct pool_job job;
+};
+
+static void check_cache_job(struct pool_job *job)
+{
+    struct cache_check *check = container_of(job, struct cache_check, job);
+    struct alx_error err = {0};
+
+    if (master_client_check_reader(check->worker->master,
+                                   id_file_of_block((uint64_t)check->wire.block_id),
+                                   rpc_call_user(check->call), &err) != ALX_OK) {
+        rpc_call_fail(check->call, &err);
+    } else {
+        cache_block(check->worker, check->call, &check->wire, check->async);
+    }
+}
+
+static void start_cache(struct worker *worker, struct rpc_call *call, const struct cache_wire *wire,
+                        bool async)
+{
+    struct alx_error err = {0};
+    struct cache_check *check;
+
+    if (master_client_knows_reader(worker->master, id_file_of_block((uint64_t)wire->block_id),
+                                   rpc_call_user(call))) {
+        cache_block(worker, call, wire, async);
+        return;
+    }
+    check = arena_alloc(rpc_call_arena(call), sizeof(*check));
+    if (check == NULL) {
+        rpc_call_fail_memory(call);
+        return;
+    }
+    *check = (struct cache_check){
+        .worker = worker, .call = call, .wire = *wire, .async = async, .job.run = check_cache_job};
+    if (pool_submit(worker->lookup_pool, &check->job, &err) != ALX_OK) {
+        rpc_call_fail(call, &err);
+    }
+}
+
+static void cache_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
+{
+    struct alx_error err = {0};
+    const Alluxio__Grpc__Block__CacheRequest *wire =
+        (const Alluxio__Grpc__Block__CacheRequest *)rpc_call_unpack(
+            call, &alluxio__grpc__block__cache_request__descriptor, request, &err);
+
+    if (wire == NULL) {
+        rpc_call_fail(call, &err);
+        return;
+    }
+    struct cache_wire fields = {wire->block_id, wire->length, wire->source_host, wire->source_port,
+                                wire->open_ufs_block_options};
+    start_cache(service, call, &fields, wire->async);
+}
+
+static void async_cache_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
+{
+    struct alx_error err = {0};
+    const Alluxio__Grpc__Block__AsyncCacheRequest *wire =
+        (const Alluxio__Grpc__Block__AsyncCacheRequest *)rpc_call_unpack(
+            call, &alluxio__grpc__block__async_cache_request__descriptor, request, &err);
+
+    if (wire == NULL) {
+        rpc_call_fail(call, &err);
+        return;
+    }
+    struct cache_wire fields = {wire->block_id, wire->length, wire->source_host, wire->source_port,
+                                wire->open_ufs_block_options};
+    start_cache(service, call, &fields, true);
+}
+
+/* --- Calls of one job --- */
+
+struct unary_call {
+    struct worker *worker;
+    struct rpc_call *call;
+    ProtobufCMessage *request; /* in the call's arena */
+    struct pool_job job;
+};
+
+/* Runs @run in @pool, or fails the call. Lives in the call's arena: gone with the answer. */
+static void unary_start(struct worker *worker, struct rpc_call *call,
+                        const ProtobufCMessageDescriptor *type, struct rpc_bytes request,
+                        void (*run)(struct pool_job *job), struct pool *pool)
+{
+    struct unary_call *unary = arena_zalloc(rpc_call_arena(call), sizeof(*unary));
+    struct alx_error err = {0};
+
+    if (unary == NULL) {
+        rpc_call_fail_memory(call);
+        return;
+    }
+    *unary = (struct unary_call){.worker = worker, .call = call, .job.run = run};
+    unary->request = rpc_call_unpack(call, type, request, &err);
+    if (unary->request == NULL || pool_submit(pool, &unary->job, &err) != ALX_OK) {
+        rpc_call_fail(call, &err);
+    }
+}
+
+/* --- Load --- */
+
+static enum alx_code load_block(struct worker *worker, const char *user,
+                                const Alluxio__Grpc__Block__Block *block, struct alx_error *err)
+{
+    struct cache_task task = {
+        .block_id = (uint64_t)block->block_id,
+        .length_bytes = (uint64_t)block->length,
+        .ufs_path = block->ufs_path,
+        .mount_id = block->mountid,
+        .untrusted = !master_client_knows_superuser(worker->master, user),
+        .wanted = true,
+        .room_wait_ms = worker_room_wait_ms(worker),
+    };
+    enum alx_code code;
+
+    if (block->block_id < 0 || id_is_file((uint64_t)block->block_id) || block->length < 0) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "Load: block %" PRId64, block->block_id);
+    }
+    code = master_client_check_reader(worker->master, id_file_of_block(task.block_id), user, err);
+    if (code == ALX_OK) {
+        code = cache_task_run(worker, &task, err);
+    }
+    count_cached(worker, &task, code);
+    return code;
+}
+
+static void load_job(struct pool_job *job)
+{
+    struct unary_call *unary = container_of(job, struct unary_call, job);
+    const Alluxio__Grpc__Block__LoadRequest *request =
+        (const Alluxio__Grpc__Block__LoadRequest *)unary->request;
+    struct arena *arena = rpc_call_arena(unary->call);
+    Alluxio__Grpc__Block__LoadResponse reply = ALLUXIO__GRPC__BLOCK__LOAD_RESPONSE__INIT;
+    struct alx_error err = {0};
+    bool memory = true;
+
+    if (request->n_blocks > LOAD_BLOCKS_MAX) {
+        rpc_call_fail_with(unary->call, ALX_INVALID_ARGUMENT, "Load: more than %u blocks",
+                           LOAD_BLOCKS_MAX);
+        return;
+    }
+    reply.block_status = arena_alloc(arena, (request->n_blocks + 1) * sizeof(*reply.block_status));
+    for (size_t i = 0; reply.block_status != NULL && memory && i < request->n_blocks; i++) {
+        Alluxio__Grpc__Block__BlockStatus *status;
+
+        if (rpc_call_cancelled(unary->call)) {
+            break;
+        }
+        alx_error_clear(&err);
+        if (load_block(unary->worker, rpc_call_user(unary->call), request->blocks[i], &err) ==
+            ALX_OK) {
+            continue;
+        }
+        status = arena_alloc(arena, sizeof(*status));
+        memory = status != NULL;
+        if (memory) {
+            alluxio__grpc__block__block_status__init(status);
+            status->block = request->blocks[i];
+            status->code = (int32_t)err.code;
+            status->message = arena_strdup(arena, err.message);
+            status->has_retryable = true;
+            status->retryable = err.code == ALX_UNAVAILABLE || err.code == ALX_RESOURCE_EXHAUSTED;
+            reply.block_status[reply.n_block_status++] = status;
+        }
+    }
+    if (reply.block_status == NULL || !memory) {
+        rpc_call_fail_memory(unary->call);
+        return;
+    }
+    reply.status = reply.n_block_status == 0 ? ALLUXIO__GRPC__BLOCK__TASK_STATUS__SUCCESS
+                   : reply.n_block_status == request->n_blocks
+                       ? ALLUXIO__GRPC__BLOCK__TASK_STATUS__FAILURE
+                       : ALLUXIO__GRPC__BLOCK__TASK_STATUS__PARTIAL_FAILURE;
+    rpc_call_reply(unary->call, &reply.base);
+}
+
+static void load_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
+{
+    struct worker *worker = service;
+
+    unary_start(worker, call, &alluxio__grpc__block__load_request__descriptor, request, load_job,
+                worker->cache_pool);
+}
+
+/* --- RemoveBlock, MoveBlock, ClearMetrics, FreeWorker --- */
+
+/* Fails the call and returns false unless the caller may write the file of @block_id. */
+static bool require_writer(const struct unary_call *unary, int64_t block_id)
+{
+    struct alx_error err;
+
+    if (master_client_check_writer(unary->worker->master, id_file_of_block((uint64_t)block_id),
+                                   rpc_call_user(unary->call), &err) != ALX_OK) {
+        rpc_call_fail(unary->call, &err);
+        return false;
+    }
+    return true;
+}
+
+static void remove_job(struct pool_job *job)
+{
+    struct unary_call *unary = container_of(job, struct unary_call, job);
+    const Alluxio__Grpc__Block__RemoveBlockRequest *request =
+        (const Alluxio__Grpc__Block__RemoveBlockRequest *)unary->request;
+    Alluxio__Grpc__Block__RemoveBlockResponse reply =
+        ALLUXIO__GRPC__BLOCK__REMOVE_BLOCK_RESPONSE__INIT;
+    struct alx_error err = {0};
+
+    if (request->block_id < 0) {
+        rpc_call_fail_with(unary->call, ALX_INVALID_ARGUMENT, "RemoveBlock: block %" PRId64,
+                           request->block_id);
+        return;
+    }
+    if (!require_writer(unary, request->block_id)) {
+        return;
+    }
+    /* Masters say with the heartbeat what is to go. */
+    if (store_is_unsaved(unary->worker->store, id_file_of_block((uint64_t)request->block_id))) {
+        rpc_call_fail_with(unary->call, ALX_FAILED_PRECONDITION,
+                           "block %" PRId64 " stays: no under file system has its file yet",
+                           request->block_id);
+        return;
+    }
+    store_wait_unused(unary->worker->store, id_file_of_block((uint64_t)request->block_id),
+                      IN_USE_WAIT_MS);
+    if (store_remove_block(unary->worker->store, (uint64_t)request->block_id, NULL, &err) !=
+        ALX_OK) {
+        rpc_call_fail(unary->call, &err);
+    } else {
+        rpc_call_reply(unary->call, &reply.base);
+    }
+}
+
+static void remove_block_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
+{
+    struct worker *worker = service;
+
+    unary_start(worker, call, &alluxio__grpc__block__remove_block_request__descriptor, request,
+                remove_job, worker->disk_pool);
+}
+
+static void move_job(struct pool_job *job)
+{
+    struct unary_call *unary = container_of(job, struct unary_call, job);
+    const Alluxio__Grpc__Block__MoveBlockRequest *request =
+        (const Alluxio__Grpc__Block__MoveBlockRequest *)unary->request;
+    Alluxio__Grpc__Block__MoveBlockResponse reply = ALLUXIO__GRPC__BLOCK__MOVE_BLOCK_RESPONSE__INIT;
+    struct alx_error err = {0};
+    uint64_t file_id;
+
+    if (request->block_id < 0 || request->medium_type == NULL || request->medium_type[0] == '\0') {
+        rpc_call_fail_with(unary->call, ALX_INVALID_ARGUMENT,
+                           "MoveBlock: a block and a medium are needed");
+        return;
+    }
+    if (!require_writer(unary, request->block_id)) {
+        return;
+    }
+    if (!store_has_block(unary->worker->store, (uint64_t)request->block_id)) {
+        rpc_call_fail_with(unary->call, ALX_NOT_FOUND, "BlockMeta not found for blockId %" PRId64,
+                           request->block_id);
+        return;
+    }
+    file_id = id_file_of_block((uint64_t)request->block_id);
+    store_wait_unused(unary->worker->store, file_id, IN_USE_WAIT_MS);
+    if (store_move(unary->worker->store, file_id, request->medium_type, &err) != ALX_OK) {
+        rpc_call_fail(unary->call, &err);
+    } else {
+        rpc_call_reply(unary->call, &reply.base);
+    }
+}
+
+static void move_block_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
+{
+    struct worker *worker = service;
+
+    unary_start(worker, call, &alluxio__grpc__block__move_block_request__descriptor, request,
+                move_job, worker->disk_pool);
+}
+
+/* False: answered. */
+static bool is_of_superuser(const struct unary_call *unary, const char *command)
+{
+    struct alx_error err;
+
+    if (master_client_check_superuser(unary->worker->master, rpc_call_user(unary->call), command,
+                                      &err) != ALX_OK) {
+        rpc_call_fail(unary->call, &err);
+        return false;
+    }
+    return true;
+}
+
+static void clear_metrics_job(struct pool_job *job)
+{
+    struct unary_call *unary = container_of(job, struct unary_call, job);
+    Alluxio__Grpc__Block__ClearMetricsResponse reply =
+        ALLUXIO__GRPC__BLOCK__CLEAR_METRICS_RESPONSE__INIT;
+
+    if (is_of_superuser(unary, "clearMetrics")) {
+        metrics_clear();
+        LOG_INFO("event=metrics_cleared by=%s", log_text(rpc_call_user(unary->call)));
+        rpc_call_reply(unary->call, &reply.base);
+    }
+}
+
+static void clear_metrics_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
+{
+    struct worker *worker = service;
+
+    unary_start(worker, call, &alluxio__grpc__block__clear_metrics_request__descriptor, request,
+                clear_metrics_job, worker->disk_pool);
+}
+
+static void free_job(struct pool_job *job)
+{
+    struct unary_call *unary = container_of(job, struct unary_call, job);
+    Alluxio__Grpc__Block__FreeWorkerResponse reply =
+        ALLUXIO__GRPC__BLOCK__FREE_WORKER_RESPONSE__INIT;
+    size_t unsaved;
+
+    if (!is_of_superuser(unary, "freeWorker")) {
+        return;
+    }
+    unsaved = store_free_all(unary->worker->store);
+    LOG_INFO("event=worker_freed by=%s unsaved_files_kept=%zu",
+             log_text(rpc_call_user(unary->call)), unsaved);
+    rpc_call_reply(unary->call, &reply.base);
+}
+
+static void free_worker_unary(void *service, struct rpc_call *call, struct rpc_bytes request)
+{
+    struct worker *worker = service;
+
+    unary_start(worker, call, &alluxio__grpc__block__free_worker_request__descriptor, request,
+                free_job, worker->disk_pool);
+}
+
+const struct rpc_method block_worker_methods[] = {
+    {.path = SERVICE "ReadBlock",
+     .caller = RPC_CALLER_USER,
+     .on_start = read_block_start,
+     .on_message = read_block_message,
+     .on_half_close = read_block_half_close,
+     .on_writable = read_block_writable,
+     .on_cancel = read_block_cancel},
+    {.path = SERVICE "WriteBlock",
+     .caller = RPC_CALLER_USER,
+     .flags = RPC_METHOD_MANUAL_WINDOW,
+     .on_start = write_block_start,
+     .on_message = write_block_message,
+     .on_half_close = write_block_half_close,
+     .on_cancel = write_block_cancel},
+    {.path = SERVICE "OpenLocalBlock",
+     .caller = RPC_CALLER_USER,
+     .on_start = open_local_start,
+     .on_message = open_local_message,
+     .on_half_close = open_local_half_close,
+     .on_cancel = open_local_cancel},
+    {.path = SERVICE "CreateLocalBlock",
+     .caller = RPC_CALLER_USER,
+     .on_start = create_local_start,
+     .on_message = create_local_message,
+     .on_half_close = create_local_half_close,
+     .on_cancel = create_local_cancel},
+    {.path = SERVICE "Cache", .caller = RPC_CALLER_USER, .on_unary = cache_unary},
+    {.path = SERVICE "AsyncCache", .caller = RPC_CALLER_USER, .on_unary = async_cache_unary},
+    {.path = SERVICE "Load", .caller = RPC_CALLER_USER, .on_unary = load_unary},
+    {.path = SERVICE "RemoveBlock", .caller = RPC_CALLER_USER, .on_unary = remove_block_unary},
+    {.path = SERVICE "MoveBlock", .caller = RPC_CALLER_USER, .on_unary = move_block_unary},
+    {.path = SERVICE "ClearMetrics",
+     .caller = RPC_CALLER_USER,
+     .flags = RPC_METHOD_LOWER_CASE,
+     .on_unary = clear_metrics_unary},
+    {.path = SERVICE "FreeWorker", .caller = RPC_CALLER_USER, .on_unary = free_worker_unary},
+    {.path = NULL},
+};

@@ -1,0 +1,188 @@
+/* Happy path: whole_file_open() makes a private file, as for a program on this host. Where the new content begins with
+ * one that is cached, and only adds to it, private_continue() joins the two at the end; else that is copied first. */
+#include "worker/rpc/whole_file.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/base/io.h"
+#include "common/base/limits.h"
+
+#define ROOM_STEP_BYTES (16u << 20)
+
+struct whole_file {
+    struct worker *worker;
+    struct private_file *private; /* NULL: committed */
+    struct cache_file *file;      /* a use, once it is */
+    struct file_facts facts, old; /* old.file_id 0: it begins with no other */
+    bool unsaved, sync;
+    uint64_t reserved_bytes, taken_bytes;
+};
+
+static enum alx_code reserve(struct whole_file *file, uint64_t bytes, struct alx_error *err)
+{
+    uint64_t more_bytes;
+    enum alx_code code;
+
+    file->taken_bytes += bytes;
+    if (file->taken_bytes <= file->reserved_bytes) {
+        return ALX_OK;
+    }
+    more_bytes = file->taken_bytes - file->reserved_bytes;
+    more_bytes = more_bytes < ROOM_STEP_BYTES && file->taken_bytes > ROOM_STEP_BYTES
+                     ? ROOM_STEP_BYTES
+                     : more_bytes;
+    code = private_reserve(file->private, more_bytes, worker_room_wait_ms(file->worker), err);
+    file->reserved_bytes += code == ALX_OK ? more_bytes : 0;
+    return code;
+}
+
+/* Some of it will be written over. */
+static enum alx_code copy_old(struct whole_file *file, uint64_t bytes, struct alx_error *err)
+{
+    struct cache_file *old = store_get(file->worker->store, file->old.file_id);
+    struct stat status;
+    enum alx_code code = ALX_OK;
+    int fd;
+
+    if (old == NULL || !cache_file_facts(old).complete || !store_matches(old, &file->old)) {
+        store_put(old);
+        return alx_fail(err, ALX_FAILED_PRECONDITION, "file %" PRIu64 " is not all here",
+                        file->old.file_id);
+    }
+    file->old.file_id = 0;
+    code = cache_file_fd(old, &fd, err);
+    if (code == ALX_OK && fstat(fd, &status) != 0) {
+        code = alx_from_errno(err, errno, "file %" PRIu64, file->old.file_id);
+    }
+    if (code == ALX_OK) {
+        uint64_t room = (uint64_t)status.st_blocks * 512;
+
+        code = reserve(file, room < bytes ? room : bytes, err);
+    }
+    if (code == ALX_OK && !io_copy_data(fd, private_fd(file->private), 0, bytes)) {
+        code = alx_from_errno(err, errno, "copying file %" PRIu64, cache_file_facts(old).file_id);
+    }
+    store_put(old);
+    return code;
+}
+
+static enum alx_code begin(struct whole_file *file, const Alluxd__Write__WholeFile *wire,
+                           struct alx_error *err)
+{
+    uint64_t kept =
+        (uint64_t)(wire->old_kept < wire->old_length ? wire->old_kept : wire->old_length);
+    const struct private_options options = {.id = file->facts.file_id,
+                                            .expected_bytes =
+                                                wire->appends ? 0 : (uint64_t)wire->length,
+                                            .timeout_ms = worker_room_wait_ms(file->worker)};
+    enum alx_code code = private_create(file->worker->store, &options, &file->private, err);
+
+    if (code ==
+        ALX_ALREADY_EXISTS) { /* an earlier try of the same client, whose end has not come here yet */
+        err->code = code = ALX_UNAVAILABLE;
+    }
+    if (code == ALX_OK && file->old.file_id != 0 && !wire->appends) {
+        code = copy_old(file, kept, err);
+    }
+    if (code == ALX_OK && ftruncate(private_fd(file->private), (off_t)wire->length) != 0) {
+        code = alx_from_errno(err, errno, "file %" PRIu64, file->facts.file_id);
+    }
+    return code;
+}
+
+enum alx_code whole_file_open(struct worker *worker, const struct file_facts *facts,
+                              const Alluxd__Write__WholeFile *wire, struct whole_file **out_file,
+                              struct alx_error *err)
+{
+    struct whole_file *file;
+    enum alx_code code;
+
+    if (wire->length <= 0 || (uint64_t)wire->length > LIMIT_CACHED_FILE_BYTES || wire->old_id < 0 ||
+        wire->old_length < 0 || wire->old_kept < 0) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "WholeFile: a number is out of its range");
+    }
+    file = calloc(1, sizeof(*file));
+    if (file == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "WriteBlock: out of memory");
+    }
+    file->worker = worker;
+    file->facts = *facts;
+    file->facts.length_bytes = (uint64_t)wire->length;
+    file->old = (struct file_facts){.file_id = (uint64_t)wire->old_id,
+                                    .length_bytes = (uint64_t)wire->old_length,
+                                    .block_size_bytes = facts->block_size_bytes};
+    file->unsaved = wire->unsaved;
+    file->sync = wire->sync;
+    code = begin(file, wire, err);
+    if (code != ALX_OK) {
+        whole_file_close(file);
+        return code;
+    }
+    *out_file = file;
+    return ALX_OK;
+}
+
+enum alx_code whole_file_write(struct whole_file *file, const void *data, size_t bytes,
+                               uint64_t offset_bytes, struct alx_error *err)
+{
+    enum alx_code code;
+
+    if (file->private == NULL || offset_bytes > file->facts.length_bytes ||
+        bytes > file->facts.length_bytes - offset_bytes) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "WriteBlock: data behind the end of the file");
+    }
+    code = reserve(file, bytes, err);
+    if (code == ALX_OK && !io_write(private_fd(file->private), data, bytes, offset_bytes)) {
+        code = alx_from_errno(err, errno, "file %" PRIu64, file->facts.file_id);
+    }
+    return code;
+}
+
+enum alx_code whole_file_commit(struct whole_file *file, const struct tier_dir **out_dir,
+                                struct alx_error *err)
+{
+    struct private_file *private = file->private;
+    const struct private_commit commit = {
+        .facts = file->facts,
+        .sync = file->sync,
+        .unsaved = file->unsaved,
+        .withhold = true,
+        .timeout_ms = worker_room_wait_ms(file->worker),
+    };
+    enum alx_code code = ALX_OK;
+
+    if (private == NULL) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "WriteBlock: the file is complete already");
+    }
+    if (file->old.file_id != 0) {
+        code = private_continue(private, &file->old, err);
+    }
+    if (code == ALX_OK) {
+        file->private = NULL;
+        code = private_commit_file(private, &commit, &file->file, err);
+    }
+    if (code == ALX_ALREADY_EXISTS) { /* by an earlier try, whose answer was lost */
+        file->file = store_get(file->worker->store, file->facts.file_id);
+        code = file->file != NULL && store_matches(file->file, &file->facts) ? ALX_OK : code;
+    }
+    if (code == ALX_OK) {
+        *out_dir = cache_file_facts(file->file).dir;
+    }
+    return code;
+}
+
+void whole_file_close(struct whole_file *file)
+{
+    if (file != NULL) {
+        private_abort(file->private);
+        if (file->file != NULL) {
+            store_tell(file->file);
+            store_put(file->file);
+        }
+        free(file);
+    }
+}

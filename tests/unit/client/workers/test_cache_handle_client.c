@@ -1,0 +1,189 @@
+/* The client's end of leases where the worker is not as it should be. What both ends do together is in the
+ * end-to-end tests. */
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "client/workers/cache_handle_client.h"
+
+#define QUEUE_MAX 16
+#define ENDS_MAX 32
+
+static int listen_in(char *folder, struct sockaddr_un *address, int queue_length)
+{
+    int server = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
+
+    assert_non_null(mkdtemp(folder));
+    address->sun_family = AF_UNIX;
+    (void)snprintf(address->sun_path, sizeof(address->sun_path), "%s/lease", folder);
+    assert_int_equal(bind(server, (struct sockaddr *)address, sizeof(*address)), 0);
+    assert_int_equal(listen(server, queue_length), 0);
+    return server;
+}
+
+/* Nobody accepts, and no more fit into the queue. */
+static void a_worker_that_stands_still_is_not_waited_for(void **state)
+{
+    struct sockaddr_un address;
+    char folder[] = "/tmp/alx-lease-XXXXXX";
+    int server = listen_in(folder, &address, 1), waiting[QUEUE_MAX], count = 0;
+    struct lease_client *client;
+    struct alx_error err;
+
+    (void)state;
+    do {
+        assert_true(count < QUEUE_MAX);
+        waiting[count] = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    } while (connect(waiting[count++], (struct sockaddr *)&address, sizeof(address)) == 0);
+    assert_int_equal(errno, EAGAIN);
+    assert_int_equal(lease_client_new(address.sun_path, &client, &err), ALX_OK);
+    assert_false(lease_client_available(client));
+    lease_client_free(client);
+    while (count > 0) {
+        (void)close(waiting[--count]);
+    }
+    (void)close(server);
+    assert_int_equal(unlink(address.sun_path), 0);
+    assert_int_equal(rmdir(folder), 0);
+}
+
+static void answer(int fd, const struct lease_request *request)
+{
+    struct lease_reply reply = {.magic = LEASE_MAGIC, .lease_id = 7};
+    struct alx_error err;
+    int file = -1;
+
+    if (request->op == LEASE_OPEN) {
+        reply.flags = LEASE_COMPLETE;
+        reply.fd_count = 1;
+        file = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    }
+    /* Who only asked whether the worker lives may be gone. */
+    (void)!lease_send(fd, &reply, sizeof(reply), &file, reply.fd_count, &err);
+    if (file >= 0) {
+        (void)close(file);
+    }
+}
+
+/* A worker that answers the first LEASE_CLOSE of its first connection only after an open on another one.
+ * Returns how many opens came on the first. */
+static void *serve(void *context)
+{
+    struct pollfd ends[ENDS_MAX] = {{.fd = *(int *)context, .events = POLLIN}};
+    struct lease_request late = {0};
+    bool answered = false;
+    intptr_t opens = 0;
+
+    for (nfds_t count = 1; poll(ends, count, -1) > 0;) {
+        for (nfds_t i = 1; i < count; i++) {
+            struct lease_request request;
+            struct alx_error err;
+            size_t bytes, fd_count;
+            int fds[LEASE_FDS_MAX];
+
+            if (ends[i].revents == 0) {
+                continue;
+            }
+            if (lease_recv(ends[i].fd, &request, sizeof(request), &bytes, fds, &fd_count, &err) !=
+                ALX_OK) {
+                (void)close(ends[i].fd);
+                ends[i].fd = -1;
+                continue;
+            }
+            opens += i == 1 && request.op == LEASE_OPEN;
+            if (i == 1 && request.op == LEASE_CLOSE && late.op == 0) {
+                late = request;
+                continue;
+            }
+            answer(ends[i].fd, &request);
+            if (request.op == LEASE_OPEN && late.op != 0 && !answered) {
+                (void)usleep(100000); /* whoever does not want to wait for it goes elsewhere */
+                answer(ends[1].fd, &late);
+                answered = true;
+            }
+        }
+        if (ends[0].revents != 0) {
+            int fd = accept(ends[0].fd, NULL, NULL);
+
+            if (fd < 0 || count == ENDS_MAX) {
+                break; /* the test is over */
+            }
+            ends[count++] = (struct pollfd){.fd = fd, .events = POLLIN};
+        }
+    }
+    for (size_t i = 1; i < ENDS_MAX; i++) {
+        if (ends[i].events != 0 && ends[i].fd >= 0) {
+            (void)close(ends[i].fd);
+        }
+    }
+    return (void *)opens;
+}
+
+static void *open_one(void *context)
+{
+    const struct lease_file file = {.file_id = 1, .length_bytes = 1};
+    struct lease lease = {.fd = -1};
+    struct budget budget;
+    struct alx_error err;
+    enum alx_code code;
+
+    budget_start(&budget, 60000, NULL);
+    code = lease_open(context, &budget, &file, &lease, NULL, &err);
+    if (code == ALX_OK) {
+        lease_close(&lease);
+    }
+    return (void *)(intptr_t)code;
+}
+
+/* One of the two waits for it on the first connection, and meanwhile the other is served on a second. */
+static void a_late_reply_to_a_close_holds_up_one_open_only(void **state)
+{
+    struct sockaddr_un address;
+    char folder[] = "/tmp/alx-lease-XXXXXX";
+    int server = listen_in(folder, &address, QUEUE_MAX);
+    pthread_t worker, opens[2];
+    struct lease_client *client;
+    struct alx_error err;
+    void *result;
+
+    (void)state;
+    assert_int_equal(pthread_create(&worker, NULL, serve, &server), 0);
+    assert_int_equal(lease_client_new(address.sun_path, &client, &err), ALX_OK);
+    assert_int_equal((intptr_t)open_one(client), ALX_OK);
+    for (size_t i = 0; i < 2; i++) {
+        assert_int_equal(pthread_create(&opens[i], NULL, open_one, client), 0);
+    }
+    for (size_t i = 0; i < 2; i++) {
+        assert_int_equal(pthread_join(opens[i], &result), 0);
+        assert_int_equal((intptr_t)result, ALX_OK);
+    }
+    lease_client_free(client);
+    assert_int_equal(shutdown(server, SHUT_RDWR), 0);
+    assert_int_equal(pthread_join(worker, &result), 0);
+    assert_int_equal((intptr_t)result, 2);
+    (void)close(server);
+    assert_int_equal(unlink(address.sun_path), 0);
+    assert_int_equal(rmdir(folder), 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_worker_that_stands_still_is_not_waited_for),
+        cmocka_unit_test(a_late_reply_to_a_close_holds_up_one_open_only),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

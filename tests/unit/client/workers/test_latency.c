@@ -1,0 +1,75 @@
+/* How long a worker is waited for, and whom of several to ask. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include "client/workers/latency.h"
+
+#define MS 1000000ull
+#define MOST (500 * MS)
+
+static void patience_follows_what_answers_usually_need(void **state)
+{
+    struct pace pace = {0};
+    uint64_t unknown = pace_patience_ns(&pace, MOST), quick;
+
+    (void)state;
+    assert_in_range(unknown, 1, MOST);
+    for (unsigned i = 0; i < 100; i++) {
+        pace_answered(&pace, MS, i * MS);
+    }
+    quick = pace_patience_ns(&pace, MOST);
+    assert_in_range(quick, 10 * MS, unknown - 1); /* not as short as its answers: see latency.c */
+    for (unsigned i = 0; i < 100; i++) {
+        pace_answered(&pace, (i % 2 == 0 ? 50 : 150) * MS, (100 + i) * MS);
+    }
+    assert_in_range(pace_patience_ns(&pace, MOST), 150 * MS, MOST);
+    pace_answered(&pace, UINT64_MAX / 8, 300 * MS);
+    assert_int_equal(pace_patience_ns(&pace, MOST), MOST);
+}
+
+static void who_is_slow_or_busy_costs_more_until_that_is_long_ago(void **state)
+{
+    struct pace slow = {0}, quick = {0};
+
+    (void)state;
+    pace_answered(&slow, 20 * MS, 1000 * MS);
+    pace_answered(&quick, 2 * MS, 1000 * MS);
+    assert_in_range(pace_cost_ns(&quick, 0, 1000 * MS), 1, pace_cost_ns(&slow, 0, 1000 * MS) / 2);
+    assert_true(pace_cost_ns(&quick, 20, 1000 * MS) > pace_cost_ns(&slow, 0, 1000 * MS));
+    assert_int_equal(pace_cost_ns(&quick, 0, 100000 * MS), pace_cost_ns(&slow, 0, 100000 * MS));
+}
+
+static void only_a_share_of_the_questions_is_asked_twice(void **state)
+{
+    struct pace_credit credit = {0};
+    unsigned twice = 0;
+
+    (void)state;
+    while (pace_credit_take(&credit, 1)) {
+        twice++;
+    }
+    assert_int_equal(twice, PACE_SPARE);
+    for (unsigned i = 0; i < 1000; i++) {
+        pace_credit_earn(&credit);
+        twice += pace_credit_take(&credit, 1);
+    }
+    assert_int_equal(twice, PACE_SPARE + 1000 / PACE_SHARE);
+    /* Who waits may be the one that would have asked. */
+    assert_false(pace_credit_take(&credit, PACE_AGAIN_NS));
+    assert_true(pace_credit_take(&credit, PACE_AGAIN_NS + 1));
+    assert_false(pace_credit_take(&credit, PACE_AGAIN_NS + 1));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(patience_follows_what_answers_usually_need),
+        cmocka_unit_test(who_is_slow_or_busy_costs_more_until_that_is_long_ago),
+        cmocka_unit_test(only_a_share_of_the_questions_is_asked_twice),
+    };
+
+    return cmocka_run_group_tests_name("pace", tests, NULL, NULL);
+}

@@ -1,0 +1,227 @@
+/* The workers that a client knows: who is asked, and what is held against whom. */
+#include <errno.h>
+#include <pthread.h>
+#include <sched.h>
+#include <stdatomic.h>
+#include <time.h>
+
+#include "client/meta/fs_internal.h"
+#include "client/workers/workers.h"
+#include "client_fixture.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
+
+static const struct fake_options remote = {.no_lease = true};
+
+static enum alx_code pick(struct fixture *fixture, const struct budget *budget,
+                          const struct worker *except, struct worker **out_worker,
+                          struct alx_error *err)
+{
+    const struct worker_ask ask = {.except = except};
+
+    return workers_pick(fixture->fs->workers, budget, WORKER_POLICY_LOCAL_FIRST, &ask, out_worker,
+                        err);
+}
+
+/* A read that is slow looks for another worker. That there is none says nothing of the one it has. */
+static void a_worker_without_another_one_is_not_away(void **state)
+{
+    static const char *const extra[] = {"alluxd.user.worker.retry.max.duration=1ms", NULL};
+    const struct alx_error refused = {.code = ALX_UNAVAILABLE, .posix = ECONNREFUSED};
+    const struct alx_error full = {.code = ALX_RESOURCE_EXHAUSTED};
+    const struct timespec pause = {.tv_nsec = 20000000};
+    struct fake_options options = remote;
+    struct fixture fixture;
+    struct worker *worker, *none = NULL;
+    struct budget budget;
+    struct alx_error err;
+
+    (void)state;
+    options.extra = extra;
+    fixture = fixture_start(&options);
+    assert_ok(fs_begin(fixture.fs, &budget, &err), err);
+    assert_ok(pick(&fixture, &budget, NULL, &worker, &err), err);
+    workers_failed(fixture.fs->workers, worker, &full); /* it has answered, and is avoided */
+    assert_int_equal(pick(&fixture, &budget, worker, &none, &err), ALX_UNAVAILABLE);
+    assert_null(none);
+    (void)nanosleep(&pause, NULL);
+    err = refused;
+    assert_false(workers_are_away(fixture.fs->workers, &err));
+    fixture_stop(&fixture);
+}
+
+static void a_full_worker_is_better_than_one_that_failed(void **state)
+{
+    const struct alx_error refused = {.code = ALX_UNAVAILABLE, .posix = ECONNREFUSED};
+    const struct worker_ask ask = {.need_bytes = 1};
+    struct fake_options options = {.no_lease = true, .second_worker = true};
+    struct fixture fixture = fixture_start(&options);
+    struct worker *full, *failed, *worker;
+    struct budget budget;
+    struct alx_error err;
+
+    (void)state;
+    assert_ok(fs_begin(fixture.fs, &budget, &err), err);
+    assert_ok(pick(&fixture, &budget, NULL, &full, &err), err);
+    assert_ok(pick(&fixture, &budget, full, &failed, &err), err);
+    assert_true(workers_full(fixture.fs->workers, full, 1));
+    workers_failed(fixture.fs->workers, failed, &refused);
+    for (unsigned i = 0; i < 20; i++) { /* by chance it would be the right one now and then */
+        assert_ok(workers_pick(fixture.fs->workers, &budget, WORKER_POLICY_LOCAL_FIRST, &ask,
+                               &worker, &err),
+                  err);
+        assert_ptr_equal(worker, full);
+    }
+    fixture_stop(&fixture);
+}
+
+static _Atomic bool over;
+
+static bool is_over(void)
+{
+    return atomic_load(&over);
+}
+
+static void *wait_for_list(void *context)
+{
+    struct fixture *fixture = context;
+    struct worker *worker;
+    struct budget budget;
+    struct alx_error err;
+
+    budget_start(&budget, 3600000, is_over);
+    assert_int_equal(pick(fixture, &budget, NULL, &worker, &err), ALX_CANCELLED);
+    return NULL;
+}
+
+/* One asks the master for all. The others do not share his patience. */
+static void who_has_little_time_does_not_wait_for_somebody_elses_question(void **state)
+{
+    struct fixture fixture = fixture_start(&remote);
+    struct worker *worker;
+    struct budget budget;
+    pthread_t thread;
+    struct alx_error err;
+
+    (void)state;
+    assert_ok(fs_begin(fixture.fs, &budget, &err), err);
+    atomic_store(&fixture.trouble->list_silent, 1000);
+    assert_int_equal(pthread_create(&thread, NULL, wait_for_list, &fixture), 0);
+    while (atomic_load(&fixture.trouble->list_silent) == 1000) {
+        (void)sched_yield();
+    }
+    budget_start(&budget, 50, NULL);
+    assert_int_equal(pick(&fixture, &budget, NULL, &worker, &err), ALX_DEADLINE_EXCEEDED);
+    atomic_store(&over, true);
+    assert_int_equal(pthread_join(thread, NULL), 0);
+    fixture_stop(&fixture);
+}
+
+/* --- Reading from them --- */
+
+/* Who waits for one that says nothing gets another one, though the client asked twice often enough before. */
+static void a_silent_worker_is_outrun_when_no_credit_is_left(void **state)
+{
+    static const char *const extra[] = {"alluxio.user.network.streaming.keepalive.time=1h",
+                                        "alluxio.user.block.read.retry.max.duration=1h", NULL};
+    struct fake_options options = {.no_lease = true, .second_worker = true, .extra = extra};
+    struct fixture fixture = fixture_start(&options);
+    struct alx_file *file;
+    uint8_t data[1000];
+    size_t got;
+    struct alx_error err;
+
+    (void)state;
+    fake_cluster_add_file(fixture.cluster, "/f", sizeof(data), 3);
+    assert_ok(alx_file_open(fixture.fs, "/f", NULL, ALX_READ_DEFAULT, &file, &err), err);
+    while (workers_may_ask_twice(fixture.fs->workers)) {
+    }
+    atomic_store(&fixture.trouble->reads_silent, 1);
+    assert_ok(alx_file_pread(file, data, sizeof(data), 0, &got, &err), err);
+    assert_int_equal(got, sizeof(data));
+    assert_pattern(data, got, 0, 3);
+    /* A worker checks the version of what it caches alone. */
+    assert_int_equal(fake_cluster_counts(fixture.cluster).reads_uncached, 0);
+    assert_ok(alx_file_close(file, &err), err);
+    fixture_stop(&fixture);
+}
+
+/* A worker that is merely slow for once had better not cost a load from the store, and room for a second copy. */
+static void the_only_copy_is_waited_for_longer(void **state)
+{
+    struct fake_options options = {.no_lease = true, .second_worker = true, .one_copy = true};
+    struct fixture fixture = fixture_start(&options);
+    struct alx_file *file;
+    uint8_t data[1000];
+    uint64_t began_ms;
+    size_t got;
+    struct alx_error err;
+
+    (void)state;
+    fake_cluster_add_file(fixture.cluster, "/f", sizeof(data), 3);
+    assert_ok(alx_fs_load(fixture.fs, "/f", &err), err);
+    assert_ok(alx_file_open(fixture.fs, "/f", NULL, ALX_READ_DEFAULT, &file, &err), err);
+    atomic_store(&fixture.trouble->reads_silent, 1);
+    began_ms = clock_mono_ms(clock_real());
+    assert_ok(alx_file_pread(file, data, sizeof(data), 0, &got, &err), err);
+    assert_true(clock_mono_ms(clock_real()) - began_ms >= 450); /* of two copies: 200 */
+    assert_pattern(data, got, 0, 3);
+    assert_ok(alx_file_close(file, &err), err);
+    fixture_stop(&fixture);
+}
+
+static bool log_has(const char *path, const char *text)
+{
+    char line[4096];
+    bool found = false;
+    FILE *log = fopen(path, "re");
+
+    assert_non_null(log);
+    while (!found && fgets(line, sizeof(line), log) != NULL) {
+        found = strstr(line, text) != NULL;
+    }
+    (void)fclose(log);
+    return found;
+}
+
+/* It is waited for in parts, to look for another worker between them. None of them is as long as the whole. */
+static void a_slow_read_is_logged(void **state)
+{
+    static const char *const extra[] = {"alluxio.user.logging.threshold=300ms",
+                                        "alluxio.user.block.read.retry.max.duration=400ms", NULL};
+    struct fake_options options = {.no_lease = true, .extra = extra};
+    struct fixture fixture = fixture_start(&options);
+    struct alx_file *file;
+    char path[256];
+    uint8_t data[1000];
+    size_t got;
+    struct alx_error err;
+
+    (void)state;
+    (void)snprintf(path, sizeof(path), "%s/log", fake_cluster_directory(fixture.cluster));
+    assert_ok(log_open(path, LOG_LEVEL_INFO, &err), err);
+    fake_cluster_add_file(fixture.cluster, "/f", sizeof(data), 3);
+    assert_ok(alx_file_open(fixture.fs, "/f", NULL, ALX_READ_NO_CACHE, &file, &err), err);
+    atomic_store(&fixture.trouble->reads_silent, 1000);
+    for (unsigned i = 0; !log_has(path, "event=slow_answer call=ReadBlock"); i++) {
+        assert_in_range(i, 0, 100); /* a busy machine may take the time for something else */
+        assert_int_equal(alx_file_pread(file, data, sizeof(data), 0, &got, &err),
+                         ALX_DEADLINE_EXCEEDED);
+    }
+    assert_ok(alx_file_close(file, &err), err);
+    fixture_stop(&fixture);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_worker_without_another_one_is_not_away),
+        cmocka_unit_test(a_full_worker_is_better_than_one_that_failed),
+        cmocka_unit_test(who_has_little_time_does_not_wait_for_somebody_elses_question),
+        cmocka_unit_test(a_silent_worker_is_outrun_when_no_credit_is_left),
+        cmocka_unit_test(the_only_copy_is_waited_for_longer),
+        cmocka_unit_test(a_slow_read_is_logged),
+    };
+
+    return cmocka_run_group_tests_name("workers", tests, NULL, NULL);
+}
