@@ -439,11 +439,12 @@ ALX_MUST_USE enum alx_code alx_file_open(struct alx_fs *fs, const char *path,
 /* As alx_file_open(), but a file that is still being written gives what there is of it so far, and goes
  * on as that grows. On other hosts than the writer's that begins after a second or two, and where that has
  * no worker, once the file is complete. */
-ALX_MUST_USE enum alx_code alx_file_open_so_far(struct alx_fs *fs, const char *path,
-                                                const struct alx_status *status,
-                                                struct alx_file **out_file, struct alx_error *err);
+ALX_MUST_USE enum alx_code alx_file_open_incomplete(struct alx_fs *fs, const char *path,
+                                                    const struct alx_status *status,
+                                                    struct alx_file **out_file,
+                                                    struct alx_error *err);
 /* How long that is, for who has not opened it. @status: of a file that is not complete. */
-uint64_t alx_fs_length_so_far(struct alx_fs *fs, const struct alx_status *status);
+uint64_t alx_fs_incomplete_length(struct alx_fs *fs, const struct alx_status *status);
 
 /* Exactly @length_bytes unless the file ends before; of a file that is being written, what there is so
  * far (UNIMPLEMENTED without alx_file_fd()). Fastest where @data and @offset_bytes lie alike
@@ -484,7 +485,7 @@ int alx_file_fd(struct alx_file *file);
 void alx_file_share_fd(struct alx_file *file);
 /* Writing: may the kernel write there by itself? Not on this host's own disk: see struct
  * alx_create_options.anywhere. */
-bool alx_file_is_lent(const struct alx_file *file);
+bool alx_file_has_cache_handle(const struct alx_file *file);
 /* So long may a file be there. */
 uint64_t alx_fs_anywhere_bytes(const struct alx_fs *fs);
 /* A descriptor of the local cache file in which that range is complete and verified, whatever else is; it is
@@ -499,13 +500,13 @@ void alx_file_count_read(struct alx_file *file, uint64_t bytes);
  * whoever keeps files open for later users should open anew. Costs next to nothing. */
 bool alx_file_fresh(struct alx_file *file);
 /* Reading: the worker has evicted its cache file, whose space is used as long as this is open. Also
- * true of what alx_file_open_so_far() opened before it was complete. */
+ * true of what alx_file_open_incomplete() opened before it was complete. */
 bool alx_file_evicted(struct alx_file *file);
-/* Reading: the same number as that of alx_fs_presence(), as long as the file has not left the cache of this host's
+/* Reading: the same number as that of alx_fs_eviction_stamp(), as long as the file has not left the cache of this host's
  * worker since it was opened, and is not about to. Else whoever keeps it open for later users should close it. 0: nobody
  * knows. */
-uint64_t alx_file_presence(const struct alx_file *file);
-uint64_t alx_fs_presence(struct alx_fs *fs, int64_t file_id);
+uint64_t alx_file_eviction_stamp(const struct alx_file *file);
+uint64_t alx_fs_eviction_stamp(struct alx_fs *fs, int64_t file_id);
 /* Reading: bytes of the file were given out before, through another struct alx_file. So it stays this file: once
  * another one is in its place, and its content gone, reads fail (ESTALE). */
 void alx_file_pin(struct alx_file *file);
@@ -514,7 +515,7 @@ void alx_file_pin(struct alx_file *file);
 ALX_MUST_USE enum alx_code alx_file_hold(struct alx_file *file, struct alx_error *err);
 /* Reading: the worker of this host has no room to spare for the file, or had none when it was opened. Whoever keeps
  * files open for later users shall open this one anew. */
-bool alx_file_passing(const struct alx_file *file);
+bool alx_file_is_transient(const struct alx_file *file);
 /* These files were read again without being opened anew. The worker of this host evicts what is not read, so tell it
  * now and then. It may be asked for a moment.
  * True: its disk has failed, and some of them may be unreadable by now. Open them anew. */
@@ -528,13 +529,13 @@ bool alx_fs_has_several_workers(struct alx_fs *fs);
 bool alx_fs_may_be_elsewhere(struct alx_fs *fs, const struct alx_status *status);
 /* For a reader who is still to come, the worker of this host brings these uncached files into its cache, as far as there
  * is room without evicting anything. Returns when they are there. A file that is gone or changed is left out.
- * RESOURCE_EXHAUSTED: no room to spare. UNAVAILABLE: the store is away, or alx_fs_can_fetch_ahead() is false: no worker
+ * RESOURCE_EXHAUSTED: no room to spare. UNAVAILABLE: the store is away, or alx_fs_can_prefetch() is false: no worker
  * runs here, the read type is NO_CACHE, or the location policy is not local first. */
-bool alx_fs_can_fetch_ahead(struct alx_fs *fs);
-ALX_MUST_USE enum alx_code alx_fs_fetch_ahead(struct alx_fs *fs, struct alx_status *const *files,
-                                              size_t count, struct alx_error *err);
+bool alx_fs_can_prefetch(struct alx_fs *fs);
+ALX_MUST_USE enum alx_code alx_fs_prefetch(struct alx_fs *fs, struct alx_status *const *files,
+                                           size_t count, struct alx_error *err);
 /* Open for reading those of @files that the worker of this host has whole, with one request for many: each has an
- * alx_file_fd(). The others of @out_files are NULL; all are unless alx_fs_can_fetch_ahead(). */
+ * alx_file_fd(). The others of @out_files are NULL; all are unless alx_fs_can_prefetch(). */
 void alx_fs_open_cached(struct alx_fs *fs, struct alx_status *const *files, size_t count,
                         struct alx_file **out_files);
 /* Writing through the descriptor: claims room on the worker for what the file has grown by. Call it
@@ -545,8 +546,8 @@ ALX_MUST_USE enum alx_code alx_file_tell(struct alx_file *file, struct alx_error
 /* Writing what alx_file_put_in_place() shall put at @path, in the place of file @existing_id: should this process die
  * before, that is done with what was written by then, where this host's worker has it. UNIMPLEMENTED: that one is too
  * old to do it. */
-ALX_MUST_USE enum alx_code alx_file_outlive(struct alx_file *file, const char *path,
-                                            int64_t existing_id, struct alx_error *err);
+ALX_MUST_USE enum alx_code alx_file_make_recoverable(struct alx_file *file, const char *path,
+                                                     int64_t existing_id, struct alx_error *err);
 /* Reserve the next version of the file @file_id for @staging, which is open for writing. Until
  * @staging is put in place or removed, alx_file_put_in_place() of other files fails with EBUSY.
  * With @staging NULL, only check that no other file holds the claim.

@@ -33,9 +33,9 @@ void file_free(struct alx_file *file)
     local_reader_free(file->local);
     remote_reader_free(atomic_load(&file->remote));
     writer_free(file->writer);
-    so_far_free(file->so_far);
+    incomplete_reader_free(file->incomplete_reader);
     alx_file_cancel(file->continued);
-    made_file_release(file->made);
+    delegated_create_release(file->made);
     alx_status_free(file->status);
     alx_status_free(file->replaced);
     free(file);
@@ -101,14 +101,14 @@ static enum alx_code refresh_status(struct alx_file *file, struct alx_error *err
     return code;
 }
 
-void file_start_reading(const struct alx_file *file, struct budget *budget)
+void file_start_reading(const struct alx_file *file, struct deadline *deadline)
 {
     const struct alx_block *first = block_ref_find(file->status, 0);
 
-    fs_budget(file->fs, budget,
-              conf_ms(file->fs->conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION));
-    budget->elsewhere = first != NULL &&
-                        workers_any_far(file->fs->workers, first->locations, first->location_count);
+    fs_start_deadline(file->fs, deadline,
+                      conf_ms(file->fs->conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION));
+    deadline->elsewhere = first != NULL && workers_any_far(file->fs->workers, first->locations,
+                                                           first->location_count);
 }
 
 /* ALX_OK without file->local: read by gRPC. */
@@ -117,31 +117,31 @@ static enum alx_code open_local(struct alx_file *file, struct alx_error *err)
     struct alx_fs *fs = file->fs;
 
     for (unsigned attempt = 0; attempt < 2; attempt++) {
-        struct budget budget;
+        struct deadline deadline;
         struct alx_error over;
         enum alx_code code;
 
-        if (file->status->length_bytes == 0 || fs->leases == NULL) {
+        if (file->status->length_bytes == 0 || fs->handles == NULL) {
             return ALX_OK;
         }
-        file->without_worker = !lease_client_available(fs->leases);
+        file->without_worker = !cache_handle_client_available(fs->handles);
         if (file->without_worker) {
             return ALX_OK;
         }
-        file_start_reading(file, &budget);
-        presence_learn(fs->presence, fs->leases, &budget);
-        file->presence = presence_of(fs->presence, (uint64_t)file->status->file_id);
-        code = local_reader_open(fs, &budget, file->status, file->read_type, &file->local, err);
+        file_start_reading(file, &deadline);
+        eviction_map_learn(fs->presence, fs->handles, &deadline);
+        file->presence = eviction_map_stamp(fs->presence, (uint64_t)file->status->file_id);
+        code = local_reader_open(fs, &deadline, file->status, file->read_type, &file->local, err);
         if (code == ALX_OK) {
             workers_answered(fs->workers);
             return ALX_OK;
         }
         /* The time for reading is not to begin anew with each read. The worker's own may be over earlier. */
         if (error_is_interrupt(err) ||
-            (code == ALX_DEADLINE_EXCEEDED && budget_check(&budget, &over) != ALX_OK)) {
+            (code == ALX_DEADLINE_EXCEEDED && deadline_check(&deadline, &over) != ALX_OK)) {
             return code;
         }
-        workers_local_is_silent(fs->workers, &budget, err);
+        workers_local_is_silent(fs->workers, &deadline, err);
         file->without_worker = code == ALX_UNAVAILABLE;
         file->refused = code == ALX_NOT_FOUND && file->read_type != ALX_READ_NO_CACHE;
         if (code != ALX_ABORTED || file->settled == file) { /* the reads look for it */
@@ -184,15 +184,15 @@ static enum alx_code open_remote(struct alx_file *file, struct alx_error *err)
 {
     const struct alx_status *status = file->status;
     struct remote_reader *remote;
-    struct budget budget;
+    struct deadline deadline;
     enum alx_code code;
 
     if (file->local != NULL || !alx_status_is_uncached(status) ||
         (remote = remote_of(file)) == NULL) {
         return ALX_OK;
     }
-    fs_budget(file->fs, &budget, LOOK_MS);
-    code = remote_reader_begin(remote, &budget, err);
+    fs_start_deadline(file->fs, &deadline, LOOK_MS);
+    code = remote_reader_begin(remote, &deadline, err);
     if (code == ALX_OK || error_is_interrupt(err)) {
         return code;
     }
@@ -208,11 +208,11 @@ static enum alx_code open_remote(struct alx_file *file, struct alx_error *err)
 enum alx_code file_new(struct alx_fs *fs, const char *path, char out_normal[PATH_BUFFER_BYTES],
                        struct alx_file **out_file, struct alx_error *err)
 {
-    struct budget budget;
+    struct deadline deadline;
     enum alx_code code = uri_path(fs->conf, path, out_normal, err);
 
     if (code == ALX_OK) {
-        code = fs_begin(fs, &budget, err);
+        code = fs_begin(fs, &deadline, err);
     }
     if (code != ALX_OK) {
         return code;
@@ -267,21 +267,21 @@ enum alx_code alx_file_open(struct alx_fs *fs, const char *path, const struct al
     return ALX_OK;
 }
 
-struct alx_file *file_of_lease(struct alx_fs *fs, const struct alx_status *status,
-                               struct lease *lease, uint64_t presence)
+struct alx_file *file_of_handle(struct alx_fs *fs, const struct alx_status *status,
+                                struct cache_handle *handle, uint64_t presence)
 {
     char normal[PATH_BUFFER_BYTES];
     struct alx_error ignored; /* who opens it alone will hear */
     struct alx_file *file;
 
     if (file_new(fs, status->path, normal, &file, &ignored) != ALX_OK) {
-        lease_close(lease);
+        cache_handle_close(handle);
         return NULL;
     }
     file->read_type = ALX_READ_NO_CACHE;
     file->presence = presence;
     file->status = alx_status_ref(status);
-    file->local = local_reader_new(fs, file->status, lease);
+    file->local = local_reader_new(fs, file->status, handle);
     if (file->local == NULL || check_readable(status, &ignored) != ALX_OK ||
         check_granted(file, normal, &ignored) != ALX_OK) {
         file_free(file);
@@ -309,7 +309,7 @@ static bool is_same_to_master(struct alx_file *file)
     return same;
 }
 
-static enum alx_code read_remote(struct alx_file *file, const struct budget *budget, void *data,
+static enum alx_code read_remote(struct alx_file *file, const struct deadline *deadline, void *data,
                                  size_t length_bytes, uint64_t offset_bytes, struct alx_error *err)
 {
     struct remote_reader *remote = remote_of(file);
@@ -319,7 +319,7 @@ static enum alx_code read_remote(struct alx_file *file, const struct budget *bud
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "reading %s: out of memory",
                         file->status->path);
     }
-    code = remote_reader_read(remote, budget, data, length_bytes, offset_bytes, err);
+    code = remote_reader_read(remote, deadline, data, length_bytes, offset_bytes, err);
     if (differs_in_store(code)) {
         bool same = is_same_to_master(file);
 
@@ -327,7 +327,7 @@ static enum alx_code read_remote(struct alx_file *file, const struct budget *bud
             remote_reader_take_any_version(remote);
         }
         if (same && code != ALX_OUT_OF_RANGE) {
-            code = remote_reader_read(remote, budget, data, length_bytes, offset_bytes, err);
+            code = remote_reader_read(remote, deadline, data, length_bytes, offset_bytes, err);
         }
     }
     return code;
@@ -424,9 +424,9 @@ static struct alx_file *follow(struct alx_file *file, struct alx_error *err)
 
 /* --- Unfinished files --- */
 
-enum alx_code alx_file_open_so_far(struct alx_fs *fs, const char *path,
-                                   const struct alx_status *status, struct alx_file **out_file,
-                                   struct alx_error *err)
+enum alx_code alx_file_open_incomplete(struct alx_fs *fs, const char *path,
+                                       const struct alx_status *status, struct alx_file **out_file,
+                                       struct alx_error *err)
 {
     char normal[PATH_BUFFER_BYTES];
     struct alx_file *file;
@@ -455,24 +455,24 @@ enum alx_code alx_file_open_so_far(struct alx_fs *fs, const char *path,
         file_free(file);
         return code;
     }
-    (void)!so_far_open(fs, file->status->file_id, &file->so_far, &ignored);
+    (void)!incomplete_reader_open(fs, file->status->file_id, &file->incomplete_reader, &ignored);
     *out_file = file;
     return ALX_OK;
 }
 
-uint64_t alx_fs_length_so_far(struct alx_fs *fs, const struct alx_status *status)
+uint64_t alx_fs_incomplete_length(struct alx_fs *fs, const struct alx_status *status)
 {
-    struct so_far *so_far = NULL;
+    struct incomplete_reader *incomplete_reader = NULL;
     struct alx_status *newest = NULL;
     uint64_t length_bytes = 0;
     size_t none;
     struct alx_error ignored; /* nothing is known of it yet */
 
-    if (so_far_open(fs, status->file_id, &so_far, &ignored) == ALX_OK) {
-        length_bytes = so_far_length(so_far);
-        so_far_free(so_far);
-    } else if (so_far_fetch(fs, status->file_id, NULL, 0, 0, &none, &length_bytes, &ignored) ==
-               ALX_OK) {
+    if (incomplete_reader_open(fs, status->file_id, &incomplete_reader, &ignored) == ALX_OK) {
+        length_bytes = incomplete_reader_length(incomplete_reader);
+        incomplete_reader_free(incomplete_reader);
+    } else if (incomplete_reader_fetch(fs, status->file_id, NULL, 0, 0, &none, &length_bytes,
+                                       &ignored) == ALX_OK) {
         return length_bytes;
     } else if (alx_fs_find(fs, status->file_id, &newest, &ignored) ==
                ALX_OK) { /* complete since? */
@@ -489,8 +489,9 @@ static enum alx_code read_elsewhere(struct alx_file *file, void *data, size_t le
     struct alx_status *newest = NULL;
     struct alx_file *other = NULL;
     uint64_t ignored;
-    enum alx_code code = so_far_fetch(file->fs, file->status->file_id, data, length_bytes,
-                                      offset_bytes, out_bytes, &ignored, err);
+    enum alx_code code =
+        incomplete_reader_fetch(file->fs, file->status->file_id, data, length_bytes, offset_bytes,
+                                out_bytes, &ignored, err);
 
     if (code == ALX_OK || error_is_interrupt(err)) {
         return code;
@@ -520,7 +521,7 @@ enum alx_code alx_file_pread(struct alx_file *file, void *data, size_t length_by
 {
     uint64_t size = file->status->length_bytes;
     struct alx_file *settled = atomic_load(&file->settled);
-    struct budget budget;
+    struct deadline deadline;
     enum alx_code code = ALX_OK;
 
     if (settled != NULL && settled != file) {
@@ -530,8 +531,9 @@ enum alx_code alx_file_pread(struct alx_file *file, void *data, size_t length_by
         return writer_pread(file->writer, data, length_bytes, offset_bytes, out_bytes, err);
     }
     if (file->unfinished) {
-        return file->so_far != NULL
-                   ? so_far_read(file->so_far, data, length_bytes, offset_bytes, out_bytes, err)
+        return file->incomplete_reader != NULL
+                   ? incomplete_reader_read(file->incomplete_reader, data, length_bytes,
+                                            offset_bytes, out_bytes, err)
                    : read_elsewhere(file, data, length_bytes, offset_bytes, out_bytes, err);
     }
     if (offset_bytes >= size || length_bytes == 0) {
@@ -546,12 +548,12 @@ enum alx_code alx_file_pread(struct alx_file *file, void *data, size_t length_by
         *out_bytes = code == ALX_OK ? length_bytes : 0;
         return code;
     }
-    file_start_reading(file, &budget);
+    file_start_reading(file, &deadline);
     if (file->local != NULL) {
-        code = local_reader_read(file->local, &budget, data, length_bytes, offset_bytes, err);
+        code = local_reader_read(file->local, &deadline, data, length_bytes, offset_bytes, err);
     }
     if (file->local == NULL || (code != ALX_OK && may_read_otherwise(err))) {
-        code = read_remote(file, &budget, data, length_bytes, offset_bytes, err);
+        code = read_remote(file, &deadline, data, length_bytes, offset_bytes, err);
     } else if (code == ALX_ABORTED) {
         (void)is_same_to_master(file); /* follow() and the next open go by what it has found */
     }
@@ -564,7 +566,7 @@ enum alx_code alx_file_pread(struct alx_file *file, void *data, size_t length_by
         settled = follow(file, err);
         code = err->code;
         if (settled == file) {
-            code = local_reader_read(file->local, &budget, data, length_bytes, offset_bytes, err);
+            code = local_reader_read(file->local, &deadline, data, length_bytes, offset_bytes, err);
             *out_bytes = code == ALX_OK ? length_bytes : 0;
         }
     }
@@ -579,7 +581,7 @@ enum alx_code alx_file_range_fd(struct alx_file *file, size_t length_bytes, uint
 {
     struct alx_file *settled = atomic_load(&file->settled);
     uint64_t size = file->status->length_bytes;
-    struct budget budget;
+    struct deadline deadline;
     enum alx_code code;
 
     *out_fd = -1;
@@ -588,10 +590,10 @@ enum alx_code alx_file_range_fd(struct alx_file *file, size_t length_bytes, uint
         length_bytes > size - offset_bytes) {
         return ALX_OK;
     }
-    file_start_reading(file, &budget);
-    code = local_reader_range_fd(file->local, &budget, length_bytes, offset_bytes, out_fd, err);
-    if (code != ALX_OK && code != ALX_DEADLINE_EXCEEDED && err->posix != ALX_ERRNO_STORE_AWAY &&
-        !error_is_interrupt(err)) {
+    file_start_reading(file, &deadline);
+    code = local_reader_range_fd(file->local, &deadline, length_bytes, offset_bytes, out_fd, err);
+    if (code != ALX_OK && code != ALX_DEADLINE_EXCEEDED &&
+        err->posix != ALX_ERRNO_UFS_UNAVAILABLE && !error_is_interrupt(err)) {
         code = ALX_OK; /* alx_file_pread() meets it again, and mends what it can */
     }
     return code;
@@ -602,8 +604,9 @@ bool alx_file_fresh(struct alx_file *file)
     if (file->unfinished) {
         return false;
     }
-    return file->local != NULL ? local_reader_alive(file->local)
-                               : !file->without_worker || !lease_client_available(file->fs->leases);
+    return file->local != NULL
+               ? local_reader_alive(file->local)
+               : !file->without_worker || !cache_handle_client_available(file->fs->handles);
 }
 
 /* --- Both --- */
@@ -619,9 +622,9 @@ static const struct alx_file *settled_of(const struct alx_file *file)
 uint64_t alx_file_length(const struct alx_file *file)
 {
     file = settled_of(file);
-    return file->writer != NULL   ? writer_length(file->writer)
-           : file->so_far != NULL ? so_far_length(file->so_far)
-                                  : file->status->length_bytes;
+    return file->writer != NULL              ? writer_length(file->writer)
+           : file->incomplete_reader != NULL ? incomplete_reader_length(file->incomplete_reader)
+                                             : file->status->length_bytes;
 }
 
 int alx_file_fd(struct alx_file *file)
@@ -632,7 +635,7 @@ int alx_file_fd(struct alx_file *file)
     return file->local == NULL ? -1 : local_reader_fd(file->local);
 }
 
-bool alx_file_is_lent(const struct alx_file *file)
+bool alx_file_has_cache_handle(const struct alx_file *file)
 {
     return file->writer != NULL && writer_fd(file->writer) >= 0 && !writer_is_on_disk(file->writer);
 }
@@ -649,19 +652,19 @@ void alx_file_pin(struct alx_file *file)
     (void)atomic_compare_exchange_strong(&file->settled, &none, file);
 }
 
-bool alx_file_passing(const struct alx_file *file)
+bool alx_file_is_transient(const struct alx_file *file)
 {
-    return file->local != NULL ? local_reader_passing(file->local) : file->refused;
+    return file->local != NULL ? local_reader_is_transient(file->local) : file->refused;
 }
 
-uint64_t alx_file_presence(const struct alx_file *file)
+uint64_t alx_file_eviction_stamp(const struct alx_file *file)
 {
     return file->local != NULL ? file->presence : 0;
 }
 
-uint64_t alx_fs_presence(struct alx_fs *fs, int64_t file_id)
+uint64_t alx_fs_eviction_stamp(struct alx_fs *fs, int64_t file_id)
 {
-    return fs->leases != NULL ? presence_of(fs->presence, (uint64_t)file_id) : 0;
+    return fs->handles != NULL ? eviction_map_stamp(fs->presence, (uint64_t)file_id) : 0;
 }
 
 bool alx_fs_read_again(struct alx_fs *fs, const uint64_t *file_ids, size_t count)
@@ -670,16 +673,17 @@ bool alx_fs_read_again(struct alx_fs *fs, const uint64_t *file_ids, size_t count
     enum alx_code code = ALX_OK;
     bool any_broken = false;
 
-    for (size_t at = 0; at < count && fs->leases != NULL && code == ALX_OK;
-         at += LEASE_READ_AGAIN_MAX) {
+    for (size_t at = 0; at < count && fs->handles != NULL && code == ALX_OK;
+         at += CACHE_HANDLE_READ_AGAIN_MAX) {
         size_t left = count - at;
-        struct budget budget;
+        struct deadline deadline;
         bool broken = false;
 
-        fs_budget(fs, &budget, READ_AGAIN_MS);
-        code = lease_read_again(fs->leases, &budget, file_ids + at,
-                                left < LEASE_READ_AGAIN_MAX ? left : LEASE_READ_AGAIN_MAX, &broken,
-                                &ignored);
+        fs_start_deadline(fs, &deadline, READ_AGAIN_MS);
+        code = cache_handle_read_again(
+            fs->handles, &deadline, file_ids + at,
+            left < CACHE_HANDLE_READ_AGAIN_MAX ? left : CACHE_HANDLE_READ_AGAIN_MAX, &broken,
+            &ignored);
         any_broken = any_broken || broken;
     }
     return any_broken;
@@ -687,7 +691,7 @@ bool alx_fs_read_again(struct alx_fs *fs, const uint64_t *file_ids, size_t count
 
 void alx_file_count_read(struct alx_file *file, uint64_t bytes)
 {
-    traffic_add_read(file->fs->traffic, bytes);
+    io_metrics_add_read(file->fs->io_metrics, bytes);
 }
 
 const struct alx_status *alx_file_status(const struct alx_file *file)
@@ -703,7 +707,7 @@ static enum alx_code load_block(struct alx_fs *fs, struct worker *worker,
 {
     const struct alx_block *block = block_ref_find(status, index);
     struct cache_ask ask = {.worker = worker, .status = status, .block_index = index};
-    struct budget budget;
+    struct deadline deadline;
 
     if (block != NULL) {
         ask.source =
@@ -712,8 +716,9 @@ static enum alx_code load_block(struct alx_fs *fs, struct worker *worker,
     if (ask.source == worker) {
         return ALX_OK;
     }
-    fs_budget(fs, &budget, conf_ms(fs->conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION));
-    return workers_cache(fs->workers, &budget, &ask, err);
+    fs_start_deadline(fs, &deadline,
+                      conf_ms(fs->conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION));
+    return workers_cache(fs->workers, &deadline, &ask, err);
 }
 
 enum alx_code alx_fs_load(struct alx_fs *fs, const char *path, struct alx_error *err)
@@ -721,16 +726,17 @@ enum alx_code alx_fs_load(struct alx_fs *fs, const char *path, struct alx_error 
     struct alx_status *status = NULL;
     struct worker *worker = NULL;
     struct worker_ask ask = {0};
-    struct budget budget;
+    struct deadline deadline;
     enum alx_code code = alx_fs_get_status(fs, path, ALX_SYNC_DEFAULT, &status, err);
 
     if (code == ALX_OK) {
         code = check_readable(status, err);
     }
     if (code == ALX_OK) {
-        fs_budget(fs, &budget, conf_ms(fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION));
+        fs_start_deadline(fs, &deadline,
+                          conf_ms(fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION));
         ask.block_id = (uint64_t)status->file_id;
-        code = workers_pick(fs->workers, &budget, WORKER_POLICY_LOCAL_FIRST, &ask, &worker, err);
+        code = workers_pick(fs->workers, &deadline, WORKER_POLICY_LOCAL_FIRST, &ask, &worker, err);
     }
     for (uint64_t i = 0; code == ALX_OK && i < block_ref_count(status); i++) {
         code = load_block(fs, worker, status, i, err);

@@ -39,12 +39,12 @@ static enum alx_code copy_bytes(struct alx_file *file, int fd, struct alx_error 
 static enum alx_code copy_to_disk(struct alx_file *file, struct alx_error *err)
 {
     int fd = -1, none = -1;
-    enum alx_code code = own_disk_make_file(file->fs, file->status->file_id, &fd, err);
+    enum alx_code code = spill_make_file(file->fs, file->status->file_id, &fd, err);
 
     if (code != ALX_OK) {
         return code;
     }
-    code = own_disk_check(file->fs, fd, alx_file_length(file), file->status->path, err);
+    code = spill_check(file->fs, fd, alx_file_length(file), file->status->path, err);
     if (code == ALX_OK) {
         code = copy_bytes(file, fd, err);
     }
@@ -57,7 +57,7 @@ static enum alx_code copy_to_disk(struct alx_file *file, struct alx_error *err)
 enum alx_code alx_file_hold(struct alx_file *file, struct alx_error *err)
 {
     struct alx_file *settled = atomic_load(&file->settled);
-    struct budget budget;
+    struct deadline deadline;
 
     if (settled != NULL && settled != file) {
         return alx_file_hold(settled, err);
@@ -67,15 +67,15 @@ enum alx_code alx_file_hold(struct alx_file *file, struct alx_error *err)
         (file->local != NULL && local_reader_holds(file->local))) {
         return ALX_OK;
     }
-    if (file->status->length_bytes > own_disk_copy_max(file->fs)) {
+    if (file->status->length_bytes > spill_copy_max(file->fs)) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "%s is too long to be copied",
                         file->status->path);
     }
     if (file->local != NULL) {
         enum alx_code code;
 
-        file_start_reading(file, &budget);
-        code = local_reader_fetch_all(file->local, &budget, err);
+        file_start_reading(file, &deadline);
+        code = local_reader_fetch_all(file->local, &deadline, err);
         if (code == ALX_OK || error_is_interrupt(err)) {
             return code;
         }

@@ -79,7 +79,7 @@ static bool is_kept(const struct alx_file *file)
 static bool is_master_unreachable(const struct alx_error *err)
 {
     return (err->code == ALX_UNAVAILABLE || err->code == ALX_DEADLINE_EXCEEDED) &&
-           !alx_error_is_of_store(err);
+           !alx_error_is_ufs(err);
 }
 
 /* Only if it is the file that is meant. */
@@ -187,7 +187,7 @@ static int64_t undo(struct alx_file *file)
     enum alx_code code = is_kept(file) ? keep_name(file, &id, &error) : ALX_NOT_FOUND;
 
     if (code == ALX_NOT_FOUND) {
-        if (file->made != NULL && made_file_drop(file->made)) {
+        if (file->made != NULL && delegated_create_drop(file->made)) {
             return id;
         }
         code = remove_file(file, false, &error);
@@ -245,7 +245,7 @@ enum alx_code alx_file_create(struct alx_fs *fs, const char *path,
     }
     take_default_ttl(fs, normal, options);
     file->times = (struct writer_times){ALX_TIME_LEAVE, ALX_TIME_LEAVE};
-    if (fs->leases != NULL && lease_client_available(fs->leases)) {
+    if (fs->handles != NULL && cache_handle_client_available(fs->handles)) {
         file->made = delegations_make(fs->delegations, normal, options, type, &file->status);
     }
     if (file->made != NULL) {
@@ -295,7 +295,7 @@ static enum alx_code make_anew(struct alx_file *file, struct alx_error *err)
         return ALX_OK;
     }
     if (file->made != NULL) {
-        code = made_file_tell(file->made, NULL, &before, err);
+        code = delegated_create_tell(file->made, NULL, &before, err);
     }
     if (code == ALX_OK) {
         code = create_file(file->fs, (char *)(uintptr_t)file->status->path, &options,
@@ -337,7 +337,7 @@ static enum alx_code go_through(struct alx_file *file, uint64_t keep_bytes, stru
              log_text(err->message));
     writer_free(file->writer);
     file->writer = writer;
-    made_file_release(file->made);
+    delegated_create_release(file->made);
     file->made = NULL;
     return ALX_OK;
 }
@@ -437,7 +437,7 @@ enum alx_code alx_file_pwrite(struct alx_file *file, const void *data, size_t le
         bool far = false;
 
         if (writer_is_on_disk(file->writer)) {
-            far = offset_bytes > writer_length(file->writer) + own_disk_copy_max(file->fs);
+            far = offset_bytes > writer_length(file->writer) + spill_copy_max(file->fs);
             code = go_elsewhere(file, offset_bytes, err);
         }
         if (code == ALX_RESOURCE_EXHAUSTED && !far) { /* a hole would be sent as zeros */
@@ -537,17 +537,17 @@ enum alx_code alx_file_tell(struct alx_file *file, struct alx_error *err)
 {
     bool before; /* as good */
 
-    return file->made == NULL ? ALX_OK : made_file_tell(file->made, NULL, &before, err);
+    return file->made == NULL ? ALX_OK : delegated_create_tell(file->made, NULL, &before, err);
 }
 
-enum alx_code alx_file_outlive(struct alx_file *file, const char *path, int64_t existing_id,
-                               struct alx_error *err)
+enum alx_code alx_file_make_recoverable(struct alx_file *file, const char *path,
+                                        int64_t existing_id, struct alx_error *err)
 {
     char normal[PATH_BUFFER_BYTES];
     enum alx_code code = alx_file_tell(file, err);
 
     code = code == ALX_OK ? uri_path(file->fs->conf, path, normal, err) : code;
-    return code == ALX_OK ? writer_outlive(file->writer, normal, existing_id, err) : code;
+    return code == ALX_OK ? writer_make_recoverable(file->writer, normal, existing_id, err) : code;
 }
 
 enum alx_code alx_fs_claim(struct alx_fs *fs, int64_t file_id, const struct alx_file *staging,
@@ -779,7 +779,8 @@ void alx_file_abandon(struct alx_file *file)
 {
     if (file != NULL) {
         if (file->made != NULL) {
-            (void)made_file_drop(file->made); /* its path was deleted: nothing is left to remove */
+            (void)delegated_create_drop(
+                file->made); /* its path was deleted: nothing is left to remove */
         }
         file_free(file);
     }

@@ -17,10 +17,10 @@ bool alx_status_is_uncached(const struct alx_status *status)
 
 bool alx_fs_has_several_workers(struct alx_fs *fs)
 {
-    struct budget budget;
+    struct deadline deadline;
 
-    fs_budget(fs, &budget, WORKERS_MS);
-    return workers_count(fs->workers, &budget) > 1;
+    fs_start_deadline(fs, &deadline, WORKERS_MS);
+    return workers_count(fs->workers, &deadline) > 1;
 }
 
 bool alx_fs_may_be_elsewhere(struct alx_fs *fs, const struct alx_status *status)
@@ -36,12 +36,12 @@ bool alx_fs_may_be_elsewhere(struct alx_fs *fs, const struct alx_status *status)
            alx_fs_has_several_workers(fs);
 }
 
-bool alx_fs_can_fetch_ahead(struct alx_fs *fs)
+bool alx_fs_can_prefetch(struct alx_fs *fs)
 {
     const char *type = conf_string(fs->conf, CONF_ALLUXIO_USER_FILE_READTYPE_DEFAULT);
 
-    return fs->leases != NULL && (type == NULL || strcmp(type, "NO_CACHE") != 0) &&
-           fs_reads_stores_here(fs) && lease_client_available(fs->leases);
+    return fs->handles != NULL && (type == NULL || strcmp(type, "NO_CACHE") != 0) &&
+           fs_reads_stores_here(fs) && cache_handle_client_available(fs->handles);
 }
 
 /* The first of some files, for one request to the worker: they are of one store. */
@@ -49,8 +49,8 @@ struct some {
     size_t
         count; /* 0: the first is not to be cached, or its path is too long: left to its reader */
     size_t text_bytes;
-    char text[LEASE_PACKET_MAX_BYTES - sizeof(struct lease_request)];
-    struct budget budget;
+    char text[CACHE_HANDLE_PACKET_MAX_BYTES - sizeof(struct cache_handle_request)];
+    struct deadline deadline;
 };
 
 static void take_some(struct alx_fs *fs, struct alx_status *const *files, size_t count,
@@ -62,38 +62,39 @@ static void take_some(struct alx_fs *fs, struct alx_status *const *files, size_t
 
         if (file->mount_id != files[0]->mount_id ||
             fs_read_type(fs, file->path, ALX_READ_DEFAULT) == ALX_READ_NO_CACHE ||
-            !lease_put_file(some->text, sizeof(some->text), &some->text_bytes,
-                            &(struct lease_ahead_file){
-                                .file_id = (uint64_t)file->file_id,
-                                .length_bytes = file->length_bytes,
-                                .block_size_bytes = file->block_size_bytes,
-                                .content_hash = fingerprint_content_hash(file->ufs_fingerprint),
-                                .ufs_path = file->persisted ? file->ufs_path : ""})) {
+            !cache_handle_put_file(
+                some->text, sizeof(some->text), &some->text_bytes,
+                &(struct cache_handle_prefetch_file){
+                    .file_id = (uint64_t)file->file_id,
+                    .length_bytes = file->length_bytes,
+                    .block_size_bytes = file->block_size_bytes,
+                    .content_hash = fingerprint_content_hash(file->ufs_fingerprint),
+                    .ufs_path = file->persisted ? file->ufs_path : ""})) {
             break;
         }
     }
-    fs_budget(fs, &some->budget,
-              conf_ms(fs->conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION));
+    fs_start_deadline(fs, &some->deadline,
+                      conf_ms(fs->conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION));
 }
 
 static enum alx_code check_worker(struct alx_fs *fs, struct alx_error *err)
 {
-    return alx_fs_can_fetch_ahead(fs)
+    return alx_fs_can_prefetch(fs)
                ? ALX_OK
                : alx_fail(err, ALX_UNAVAILABLE, "no worker of this host caches what is read");
 }
 
-enum alx_code alx_fs_fetch_ahead(struct alx_fs *fs, struct alx_status *const *files, size_t count,
-                                 struct alx_error *err)
+enum alx_code alx_fs_prefetch(struct alx_fs *fs, struct alx_status *const *files, size_t count,
+                              struct alx_error *err)
 {
     enum alx_code code = check_worker(fs, err);
     struct some some;
 
     for (size_t next = 0; code == ALX_OK && next < count; next += some.count + (some.count == 0)) {
-        take_some(fs, files + next, count - next, LEASE_AHEAD_MAX, &some);
+        take_some(fs, files + next, count - next, CACHE_HANDLE_PREFETCH_MAX, &some);
         if (some.count > 0) {
-            code = lease_ahead(fs->leases, &some.budget, files[next]->mount_id, some.text,
-                               some.text_bytes, err);
+            code = cache_handle_prefetch(fs->handles, &some.deadline, files[next]->mount_id,
+                                         some.text, some.text_bytes, err);
         }
     }
     return code;
@@ -103,20 +104,20 @@ static enum alx_code open_some(struct alx_fs *fs, struct alx_status *const *file
                                const struct some *some, struct alx_file **out_files,
                                struct alx_error *err)
 {
-    struct lease leases[LEASE_MANY_MAX] = {0};
-    uint64_t presences[LEASE_MANY_MAX];
+    struct cache_handle handles[CACHE_HANDLE_MANY_MAX] = {0};
+    uint64_t presences[CACHE_HANDLE_MANY_MAX];
     enum alx_code code;
 
-    presence_learn(fs->presence, fs->leases, &some->budget);
+    eviction_map_learn(fs->presence, fs->handles, &some->deadline);
     for (size_t i = 0; i < some->count; i++) {
-        presences[i] = presence_of(fs->presence, (uint64_t)files[i]->file_id);
+        presences[i] = eviction_map_stamp(fs->presence, (uint64_t)files[i]->file_id);
     }
-    code = lease_open_many(fs->leases, &some->budget, files[0]->mount_id, some->text,
-                           some->text_bytes, leases, some->count, err);
+    code = cache_handle_open_many(fs->handles, &some->deadline, files[0]->mount_id, some->text,
+                                  some->text_bytes, handles, some->count, err);
     for (size_t i = 0; i < some->count; i++) {
-        if (leases[i].conn != NULL) {
-            leases[i].in_no_hurry = files[i]->length_bytes <= NO_HURRY_BYTES;
-            out_files[i] = file_of_lease(fs, files[i], &leases[i], presences[i]);
+        if (handles[i].conn != NULL) {
+            handles[i].in_no_hurry = files[i]->length_bytes <= NO_HURRY_BYTES;
+            out_files[i] = file_of_handle(fs, files[i], &handles[i], presences[i]);
         }
     }
     return code;
@@ -131,7 +132,7 @@ void alx_fs_open_cached(struct alx_fs *fs, struct alx_status *const *files, size
 
     memset(out_files, 0, count * sizeof(*out_files));
     for (size_t next = 0; code == ALX_OK && next < count; next += some.count + (some.count == 0)) {
-        take_some(fs, files + next, count - next, LEASE_MANY_MAX, &some);
+        take_some(fs, files + next, count - next, CACHE_HANDLE_MANY_MAX, &some);
         if (some.count > 0) {
             code = open_some(fs, files + next, &some, out_files + next, &ignored);
         }

@@ -629,8 +629,8 @@ int main(int argc, char **argv)
     struct alx_error err;
     int result;
 
-    if (strcmp(name, RESCUER_NAME) == 0 && argc == 3) {
-        return rescuer_main(argv[1], argv[2]);
+    if (strcmp(name, WATCHDOG_NAME) == 0 && argc == 3) {
+        return watchdog_main(argv[1], argv[2]);
     }
     if (strncmp(name, "mount.", 6) == 0) {
         return fstab_main(&command, argc, argv);

@@ -31,8 +31,8 @@
 #define SPARE_DESCRIPTORS 2048u
 #define READAHEAD_BYTES (1u << 20)
 #define LISTER_THREADS 4u
-#define PLACES_BYTES (32u << 20) /* names of a million entries and more */
-#define WEB_PORTS 100            /* tried from the configured one on */
+#define DIR_COOKIES_BYTES (32u << 20) /* names of a million entries and more */
+#define WEB_PORTS 100                 /* tried from the configured one on */
 #define LISTER_QUEUE 256u
 #define START_PATIENCE "10s"
 
@@ -50,7 +50,7 @@ static unsigned kept_files_max(const struct mount_options *options)
 }
 
 /* They are kept open, too, and must not push each other out. */
-static unsigned ahead_files_max(const struct mount *mount)
+static unsigned prefetch_files_max(const struct mount *mount)
 {
     int64_t wanted = conf_int(mount->conf, CONF_ALLUXD_FUSE_AHEAD_FILES_MAX);
     unsigned most = kept_files_max(&mount->options) / 2;
@@ -171,8 +171,8 @@ static enum alx_code start_session(struct mount *mount, const struct serve_reque
     };
     enum alx_code code = session_new(&options, &mount_operations, mount, &mount->session, err);
 
-    if (code == ALX_OK && ((mount->paths = paths_new(mount->nodes)) == NULL ||
-                           (mount->places = places_new(PLACES_BYTES)) == NULL)) {
+    if (code == ALX_OK && ((mount->paths = path_lock_new(mount->nodes)) == NULL ||
+                           (mount->dir_cookies = dir_cookies_new(DIR_COOKIES_BYTES)) == NULL)) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "mounting: out of memory");
     }
     if (code == ALX_OK) {
@@ -187,15 +187,15 @@ static enum alx_code start_session(struct mount *mount, const struct serve_reque
         code = pool_new("fuse-list", LISTER_THREADS, LISTER_QUEUE, &mount->lister, err);
     }
     if (code == ALX_OK) {
-        code = ahead_new(
-            &(struct ahead_options){
+        code = prefetch_new(
+            &(struct prefetch_options){
                 .fs = mount->fs,
                 .nodes = mount->nodes,
                 .opens = mount->opens,
                 .direct_io = mount->options.direct_io,
-                .files_max = ahead_files_max(mount),
+                .files_max = prefetch_files_max(mount),
             },
-            &mount->ahead, err);
+            &mount->prefetch, err);
     }
     return code;
 }
@@ -235,9 +235,10 @@ static void stop(struct mount *mount, const char *point)
         mount_record_remove(point);
     }
     session_go_down();
-    news_stop(mount->news); /* it may wait for the kernel, and that for an operation */
+    invalidator_stop(
+        mount->invalidator); /* it may wait for the kernel, and that for an operation */
     session_drain(mount->session);
-    ahead_free(mount->ahead); /* while waits are interrupted */
+    prefetch_free(mount->prefetch); /* while waits are interrupted */
     pool_free(mount->lister);
     directories_free(mount);
     open_files_stop(mount->opens);
@@ -247,8 +248,8 @@ static void stop(struct mount *mount, const char *point)
     }
     open_files_free(mount->opens);
     session_free(mount->session);
-    paths_free(mount->paths);
-    places_free(mount->places);
+    path_lock_free(mount->paths);
+    dir_cookies_free(mount->dir_cookies);
     node_table_free(mount->nodes);
     alx_fs_close(mount->fs);
 }
@@ -320,11 +321,11 @@ enum alx_code serve_mount(const struct serve_request *request, void (*ready)(voi
     }
     if (code == ALX_OK) {
         mounted = request->point;
-        rescuer_start(request->point);
+        watchdog_start(request->point);
         code = session_start(mount.session, session_ended, err);
     }
     if (code == ALX_OK) {
-        code = news_start(&mount, err);
+        code = invalidator_start(&mount, err);
     }
     if (code != ALX_OK) {
         goto out;

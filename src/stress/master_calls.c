@@ -195,15 +195,15 @@ static enum alx_code connect_clients(struct master_calls *calls, struct alx_erro
     struct rpc_client *finder = NULL;
     struct master_link *link = NULL;
     struct master_address leader;
-    struct budget budget;
+    struct deadline deadline;
     enum alx_code code = rpc_client_new(conf, 1, &finder, err);
 
     if (code == ALX_OK) {
         code = master_link_open(conf, finder, NULL, &link, err);
     }
     if (code == ALX_OK) {
-        budget_start(&budget, FIND_MS, NULL);
-        code = master_find(link, &budget, &leader, err);
+        deadline_start(&deadline, FIND_MS, NULL);
+        code = master_find(link, &deadline, &leader, err);
     }
     for (unsigned i = 0; i < calls->client_count && code == ALX_OK; i++) {
         options.address = (struct rpc_address){.host = leader.host, .port = leader.port};

@@ -85,11 +85,12 @@ static enum alx_code call(struct rpc_run *run, struct simulated *worker, const c
                           const ProtobufCMessageDescriptor *reply_type, ProtobufCMessage **out,
                           struct alx_error *err)
 {
-    struct budget budget;
+    struct deadline deadline;
 
     arena_reset(worker->replies);
-    budget_start(&budget, CALL_MS, NULL);
-    return master_call(run->master, &budget, path, request, reply_type, worker->replies, out, err);
+    deadline_start(&deadline, CALL_MS, NULL);
+    return master_call(run->master, &deadline, path, request, reply_type, worker->replies, out,
+                       err);
 }
 
 /* @type is one of the maps from a tier to its bytes, which all look alike. False: no memory. */
@@ -161,15 +162,15 @@ static enum alx_code get_id(struct rpc_run *run, struct simulated *worker, const
         ALLUXIO__GRPC__BLOCK__GET_WORKER_ID_PREQUEST__INIT;
     Alluxio__Grpc__Block__GetWorkerIdPResponse *reply;
     ProtobufCMessage *message;
-    struct budget budget;
+    struct deadline deadline;
 
     address.host = (char *)(uintptr_t)host; /* only read */
     address.has_rpcport = address.has_dataport = address.has_webport = 1;
     address.rpcport = address.dataport = address.webport = port;
     request.workernetaddress = &address;
     arena_reset(worker->replies);
-    budget_start(&budget, run->patience_ms, NULL);
-    if (master_call(run->master, &budget, BLOCK_SERVICE "GetWorkerId", &request.base,
+    deadline_start(&deadline, run->patience_ms, NULL);
+    if (master_call(run->master, &deadline, BLOCK_SERVICE "GetWorkerId", &request.base,
                     &alluxio__grpc__block__get_worker_id_presponse__descriptor, worker->replies,
                     &message, err) != ALX_OK) {
         return err->code;
@@ -185,13 +186,13 @@ static enum alx_code wait_for_turn(struct rpc_run *run, struct simulated *worker
 {
     Alluxio__Grpc__Block__GetRegisterLeasePRequest request =
         ALLUXIO__GRPC__BLOCK__GET_REGISTER_LEASE_PREQUEST__INIT;
-    struct budget budget;
+    struct deadline deadline;
     ProtobufCMessage *message;
 
     request.has_workerid = request.has_blockcount = 1;
     request.workerid = worker->id;
     request.blockcount = run->block_total;
-    budget_start(&budget, CALL_MS, NULL);
+    deadline_start(&deadline, CALL_MS, NULL);
     for (;;) {
         if (call(run, worker, BLOCK_SERVICE "RequestRegisterLease", &request.base,
                  &alluxio__grpc__block__get_register_lease_presponse__descriptor, &message,
@@ -201,7 +202,7 @@ static enum alx_code wait_for_turn(struct rpc_run *run, struct simulated *worker
         if (((Alluxio__Grpc__Block__GetRegisterLeasePResponse *)message)->allowed) {
             return ALX_OK;
         }
-        if (budget_sleep(&budget, LEASE_RETRY_MS, err) != ALX_OK) {
+        if (deadline_sleep(&deadline, LEASE_RETRY_MS, err) != ALX_OK) {
             return err->code;
         }
     }
@@ -265,7 +266,7 @@ static enum alx_code register_by_stream(struct rpc_run *run, struct simulated *w
 {
     Alluxio__Grpc__Block__RegisterWorkerPRequest request;
     struct rpc_stream *stream;
-    struct budget budget;
+    struct deadline deadline;
     struct rpc_bytes end = {0};
     enum alx_code code;
 
@@ -273,8 +274,9 @@ static enum alx_code register_by_stream(struct rpc_run *run, struct simulated *w
     if (!begin_registration(worker, &request)) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
-    budget_start(&budget, CALL_MS, NULL);
-    code = master_stream(run->master, &budget, BLOCK_SERVICE "RegisterWorkerStream", &stream, err);
+    deadline_start(&deadline, CALL_MS, NULL);
+    code =
+        master_stream(run->master, &deadline, BLOCK_SERVICE "RegisterWorkerStream", &stream, err);
     if (code != ALX_OK) {
         return code;
     }
@@ -445,7 +447,7 @@ static void take_leave(struct rpc_run *run)
     enum alx_code code = ALX_OK;
     ProtobufCMessage *message;
     struct alx_error ignored;
-    struct budget budget;
+    struct deadline deadline;
 
     request.has_workerid = request.has_gone = request.gone = 1;
     for (unsigned i = 0;
@@ -453,8 +455,8 @@ static void take_leave(struct rpc_run *run)
          i++) {
         request.workerid = run->workers[i].id;
         arena_reset(run->workers[i].replies);
-        budget_start(&budget, run->patience_ms, NULL);
-        code = master_call(run->master, &budget, BLOCK_SERVICE "BlockHeartbeat", &request.base,
+        deadline_start(&deadline, run->patience_ms, NULL);
+        code = master_call(run->master, &deadline, BLOCK_SERVICE "BlockHeartbeat", &request.base,
                            &alluxio__grpc__block__block_heartbeat_presponse__descriptor,
                            run->workers[i].replies, &message, &ignored);
     }

@@ -7,18 +7,19 @@
 
 #include "common/base/ids.h"
 
-const char *const worker_lease_names[] = {[LEASE_OPEN] = "LeaseOpen",
-                                          [LEASE_FETCH] = "LeaseFetch",
-                                          [LEASE_CREATE] = "LeaseCreate",
-                                          [LEASE_COMMIT] = "LeaseCommit",
-                                          [LEASE_CLOSE] = "LeaseClose",
-                                          [LEASE_RESERVE] = "LeaseReserve",
-                                          [LEASE_READ_AGAIN] = "LeaseReadAgain",
-                                          [LEASE_KEEP] = "LeaseKeep",
-                                          [LEASE_DEPARTURES] = "LeaseDepartures",
-                                          [LEASE_AHEAD] = "LeaseAhead",
-                                          [LEASE_OPEN_MANY] = "LeaseOpenMany"};
-static_assert(sizeof(worker_lease_names) / sizeof(worker_lease_names[0]) == LEASE_OPS,
+const char *const worker_handle_op_names[] = {[CACHE_HANDLE_OPEN] = "LeaseOpen",
+                                              [CACHE_HANDLE_FETCH] = "LeaseFetch",
+                                              [CACHE_HANDLE_CREATE] = "LeaseCreate",
+                                              [CACHE_HANDLE_COMMIT] = "LeaseCommit",
+                                              [CACHE_HANDLE_CLOSE] = "LeaseClose",
+                                              [CACHE_HANDLE_RESERVE] = "LeaseReserve",
+                                              [CACHE_HANDLE_READ_AGAIN] = "LeaseReadAgain",
+                                              [CACHE_HANDLE_KEEP] = "LeaseKeep",
+                                              [CACHE_HANDLE_DEPARTURES] = "LeaseDepartures",
+                                              [CACHE_HANDLE_PREFETCH] = "LeaseAhead",
+                                              [CACHE_HANDLE_OPEN_MANY] = "LeaseOpenMany"};
+static_assert(sizeof(worker_handle_op_names) / sizeof(worker_handle_op_names[0]) ==
+                  CACHE_HANDLE_OPS,
               "each request has a timer");
 
 enum alx_code worker_write_facts(struct worker *worker, const struct rpc_call *call,
@@ -107,7 +108,7 @@ uint32_t worker_read_buffer_bytes(const struct worker *worker)
                   1u << 20 /* on_writable()'s mark */, 256u << 20);
 }
 
-uint32_t worker_room_wait_ms(const struct worker *worker)
+uint32_t worker_space_wait_ms(const struct worker *worker)
 {
     return within(conf_ms(worker->conf, CONF_ALLUXIO_WORKER_FREE_SPACE_TIMEOUT), 0, 600000);
 }

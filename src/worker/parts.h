@@ -16,7 +16,7 @@
 #include "worker/ufs/fetch.h"
 #include "worker/ufs/ufs_mounts.h"
 
-struct lease_server;
+struct cache_handle_server;
 struct scrubber;
 struct worker_web;
 
@@ -32,8 +32,8 @@ struct worker_metrics {
     /* Of the requests that nobody waits for, under the older names that Alluxio's dashboard asks for. */
     struct metric *async_requests, *async_duplicates;
     struct metric *async_succeeded, *async_failed, *async_ufs, *async_remote;
-    struct metric *leases_opened, *leases_foreseen, *leases_missed, *leases_now;
-    struct metric *leases[LEASE_OPS]; /* how long they take, by enum lease_op */
+    struct metric *handles_opened, *handles_foreseen, *handles_missed, *handles_now;
+    struct metric *handles[CACHE_HANDLE_OPS]; /* how long they take, by enum cache_handle_op */
 };
 
 struct worker {
@@ -48,7 +48,7 @@ struct worker {
     struct heartbeat *_Atomic heartbeat; /* NULL: calls are served before it begins */
     struct rpc_auth *auth;
     struct rpc_server *server;
-    struct lease_server *leases;
+    struct cache_handle_server *handles;
     struct worker_web *web;
     struct scrubber *scrubber;
     /* What may block, by kind: the master's answers; the cache's disks; streams that write; cache
@@ -68,7 +68,7 @@ struct worker {
 /* What the configuration allows now. */
 uint32_t worker_chunk_bytes_max(const struct worker *worker);   /* of one ReadResponse */
 uint32_t worker_read_buffer_bytes(const struct worker *worker); /* unsent, of one stream */
-uint32_t worker_room_wait_ms(const struct worker *worker); /* until there is room in the cache */
+uint32_t worker_space_wait_ms(const struct worker *worker); /* until there is room in the cache */
 
 /* Facts of the file of @block_id, for writing a block of it as @call asks. Blocks.
  *
@@ -87,7 +87,7 @@ void worker_write_end(struct worker *worker);
 /* Did the call come over the Unix socket? */
 bool worker_call_is_local(const struct rpc_call *call);
 
-/* By enum lease_op, for metrics and logs. */
-extern const char *const worker_lease_names[];
+/* By enum cache_handle_op, for metrics and logs. */
+extern const char *const worker_handle_op_names[];
 
 #endif

@@ -51,7 +51,7 @@ static int compare(const void *a, const void *b)
 }
 
 /* NULL: it has no name for us, or the master is away. */
-static const Alluxio__Grpc__File__FileInfo *ask(struct web_files *files, struct budget *budget,
+static const Alluxio__Grpc__File__FileInfo *ask(struct web_files *files, struct deadline *deadline,
                                                 struct arena *arena, uint64_t file_id)
 {
     Alluxio__Grpc__File__GetFilePathPRequest by_id =
@@ -64,7 +64,7 @@ static const Alluxio__Grpc__File__FileInfo *ask(struct web_files *files, struct 
 
     by_id.has_fileid = 1;
     by_id.fileid = (int64_t)file_id;
-    if (master_call(files->masters, budget, SERVICE "GetFilePath", &by_id.base,
+    if (master_call(files->masters, deadline, SERVICE "GetFilePath", &by_id.base,
                     &alluxio__grpc__file__get_file_path_presponse__descriptor, arena, &reply,
                     &err) != ALX_OK) {
         return NULL;
@@ -74,7 +74,7 @@ static const Alluxio__Grpc__File__FileInfo *ask(struct web_files *files, struct 
     request.options = &options;
     options.has_updatetimestamps = 1;
     options.updatetimestamps = 0;
-    if (path == NULL || master_call(files->masters, budget, SERVICE "GetStatus", &request.base,
+    if (path == NULL || master_call(files->masters, deadline, SERVICE "GetStatus", &request.base,
                                     &alluxio__grpc__file__get_status_presponse__descriptor, arena,
                                     &reply, &err) != ALX_OK) {
         reply = NULL;
@@ -108,11 +108,11 @@ static json_t *on_tiers(const struct cached_block *blocks, size_t count,
     return object;
 }
 
-static json_t *file_json(struct web_files *files, struct budget *budget, struct arena *arena,
+static json_t *file_json(struct web_files *files, struct deadline *deadline, struct arena *arena,
                          const struct cached_block *blocks, size_t count)
 {
     uint64_t file_id = id_file_of_block(blocks[0].id);
-    const Alluxio__Grpc__File__FileInfo *info = ask(files, budget, arena, file_id);
+    const Alluxio__Grpc__File__FileInfo *info = ask(files, deadline, arena, file_id);
 
     return json_pack("{s:I, s:o, s:o, s:o, s:o, s:I, s:i, s:b, s:b, s:i, s:o}", "id",
                      (json_int_t)file_id, "name", web_text(info == NULL ? NULL : info->name),
@@ -132,7 +132,7 @@ int web_files_serve(void *context, const struct web_request *request, struct web
     int64_t offset = web_count(request, "offset", 0);
     int64_t limit = web_count(request, "limit", PAGE_FILES);
     struct blocks blocks = {0};
-    struct budget budget;
+    struct deadline deadline;
     struct arena *arena;
     json_t *shown, *tiers;
     int64_t number = 0;
@@ -155,16 +155,16 @@ int web_files_serve(void *context, const struct web_request *request, struct web
     tiers = json_array();
     store_for_each_block(store, note, &blocks);
     qsort(blocks.list, blocks.count, sizeof(*blocks.list), compare);
-    budget_start(&budget, WAIT_MS, NULL);
-    budget.strict = true; /* files that nobody has named by then are shown without names */
+    deadline_start(&deadline, WAIT_MS, NULL);
+    deadline.strict = true; /* files that nobody has named by then are shown without names */
     for (size_t i = 0, end; i < blocks.count; i = end, number++) {
         for (end = i + 1; end < blocks.count &&
                           id_container(blocks.list[end].id) == id_container(blocks.list[i].id);) {
             end++;
         }
         if (number >= offset && number - offset < limit) {
-            (void)json_array_append_new(shown,
-                                        file_json(files, &budget, arena, &blocks.list[i], end - i));
+            (void)json_array_append_new(
+                shown, file_json(files, &deadline, arena, &blocks.list[i], end - i));
         }
     }
     for (unsigned level = 0; level < store_tier_count(store); level++) {

@@ -90,27 +90,27 @@ static void make_metrics(struct worker_metrics *metrics)
             metric_counter_once("Worker.AsyncCacheUfsBlocks", "blocks cached so from a UFS"),
         .async_remote = metric_counter_once("Worker.AsyncCacheRemoteBlocks",
                                             "blocks cached so from another worker"),
-        .leases_opened = metric_counter("Worker.LeasesOpened", "cache files leased to programs"),
-        .leases_foreseen = metric_counter("Worker.LeasesForeseen",
-                                          "those of them that were fetched ahead of their reader"),
-        .leases_missed =
+        .handles_opened = metric_counter("Worker.LeasesOpened", "cache files leased to programs"),
+        .handles_foreseen = metric_counter("Worker.LeasesForeseen",
+                                           "those of them that were fetched ahead of their reader"),
+        .handles_missed =
             metric_counter("Worker.LeasesMissed", "leases of files that were not complete at once"),
-        .leases_now = metric_gauge("Worker.LeasesNow", "leases held now"),
+        .handles_now = metric_gauge("Worker.LeasesNow", "leases held now"),
     };
 }
 
 /* Beside the worker's other calls. */
-static void make_lease_metrics(struct worker_metrics *metrics)
+static void make_handle_metrics(struct worker_metrics *metrics)
 {
     struct metric *calls =
         metric_timer("Worker.RpcTime", "Time from the headers of a call to the end of its handler");
 
-    for (size_t i = LEASE_OPEN; i < LEASE_OPS; i++) {
-        const struct metric_tag tags[] = {{"Operation", worker_lease_names[i]}, {NULL, NULL}};
+    for (size_t i = CACHE_HANDLE_OPEN; i < CACHE_HANDLE_OPS; i++) {
+        const struct metric_tag tags[] = {{"Operation", worker_handle_op_names[i]}, {NULL, NULL}};
         char name[64];
 
-        (void)snprintf(name, sizeof(name), "Worker.%s", worker_lease_names[i]);
-        metrics->leases[i] = metric_timer_part(calls, name, tags);
+        (void)snprintf(name, sizeof(name), "Worker.%s", worker_handle_op_names[i]);
+        metrics->handles[i] = metric_timer_part(calls, name, tags);
     }
 }
 
@@ -465,8 +465,8 @@ static enum alx_code listen_all(struct worker *worker, struct alx_error *err)
         }
     }
     if (code == ALX_OK) {
-        code = lease_server_start(worker, conf_string(conf, CONF_ALLUXD_WORKER_LEASE_SOCKET),
-                                  &worker->leases, err);
+        code = cache_handle_server_start(worker, conf_string(conf, CONF_ALLUXD_WORKER_LEASE_SOCKET),
+                                         &worker->handles, err);
     }
     return code;
 }
@@ -490,7 +490,8 @@ enum alx_code worker_check_conf(const struct conf *conf, struct alx_error *err)
         code = store_check_conf(conf, err);
     }
     if (code == ALX_OK) {
-        code = lease_server_check_path(conf_string(conf, CONF_ALLUXD_WORKER_LEASE_SOCKET), err);
+        code =
+            cache_handle_server_check_path(conf_string(conf, CONF_ALLUXD_WORKER_LEASE_SOCKET), err);
     }
     return code == ALX_OK ? conf_check_listeners(conf, listeners,
                                                  sizeof(listeners) / sizeof(listeners[0]), err)
@@ -516,7 +517,7 @@ enum alx_code worker_start(const struct worker_options *options, struct worker *
     if (code == ALX_OK) {
         metrics_set_worker_host(worker->address.host);
         make_metrics(&worker->metrics);
-        make_lease_metrics(&worker->metrics);
+        make_handle_metrics(&worker->metrics);
         code = make_pools(worker, err);
     }
     if (code == ALX_OK) {
@@ -596,7 +597,7 @@ void worker_stop(struct worker *worker)
         master_client_stop(worker->master);
     }
     heartbeat_stop(worker->heartbeat);
-    lease_server_stop(worker->leases);
+    cache_handle_server_stop(worker->handles);
     if (worker->server != NULL) {
         rpc_server_stop(worker->server, STOP_MS);
     }

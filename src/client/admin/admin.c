@@ -415,12 +415,12 @@ enum alx_code alx_admin_masters(struct alx_fs *fs, alx_master_fn visit, void *co
                                 struct alx_error *err)
 {
     struct master_address primary;
-    struct budget budget;
+    struct deadline deadline;
     char address[300];
-    enum alx_code code = fs_begin(fs, &budget, err);
+    enum alx_code code = fs_begin(fs, &deadline, err);
 
     if (code == ALX_OK) {
-        code = master_find(fs->master, &budget, &primary, err);
+        code = master_find(fs->master, &deadline, &primary, err);
     }
     if (code != ALX_OK) {
         return code;

@@ -21,9 +21,9 @@ static enum alx_code call_worker(struct alx_fs *fs, const struct alx_worker *wor
     struct rpc_channel *channel = NULL;
     struct arena *arena = arena_new(REPLY_BYTES);
     ProtobufCMessage *reply;
-    struct budget budget;
+    struct deadline deadline;
     enum alx_code code = arena == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
-                                       : fs_begin(fs, &budget, err);
+                                       : fs_begin(fs, &deadline, err);
 
     if (code == ALX_OK) {
         code = rpc_channel_new(fs->rpc, &options, &channel, err);

@@ -549,7 +549,7 @@ static enum alx_code call_member(struct alx_fs *fs, const struct alx_member *mem
                                  struct arena **out_arena, ProtobufCMessage **out_reply,
                                  struct alx_error *err)
 {
-    struct budget budget;
+    struct deadline deadline;
     enum alx_code code;
 
     for (size_t i = 0; i < master_count(fs->master); i++) {
@@ -564,8 +564,8 @@ static enum alx_code call_member(struct alx_fs *fs, const struct alx_member *mem
         if (*out_arena == NULL) {
             return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
         }
-        fs_budget(fs, &budget, CHECKPOINT_MS);
-        code = master_call_one(fs->master, i, &budget, path, message, reply_type, *out_arena,
+        fs_start_deadline(fs, &deadline, CHECKPOINT_MS);
+        code = master_call_one(fs->master, i, &deadline, path, message, reply_type, *out_arena,
                                out_reply, err);
         if (code != ALX_OK) {
             arena_free(*out_arena);

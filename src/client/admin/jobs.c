@@ -73,7 +73,7 @@ static enum alx_code submit_copy(struct alx_fs *fs, const char *source, const ch
     char from[PATH_BUFFER_BYTES], to[PATH_BUFFER_BYTES];
     struct arena *arena = NULL;
     ProtobufCMessage *reply;
-    struct budget budget;
+    struct deadline deadline;
     enum alx_code code = uri_path(fs->conf, source, from, err);
 
     options = OPTIONS_OR_DEFAULT(alx_copy_options, options);
@@ -81,7 +81,7 @@ static enum alx_code submit_copy(struct alx_fs *fs, const char *source, const ch
         code = uri_path(fs->conf, target, to, err);
     }
     if (code == ALX_OK) {
-        code = fs_begin(fs, &budget, err); /* the write type may be the cluster's */
+        code = fs_begin(fs, &deadline, err); /* the write type may be the cluster's */
     }
     if (code != ALX_OK) {
         return code;

@@ -21,7 +21,7 @@
 #define FILES_MAX 64u     /* not told: more might not be in time */
 #define QUIET_TICKS 50u   /* then the keeper sleeps until it is woken */
 
-struct made_file {
+struct delegated_create {
     struct list_node link; /* of delegations->files; the list holds a reference */
     struct delegations *delegations;
     struct delegated *directory; /* in use */
@@ -42,7 +42,7 @@ struct made_file {
 };
 
 /* Not under delegations->lock, unless the caller has another reference. */
-static void unref(struct made_file *file)
+static void unref(struct delegated_create *file)
 {
     if (atomic_fetch_sub(&file->references, 1) == 1) {
         (void)pthread_mutex_lock(&file->delegations->lock);
@@ -55,7 +55,7 @@ static void unref(struct made_file *file)
 }
 
 /* Under delegations->lock. */
-static void leave_list(struct made_file *file)
+static void leave_list(struct delegated_create *file)
 {
     struct delegations *delegations = file->delegations;
 
@@ -67,7 +67,7 @@ static void leave_list(struct made_file *file)
 }
 
 /* Under delegations->lock: the file at @path that is not told yet, or NULL. */
-static struct made_file *find(struct delegations *delegations, const char *path)
+static struct delegated_create *find(struct delegations *delegations, const char *path)
 {
     const char *name;
     const struct delegated *directory;
@@ -80,7 +80,7 @@ static struct made_file *find(struct delegations *delegations, const char *path)
         return NULL;
     }
     list_for_each (node, &delegations->files) {
-        struct made_file *file = container_of(node, struct made_file, link);
+        struct delegated_create *file = container_of(node, struct delegated_create, link);
 
         if (file->directory == directory && strcmp(file->status->name, name) == 0) {
             return file;
@@ -94,7 +94,7 @@ enum delegation_knows delegations_look(struct delegations *delegations, const ch
 {
     enum delegation_knows knows = DELEGATION_ASK;
     const struct delegated *directory;
-    const struct made_file *file;
+    const struct delegated_create *file;
     const char *name;
 
     if (delegations == NULL || path[1] == '\0') {
@@ -109,7 +109,7 @@ enum delegation_knows delegations_look(struct delegations *delegations, const ch
         }
     } else {
         directory = delegated_of(delegations, path, &name);
-        if (directory != NULL && delegated_is_lent(directory) &&
+        if (directory != NULL && delegated_is_granted(directory) &&
             !name_set_has(&directory->names, hash_bytes(name, strlen(name)))) {
             knows = DELEGATION_ABSENT;
         }
@@ -174,11 +174,11 @@ static void wake_keeper(struct delegations *delegations)
 }
 
 /* Under the lock. */
-static struct made_file *make(struct delegations *delegations, struct delegated *directory,
-                              const char *path, const struct alx_create_options *options,
-                              Alluxio__Grpc__File__WritePType type)
+static struct delegated_create *make(struct delegations *delegations, struct delegated *directory,
+                                     const char *path, const struct alx_create_options *options,
+                                     Alluxio__Grpc__File__WritePType type)
 {
-    struct made_file *file;
+    struct delegated_create *file;
 
     wake_keeper(delegations);
     if (!delegations->keeper_started) {
@@ -215,12 +215,12 @@ static struct made_file *make(struct delegations *delegations, struct delegated 
     return file;
 }
 
-struct made_file *delegations_make(struct delegations *delegations, const char *path,
-                                   const struct alx_create_options *options,
-                                   Alluxio__Grpc__File__WritePType type,
-                                   struct alx_status **out_status)
+struct delegated_create *delegations_make(struct delegations *delegations, const char *path,
+                                          const struct alx_create_options *options,
+                                          Alluxio__Grpc__File__WritePType type,
+                                          struct alx_status **out_status)
 {
-    struct made_file *file = NULL;
+    struct delegated_create *file = NULL;
     struct delegated *directory;
     const char *name;
     uint64_t hash;
@@ -231,7 +231,7 @@ struct made_file *delegations_make(struct delegations *delegations, const char *
     (void)pthread_mutex_lock(&delegations->lock);
     directory = delegated_of(delegations, path, &name);
     hash = hash_bytes(name, strlen(name));
-    if (directory != NULL && delegated_is_lent(directory) &&
+    if (directory != NULL && delegated_is_granted(directory) &&
         (directory->any_owner || (options->owner == NULL && options->group == NULL)) &&
         delegations->next_container < delegations->containers_end &&
         atomic_load(&delegations->file_count) < FILES_MAX &&
@@ -245,7 +245,7 @@ struct made_file *delegations_make(struct delegations *delegations, const char *
     return file;
 }
 
-bool made_file_drop(struct made_file *file)
+bool delegated_create_drop(struct delegated_create *file)
 {
     bool unknown;
 
@@ -258,7 +258,7 @@ bool made_file_drop(struct made_file *file)
     return unknown;
 }
 
-void made_file_release(struct made_file *file)
+void delegated_create_release(struct delegated_create *file)
 {
     if (file != NULL) {
         unref(file);
@@ -267,7 +267,7 @@ void made_file_release(struct made_file *file)
 
 /* --- Telling --- */
 
-static enum alx_code send(struct made_file *file, const struct alx_status *status,
+static enum alx_code send(struct delegated_create *file, const struct alx_status *status,
                           const Alluxd__Posix__CommitFilePRequest *commit,
                           Alluxio__Grpc__File__FsOpPId *operation, struct alx_error *err)
 {
@@ -314,8 +314,8 @@ static bool is_uncertain(const struct alx_error *err)
 }
 
 /* Under file->lock. */
-static enum alx_code tell(struct made_file *file, const Alluxd__Posix__CommitFilePRequest *commit,
-                          struct alx_error *err)
+static enum alx_code tell(struct delegated_create *file,
+                          const Alluxd__Posix__CommitFilePRequest *commit, struct alx_error *err)
 {
     struct delegations *delegations = file->delegations;
     Alluxio__Grpc__File__FsOpPId complete = fs_operation_id(delegations->fs);
@@ -347,9 +347,9 @@ static enum alx_code tell(struct made_file *file, const Alluxd__Posix__CommitFil
     return code;
 }
 
-enum alx_code made_file_tell(struct made_file *file,
-                             const Alluxd__Posix__CommitFilePRequest *commit, bool *out_before,
-                             struct alx_error *err)
+enum alx_code delegated_create_tell(struct delegated_create *file,
+                                    const Alluxd__Posix__CommitFilePRequest *commit,
+                                    bool *out_before, struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
 
@@ -371,7 +371,7 @@ enum alx_code made_file_tell(struct made_file *file,
 /* --- What others need --- */
 
 /* Under delegations->lock. */
-static bool change_mode(struct made_file *file, uint32_t mode)
+static bool change_mode(struct delegated_create *file, uint32_t mode)
 {
     const struct alx_status *old = file->status;
     struct alx_status *changed = NULL;
@@ -402,7 +402,7 @@ static bool change_mode(struct made_file *file, uint32_t mode)
 bool delegations_set_attributes(struct delegations *delegations, const char *path,
                                 const struct alx_attributes *attributes)
 {
-    struct made_file *file;
+    struct delegated_create *file;
     bool done;
 
     if (delegations == NULL || atomic_load(&delegations->file_count) == 0 || path[1] == '\0' ||
@@ -420,15 +420,16 @@ bool delegations_set_attributes(struct delegations *delegations, const char *pat
 }
 
 /* The next to be told for who asks about @path, with a reference. */
-static struct made_file *next_for(struct delegations *delegations, const char *path, bool below)
+static struct delegated_create *next_for(struct delegations *delegations, const char *path,
+                                         bool below)
 {
-    struct made_file *found;
+    struct delegated_create *found;
 
     (void)pthread_mutex_lock(&delegations->lock);
     found = path[1] == '\0' ? NULL : find(delegations, path);
     for (struct list_node *node = delegations->files.next;
          below && found == NULL && node != &delegations->files; node = node->next) {
-        struct made_file *file = container_of(node, struct made_file, link);
+        struct delegated_create *file = container_of(node, struct delegated_create, link);
 
         if (path_has_prefix(file->directory->path, path)) {
             found = file;
@@ -444,7 +445,7 @@ static struct made_file *next_for(struct delegations *delegations, const char *p
 enum alx_code delegations_settle(struct delegations *delegations, const char *path, bool below,
                                  struct alx_error *err)
 {
-    struct made_file *file;
+    struct delegated_create *file;
     enum alx_code code = ALX_OK;
 
     if (delegations == NULL || atomic_load(&delegations->file_count) == 0) {
@@ -453,7 +454,7 @@ enum alx_code delegations_settle(struct delegations *delegations, const char *pa
     while (code == ALX_OK && (file = next_for(delegations, path, below)) != NULL) {
         bool before;
 
-        code = made_file_tell(file, NULL, &before, err);
+        code = delegated_create_tell(file, NULL, &before, err);
         if (code != ALX_OK && !is_uncertain(err)) {
             code = ALX_OK; /* there is no such file, and its maker will hear of it */
         }
@@ -465,14 +466,14 @@ enum alx_code delegations_settle(struct delegations *delegations, const char *pa
 /* --- The keeper --- */
 
 /* The oldest file that has been open for long enough, with a reference. Under the lock. */
-static struct made_file *next_open(struct delegations *delegations)
+static struct delegated_create *next_open(struct delegations *delegations)
 {
-    struct made_file *file;
+    struct delegated_create *file;
 
     if (list_empty(&delegations->files)) {
         return NULL;
     }
-    file = container_of(delegations->files.next, struct made_file, link);
+    file = container_of(delegations->files.next, struct delegated_create, link);
     if (clock_mono_ns(clock_real()) - file->made_ns < OPEN_NS) {
         return NULL;
     }
@@ -500,14 +501,14 @@ static void *keep_telling(void *context)
     (void)pthread_setname_np(pthread_self(), "alx-keeper");
     (void)pthread_mutex_lock(&delegations->lock);
     while (!delegations->stopping) {
-        struct made_file *file = next_open(delegations);
+        struct delegated_create *file = next_open(delegations);
 
         if (file != NULL) {
             struct alx_error err = {0};
             bool before;
 
             (void)pthread_mutex_unlock(&delegations->lock);
-            if (made_file_tell(file, NULL, &before, &err) != ALX_OK) {
+            if (delegated_create_tell(file, NULL, &before, &err) != ALX_OK) {
                 LOG_WARN("event=new_file_not_told path=%s error=\"%s\"",
                          log_text(file->status->path), log_text(err.message));
             }

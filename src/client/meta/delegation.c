@@ -85,7 +85,7 @@ static void name_set_remove(struct name_set *set, uint64_t hash)
 
 /* --- Directories: under the lock --- */
 
-bool delegated_is_lent(const struct delegated *directory)
+bool delegated_is_granted(const struct delegated *directory)
 {
     return directory->knows_names && clock_mono_ns(clock_real()) < directory->until_ns;
 }

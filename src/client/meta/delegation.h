@@ -12,8 +12,8 @@
 #include "alluxd/posix.pb-c.h"
 
 struct delegations;
-struct delegated; /* a directory that is, was or may be lent */
-struct made_file; /* a file that was made here */
+struct delegated;        /* a directory that is, was or may be lent */
+struct delegated_create; /* a file that was made here */
 
 ALX_MUST_USE enum alx_code delegations_new(struct alx_fs *fs, struct delegations **out_delegations,
                                            struct alx_error *err);
@@ -73,19 +73,19 @@ void delegations_take(struct delegations *delegations, struct delegation_wish *w
 /* --- Files made here --- */
 
 /* NULL: this cannot be done here, create it at the master. *out_status is the caller's to free. */
-struct made_file *delegations_make(struct delegations *delegations, const char *path,
-                                   const struct alx_create_options *options,
-                                   Alluxio__Grpc__File__WritePType type,
-                                   struct alx_status **out_status);
+struct delegated_create *delegations_make(struct delegations *delegations, const char *path,
+                                          const struct alx_create_options *options,
+                                          Alluxio__Grpc__File__WritePType type,
+                                          struct alx_status **out_status);
 /* Tell the master; with @commit (may be NULL) that the file is complete, too. *out_before: it knew
  * already, and was told nothing now. */
-ALX_MUST_USE enum alx_code made_file_tell(struct made_file *file,
-                                          const Alluxd__Posix__CommitFilePRequest *commit,
-                                          bool *out_before, struct alx_error *err);
+ALX_MUST_USE enum alx_code delegated_create_tell(struct delegated_create *file,
+                                                 const Alluxd__Posix__CommitFilePRequest *commit,
+                                                 bool *out_before, struct alx_error *err);
 /* Throw the file away. True: the master never heard of it, so nothing is left of it. */
-bool made_file_drop(struct made_file *file);
+bool delegated_create_drop(struct delegated_create *file);
 /* The maker's reference, after it was told or dropped. NULL is a no-op. */
-void made_file_release(struct made_file *file);
+void delegated_create_release(struct delegated_create *file);
 
 /* Set the mode of a file that is not told yet. False: @path is none, or it is about more than the
  * mode, so ask the master. */

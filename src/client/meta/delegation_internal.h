@@ -53,7 +53,7 @@ struct delegations {
  * directory that lies there by now. */
 struct delegated *delegated_of(struct delegations *delegations, const char *path,
                                const char **out_name);
-bool delegated_is_lent(const struct delegated *directory);
+bool delegated_is_granted(const struct delegated *directory);
 void delegated_unuse(struct delegated *directory);
 bool name_set_has(const struct name_set *set, uint64_t hash);
 /* False: no memory. */

@@ -85,9 +85,9 @@ void alx_fs_close(struct alx_fs *fs)
 {
     if (fs != NULL) {
         delegations_free(fs->delegations);
-        traffic_free(fs->traffic);
-        presence_free(fs->presence);
-        lease_client_free(fs->leases);
+        io_metrics_free(fs->io_metrics);
+        eviction_map_free(fs->presence);
+        cache_handle_client_free(fs->handles);
         disconnect(fs);
         meta_cache_free(fs->cache);
         path_defaults_free(fs->path_defaults);
@@ -119,13 +119,13 @@ static bool is_clean_up_interrupted(void)
            clean_up.interrupted != NULL && clean_up.interrupted();
 }
 
-void fs_budget(struct alx_fs *fs, struct budget *budget, int64_t ms)
+void fs_start_deadline(struct alx_fs *fs, struct deadline *deadline, int64_t ms)
 {
     if (clean_up.running) {
         clean_up.interrupted = atomic_load(&fs->interrupted);
-        budget_start(budget, ms < CLEAN_UP_MS ? ms : CLEAN_UP_MS, is_clean_up_interrupted);
+        deadline_start(deadline, ms < CLEAN_UP_MS ? ms : CLEAN_UP_MS, is_clean_up_interrupted);
     } else {
-        budget_start(budget, ms, atomic_load(&fs->interrupted));
+        deadline_start(deadline, ms, atomic_load(&fs->interrupted));
     }
 }
 
@@ -188,8 +188,8 @@ static bool merge_defaults(struct conf *conf,
     return anew;
 }
 
-static enum alx_code load_defaults(struct alx_fs *fs, const struct budget *budget, bool only_paths,
-                                   struct alx_error *err)
+static enum alx_code load_defaults(struct alx_fs *fs, const struct deadline *deadline,
+                                   bool only_paths, struct alx_error *err)
 {
     Alluxio__Grpc__Meta__GetConfigurationPOptions message =
         ALLUXIO__GRPC__META__GET_CONFIGURATION_POPTIONS__INIT;
@@ -204,7 +204,7 @@ static enum alx_code load_defaults(struct alx_fs *fs, const struct budget *budge
     message.has_rawvalue = true;
     message.rawvalue = true;
     message.has_ignoreclusterconf = message.ignoreclusterconf = only_paths;
-    code = master_call_open(fs->master, budget, GET_CONFIGURATION_PATH, &message.base,
+    code = master_call_open(fs->master, deadline, GET_CONFIGURATION_PATH, &message.base,
                             &alluxio__grpc__meta__get_configuration_presponse__descriptor, arena,
                             &reply, err);
     if (code == ALX_OK) {
@@ -224,11 +224,11 @@ static enum alx_code load_defaults(struct alx_fs *fs, const struct budget *budge
     return code;
 }
 
-enum alx_code fs_load_path_defaults(struct alx_fs *fs, const struct budget *budget,
+enum alx_code fs_load_path_defaults(struct alx_fs *fs, const struct deadline *deadline,
                                     struct alx_error *err)
 {
     return conf_bool(fs->conf, CONF_ALLUXIO_USER_CONF_CLUSTER_DEFAULT_ENABLED)
-               ? load_defaults(fs, budget, true, err)
+               ? load_defaults(fs, deadline, true, err)
                : ALX_OK;
 }
 
@@ -257,15 +257,15 @@ static enum alx_code start_rest(struct alx_fs *fs, struct alx_error *err)
     }
     if (conf_bool(conf, CONF_ALLUXIO_USER_SHORT_CIRCUIT_ENABLED) && socket_path != NULL &&
         socket_path[0] != '\0') {
-        fs->presence = presence_new();
+        fs->presence = eviction_map_new();
         return fs->presence == NULL
                    ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "connecting: out of memory")
-                   : lease_client_new(socket_path, &fs->leases, err);
+                   : cache_handle_client_new(socket_path, &fs->handles, err);
     }
     return ALX_OK;
 }
 
-static enum alx_code connect_once(struct alx_fs *fs, const struct budget *budget,
+static enum alx_code connect_once(struct alx_fs *fs, const struct deadline *deadline,
                                   struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
@@ -276,13 +276,13 @@ static enum alx_code connect_once(struct alx_fs *fs, const struct budget *budget
             code = connect_masters(fs, err);
         }
         if (code == ALX_OK && conf_bool(fs->conf, CONF_ALLUXIO_USER_CONF_CLUSTER_DEFAULT_ENABLED)) {
-            code = load_defaults(fs, budget, false, err);
+            code = load_defaults(fs, deadline, false, err);
         }
         if (code == ALX_OK) {
             code = start_rest(fs, err);
         }
         if (code == ALX_OK) {
-            fs->traffic = traffic_new(fs->conf, fs->master);
+            fs->io_metrics = io_metrics_new(fs->conf, fs->master);
             atomic_store(&fs->connected, true);
         }
     }
@@ -290,12 +290,12 @@ static enum alx_code connect_once(struct alx_fs *fs, const struct budget *budget
     return code;
 }
 
-enum alx_code fs_begin(struct alx_fs *fs, struct budget *budget, struct alx_error *err)
+enum alx_code fs_begin(struct alx_fs *fs, struct deadline *deadline, struct alx_error *err)
 {
-    fs_budget(fs, budget, conf_ms(fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION));
+    fs_start_deadline(fs, deadline, conf_ms(fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION));
     return atomic_load_explicit(&fs->connected, memory_order_acquire)
                ? ALX_OK
-               : connect_once(fs, budget, err);
+               : connect_once(fs, deadline, err);
 }
 
 /* --- Calls --- */
@@ -375,9 +375,9 @@ enum alx_code fs_call(struct alx_fs *fs, const char *path, ProtobufCMessage *mes
                       const ProtobufCMessageDescriptor *reply_type, struct arena **out_arena,
                       ProtobufCMessage **out_reply, struct alx_error *err)
 {
-    struct budget budget;
+    struct deadline deadline;
     struct arena *arena = NULL;
-    enum alx_code code = fs_begin(fs, &budget, err);
+    enum alx_code code = fs_begin(fs, &deadline, err);
 
     *out_arena = NULL;
     if (code != ALX_OK) {
@@ -388,7 +388,7 @@ enum alx_code fs_call(struct alx_fs *fs, const char *path, ProtobufCMessage *mes
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "%s: out of memory", path);
     }
     fs_mark_request(fs, message);
-    code = master_call(fs->master, &budget, path, message, reply_type, arena, out_reply, err);
+    code = master_call(fs->master, &deadline, path, message, reply_type, arena, out_reply, err);
     if (code != ALX_OK) {
         arena_free(arena);
         return code;
@@ -591,12 +591,12 @@ void fs_changed(struct alx_fs *fs, const char *path, bool subtree)
 
 enum alx_code alx_fs_leader(struct alx_fs *fs, char *out, size_t out_bytes, struct alx_error *err)
 {
-    struct budget budget;
+    struct deadline deadline;
     struct master_address address;
-    enum alx_code code = fs_begin(fs, &budget, err);
+    enum alx_code code = fs_begin(fs, &deadline, err);
 
     if (code == ALX_OK) {
-        code = master_find(fs->master, &budget, &address, err);
+        code = master_find(fs->master, &deadline, &address, err);
     }
     if (code == ALX_OK) {
         (void)snprintf(out, out_bytes, "%s:%u", address.host, (unsigned)address.port);

@@ -45,14 +45,14 @@ static enum alx_code begin_make(struct alx_fs *fs, const char *path,
                                 const struct alx_mkdir_options *options,
                                 char normal[PATH_BUFFER_BYTES], struct alx_error *err)
 {
-    struct budget budget;
+    struct deadline deadline;
     enum alx_code code = uri_path(fs->conf, path, normal, err);
 
     if (code == ALX_OK) {
         code = fs_check_mode(options->mode, err);
     }
     if (code == ALX_OK) {
-        code = fs_begin(fs, &budget, err); /* the options come from the merged configuration */
+        code = fs_begin(fs, &deadline, err); /* the options come from the merged configuration */
     }
     return code == ALX_OK ? delegations_settle(fs->delegations, normal, false, err) : code;
 }
@@ -191,13 +191,13 @@ enum alx_code alx_fs_delete(struct alx_fs *fs, const char *path,
     Alluxio__Grpc__File__FileSystemMasterCommonPOptions common;
     Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(fs);
     struct delegation_removal removal;
-    struct budget budget;
+    struct deadline deadline;
     char normal[PATH_BUFFER_BYTES];
     enum alx_code code = uri_path(fs->conf, path, normal, err);
 
     options = OPTIONS_OR_DEFAULT(alx_delete_options, options);
     if (code == ALX_OK) {
-        code = fs_begin(fs, &budget, err);
+        code = fs_begin(fs, &deadline, err);
     }
     if (code == ALX_OK) {
         code = delegations_settle(fs->delegations, normal, true, err);
@@ -306,7 +306,7 @@ enum alx_code fs_change_name(struct alx_fs *fs, const char *from, const char *to
 {
     struct delegation_removal removal;
     struct delegated *directory;
-    struct budget budget;
+    struct deadline deadline;
     char normal_from[PATH_BUFFER_BYTES], normal_to[PATH_BUFFER_BYTES];
     enum alx_code code = uri_path(fs->conf, from, normal_from, err);
 
@@ -314,7 +314,7 @@ enum alx_code fs_change_name(struct alx_fs *fs, const char *from, const char *to
         code = uri_path(fs->conf, to, normal_to, err);
     }
     if (code == ALX_OK) {
-        code = fs_begin(fs, &budget, err);
+        code = fs_begin(fs, &deadline, err);
     }
     if (code == ALX_OK) {
         code = delegations_settle(fs->delegations, normal_from, true, err);
@@ -493,7 +493,7 @@ enum alx_code alx_fs_set_attributes(struct alx_fs *fs, const char *path,
 {
     struct alx_attributes change = *OPTIONS_OR_DEFAULT(alx_attributes, wanted);
     const struct alx_attributes *attributes = &change;
-    struct budget budget;
+    struct deadline deadline;
     char normal[PATH_BUFFER_BYTES];
     enum alx_code code = uri_path(fs->conf, path, normal, err);
 
@@ -502,7 +502,7 @@ enum alx_code alx_fs_set_attributes(struct alx_fs *fs, const char *path,
         code = check_attributes(attributes, err);
     }
     if (code == ALX_OK) {
-        code = fs_begin(fs, &budget, err);
+        code = fs_begin(fs, &deadline, err);
     }
     if (code == ALX_OK && delegations_set_attributes(fs->delegations, normal, attributes)) {
         return ALX_OK;
@@ -560,7 +560,7 @@ enum alx_code alx_fs_set_acl(struct alx_fs *fs, const char *path,
     Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(fs);
     struct acl_entry_wire *entries = calloc(options->entry_count + 1, sizeof(*entries));
     Alluxio__Grpc__File__PAclEntry **list = calloc(options->entry_count + 1, sizeof(*list));
-    struct budget budget;
+    struct deadline deadline;
     char normal[PATH_BUFFER_BYTES];
     enum alx_code code = uri_path(fs->conf, path, normal, err);
 
@@ -572,7 +572,7 @@ enum alx_code alx_fs_set_acl(struct alx_fs *fs, const char *path,
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "the ACL of %s: out of memory", normal);
     }
     if (code == ALX_OK) {
-        code = fs_begin(fs, &budget, err);
+        code = fs_begin(fs, &deadline, err);
     }
     if (code == ALX_OK) {
         code = delegations_settle(fs->delegations, normal, options->recursive, err);

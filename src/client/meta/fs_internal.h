@@ -30,28 +30,28 @@ struct alx_fs {
     struct rpc_client *rpc;
     struct master_link *master;
     struct workers *workers;
-    struct lease_client *leases;     /* NULL: short circuit is off */
-    struct presence *presence;       /* of files in that worker's cache; NULL as that */
-    struct traffic *traffic;         /* NULL: not counted */
-    struct meta_cache *cache;        /* NULL: off */
-    struct delegations *delegations; /* NULL: off */
-    int64_t client_id;               /* random */
+    struct cache_handle_client *handles; /* NULL: short circuit is off */
+    struct eviction_map *presence;       /* of files in that worker's cache; NULL as that */
+    struct io_metrics *io_metrics;       /* NULL: not counted */
+    struct meta_cache *cache;            /* NULL: off */
+    struct delegations *delegations;     /* NULL: off */
+    int64_t client_id;                   /* random */
     _Atomic int64_t operations;
     _Atomic bool remembers; /* what the master says: see watch.h */
 };
 
 /* Start the budget of a metadata operation and, the first time, load the cluster's defaults. */
-ALX_MUST_USE enum alx_code fs_begin(struct alx_fs *fs, struct budget *budget,
+ALX_MUST_USE enum alx_code fs_begin(struct alx_fs *fs, struct deadline *deadline,
                                     struct alx_error *err);
 /* Ask the leader again what holds for paths, unless this client takes no defaults from the cluster. */
-ALX_MUST_USE enum alx_code fs_load_path_defaults(struct alx_fs *fs, const struct budget *budget,
+ALX_MUST_USE enum alx_code fs_load_path_defaults(struct alx_fs *fs, const struct deadline *deadline,
                                                  struct alx_error *err);
 /* The configuration says how long a master may take before its answer is logged. */
 void fs_log_slower(const struct alx_fs *fs);
 /* False: by the location policy others than this host's worker may be the ones to read a store for this client. */
 bool fs_reads_stores_here(const struct alx_fs *fs);
 /* A budget for something longer. */
-void fs_budget(struct alx_fs *fs, struct budget *budget, int64_t ms);
+void fs_start_deadline(struct alx_fs *fs, struct deadline *deadline, int64_t ms);
 /* Between fs_clean_up(true) and fs_clean_up(false) this thread removes what a failed operation
  * left. Its calls wait for the path lock while the master is alive, and only some seconds for one
  * that is not. The interrupt that may have ended the operation is ignored for as long. */

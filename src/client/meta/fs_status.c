@@ -123,9 +123,9 @@ static enum alx_code get_status(struct alx_fs *fs, const char *path, int64_t syn
         }
     }
     if (!connected) { /* the options come from the merged configuration */
-        struct budget budget;
+        struct deadline deadline;
 
-        if (fs_begin(fs, &budget, err) != ALX_OK) {
+        if (fs_begin(fs, &deadline, err) != ALX_OK) {
             return err->code;
         }
     }
@@ -417,14 +417,14 @@ static enum alx_code receive_infos(struct listing *listing, struct rpc_stream *s
     int64_t wait_ms = conf_ms(listing->fs->conf, CONF_ALLUXIO_USER_STREAMING_DATA_READ_TIMEOUT);
 
     while (!listing->stopped) {
-        struct budget budget;
+        struct deadline deadline;
         struct rpc_bytes message;
         struct arena *arena;
         ProtobufCMessage *reply;
         enum alx_code code;
 
-        fs_budget(listing->fs, &budget, wait_ms);
-        code = call_recv(stream, &budget, &message, err);
+        fs_start_deadline(listing->fs, &deadline, wait_ms);
+        code = call_recv(stream, &deadline, &message, err);
         if (code != ALX_OK || message.data == NULL) {
             return code;
         }
@@ -458,10 +458,10 @@ static enum alx_code list_stream(struct listing *listing, struct list_request *l
 {
     Alluxio__Grpc__File__ListStatusPRequest request =
         ALLUXIO__GRPC__FILE__LIST_STATUS_PREQUEST__INIT;
-    struct budget budget;
+    struct deadline deadline;
     struct backoff backoff;
     struct alx_error stopped;
-    enum alx_code code = fs_begin(listing->fs, &budget, err);
+    enum alx_code code = fs_begin(listing->fs, &deadline, err);
 
     request.path = (char *)(uintptr_t)listing->path;
     request.options = &list->options;
@@ -471,21 +471,21 @@ static enum alx_code list_stream(struct listing *listing, struct list_request *l
         struct rpc_stream *stream = NULL;
         uint64_t visited = listing->visited;
 
-        code = master_stream(listing->fs->master, &budget, FS_SERVICE "ListStatus", &stream, err);
+        code = master_stream(listing->fs->master, &deadline, FS_SERVICE "ListStatus", &stream, err);
         if (code != ALX_OK) {
             break;
         }
         listing->asked_ns = clock_mono_ns(clock_real());
         fs_mark_request(listing->fs, &request.base);
-        code = call_send_message(stream, &budget, &request.base, err);
+        code = call_send_message(stream, &deadline, &request.base, err);
         if (code == ALX_OK) {
             rpc_stream_half_close(stream);
             code = receive_infos(listing, stream, err);
         }
         rpc_stream_close(stream);
         if (listing->visited > visited) { /* it went on: so there is the whole time for the rest */
-            fs_budget(listing->fs, &budget,
-                      conf_ms(listing->fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION));
+            fs_start_deadline(listing->fs, &deadline,
+                              conf_ms(listing->fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION));
         }
         listing->again = listing->visited > 0;
         if (code == ALX_OK || (listing->again && listing->unordered) || !master_should_retry(err) ||
@@ -495,7 +495,7 @@ static enum alx_code list_stream(struct listing *listing, struct list_request *l
             return code;
         }
         master_link_lost(listing->fs->master);
-        code = budget_sleep(&budget, backoff_next_ms(&backoff), &stopped);
+        code = deadline_sleep(&deadline, backoff_next_ms(&backoff), &stopped);
         if (code != ALX_OK && !error_is_interrupt(&stopped)) { /* the last attempt tells more */
             return alx_wrap(err, "gave up after %u attempts", backoff.attempts);
         }
@@ -513,13 +513,13 @@ enum alx_code alx_fs_list(struct alx_fs *fs, const char *path,
     char normal[PATH_BUFFER_BYTES];
     struct listing listing = {.fs = fs, .path = normal, .visit = visit, .context = context};
     struct list_request list;
-    struct budget budget;
+    struct deadline deadline;
     enum alx_code code = uri_path(fs->conf, path, normal, err);
 
     options = OPTIONS_OR_DEFAULT(alx_list_options, options);
     if (code == ALX_OK) {
         code =
-            fs_begin(fs, &budget, err); /* the options below come from the merged configuration */
+            fs_begin(fs, &deadline, err); /* the options below come from the merged configuration */
     }
     if (code == ALX_OK) {
         code = delegations_settle(fs->delegations, normal, true, err);
@@ -542,15 +542,15 @@ enum fs_file_place fs_file_place(struct alx_fs *fs, int64_t file_id, const char 
     enum fs_file_place place = FS_FILE_THERE;
     ProtobufCMessage *reply = NULL;
     struct alx_error error;
-    struct budget budget;
+    struct deadline deadline;
 
     if (arena == NULL) {
         return FS_FILE_THERE;
     }
-    fs_budget(fs, &budget, PLACE_TIMEOUT_MS);
+    fs_start_deadline(fs, &deadline, PLACE_TIMEOUT_MS);
     request.has_fileid = true;
     request.fileid = file_id;
-    enum alx_code code = master_call(fs->master, &budget, FS_SERVICE "GetFilePath", &request.base,
+    enum alx_code code = master_call(fs->master, &deadline, FS_SERVICE "GetFilePath", &request.base,
                                      &alluxio__grpc__file__get_file_path_presponse__descriptor,
                                      arena, &reply, &error);
     const Alluxio__Grpc__File__GetFilePathPResponse *found =

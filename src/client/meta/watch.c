@@ -33,7 +33,7 @@ static enum alx_code call(struct watch *watch, bool leaves, struct arena *arena,
 {
     Alluxd__Posix__WatchChangesPRequest request = ALLUXD__POSIX__WATCH_CHANGES_PREQUEST__INIT;
     ProtobufCMessage *reply = NULL;
-    struct budget budget;
+    struct deadline deadline;
     enum alx_code code;
 
     request.has_client_id = request.has_known = request.has_leaves = true;
@@ -44,8 +44,8 @@ static enum alx_code call(struct watch *watch, bool leaves, struct arena *arena,
     request.keeps = watch->listener.keeps;
     request.has_configuration = true;
     request.configuration = watch->configuration;
-    budget_start(&budget, CALL_MS, NULL);
-    code = master_call(watch->fs->master, &budget, POSIX_SERVICE "WatchChanges", &request.base,
+    deadline_start(&deadline, CALL_MS, NULL);
+    code = master_call(watch->fs->master, &deadline, POSIX_SERVICE "WatchChanges", &request.base,
                        &alluxd__posix__watch_changes_presponse__descriptor, arena, &reply, err);
     *out_reply = (const Alluxd__Posix__WatchChangesPResponse *)reply;
     return code;
@@ -88,12 +88,12 @@ static void note_failure(struct watch *watch, const struct alx_error *err)
 
 static void follow_path_defaults(struct watch *watch, const char *hash)
 {
-    struct budget budget;
+    struct deadline deadline;
     struct alx_error ignored; /* the next answer has the hash again */
 
     if (hash != NULL && !path_defaults_are(watch->fs->path_defaults, hash)) {
-        budget_start(&budget, CALL_MS, NULL);
-        (void)!fs_load_path_defaults(watch->fs, &budget, &ignored);
+        deadline_start(&deadline, CALL_MS, NULL);
+        (void)!fs_load_path_defaults(watch->fs, &deadline, &ignored);
     }
 }
 

@@ -11,64 +11,67 @@
 
 #define ARENA_BYTES (4u << 20) /* of an answer with a megabyte of data */
 
-struct so_far {
+struct incomplete_reader {
     struct alx_fs *fs;
-    struct lease lease;
+    struct cache_handle handle;
 };
 
-enum alx_code so_far_open(struct alx_fs *fs, int64_t file_id, struct so_far **out_so_far,
-                          struct alx_error *err)
+enum alx_code incomplete_reader_open(struct alx_fs *fs, int64_t file_id,
+                                     struct incomplete_reader **out_incomplete,
+                                     struct alx_error *err)
 {
-    struct lease_file file = {
-        .file_id = (uint64_t)file_id, .block_size_bytes = 1, .flags = LEASE_SO_FAR};
-    struct so_far *so_far;
-    struct budget budget;
+    struct cache_handle_file file = {
+        .file_id = (uint64_t)file_id, .block_size_bytes = 1, .flags = CACHE_HANDLE_INCOMPLETE};
+    struct incomplete_reader *incomplete_reader;
+    struct deadline deadline;
     enum alx_code code;
 
-    if (fs->leases == NULL || !lease_client_available(fs->leases)) {
+    if (fs->handles == NULL || !cache_handle_client_available(fs->handles)) {
         return alx_fail(err, ALX_NOT_FOUND, "this host has no worker");
     }
-    so_far = calloc(1, sizeof(*so_far));
-    if (so_far == NULL) {
+    incomplete_reader = calloc(1, sizeof(*incomplete_reader));
+    if (incomplete_reader == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "opening a file: out of memory");
     }
-    so_far->fs = fs;
-    fs_budget(fs, &budget, conf_ms(fs->conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION));
-    code = lease_open(fs->leases, &budget, &file, &so_far->lease, NULL, err);
+    incomplete_reader->fs = fs;
+    fs_start_deadline(fs, &deadline,
+                      conf_ms(fs->conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION));
+    code = cache_handle_open(fs->handles, &deadline, &file, &incomplete_reader->handle, NULL, err);
     if (code != ALX_OK) {
-        free(so_far);
+        free(incomplete_reader);
         return code;
     }
-    *out_so_far = so_far;
+    *out_incomplete = incomplete_reader;
     return ALX_OK;
 }
 
-void so_far_free(struct so_far *so_far)
+void incomplete_reader_free(struct incomplete_reader *incomplete_reader)
 {
-    if (so_far != NULL) {
-        lease_close(&so_far->lease);
-        free(so_far);
+    if (incomplete_reader != NULL) {
+        cache_handle_close(&incomplete_reader->handle);
+        free(incomplete_reader);
     }
 }
 
-enum alx_code so_far_read(const struct so_far *so_far, void *data, size_t length_bytes,
-                          uint64_t offset_bytes, size_t *out_bytes, struct alx_error *err)
+enum alx_code incomplete_reader_read(const struct incomplete_reader *incomplete_reader, void *data,
+                                     size_t length_bytes, uint64_t offset_bytes, size_t *out_bytes,
+                                     struct alx_error *err)
 {
-    ssize_t got = io_read(so_far->lease.fd, data, length_bytes, offset_bytes);
+    ssize_t got = io_read(incomplete_reader->handle.fd, data, length_bytes, offset_bytes);
 
     if (got < 0) {
         return alx_from_errno(err, errno, "a file that is being written");
     }
     *out_bytes = (size_t)got;
-    traffic_add_read(so_far->fs->traffic, (uint64_t)got);
+    io_metrics_add_read(incomplete_reader->fs->io_metrics, (uint64_t)got);
     return ALX_OK;
 }
 
-uint64_t so_far_length(const struct so_far *so_far)
+uint64_t incomplete_reader_length(const struct incomplete_reader *incomplete_reader)
 {
     struct stat status;
 
-    return fstat(so_far->lease.fd, &status) == 0 ? (uint64_t)status.st_size : 0;
+    return fstat(incomplete_reader->handle.fd, &status) == 0 ? (uint64_t)status.st_size : 0;
 }
 
 /* --- Written on another host --- */
@@ -115,20 +118,21 @@ static enum alx_code find_worker(struct alx_fs *fs, int64_t file_id, struct work
                : alx_fail(err, ALX_NOT_FOUND, "no worker knows who writes the file");
 }
 
-enum alx_code so_far_fetch(struct alx_fs *fs, int64_t file_id, void *data, size_t length_bytes,
-                           uint64_t offset_bytes, size_t *out_bytes, uint64_t *out_length,
-                           struct alx_error *err)
+enum alx_code incomplete_reader_fetch(struct alx_fs *fs, int64_t file_id, void *data,
+                                      size_t length_bytes, uint64_t offset_bytes, size_t *out_bytes,
+                                      uint64_t *out_length, struct alx_error *err)
 {
     Alluxd__Worker__ReadSoFarRequest request = ALLUXD__WORKER__READ_SO_FAR_REQUEST__INIT;
     struct worker *worker = NULL;
-    struct budget budget;
+    struct deadline deadline;
     size_t done = 0, got;
     enum alx_code code = find_worker(fs, file_id, &worker, err);
 
     if (code != ALX_OK) {
         return code;
     }
-    fs_budget(fs, &budget, conf_ms(fs->conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION));
+    fs_start_deadline(fs, &deadline,
+                      conf_ms(fs->conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION));
     request.has_file_id = request.has_offset = request.has_length = true;
     request.file_id = file_id;
     do {
@@ -140,9 +144,9 @@ enum alx_code so_far_fetch(struct alx_fs *fs, int64_t file_id, void *data, size_
         }
         request.offset = (int64_t)(offset_bytes + done);
         request.length = (int64_t)(length_bytes - done);
-        code = workers_call(fs->workers, &budget, worker, "/alluxd.worker.WorkerControl/ReadSoFar",
-                            &request.base, &alluxd__worker__read_so_far_response__descriptor, arena,
-                            &reply, err);
+        code = workers_call(fs->workers, &deadline, worker,
+                            "/alluxd.worker.WorkerControl/ReadSoFar", &request.base,
+                            &alluxd__worker__read_so_far_response__descriptor, arena, &reply, err);
         const Alluxd__Worker__ReadSoFarResponse *part =
             (const Alluxd__Worker__ReadSoFarResponse *)reply;
 

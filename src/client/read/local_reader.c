@@ -28,7 +28,7 @@ struct local_reader {
     const struct alx_status *status;
     enum alx_read_type read_type;
     pthread_rwlock_t lock; /* of lease, while it is not complete */
-    struct lease lease;
+    struct cache_handle handle;
     _Atomic int ufs_fd; /* changed with the lock for oneself; -1: none */
     int64_t ufs_mtime_ns;
     _Atomic bool removed; /* all is read from there */
@@ -55,24 +55,25 @@ static void take_ufs_fd(struct local_reader *reader, int fd)
     }
 }
 
-static enum alx_code take_lease(struct local_reader *reader, const struct budget *budget,
-                                struct alx_error *err)
+static enum alx_code take_handle(struct local_reader *reader, const struct deadline *deadline,
+                                 struct alx_error *err)
 {
     const struct alx_status *status = reader->status;
     bool elsewhere = status->block_count > 0 && status->blocks[0].location_count > 0;
     bool only_cached = reader->read_type == ALX_READ_NO_CACHE || !fs_reads_stores_here(reader->fs);
-    struct lease_file file = {
+    struct cache_handle_file file = {
         .file_id = (uint64_t)status->file_id,
         .block_size_bytes = status->block_size_bytes,
         .length_bytes = status->length_bytes,
         .ufs_path = status->persisted && status->ufs_path[0] != '\0' ? status->ufs_path : NULL,
         .mount_id = status->mount_id,
         .content_hash = fingerprint_content_hash(status->ufs_fingerprint),
-        .flags = (only_cached ? LEASE_NO_CACHE : 0) | (elsewhere ? LEASE_ELSEWHERE : 0),
+        .flags =
+            (only_cached ? CACHE_HANDLE_NO_CACHE : 0) | (elsewhere ? CACHE_HANDLE_ELSEWHERE : 0),
     };
     int ufs_fd = -1;
     enum alx_code code =
-        lease_open(reader->fs->leases, budget, &file, &reader->lease, &ufs_fd, err);
+        cache_handle_open(reader->fs->handles, deadline, &file, &reader->handle, &ufs_fd, err);
 
     take_ufs_fd(reader, ufs_fd);
     return code;
@@ -84,7 +85,7 @@ static bool is_unchanged(struct local_reader *reader)
     struct stat status;
     int64_t first = 0, now;
 
-    if (fstat(reader->lease.fd, &status) != 0 ||
+    if (fstat(reader->handle.fd, &status) != 0 ||
         (uint64_t)status.st_size < reader->status->length_bytes) {
         return false;
     }
@@ -101,7 +102,7 @@ static struct local_reader *new_reader(struct alx_fs *fs, const struct alx_statu
         reader->fs = fs;
         reader->status = status;
         reader->read_type = read_type;
-        reader->lease.fd = -1;
+        reader->handle.fd = -1;
         reader->ufs_fd = -1;
         (void)pthread_rwlock_init(&reader->lock, NULL);
     }
@@ -109,20 +110,20 @@ static struct local_reader *new_reader(struct alx_fs *fs, const struct alx_statu
 }
 
 struct local_reader *local_reader_new(struct alx_fs *fs, const struct alx_status *status,
-                                      struct lease *lease)
+                                      struct cache_handle *handle)
 {
     struct local_reader *reader = new_reader(fs, status, ALX_READ_NO_CACHE);
 
     if (reader == NULL) {
-        lease_close(lease);
+        cache_handle_close(handle);
         return NULL;
     }
-    reader->lease = *lease;
+    reader->handle = *handle;
     (void)is_unchanged(reader); /* remembers how it is */
     return reader;
 }
 
-enum alx_code local_reader_open(struct alx_fs *fs, const struct budget *budget,
+enum alx_code local_reader_open(struct alx_fs *fs, const struct deadline *deadline,
                                 const struct alx_status *status, enum alx_read_type read_type,
                                 struct local_reader **out_reader, struct alx_error *err)
 {
@@ -132,12 +133,12 @@ enum alx_code local_reader_open(struct alx_fs *fs, const struct budget *budget,
     if (reader == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "reading %s: out of memory", status->path);
     }
-    code = take_lease(reader, budget, err);
+    code = take_handle(reader, deadline, err);
     if (code != ALX_OK) {
         local_reader_free(reader);
         return code;
     }
-    if (atomic_load(&reader->lease.complete)) {
+    if (atomic_load(&reader->handle.complete)) {
         (void)is_unchanged(reader); /* remembers how it is */
     }
     *out_reader = reader;
@@ -147,7 +148,7 @@ enum alx_code local_reader_open(struct alx_fs *fs, const struct budget *budget,
 void local_reader_free(struct local_reader *reader)
 {
     if (reader != NULL) {
-        lease_close(&reader->lease);
+        cache_handle_close(&reader->handle);
         if (reader->ufs_fd >= 0) {
             (void)close(reader->ufs_fd);
         }
@@ -197,21 +198,21 @@ static enum alx_code read_fd(const struct local_reader *reader, int fd, uint8_t 
         io_read_all(fd, data, length_bytes, offset_bytes, reader->status->path, err);
 
     if (code == ALX_OK) {
-        traffic_add_read(reader->fs->traffic, length_bytes);
+        io_metrics_add_read(reader->fs->io_metrics, length_bytes);
     }
     return code;
 }
 
 static bool has_range(const struct local_reader *reader, uint64_t offset_bytes, size_t length_bytes)
 {
-    return reader->lease.map != NULL &&
-           lease_map_has_range(reader->lease.map, reader->lease.page_bytes, offset_bytes,
-                               length_bytes);
+    return reader->handle.map != NULL &&
+           cache_handle_map_has_range(reader->handle.map, reader->handle.page_bytes, offset_bytes,
+                                      length_bytes);
 }
 
-static uint64_t count_pages(const struct local_reader *reader, struct lease_range range)
+static uint64_t count_pages(const struct local_reader *reader, struct cache_handle_range range)
 {
-    uint64_t page_bytes = reader->lease.page_bytes, count = 0;
+    uint64_t page_bytes = reader->handle.page_bytes, count = 0;
 
     for (uint64_t at = range.offset_bytes - range.offset_bytes % page_bytes;
          at < range.offset_bytes + range.length_bytes; at += page_bytes) {
@@ -222,14 +223,14 @@ static uint64_t count_pages(const struct local_reader *reader, struct lease_rang
 
 /* As long as pages of it come, the time begins anew. A worker that does not answer at all is UNAVAILABLE long before
  * the time is over: so then it is the store. */
-static enum alx_code wait_for_range(struct local_reader *reader, const struct budget *budget,
-                                    struct lease_range range, struct alx_error *err)
+static enum alx_code wait_for_range(struct local_reader *reader, const struct deadline *deadline,
+                                    struct cache_handle_range range, struct alx_error *err)
 {
-    struct budget renewed = *budget;
+    struct deadline renewed = *deadline;
 
     for (;;) {
         uint64_t before = count_pages(reader, range);
-        enum alx_code code = lease_fetch(&reader->lease, &renewed, range, err);
+        enum alx_code code = cache_handle_fetch(&reader->handle, &renewed, range, err);
 
         if (code != ALX_DEADLINE_EXCEEDED || !reader->status->persisted) {
             return code;
@@ -237,11 +238,11 @@ static enum alx_code wait_for_range(struct local_reader *reader, const struct bu
         if (count_pages(reader, range) == before) {
             return block_ref_blame_store(reader->status, &renewed, err);
         }
-        budget_start(&renewed, budget->total_ms, budget->interrupted);
+        deadline_start(&renewed, deadline->total_ms, deadline->interrupted);
     }
 }
 
-static enum alx_code fetch(struct local_reader *reader, const struct budget *budget,
+static enum alx_code fetch(struct local_reader *reader, const struct deadline *deadline,
                            size_t length_bytes, uint64_t offset_bytes, struct alx_error *err)
 {
     uint64_t end = offset_bytes + length_bytes;
@@ -252,33 +253,34 @@ static enum alx_code fetch(struct local_reader *reader, const struct budget *bud
     if (end > reader->status->length_bytes) {
         end = reader->status->length_bytes;
     }
-    return wait_for_range(reader, budget,
-                          (struct lease_range){.offset_bytes = offset_bytes,
-                                               .length_bytes = length_bytes,
-                                               .more_bytes = end - offset_bytes - length_bytes},
-                          err);
+    return wait_for_range(
+        reader, deadline,
+        (struct cache_handle_range){.offset_bytes = offset_bytes,
+                                    .length_bytes = length_bytes,
+                                    .more_bytes = end - offset_bytes - length_bytes},
+        err);
 }
 
 /* Have the worker bring what is missing of this range. Under the shared lock. */
-static enum alx_code make_ready(struct local_reader *reader, const struct budget *budget,
+static enum alx_code make_ready(struct local_reader *reader, const struct deadline *deadline,
                                 size_t length_bytes, uint64_t offset_bytes, struct alx_error *err)
 {
     struct alx_error ignored; /* what is read is here whatever the worker says */
     enum alx_code code = ALX_OK;
 
-    if (reader->lease.conn == NULL) {
+    if (reader->handle.conn == NULL) {
         return alx_fail(err, ALX_UNAVAILABLE, "no lease of %s", reader->status->path);
     }
     if (!has_range(reader, offset_bytes, length_bytes)) {
-        code = fetch(reader, budget, length_bytes, offset_bytes, err);
+        code = fetch(reader, deadline, length_bytes, offset_bytes, err);
     } else if (offset_bytes == atomic_load(&reader->last_end) &&
                offset_bytes >= atomic_load(&reader->tell_at)) {
         /* All of it is here. The worker hears how far the reader is, and goes on ahead of it. */
         atomic_store(&reader->tell_at, offset_bytes + TELL_BYTES);
-        if (lease_fetch(
-                &reader->lease, budget,
-                (struct lease_range){.offset_bytes = offset_bytes, .length_bytes = length_bytes},
-                &ignored) != ALX_OK) {
+        if (cache_handle_fetch(&reader->handle, deadline,
+                               (struct cache_handle_range){.offset_bytes = offset_bytes,
+                                                           .length_bytes = length_bytes},
+                               &ignored) != ALX_OK) {
             LOG_DEBUG("event=worker_not_told path=%s error=\"%s\"", reader->status->path,
                       ignored.message);
         }
@@ -288,31 +290,31 @@ static enum alx_code make_ready(struct local_reader *reader, const struct budget
 }
 
 /* The worker went away under a partial lease: take a new one from its successor. */
-static enum alx_code renew(struct local_reader *reader, const struct budget *budget,
+static enum alx_code renew(struct local_reader *reader, const struct deadline *deadline,
                            struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
 
     (void)pthread_rwlock_wrlock(&reader->lock);
-    if (!atomic_load(&reader->lease.complete) && !lease_alive(&reader->lease)) {
-        lease_close(&reader->lease);
-        code = take_lease(reader, budget, err);
+    if (!atomic_load(&reader->handle.complete) && !cache_handle_alive(&reader->handle)) {
+        cache_handle_close(&reader->handle);
+        code = take_handle(reader, deadline, err);
     }
     (void)pthread_rwlock_unlock(&reader->lock);
     return code;
 }
 
 /* The descriptor that has this range. Under the shared lock. */
-static enum alx_code find_range(struct local_reader *reader, const struct budget *budget,
+static enum alx_code find_range(struct local_reader *reader, const struct deadline *deadline,
                                 size_t length_bytes, uint64_t offset_bytes, int *out_fd,
                                 struct alx_error *err)
 {
     bool removed = atomic_load(&reader->removed);
     enum alx_code code =
-        removed ? ALX_NOT_FOUND : make_ready(reader, budget, length_bytes, offset_bytes, err);
+        removed ? ALX_NOT_FOUND : make_ready(reader, deadline, length_bytes, offset_bytes, err);
 
     if (code == ALX_OK) {
-        *out_fd = reader->lease.fd;
+        *out_fd = reader->handle.fd;
         return ALX_OK;
     }
     if (!removed && !is_nameless(atomic_load(&reader->ufs_fd))) {
@@ -326,19 +328,19 @@ static enum alx_code find_range(struct local_reader *reader, const struct budget
     return code;
 }
 
-enum alx_code local_reader_read(struct local_reader *reader, const struct budget *budget,
+enum alx_code local_reader_read(struct local_reader *reader, const struct deadline *deadline,
                                 void *data, size_t length_bytes, uint64_t offset_bytes,
                                 struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
     int fd;
 
-    if (atomic_load_explicit(&reader->lease.complete, memory_order_acquire)) {
-        return read_fd(reader, reader->lease.fd, data, length_bytes, offset_bytes, err);
+    if (atomic_load_explicit(&reader->handle.complete, memory_order_acquire)) {
+        return read_fd(reader, reader->handle.fd, data, length_bytes, offset_bytes, err);
     }
     for (unsigned attempt = 0; attempt < 2; attempt++) {
         (void)pthread_rwlock_rdlock(&reader->lock);
-        code = find_range(reader, budget, length_bytes, offset_bytes, &fd, err);
+        code = find_range(reader, deadline, length_bytes, offset_bytes, &fd, err);
         if (code == ALX_OK) {
             code = read_fd(reader, fd, data, length_bytes, offset_bytes, err);
         }
@@ -346,7 +348,7 @@ enum alx_code local_reader_read(struct local_reader *reader, const struct budget
         if (code != ALX_UNAVAILABLE || attempt > 0) {
             break;
         }
-        code = renew(reader, budget, err);
+        code = renew(reader, deadline, err);
         if (code != ALX_OK) {
             break;
         }
@@ -354,7 +356,7 @@ enum alx_code local_reader_read(struct local_reader *reader, const struct budget
     return code;
 }
 
-enum alx_code local_reader_range_fd(struct local_reader *reader, const struct budget *budget,
+enum alx_code local_reader_range_fd(struct local_reader *reader, const struct deadline *deadline,
                                     size_t length_bytes, uint64_t offset_bytes, int *out_fd,
                                     struct alx_error *err)
 {
@@ -362,7 +364,7 @@ enum alx_code local_reader_range_fd(struct local_reader *reader, const struct bu
     int fd;
 
     (void)pthread_rwlock_rdlock(&reader->lock);
-    code = find_range(reader, budget, length_bytes, offset_bytes, &fd, err);
+    code = find_range(reader, deadline, length_bytes, offset_bytes, &fd, err);
     if (code == ALX_OK) {
         fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
         if (fd < 0) {
@@ -378,9 +380,9 @@ enum alx_code local_reader_range_fd(struct local_reader *reader, const struct bu
 /* Others fetch pages too: the map may have become full without a word to us. */
 static bool map_is_full(const struct local_reader *reader)
 {
-    return reader->status->length_bytes > 0 && reader->lease.map != NULL &&
-           lease_map_has_range(reader->lease.map, reader->lease.page_bytes, 0,
-                               reader->status->length_bytes);
+    return reader->status->length_bytes > 0 && reader->handle.map != NULL &&
+           cache_handle_map_has_range(reader->handle.map, reader->handle.page_bytes, 0,
+                                      reader->status->length_bytes);
 }
 
 /* All is in the cache file. Another time, if somebody reads now. */
@@ -400,17 +402,17 @@ int local_reader_fd(struct local_reader *reader)
 {
     int fd;
 
-    if (atomic_load_explicit(&reader->lease.complete, memory_order_acquire)) {
+    if (atomic_load_explicit(&reader->handle.complete, memory_order_acquire)) {
         if (atomic_load_explicit(&reader->ufs_fd, memory_order_relaxed) >= 0) {
             close_ufs_fd(reader);
         }
-        return reader->lease.fd;
+        return reader->handle.fd;
     }
     (void)pthread_rwlock_rdlock(&reader->lock);
-    if (lease_alive(&reader->lease) && map_is_full(reader)) {
-        atomic_store(&reader->lease.complete, true);
+    if (cache_handle_alive(&reader->handle) && map_is_full(reader)) {
+        atomic_store(&reader->handle.complete, true);
     }
-    fd = atomic_load(&reader->lease.complete) ? reader->lease.fd : -1;
+    fd = atomic_load(&reader->handle.complete) ? reader->handle.fd : -1;
     (void)pthread_rwlock_unlock(&reader->lock);
     return fd;
 }
@@ -420,7 +422,7 @@ bool local_reader_holds(struct local_reader *reader)
     return local_reader_fd(reader) >= 0 || atomic_load(&reader->ufs_fd) >= 0;
 }
 
-enum alx_code local_reader_fetch_all(struct local_reader *reader, const struct budget *budget,
+enum alx_code local_reader_fetch_all(struct local_reader *reader, const struct deadline *deadline,
                                      struct alx_error *err)
 {
     uint64_t length = reader->status->length_bytes;
@@ -429,7 +431,7 @@ enum alx_code local_reader_fetch_all(struct local_reader *reader, const struct b
     for (uint64_t at = 0; code == ALX_OK && local_reader_fd(reader) < 0 && at < length;
          at += SEQUENTIAL_FETCH_BYTES) {
         (void)pthread_rwlock_rdlock(&reader->lock);
-        code = make_ready(reader, budget,
+        code = make_ready(reader, deadline,
                           length - at < SEQUENTIAL_FETCH_BYTES ? (size_t)(length - at)
                                                                : SEQUENTIAL_FETCH_BYTES,
                           at, err);
@@ -446,25 +448,25 @@ bool local_reader_evicted(struct local_reader *reader)
     bool evicted;
 
     (void)pthread_rwlock_rdlock(&reader->lock);
-    evicted = is_nameless(reader->lease.fd) || is_nameless(atomic_load(&reader->ufs_fd));
+    evicted = is_nameless(reader->handle.fd) || is_nameless(atomic_load(&reader->ufs_fd));
     (void)pthread_rwlock_unlock(&reader->lock);
     return evicted;
 }
 
-bool local_reader_passing(const struct local_reader *reader)
+bool local_reader_is_transient(const struct local_reader *reader)
 {
-    return atomic_load(&reader->lease.passing); /* renew() may be taking another lease */
+    return atomic_load(&reader->handle.passing); /* renew() may be taking another lease */
 }
 
 bool local_reader_alive(struct local_reader *reader)
 {
     bool alive;
 
-    if (atomic_load_explicit(&reader->lease.complete, memory_order_acquire)) {
-        return lease_alive(&reader->lease) && is_unchanged(reader);
+    if (atomic_load_explicit(&reader->handle.complete, memory_order_acquire)) {
+        return cache_handle_alive(&reader->handle) && is_unchanged(reader);
     }
     (void)pthread_rwlock_rdlock(&reader->lock);
-    alive = lease_alive(&reader->lease);
+    alive = cache_handle_alive(&reader->handle);
     (void)pthread_rwlock_unlock(&reader->lock);
     return alive;
 }

@@ -17,7 +17,7 @@ static struct alx_status *ask_locations(struct remote_reader *reader, int64_t ti
                                         uint64_t block_index, uint64_t since_ms, bool *out_gone)
 {
     uint64_t waited_ms = clock_mono_ms(clock_real()) - since_ms;
-    struct budget budget;
+    struct deadline deadline;
     Alluxio__Grpc__Block__GetBlockInfoPRequest request =
         ALLUXIO__GRPC__BLOCK__GET_BLOCK_INFO_PREQUEST__INIT;
     struct arena *arena = arena_new(REPLY_ARENA_BYTES);
@@ -26,11 +26,11 @@ static struct alx_status *ask_locations(struct remote_reader *reader, int64_t ti
     struct alx_error ignored;
 
     /* Short: with the masters away, what the workers hold must stay readable. */
-    fs_budget(reader->fs, &budget, timeout_ms);
+    fs_start_deadline(reader->fs, &deadline, timeout_ms);
     request.has_blockid = true;
     request.blockid = (int64_t)block_ref_id(reader->status, block_index);
     if (arena != NULL &&
-        master_call(reader->fs->master, &budget,
+        master_call(reader->fs->master, &deadline,
                     "/alluxio.grpc.block.BlockMasterClientService/GetBlockInfo", &request.base,
                     &alluxio__grpc__block__get_block_info_presponse__descriptor, arena, &reply,
                     &ignored) == ALX_OK) {
@@ -79,7 +79,7 @@ bool fs_reads_stores_here(const struct alx_fs *fs)
            policy == WORKER_POLICY_LOCAL_FIRST_AVOID_EVICTION;
 }
 
-enum alx_code remote_choose(struct remote_reader *reader, const struct budget *budget,
+enum alx_code remote_choose(struct remote_reader *reader, const struct deadline *deadline,
                             uint64_t block_index, const struct failed_tries *failed,
                             struct worker **out_worker, bool *out_from_ufs, struct alx_error *err)
 {
@@ -129,7 +129,7 @@ enum alx_code remote_choose(struct remote_reader *reader, const struct budget *b
                         reader->status->path, (unsigned long long)ask.block_id);
     }
     *out_from_ufs = !only_cached;
-    return workers_pick(fs->workers, budget, store_policy(fs->conf), &ask, out_worker, err);
+    return workers_pick(fs->workers, deadline, store_policy(fs->conf), &ask, out_worker, err);
 }
 
 struct worker *remote_choose_other(struct remote_reader *reader, uint64_t block_index,
@@ -140,7 +140,7 @@ struct worker *remote_choose_other(struct remote_reader *reader, uint64_t block_
     struct worker_ask ask = {.block_id = block_ref_id(reader->status, block_index),
                              .except = asked};
     struct worker *worker = NULL;
-    struct budget budget;
+    struct deadline deadline;
     struct alx_error ignored; /* then there is nobody */
 
     *out_from_ufs = false;
@@ -161,8 +161,9 @@ struct worker *remote_choose_other(struct remote_reader *reader, uint64_t block_
     }
     if (worker == NULL && block_ref_persisted(reader->status) && !remote_caches_nothing(reader)) {
         *out_from_ufs = true;
-        fs_budget(fs, &budget, OTHER_TIMEOUT_MS);
-        (void)!workers_pick(fs->workers, &budget, store_policy(fs->conf), &ask, &worker, &ignored);
+        fs_start_deadline(fs, &deadline, OTHER_TIMEOUT_MS);
+        (void)!workers_pick(fs->workers, &deadline, store_policy(fs->conf), &ask, &worker,
+                            &ignored);
     }
     return worker;
 }

@@ -119,11 +119,11 @@ static void remember_passive(struct remote_reader *reader, const struct piece *p
 
 /* @out_worker: who has answered, or failed. */
 static enum alx_code read_kept(struct remote_reader *reader, struct block_stream *stream,
-                               const struct piece *piece, const struct budget *budget,
+                               const struct piece *piece, const struct deadline *deadline,
                                struct worker **out_worker, struct alx_error *err)
 {
     struct block_stream done = *stream;
-    enum alx_code code = remote_stream_receive(reader, &done, piece, budget, err);
+    enum alx_code code = remote_stream_receive(reader, &done, piece, deadline, err);
     bool keep = code == ALX_OK && done.at < done.end;
 
     (void)pthread_mutex_lock(&reader->lock);
@@ -145,16 +145,16 @@ static enum alx_code read_kept(struct remote_reader *reader, struct block_stream
 /* *worker: whom to ask, and then who has answered, or failed. */
 static enum alx_code read_new(struct remote_reader *reader, struct worker **worker, bool from_ufs,
                               const struct piece *piece, bool sequential,
-                              const struct budget *budget, struct alx_error *err)
+                              const struct deadline *deadline, struct alx_error *err)
 {
     struct block_stream stream = {.worker = *worker, .from_ufs = from_ufs};
     struct block_stream drop;
-    enum alx_code code = remote_stream_open(reader, piece, sequential, budget, &stream, err);
+    enum alx_code code = remote_stream_open(reader, piece, sequential, deadline, &stream, err);
 
     if (code != ALX_OK) {
         return code;
     }
-    code = remote_stream_receive(reader, &stream, piece, budget, err);
+    code = remote_stream_receive(reader, &stream, piece, deadline, err);
     *worker = stream.worker;
     drop = stream;
     (void)pthread_mutex_lock(&reader->lock);
@@ -196,7 +196,7 @@ static bool is_final(const struct alx_error *err, bool from_ufs, unsigned attemp
     }
 }
 
-static enum alx_code read_piece(struct remote_reader *reader, const struct budget *budget,
+static enum alx_code read_piece(struct remote_reader *reader, const struct deadline *deadline,
                                 const struct piece *piece, struct alx_error *err)
 {
     const struct conf *conf = reader->fs->conf;
@@ -207,7 +207,7 @@ static enum alx_code read_piece(struct remote_reader *reader, const struct budge
 
     backoff_init(&backoff, conf_ms(conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_SLEEP_BASE),
                  conf_ms(conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_SLEEP_MAX));
-    backoff.begun_ns = budget->deadline_ns - (uint64_t)budget->total_ms * 1000000u;
+    backoff.begun_ns = deadline->deadline_ns - (uint64_t)deadline->total_ms * 1000000u;
     workers_count_read(reader->fs->workers);
     (void)pthread_mutex_lock(&reader->lock);
     struct block_stream *kept = take_stream(reader, piece->offset_bytes);
@@ -220,7 +220,7 @@ static enum alx_code read_piece(struct remote_reader *reader, const struct budge
     (void)pthread_mutex_unlock(&reader->lock);
     if (kept != NULL) {
         struct worker *worker = NULL;
-        enum alx_code code = read_kept(reader, kept, piece, budget, &worker, err);
+        enum alx_code code = read_kept(reader, kept, piece, deadline, &worker, err);
 
         if (code == ALX_OK || is_final(err, false, 0)) {
             return code;
@@ -236,13 +236,14 @@ static enum alx_code read_piece(struct remote_reader *reader, const struct budge
         if (any_will_do && workers_are_away(reader->fs->workers, err)) {
             return err->code;
         }
-        code = remote_choose(reader, budget, piece->block_index, &failed, &worker, &from_ufs, err);
+        code =
+            remote_choose(reader, deadline, piece->block_index, &failed, &worker, &from_ufs, err);
 
         if (code == ALX_DATA_LOSS) {
             return code;
         }
         if (code == ALX_OK) {
-            code = read_new(reader, &worker, from_ufs, piece, sequential, budget, err);
+            code = read_new(reader, &worker, from_ufs, piece, sequential, deadline, err);
             if (code == ALX_OK) {
                 workers_answered(reader->fs->workers);
                 return ALX_OK;
@@ -266,7 +267,7 @@ static enum alx_code read_piece(struct remote_reader *reader, const struct budge
 
         failed.since_ms = failed.since_ms == 0 ? clock_mono_ms(clock_real()) : failed.since_ms;
         failed.not_found = code == ALX_NOT_FOUND;
-        if (budget_sleep(budget, backoff_next_ms(&backoff), &stopped) != ALX_OK) {
+        if (deadline_sleep(deadline, backoff_next_ms(&backoff), &stopped) != ALX_OK) {
             if (error_is_interrupt(&stopped)) {
                 *err = stopped;
                 return err->code;
@@ -277,7 +278,7 @@ static enum alx_code read_piece(struct remote_reader *reader, const struct budge
     }
 }
 
-enum alx_code remote_reader_read(struct remote_reader *reader, const struct budget *budget,
+enum alx_code remote_reader_read(struct remote_reader *reader, const struct deadline *deadline,
                                  void *data, size_t length_bytes, uint64_t offset_bytes,
                                  struct alx_error *err)
 {
@@ -297,7 +298,7 @@ enum alx_code remote_reader_read(struct remote_reader *reader, const struct budg
             .length_bytes = length_bytes < rest ? length_bytes : (size_t)rest,
             .data = data,
         };
-        enum alx_code code = read_piece(reader, budget, &piece, err);
+        enum alx_code code = read_piece(reader, deadline, &piece, err);
 
         if (code != ALX_OK) {
             return code;
@@ -309,17 +310,17 @@ enum alx_code remote_reader_read(struct remote_reader *reader, const struct budg
     return ALX_OK;
 }
 
-enum alx_code remote_reader_begin(struct remote_reader *reader, const struct budget *budget,
+enum alx_code remote_reader_begin(struct remote_reader *reader, const struct deadline *deadline,
                                   struct alx_error *err)
 {
     const struct piece piece = {.length_bytes = 1, .data = &reader->first};
     const struct failed_tries none = {0};
     bool small = reader->status->length_bytes <= BEGUN_BYTES_MAX, from_ufs = false;
     struct worker *worker = NULL;
-    enum alx_code code = remote_choose(reader, budget, 0, &none, &worker, &from_ufs, err);
+    enum alx_code code = remote_choose(reader, deadline, 0, &none, &worker, &from_ufs, err);
 
     if (code == ALX_OK) {
-        code = read_new(reader, &worker, from_ufs, &piece, small, budget, err);
+        code = read_new(reader, &worker, from_ufs, &piece, small, deadline, err);
     }
     reader->has_first = code == ALX_OK && small;
     reader->last_end = reader->has_first ? 1 : 0;
@@ -336,15 +337,15 @@ void remote_reader_take_any_version(struct remote_reader *reader)
 /* Best effort, in the caller's close: the worker answers at once and caches in the background. */
 static void cache_passively(struct remote_reader *reader)
 {
-    struct budget budget;
+    struct deadline deadline;
     struct worker *local;
 
     if (reader->passive_count == 0 ||
         !conf_bool(reader->fs->conf, CONF_ALLUXIO_USER_FILE_PASSIVE_CACHE_ENABLED)) {
         return;
     }
-    fs_budget(reader->fs, &budget, PASSIVE_TIMEOUT_MS);
-    local = workers_local(reader->fs->workers, &budget);
+    fs_start_deadline(reader->fs, &deadline, PASSIVE_TIMEOUT_MS);
+    local = workers_local(reader->fs->workers, &deadline);
     for (unsigned i = 0; local != NULL && i < reader->passive_count; i++) {
         const struct cache_ask ask = {
             .worker = local,
@@ -355,7 +356,7 @@ static void cache_passively(struct remote_reader *reader)
         };
         struct alx_error ignored;
 
-        if (workers_cache(reader->fs->workers, &budget, &ask, &ignored) != ALX_OK) {
+        if (workers_cache(reader->fs->workers, &deadline, &ask, &ignored) != ALX_OK) {
             break; /* the data was read; the next reader tries again */
         }
     }

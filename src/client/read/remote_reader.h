@@ -17,13 +17,14 @@ void remote_reader_free(struct remote_reader *reader);
 /* All of [offset, offset + length), which lies within the file. OUT_OF_RANGE: the UFS file is
  * shorter than the namespace says. ABORTED: it is another one than the namespace knows. */
 ALX_MUST_USE enum alx_code remote_reader_read(struct remote_reader *reader,
-                                              const struct budget *budget, void *data,
+                                              const struct deadline *deadline, void *data,
                                               size_t length_bytes, uint64_t offset_bytes,
                                               struct alx_error *err);
 /* Before anybody reads: is the file, which is not empty, still what the namespace says? One worker is asked, once. Errors
  * as above. A small file is on its way from then on, so that nobody is asked twice. */
 ALX_MUST_USE enum alx_code remote_reader_begin(struct remote_reader *reader,
-                                               const struct budget *budget, struct alx_error *err);
+                                               const struct deadline *deadline,
+                                               struct alx_error *err);
 /* From now on whatever the UFS has is read. */
 void remote_reader_take_any_version(struct remote_reader *reader);
 

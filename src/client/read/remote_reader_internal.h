@@ -59,8 +59,9 @@ struct failed_tries {
 };
 /* DATA_LOSS: nobody has the block any more. If the file was not persisted yet as reader->status tells, it may be by
  * now. */
-ALX_MUST_USE enum alx_code remote_choose(struct remote_reader *reader, const struct budget *budget,
-                                         uint64_t block_index, const struct failed_tries *failed,
+ALX_MUST_USE enum alx_code remote_choose(struct remote_reader *reader,
+                                         const struct deadline *deadline, uint64_t block_index,
+                                         const struct failed_tries *failed,
                                          struct worker **out_worker, bool *out_from_ufs,
                                          struct alx_error *err);
 /* Who may have the same bytes, beside @asked: another holder, else any worker if they are in the store. NULL:
@@ -75,14 +76,14 @@ struct worker *remote_choose_other(struct remote_reader *reader, uint64_t block_
  * and .from_ufs, and the rest to 0. */
 ALX_MUST_USE enum alx_code remote_stream_open(struct remote_reader *reader,
                                               const struct piece *piece, bool to_block_end,
-                                              const struct budget *budget,
+                                              const struct deadline *deadline,
                                               struct block_stream *stream, struct alx_error *err);
 /* The piece's bytes, which come next on the stream, straight to where they are wanted. When the worker keeps silent,
  * another one is asked for the whole piece, too. The first to say something goes on; *stream is his afterwards. */
 ALX_MUST_USE enum alx_code remote_stream_receive(struct remote_reader *reader,
                                                  struct block_stream *stream,
                                                  const struct piece *piece,
-                                                 const struct budget *budget,
+                                                 const struct deadline *deadline,
                                                  struct alx_error *err);
 void remote_stream_close(struct block_stream *stream);
 

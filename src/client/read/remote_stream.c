@@ -25,7 +25,7 @@
 #define AGAIN_NS 1000000000ull /* where nobody else could be asked, that is tried again by then */
 
 enum alx_code remote_stream_open(struct remote_reader *reader, const struct piece *piece,
-                                 bool to_block_end, const struct budget *budget,
+                                 bool to_block_end, const struct deadline *deadline,
                                  struct block_stream *stream, struct alx_error *err)
 {
     const struct conf *conf = reader->fs->conf;
@@ -60,7 +60,7 @@ enum alx_code remote_stream_open(struct remote_reader *reader, const struct piec
             (uint64_t)conf_bytes(conf, CONF_ALLUXIO_USER_FILE_SEQUENTIAL_PREAD_THRESHOLD);
     code = workers_stream(reader->fs->workers, stream->worker, READ_PATH, &stream->rpc, err);
     if (code == ALX_OK) {
-        code = call_send_message(stream->rpc, budget, &request.base, err);
+        code = call_send_message(stream->rpc, deadline, &request.base, err);
     }
     if (code != ALX_OK) {
         rpc_stream_close(stream->rpc);
@@ -112,16 +112,16 @@ static uint64_t patience_ns(const struct remote_reader *reader, const struct blo
     const struct alx_block *block = block_ref_find(reader->status, stream->block_index);
 
     if (stream->from_ufs) {
-        return pace_patience_ns(&stream->worker->stored, STORED_PATIENCE_NS);
+        return latency_patience_ns(&stream->worker->stored, STORED_PATIENCE_NS);
     }
     /* The only copy: another worker would have to load the store, and to evict something for a second one. */
     return block == NULL || block->location_count < 2
                ? CACHED_PATIENCE_NS
-               : pace_patience_ns(&stream->worker->cached, CACHED_PATIENCE_NS);
+               : latency_patience_ns(&stream->worker->cached, CACHED_PATIENCE_NS);
 }
 
 /* What has come by @until_ns. @out_any: something has. */
-static enum alx_code receive_some(struct block_stream *stream, const struct budget *budget,
+static enum alx_code receive_some(struct block_stream *stream, const struct deadline *deadline,
                                   uint64_t until_ns, struct rpc_fill *fill, bool *out_any,
                                   struct alx_error *err)
 {
@@ -131,7 +131,7 @@ static enum alx_code receive_some(struct block_stream *stream, const struct budg
     fill->minimum_bytes = stream->asked_ns != 0 && fill->capacity_bytes > FIRST_BYTES
                               ? FIRST_BYTES
                               : fill->capacity_bytes;
-    code = call_fill_until(stream->rpc, budget, until_ns, fill, err);
+    code = call_fill_until(stream->rpc, deadline, until_ns, fill, err);
     *out_any = fill->length_bytes > before_bytes;
     if (*out_any && stream->asked_ns != 0) {
         workers_read_answered(stream->worker, stream->from_ufs,
@@ -149,8 +149,8 @@ static void drop(struct block_stream *stream)
 
 /* Until one of the two has said something, or has failed: the next look at *stream tells. */
 static void race(struct remote_reader *reader, struct block_stream *stream,
-                 struct block_stream *other, const struct piece *piece, const struct budget *budget,
-                 struct rpc_fill *fill)
+                 struct block_stream *other, const struct piece *piece,
+                 const struct deadline *deadline, struct rpc_fill *fill)
 {
     struct rpc_fill others = fill_of(piece);
     struct alx_error ignored; /* who asks again hears it again */
@@ -158,7 +158,8 @@ static void race(struct remote_reader *reader, struct block_stream *stream,
     for (;;) {
         uint64_t now_ns = clock_mono_ns(clock_real());
         bool any;
-        enum alx_code code = receive_some(other, budget, now_ns + TURN_NS, &others, &any, &ignored);
+        enum alx_code code =
+            receive_some(other, deadline, now_ns + TURN_NS, &others, &any, &ignored);
 
         if (any) {
             LOG_DEBUG("event=worker_outrun path=%s block=%llu worker=%s:%u by=%s:%u",
@@ -174,7 +175,7 @@ static void race(struct remote_reader *reader, struct block_stream *stream,
         if (!is_silence(code, &ignored)) {
             break;
         }
-        code = receive_some(stream, budget, 0, fill, &any, &ignored);
+        code = receive_some(stream, deadline, 0, fill, &any, &ignored);
         if (any || !is_silence(code, &ignored)) {
             break;
         }
@@ -189,7 +190,7 @@ static void race(struct remote_reader *reader, struct block_stream *stream,
 
 /* The worker says nothing. False: there is nobody else, or he may not be asked now. */
 static bool ask_another(struct remote_reader *reader, struct block_stream *stream,
-                        const struct piece *piece, const struct budget *budget,
+                        const struct piece *piece, const struct deadline *deadline,
                         struct rpc_fill *fill)
 {
     struct block_stream other = {0};
@@ -202,22 +203,22 @@ static bool ask_another(struct remote_reader *reader, struct block_stream *strea
     }
     other.worker = remote_choose_other(reader, piece->block_index, stream->worker, &other.from_ufs);
     if (other.worker == NULL ||
-        remote_stream_open(reader, piece, to_block_end, budget, &other, &ignored) != ALX_OK) {
+        remote_stream_open(reader, piece, to_block_end, deadline, &other, &ignored) != ALX_OK) {
         return false;
     }
     atomic_fetch_add(&other.worker->reading, 1);
-    race(reader, stream, &other, piece, budget, fill);
+    race(reader, stream, &other, piece, deadline, fill);
     return true;
 }
 
 enum alx_code remote_stream_receive(struct remote_reader *reader, struct block_stream *stream,
-                                    const struct piece *piece, const struct budget *budget,
+                                    const struct piece *piece, const struct deadline *deadline,
                                     struct alx_error *err)
 {
     const char *path = reader->status->path;
     struct rpc_fill fill = fill_of(piece);
     uint64_t wait_ns = patience_ns(reader, stream), began_ns = clock_mono_ns(clock_real());
-    struct budget renewed = *budget;
+    struct deadline renewed = *deadline;
     enum alx_code code;
     bool any;
 
@@ -226,7 +227,7 @@ enum alx_code remote_stream_receive(struct remote_reader *reader, struct block_s
         code =
             receive_some(stream, &renewed, clock_mono_ns(clock_real()) + wait_ns, &fill, &any, err);
         if (any && stream->from_ufs) { /* a slow store is read on as long as something comes */
-            budget_start(&renewed, budget->total_ms, budget->interrupted);
+            deadline_start(&renewed, deadline->total_ms, deadline->interrupted);
         }
         if (!any && is_silence(code, err)) {
             wait_ns = ask_another(reader, stream, piece, &renewed, &fill)

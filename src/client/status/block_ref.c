@@ -77,14 +77,14 @@ void block_ref_ufs_options(const struct conf *conf, const struct alx_status *sta
     out->no_cache = no_cache;
 }
 
-enum alx_code block_ref_blame_store(const struct alx_status *status, const struct budget *budget,
-                                    struct alx_error *err)
+enum alx_code block_ref_blame_store(const struct alx_status *status,
+                                    const struct deadline *deadline, struct alx_error *err)
 {
-    if (clock_mono_ns(clock_real()) < budget->deadline_ns) {
+    if (clock_mono_ns(clock_real()) < deadline->deadline_ns) {
         return err->code; /* the worker's own, which says more */
     }
     return alx_fail(err, ALX_DEADLINE_EXCEEDED,
                     "its store is too slow: the worker has not got a page of %.300s within %lld ms "
                     "(" CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION ")",
-                    status->ufs_path, (long long)budget->total_ms);
+                    status->ufs_path, (long long)deadline->total_ms);
 }

@@ -24,8 +24,8 @@ void block_ref_ufs_options(const struct conf *conf, const struct alx_status *sta
 
 /* A worker that had to get the file from its store has sent nothing, and @err is DEADLINE_EXCEEDED. If that is since
  * @budget is over, it is made to name the store. Returns its code. */
-struct budget;
-enum alx_code block_ref_blame_store(const struct alx_status *status, const struct budget *budget,
-                                    struct alx_error *err);
+struct deadline;
+enum alx_code block_ref_blame_store(const struct alx_status *status,
+                                    const struct deadline *deadline, struct alx_error *err);
 
 #endif

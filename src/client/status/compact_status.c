@@ -20,7 +20,7 @@
 #define DIGITS_AT_ONCE 13u
 #define NS_A_MS 1000000
 
-struct brief {
+struct compact_status {
     struct alx_status *model; /* a reference */
     uint8_t bytes[];
 };
@@ -105,7 +105,7 @@ static bool same_lists(const struct alx_status *a, const struct alx_status *b)
     return same;
 }
 
-/* In all that put_status() leaves out. Both can_be_brief(). */
+/* In all that put_status() leaves out. Both can_be_compact_status(). */
 static bool is_like(const struct alx_status *a, const struct alx_status *b)
 {
     static_assert(sizeof(void *) != 8 || sizeof(*a) == 288,
@@ -121,7 +121,7 @@ static bool is_like(const struct alx_status *a, const struct alx_status *b)
            same_text(a->persistence_state, b->persistence_state) && same_lists(a, b);
 }
 
-static bool can_be_brief(const struct alx_status *status)
+static bool can_be_compact_status(const struct alx_status *status)
 {
     return status->completed && !status->folder && status->link == NULL &&
            (status->block_count == 0 ||
@@ -270,32 +270,33 @@ static void put_status(struct writing *out, const struct alx_status *s,
              (struct likeness){model->ufs_fingerprint, model->ufs_fingerprint});
 }
 
-struct brief *brief_new(struct briefs *briefs, const struct alx_status *status)
+struct compact_status *compact_status_new(struct briefs *briefs, const struct alx_status *status)
 {
-    struct alx_status *model = can_be_brief(status) ? take_model(briefs, status) : NULL;
+    struct alx_status *model = can_be_compact_status(status) ? take_model(briefs, status) : NULL;
     struct writing out;
-    struct brief *brief;
+    struct compact_status *compact_status;
 
     if (model == NULL) {
         return NULL;
     }
     out.used_bytes = 0;
     put_status(&out, status, model);
-    brief = out.used_bytes > BYTES_MAX ? NULL : malloc(sizeof(*brief) + out.used_bytes);
-    if (brief == NULL) {
+    compact_status =
+        out.used_bytes > BYTES_MAX ? NULL : malloc(sizeof(*compact_status) + out.used_bytes);
+    if (compact_status == NULL) {
         alx_status_free(model);
         return NULL;
     }
-    brief->model = model;
-    memcpy(brief->bytes, out.bytes, out.used_bytes);
-    return brief;
+    compact_status->model = model;
+    memcpy(compact_status->bytes, out.bytes, out.used_bytes);
+    return compact_status;
 }
 
-void brief_free(struct brief *brief)
+void compact_status_free(struct compact_status *compact_status)
 {
-    if (brief != NULL) {
-        alx_status_free(brief->model);
-        free(brief);
+    if (compact_status != NULL) {
+        alx_status_free(compact_status->model);
+        free(compact_status);
     }
 }
 
@@ -369,17 +370,17 @@ static void get_status(struct reading *in, struct alx_status *s, struct alx_bloc
         get_text(in, (struct likeness){model->ufs_fingerprint, model->ufs_fingerprint});
 }
 
-struct alx_status *brief_status(const struct brief *brief)
+struct alx_status *compact_status_expand(const struct compact_status *compact_status)
 {
-    struct reading in = {.at = brief->bytes};
+    struct reading in = {.at = compact_status->bytes};
     size_t text_bytes = get_number(&in, 0) + 4; /* each with its NUL */
     void *own;
     struct alx_status *status =
-        status_derive(brief->model, sizeof(struct alx_block) + text_bytes, &own);
+        status_derive(compact_status->model, sizeof(struct alx_block) + text_bytes, &own);
 
     if (status != NULL) {
         in.texts = (char *)own + sizeof(struct alx_block);
-        get_status(&in, status, own, brief->model);
+        get_status(&in, status, own, compact_status->model);
     }
     return status;
 }

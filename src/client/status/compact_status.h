@@ -6,7 +6,7 @@
 
 #include "alluxd/alluxd.h"
 
-struct brief;
+struct compact_status;
 struct briefs; /* knows the kinds of files that were seen last */
 
 /* NULL when memory runs out. */
@@ -15,10 +15,10 @@ struct briefs *briefs_new(void);
 void briefs_free(struct briefs *briefs);
 
 /* NULL: it is no complete file of one block at most, or memory ran out. Keep @status itself then. */
-struct brief *brief_new(struct briefs *briefs, const struct alx_status *status);
+struct compact_status *compact_status_new(struct briefs *briefs, const struct alx_status *status);
 /* Equal in all to the one that it was made of. For alx_status_free(); NULL when memory runs out. */
-struct alx_status *brief_status(const struct brief *brief);
+struct alx_status *compact_status_expand(const struct compact_status *compact_status);
 /* NULL is a no-op. */
-void brief_free(struct brief *brief);
+void compact_status_free(struct compact_status *compact_status);
 
 #endif

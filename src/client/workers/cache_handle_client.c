@@ -49,7 +49,7 @@
 #define CLOSE_MORE_MAX 127u
 #define LATE_CLOSES_MAX 64u /* the worker hangs up on a client that reads no replies */
 
-void lease_conn_unref(struct lease_conn *conn)
+void cache_handle_conn_unref(struct cache_handle_conn *conn)
 {
     if (atomic_fetch_sub(&conn->references, 1) == 1) {
         (void)close(conn->fd);
@@ -60,9 +60,9 @@ void lease_conn_unref(struct lease_conn *conn)
 }
 
 /* Take it off the list: nobody finds it any more; its leases learn that it is dead. */
-static void kill_conn(struct lease_conn *conn)
+static void kill_conn(struct cache_handle_conn *conn)
 {
-    struct lease_client *client = conn->client;
+    struct cache_handle_client *client = conn->client;
     bool listed;
 
     (void)pthread_mutex_lock(&client->lock);
@@ -76,18 +76,18 @@ static void kill_conn(struct lease_conn *conn)
     if (listed) {
         (void)epoll_ctl(client->epoll_fd, EPOLL_CTL_DEL, conn->fd, NULL);
         (void)shutdown(conn->fd, SHUT_RDWR);
-        lease_conn_unref(conn);
+        cache_handle_conn_unref(conn);
     }
 }
 
-static bool drain(struct lease_conn *conn);
+static bool drain(struct cache_handle_conn *conn);
 
 /* What callers left behind would keep its leases for as long as nobody comes to use the connection. */
-static void tidy(struct lease_client *client)
+static void tidy(struct cache_handle_client *client)
 {
     (void)pthread_mutex_lock(&client->lock);
     list_for_each (node, &client->conns) {
-        struct lease_conn *conn = container_of(node, struct lease_conn, link);
+        struct cache_handle_conn *conn = container_of(node, struct cache_handle_conn, link);
 
         if (pthread_mutex_trylock(&conn->lock) == 0) {
             (void)drain(conn); /* if not now, the next time */
@@ -99,7 +99,7 @@ static void tidy(struct lease_client *client)
 
 static void *monitor_connections(void *context)
 {
-    struct lease_client *client = context;
+    struct cache_handle_client *client = context;
     struct epoll_event event;
 
     (void)pthread_setname_np(pthread_self(), "lease-monitor");
@@ -109,15 +109,15 @@ static void *monitor_connections(void *context)
             continue;
         }
         if (event.data.ptr == client) {
-            return NULL; /* lease_client_free() */
+            return NULL; /* cache_handle_client_free() */
         }
         /* A connection leaves the epoll set in kill_conn() only, and this thread alone turns
          * events into pointers: it must hold a reference before another thread kills it. */
-        struct lease_conn *found = NULL;
+        struct cache_handle_conn *found = NULL;
 
         (void)pthread_mutex_lock(&client->lock);
         list_for_each (node, &client->conns) {
-            struct lease_conn *conn = container_of(node, struct lease_conn, link);
+            struct cache_handle_conn *conn = container_of(node, struct cache_handle_conn, link);
 
             if (conn == event.data.ptr) {
                 atomic_fetch_add(&conn->references, 1);
@@ -128,15 +128,15 @@ static void *monitor_connections(void *context)
         (void)pthread_mutex_unlock(&client->lock);
         if (found != NULL) {
             kill_conn(found);
-            lease_conn_unref(found);
+            cache_handle_conn_unref(found);
         }
     }
 }
 
-enum alx_code lease_client_new(const char *path, struct lease_client **out_client,
-                               struct alx_error *err)
+enum alx_code cache_handle_client_new(const char *path, struct cache_handle_client **out_client,
+                                      struct alx_error *err)
 {
-    struct lease_client *client = calloc(1, sizeof(*client));
+    struct cache_handle_client *client = calloc(1, sizeof(*client));
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = client};
 
     if (client == NULL) {
@@ -169,7 +169,7 @@ enum alx_code lease_client_new(const char *path, struct lease_client **out_clien
     return ALX_OK;
 }
 
-void lease_client_free(struct lease_client *client)
+void cache_handle_client_free(struct cache_handle_client *client)
 {
     if (client == NULL) {
         return;
@@ -177,7 +177,7 @@ void lease_client_free(struct lease_client *client)
     (void)eventfd_write(client->stop_fd, 1);
     (void)pthread_join(client->monitor, NULL);
     while (!list_empty(&client->conns)) {
-        kill_conn(container_of(client->conns.next, struct lease_conn, link));
+        kill_conn(container_of(client->conns.next, struct cache_handle_conn, link));
     }
     (void)close(client->epoll_fd);
     (void)close(client->stop_fd);
@@ -188,7 +188,7 @@ void lease_client_free(struct lease_client *client)
 /* --- Connections --- */
 
 /* A worker that stands still takes connections until its queue is full. Then connect(2) waits. */
-static int connect_soon(struct lease_client *client, int fd)
+static int connect_soon(struct cache_handle_client *client, int fd)
 {
     const struct timeval patience = {.tv_sec = DIAL_SECONDS}, forever = {0};
 
@@ -200,11 +200,11 @@ static int connect_soon(struct lease_client *client, int fd)
 }
 
 /* Called under client->lock; the result carries a reference for the caller and is locked. */
-static enum alx_code dial(struct lease_client *client, struct lease_conn **out_conn,
+static enum alx_code dial(struct cache_handle_client *client, struct cache_handle_conn **out_conn,
                           struct alx_error *err)
 {
     uint64_t now_ns = clock_mono_ns(clock_real());
-    struct lease_conn *conn;
+    struct cache_handle_conn *conn;
     struct epoll_event event = {.events = EPOLLRDHUP}; /* EPOLLHUP is always reported */
     int fd;
 
@@ -259,7 +259,7 @@ static enum alx_code dial(struct lease_client *client, struct lease_conn **out_c
     return ALX_OK;
 }
 
-static uint64_t take_unsent(struct lease_conn *conn)
+static uint64_t take_unsent(struct cache_handle_conn *conn)
 {
     uint64_t id;
 
@@ -269,55 +269,58 @@ static uint64_t take_unsent(struct lease_conn *conn)
 }
 
 /* Ask for what is to be given back, as far as the worker takes requests. */
-static void send_unsent(struct lease_conn *conn)
+static void send_unsent(struct cache_handle_conn *conn)
 {
     struct {
-        struct lease_request head;
-        char more[CLOSE_MORE_MAX * LEASE_ID_DIGITS];
+        struct cache_handle_request head;
+        char more[CLOSE_MORE_MAX * CACHE_HANDLE_ID_DIGITS];
     } packet;
     struct pollfd ready = {.fd = conn->fd, .events = POLLOUT};
     struct alx_error ignored; /* a broken connection gives the leases back by itself */
 
     while (conn->unsent.length_bytes > 0 && conn->late_closes < LATE_CLOSES_MAX &&
            poll(&ready, 1, 0) > 0) {
-        packet.head = (struct lease_request){
-            .magic = LEASE_MAGIC, .op = LEASE_CLOSE, .lease_id = take_unsent(conn)};
+        packet.head = (struct cache_handle_request){.magic = CACHE_HANDLE_MAGIC,
+                                                    .op = CACHE_HANDLE_CLOSE,
+                                                    .cache_handle_id = take_unsent(conn)};
         while (conn->closes_many && conn->unsent.length_bytes > 0 &&
                packet.head.path_bytes < sizeof(packet.more)) {
-            lease_put_id(packet.more + packet.head.path_bytes, take_unsent(conn));
-            packet.head.path_bytes += LEASE_ID_DIGITS;
+            cache_handle_put_id(packet.more + packet.head.path_bytes, take_unsent(conn));
+            packet.head.path_bytes += CACHE_HANDLE_ID_DIGITS;
         }
-        if (lease_send(conn->fd, &packet, sizeof(packet.head) + packet.head.path_bytes, NULL, 0,
-                       &ignored) == ALX_OK) {
+        if (cache_handle_send(conn->fd, &packet, sizeof(packet.head) + packet.head.path_bytes, NULL,
+                              0, &ignored) == ALX_OK) {
             conn->late_closes++;
         }
     }
 }
 
-static void add_unsent(struct lease_conn *conn, uint64_t lease_id)
+static void add_unsent(struct cache_handle_conn *conn, uint64_t cache_handle_id)
 {
     /* Without memory the worker takes it back with the connection. */
-    (void)!buf_append(&conn->unsent, &lease_id, sizeof(lease_id));
+    (void)!buf_append(&conn->unsent, &cache_handle_id, sizeof(cache_handle_id));
 }
 
-bool lease_one_of_many(const char *text, size_t text_bytes, size_t index, uint64_t *out_id,
-                       uint64_t *out_flags)
+bool cache_handle_one_of_many(const char *text, size_t text_bytes, size_t index, uint64_t *out_id,
+                              uint64_t *out_flags)
 {
-    return 2 * (index + 1) * LEASE_ID_DIGITS <= text_bytes &&
-           lease_get_id(text + 2 * index * LEASE_ID_DIGITS, out_id) &&
-           lease_get_id(text + (2 * index + 1) * LEASE_ID_DIGITS, out_flags);
+    return 2 * (index + 1) * CACHE_HANDLE_ID_DIGITS <= text_bytes &&
+           cache_handle_get_id(text + 2 * index * CACHE_HANDLE_ID_DIGITS, out_id) &&
+           cache_handle_get_id(text + (2 * index + 1) * CACHE_HANDLE_ID_DIGITS, out_flags);
 }
 
 /* What has come with a successful reply to @op that nobody has a use for. */
-static void give_back_all(struct lease_conn *conn, uint32_t op, const struct lease_reply *reply,
-                          const char *text, size_t text_bytes)
+static void give_back_all(struct cache_handle_conn *conn, uint32_t op,
+                          const struct cache_handle_reply *reply, const char *text,
+                          size_t text_bytes)
 {
     uint64_t id, flags;
 
-    if (op == LEASE_OPEN || op == LEASE_CREATE) {
-        add_unsent(conn, reply->lease_id);
+    if (op == CACHE_HANDLE_OPEN || op == CACHE_HANDLE_CREATE) {
+        add_unsent(conn, reply->cache_handle_id);
     }
-    for (size_t i = 0; op == LEASE_OPEN_MANY && lease_one_of_many(text, text_bytes, i, &id, &flags);
+    for (size_t i = 0;
+         op == CACHE_HANDLE_OPEN_MANY && cache_handle_one_of_many(text, text_bytes, i, &id, &flags);
          i++) {
         if (id != 0) {
             add_unsent(conn, id);
@@ -328,16 +331,16 @@ static void give_back_all(struct lease_conn *conn, uint32_t op, const struct lea
 
 /* Take in the replies that nobody waited for, if they are there. True when the connection is free for a
  * request. Never waits: callers hold the client's lock. */
-static bool drain(struct lease_conn *conn)
+static bool drain(struct cache_handle_conn *conn)
 {
     send_unsent(conn);
     while (conn->late_op != 0 || conn->late_closes > 0) {
         struct pollfd ready = {.fd = conn->fd, .events = POLLIN};
         struct {
-            struct lease_reply head;
-            char text[LEASE_PACKET_MAX_BYTES - sizeof(struct lease_reply)];
+            struct cache_handle_reply head;
+            char text[CACHE_HANDLE_PACKET_MAX_BYTES - sizeof(struct cache_handle_reply)];
         } packet;
-        int fds[LEASE_FDS_MAX];
+        int fds[CACHE_HANDLE_FDS_MAX];
         size_t fd_count = 0, bytes = 0;
         struct alx_error ignored; /* a broken connection is met again by the next request */
         uint32_t op = conn->late_op;
@@ -345,8 +348,8 @@ static bool drain(struct lease_conn *conn)
         if (poll(&ready, 1, 0) <= 0) {
             return false;
         }
-        if (lease_recv(conn->fd, &packet, sizeof(packet), &bytes, fds, &fd_count, &ignored) !=
-            ALX_OK) {
+        if (cache_handle_recv(conn->fd, &packet, sizeof(packet), &bytes, fds, &fd_count,
+                              &ignored) != ALX_OK) {
             return true;
         }
         conn->late_closes -= op == 0;
@@ -364,15 +367,15 @@ static bool drain(struct lease_conn *conn)
 
 /* A connection that is idle, locked, with a reference for the caller. Replies to LEASE_CLOSEs may still be to
  * come: the worker sends them at once, so the caller waits for them, without the client's lock. */
-static enum alx_code take_conn(struct lease_client *client, struct lease_conn **out_conn,
-                               struct alx_error *err)
+static enum alx_code take_conn(struct cache_handle_client *client,
+                               struct cache_handle_conn **out_conn, struct alx_error *err)
 {
-    struct lease_conn *busy = NULL;
+    struct cache_handle_conn *busy = NULL;
     enum alx_code code = ALX_OK;
 
     (void)pthread_mutex_lock(&client->lock);
     list_for_each (node, &client->conns) {
-        struct lease_conn *conn = container_of(node, struct lease_conn, link);
+        struct cache_handle_conn *conn = container_of(node, struct cache_handle_conn, link);
 
         if (pthread_mutex_trylock(&conn->lock) == 0) {
             if (drain(conn) || conn->late_op == 0) {
@@ -391,7 +394,7 @@ static enum alx_code take_conn(struct lease_client *client, struct lease_conn **
         return code;
     }
     /* All are busy: queue behind the one used longest ago, which goes to the end for the next. */
-    busy = container_of(client->conns.next, struct lease_conn, link);
+    busy = container_of(client->conns.next, struct cache_handle_conn, link);
     list_remove(&busy->link);
     list_push_back(&client->conns, &busy->link);
     atomic_fetch_add(&busy->references, 1);
@@ -404,20 +407,20 @@ static enum alx_code take_conn(struct lease_client *client, struct lease_conn **
 /* --- Silence --- */
 
 /* Wait until the socket can be read; slices, as call.c. */
-static enum alx_code wait_readable(int fd, const struct budget *budget, struct alx_error *err)
+static enum alx_code wait_readable(int fd, const struct deadline *deadline, struct alx_error *err)
 {
     for (;;) {
         struct pollfd ready = {.fd = fd, .events = POLLIN};
-        uint32_t ms = budget_remaining_ms(budget);
+        uint32_t ms = deadline_remaining_ms(deadline);
         enum alx_code code;
 
-        if (budget->interrupted != NULL && ms > WAIT_SLICE_MS) {
+        if (deadline->interrupted != NULL && ms > WAIT_SLICE_MS) {
             ms = WAIT_SLICE_MS;
         }
         if (poll(&ready, 1, (int)ms) > 0) {
             return ALX_OK;
         }
-        code = budget_check(budget, err);
+        code = deadline_check(deadline, err);
         if (code != ALX_OK) {
             return code == ALX_DEADLINE_EXCEEDED ? alx_wrap(err, "the worker of this host") : code;
         }
@@ -425,24 +428,25 @@ static enum alx_code wait_readable(int fd, const struct budget *budget, struct a
 }
 
 /* Does the worker answer at all? A lease that nobody has is dealt with at once. */
-static enum alx_code probe(const struct lease_client *client, int64_t patience_ms,
+static enum alx_code probe(const struct cache_handle_client *client, int64_t patience_ms,
                            alx_interrupted_fn interrupted, struct alx_error *err)
 {
-    const struct lease_request request = {.magic = LEASE_MAGIC, .op = LEASE_CLOSE};
+    const struct cache_handle_request request = {.magic = CACHE_HANDLE_MAGIC,
+                                                 .op = CACHE_HANDLE_CLOSE};
     const struct timeval send_time = {.tv_sec = 1}; /* also of connect(2) */
-    struct budget budget;
+    struct deadline deadline;
     enum alx_code code;
     int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
 
-    budget_start(&budget, patience_ms, interrupted);
+    deadline_start(&deadline, patience_ms, interrupted);
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &send_time, sizeof(send_time)) != 0 ||
         connect(fd, (const struct sockaddr *)&client->address, sizeof(client->address)) != 0) {
         code = alx_from_errno(err, errno, "connecting to the local worker");
     } else {
-        code = lease_send(fd, &request, sizeof(request), NULL, 0, err);
+        code = cache_handle_send(fd, &request, sizeof(request), NULL, 0, err);
     }
     if (code == ALX_OK) {
-        code = wait_readable(fd, &budget, err);
+        code = wait_readable(fd, &deadline, err);
     }
     if (fd >= 0) {
         (void)close(fd);
@@ -450,7 +454,7 @@ static enum alx_code probe(const struct lease_client *client, int64_t patience_m
     return code;
 }
 
-static bool is_silent(struct lease_client *client)
+static bool is_silent(struct cache_handle_client *client)
 {
     uint64_t until_ns = atomic_load(&client->silent_until_ns);
     uint64_t now_ns = until_ns == 0 ? 0 : clock_mono_ns(clock_real());
@@ -478,63 +482,64 @@ static enum alx_code fail_silent(struct alx_error *err)
  * back with its connection at the latest. */
 static bool has_another_way(uint32_t op)
 {
-    return op == LEASE_OPEN || op == LEASE_FETCH || op == LEASE_CREATE || op == LEASE_CLOSE ||
-           op == LEASE_READ_AGAIN || op == LEASE_DEPARTURES || op == LEASE_AHEAD ||
-           op == LEASE_OPEN_MANY;
+    return op == CACHE_HANDLE_OPEN || op == CACHE_HANDLE_FETCH || op == CACHE_HANDLE_CREATE ||
+           op == CACHE_HANDLE_CLOSE || op == CACHE_HANDLE_READ_AGAIN ||
+           op == CACHE_HANDLE_DEPARTURES || op == CACHE_HANDLE_PREFETCH ||
+           op == CACHE_HANDLE_OPEN_MANY;
 }
 
 /* These may checksum, copy or sync a whole file. */
 static bool may_take_long(uint32_t op)
 {
-    return op == LEASE_COMMIT || op == LEASE_RESERVE || op == LEASE_KEEP;
+    return op == CACHE_HANDLE_COMMIT || op == CACHE_HANDLE_RESERVE || op == CACHE_HANDLE_KEEP;
 }
 
 /* Wait for the reply, and renew @budget each time it ends while the worker answers a probe. */
-static enum alx_code wait_while_alive(struct lease_conn *conn, const struct budget *budget,
-                                      struct alx_error *err)
+static enum alx_code wait_while_alive(struct cache_handle_conn *conn,
+                                      const struct deadline *deadline, struct alx_error *err)
 {
-    struct budget renewed = *budget;
+    struct deadline renewed = *deadline;
     struct alx_error probed;
     enum alx_code code;
 
     while ((code = wait_readable(conn->fd, &renewed, err)) == ALX_DEADLINE_EXCEEDED) {
-        if (probe(conn->client, PROBE_MS, budget->interrupted, &probed) != ALX_OK) {
+        if (probe(conn->client, PROBE_MS, deadline->interrupted, &probed) != ALX_OK) {
             if (error_is_interrupt(&probed)) {
                 *err = probed;
             }
             return err->code;
         }
         alx_error_clear(err);
-        budget_start(&renewed, budget->total_ms, budget->interrupted);
+        deadline_start(&renewed, deadline->total_ms, deadline->interrupted);
     }
     return code;
 }
 
-static enum alx_code wait_reply(struct lease_conn *conn, uint32_t op, const struct budget *budget,
-                                struct alx_error *err)
+static enum alx_code wait_reply(struct cache_handle_conn *conn, uint32_t op,
+                                const struct deadline *deadline, struct alx_error *err)
 {
-    struct lease_client *client = conn->client;
-    struct budget part = *budget;
+    struct cache_handle_client *client = conn->client;
+    struct deadline part = *deadline;
     enum alx_code code;
 
     if (may_take_long(op)) {
-        return wait_while_alive(conn, budget, err);
+        return wait_while_alive(conn, deadline, err);
     }
     if (!has_another_way(op)) {
-        return wait_readable(conn->fd, budget, err);
+        return wait_readable(conn->fd, deadline, err);
     }
     do {
         uint64_t probe_ns =
-            clock_mono_ns(clock_real()) + (budget->elsewhere ? ELSEWHERE_SILENCE_NS : SILENCE_NS);
+            clock_mono_ns(clock_real()) + (deadline->elsewhere ? ELSEWHERE_SILENCE_NS : SILENCE_NS);
 
-        part.deadline_ns = probe_ns < budget->deadline_ns ? probe_ns : budget->deadline_ns;
+        part.deadline_ns = probe_ns < deadline->deadline_ns ? probe_ns : deadline->deadline_ns;
         code = wait_readable(conn->fd, &part, err);
-        if (code != ALX_DEADLINE_EXCEEDED || part.deadline_ns == budget->deadline_ns) {
+        if (code != ALX_DEADLINE_EXCEEDED || part.deadline_ns == deadline->deadline_ns) {
             return code;
         }
         alx_error_clear(err);
-        code = probe(client, budget->elsewhere ? ELSEWHERE_PROBE_MS : PROBE_MS, budget->interrupted,
-                     err);
+        code = probe(client, deadline->elsewhere ? ELSEWHERE_PROBE_MS : PROBE_MS,
+                     deadline->interrupted, err);
     } while (code == ALX_OK);
     if (error_is_interrupt(err)) {
         return code;
@@ -546,9 +551,9 @@ static enum alx_code wait_reply(struct lease_conn *conn, uint32_t op, const stru
     return fail_silent(err);
 }
 
-bool lease_client_available(struct lease_client *client)
+bool cache_handle_client_available(struct cache_handle_client *client)
 {
-    struct lease_conn *conn = NULL;
+    struct cache_handle_conn *conn = NULL;
     struct alx_error ignored; /* the answer is all that is asked for */
     bool available;
 
@@ -560,12 +565,12 @@ bool lease_client_available(struct lease_client *client)
     (void)pthread_mutex_unlock(&client->lock);
     if (conn != NULL) {
         (void)pthread_mutex_unlock(&conn->lock);
-        lease_conn_unref(conn);
+        cache_handle_conn_unref(conn);
     }
     return available;
 }
 
-uint64_t lease_client_away_ms(struct lease_client *client)
+uint64_t cache_handle_client_away_ms(struct cache_handle_client *client)
 {
     uint64_t away_ns = atomic_load(&client->away_ns);
 
@@ -574,7 +579,7 @@ uint64_t lease_client_away_ms(struct lease_client *client)
 
 /* --- Requests --- */
 
-void lease_close_fds(struct exchange *exchange)
+void cache_handle_close_fds(struct exchange *exchange)
 {
     for (size_t i = 0; i < exchange->fd_count; i++) {
         (void)close(exchange->fds[i]);
@@ -582,24 +587,24 @@ void lease_close_fds(struct exchange *exchange)
     exchange->fd_count = 0;
 }
 
-static enum alx_code receive(struct lease_conn *conn, struct exchange *exchange,
+static enum alx_code receive(struct cache_handle_conn *conn, struct exchange *exchange,
                              struct alx_error *err)
 {
     struct {
-        struct lease_reply head;
-        char text[LEASE_PACKET_MAX_BYTES - sizeof(struct lease_reply)];
+        struct cache_handle_reply head;
+        char text[CACHE_HANDLE_PACKET_MAX_BYTES - sizeof(struct cache_handle_reply)];
     } packet;
     size_t bytes = 0, text_bytes;
-    enum alx_code code = lease_recv(conn->fd, &packet, sizeof(packet), &bytes, exchange->fds,
-                                    &exchange->fd_count, err);
+    enum alx_code code = cache_handle_recv(conn->fd, &packet, sizeof(packet), &bytes, exchange->fds,
+                                           &exchange->fd_count, err);
 
     if (code != ALX_OK) {
         return code;
     }
-    if (bytes < sizeof(packet.head) || packet.head.magic != LEASE_MAGIC ||
+    if (bytes < sizeof(packet.head) || packet.head.magic != CACHE_HANDLE_MAGIC ||
         packet.head.message_bytes != bytes - sizeof(packet.head) ||
         (packet.head.fd_count != exchange->fd_count && exchange->fd_count != 0)) {
-        lease_close_fds(exchange);
+        cache_handle_close_fds(exchange);
         return alx_fail(err, ALX_UNAVAILABLE, "the local worker's lease reply is malformed");
     }
     text_bytes = packet.head.message_bytes;
@@ -609,18 +614,19 @@ static enum alx_code receive(struct lease_conn *conn, struct exchange *exchange,
     memcpy(exchange->text, packet.text, text_bytes);
     exchange->text[text_bytes] = '\0';
     exchange->reply = packet.head;
-    conn->closes_many |= exchange->request.op == LEASE_OPEN_MANY && packet.head.code == ALX_OK;
+    conn->closes_many |=
+        exchange->request.op == CACHE_HANDLE_OPEN_MANY && packet.head.code == ALX_OK;
     return ALX_OK;
 }
 
 /* One request on a locked connection whose late replies are drained. A broken connection is taken
  * out of use. */
-static enum alx_code exchange_on(struct lease_conn *conn, const struct budget *budget,
+static enum alx_code exchange_on(struct cache_handle_conn *conn, const struct deadline *deadline,
                                  struct exchange *exchange, struct alx_error *err)
 {
     union {
-        struct lease_request head;
-        char bytes[LEASE_PACKET_MAX_BYTES];
+        struct cache_handle_request head;
+        char bytes[CACHE_HANDLE_PACKET_MAX_BYTES];
     } packet;
     size_t path_bytes = exchange->path_bytes;
     enum alx_code code;
@@ -631,17 +637,17 @@ static enum alx_code exchange_on(struct lease_conn *conn, const struct budget *b
                               sizeof(packet) - sizeof(packet.head));
     }
     packet.head = exchange->request;
-    packet.head.magic = LEASE_MAGIC;
+    packet.head.magic = CACHE_HANDLE_MAGIC;
     packet.head.path_bytes = (uint32_t)path_bytes;
-    *lease_trace(&packet.head) = trace_request();
+    *cache_handle_trace(&packet.head) = trace_request();
     if (path_bytes > 0) {
         memcpy(packet.bytes + sizeof(packet.head), exchange->path, path_bytes);
     }
-    code = lease_send(conn->fd, &packet, sizeof(packet.head) + path_bytes, NULL, 0, err);
+    code = cache_handle_send(conn->fd, &packet, sizeof(packet.head) + path_bytes, NULL, 0, err);
     if (code == ALX_OK) {
         uint64_t began_ns = clock_mono_ns(clock_real());
 
-        code = wait_reply(conn, exchange->request.op, budget, err);
+        code = wait_reply(conn, exchange->request.op, deadline, err);
         call_waited(TRACE_WORKER, "lease", began_ns);
         if (code != ALX_OK) {
             conn->late_op = exchange->request.op;
@@ -655,7 +661,7 @@ static enum alx_code exchange_on(struct lease_conn *conn, const struct budget *b
         return alx_wrap(err, "the local worker");
     }
     if (exchange->reply.code != ALX_OK) {
-        lease_close_fds(exchange);
+        cache_handle_close_fds(exchange);
         return alx_fail(err,
                         exchange->reply.code <= ALX_UNAUTHENTICATED
                             ? (enum alx_code)exchange->reply.code
@@ -673,14 +679,14 @@ static enum alx_code exchange_on(struct lease_conn *conn, const struct budget *b
 }
 
 /* Drain within the budget: for requests that are to use this connection. */
-static enum alx_code drain_wait(struct lease_conn *conn, uint32_t op, const struct budget *budget,
-                                struct alx_error *err)
+static enum alx_code drain_wait(struct cache_handle_conn *conn, uint32_t op,
+                                const struct deadline *deadline, struct alx_error *err)
 {
     if (has_another_way(op) && is_silent(conn->client)) {
         return fail_silent(err);
     }
     while (!drain(conn)) {
-        enum alx_code code = wait_reply(conn, op, budget, err);
+        enum alx_code code = wait_reply(conn, op, deadline, err);
 
         if (code != ALX_OK) {
             return code;
@@ -689,21 +695,21 @@ static enum alx_code drain_wait(struct lease_conn *conn, uint32_t op, const stru
     return ALX_OK;
 }
 
-enum alx_code lease_exchange_any(struct lease_client *client, const struct budget *budget,
-                                 struct exchange *exchange, struct lease_conn **out_conn,
-                                 struct alx_error *err)
+enum alx_code cache_handle_exchange_any(struct cache_handle_client *client,
+                                        const struct deadline *deadline, struct exchange *exchange,
+                                        struct cache_handle_conn **out_conn, struct alx_error *err)
 {
     /* A connection may turn out to be dead just now: the worker was restarted. One more try. */
     for (unsigned attempt = 0;; attempt++) {
-        struct lease_conn *conn = NULL;
+        struct cache_handle_conn *conn = NULL;
         enum alx_code code = take_conn(client, &conn, err);
 
         if (code != ALX_OK) {
             return code;
         }
-        code = drain_wait(conn, exchange->request.op, budget, err);
+        code = drain_wait(conn, exchange->request.op, deadline, err);
         if (code == ALX_OK) {
-            code = exchange_on(conn, budget, exchange, err);
+            code = exchange_on(conn, deadline, exchange, err);
         }
         (void)pthread_mutex_unlock(&conn->lock);
         if (code == ALX_OK) {
@@ -712,86 +718,87 @@ enum alx_code lease_exchange_any(struct lease_client *client, const struct budge
         }
         bool dead = atomic_load(&conn->dead);
 
-        lease_conn_unref(conn);
+        cache_handle_conn_unref(conn);
         if (!dead || attempt > 0) {
             return code;
         }
     }
 }
 
-enum alx_code lease_exchange(struct lease *lease, const struct budget *budget,
-                             struct exchange *exchange, struct alx_error *err)
+enum alx_code cache_handle_exchange(struct cache_handle *handle, const struct deadline *deadline,
+                                    struct exchange *exchange, struct alx_error *err)
 {
-    struct lease_conn *conn = lease->conn;
+    struct cache_handle_conn *conn = handle->conn;
     enum alx_code code;
 
     if (atomic_load(&conn->dead)) {
         return alx_fail(err, ALX_UNAVAILABLE, "the local worker was restarted");
     }
-    exchange->request.lease_id = lease->id;
+    exchange->request.cache_handle_id = handle->id;
     (void)pthread_mutex_lock(&conn->lock);
-    code = drain_wait(conn, exchange->request.op, budget, err);
+    code = drain_wait(conn, exchange->request.op, deadline, err);
     if (code == ALX_OK) {
-        code = exchange_on(conn, budget, exchange, err);
+        code = exchange_on(conn, deadline, exchange, err);
     }
     (void)pthread_mutex_unlock(&conn->lock);
-    if (code == ALX_OK && (exchange->request.flags & LEASE_MAY_MOVE) == 0) {
-        lease_close_fds(exchange); /* these requests have none to give */
+    if (code == ALX_OK && (exchange->request.flags & CACHE_HANDLE_MAY_MOVE) == 0) {
+        cache_handle_close_fds(exchange); /* these requests have none to give */
     }
     return code;
 }
 
 /* --- Leases --- */
 
-bool lease_alive(const struct lease *lease)
+bool cache_handle_alive(const struct cache_handle *handle)
 {
-    return lease->conn != NULL && !atomic_load_explicit(&lease->conn->dead, memory_order_relaxed);
+    return handle->conn != NULL && !atomic_load_explicit(&handle->conn->dead, memory_order_relaxed);
 }
 
-bool lease_holds(const struct lease *lease)
+bool cache_handle_holds(const struct cache_handle *handle)
 {
-    struct pollfd hangup = {.fd = lease->conn->fd, .events = POLLRDHUP};
+    struct pollfd hangup = {.fd = handle->conn->fd, .events = POLLRDHUP};
 
-    return lease_alive(lease) && poll(&hangup, 1, 0) == 0;
+    return cache_handle_alive(handle) && poll(&hangup, 1, 0) == 0;
 }
 
 /* Who closes a file need not wait for that. The next request on this connection comes after it. */
-static void give_back(struct lease *lease)
+static void give_back(struct cache_handle *handle)
 {
-    struct lease_conn *conn = lease->conn;
-    struct budget budget;
+    struct cache_handle_conn *conn = handle->conn;
+    struct deadline deadline;
     struct alx_error ignored; /* the worker takes it back with the connection, at the latest */
 
     (void)pthread_mutex_lock(&conn->lock);
-    add_unsent(conn, lease->id);
-    if (lease->in_no_hurry && conn->unsent.length_bytes < LEASE_MANY_MAX * sizeof(lease->id)) {
+    add_unsent(conn, handle->id);
+    if (handle->in_no_hurry &&
+        conn->unsent.length_bytes < CACHE_HANDLE_MANY_MAX * sizeof(handle->id)) {
         (void)pthread_mutex_unlock(&conn->lock);
         return;
     }
     send_unsent(conn);
     if (conn->unsent.length_bytes > 0 && conn->late_op == 0) {
         /* Too many at a time: perhaps no other request follows. */
-        budget_start(&budget, CLOSE_TIMEOUT_MS, NULL);
-        (void)drain_wait(conn, LEASE_CLOSE, &budget, &ignored);
+        deadline_start(&deadline, CLOSE_TIMEOUT_MS, NULL);
+        (void)drain_wait(conn, CACHE_HANDLE_CLOSE, &deadline, &ignored);
     }
     (void)pthread_mutex_unlock(&conn->lock);
 }
 
-void lease_close(struct lease *lease)
+void cache_handle_close(struct cache_handle *handle)
 {
-    if (lease->conn != NULL) {
-        if (lease->id != 0 && !atomic_load(&lease->conn->dead)) {
-            give_back(lease);
+    if (handle->conn != NULL) {
+        if (handle->id != 0 && !atomic_load(&handle->conn->dead)) {
+            give_back(handle);
         }
-        lease_conn_unref(lease->conn);
-        lease->conn = NULL;
+        cache_handle_conn_unref(handle->conn);
+        handle->conn = NULL;
     }
-    if (lease->fd >= 0) {
-        (void)close(lease->fd);
-        lease->fd = -1;
+    if (handle->fd >= 0) {
+        (void)close(handle->fd);
+        handle->fd = -1;
     }
-    if (lease->map != NULL) {
-        (void)munmap((void *)(uintptr_t)lease->map, lease->map_bytes);
-        lease->map = NULL;
+    if (handle->map != NULL) {
+        (void)munmap((void *)(uintptr_t)handle->map, handle->map_bytes);
+        handle->map = NULL;
     }
 }

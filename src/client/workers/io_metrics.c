@@ -20,7 +20,7 @@ enum { READ, WRITTEN, KINDS };
 
 static const char *const names[KINDS] = {"BytesReadLocal", "BytesWrittenLocal"};
 
-struct traffic {
+struct io_metrics {
     const struct conf *conf;
     struct master_link *master;
     _Atomic uint64_t bytes[KINDS];
@@ -32,7 +32,7 @@ struct traffic {
     bool stopping;
 };
 
-static void tell(struct traffic *traffic, int64_t budget_ms)
+static void tell(struct io_metrics *io_metrics, int64_t deadline_ms)
 {
     Alluxio__Grpc__Metric__MetricsHeartbeatPRequest request =
         ALLUXIO__GRPC__METRIC__METRICS_HEARTBEAT_PREQUEST__INIT;
@@ -43,13 +43,13 @@ static void tell(struct traffic *traffic, int64_t budget_ms)
     Alluxio__Grpc__Metric metrics[KINDS], *list[KINDS];
     uint64_t now[KINDS];
     struct arena *arena;
-    struct budget budget;
+    struct deadline deadline;
     struct alx_error error;
     enum alx_code code;
 
     for (unsigned i = 0; i < KINDS; i++) {
-        now[i] = atomic_load(&traffic->bytes[i]);
-        if (now[i] == traffic->told[i]) {
+        now[i] = atomic_load(&io_metrics->bytes[i]);
+        if (now[i] == io_metrics->told[i]) {
             continue;
         }
         alluxio__grpc__metric__init(&metrics[i]);
@@ -57,117 +57,118 @@ static void tell(struct traffic *traffic, int64_t budget_ms)
         metrics[i].name = (char *)(uintptr_t)names[i];
         metrics[i].metrictype = ALLUXIO__GRPC__METRIC_TYPE__COUNTER;
         metrics[i].has_value = true;
-        metrics[i].value = (double)(now[i] - traffic->told[i]);
+        metrics[i].value = (double)(now[i] - io_metrics->told[i]);
         list[client.n_metrics++] = &metrics[i];
     }
     arena = client.n_metrics == 0 ? NULL : arena_new(ARENA_BYTES);
     if (arena == NULL) {
         return;
     }
-    client.source = (char *)(uintptr_t)conf_string(traffic->conf, CONF_ALLUXIO_USER_APP_ID);
+    client.source = (char *)(uintptr_t)conf_string(io_metrics->conf, CONF_ALLUXIO_USER_APP_ID);
     client.metrics = list;
     options.clientmetrics = clients;
     options.n_clientmetrics = 1;
     request.options = &options;
-    budget_start(&budget, budget_ms, NULL);
-    code = master_call(traffic->master, &budget, HEARTBEAT_PATH, &request.base, NULL, arena, NULL,
-                       &error);
+    deadline_start(&deadline, deadline_ms, NULL);
+    code = master_call(io_metrics->master, &deadline, HEARTBEAT_PATH, &request.base, NULL, arena,
+                       NULL, &error);
     arena_free(arena);
     if (code != ALX_OK) {
         LOG_DEBUG("event=metrics_not_told error=\"%s\" action=next_time", log_text(error.message));
         return;
     }
     for (unsigned i = 0; i < KINDS; i++) {
-        traffic->told[i] = now[i];
+        io_metrics->told[i] = now[i];
     }
 }
 
-static uint64_t interval_ms(const struct traffic *traffic)
+static uint64_t interval_ms(const struct io_metrics *io_metrics)
 {
-    int64_t ms = conf_ms(traffic->conf, CONF_ALLUXIO_USER_METRICS_HEARTBEAT_INTERVAL);
+    int64_t ms = conf_ms(io_metrics->conf, CONF_ALLUXIO_USER_METRICS_HEARTBEAT_INTERVAL);
 
     return ms < 1000 ? 1000 : (uint64_t)ms;
 }
 
 static void *report(void *arg)
 {
-    struct traffic *traffic = arg;
+    struct io_metrics *io_metrics = arg;
     uint64_t told_ms = clock_mono_ms(clock_real());
 
     (void)pthread_setname_np(pthread_self(), "alx-traffic");
-    (void)pthread_mutex_lock(&traffic->lock);
-    while (!traffic->stopping) {
-        uint64_t every_ms = interval_ms(traffic); /* it may change while this waits */
+    (void)pthread_mutex_lock(&io_metrics->lock);
+    while (!io_metrics->stopping) {
+        uint64_t every_ms = interval_ms(io_metrics); /* it may change while this waits */
 
-        (void)cond_wait_ms(&traffic->wake, &traffic->lock, every_ms < LOOK_MS ? every_ms : LOOK_MS);
-        if (!traffic->stopping &&
-            clock_elapsed(clock_mono_ms(clock_real()), told_ms) >= interval_ms(traffic)) {
+        (void)cond_wait_ms(&io_metrics->wake, &io_metrics->lock,
+                           every_ms < LOOK_MS ? every_ms : LOOK_MS);
+        if (!io_metrics->stopping &&
+            clock_elapsed(clock_mono_ms(clock_real()), told_ms) >= interval_ms(io_metrics)) {
             told_ms = clock_mono_ms(clock_real());
-            (void)pthread_mutex_unlock(&traffic->lock);
-            tell(traffic, CALL_MS);
-            (void)pthread_mutex_lock(&traffic->lock);
+            (void)pthread_mutex_unlock(&io_metrics->lock);
+            tell(io_metrics, CALL_MS);
+            (void)pthread_mutex_lock(&io_metrics->lock);
         }
     }
-    (void)pthread_mutex_unlock(&traffic->lock);
+    (void)pthread_mutex_unlock(&io_metrics->lock);
     return NULL;
 }
 
-struct traffic *traffic_new(const struct conf *conf, struct master_link *master)
+struct io_metrics *io_metrics_new(const struct conf *conf, struct master_link *master)
 {
-    struct traffic *traffic;
+    struct io_metrics *io_metrics;
 
     if (!conf_bool(conf, CONF_ALLUXIO_USER_METRICS_COLLECTION_ENABLED)) {
         return NULL;
     }
-    traffic = calloc(1, sizeof(*traffic));
-    if (traffic == NULL) {
+    io_metrics = calloc(1, sizeof(*io_metrics));
+    if (io_metrics == NULL) {
         return NULL;
     }
-    traffic->conf = conf;
-    traffic->master = master;
-    traffic->metrics[READ] =
+    io_metrics->conf = conf;
+    io_metrics->master = master;
+    io_metrics->metrics[READ] =
         metric_counter("Client.BytesReadLocal", "Bytes read from cache files of this host");
-    traffic->metrics[WRITTEN] =
+    io_metrics->metrics[WRITTEN] =
         metric_counter("Client.BytesWrittenLocal", "Bytes written to cache files of this host");
-    (void)pthread_mutex_init(&traffic->lock, NULL);
-    (void)pthread_cond_init(&traffic->wake, NULL);
-    if (pthread_create(&traffic->thread, NULL, report, traffic) != 0) {
-        free(traffic);
+    (void)pthread_mutex_init(&io_metrics->lock, NULL);
+    (void)pthread_cond_init(&io_metrics->wake, NULL);
+    if (pthread_create(&io_metrics->thread, NULL, report, io_metrics) != 0) {
+        free(io_metrics);
         return NULL;
     }
-    return traffic;
+    return io_metrics;
 }
 
-void traffic_free(struct traffic *traffic)
+void io_metrics_free(struct io_metrics *io_metrics)
 {
-    if (traffic == NULL) {
+    if (io_metrics == NULL) {
         return;
     }
-    (void)pthread_mutex_lock(&traffic->lock);
-    traffic->stopping = true;
-    (void)pthread_cond_signal(&traffic->wake);
-    (void)pthread_mutex_unlock(&traffic->lock);
-    (void)pthread_join(traffic->thread, NULL);
-    tell(traffic, LAST_CALL_MS);
-    (void)pthread_cond_destroy(&traffic->wake);
-    (void)pthread_mutex_destroy(&traffic->lock);
-    free(traffic);
+    (void)pthread_mutex_lock(&io_metrics->lock);
+    io_metrics->stopping = true;
+    (void)pthread_cond_signal(&io_metrics->wake);
+    (void)pthread_mutex_unlock(&io_metrics->lock);
+    (void)pthread_join(io_metrics->thread, NULL);
+    tell(io_metrics, LAST_CALL_MS);
+    (void)pthread_cond_destroy(&io_metrics->wake);
+    (void)pthread_mutex_destroy(&io_metrics->lock);
+    free(io_metrics);
 }
 
-static void add(struct traffic *traffic, unsigned kind, uint64_t bytes)
+static void add(struct io_metrics *io_metrics, unsigned kind, uint64_t bytes)
 {
-    if (traffic != NULL) {
-        atomic_fetch_add_explicit(&traffic->bytes[kind], bytes, memory_order_relaxed);
-        metric_add(traffic->metrics[kind], (int64_t)bytes);
+    if (io_metrics != NULL) {
+        atomic_fetch_add_explicit(&io_metrics->bytes[kind], bytes, memory_order_relaxed);
+        metric_add(io_metrics->metrics[kind], (int64_t)bytes);
     }
 }
 
-void traffic_add_read(struct traffic *traffic, uint64_t bytes)
+void io_metrics_add_read(struct io_metrics *io_metrics, uint64_t bytes)
 {
-    add(traffic, READ, bytes);
+    add(io_metrics, READ, bytes);
 }
 
-void traffic_add_written(struct traffic *traffic, uint64_t bytes)
+void io_metrics_add_written(struct io_metrics *io_metrics, uint64_t bytes)
 {
-    add(traffic, WRITTEN, bytes);
+    add(io_metrics, WRITTEN, bytes);
 }

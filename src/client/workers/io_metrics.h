@@ -7,16 +7,16 @@
 
 #include "common/rpc/client/master_link.h"
 
-struct traffic;
+struct io_metrics;
 
 /* @conf and @master are borrowed. NULL: alluxio.user.metrics.collection.enabled is false, or there
  * is no memory or thread for it; nothing is counted then. */
-struct traffic *traffic_new(const struct conf *conf, struct master_link *master);
+struct io_metrics *io_metrics_new(const struct conf *conf, struct master_link *master);
 /* Tells the rest first, for at most a second. */
-void traffic_free(struct traffic *traffic);
+void io_metrics_free(struct io_metrics *io_metrics);
 
 /* NULL is a no-op. */
-void traffic_add_read(struct traffic *traffic, uint64_t bytes);
-void traffic_add_written(struct traffic *traffic, uint64_t bytes);
+void io_metrics_add_read(struct io_metrics *io_metrics, uint64_t bytes);
+void io_metrics_add_written(struct io_metrics *io_metrics, uint64_t bytes);
 
 #endif

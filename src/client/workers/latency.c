@@ -10,12 +10,12 @@
 #define HALF_LIFE_NS 1000000000ull
 #define LEAST_COST_NS 100000ull
 
-void pace_answered(struct pace *pace, uint64_t took_ns, uint64_t now_ns)
+void latency_answered(struct latency *latency, uint64_t took_ns, uint64_t now_ns)
 {
-    uint64_t mean_ns = atomic_load_explicit(&pace->mean_ns, memory_order_relaxed);
-    uint64_t spread_ns = atomic_load_explicit(&pace->spread_ns, memory_order_relaxed);
+    uint64_t mean_ns = atomic_load_explicit(&latency->mean_ns, memory_order_relaxed);
+    uint64_t spread_ns = atomic_load_explicit(&latency->spread_ns, memory_order_relaxed);
 
-    if (atomic_load_explicit(&pace->answered_ns, memory_order_relaxed) == 0) {
+    if (atomic_load_explicit(&latency->answered_ns, memory_order_relaxed) == 0) {
         mean_ns = took_ns;
         spread_ns = took_ns / 2;
     } else {
@@ -24,17 +24,17 @@ void pace_answered(struct pace *pace, uint64_t took_ns, uint64_t now_ns)
         spread_ns = spread_ns - spread_ns / 4 + off_ns / 4;
         mean_ns = mean_ns - mean_ns / 8 + took_ns / 8;
     }
-    atomic_store_explicit(&pace->mean_ns, mean_ns, memory_order_relaxed);
-    atomic_store_explicit(&pace->spread_ns, spread_ns, memory_order_relaxed);
-    atomic_store_explicit(&pace->answered_ns, now_ns, memory_order_relaxed);
+    atomic_store_explicit(&latency->mean_ns, mean_ns, memory_order_relaxed);
+    atomic_store_explicit(&latency->spread_ns, spread_ns, memory_order_relaxed);
+    atomic_store_explicit(&latency->answered_ns, now_ns, memory_order_relaxed);
 }
 
-uint64_t pace_patience_ns(const struct pace *pace, uint64_t most_ns)
+uint64_t latency_patience_ns(const struct latency *latency, uint64_t most_ns)
 {
-    uint64_t patience_ns = atomic_load_explicit(&pace->mean_ns, memory_order_relaxed) +
-                           4 * atomic_load_explicit(&pace->spread_ns, memory_order_relaxed);
+    uint64_t patience_ns = atomic_load_explicit(&latency->mean_ns, memory_order_relaxed) +
+                           4 * atomic_load_explicit(&latency->spread_ns, memory_order_relaxed);
 
-    if (atomic_load_explicit(&pace->answered_ns, memory_order_relaxed) == 0) {
+    if (atomic_load_explicit(&latency->answered_ns, memory_order_relaxed) == 0) {
         patience_ns = FIRST_PATIENCE_NS;
     }
     if (patience_ns < LEAST_PATIENCE_NS) {
@@ -43,17 +43,17 @@ uint64_t pace_patience_ns(const struct pace *pace, uint64_t most_ns)
     return patience_ns < most_ns ? patience_ns : most_ns;
 }
 
-uint64_t pace_cost_ns(const struct pace *pace, unsigned running, uint64_t now_ns)
+uint64_t latency_cost_ns(const struct latency *latency, unsigned running, uint64_t now_ns)
 {
-    uint64_t answered_ns = atomic_load_explicit(&pace->answered_ns, memory_order_relaxed);
+    uint64_t answered_ns = atomic_load_explicit(&latency->answered_ns, memory_order_relaxed);
     uint64_t halvings = clock_elapsed(now_ns, answered_ns) / HALF_LIFE_NS;
-    uint64_t mean_ns = atomic_load_explicit(&pace->mean_ns, memory_order_relaxed);
+    uint64_t mean_ns = atomic_load_explicit(&latency->mean_ns, memory_order_relaxed);
 
     mean_ns = halvings < 64 ? mean_ns >> halvings : 0;
     return (running + 1ull) * (mean_ns > LEAST_COST_NS ? mean_ns : LEAST_COST_NS);
 }
 
-void pace_credit_earn(struct pace_credit *credit)
+void latency_credit_earn(struct latency_credit *credit)
 {
     unsigned used = atomic_load_explicit(&credit->used, memory_order_relaxed);
 
@@ -61,17 +61,17 @@ void pace_credit_earn(struct pace_credit *credit)
     }
 }
 
-bool pace_credit_take(struct pace_credit *credit, uint64_t now_ns)
+bool latency_credit_take(struct latency_credit *credit, uint64_t now_ns)
 {
     uint64_t taken_ns = atomic_load(&credit->taken_ns);
     unsigned used = atomic_load_explicit(&credit->used, memory_order_relaxed);
 
-    while (used <= (PACE_SPARE - 1) * PACE_SHARE) {
-        if (atomic_compare_exchange_weak(&credit->used, &used, used + PACE_SHARE)) {
+    while (used <= (LATENCY_SPARE - 1) * LATENCY_SHARE) {
+        if (atomic_compare_exchange_weak(&credit->used, &used, used + LATENCY_SHARE)) {
             atomic_store(&credit->taken_ns, now_ns);
             return true;
         }
     }
-    return clock_elapsed(now_ns, taken_ns) >= PACE_AGAIN_NS &&
+    return clock_elapsed(now_ns, taken_ns) >= LATENCY_AGAIN_NS &&
            atomic_compare_exchange_strong(&credit->taken_ns, &taken_ns, now_ns);
 }

@@ -48,7 +48,7 @@ struct workers {
     const char *host, *rack; /* of this client */
     uint64_t salt;
     _Atomic uint64_t turn;
-    struct pace_credit credit;
+    struct latency_credit credit;
     /* Since when none has answered (0: one has), when that was found out the last time, and until when nobody
      * has to find out again. */
     _Atomic uint64_t away_ns, found_ns, silent_until_ns;
@@ -281,7 +281,7 @@ static bool is_fresh(struct workers *workers)
     return fresh;
 }
 
-static enum alx_code refresh(struct workers *workers, const struct budget *budget,
+static enum alx_code refresh(struct workers *workers, const struct deadline *deadline,
                              struct alx_error *err)
 {
     Alluxio__Grpc__Block__GetWorkerInfoListPOptions message =
@@ -298,13 +298,13 @@ static enum alx_code refresh(struct workers *workers, const struct budget *budge
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "list of workers: out of memory");
     }
     /* Who holds it may have far more time for a master that does not answer. */
-    code = budget_lock(budget, &workers->refresh_lock, err);
+    code = budget_lock(deadline, &workers->refresh_lock, err);
     if (code != ALX_OK) {
         arena_free(arena);
         return code;
     }
     if (!is_fresh(workers)) { /* nobody asked while we waited */
-        code = master_call(workers->master, budget, LIST_PATH, &message.base,
+        code = master_call(workers->master, deadline, LIST_PATH, &message.base,
                            &alluxio__grpc__block__get_worker_info_list_presponse__descriptor, arena,
                            &reply, err);
         if (code == ALX_OK) {
@@ -473,14 +473,14 @@ static struct worker_ask complete_ask(struct workers *workers, const struct work
     };
 }
 
-enum alx_code workers_pick(struct workers *workers, const struct budget *budget,
+enum alx_code workers_pick(struct workers *workers, const struct deadline *deadline,
                            enum worker_policy policy, const struct worker_ask *ask,
                            struct worker **out_worker, struct alx_error *err)
 {
     struct worker_ask full = complete_ask(workers, ask);
     struct worker *worker = NULL;
     bool too_small = false;
-    enum alx_code code = refresh(workers, budget, err);
+    enum alx_code code = refresh(workers, deadline, err);
 
     if (code != ALX_OK) {
         return code;
@@ -513,13 +513,13 @@ enum alx_code workers_pick(struct workers *workers, const struct budget *budget,
     return ALX_OK;
 }
 
-size_t workers_count_as_large(struct workers *workers, const struct budget *budget,
+size_t workers_count_as_large(struct workers *workers, const struct deadline *deadline,
                               uint64_t need_bytes)
 {
     struct alx_error ignored; /* workers_pick() tells */
     size_t count = 0;
 
-    if (refresh(workers, budget, &ignored) != ALX_OK) {
+    if (refresh(workers, deadline, &ignored) != ALX_OK) {
         return 0;
     }
     (void)pthread_mutex_lock(&workers->lock);
@@ -545,7 +545,7 @@ static struct rank rank_of(const struct worker *worker, uint64_t now_ns)
         .failed = failed_lately(worker),
         .slow = now_ns < atomic_load(&worker->slow_until_ns),
         .nearness = worker->nearness,
-        .cost_ns = pace_cost_ns(&worker->cached, atomic_load(&worker->reading), now_ns),
+        .cost_ns = latency_cost_ns(&worker->cached, atomic_load(&worker->reading), now_ns),
     };
 }
 
@@ -618,12 +618,12 @@ bool workers_any_far(const struct workers *workers, const struct alx_location *l
     return false;
 }
 
-size_t workers_count(struct workers *workers, const struct budget *budget)
+size_t workers_count(struct workers *workers, const struct deadline *deadline)
 {
     size_t count = 0;
     struct alx_error ignored; /* the old list, or none, is the answer then */
 
-    (void)!refresh(workers, budget, &ignored);
+    (void)!refresh(workers, deadline, &ignored);
     (void)pthread_mutex_lock(&workers->lock);
     for (size_t i = 0; i < workers->count; i++) {
         count += workers->entries[i]->worker.live;
@@ -632,13 +632,13 @@ size_t workers_count(struct workers *workers, const struct budget *budget)
     return count;
 }
 
-struct worker *workers_local(struct workers *workers, const struct budget *budget)
+struct worker *workers_local(struct workers *workers, const struct deadline *deadline)
 {
     int64_t port = conf_int(workers->conf, CONF_ALLUXIO_WORKER_RPC_PORT);
     struct worker *found = NULL;
     struct alx_error ignored; /* the old list, or none, is the answer then */
 
-    (void)!refresh(workers, budget, &ignored);
+    (void)!refresh(workers, deadline, &ignored);
     (void)pthread_mutex_lock(&workers->lock);
     for (size_t i = 0; i < workers->count; i++) {
         struct worker *worker = &workers->entries[i]->worker;
@@ -714,17 +714,18 @@ bool workers_full(struct workers *workers, struct worker *worker, uint64_t need_
 
 void workers_count_read(struct workers *workers)
 {
-    pace_credit_earn(&workers->credit);
+    latency_credit_earn(&workers->credit);
 }
 
 bool workers_may_ask_twice(struct workers *workers)
 {
-    return pace_credit_take(&workers->credit, clock_mono_ns(clock_real()));
+    return latency_credit_take(&workers->credit, clock_mono_ns(clock_real()));
 }
 
 void workers_read_answered(struct worker *worker, bool stored, uint64_t took_ns)
 {
-    pace_answered(stored ? &worker->stored : &worker->cached, took_ns, clock_mono_ns(clock_real()));
+    latency_answered(stored ? &worker->stored : &worker->cached, took_ns,
+                     clock_mono_ns(clock_real()));
     atomic_store_explicit(&worker->outrun_ns, 0, memory_order_relaxed);
 }
 
@@ -742,10 +743,10 @@ void workers_outrun(struct workers *workers, struct worker *worker)
     }
 }
 
-void workers_local_is_silent(struct workers *workers, const struct budget *budget,
+void workers_local_is_silent(struct workers *workers, const struct deadline *deadline,
                              const struct alx_error *err)
 {
-    struct worker *local = err->posix == ETIMEDOUT ? workers_local(workers, budget) : NULL;
+    struct worker *local = err->posix == ETIMEDOUT ? workers_local(workers, deadline) : NULL;
 
     if (local != NULL) {
         workers_failed(workers, local, err);
@@ -788,7 +789,7 @@ enum alx_code workers_stream(struct workers *workers, struct worker *worker, con
     return code != ALX_OK ? code : rpc_stream_open(*slot, path, RPC_NO_DEADLINE, out_stream, err);
 }
 
-enum alx_code workers_call(struct workers *workers, const struct budget *budget,
+enum alx_code workers_call(struct workers *workers, const struct deadline *deadline,
                            struct worker *worker, const char *path, const ProtobufCMessage *request,
                            const ProtobufCMessageDescriptor *reply_type, struct arena *arena,
                            ProtobufCMessage **out_reply, struct alx_error *err)
@@ -798,14 +799,14 @@ enum alx_code workers_call(struct workers *workers, const struct budget *budget,
     uint64_t began_ns = clock_mono_ns(clock_real());
 
     if (code == ALX_OK) {
-        code =
-            call_unary(entry->rpc, budget, NULL, path, request, reply_type, arena, out_reply, err);
+        code = call_unary(entry->rpc, deadline, NULL, path, request, reply_type, arena, out_reply,
+                          err);
         call_waited(TRACE_WORKER, path, began_ns);
     }
     return code;
 }
 
-bool workers_any_answers(struct workers *workers, const struct budget *budget,
+bool workers_any_answers(struct workers *workers, const struct deadline *deadline,
                          enum worker_policy policy)
 {
     const struct worker_ask ask = {0};
@@ -816,10 +817,10 @@ bool workers_any_answers(struct workers *workers, const struct budget *budget,
     for (unsigned i = 0; i < ANSWER_TRIES; i++) {
         struct alx_error err = {0};
 
-        if (workers_pick(workers, budget, policy, &ask, &worker, &err) != ALX_OK) {
+        if (workers_pick(workers, deadline, policy, &ask, &worker, &err) != ALX_OK) {
             return false;
         }
-        if (workers_call(workers, budget, worker, VERSION_PATH, &message.base, NULL, NULL, NULL,
+        if (workers_call(workers, deadline, worker, VERSION_PATH, &message.base, NULL, NULL, NULL,
                          &err) == ALX_OK ||
             err.code != ALX_UNAVAILABLE) {
             return true;
@@ -829,7 +830,7 @@ bool workers_any_answers(struct workers *workers, const struct budget *budget,
     return false;
 }
 
-enum alx_code workers_cache(struct workers *workers, const struct budget *budget,
+enum alx_code workers_cache(struct workers *workers, const struct deadline *deadline,
                             const struct cache_ask *ask, struct alx_error *err)
 {
     const struct worker *source = ask->source == NULL ? ask->worker : ask->source;
@@ -847,6 +848,6 @@ enum alx_code workers_cache(struct workers *workers, const struct budget *budget
     request.length = (int64_t)block_ref_length(ask->status, ask->block_index);
     request.has_async = true;
     request.async = ask->async;
-    return workers_call(workers, budget, ask->worker, "/alluxio.grpc.block.BlockWorker/Cache",
+    return workers_call(workers, deadline, ask->worker, "/alluxio.grpc.block.BlockWorker/Cache",
                         &request.base, NULL, NULL, NULL, err);
 }

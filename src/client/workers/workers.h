@@ -25,7 +25,7 @@ struct worker {
         full_until_ns; /* it had no room for a block: others are preferred for writing until then */
     /* Of this client's reads: how soon it answers with what it has, and with what it has to get from the store;
      * how many wait for it; since when others had to answer for it, and until when they are asked first. */
-    struct pace cached, stored;
+    struct latency cached, stored;
     _Atomic unsigned reading;
     _Atomic uint64_t outrun_ns, slow_until_ns;
 };
@@ -39,11 +39,11 @@ void workers_close(struct workers *workers);
 /* The worker that a policy names. @ask needs only its first three fields; the others come from the
  * configuration.
  * UNAVAILABLE: "No available Alluxio worker found". RESOURCE_EXHAUSTED: they are all too small. */
-ALX_MUST_USE enum alx_code workers_pick(struct workers *workers, const struct budget *budget,
+ALX_MUST_USE enum alx_code workers_pick(struct workers *workers, const struct deadline *deadline,
                                         enum worker_policy policy, const struct worker_ask *ask,
                                         struct worker **out_worker, struct alx_error *err);
 /* How many have a capacity of @need_bytes. 0 also where the master does not answer. */
-size_t workers_count_as_large(struct workers *workers, const struct budget *budget,
+size_t workers_count_as_large(struct workers *workers, const struct deadline *deadline,
                               uint64_t need_bytes);
 /* The nearest of a block's locations that did not fail lately (with @failed_too: or, where all have,
  * the nearest of them); NULL when there is none. Of equally near ones that which answers sooner, if the difference
@@ -54,9 +54,9 @@ struct worker *workers_nearest(struct workers *workers, const struct alx_locatio
 bool workers_any_far(const struct workers *workers, const struct alx_location *locations,
                      size_t count);
 /* How many the list holds. */
-size_t workers_count(struct workers *workers, const struct budget *budget);
+size_t workers_count(struct workers *workers, const struct deadline *deadline);
 /* The worker on this host by its data port; NULL when the list holds none. */
-struct worker *workers_local(struct workers *workers, const struct budget *budget);
+struct worker *workers_local(struct workers *workers, const struct deadline *deadline);
 
 /* The worker failed, as @err says: others are preferred for a while, and for twice as long when it fails
  * again soon after. */
@@ -67,12 +67,12 @@ bool workers_have_other(struct workers *workers, const struct worker *worker, ui
 bool workers_full(struct workers *workers, struct worker *worker, uint64_t need_bytes);
 /* The worker of this host failed on its other socket. If it stands still (ETIMEDOUT), nobody need find that out
  * again by gRPC. */
-void workers_local_is_silent(struct workers *workers, const struct budget *budget,
+void workers_local_is_silent(struct workers *workers, const struct deadline *deadline,
                              const struct alx_error *err);
 /* For how long is a worker waited for that has gone? */
 uint64_t workers_patience_ms(const struct workers *workers);
 /* Does one answer to which something could be written? It is asked. */
-bool workers_any_answers(struct workers *workers, const struct budget *budget,
+bool workers_any_answers(struct workers *workers, const struct deadline *deadline,
                          enum worker_policy policy);
 /* One has answered. */
 void workers_answered(struct workers *workers);
@@ -96,7 +96,7 @@ ALX_MUST_USE enum alx_code workers_stream(struct workers *workers, struct worker
                                           struct alx_error *err);
 
 /* A unary call; @reply_type, @arena and @out_reply may be NULL. */
-ALX_MUST_USE enum alx_code workers_call(struct workers *workers, const struct budget *budget,
+ALX_MUST_USE enum alx_code workers_call(struct workers *workers, const struct deadline *deadline,
                                         struct worker *worker, const char *path,
                                         const ProtobufCMessage *request,
                                         const ProtobufCMessageDescriptor *reply_type,
@@ -110,7 +110,7 @@ struct cache_ask {
     const struct worker *source; /* ... from there; NULL: from the UFS */
     bool async;                  /* it answers at once */
 };
-ALX_MUST_USE enum alx_code workers_cache(struct workers *workers, const struct budget *budget,
+ALX_MUST_USE enum alx_code workers_cache(struct workers *workers, const struct deadline *deadline,
                                          const struct cache_ask *ask, struct alx_error *err);
 
 #endif

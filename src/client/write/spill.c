@@ -10,8 +10,8 @@
 
 #define COPY_MAX_BYTES (1u << 30)
 
-enum alx_code own_disk_make_file(const struct alx_fs *fs, int64_t file_id, int *out_fd,
-                                 struct alx_error *err)
+enum alx_code spill_make_file(const struct alx_fs *fs, int64_t file_id, int *out_fd,
+                              struct alx_error *err)
 {
     size_t count = 0;
     const char *const *directories = conf_list(fs->conf, CONF_ALLUXIO_TMP_DIRS, &count);
@@ -31,8 +31,8 @@ enum alx_code own_disk_make_file(const struct alx_fs *fs, int64_t file_id, int *
     return ALX_OK;
 }
 
-enum alx_code own_disk_check(const struct alx_fs *fs, int fd, uint64_t bytes, const char *path,
-                             struct alx_error *err)
+enum alx_code spill_check(const struct alx_fs *fs, int fd, uint64_t bytes, const char *path,
+                          struct alx_error *err)
 {
     int64_t reserve_bytes = conf_bytes(fs->conf, CONF_ALLUXD_USER_FILE_PRIVATE_RESERVE);
     uint64_t wanted = (reserve_bytes > 0 ? (uint64_t)reserve_bytes : 0) + bytes;
@@ -53,7 +53,7 @@ uint64_t alx_fs_anywhere_bytes(const struct alx_fs *fs)
     return bytes > 0 ? (uint64_t)bytes : 0;
 }
 
-uint64_t own_disk_copy_max(const struct alx_fs *fs)
+uint64_t spill_copy_max(const struct alx_fs *fs)
 {
     uint64_t anywhere_bytes = alx_fs_anywhere_bytes(fs);
 

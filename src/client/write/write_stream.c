@@ -50,21 +50,21 @@ bool write_stream_prefers_local(struct alx_fs *fs, uint64_t block_bytes)
     enum worker_policy policy = write_stream_policy(fs);
     struct worker_ask ask = {.need_bytes = block_bytes};
     struct worker *worker;
-    struct budget budget;
+    struct deadline deadline;
     struct alx_error ignored; /* without the list of workers nobody is better than the local one */
 
     if (policy != WORKER_POLICY_LOCAL_FIRST_AVOID_EVICTION) {
         return policy == WORKER_POLICY_LOCAL_FIRST;
     }
-    fs_budget(fs, &budget, POLICY_TIMEOUT_MS);
-    return workers_pick(fs->workers, &budget, policy, &ask, &worker, &ignored) != ALX_OK ||
+    fs_start_deadline(fs, &deadline, POLICY_TIMEOUT_MS);
+    return workers_pick(fs->workers, &deadline, policy, &ask, &worker, &ignored) != ALX_OK ||
            worker->nearness == WORKER_NEAR_LOCAL;
 }
 
 static enum alx_code pick_worker(struct write_stream *stream, struct alx_error *err)
 {
     struct alx_fs *fs = stream->fs;
-    struct budget budget;
+    struct deadline deadline;
     struct backoff backoff;
 
     stream->worker = stream->ask.wanted;
@@ -72,11 +72,12 @@ static enum alx_code pick_worker(struct write_stream *stream, struct alx_error *
     if (stream->worker != NULL) {
         return ALX_OK;
     }
-    fs_budget(fs, &budget, conf_ms(fs->conf, CONF_ALLUXIO_USER_FILE_WRITE_INIT_MAX_DURATION));
+    fs_start_deadline(fs, &deadline,
+                      conf_ms(fs->conf, CONF_ALLUXIO_USER_FILE_WRITE_INIT_MAX_DURATION));
     backoff_init(&backoff, conf_ms(fs->conf, CONF_ALLUXIO_USER_FILE_WRITE_INIT_SLEEP_MIN),
                  conf_ms(fs->conf, CONF_ALLUXIO_USER_FILE_WRITE_INIT_SLEEP_MAX));
     for (;;) {
-        enum alx_code code = workers_pick(fs->workers, &budget, write_stream_policy(fs),
+        enum alx_code code = workers_pick(fs->workers, &deadline, write_stream_policy(fs),
                                           &stream->ask, &stream->worker, err);
         struct alx_error stopped;
 
@@ -89,7 +90,7 @@ static enum alx_code pick_worker(struct write_stream *stream, struct alx_error *
         if (code != ALX_UNAVAILABLE || workers_are_away(fs->workers, err)) {
             return code;
         }
-        if (budget_sleep(&budget, backoff_next_ms(&backoff), &stopped) != ALX_OK) {
+        if (deadline_sleep(&deadline, backoff_next_ms(&backoff), &stopped) != ALX_OK) {
             if (error_is_interrupt(&stopped)) {
                 *err = stopped;
             }
@@ -124,12 +125,12 @@ static enum alx_code failed(struct write_stream *stream, struct alx_error *err)
 
 /* Keepalive detects a dead worker. This limit is for a live one whose disk or UFS hangs. It grows
  * with the file, as the worker's work does: syncing, filling holes, completing an upload. */
-static void write_budget(struct write_stream *stream, struct budget *budget, const char *key)
+static void write_deadline(struct write_stream *stream, struct deadline *deadline, const char *key)
 {
     int64_t base_ms = conf_ms(stream->fs->conf, key);
     int64_t work_ms = (int64_t)((stream->sent_bytes + stream->old_bytes) / SLOWEST_BYTES_PER_MS);
 
-    fs_budget(stream->fs, budget, base_ms < INT32_MAX ? base_ms + work_ms : base_ms);
+    fs_start_deadline(stream->fs, deadline, base_ms < INT32_MAX ? base_ms + work_ms : base_ms);
 }
 
 static enum alx_code send_data(struct write_stream *stream, const uint8_t *at, size_t length_bytes,
@@ -147,10 +148,10 @@ static enum alx_code send_data(struct write_stream *stream, const uint8_t *at, s
         size_t bytes = length_bytes < chunk_max ? length_bytes : chunk_max;
         uint8_t head[DATA_HEAD_BYTES_MAX];
         size_t head_bytes = varint_put_data_head(head, 0x12, bytes); /* WriteRequest.chunk */
-        struct budget budget;
+        struct deadline deadline;
 
-        write_budget(stream, &budget, CONF_ALLUXIO_USER_STREAMING_DATA_WRITE_TIMEOUT);
-        code = call_send(stream->rpc, &budget, (struct rpc_bytes){head, head_bytes},
+        write_deadline(stream, &deadline, CONF_ALLUXIO_USER_STREAMING_DATA_WRITE_TIMEOUT);
+        code = call_send(stream->rpc, &deadline, (struct rpc_bytes){head, head_bytes},
                          (struct rpc_bytes){at, bytes}, err);
         at += bytes;
         length_bytes -= bytes;
@@ -200,31 +201,31 @@ static struct rpc_bytes first_message(const struct write_stream *stream)
 /* A stream to some worker, with all that was written so far. */
 static enum alx_code begin(struct write_stream *stream, struct alx_error *err)
 {
-    struct budget budget;
+    struct deadline deadline;
     enum alx_code code = pick_worker(stream, err);
 
     if (code != ALX_OK) {
         return code;
     }
-    write_budget(stream, &budget, CONF_ALLUXIO_USER_STREAMING_DATA_WRITE_TIMEOUT);
+    write_deadline(stream, &deadline, CONF_ALLUXIO_USER_STREAMING_DATA_WRITE_TIMEOUT);
     code = workers_stream(stream->fs->workers, stream->worker, WRITE_PATH, &stream->rpc, err);
     if (code == ALX_OK) {
-        code = call_send(stream->rpc, &budget, first_message(stream), (struct rpc_bytes){0}, err);
+        code = call_send(stream->rpc, &deadline, first_message(stream), (struct rpc_bytes){0}, err);
     }
     return code != ALX_OK ? failed(stream, err)
                           : send_data(stream, stream->kept.data, stream->kept.length_bytes, err);
 }
 
 /* After a failure (@err). ALX_OK: another worker was sent the same. */
-static enum alx_code begin_again(struct write_stream *stream, struct budget *budget,
+static enum alx_code begin_again(struct write_stream *stream, struct deadline *deadline,
                                  struct backoff *backoff, struct alx_error *err)
 {
     while (stream->keeps && (err->code == ALX_UNAVAILABLE || may_fit_elsewhere(stream, err))) {
         struct alx_error stopped;
 
         if (backoff->attempts == 0) {
-            fs_budget(stream->fs, budget,
-                      conf_ms(stream->fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION));
+            fs_start_deadline(stream->fs, deadline,
+                              conf_ms(stream->fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION));
             backoff_init(backoff, RETRY_BASE_MS, RETRY_MAX_MS);
         }
         if (backoff_store_is_away(
@@ -232,7 +233,7 @@ static enum alx_code begin_again(struct write_stream *stream, struct budget *bud
             workers_are_away(stream->fs->workers, err)) {
             break;
         }
-        if (budget_sleep(budget, backoff_next_ms(backoff), &stopped) != ALX_OK) {
+        if (deadline_sleep(deadline, backoff_next_ms(backoff), &stopped) != ALX_OK) {
             if (error_is_interrupt(&stopped)) {
                 *err = stopped;
             }
@@ -254,7 +255,7 @@ enum alx_code write_stream_open(struct alx_fs *fs, const struct worker_ask *ask,
                                 struct write_stream **out_stream, struct alx_error *err)
 {
     struct write_stream *stream = calloc(1, sizeof(*stream));
-    struct budget budget;
+    struct deadline deadline;
     struct backoff backoff = {0};
     enum alx_code code;
 
@@ -269,7 +270,7 @@ enum alx_code write_stream_open(struct alx_fs *fs, const struct worker_ask *ask,
     stream->keeps = !stream->whole;
     code = begin(stream, err);
     if (code != ALX_OK) {
-        code = begin_again(stream, &budget, &backoff, err);
+        code = begin_again(stream, &deadline, &backoff, err);
     }
     if (code != ALX_OK) {
         write_stream_close(stream);
@@ -294,14 +295,14 @@ static void keep(struct write_stream *stream, const void *data, size_t length_by
 static enum alx_code send_piece(struct write_stream *stream, const uint8_t *data,
                                 size_t length_bytes, struct alx_error *err)
 {
-    struct budget budget;
+    struct deadline deadline;
     struct backoff backoff = {0};
     enum alx_code code;
 
     keep(stream, data, length_bytes);
     code = send_data(stream, data, length_bytes, err);
     if (code != ALX_OK) {
-        code = begin_again(stream, &budget, &backoff, err);
+        code = begin_again(stream, &deadline, &backoff, err);
     }
     if (code == ALX_OK) {
         stream->sent_bytes += length_bytes;
@@ -329,7 +330,7 @@ enum alx_code write_stream_skip(struct write_stream *stream, uint64_t hole_bytes
         ALLUXIO__GRPC__BLOCK__WRITE_REQUEST_COMMAND__INIT;
     Alluxio__Grpc__Block__WriteRequest request = ALLUXIO__GRPC__BLOCK__WRITE_REQUEST__INIT;
     uint8_t packed[64];
-    struct budget budget;
+    struct deadline deadline;
     size_t bytes;
 
     stream->keeps = false; /* data alone can be sent again */
@@ -342,15 +343,15 @@ enum alx_code write_stream_skip(struct write_stream *stream, uint64_t hole_bytes
     command.offset = (int64_t)stream->sent_bytes;
     ALX_ASSERT(protobuf_c_message_get_packed_size(&request.base) <= sizeof(packed));
     bytes = protobuf_c_message_pack(&request.base, packed);
-    write_budget(stream, &budget, CONF_ALLUXIO_USER_STREAMING_DATA_WRITE_TIMEOUT);
-    return call_send(stream->rpc, &budget, (struct rpc_bytes){packed, bytes}, (struct rpc_bytes){0},
-                     err) == ALX_OK
+    write_deadline(stream, &deadline, CONF_ALLUXIO_USER_STREAMING_DATA_WRITE_TIMEOUT);
+    return call_send(stream->rpc, &deadline, (struct rpc_bytes){packed, bytes},
+                     (struct rpc_bytes){0}, err) == ALX_OK
                ? ALX_OK
                : failed(stream, err);
 }
 
 static enum alx_code take_place(const struct write_stream *stream, struct rpc_bytes message,
-                                struct lease_place *out, struct alx_error *err)
+                                struct cache_handle_place *out, struct alx_error *err)
 {
     Alluxio__Grpc__Block__WriteResponse *reply =
         message.data == NULL ? NULL
@@ -374,7 +375,7 @@ static enum alx_code take_place(const struct write_stream *stream, struct rpc_by
     return ALX_OK;
 }
 
-enum alx_code write_stream_commit(struct write_stream *stream, struct lease_place *out_place,
+enum alx_code write_stream_commit(struct write_stream *stream, struct cache_handle_place *out_place,
                                   struct alx_error *err)
 {
     Alluxio__Grpc__Block__WriteRequestCommand command =
@@ -382,7 +383,7 @@ enum alx_code write_stream_commit(struct write_stream *stream, struct lease_plac
     Alluxio__Grpc__Block__WriteRequest request = ALLUXIO__GRPC__BLOCK__WRITE_REQUEST__INIT;
     uint8_t packed[64];
     struct rpc_bytes message;
-    struct budget budget;
+    struct deadline deadline;
     size_t bytes;
 
     request.value_case = ALLUXIO__GRPC__BLOCK__WRITE_REQUEST__VALUE_COMMAND;
@@ -390,10 +391,10 @@ enum alx_code write_stream_commit(struct write_stream *stream, struct lease_plac
     command.has_flush = command.flush = true;
     ALX_ASSERT(protobuf_c_message_get_packed_size(&request.base) <= sizeof(packed));
     bytes = protobuf_c_message_pack(&request.base, packed);
-    write_budget(stream, &budget, CONF_ALLUXIO_USER_STREAMING_WRITER_CLOSE_TIMEOUT);
-    if (call_send(stream->rpc, &budget, (struct rpc_bytes){packed, bytes}, (struct rpc_bytes){0},
+    write_deadline(stream, &deadline, CONF_ALLUXIO_USER_STREAMING_WRITER_CLOSE_TIMEOUT);
+    if (call_send(stream->rpc, &deadline, (struct rpc_bytes){packed, bytes}, (struct rpc_bytes){0},
                   err) != ALX_OK ||
-        call_recv(stream->rpc, &budget, &message, err) != ALX_OK) {
+        call_recv(stream->rpc, &deadline, &message, err) != ALX_OK) {
         return failed(stream, err);
     }
     return take_place(stream, message, out_place, err);
@@ -406,14 +407,14 @@ uint64_t write_stream_sent(const struct write_stream *stream)
 
 static enum alx_code finish_once(struct write_stream *stream, struct alx_error *err)
 {
-    struct budget budget;
+    struct deadline deadline;
 
     rpc_stream_half_close(stream->rpc);
-    write_budget(stream, &budget, CONF_ALLUXIO_USER_STREAMING_WRITER_CLOSE_TIMEOUT);
+    write_deadline(stream, &deadline, CONF_ALLUXIO_USER_STREAMING_WRITER_CLOSE_TIMEOUT);
     for (;;) {
         struct rpc_bytes message;
 
-        if (call_recv(stream->rpc, &budget, &message, err) != ALX_OK) {
+        if (call_recv(stream->rpc, &deadline, &message, err) != ALX_OK) {
             return failed(stream, err);
         }
         if (message.data == NULL) {
@@ -424,7 +425,7 @@ static enum alx_code finish_once(struct write_stream *stream, struct alx_error *
 
 enum alx_code write_stream_finish(struct write_stream *stream, struct alx_error *err)
 {
-    struct budget budget;
+    struct deadline deadline;
     struct backoff backoff = {0};
 
     for (;;) {
@@ -434,7 +435,7 @@ enum alx_code write_stream_finish(struct write_stream *stream, struct alx_error 
             workers_answered(stream->fs->workers);
             return ALX_OK;
         }
-        code = begin_again(stream, &budget, &backoff, err);
+        code = begin_again(stream, &deadline, &backoff, err);
         if (code != ALX_OK) {
             return code;
         }

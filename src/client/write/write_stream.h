@@ -32,7 +32,7 @@ uint64_t write_stream_sent(const struct write_stream *stream);
 /* All of a whole file (WriteRequestCommand.file) was sent: the worker caches it, and says where. The master is to be told
  * before write_stream_finish(). */
 ALX_MUST_USE enum alx_code write_stream_commit(struct write_stream *stream,
-                                               struct lease_place *out_place,
+                                               struct cache_handle_place *out_place,
                                                struct alx_error *err);
 /* All was sent: wait until the worker has committed it. */
 ALX_MUST_USE enum alx_code write_stream_finish(struct write_stream *stream, struct alx_error *err);

@@ -1,8 +1,8 @@
 /* Happy paths:
- *   worker here:             LEASE_CREATE, pwrite, LEASE_COMMIT, PosixService/CommitFile
+ *   worker here:             CACHE_HANDLE_CREATE, pwrite, CACHE_HANDLE_COMMIT, PosixService/CommitFile
  *     appending:             the same, and the worker has the old content already
- *     (CACHE_)THROUGH:       LEASE_CREATE, pwrite; all of it by a UFS_FILE stream, whose end completes
- *                            the file; LEASE_COMMIT if it is to be cached, too
+ *     (CACHE_)THROUGH:       CACHE_HANDLE_CREATE, pwrite; all of it by a UFS_FILE stream, whose end completes
+ *                            the file; CACHE_HANDLE_COMMIT if it is to be cached, too
  *   worker away:             per block PosixService/AddBlock and a stream; CompleteFile
  *     (CACHE_)THROUGH:       the UFS_FILE stream from the beginning, and beside it the blocks if it is
  *                            to be cached, too
@@ -72,11 +72,11 @@ enum alx_code writer_open_ufs(struct writer *writer, struct alx_error *err)
 }
 
 /* For requests that the worker answers when it has room. */
-static void budget_for_room(struct alx_fs *fs, struct budget *budget)
+static void deadline_for_room(struct alx_fs *fs, struct deadline *deadline)
 {
-    fs_budget(fs, budget,
-              conf_ms(fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION) +
-                  conf_ms(fs->conf, CONF_ALLUXIO_WORKER_FREE_SPACE_TIMEOUT));
+    fs_start_deadline(fs, deadline,
+                      conf_ms(fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION) +
+                          conf_ms(fs->conf, CONF_ALLUXIO_WORKER_FREE_SPACE_TIMEOUT));
 }
 
 /* Without a lease all goes to workers by streams. */
@@ -84,30 +84,30 @@ static enum alx_code open_local(struct writer *writer, const struct alx_create_o
                                 struct alx_error *err)
 {
     struct alx_fs *fs = writer->fs;
-    struct lease_file *file = &writer->lent;
-    struct budget budget;
+    struct cache_handle_file *file = &writer->lent;
+    struct deadline deadline;
     enum alx_code code;
 
-    *file = (struct lease_file){
+    *file = (struct cache_handle_file){
         .file_id = (uint64_t)writer->status->file_id,
         .block_size_bytes = writer->status->block_size_bytes,
         .length_bytes = options->expected_bytes <= LIMIT_FILE_BYTES ? options->expected_bytes : 0,
-        .flags = (writer_goes_to_ufs(writer->type) ? 0 : LEASE_UNSAVED) |
-                 (writer_ufs(writer) == WRITER_NEVER ? LEASE_CACHED_ONLY : 0) |
-                 (options->outlives ? LEASE_OUTLIVES : 0),
+        .flags = (writer_goes_to_ufs(writer->type) ? 0 : CACHE_HANDLE_UNPERSISTED) |
+                 (writer_ufs(writer) == WRITER_NEVER ? CACHE_HANDLE_CACHED_ONLY : 0) |
+                 (options->outlives ? CACHE_HANDLE_RECOVERABLE : 0),
         .path = writer->status->path,
         .client_id = writer_heard_as(writer->fs),
     };
-    if (fs->leases == NULL || !write_stream_prefers_local(fs, writer->status->block_size_bytes) ||
-        !lease_client_available(fs->leases)) {
+    if (fs->handles == NULL || !write_stream_prefers_local(fs, writer->status->block_size_bytes) ||
+        !cache_handle_client_available(fs->handles)) {
         return ALX_OK;
     }
-    budget_for_room(fs, &budget);
-    code = lease_create(fs->leases, &budget, file, &writer->lease, err);
+    deadline_for_room(fs, &deadline);
+    code = cache_handle_create(fs->handles, &deadline, file, &writer->handle, err);
     if (code == ALX_OK) {
         workers_answered(fs->workers);
     } else {
-        workers_local_is_silent(fs->workers, &budget, err);
+        workers_local_is_silent(fs->workers, &deadline, err);
     }
     return code == ALX_RESOURCE_EXHAUSTED || code == ALX_UNAVAILABLE ||
                    code == ALX_DEADLINE_EXCEEDED
@@ -116,7 +116,7 @@ static enum alx_code open_local(struct writer *writer, const struct alx_create_o
 }
 
 enum alx_code writer_open(struct alx_fs *fs, const struct alx_status *status,
-                          Alluxio__Grpc__File__WritePType type, struct made_file *made,
+                          Alluxio__Grpc__File__WritePType type, struct delegated_create *made,
                           const struct alx_create_options *options, struct writer **out_writer,
                           struct alx_error *err)
 {
@@ -132,18 +132,18 @@ enum alx_code writer_open(struct alx_fs *fs, const struct alx_status *status,
     writer->made = made;
     writer->caching = type_caches(type);
     writer->may_move = true;
-    writer->lease.fd = -1;
+    writer->handle.fd = -1;
     code = open_local(writer, options, err);
-    if (code == ALX_OK && writer->lease.conn == NULL && options->anywhere) {
+    if (code == ALX_OK && writer->handle.conn == NULL && options->anywhere) {
         writer_open_on_disk(writer);
     }
     if (code == ALX_OK && writer_goes_to_ufs(type) && writer_fd(writer) < 0) {
         code = writer_open_ufs(writer, err);
     }
-    if (code == ALX_OK && made != NULL && writer->lease.conn == NULL) {
+    if (code == ALX_OK && made != NULL && writer->handle.conn == NULL) {
         bool before; /* the same to us */
 
-        code = made_file_tell(made, NULL, &before, err); /* it is asked for each block */
+        code = delegated_create_tell(made, NULL, &before, err); /* it is asked for each block */
     }
     if (code != ALX_OK) {
         writer_free(writer);
@@ -155,7 +155,7 @@ enum alx_code writer_open(struct alx_fs *fs, const struct alx_status *status,
 
 static void drop_cache(struct writer *writer)
 {
-    lease_close(&writer->lease); /* not committed: the worker throws the file away */
+    cache_handle_close(&writer->handle); /* not committed: the worker throws the file away */
     for (size_t i = 0; i < writer->block_count; i++) {
         write_stream_close(writer->blocks[i]);
     }
@@ -178,11 +178,11 @@ void writer_free(struct writer *writer)
 
 /* --- The private file --- */
 
-/* Room for @bytes more than the file takes. @may_move: as of lease_reserve(). */
+/* Room for @bytes more than the file takes. @may_move: as of cache_handle_reserve(). */
 static enum alx_code reserve(struct writer *writer, uint64_t bytes, bool may_move,
                              struct alx_error *err)
 {
-    struct budget budget;
+    struct deadline deadline;
     uint64_t more_bytes, step_bytes;
     enum alx_code code;
 
@@ -213,12 +213,13 @@ static enum alx_code reserve(struct writer *writer, uint64_t bytes, bool may_mov
     if (more_bytes < step_bytes) {
         more_bytes = step_bytes;
     }
-    budget_for_room(writer->fs, &budget);
-    code = lease_reserve(&writer->lease, &budget, more_bytes, may_move, err);
-    if (code == ALX_UNAVAILABLE && !lease_holds(&writer->lease)) {
+    deadline_for_room(writer->fs, &deadline);
+    code = cache_handle_reserve(&writer->handle, &deadline, more_bytes, may_move, err);
+    if (code == ALX_UNAVAILABLE && !cache_handle_holds(&writer->handle)) {
         /* What the worker lent takes the data while that is away. In the end it has them, or another one gets them. */
-        return writer_lend_again(writer, false, err) == ALX_OK ? reserve(writer, 0, may_move, err)
-                                                               : ALX_OK;
+        return writer_reclaim_handle(writer, false, err) == ALX_OK
+                   ? reserve(writer, 0, may_move, err)
+                   : ALX_OK;
     }
     if (code == ALX_OK) {
         writer->reserved_bytes += more_bytes;
@@ -241,7 +242,7 @@ static enum alx_code take_old(struct writer *writer, uint64_t bytes, struct alx_
         room = (uint64_t)status.st_blocks * 512; /* it has holes, too */
     }
     code = reserve(writer, room, writer->may_move, err);
-    if (code == ALX_OK && !io_copy_data(writer->old_fd, writer->lease.fd, 0, bytes)) {
+    if (code == ALX_OK && !io_copy_data(writer->old_fd, writer->handle.fd, 0, bytes)) {
         code = alx_from_errno(err, errno, "copying the cache file of %s", writer->status->path);
     }
     if (code == ALX_OK) {
@@ -250,7 +251,7 @@ static enum alx_code take_old(struct writer *writer, uint64_t bytes, struct alx_
     return code;
 }
 
-static enum alx_code write_private(struct writer *writer, const uint8_t *data, size_t length_bytes,
+static enum alx_code write_staging(struct writer *writer, const uint8_t *data, size_t length_bytes,
                                    uint64_t offset_bytes, struct alx_error *err)
 {
     uint64_t first = offset_bytes / DISK_BLOCK_BYTES;
@@ -265,24 +266,24 @@ static enum alx_code write_private(struct writer *writer, const uint8_t *data, s
     if (code == ALX_OK) {
         code = reserve(writer, (end - first) * DISK_BLOCK_BYTES, writer->may_move, err);
     }
-    if (code == ALX_OK && !io_write(writer->lease.fd, data, length_bytes, offset_bytes)) {
+    if (code == ALX_OK && !io_write(writer->handle.fd, data, length_bytes, offset_bytes)) {
         code = alx_from_errno(err, errno, "cache file of %s", writer->status->path);
     }
     return code;
 }
 
-static uint64_t private_length(const struct writer *writer)
+static uint64_t staging_length(const struct writer *writer)
 {
     struct stat status;
 
-    return fstat(writer->lease.fd, &status) == 0 ? (uint64_t)status.st_size : 0;
+    return fstat(writer->handle.fd, &status) == 0 ? (uint64_t)status.st_size : 0;
 }
 
 /* Where the bytes from @offset_bytes on lie; -1: in writer->old_file. *end_bytes becomes less where they end before it. */
 static int fd_at(const struct writer *writer, uint64_t offset_bytes, uint64_t *end_bytes)
 {
     if (offset_bytes >= writer->old.length_bytes) {
-        return writer->lease.fd;
+        return writer->handle.fd;
     }
     if (*end_bytes > writer->old.length_bytes) {
         *end_bytes = writer->old.length_bytes;
@@ -305,7 +306,7 @@ static enum alx_code read_at(const struct writer *writer, int fd, void *data, ui
     return got < 0 ? alx_from_errno(err, errno, "cache file of %s", writer->status->path) : ALX_OK;
 }
 
-enum alx_code writer_send_private(const struct writer *writer, uint64_t length_bytes,
+enum alx_code writer_send_staging(const struct writer *writer, uint64_t length_bytes,
                                   struct write_stream *to, struct alx_error *err)
 {
     void *buffer;
@@ -372,13 +373,14 @@ static enum alx_code next_block_id(struct writer *writer, int64_t *out_id, struc
 static uint64_t capacity_needed(struct writer *writer)
 {
     uint64_t block_bytes = writer->status->block_size_bytes;
-    struct budget budget;
+    struct deadline deadline;
 
     if (writer_ufs(writer) != WRITER_NEVER) {
         return block_bytes;
     }
-    fs_budget(writer->fs, &budget, WORKERS_MS);
-    return workers_count_as_large(writer->fs->workers, &budget, block_bytes) > 0 ? block_bytes : 1;
+    fs_start_deadline(writer->fs, &deadline, WORKERS_MS);
+    return workers_count_as_large(writer->fs->workers, &deadline, block_bytes) > 0 ? block_bytes
+                                                                                   : 1;
 }
 
 static enum alx_code open_block(struct writer *writer, struct alx_error *err)
@@ -492,8 +494,8 @@ static enum alx_code go_on(const struct writer *old, const struct writer *as,
     }
     *writer = *as;
     writer->fs = old->fs;
-    writer->lease.fd = -1;
-    if (grows && ftruncate(old->lease.fd, (off_t)as->length_bytes) != 0) {
+    writer->handle.fd = -1;
+    if (grows && ftruncate(old->handle.fd, (off_t)as->length_bytes) != 0) {
         code = alx_from_errno(err, errno, "private file of %s", as->status->path);
     }
     if (code == ALX_OK && writer_goes_to_ufs(writer->type)) {
@@ -504,12 +506,12 @@ static enum alx_code go_on(const struct writer *old, const struct writer *as,
         code = writer_cache_failed(writer, err);
     }
     if (code == ALX_OK && writer->ufs != NULL) {
-        code = writer_send_private(old, writer->length_bytes, writer->ufs, err);
+        code = writer_send_staging(old, writer->length_bytes, writer->ufs, err);
     }
     if (code != ALX_OK) {
         writer_free(writer);
         if (grows) { /* nothing was written there after all */
-            (void)!ftruncate(old->lease.fd, (off_t)old_bytes);
+            (void)!ftruncate(old->handle.fd, (off_t)old_bytes);
         }
         return code;
     }
@@ -544,7 +546,7 @@ enum alx_code writer_go_elsewhere(struct writer *old, uint64_t keep_bytes,
         *err = old->error;
         return code;
     }
-    if (keep_bytes > old_bytes && keep_bytes - old_bytes > own_disk_copy_max(old->fs)) {
+    if (keep_bytes > old_bytes && keep_bytes - old_bytes > spill_copy_max(old->fs)) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED,
                         "%s: this host's disk takes no more of it, and workers elsewhere no hole",
                         old->status->path);
@@ -601,7 +603,7 @@ enum alx_code writer_write(struct writer *writer, const void *data, size_t lengt
                               writer->status->path, (unsigned long long)LIMIT_FILE_BYTES);
     }
     if (writer_fd(writer) >= 0) {
-        code = write_private(writer, data, length_bytes, private_length(writer), err);
+        code = write_staging(writer, data, length_bytes, staging_length(writer), err);
         return code != ALX_OK ? writer_note_failure(writer, err) : ALX_OK;
     }
     if (writer->caching) {
@@ -644,7 +646,7 @@ enum alx_code writer_pwrite(struct writer *writer, const void *data, size_t leng
         return alx_fail_posix(err, ALX_OUT_OF_RANGE, EFBIG, "%s would be larger than %llu bytes",
                               writer->status->path, (unsigned long long)LIMIT_CACHED_FILE_BYTES);
     }
-    code = write_private(writer, data, length_bytes, offset_bytes, err);
+    code = write_staging(writer, data, length_bytes, offset_bytes, err);
     /* Who finds no room keeps what he has written so far. With ASYNC_THROUGH the file may have been made
      * anew by then, to be written through: only that can go on. */
     if (code == ALX_RESOURCE_EXHAUSTED &&
@@ -656,12 +658,12 @@ enum alx_code writer_pwrite(struct writer *writer, const void *data, size_t leng
 
 int writer_fd(const struct writer *writer)
 {
-    return writer->lease.fd;
+    return writer->handle.fd;
 }
 
 bool writer_is_on_disk(const struct writer *writer)
 {
-    return writer->lease.fd >= 0 && writer->lease.conn == NULL;
+    return writer->handle.fd >= 0 && writer->handle.conn == NULL;
 }
 
 enum writer_ufs writer_ufs(const struct writer *writer)
@@ -673,7 +675,7 @@ enum writer_ufs writer_ufs(const struct writer *writer)
 
 uint64_t writer_length(const struct writer *writer)
 {
-    return writer_fd(writer) >= 0 ? private_length(writer) : writer->length_bytes;
+    return writer_fd(writer) >= 0 ? staging_length(writer) : writer->length_bytes;
 }
 
 enum alx_code writer_account(struct writer *writer, struct alx_error *err)
@@ -683,8 +685,8 @@ enum alx_code writer_account(struct writer *writer, struct alx_error *err)
     if (writer_fd(writer) < 0) {
         return ALX_OK;
     }
-    if (writer->lease.conn != NULL && !lease_alive(&writer->lease)) {
-        (void)!writer_lend_again(writer, false, err); /* if not now, the next time */
+    if (writer->handle.conn != NULL && !cache_handle_alive(&writer->handle)) {
+        (void)!writer_reclaim_handle(writer, false, err); /* if not now, the next time */
     }
     writer->taken_bytes = writer_measure_taken(writer);
     code = reserve(writer, 0, false, err);
@@ -729,7 +731,7 @@ enum alx_code writer_set_length(struct writer *writer, uint64_t length_bytes, st
             writer->old.length_bytes = length_bytes;
         }
     }
-    if (code == ALX_OK && ftruncate(writer->lease.fd, (off_t)length_bytes) != 0) {
+    if (code == ALX_OK && ftruncate(writer->handle.fd, (off_t)length_bytes) != 0) {
         code = alx_from_errno(err, errno, "cache file of %s", writer->status->path);
     }
     return code;
@@ -741,15 +743,15 @@ bool writer_continue(struct writer *writer, struct version_reader *old_file)
     int old_fd = old_file->fd;
     bool in_store = old->persisted && writer_goes_to_ufs(writer->type);
 
-    if (writer->lease.conn == NULL || old->length_bytes == 0 || (old_fd < 0 && !in_store) ||
-        old->block_size_bytes != writer->status->block_size_bytes || private_length(writer) > 0 ||
-        ftruncate(writer->lease.fd, (off_t)old->length_bytes) != 0) {
+    if (writer->handle.conn == NULL || old->length_bytes == 0 || (old_fd < 0 && !in_store) ||
+        old->block_size_bytes != writer->status->block_size_bytes || staging_length(writer) > 0 ||
+        ftruncate(writer->handle.fd, (off_t)old->length_bytes) != 0) {
         return false;
     }
     writer->old_fd = old_fd;
     writer->old_file = old_file;
     writer->old_in_store = in_store;
-    writer->old = (struct lease_file){
+    writer->old = (struct cache_handle_file){
         .file_id = (uint64_t)old->file_id,
         .length_bytes = old->length_bytes,
     };
@@ -758,7 +760,7 @@ bool writer_continue(struct writer *writer, struct version_reader *old_file)
 
 void writer_forget_old(struct writer *writer)
 {
-    writer->old = (struct lease_file){0};
+    writer->old = (struct cache_handle_file){0};
     writer->error.code = ALX_OK;
 }
 

@@ -12,7 +12,8 @@ struct writer;
 /* For the incomplete file @status (borrowed until the writer is gone) that CreateFile answered, or
  * that was made here (@made, borrowed as well; else NULL). @options: that it was created with. */
 ALX_MUST_USE enum alx_code writer_open(struct alx_fs *fs, const struct alx_status *status,
-                                       Alluxio__Grpc__File__WritePType type, struct made_file *made,
+                                       Alluxio__Grpc__File__WritePType type,
+                                       struct delegated_create *made,
                                        const struct alx_create_options *options,
                                        struct writer **out_writer, struct alx_error *err);
 
@@ -47,8 +48,8 @@ uint64_t writer_continued_bytes(const struct writer *writer);
 ALX_MUST_USE enum alx_code writer_own(struct writer *writer, struct alx_error *err);
 /* Should this process die, the file takes the place of file @existing_id at @path, where this host's worker has it.
  * UNIMPLEMENTED: an older worker, which does not do that. */
-ALX_MUST_USE enum alx_code writer_outlive(struct writer *writer, const char *path,
-                                          int64_t existing_id, struct alx_error *err);
+ALX_MUST_USE enum alx_code writer_make_recoverable(struct writer *writer, const char *path,
+                                                   int64_t existing_id, struct alx_error *err);
 /* Is the worker away that has the private file? When it is back it completes the file with that, unless somebody
  * has done so. */
 bool writer_is_left(const struct writer *writer);

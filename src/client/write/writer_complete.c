@@ -56,12 +56,12 @@ static enum alx_code complete_file(struct writer *writer, struct alx_error *err)
 static enum alx_code find_local_worker(struct writer *writer, int64_t *out_id,
                                        struct alx_error *err)
 {
-    struct budget budget;
+    struct deadline deadline;
     struct worker *local;
 
-    fs_budget(writer->fs, &budget,
-              conf_ms(writer->fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION));
-    local = workers_local(writer->fs->workers, &budget);
+    fs_start_deadline(writer->fs, &deadline,
+                      conf_ms(writer->fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION));
+    local = workers_local(writer->fs->workers, &deadline);
     if (local == NULL) {
         return alx_fail(err, ALX_UNAVAILABLE,
                         "%s: the worker of this host is not known to the master",
@@ -144,7 +144,7 @@ static void fill_times(const struct writer_times *times, const struct stat *writ
 }
 
 static enum alx_code commit_file(struct writer *writer, const struct writer_times *times,
-                                 const struct stat *written, const struct lease_place *place,
+                                 const struct stat *written, const struct cache_handle_place *place,
                                  struct alx_error *err)
 {
     uint64_t length_bytes = (uint64_t)written->st_size;
@@ -174,7 +174,7 @@ static enum alx_code commit_file(struct writer *writer, const struct writer_time
      * with it a tenth of the time. */
     request.persist_wait_ms += (int64_t)(writer->old.length_bytes / APPENDED_BYTES_PER_MS);
     if (code == ALX_OK && writer->made != NULL) {
-        code = made_file_tell(writer->made, &request, &told, err);
+        code = delegated_create_tell(writer->made, &request, &told, err);
     }
     if (code == ALX_OK && told) {
         code = writer->placing != NULL ? commit_in_place(writer, &request, err)
@@ -183,7 +183,7 @@ static enum alx_code commit_file(struct writer *writer, const struct writer_time
     /* A worker that began anew before the master knew of the file has reported blocks that nobody
      * had heard of, and may have been told to delete them. */
     if (code == ALX_OK && writer->made != NULL && length_bytes > 0 && writer->whole == NULL &&
-        !lease_holds(&writer->lease)) {
+        !cache_handle_holds(&writer->handle)) {
         code =
             alx_fail_posix(err, ALX_ABORTED, EIO, "the worker went away while %s was being closed",
                            writer->status->path);
@@ -192,23 +192,24 @@ static enum alx_code commit_file(struct writer *writer, const struct writer_time
 }
 
 static enum alx_code commit_once(struct writer *writer, uint64_t length_bytes,
-                                 struct lease_place *out_place, struct alx_error *err)
+                                 struct cache_handle_place *out_place, struct alx_error *err)
 {
     bool syncs = writer->syncs || writer->type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__ASYNC_THROUGH;
-    uint32_t flags = syncs ? LEASE_SYNC : 0;
-    struct budget budget;
+    uint32_t flags = syncs ? CACHE_HANDLE_SYNC : 0;
+    struct deadline deadline;
     enum alx_code code = ALX_FAILED_PRECONDITION;
 
-    fs_budget(writer->fs, &budget,
-              conf_ms(writer->fs->conf, CONF_ALLUXIO_USER_STREAMING_WRITER_CLOSE_TIMEOUT));
+    fs_start_deadline(writer->fs, &deadline,
+                      conf_ms(writer->fs->conf, CONF_ALLUXIO_USER_STREAMING_WRITER_CLOSE_TIMEOUT));
     if (writer->old.length_bytes > 0) {
-        code = lease_commit(&writer->lease, &budget, length_bytes, &writer->old, flags, out_place,
-                            err);
+        code = cache_handle_commit(&writer->handle, &deadline, length_bytes, &writer->old, flags,
+                                   out_place, err);
     }
     if (code == ALX_FAILED_PRECONDITION) { /* nothing to continue, or somebody else does */
         code = writer_own(writer, err);
         if (code == ALX_OK) {
-            code = lease_commit(&writer->lease, &budget, length_bytes, NULL, flags, out_place, err);
+            code = cache_handle_commit(&writer->handle, &deadline, length_bytes, NULL, flags,
+                                       out_place, err);
         }
     }
     return code;
@@ -228,7 +229,8 @@ static struct worker *worker_of_base(const struct writer *writer)
 /* What is on this host's disk becomes a cached file of a worker elsewhere: of any, or of the one that has the old content.
  * @appends: as in WholeFile. */
 static enum alx_code send_once(struct writer *writer, uint64_t length_bytes, bool anywhere,
-                               bool appends, struct lease_place *out_place, struct alx_error *err)
+                               bool appends, struct cache_handle_place *out_place,
+                               struct alx_error *err)
 {
     Alluxio__Grpc__Block__WriteRequestCommand command =
         ALLUXIO__GRPC__BLOCK__WRITE_REQUEST_COMMAND__INIT;
@@ -241,9 +243,9 @@ static enum alx_code send_once(struct writer *writer, uint64_t length_bytes, boo
     command.has_id = true;
     command.id = writer->status->file_id;
     command.file = &file;
-    file.has_length = file.has_unsaved = file.has_sync = true;
+    file.has_length = file.has_unpersisted = file.has_sync = true;
     file.length = (int64_t)length_bytes;
-    file.unsaved = !writer_goes_to_ufs(writer->type);
+    file.unpersisted = !writer_goes_to_ufs(writer->type);
     file.sync = writer->syncs || writer->type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__ASYNC_THROUGH;
     file.has_old_id = file.has_old_length = file.has_old_kept = writer->base != NULL;
     file.old_id = (int64_t)writer->old.file_id;
@@ -261,7 +263,7 @@ static enum alx_code send_once(struct writer *writer, uint64_t length_bytes, boo
 
 /* Where the worker does not have the old content, that is sent as well. */
 static enum alx_code send_whole(struct writer *writer, uint64_t length_bytes,
-                                struct lease_place *out_place, struct alx_error *err)
+                                struct cache_handle_place *out_place, struct alx_error *err)
 {
     const struct timespec pause = {.tv_nsec = SEND_PAUSE_NS};
     bool appends = writer_only_appends(writer);
@@ -283,17 +285,18 @@ static enum alx_code send_whole(struct writer *writer, uint64_t length_bytes,
 }
 
 /* A worker that was restarted takes the file as if nothing had happened. */
-static enum alx_code commit_lease(struct writer *writer, uint64_t length_bytes,
-                                  struct lease_place *out_place, struct alx_error *err)
+static enum alx_code commit_handle(struct writer *writer, uint64_t length_bytes,
+                                   struct cache_handle_place *out_place, struct alx_error *err)
 {
     bool waits = !writer_goes_to_ufs(writer->type); /* else nobody misses what is not cached */
     enum alx_code code = commit_once(writer, length_bytes, out_place, err);
 
     for (unsigned i = 0;
-         i < WORKER_RESTARTS_MAX && code == ALX_UNAVAILABLE && !lease_holds(&writer->lease); i++) {
+         i < WORKER_RESTARTS_MAX && code == ALX_UNAVAILABLE && !cache_handle_holds(&writer->handle);
+         i++) {
         struct alx_error away = {0};
 
-        if (writer_lend_again(writer, waits, &away) != ALX_OK) {
+        if (writer_reclaim_handle(writer, waits, &away) != ALX_OK) {
             if (error_is_interrupt(&away)) {
                 *err = away;
             }
@@ -302,7 +305,7 @@ static enum alx_code commit_lease(struct writer *writer, uint64_t length_bytes,
         code = commit_once(writer, length_bytes, out_place, err);
     }
     if (code == ALX_OK) {
-        traffic_add_written(writer->fs->traffic, length_bytes - writer->old.length_bytes);
+        io_metrics_add_written(writer->fs->io_metrics, length_bytes - writer->old.length_bytes);
     }
     return code;
 }
@@ -310,30 +313,30 @@ static enum alx_code commit_lease(struct writer *writer, uint64_t length_bytes,
 /* All of it is still here: is there a worker to which it could be written anew? */
 static bool can_be_sent(struct writer *writer)
 {
-    struct budget budget;
+    struct deadline deadline;
 
-    fs_budget(writer->fs, &budget, ANSWER_MS);
-    return lease_client_available(writer->fs->leases) ||
-           workers_any_answers(writer->fs->workers, &budget, write_stream_policy(writer->fs));
+    fs_start_deadline(writer->fs, &deadline, ANSWER_MS);
+    return cache_handle_client_available(writer->fs->handles) ||
+           workers_any_answers(writer->fs->workers, &deadline, write_stream_policy(writer->fs));
 }
 
 /* An empty file has no blocks: there is nothing to commit on a worker. */
 static enum alx_code complete_local(struct writer *writer, const struct writer_times *times,
                                     struct alx_error *err)
 {
-    struct lease_place place = {.worker_id = -1};
+    struct cache_handle_place place = {.worker_id = -1};
     struct stat written;
     enum alx_code code = ALX_OK;
 
-    if (fstat(writer->lease.fd, &written) != 0) {
+    if (fstat(writer->handle.fd, &written) != 0) {
         return alx_from_errno(err, errno, "%s", writer->status->path);
     }
     if (written.st_size == 0) {
-        lease_close(&writer->lease);
+        cache_handle_close(&writer->handle);
     } else {
-        code = commit_lease(writer, (uint64_t)written.st_size, &place, err);
+        code = commit_handle(writer, (uint64_t)written.st_size, &place, err);
     }
-    if (code == ALX_UNAVAILABLE && !lease_holds(&writer->lease) && can_be_sent(writer)) {
+    if (code == ALX_UNAVAILABLE && !cache_handle_holds(&writer->handle) && can_be_sent(writer)) {
         return alx_fail_posix(err, ALX_UNAVAILABLE, EIO,
                               "the worker went away while %s was being written",
                               writer->status->path);
@@ -346,7 +349,7 @@ static enum alx_code send_all(struct writer *writer, struct alx_error *err)
     enum alx_code code = writer_open_ufs(writer, err);
 
     if (code == ALX_OK) {
-        code = writer_send_private(writer, writer->length_bytes, writer->ufs, err);
+        code = writer_send_staging(writer, writer->length_bytes, writer->ufs, err);
     }
     return code == ALX_OK ? write_stream_finish(writer->ufs, err) : code;
 }
@@ -354,11 +357,11 @@ static enum alx_code send_all(struct writer *writer, struct alx_error *err)
 /* To the UFS first: what the cache then does not take is no loss. */
 static enum alx_code complete_through(struct writer *writer, struct alx_error *err)
 {
-    struct lease_place ignored; /* the worker itself reports the blocks */
+    struct cache_handle_place ignored; /* the worker itself reports the blocks */
     struct stat written;
     enum alx_code code;
 
-    if (fstat(writer->lease.fd, &written) != 0) {
+    if (fstat(writer->handle.fd, &written) != 0) {
         return alx_from_errno(err, errno, "%s", writer->status->path);
     }
     writer->length_bytes = (uint64_t)written.st_size;
@@ -371,7 +374,7 @@ static enum alx_code complete_through(struct writer *writer, struct alx_error *e
         code = send_all(writer, err);
     }
     if (code == ALX_OK && writer->caching && writer->length_bytes > 0 &&
-        commit_lease(writer, writer->length_bytes, &ignored, err) != ALX_OK) {
+        commit_handle(writer, writer->length_bytes, &ignored, err) != ALX_OK) {
         code = writer_cache_failed(writer, err);
     }
     return code;
@@ -480,11 +483,11 @@ static void end_whole(struct writer *writer)
 static enum alx_code complete_from_disk(struct writer *writer, const struct writer_times *times,
                                         struct alx_error *err)
 {
-    struct lease_place place = {.worker_id = -1};
+    struct cache_handle_place place = {.worker_id = -1};
     struct stat written;
     enum alx_code code = ALX_OK;
 
-    if (fstat(writer->lease.fd, &written) != 0) {
+    if (fstat(writer->handle.fd, &written) != 0) {
         return alx_from_errno(err, errno, "%s", writer->status->path);
     }
     writer->written_ms = times_to_ms(times_from_timespec(&written.st_mtim));
@@ -519,14 +522,14 @@ enum alx_code writer_complete(struct writer *writer, const struct writer_times *
         *err = writer->error;
         return code;
     }
-    if (writer->lease.conn != NULL && !writer_goes_to_ufs(writer->type)) {
+    if (writer->handle.conn != NULL && !writer_goes_to_ufs(writer->type)) {
         code = complete_local(writer, times, err);
     } else if (writer_is_on_disk(writer)) {
         code = complete_from_disk(writer, times, err);
         end_whole(writer);
     } else {
-        code = writer->lease.conn != NULL ? complete_through(writer, err)
-                                          : complete_streams(writer, err);
+        code = writer->handle.conn != NULL ? complete_through(writer, err)
+                                           : complete_streams(writer, err);
         if (code == ALX_OK) {
             set_times(writer, times);
         }
@@ -553,13 +556,13 @@ enum alx_code writer_read_new(struct writer *writer, void **out_data, size_t *ou
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "appending to %s: out of memory",
                         writer->status->path);
     }
-    code = io_read_all(writer->lease.fd, data, (size_t)(length_bytes - old_bytes), old_bytes,
+    code = io_read_all(writer->handle.fd, data, (size_t)(length_bytes - old_bytes), old_bytes,
                        "what was appended", err);
     if (code != ALX_OK) {
         free(data);
         return code;
     }
-    (void)fstat(writer->lease.fd, &written); /* of our own open descriptor */
+    (void)fstat(writer->handle.fd, &written); /* of our own open descriptor */
     *out_written_ms = times_to_ms(times_from_timespec(&written.st_mtim));
     *out_data = data;
     *out_bytes = (size_t)(length_bytes - old_bytes);
@@ -568,15 +571,15 @@ enum alx_code writer_read_new(struct writer *writer, void **out_data, size_t *ou
 
 void writer_grown(struct writer *writer, const struct writer_times *times)
 {
-    struct lease_place ignored; /* the worker itself reports the blocks */
-    struct budget budget;
+    struct cache_handle_place ignored; /* the worker itself reports the blocks */
+    struct deadline deadline;
     struct alx_error err;
 
-    fs_budget(writer->fs, &budget,
-              conf_ms(writer->fs->conf, CONF_ALLUXIO_USER_STREAMING_WRITER_CLOSE_TIMEOUT));
+    fs_start_deadline(writer->fs, &deadline,
+                      conf_ms(writer->fs->conf, CONF_ALLUXIO_USER_STREAMING_WRITER_CLOSE_TIMEOUT));
     if (writer->caching && writer->old_fd >= 0 &&
-        lease_commit(&writer->lease, &budget, writer_length(writer), &writer->old, 0, &ignored,
-                     &err) != ALX_OK) {
+        cache_handle_commit(&writer->handle, &deadline, writer_length(writer), &writer->old, 0,
+                            &ignored, &err) != ALX_OK) {
         LOG_DEBUG("event=not_cached path=%s error=\"%s\"", log_text(writer->status->path),
                   log_text(err.message));
     }

@@ -35,8 +35,7 @@ void writer_open_on_disk(struct writer *writer)
     if (length_max == 0) {
         return;
     }
-    if (own_disk_make_file(writer->fs, writer->status->file_id, &writer->lease.fd, &err) ==
-        ALX_OK) {
+    if (spill_make_file(writer->fs, writer->status->file_id, &writer->handle.fd, &err) == ALX_OK) {
         writer->reserved_bytes = length_max;
         writer->taken_bytes = DISK_LOOK_BYTES;
     } else if (log_every(&last_ms, LOG_MS)) {
@@ -63,7 +62,7 @@ enum alx_code writer_check_disk(struct writer *writer, uint64_t bytes, struct al
     if (writer->taken_bytes < DISK_LOOK_BYTES) {
         return ALX_OK;
     }
-    if (own_disk_check(writer->fs, writer->lease.fd, 0, writer->status->path, err) != ALX_OK) {
+    if (spill_check(writer->fs, writer->handle.fd, 0, writer->status->path, err) != ALX_OK) {
         if (log_every(&last_ms, LOG_MS)) {
             LOG_WARN("event=disk_nearly_full error=\"%s\" action=write_in_order",
                      log_text(err->message));
@@ -142,7 +141,7 @@ bool writer_continue_base(struct writer *writer, struct version_reader *base)
     if (!writer_is_on_disk(writer) || status->length_bytes == 0 ||
         status->length_bytes > writer->reserved_bytes ||
         status->block_size_bytes != writer->status->block_size_bytes || writer_length(writer) > 0 ||
-        ftruncate(writer->lease.fd, (off_t)status->length_bytes) != 0) {
+        ftruncate(writer->handle.fd, (off_t)status->length_bytes) != 0) {
         return false;
     }
     writer->base = base;
@@ -185,7 +184,7 @@ enum alx_code writer_read_pages(const struct writer *writer, void *data, size_t 
         bool here = is_here(writer, at, &until);
         char *to = (char *)data + (at - offset_bytes);
         enum alx_code code =
-            here ? io_read_all(writer->lease.fd, to, (size_t)(until - at), at, "private file", err)
+            here ? io_read_all(writer->handle.fd, to, (size_t)(until - at), at, "private file", err)
                  : read_base(writer, to, (size_t)(until - at), at, err);
 
         if (code != ALX_OK) {
@@ -209,7 +208,7 @@ static enum alx_code bring_page(struct writer *writer, uint64_t page, struct alx
     }
     end = end < at + PAGE_BYTES ? end : at + PAGE_BYTES;
     code = read_base(writer, data, (size_t)(end - at), at, err);
-    if (code == ALX_OK && !io_write(writer->lease.fd, data, (size_t)(end - at), at)) {
+    if (code == ALX_OK && !io_write(writer->handle.fd, data, (size_t)(end - at), at)) {
         code = alx_from_errno(err, errno, "private file of %s", writer->status->path);
     }
     return code;
@@ -255,7 +254,7 @@ enum alx_code writer_own_pages(struct writer *writer, struct alx_error *err)
         if (!is_here(writer, at, &end)) {
             code = read_base(writer, buffer, (size_t)(end - at), at, err);
             code = code == ALX_OK ? writer_check_disk(writer, end - at, err) : code;
-            if (code == ALX_OK && !io_write(writer->lease.fd, buffer, (size_t)(end - at), at)) {
+            if (code == ALX_OK && !io_write(writer->handle.fd, buffer, (size_t)(end - at), at)) {
                 code = alx_from_errno(err, errno, "private file of %s", writer->status->path);
             }
         }
@@ -293,7 +292,7 @@ enum alx_code writer_send_pages(const struct writer *writer, uint64_t length_byt
             continue;
         }
         if (at >= writer->old.length_bytes) { /* a page below is here, whatever it has */
-            at = io_skip_hole(writer->lease.fd, at, length_bytes);
+            at = io_skip_hole(writer->handle.fd, at, length_bytes);
             end = length_bytes - at < COPY_BYTES ? length_bytes : at + COPY_BYTES;
             until = end;
         }

@@ -11,14 +11,14 @@ struct writer {
     struct alx_fs *fs;
     const struct alx_status *status;
     Alluxio__Grpc__File__WritePType type;
-    struct made_file *made; /* not NULL: the master may not know the file yet */
-    bool caching;           /* the type caches, and caching did not fail */
-    uint64_t length_bytes;  /* sent so far; the private file has its own */
-    int64_t written_ms;     /* the time of the last write, once all is written; 0: not yet */
-    struct alx_error error; /* sticky: code not ALX_OK once something failed */
+    struct delegated_create *made; /* not NULL: the master may not know the file yet */
+    bool caching;                  /* the type caches, and caching did not fail */
+    uint64_t length_bytes;         /* sent so far; the private file has its own */
+    int64_t written_ms;            /* the time of the last write, once all is written; 0: not yet */
+    struct alx_error error;        /* sticky: code not ALX_OK once something failed */
     /* Of the private file. .conn NULL: it lies on this host's disk; and .fd -1: there is none. */
-    struct lease lease;
-    struct lease_file lent;         /* as it was asked for */
+    struct cache_handle handle;
+    struct cache_handle_file lent;  /* as it was asked for */
     bool forgotten;                 /* the worker was restarted, and has the private file no more */
     bool may_move;                  /* until writer_share_fd() */
     bool syncs;                     /* writer_sync_at_end() */
@@ -27,7 +27,7 @@ struct writer {
      * written since the last look at the disk's room. */
     uint64_t reserved_bytes, taken_bytes;
     /* The first bytes are still in another cached file alone, and a hole in the private one. */
-    struct lease_file old;
+    struct cache_handle_file old;
     int old_fd;                      /* -1: this host has not all of it */
     struct version_reader *old_file; /* borrowed */
     bool old_in_store;               /* which may be able to put the rest at its end */
@@ -36,7 +36,7 @@ struct writer {
     struct version_reader *base;
     uint64_t base_bytes;
     struct map own_pages;
-    /* writer_outlive(): as the worker was told last. */
+    /* writer_make_recoverable(): as the worker was told last. */
     int64_t outlives_id;
     uint64_t outlives_old_bytes;
     struct write_stream **blocks; /* open until the end: the last is being filled */
@@ -75,12 +75,12 @@ bool writer_goes_to_ufs(Alluxio__Grpc__File__WritePType type);
 /* The stream to the UFS, through a worker. */
 ALX_MUST_USE enum alx_code writer_open_ufs(struct writer *writer, struct alx_error *err);
 /* The first bytes of the private file. */
-ALX_MUST_USE enum alx_code writer_send_private(const struct writer *writer, uint64_t length_bytes,
+ALX_MUST_USE enum alx_code writer_send_staging(const struct writer *writer, uint64_t length_bytes,
                                                struct write_stream *to, struct alx_error *err);
 /* The worker that lent the private file has ended: have the next one lend it again. @waits: for that one, as long as for
  * any worker. UNAVAILABLE: there is none. NOT_FOUND: it does not have the file. */
-ALX_MUST_USE enum alx_code writer_lend_again(struct writer *writer, bool waits,
-                                             struct alx_error *err);
+ALX_MUST_USE enum alx_code writer_reclaim_handle(struct writer *writer, bool waits,
+                                                 struct alx_error *err);
 /* Only who watches for changes is heard by the master; 0: it does not. */
 int64_t writer_heard_as(const struct alx_fs *fs);
 /* Of the private file. Holes take no room. */

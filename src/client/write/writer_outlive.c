@@ -17,43 +17,43 @@ uint64_t writer_measure_taken(const struct writer *writer)
 {
     struct stat status;
 
-    return fstat(writer->lease.fd, &status) == 0 ? (uint64_t)status.st_blocks * 512 : 0;
+    return fstat(writer->handle.fd, &status) == 0 ? (uint64_t)status.st_blocks * 512 : 0;
 }
 
-static enum alx_code ask_again(struct writer *writer, const struct budget *budget,
+static enum alx_code ask_again(struct writer *writer, const struct deadline *deadline,
                                struct alx_error *err)
 {
-    struct lease_client *leases = writer->fs->leases;
+    struct cache_handle_client *handles = writer->fs->handles;
 
     if (writer->lent.client_id != 0 && !writer->forgotten) {
-        return lease_take_again(leases, budget, &writer->lent, &writer->lease, err);
+        return cache_handle_reclaim(handles, deadline, &writer->lent, &writer->handle, err);
     }
-    return lease_client_available(leases)
+    return cache_handle_client_available(handles)
                ? alx_fail(err, ALX_NOT_FOUND, "the local worker was restarted")
                : alx_fail(err, ALX_UNAVAILABLE, "no worker on this host");
 }
 
-enum alx_code writer_lend_again(struct writer *writer, bool waits, struct alx_error *err)
+enum alx_code writer_reclaim_handle(struct writer *writer, bool waits, struct alx_error *err)
 {
     struct alx_fs *fs = writer->fs;
     uint64_t patience_ms = waits ? workers_patience_ms(fs->workers) : 0;
-    struct budget budget;
+    struct deadline deadline;
     enum alx_code code;
 
-    fs_budget(fs, &budget, LEND_MS + (int64_t)patience_ms);
-    code = ask_again(writer, &budget, err);
+    fs_start_deadline(fs, &deadline, LEND_MS + (int64_t)patience_ms);
+    code = ask_again(writer, &deadline, err);
     /* All who wait do so from when it was missed first. */
-    while (code == ALX_UNAVAILABLE && lease_client_away_ms(fs->leases) < patience_ms) {
+    while (code == ALX_UNAVAILABLE && cache_handle_client_away_ms(fs->handles) < patience_ms) {
         struct alx_error over;
 
-        if (budget_sleep(&budget, AWAY_PAUSE_MS, &over) != ALX_OK) {
+        if (deadline_sleep(&deadline, AWAY_PAUSE_MS, &over) != ALX_OK) {
             if (error_is_interrupt(&over)) {
                 *err = over;
                 code = over.code;
             }
             break;
         }
-        code = ask_again(writer, &budget, err);
+        code = ask_again(writer, &deadline, err);
     }
     if (code == ALX_OK) {
         writer->reserved_bytes = writer_measure_taken(writer);
@@ -65,37 +65,37 @@ enum alx_code writer_lend_again(struct writer *writer, bool waits, struct alx_er
 }
 
 /* Who stands still may be killed before he hears it. So nothing is taken for said that was not answered. */
-static enum alx_code keep(struct writer *writer, const struct lease_file *file,
-                          const struct lease_file *continued, struct alx_error *err)
+static enum alx_code keep(struct writer *writer, const struct cache_handle_file *file,
+                          const struct cache_handle_file *continued, struct alx_error *err)
 {
-    struct budget budget;
+    struct deadline deadline;
     enum alx_code code;
 
-    fs_budget(writer->fs, &budget,
-              conf_ms(writer->fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION));
-    code = lease_keep(&writer->lease, &budget, file, continued, err);
+    fs_start_deadline(writer->fs, &deadline,
+                      conf_ms(writer->fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION));
+    code = cache_handle_keep(&writer->handle, &deadline, file, continued, err);
     if (code == ALX_DEADLINE_EXCEEDED) {
         err->posix = EIO; /* fsync(2) knows no other one */
     }
     return code;
 }
 
-enum alx_code writer_outlive(struct writer *writer, const char *path, int64_t existing_id,
-                             struct alx_error *err)
+enum alx_code writer_make_recoverable(struct writer *writer, const char *path, int64_t existing_id,
+                                      struct alx_error *err)
 {
-    const struct lease_file file = {
+    const struct cache_handle_file file = {
         .file_id = (uint64_t)existing_id, .path = path, .client_id = writer_heard_as(writer->fs)};
-    struct lease_file continued = writer->old;
+    struct cache_handle_file continued = writer->old;
     enum alx_code code;
 
-    if (writer->lease.conn == NULL || (writer->outlives_id == existing_id &&
-                                       writer->outlives_old_bytes == continued.length_bytes)) {
+    if (writer->handle.conn == NULL || (writer->outlives_id == existing_id &&
+                                        writer->outlives_old_bytes == continued.length_bytes)) {
         return ALX_OK;
     }
     continued.file_id = continued.length_bytes == 0 ? 0 : continued.file_id;
     code = keep(writer, &file, &continued, err);
-    if (code == ALX_UNAVAILABLE && !lease_holds(&writer->lease)) {
-        code = writer_lend_again(writer, true, err);
+    if (code == ALX_UNAVAILABLE && !cache_handle_holds(&writer->handle)) {
+        code = writer_reclaim_handle(writer, true, err);
         code = code == ALX_OK ? keep(writer, &file, &continued, err) : code;
     }
     if (code == ALX_OK) {
@@ -107,13 +107,14 @@ enum alx_code writer_outlive(struct writer *writer, const char *path, int64_t ex
 
 bool writer_is_left(const struct writer *writer)
 {
-    bool outlives = (writer->lent.flags & LEASE_OUTLIVES) != 0 || writer->outlives_id != 0;
+    bool outlives =
+        (writer->lent.flags & CACHE_HANDLE_RECOVERABLE) != 0 || writer->outlives_id != 0;
 
-    return writer->lease.conn != NULL && writer->lent.client_id != 0 && outlives &&
-           !writer->forgotten && !lease_holds(&writer->lease);
+    return writer->handle.conn != NULL && writer->lent.client_id != 0 && outlives &&
+           !writer->forgotten && !cache_handle_holds(&writer->handle);
 }
 
 bool writer_is_forgotten(const struct writer *writer)
 {
-    return writer->lease.conn != NULL && writer->forgotten;
+    return writer->handle.conn != NULL && writer->forgotten;
 }

@@ -21,7 +21,7 @@ const char *alx_code_name(int code)
 
 static bool is_store_errno(int posix)
 {
-    return posix == ALX_ERRNO_STORE || posix == ALX_ERRNO_STORE_AWAY ||
+    return posix == ALX_ERRNO_UFS || posix == ALX_ERRNO_UFS_UNAVAILABLE ||
            posix == ALX_ERRNO_STORE_REFUSED;
 }
 
@@ -33,16 +33,16 @@ int alx_error_errno(const struct alx_error *err)
     return (int)err->code >= 0 && (int)err->code < CODE_COUNT ? codes[err->code].posix : EIO;
 }
 
-enum alx_code alx_blame_store(enum alx_code code, struct alx_error *err)
+enum alx_code alx_blame_ufs(enum alx_code code, struct alx_error *err)
 {
     if (err != NULL && (code == ALX_UNAVAILABLE || code == ALX_DEADLINE_EXCEEDED) &&
         !is_store_errno(err->posix)) {
-        err->posix = ALX_ERRNO_STORE;
+        err->posix = ALX_ERRNO_UFS;
     }
     return code;
 }
 
-bool alx_error_is_of_store(const struct alx_error *err)
+bool alx_error_is_ufs(const struct alx_error *err)
 {
     return is_store_errno(err->posix) &&
            (err->code == ALX_UNAVAILABLE || err->code == ALX_DEADLINE_EXCEEDED);

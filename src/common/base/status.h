@@ -31,14 +31,14 @@ void alx_error_clear(struct alx_error *err);
 
 /* The errno of an UNAVAILABLE or DEADLINE_EXCEEDED that speaks of an under file system, not of the server
  * that tells. Callers see EIO. */
-#define ALX_ERRNO_STORE EREMOTEIO
+#define ALX_ERRNO_UFS EREMOTEIO
 /* The same, and others have waited for it in vain already: nobody need try again. */
-#define ALX_ERRNO_STORE_AWAY EHOSTDOWN
+#define ALX_ERRNO_UFS_UNAVAILABLE EHOSTDOWN
 /* The UFS is up and refused a worker's read. Another worker may succeed; waiting will not help. */
 #define ALX_ERRNO_STORE_REFUSED EKEYREJECTED
 
 /* Say so of what an under file system answered; other errors stay as they are. Returns @code. */
-enum alx_code alx_blame_store(enum alx_code code, struct alx_error *err);
-bool alx_error_is_of_store(const struct alx_error *err);
+enum alx_code alx_blame_ufs(enum alx_code code, struct alx_error *err);
+bool alx_error_is_ufs(const struct alx_error *err);
 
 #endif

@@ -197,7 +197,7 @@ static bool repeat(struct http_loop *loop, struct http_request *request)
     }
     request->in_vain = http_failing_end(&loop->failing, &failure) || left_ms == 0;
     if (request->in_vain && request->error.code != ALX_OK) {
-        request->error.posix = ALX_ERRNO_STORE_AWAY;
+        request->error.posix = ALX_ERRNO_UFS_UNAVAILABLE;
     }
     return false;
 }
@@ -370,7 +370,7 @@ static void end_try(struct http_loop *loop, struct http_request *request, CURLco
 
     if ((later || request->status != 0) &&
         note_silence(loop, request, request->transfer->begun_ns, silent)) {
-        request->error.posix = ALX_ERRNO_STORE_AWAY;
+        request->error.posix = ALX_ERRNO_UFS_UNAVAILABLE;
         later = later && request->keeps_trying;
         probe_host(loop, request);
     }

@@ -3,7 +3,7 @@
  *
  * A struct http is for one store, so that a dead one holds up no other. Whatever goes wrong between
  * here and the server is UNAVAILABLE, and the message names the host and the cause. Its errno is
- * ALX_ERRNO_STORE_AWAY when the host has answered nobody for a while, or has served nobody (failing.h).
+ * ALX_ERRNO_UFS_UNAVAILABLE when the host has answered nobody for a while, or has served nobody (failing.h).
  *
  * Redirects are answers like others: nobody follows them here. Nothing is asked for compressed. */
 #ifndef ALX_HTTP_HTTP_H

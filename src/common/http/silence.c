@@ -78,7 +78,7 @@ bool http_silence_may_ask(struct http_silence *silence, const char *host, struct
         return true;
     }
     *err = found->why;
-    err->posix = ALX_ERRNO_STORE_AWAY;
+    err->posix = ALX_ERRNO_UFS_UNAVAILABLE;
     (void)alx_wrap(err, "asked a moment ago");
     return false;
 }

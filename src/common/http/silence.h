@@ -31,7 +31,7 @@ bool http_silence_heard_since(struct http_silence *silence, const char *host, ui
  * nothing. True: the host is away, and this is not to be repeated. */
 bool http_silence_failed(struct http_silence *silence, const char *host, uint64_t begun_ms,
                          uint64_t now_ms, bool silent, const struct alx_error *why);
-/* Before a new request. False, with @err (ALX_ERRNO_STORE_AWAY): the host is away. */
+/* Before a new request. False, with @err (ALX_ERRNO_UFS_UNAVAILABLE): the host is away. */
 bool http_silence_may_ask(struct http_silence *silence, const char *host, struct alx_error *err);
 
 #endif

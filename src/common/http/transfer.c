@@ -605,6 +605,6 @@ enum alx_code http_check(const struct http_request *request, struct alx_error *e
                ? ALX_OK
                : alx_fail_posix(
                      err, code,
-                     request->in_vain && code == ALX_UNAVAILABLE ? ALX_ERRNO_STORE_AWAY : 0,
+                     request->in_vain && code == ALX_UNAVAILABLE ? ALX_ERRNO_UFS_UNAVAILABLE : 0,
                      "the server answered %s with status %d", request->method, request->status);
 }

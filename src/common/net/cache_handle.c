@@ -42,8 +42,8 @@ static bool has_pages(const uint8_t *map, uint64_t first, uint64_t last)
     return (map_byte(map, last_byte) & tail) == tail;
 }
 
-bool lease_map_has_range(const uint8_t *map, uint32_t page_bytes, uint64_t offset_bytes,
-                         uint64_t length_bytes)
+bool cache_handle_map_has_range(const uint8_t *map, uint32_t page_bytes, uint64_t offset_bytes,
+                                uint64_t length_bytes)
 {
     ALX_ASSERT(page_bytes > 0);
     if (length_bytes == 0) {
@@ -58,25 +58,25 @@ bool lease_map_has_range(const uint8_t *map, uint32_t page_bytes, uint64_t offse
 
 static const char hex_digits[] = "0123456789abcdef";
 
-uint64_t *lease_trace(struct lease_request *request)
+uint64_t *cache_handle_trace(struct cache_handle_request *request)
 {
-    return request->op == LEASE_OPEN || request->op == LEASE_CREATE
-               ? &request->lease_id
+    return request->op == CACHE_HANDLE_OPEN || request->op == CACHE_HANDLE_CREATE
+               ? &request->cache_handle_id
                : &request->block_size_bytes; /* of those two alone */
 }
 
-void lease_put_id(char out_digits[LEASE_ID_DIGITS], uint64_t id)
+void cache_handle_put_id(char out_digits[CACHE_HANDLE_ID_DIGITS], uint64_t id)
 {
-    for (unsigned i = 0; i < LEASE_ID_DIGITS; i++) {
-        out_digits[i] = hex_digits[id >> (4 * (LEASE_ID_DIGITS - 1 - i)) & 15];
+    for (unsigned i = 0; i < CACHE_HANDLE_ID_DIGITS; i++) {
+        out_digits[i] = hex_digits[id >> (4 * (CACHE_HANDLE_ID_DIGITS - 1 - i)) & 15];
     }
 }
 
-bool lease_get_id(const char digits[LEASE_ID_DIGITS], uint64_t *out_id)
+bool cache_handle_get_id(const char digits[CACHE_HANDLE_ID_DIGITS], uint64_t *out_id)
 {
     uint64_t id = 0;
 
-    for (unsigned i = 0; i < LEASE_ID_DIGITS; i++) {
+    for (unsigned i = 0; i < CACHE_HANDLE_ID_DIGITS; i++) {
         const char *digit = memchr(hex_digits, digits[i], sizeof(hex_digits) - 1);
 
         if (digit == NULL) {
@@ -90,19 +90,19 @@ bool lease_get_id(const char digits[LEASE_ID_DIGITS], uint64_t *out_id)
 
 #define FILE_NUMBERS 5u
 
-bool lease_put_file(char *text, size_t capacity_bytes, size_t *used_bytes,
-                    const struct lease_ahead_file *file)
+bool cache_handle_put_file(char *text, size_t capacity_bytes, size_t *used_bytes,
+                           const struct cache_handle_prefetch_file *file)
 {
     size_t path_bytes = strlen(file->ufs_path);
     const uint64_t numbers[FILE_NUMBERS] = {file->file_id, file->length_bytes,
                                             file->block_size_bytes, file->content_hash, path_bytes};
     char *at = text + *used_bytes;
 
-    if (FILE_NUMBERS * LEASE_ID_DIGITS + path_bytes + 1 > capacity_bytes - *used_bytes) {
+    if (FILE_NUMBERS * CACHE_HANDLE_ID_DIGITS + path_bytes + 1 > capacity_bytes - *used_bytes) {
         return false;
     }
-    for (unsigned i = 0; i < FILE_NUMBERS; i++, at += LEASE_ID_DIGITS) {
-        lease_put_id(at, numbers[i]);
+    for (unsigned i = 0; i < FILE_NUMBERS; i++, at += CACHE_HANDLE_ID_DIGITS) {
+        cache_handle_put_id(at, numbers[i]);
     }
     memcpy(at, file->ufs_path, path_bytes);
     at[path_bytes] = '\n';
@@ -110,13 +110,13 @@ bool lease_put_file(char *text, size_t capacity_bytes, size_t *used_bytes,
     return true;
 }
 
-bool lease_get_file(char **text, struct lease_ahead_file *out_file)
+bool cache_handle_get_file(char **text, struct cache_handle_prefetch_file *out_file)
 {
     uint64_t numbers[FILE_NUMBERS], path_bytes;
     char *at = *text;
 
-    for (unsigned i = 0; i < FILE_NUMBERS; i++, at += LEASE_ID_DIGITS) {
-        if (!lease_get_id(at, &numbers[i])) { /* a NUL is no digit */
+    for (unsigned i = 0; i < FILE_NUMBERS; i++, at += CACHE_HANDLE_ID_DIGITS) {
+        if (!cache_handle_get_id(at, &numbers[i])) { /* a NUL is no digit */
             return false;
         }
     }
@@ -125,7 +125,8 @@ bool lease_get_file(char **text, struct lease_ahead_file *out_file)
         return false;
     }
     at[path_bytes] = '\0';
-    *out_file = (struct lease_ahead_file){numbers[0], numbers[1], numbers[2], numbers[3], at};
+    *out_file =
+        (struct cache_handle_prefetch_file){numbers[0], numbers[1], numbers[2], numbers[3], at};
     *text = at + path_bytes + 1;
     return true;
 }
@@ -134,7 +135,7 @@ bool lease_get_file(char **text, struct lease_ahead_file *out_file)
 
 union control {
     struct cmsghdr align;
-    char bytes[CMSG_SPACE(sizeof(int) * LEASE_FDS_MAX)];
+    char bytes[CMSG_SPACE(sizeof(int) * CACHE_HANDLE_FDS_MAX)];
 };
 
 static enum alx_code socket_error(struct alx_error *err, int error, const char *what)
@@ -149,16 +150,16 @@ static enum alx_code socket_error(struct alx_error *err, int error, const char *
     return alx_from_errno(err, error, "%s the lease socket", what);
 }
 
-enum alx_code lease_send(int fd, const void *packet, size_t bytes, const int *fds, size_t fd_count,
-                         struct alx_error *err)
+enum alx_code cache_handle_send(int fd, const void *packet, size_t bytes, const int *fds,
+                                size_t fd_count, struct alx_error *err)
 {
     struct iovec iov = {.iov_base = (void *)(uintptr_t)packet, .iov_len = bytes};
     struct msghdr message = {.msg_iov = &iov, .msg_iovlen = 1};
     union control control;
     ssize_t sent;
 
-    ALX_ASSERT(bytes > 0 && bytes <= LEASE_PACKET_MAX_BYTES);
-    ALX_ASSERT(fd_count <= LEASE_FDS_MAX);
+    ALX_ASSERT(bytes > 0 && bytes <= CACHE_HANDLE_PACKET_MAX_BYTES);
+    ALX_ASSERT(fd_count <= CACHE_HANDLE_FDS_MAX);
     if (fd_count > 0) {
         struct cmsghdr *head;
 
@@ -207,7 +208,7 @@ static bool take_fds(struct msghdr *message, int *out_fds, size_t *out_count)
             int fd;
 
             memcpy(&fd, CMSG_DATA(head) + i * sizeof(int), sizeof(fd));
-            if (count < LEASE_FDS_MAX) {
+            if (count < CACHE_HANDLE_FDS_MAX) {
                 out_fds[count++] = fd;
             } else {
                 (void)close(fd); /* of no use to anybody */
@@ -215,7 +216,7 @@ static bool take_fds(struct msghdr *message, int *out_fds, size_t *out_count)
             }
         }
     }
-    good &= !cut || count < LEASE_FDS_MAX;
+    good &= !cut || count < CACHE_HANDLE_FDS_MAX;
     if (cut || !good) {
         close_fds(out_fds, count);
         count = 0;
@@ -234,8 +235,8 @@ static ssize_t receive(int fd, struct msghdr *message)
     return got;
 }
 
-enum alx_code lease_recv(int fd, void *packet, size_t capacity_bytes, size_t *out_bytes,
-                         int *out_fds, size_t *out_fd_count, struct alx_error *err)
+enum alx_code cache_handle_recv(int fd, void *packet, size_t capacity_bytes, size_t *out_bytes,
+                                int *out_fds, size_t *out_fd_count, struct alx_error *err)
 {
     struct iovec iov = {.iov_base = packet, .iov_len = capacity_bytes};
     union control control;
@@ -243,7 +244,7 @@ enum alx_code lease_recv(int fd, void *packet, size_t capacity_bytes, size_t *ou
                              .msg_iovlen = 1,
                              .msg_control = control.bytes,
                              .msg_controllen = sizeof(control.bytes)};
-    int fds[LEASE_FDS_MAX];
+    int fds[CACHE_HANDLE_FDS_MAX];
     size_t fd_count;
     ssize_t got;
 
@@ -258,7 +259,7 @@ enum alx_code lease_recv(int fd, void *packet, size_t capacity_bytes, size_t *ou
     if (!take_fds(&message, fds, &fd_count)) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
                         "a packet on the lease socket carries more than %u descriptors",
-                        LEASE_FDS_MAX);
+                        CACHE_HANDLE_FDS_MAX);
     }
     if (message.msg_flags & MSG_TRUNC) {
         close_fds(fds, fd_count);

@@ -317,8 +317,8 @@ static bool errno_travels(int error)
     case ENOTEMPTY:
     case EDQUOT:
     case ENODATA:
-    case ALX_ERRNO_STORE:
-    case ALX_ERRNO_STORE_AWAY:
+    case ALX_ERRNO_UFS:
+    case ALX_ERRNO_UFS_UNAVAILABLE:
     case ALX_ERRNO_STORE_REFUSED:
         return true;
     default:

@@ -150,8 +150,8 @@ enum alx_code ufs_open(const char *uri, const struct ufs_option *options, size_t
     if (copy == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "opening %.200s: out of memory", uri);
     }
-    code = alx_blame_store(
-        store->driver->open(store->scheme, root, options, option_count, &ufs, err), err);
+    code = alx_blame_ufs(store->driver->open(store->scheme, root, options, option_count, &ufs, err),
+                         err);
     if (code != ALX_OK) {
         free(copy);
         return code;
@@ -325,7 +325,7 @@ static enum alx_code end_call(struct ufs *ufs, enum ufs_work work, enum alx_code
     }
     atomic_fetch_sub(&ufs->calls, 1);
     ufs_meter_end(work, code);
-    return alx_blame_store(code, err);
+    return alx_blame_ufs(code, err);
 }
 
 /* @call: of the driver. */
@@ -335,7 +335,7 @@ static enum alx_code end_call(struct ufs *ufs, enum ufs_work work, enum alx_code
 static enum alx_code end_part(enum ufs_work work, enum alx_code code, struct alx_error *err)
 {
     ufs_meter_end(work, code);
-    return alx_blame_store(code, err);
+    return alx_blame_ufs(code, err);
 }
 
 #define ASK_PART(part, work, call, err)                                                            \
@@ -459,7 +459,7 @@ enum alx_code ufs_watch_open(struct ufs *ufs, const char *path, struct ufs_watch
     return code;
 }
 
-enum alx_code ufs_watch_wait(struct ufs_watch *watch, uint32_t timeout_ms, ufs_news_fn visit,
+enum alx_code ufs_watch_wait(struct ufs_watch *watch, uint32_t timeout_ms, ufs_event_fn visit,
                              void *context, struct alx_error *err)
 {
     return watch->driver->watch_wait(watch, timeout_ms, visit, context, err);
@@ -505,8 +505,7 @@ enum alx_code ufs_read_start(struct ufs_read *read, struct alx_error *err)
     alx_error_clear(&read->error);
     read->began_ns = clock_mono_ns(clock_real());
     ufs_meter_count(read->reader->meter);
-    return code != ALX_OK ? code
-                          : alx_blame_store(read->reader->driver->read_start(read, err), err);
+    return code != ALX_OK ? code : alx_blame_ufs(read->reader->driver->read_start(read, err), err);
 }
 
 struct waiting_read {
@@ -592,7 +591,7 @@ enum alx_code ufs_pread_once(struct ufs_reader *reader, void *data, size_t lengt
 enum alx_code ufs_reader_stat(struct ufs_reader *reader, struct ufs_status *out,
                               struct alx_error *err)
 {
-    return alx_blame_store(reader->driver->reader_stat(reader, out, err), err);
+    return alx_blame_ufs(reader->driver->reader_stat(reader, out, err), err);
 }
 
 int ufs_reader_fd(const struct ufs_reader *reader)

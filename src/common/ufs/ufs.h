@@ -158,12 +158,12 @@ void ufs_end_cover(struct ufs *ufs, const char *path);
 
 /* Hears what others change in a directory, and in all directories below it. Thread: one at a time. */
 struct ufs_watch;
-struct ufs_news {
+struct ufs_event {
     const char *directory; /* in which something is new, changed or gone */
     const char *name;      /* of it; "": the watched directory itself */
     bool tree;             /* a directory has come. What happened in it before this nobody heard */
 };
-typedef void (*ufs_news_fn)(void *context, const struct ufs_news *news);
+typedef void (*ufs_event_fn)(void *context, const struct ufs_event *news);
 /* From now on everything is heard. The ufs must stay until the watch is closed.
  * UNIMPLEMENTED: the store tells nothing, or not all. RESOURCE_EXHAUSTED: the system does not let us watch
  * so many directories. */
@@ -172,7 +172,7 @@ ALX_MUST_USE enum alx_code ufs_watch_open(struct ufs *ufs, const char *path,
 /* Hand on all news, for which it waits @timeout_ms at most. After any error close the watch, open another
  * one, and compare everything; ABORTED: something may have been missed. */
 ALX_MUST_USE enum alx_code ufs_watch_wait(struct ufs_watch *watch, uint32_t timeout_ms,
-                                          ufs_news_fn visit, void *context, struct alx_error *err);
+                                          ufs_event_fn visit, void *context, struct alx_error *err);
 void ufs_watch_close(struct ufs_watch *watch); /* NULL is a no-op */
 
 /* A store far away may be asked only when the first byte is read, to save a journey: that there is no

@@ -49,7 +49,7 @@ struct ufs_driver {
     /* NULL: the store tells nobody what was changed. ufs.c fills ->driver. */
     enum alx_code (*watch)(struct ufs *ufs, const char *path, struct ufs_watch **out_watch,
                            struct alx_error *err);
-    enum alx_code (*watch_wait)(struct ufs_watch *watch, uint32_t timeout_ms, ufs_news_fn visit,
+    enum alx_code (*watch_wait)(struct ufs_watch *watch, uint32_t timeout_ms, ufs_event_fn visit,
                                 void *context, struct alx_error *err);
     void (*watch_close)(struct ufs_watch *watch);
 

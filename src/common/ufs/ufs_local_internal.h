@@ -104,7 +104,7 @@ bool local_is_temporary(const char *name);
 
 enum alx_code local_watch_open(struct ufs *ufs, const char *path, struct ufs_watch **out_watch,
                                struct alx_error *err);
-enum alx_code local_watch_wait(struct ufs_watch *watch, uint32_t timeout_ms, ufs_news_fn visit,
+enum alx_code local_watch_wait(struct ufs_watch *watch, uint32_t timeout_ms, ufs_event_fn visit,
                                void *context, struct alx_error *err);
 void local_watch_close(struct ufs_watch *watch);
 enum alx_code local_open_reader(struct ufs *ufs, const char *path, struct ufs_reader **out_reader,

@@ -305,10 +305,10 @@ static bool is_in_place(struct local_watch *watch)
 
 /* Of something in the directory. */
 static enum alx_code take_event(struct local_watch *watch, struct node *node,
-                                const struct inotify_event *event, ufs_news_fn visit, void *context,
-                                struct alx_error *err)
+                                const struct inotify_event *event, ufs_event_fn visit,
+                                void *context, struct alx_error *err)
 {
-    struct ufs_news news = {.directory = node->path, .name = event->name};
+    struct ufs_event news = {.directory = node->path, .name = event->name};
     char path[PATH_BUFFER_BYTES];
 
     if (local_is_temporary(event->name) || !path_join(node->path, event->name, path)) {
@@ -335,7 +335,7 @@ static enum alx_code take_event(struct local_watch *watch, struct node *node,
     return ALX_OK;
 }
 
-static enum alx_code take_events(struct local_watch *watch, size_t bytes, ufs_news_fn visit,
+static enum alx_code take_events(struct local_watch *watch, size_t bytes, ufs_event_fn visit,
                                  void *context, struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
@@ -357,13 +357,13 @@ static enum alx_code take_events(struct local_watch *watch, size_t bytes, ufs_ne
         } else if (node == watch->top && (event->mask & (IN_DELETE_SELF | IN_MOVE_SELF)) != 0) {
             code = fail_missed(err, "the directory was moved or removed");
         } else if (node == watch->top) {
-            visit(context, &(struct ufs_news){.directory = node->path, .name = ""});
+            visit(context, &(struct ufs_event){.directory = node->path, .name = ""});
         }
     }
     return code;
 }
 
-enum alx_code local_watch_wait(struct ufs_watch *base, uint32_t timeout_ms, ufs_news_fn visit,
+enum alx_code local_watch_wait(struct ufs_watch *base, uint32_t timeout_ms, ufs_event_fn visit,
                                void *context, struct alx_error *err)
 {
     struct local_watch *watch = container_of(base, struct local_watch, base);

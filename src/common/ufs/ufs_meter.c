@@ -140,7 +140,7 @@ void ufs_meter_end(enum ufs_work work, enum alx_code code)
 
 void ufs_read_done(struct ufs_read *read)
 {
-    (void)alx_blame_store(read->error.code, &read->error);
+    (void)alx_blame_ufs(read->error.code, &read->error);
     ufs_meter_record(read->reader->meter, UFS_WORK_READ, read->error.code,
                      clock_elapsed(clock_mono_ns(clock_real()), read->began_ns));
     read->done(read);

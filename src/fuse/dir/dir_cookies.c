@@ -8,7 +8,7 @@
 #include "common/base/list.h"
 #include "common/base/map.h"
 
-#define BLOCK PLACES_FIRST /* numbers for one call of places_add() */
+#define BLOCK DIR_COOKIES_FIRST /* numbers for one call of dir_cookies_add() */
 
 /* Of one call. Their numbers begin at @block * BLOCK. */
 struct names {
@@ -19,7 +19,7 @@ struct names {
     char text[];
 };
 
-struct places {
+struct dir_cookies {
     pthread_mutex_t lock;
     struct list_node all; /* the front is the newest */
     struct map by_block;
@@ -27,54 +27,54 @@ struct places {
     size_t bytes, bytes_max;
 };
 
-struct places *places_new(size_t bytes_max)
+struct dir_cookies *dir_cookies_new(size_t bytes_max)
 {
-    struct places *places = calloc(1, sizeof(*places));
+    struct dir_cookies *dir_cookies = calloc(1, sizeof(*dir_cookies));
 
-    if (places != NULL) {
-        (void)pthread_mutex_init(&places->lock, NULL);
-        list_init(&places->all);
-        places->bytes_max = bytes_max;
+    if (dir_cookies != NULL) {
+        (void)pthread_mutex_init(&dir_cookies->lock, NULL);
+        list_init(&dir_cookies->all);
+        dir_cookies->bytes_max = bytes_max;
     }
-    return places;
+    return dir_cookies;
 }
 
 /* Under the lock, as the next. */
-static void forget(struct places *places, struct names *names)
+static void forget(struct dir_cookies *dir_cookies, struct names *names)
 {
     list_remove(&names->link);
-    (void)map_remove(&places->by_block, names->block);
-    places->bytes -= names->bytes;
+    (void)map_remove(&dir_cookies->by_block, names->block);
+    dir_cookies->bytes -= names->bytes;
     free(names);
 }
 
 /* The first number; 0: out of memory. */
-static uint64_t keep(struct places *places, struct names *names)
+static uint64_t keep(struct dir_cookies *dir_cookies, struct names *names)
 {
-    names->block = places->blocks + 1;
-    if (!map_put(&places->by_block, names->block, names)) {
+    names->block = dir_cookies->blocks + 1;
+    if (!map_put(&dir_cookies->by_block, names->block, names)) {
         return 0;
     }
-    places->blocks++;
-    places->bytes += names->bytes;
-    list_push_front(&places->all, &names->link);
-    while (places->bytes > places->bytes_max && places->all.prev != &names->link) {
-        forget(places, container_of(places->all.prev, struct names, link));
+    dir_cookies->blocks++;
+    dir_cookies->bytes += names->bytes;
+    list_push_front(&dir_cookies->all, &names->link);
+    while (dir_cookies->bytes > dir_cookies->bytes_max && dir_cookies->all.prev != &names->link) {
+        forget(dir_cookies, container_of(dir_cookies->all.prev, struct names, link));
     }
     return names->block * BLOCK;
 }
 
-void places_free(struct places *places)
+void dir_cookies_free(struct dir_cookies *dir_cookies)
 {
-    if (places == NULL) {
+    if (dir_cookies == NULL) {
         return;
     }
-    while (!list_empty(&places->all)) {
-        forget(places, container_of(places->all.next, struct names, link));
+    while (!list_empty(&dir_cookies->all)) {
+        forget(dir_cookies, container_of(dir_cookies->all.next, struct names, link));
     }
-    map_deinit(&places->by_block);
-    (void)pthread_mutex_destroy(&places->lock);
-    free(places);
+    map_deinit(&dir_cookies->by_block);
+    (void)pthread_mutex_destroy(&dir_cookies->lock);
+    free(dir_cookies);
 }
 
 static size_t shared_bytes(struct alx_status *const *entries, size_t at)
@@ -88,7 +88,8 @@ static size_t shared_bytes(struct alx_status *const *entries, size_t at)
     return bytes;
 }
 
-uint64_t places_add(struct places *places, struct alx_status *const *entries, size_t count)
+uint64_t dir_cookies_add(struct dir_cookies *dir_cookies, struct alx_status *const *entries,
+                         size_t count)
 {
     size_t bytes = sizeof(struct names);
     struct names *names;
@@ -111,9 +112,9 @@ uint64_t places_add(struct places *places, struct alx_status *const *entries, si
         *at++ = (char)shared;
         at = stpcpy(at, entries[i]->name + shared) + 1;
     }
-    (void)pthread_mutex_lock(&places->lock);
-    first = keep(places, names);
-    (void)pthread_mutex_unlock(&places->lock);
+    (void)pthread_mutex_lock(&dir_cookies->lock);
+    first = keep(dir_cookies, names);
+    (void)pthread_mutex_unlock(&dir_cookies->lock);
     if (first == 0) {
         free(names);
     }
@@ -138,14 +139,14 @@ static bool find_name(const struct names *names, uint64_t index, char *out)
     return false;
 }
 
-bool places_name(struct places *places, uint64_t place, char *out)
+bool dir_cookies_name(struct dir_cookies *dir_cookies, uint64_t place, char *out)
 {
     const struct names *names;
     bool found;
 
-    (void)pthread_mutex_lock(&places->lock);
-    names = map_get(&places->by_block, place / BLOCK);
+    (void)pthread_mutex_lock(&dir_cookies->lock);
+    names = map_get(&dir_cookies->by_block, place / BLOCK);
     found = names != NULL && find_name(names, place % BLOCK, out);
-    (void)pthread_mutex_unlock(&places->lock);
+    (void)pthread_mutex_unlock(&dir_cookies->lock);
     return found;
 }

@@ -8,17 +8,18 @@
 #include "alluxd/alluxd.h"
 #include "common/base/limits.h"
 
-#define PLACES_FIRST 1024u /* smaller numbers are free for the caller's own */
+#define DIR_COOKIES_FIRST 1024u /* smaller numbers are free for the caller's own */
 
-struct places;
+struct dir_cookies;
 
 /* Of at most @bytes_max. NULL when memory runs out. */
-struct places *places_new(size_t bytes_max);
-void places_free(struct places *places);
+struct dir_cookies *dir_cookies_new(size_t bytes_max);
+void dir_cookies_free(struct dir_cookies *dir_cookies);
 
 /* Number the places behind @count names, in a row; the first one's number, or 0 when memory runs out. */
-uint64_t places_add(struct places *places, struct alx_status *const *entries, size_t count);
+uint64_t dir_cookies_add(struct dir_cookies *dir_cookies, struct alx_status *const *entries,
+                         size_t count);
 /* The name that @place lies behind, into LIMIT_NAME_BYTES + 1. False: it is forgotten. */
-ALX_MUST_USE bool places_name(struct places *places, uint64_t place, char *out);
+ALX_MUST_USE bool dir_cookies_name(struct dir_cookies *dir_cookies, uint64_t place, char *out);
 
 #endif

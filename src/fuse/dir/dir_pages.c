@@ -24,9 +24,9 @@ struct page {
 struct dir_pages {
     struct alx_fs *fs;
     struct pool *pool;
-    struct places *places;
+    struct dir_cookies *dir_cookies;
     const struct alx_status *directory;
-    struct page *current, *ahead;
+    struct page *current, *prefetch;
     bool begun;                   /* else `current` says nothing */
     char path[PATH_BUFFER_BYTES]; /* that `ahead` is fetched from */
     struct pool_job job;
@@ -36,15 +36,15 @@ struct dir_pages {
     bool ready; /* `ahead` holds the page that follows */
 };
 
-struct dir_pages *dir_pages_new(struct alx_fs *fs, struct pool *pool, struct places *places,
-                                const struct alx_status *directory)
+struct dir_pages *dir_pages_new(struct alx_fs *fs, struct pool *pool,
+                                struct dir_cookies *dir_cookies, const struct alx_status *directory)
 {
     struct dir_pages *pages = calloc(1, sizeof(*pages));
 
     if (pages != NULL) {
         pages->fs = fs;
         pages->pool = pool;
-        pages->places = places;
+        pages->dir_cookies = dir_cookies;
         pages->directory = directory;
         (void)pthread_mutex_init(&pages->lock, NULL);
         (void)pthread_cond_init(&pages->done, NULL);
@@ -60,7 +60,7 @@ static void clear(struct page *page)
     page->count = 0;
 }
 
-static void wait_ahead(struct dir_pages *pages)
+static void wait_prefetch(struct dir_pages *pages)
 {
     (void)pthread_mutex_lock(&pages->lock);
     while (pages->running) {
@@ -71,14 +71,14 @@ static void wait_ahead(struct dir_pages *pages)
 
 void dir_pages_free(struct dir_pages *pages)
 {
-    wait_ahead(pages);
+    wait_prefetch(pages);
     if (pages->current != NULL) {
         clear(pages->current);
         free(pages->current);
     }
-    if (pages->ahead != NULL) {
-        clear(pages->ahead);
-        free(pages->ahead);
+    if (pages->prefetch != NULL) {
+        clear(pages->prefetch);
+        free(pages->prefetch);
     }
     (void)pthread_cond_destroy(&pages->done);
     (void)pthread_mutex_destroy(&pages->lock);
@@ -100,7 +100,7 @@ static enum alx_code fetch(const struct dir_pages *pages, const char *path, stru
                            struct alx_error *err)
 {
     /* For the first page the master has just compared all of the directory with its store, if that was due. */
-    bool second = page == pages->ahead && pages->current->before == DIR_PAGES_START;
+    bool second = page == pages->prefetch && pages->current->before == DIR_PAGES_START;
     struct alx_list_options options = {
         .sync_interval_ms = second ? ALX_SYNC_NEVER : ALX_SYNC_DEFAULT,
         .start_after = page->after[0] == '\0' ? NULL : page->after,
@@ -114,7 +114,7 @@ static enum alx_code fetch(const struct dir_pages *pages, const char *path, stru
     page->asked_ns = clock_mono_ns(clock_real());
     code = alx_fs_list(pages->fs, path, &options, take_entry, page, err);
     if (code == ALX_OK && page->count > 0) {
-        page->first = places_add(pages->places, page->entries, page->count);
+        page->first = dir_cookies_add(pages->dir_cookies, page->entries, page->count);
         if (page->first == 0) {
             code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "listing %s: out of memory", path);
         }
@@ -142,11 +142,11 @@ static void follow(struct page *page, const struct page *before)
 
 /* --- Ahead --- */
 
-static void fetch_ahead(struct pool_job *job)
+static void fetch_readahead(struct pool_job *job)
 {
     struct dir_pages *pages = container_of(job, struct dir_pages, job);
     struct alx_error ignored; /* it is met again by who needs the page */
-    bool ready = fetch(pages, pages->path, pages->ahead, &ignored) == ALX_OK;
+    bool ready = fetch(pages, pages->path, pages->prefetch, &ignored) == ALX_OK;
 
     (void)pthread_mutex_lock(&pages->lock);
     pages->ready = ready;
@@ -156,19 +156,20 @@ static void fetch_ahead(struct pool_job *job)
 }
 
 /* Best effort: without memory or a free thread the next page is fetched when it is needed. */
-static void start_ahead(struct dir_pages *pages, const char *path)
+static void start_prefetch(struct dir_pages *pages, const char *path)
 {
     struct alx_error ignored;
 
     if (pages->current->at_end) {
         return;
     }
-    if (pages->ahead == NULL && (pages->ahead = calloc(1, sizeof(*pages->ahead))) == NULL) {
+    if (pages->prefetch == NULL &&
+        (pages->prefetch = calloc(1, sizeof(*pages->prefetch))) == NULL) {
         return;
     }
-    follow(pages->ahead, pages->current);
+    follow(pages->prefetch, pages->current);
     (void)snprintf(pages->path, sizeof(pages->path), "%s", path);
-    pages->job.run = fetch_ahead;
+    pages->job.run = fetch_readahead;
     pages->ready = false;
     pages->running = true;
     if (pool_submit(pages->pool, &pages->job, &ignored) != ALX_OK) {
@@ -188,7 +189,7 @@ static enum alx_code begin(struct dir_pages *pages, const char *path, uint64_t p
 {
     enum alx_code code;
 
-    wait_ahead(pages);
+    wait_prefetch(pages);
     pages->ready = false;
     if (pages->current == NULL && (pages->current = calloc(1, sizeof(*pages->current))) == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "listing %s: out of memory", path);
@@ -196,7 +197,8 @@ static enum alx_code begin(struct dir_pages *pages, const char *path, uint64_t p
     pages->begun = false;
     pages->current->before = place;
     pages->current->after[0] = '\0';
-    if (place != DIR_PAGES_START && !places_name(pages->places, place, pages->current->after)) {
+    if (place != DIR_PAGES_START &&
+        !dir_cookies_name(pages->dir_cookies, place, pages->current->after)) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
                         "listing %s: the place to go on at is forgotten, begin again", path);
     }
@@ -204,7 +206,7 @@ static enum alx_code begin(struct dir_pages *pages, const char *path, uint64_t p
     pages->begun = code == ALX_OK;
     /* Who goes on at a place may be an NFS server, which reads a part of the page and comes back. */
     if (code == ALX_OK && place == DIR_PAGES_START) {
-        start_ahead(pages, path);
+        start_prefetch(pages, path);
     }
     return code;
 }
@@ -213,19 +215,19 @@ static enum alx_code go_on(struct dir_pages *pages, const char *path, struct alx
 {
     enum alx_code code = ALX_OK;
 
-    wait_ahead(pages);
+    wait_prefetch(pages);
     if (pages->ready && strcmp(pages->path, path) == 0) {
         struct page *read = pages->current;
 
-        pages->current = pages->ahead;
-        pages->ahead = read;
+        pages->current = pages->prefetch;
+        pages->prefetch = read;
     } else {
         follow(pages->current, pages->current);
         code = fetch(pages, path, pages->current, err);
     }
     pages->ready = false;
     if (code == ALX_OK) {
-        start_ahead(pages, path);
+        start_prefetch(pages, path);
     }
     return code;
 }

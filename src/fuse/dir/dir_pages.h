@@ -13,7 +13,8 @@
 struct dir_pages;
 
 /* @pool fetches ahead. All are borrowed. NULL when memory runs out. */
-struct dir_pages *dir_pages_new(struct alx_fs *fs, struct pool *pool, struct places *places,
+struct dir_pages *dir_pages_new(struct alx_fs *fs, struct pool *pool,
+                                struct dir_cookies *dir_cookies,
                                 const struct alx_status *directory);
 /* Waits for what is being fetched. */
 void dir_pages_free(struct dir_pages *pages);

@@ -40,7 +40,7 @@ struct node_table *node_table_new(const char *path, uint64_t trust_ns)
     table->bucket_count = BUCKETS_MIN;
     table->trust_ns = trust_ns;
     (void)pthread_mutex_init(&table->lock, NULL);
-    (void)pthread_mutex_init(&table->lapsed_lock, NULL);
+    (void)pthread_mutex_init(&table->expired_lock, NULL);
     for (unsigned i = 0; i < NODE_LOCKS; i++) {
         (void)pthread_mutex_init(&table->locks[i].mutex, NULL);
     }
@@ -77,8 +77,8 @@ void node_table_free(struct node_table *table)
         (void)pthread_mutex_destroy(&table->locks[i].mutex);
         free(table->locks[i].spare);
     }
-    buf_deinit(&table->lapsed);
-    (void)pthread_mutex_destroy(&table->lapsed_lock);
+    buf_deinit(&table->expired);
+    (void)pthread_mutex_destroy(&table->expired_lock);
     (void)pthread_mutex_destroy(&table->lock);
     free(table);
 }

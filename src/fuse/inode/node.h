@@ -26,7 +26,7 @@
 #define NODE_UNSETTLED_NS 3000000000ll
 #define NODE_LOG_NS 3600000000000ll
 
-struct brief;
+struct compact_status;
 struct node_table;
 struct open_file;
 struct writer_handle; /* write_file.h */
@@ -90,13 +90,13 @@ struct node {
     bool lengthened : 1; /* by others, and the kernel may not have taken that: op_tell_length() */
     bool granted : 1;    /* it was opened for reading since its owner, mode or ACL changed */
     bool
-        entrusted : 1; /* the kernel may remember its name and attributes for long: node_entrust() */
+        cached_long : 1; /* the kernel may remember its name and attributes for long: node_cache_long() */
     bool outdated : 1;     /* ... and those are not the newest */
     uint32_t page_version; /* of the content that the kernel's page cache may hold */
     uint32_t pages;        /* which of the first 32 (NODE_PAGE_BYTES) it has read, of @file_id */
-    uint64_t presence;     /* of the content that was opened, alx_file_presence() */
-    struct brief *brief;   /* private: node_status() */
-    struct node_use *use;  /* never NULL under the lock, and not to be touched without it */
+    uint64_t presence;     /* of the content that was opened, alx_file_eviction_stamp() */
+    struct compact_status *compact_status; /* private: node_status() */
+    struct node_use *use; /* never NULL under the lock, and not to be touched without it */
 
     /* Changed under node_lock(), and also read without it. */
     _Atomic int64_t file_id;     /* node_set_file() */
@@ -120,7 +120,7 @@ enum node_memory {
     NODE_TRUSTED_BRIEFLY, /* for the table's @trust_ns */
     NODE_TRUSTED_LONG,    /* for NODE_KEPT_NS */
     NODE_KERNEL_TRUSTS, /* ... and the kernel may remember it for as long: when trust ends early, it is told to forget
-                           * (node_distrust(), node_next_kept()) */
+                           * (node_invalidate(), node_next_kept()) */
 };
 void node_table_keep(struct node_table *table, enum node_memory memory);
 /* The master may refuse by now what it told before: that is trusted no longer than briefly. */
@@ -140,14 +140,15 @@ uint64_t node_trust_left_ns(const struct node_table *table, const struct node *n
                             uint64_t timeout_ns);
 
 /* Under NODE_TRUSTED_LONG the kernel may remember files that stay as they are for as long, while this is on. */
-void node_table_entrust(struct node_table *table, bool on);
+void node_table_cache_long(struct node_table *table, bool on);
 /* The kernel is about to hear of @status. How long it may remember that and the name; 0: node_trust_left_ns() says.
  * Such a node lapses when it changes in any way, or is not trusted any more. */
-uint64_t node_entrust(struct node_table *table, struct node *node, const struct alx_status *status);
+uint64_t node_cache_long(struct node_table *table, struct node *node,
+                         const struct alx_status *status);
 /* All that were entrusted lapse. */
-void node_lapse_all(struct node_table *table);
+void node_expire_all(struct node_table *table);
 /* Exchanges @inos, which is empty, for the numbers (fuse_ino_t) of the nodes that have lapsed since the last call. */
-void node_take_lapsed(struct node_table *table, struct buf *inos);
+void node_take_expired(struct node_table *table, struct buf *inos);
 /* The name by which the kernel may know @ino. False: none. */
 bool node_kernel_name(struct node_table *table, fuse_ino_t ino, fuse_ino_t *out_directory,
                       char out_name[LIMIT_NAME_BYTES + 1]);
@@ -161,9 +162,9 @@ struct node_forgetter {
 /* Somebody else changed what is at @path in the namespace, and with @below all that lies there. What is
  * known of it, or on its way, is not trusted any more. False: the kernel may be about to take in what it
  * was told just before; call it again after a moment. */
-bool node_distrust(struct node_table *table, const char *path, bool below,
-                   const struct node_forgetter *forgetter);
-/* Was node_distrust() called since for a path that led to no node? */
+bool node_invalidate(struct node_table *table, const char *path, bool below,
+                     const struct node_forgetter *forgetter);
+/* Was node_invalidate() called since for a path that led to no node? */
 bool node_missed_since(const struct node_table *table, uint64_t since_ns);
 /* The directory and the last name of @path, if the kernel has looked that up, whatever it meant then. */
 bool node_known_name(struct node_table *table, const char *path, fuse_ino_t *out_directory,

@@ -35,8 +35,8 @@ struct node_table {
     _Atomic uint64_t brief_ns; /* it was NODE_TRUSTED_BRIEFLY: so stays what was asked for before */
     _Atomic bool kept;         /* was it ever more than that? */
     _Atomic bool entrusts;
-    pthread_mutex_t lapsed_lock; /* the innermost of all */
-    struct buf lapsed;           /* node_take_lapsed() */
+    pthread_mutex_t expired_lock; /* the innermost of all */
+    struct buf expired;           /* node_take_expired() */
     char root_path[PATH_BUFFER_BYTES];
     atomic_bool renamed;
     struct changes names; /* that this mount took away or gave to another file */
@@ -52,7 +52,7 @@ void node_trust_from(const struct node_table *table, struct node *node, uint64_t
 /* Of a node that is freed. */
 void node_free_status(struct node *node);
 /* Under node_lock(): it was entrusted, and is no longer. */
-void node_lapse(struct node_table *table, struct node *node);
+void node_expire(struct node_table *table, struct node *node);
 /* The next node, after @last (NULL: the first), that the kernel has looked up by this name, also when that means something
  * else now. */
 struct node *node_next_known(const struct node_table *table, const struct node *parent,

@@ -45,17 +45,17 @@ void node_lock(struct node_table *table, struct node *node)
 }
 
 /* Unless somebody needs its status all the time, or that cannot be one. */
-static void make_brief(const struct node_table *table, struct node *node)
+static void make_compact_status(const struct node_table *table, struct node *node)
 {
     struct node_use *use = node->use;
 
     if (use->whole == NULL || node->writer != NULL || use->current != NULL || node_is_open(node)) {
         return;
     }
-    if (node->brief == NULL) {
-        node->brief = brief_new(table->briefs, use->whole);
+    if (node->compact_status == NULL) {
+        node->compact_status = compact_status_new(table->briefs, use->whole);
     }
-    if (node->brief != NULL) {
+    if (node->compact_status != NULL) {
         alx_status_free(use->whole);
         use->whole = NULL;
     }
@@ -75,11 +75,11 @@ void node_unlock(struct node_table *table, struct node *node)
 {
     struct node_lock *lock = lock_of(table, node);
 
-    if (node->entrusted &&
+    if (node->cached_long &&
         (node->outdated || node->gone || node->asked_ns == 0 || node->writer != NULL)) {
-        node_lapse(table, node);
+        node_expire(table, node);
     }
-    make_brief(table, node);
+    make_compact_status(table, node);
     if (!is_used(node)) {
         free(lock->spare);
         lock->spare = node->use;
@@ -94,13 +94,13 @@ void node_free_status(struct node *node)
         alx_status_free(node->use->whole);
         free(node->use);
     }
-    brief_free(node->brief);
+    compact_status_free(node->compact_status);
 }
 
 const struct alx_status *node_status(const struct node *node)
 {
-    if (node->use->whole == NULL && node->brief != NULL) {
-        node->use->whole = brief_status(node->brief);
+    if (node->use->whole == NULL && node->compact_status != NULL) {
+        node->use->whole = compact_status_expand(node->compact_status);
     }
     return node->use->whole;
 }
@@ -108,9 +108,9 @@ const struct alx_status *node_status(const struct node *node)
 void node_set_attributes(struct node *node, struct alx_status *status)
 {
     alx_status_free(node->use->whole);
-    brief_free(node->brief);
+    compact_status_free(node->compact_status);
     node->use->whole = status;
-    node->brief = NULL;
+    node->compact_status = NULL;
 }
 
 void node_set_file(struct node *node, int64_t file_id)

@@ -38,7 +38,7 @@ bool node_table_keeps(const struct node_table *table)
     return atomic_load(&table->memory) == NODE_KERNEL_TRUSTS;
 }
 
-/* node_distrust() notes the time first, and looks for what is known then: it finds this, or this finds the time. */
+/* node_invalidate() notes the time first, and looks for what is known then: it finds this, or this finds the time. */
 void node_trust_from(const struct node_table *table, struct node *node, uint64_t asked_ns)
 {
     atomic_store(&node->asked_ns, asked_ns);
@@ -111,7 +111,7 @@ uint64_t node_trust_left_ns(const struct node_table *table, const struct node *n
 
 /* --- Files that the kernel remembers for long, though they may be changed here --- */
 
-void node_table_entrust(struct node_table *table, bool on)
+void node_table_cache_long(struct node_table *table, bool on)
 {
     atomic_store(&table->entrusts, on);
 }
@@ -127,8 +127,9 @@ static bool looks_the_same(const struct alx_status *told, const struct alx_statu
            strcmp(told->owner, known->owner) == 0 && strcmp(told->group, known->group) == 0;
 }
 
-/* node_lapse_all() comes after what it is called for, and takes the lock: it finds this, or this finds that. */
-uint64_t node_entrust(struct node_table *table, struct node *node, const struct alx_status *status)
+/* node_expire_all() comes after what it is called for, and takes the lock: it finds this, or this finds that. */
+uint64_t node_cache_long(struct node_table *table, struct node *node,
+                         const struct alx_status *status)
 {
     uint64_t now_ns, left_ns = 0;
 
@@ -140,7 +141,7 @@ uint64_t node_entrust(struct node_table *table, struct node *node, const struct 
     if (atomic_load(&table->entrusts) && looks_the_same(status, node_status(node)) && !node->gone &&
         node_is_fresh(table, node, now_ns) && is_settled(table, node, node->asked_ns) &&
         !node_is_unsettled(node)) {
-        node->entrusted = true;
+        node->cached_long = true;
         node->outdated = false;
         left_ns = clock_elapsed(node->asked_ns + NODE_KEPT_NS, now_ns);
     }
@@ -149,14 +150,14 @@ uint64_t node_entrust(struct node_table *table, struct node *node, const struct 
 }
 
 /* Where memory runs out, the next node_unlock() tries again. */
-void node_lapse(struct node_table *table, struct node *node)
+void node_expire(struct node_table *table, struct node *node)
 {
-    (void)pthread_mutex_lock(&table->lapsed_lock);
-    node->entrusted = !buf_append(&table->lapsed, &node->ino, sizeof(node->ino));
-    (void)pthread_mutex_unlock(&table->lapsed_lock);
+    (void)pthread_mutex_lock(&table->expired_lock);
+    node->cached_long = !buf_append(&table->expired, &node->ino, sizeof(node->ino));
+    (void)pthread_mutex_unlock(&table->expired_lock);
 }
 
-void node_lapse_all(struct node_table *table)
+void node_expire_all(struct node_table *table)
 {
     /* A table that grows meanwhile moves its nodes only to buckets further behind. */
     for (size_t at = 0, count = 1; at < count;) {
@@ -173,14 +174,14 @@ void node_lapse_all(struct node_table *table)
     }
 }
 
-void node_take_lapsed(struct node_table *table, struct buf *inos)
+void node_take_expired(struct node_table *table, struct buf *inos)
 {
     struct buf empty = *inos;
 
-    (void)pthread_mutex_lock(&table->lapsed_lock);
-    *inos = table->lapsed;
-    table->lapsed = empty;
-    (void)pthread_mutex_unlock(&table->lapsed_lock);
+    (void)pthread_mutex_lock(&table->expired_lock);
+    *inos = table->expired;
+    table->expired = empty;
+    (void)pthread_mutex_unlock(&table->expired_lock);
 }
 
 bool node_kernel_name(struct node_table *table, fuse_ino_t ino, fuse_ino_t *out_directory,
@@ -333,7 +334,7 @@ struct node *node_lost(struct node_table *table, const char *path, fuse_ino_t *o
 }
 
 /* Under table->lock. The inode whose attributes the kernel has to forget; 0: it has none. */
-static fuse_ino_t distrust(struct node_table *table, struct node *node)
+static fuse_ino_t invalidate(struct node_table *table, struct node *node)
 {
     node_lock(table, node);
     node_changed(node, NULL);
@@ -364,8 +365,8 @@ static bool is_trusted(const struct node *node, uint64_t now_ns, uint64_t trust_
 
 /* Under table->lock. The next inodes whose attributes the kernel has to forget, from bucket *@at on. A bucket
  * that has more of them is looked at again. */
-static size_t distrust_some(struct node_table *table, const struct node *top, size_t *at,
-                            fuse_ino_t inos[BUCKETS_AT_ONCE])
+static size_t invalidate_some(struct node_table *table, const struct node *top, size_t *at,
+                              fuse_ino_t inos[BUCKETS_AT_ONCE])
 {
     uint64_t now_ns = clock_mono_ns(clock_real());
     uint64_t trust_ns = atomic_load(&table->kept) ? NODE_KEPT_NS : table->trust_ns;
@@ -377,7 +378,7 @@ static size_t distrust_some(struct node_table *table, const struct node *top, si
                 return count;
             }
             if (is_trusted(node, now_ns, trust_ns) && is_below(node, top)) {
-                inos[count] = distrust(table, node);
+                inos[count] = invalidate(table, node);
                 count += inos[count] != 0;
             }
         }
@@ -398,8 +399,8 @@ static void tell_again(struct node_table *table, fuse_ino_t ino)
     (void)pthread_mutex_unlock(&table->lock);
 }
 
-static bool distrust_below(struct node_table *table, const char *path,
-                           const struct node_forgetter *forgetter)
+static bool invalidate_below(struct node_table *table, const char *path,
+                             const struct node_forgetter *forgetter)
 {
     fuse_ino_t inos[BUCKETS_AT_ONCE];
     bool all = true, more = true;
@@ -411,7 +412,7 @@ static bool distrust_below(struct node_table *table, const char *path,
 
         (void)pthread_mutex_lock(&table->lock);
         top = find_top(table, path);
-        count = top == NULL ? 0 : distrust_some(table, top, &at, inos);
+        count = top == NULL ? 0 : invalidate_some(table, top, &at, inos);
         more = top != NULL && at < table->bucket_count;
         (void)pthread_mutex_unlock(&table->lock);
         for (size_t i = 0; i < count; i++) {
@@ -424,8 +425,8 @@ static bool distrust_below(struct node_table *table, const char *path,
     return all;
 }
 
-bool node_distrust(struct node_table *table, const char *path, bool below,
-                   const struct node_forgetter *forgetter)
+bool node_invalidate(struct node_table *table, const char *path, bool below,
+                     const struct node_forgetter *forgetter)
 {
     struct node *node;
     fuse_ino_t ino;
@@ -439,10 +440,10 @@ bool node_distrust(struct node_table *table, const char *path, bool below,
     if (node == NULL) {
         atomic_store(&table->missed_ns, clock_mono_ns(clock_real()));
     }
-    ino = node == NULL ? 0 : distrust(table, node);
+    ino = node == NULL ? 0 : invalidate(table, node);
     (void)pthread_mutex_unlock(&table->lock);
     all = ino == 0 || forgetter->forget(forgetter->context, ino);
-    return below ? distrust_below(table, path, forgetter) && all : all;
+    return below ? invalidate_below(table, path, forgetter) && all : all;
 }
 
 bool node_missed_since(const struct node_table *table, uint64_t since_ns)

@@ -10,7 +10,7 @@
 
 #define WAIT_SLICE_MS 50u /* how soon an interruption is seen */
 
-struct paths {
+struct path_lock {
     struct node_table *nodes;
     pthread_mutex_t lock;
     pthread_cond_t released;
@@ -19,9 +19,9 @@ struct paths {
     unsigned waiting;
 };
 
-struct paths *paths_new(struct node_table *nodes)
+struct path_lock *path_lock_new(struct node_table *nodes)
 {
-    struct paths *paths = calloc(1, sizeof(*paths));
+    struct path_lock *paths = calloc(1, sizeof(*paths));
 
     if (paths != NULL) {
         paths->nodes = nodes;
@@ -32,7 +32,7 @@ struct paths *paths_new(struct node_table *nodes)
     return paths;
 }
 
-void paths_free(struct paths *paths)
+void path_lock_free(struct path_lock *paths)
 {
     if (paths != NULL) {
         (void)pthread_cond_destroy(&paths->released);
@@ -42,7 +42,7 @@ void paths_free(struct paths *paths)
 }
 
 /* Is it at or below what the other changes? */
-static bool is_changed(struct paths *paths, struct node *node, const struct path_use *by)
+static bool is_changed(struct path_lock *paths, struct node *node, const struct path_use *by)
 {
     bool changed = false;
 
@@ -52,7 +52,7 @@ static bool is_changed(struct paths *paths, struct node *node, const struct path
     return changed;
 }
 
-static bool concerns(struct paths *paths, const struct path_use *by, const struct path_use *use)
+static bool concerns(struct path_lock *paths, const struct path_use *by, const struct path_use *use)
 {
     return is_changed(paths, use->kept, by) || is_changed(paths, use->changed[0], by) ||
            is_changed(paths, use->changed[1], by);
@@ -64,7 +64,7 @@ static bool changes(const struct path_use *use)
 }
 
 /* Under the lock: must it wait for one that came before? */
-static bool must_wait(struct paths *paths, const struct path_use *use)
+static bool must_wait(struct path_lock *paths, const struct path_use *use)
 {
     if (atomic_load(&paths->changes) == 0) {
         return false;
@@ -82,21 +82,21 @@ static bool must_wait(struct paths *paths, const struct path_use *use)
     return false;
 }
 
-static void hold(struct paths *paths, struct node *node)
+static void hold(struct path_lock *paths, struct node *node)
 {
     if (node != NULL) {
         node_hold(paths->nodes, node);
     }
 }
 
-static void give_back(struct paths *paths, struct node *node)
+static void give_back(struct path_lock *paths, struct node *node)
 {
     if (node != NULL) {
         node_unhold(paths->nodes, node);
     }
 }
 
-static enum alx_code enter(struct paths *paths, fuse_req_t request, struct path_use *use,
+static enum alx_code enter(struct path_lock *paths, fuse_req_t request, struct path_use *use,
                            struct alx_error *err)
 {
     bool interrupted = false;
@@ -117,28 +117,28 @@ static enum alx_code enter(struct paths *paths, fuse_req_t request, struct path_
     paths->waiting--;
     (void)pthread_mutex_unlock(&paths->lock);
     if (interrupted) {
-        paths_release(paths, use);
+        path_lock_release(paths, use);
         return alx_fail_posix(err, ALX_CANCELLED, EINTR, "interrupted");
     }
     return ALX_OK;
 }
 
-enum alx_code paths_keep(struct paths *paths, fuse_req_t request, struct node *node,
-                         struct path_use *use, struct alx_error *err)
+enum alx_code path_lock_keep(struct path_lock *paths, fuse_req_t request, struct node *node,
+                             struct path_use *use, struct alx_error *err)
 {
     *use = (struct path_use){.kept = node};
     return enter(paths, request, use, err);
 }
 
-enum alx_code paths_change(struct paths *paths, fuse_req_t request, struct node *node,
-                           struct node *target, struct node *directory, struct path_use *use,
-                           struct alx_error *err)
+enum alx_code path_lock_change(struct path_lock *paths, fuse_req_t request, struct node *node,
+                               struct node *target, struct node *directory, struct path_use *use,
+                               struct alx_error *err)
 {
     *use = (struct path_use){.kept = directory, .changed = {node, target}};
     return enter(paths, request, use, err);
 }
 
-void paths_release(struct paths *paths, struct path_use *use)
+void path_lock_release(struct path_lock *paths, struct path_use *use)
 {
     (void)pthread_mutex_lock(&paths->lock);
     list_remove(&use->link);
@@ -152,7 +152,7 @@ void paths_release(struct paths *paths, struct path_use *use)
     give_back(paths, use->changed[1]);
 }
 
-bool paths_changing(struct paths *paths, struct node *node)
+bool path_lock_changing(struct path_lock *paths, struct node *node)
 {
     const struct path_use asked = {.kept = node};
     bool changing = false;

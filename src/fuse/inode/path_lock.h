@@ -12,7 +12,7 @@
 #include "common/base/list.h"
 #include "fuse/inode/node.h"
 
-struct paths;
+struct path_lock;
 
 struct path_use { /* private */
     struct list_node link;
@@ -20,21 +20,23 @@ struct path_use { /* private */
 };
 
 /* NULL when memory runs out. */
-struct paths *paths_new(struct node_table *nodes);
-void paths_free(struct paths *paths);
+struct path_lock *path_lock_new(struct node_table *nodes);
+void path_lock_free(struct path_lock *paths);
 
-/* For @request: the path of @node is not changed by this mount until paths_release(). CANCELLED
+/* For @request: the path of @node is not changed by this mount until path_lock_release(). CANCELLED
  * (EINTR): interrupted; then there is nothing to release. */
-ALX_MUST_USE enum alx_code paths_keep(struct paths *paths, fuse_req_t request, struct node *node,
-                                      struct path_use *use, struct alx_error *err);
+ALX_MUST_USE enum alx_code path_lock_keep(struct path_lock *paths, fuse_req_t request,
+                                          struct node *node, struct path_use *use,
+                                          struct alx_error *err);
 /* Wait until the paths at and below @node and @target (NULL: none) may change, and keep that of
  * @directory. Errors as above. */
-ALX_MUST_USE enum alx_code paths_change(struct paths *paths, fuse_req_t request, struct node *node,
-                                        struct node *target, struct node *directory,
-                                        struct path_use *use, struct alx_error *err);
-void paths_release(struct paths *paths, struct path_use *use);
+ALX_MUST_USE enum alx_code path_lock_change(struct path_lock *paths, fuse_req_t request,
+                                            struct node *node, struct node *target,
+                                            struct node *directory, struct path_use *use,
+                                            struct alx_error *err);
+void path_lock_release(struct path_lock *paths, struct path_use *use);
 
 /* Does somebody change the path of @node right now? The master may know it as another file's. */
-bool paths_changing(struct paths *paths, struct node *node);
+bool path_lock_changing(struct path_lock *paths, struct node *node);
 
 #endif

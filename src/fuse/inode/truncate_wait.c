@@ -8,7 +8,7 @@
 
 #define PAUSE_NS 500000
 
-void cuts_begin(struct node_table *nodes, struct node *node)
+void truncate_wait_begin(struct node_table *nodes, struct node *node)
 {
     node_hold(nodes, node); /* an interrupted caller is answered before the end */
     node_lock(nodes, node);
@@ -16,7 +16,7 @@ void cuts_begin(struct node_table *nodes, struct node *node)
     node_unlock(nodes, node);
 }
 
-void cuts_end(struct node_table *nodes, struct node *node, pid_t thread)
+void truncate_wait_end(struct node_table *nodes, struct node *node, pid_t thread)
 {
     node_lock(nodes, node);
     ALX_ASSERT(node->use->cuts > 0);
@@ -27,7 +27,7 @@ void cuts_end(struct node_table *nodes, struct node *node, pid_t thread)
     node_unhold(nodes, node);
 }
 
-void cuts_see_thread(struct node_table *nodes, struct node *node, pid_t thread)
+void truncate_wait_see_thread(struct node_table *nodes, struct node *node, pid_t thread)
 {
     node_lock(nodes, node);
     if (node->use->cutter == thread) {
@@ -42,22 +42,22 @@ static bool is_unknown_to_kernel(struct node_table *nodes, struct node *node, ui
 
     node_lock(nodes, node);
     unknown = node->use->cuts > 0 ||
-              (node->use->cut_ns != 0 && now_ns < node->use->cut_ns + CUTS_TAKEN_NS);
+              (node->use->cut_ns != 0 && now_ns < node->use->cut_ns + TRUNCATE_WAIT_TAKEN_NS);
     node_unlock(nodes, node);
     return unknown;
 }
 
-enum alx_code cuts_wait(struct node_table *nodes, struct node *node, pid_t thread,
-                        struct alx_error *err)
+enum alx_code truncate_wait_wait(struct node_table *nodes, struct node *node, pid_t thread,
+                                 struct alx_error *err)
 {
     const struct timespec pause = {.tv_nsec = PAUSE_NS};
     uint64_t begun_ns = clock_mono_ns(clock_real()), now_ns = begun_ns;
 
     if (thread != 0) { /* else it may be any reader */
-        cuts_see_thread(nodes, node, thread);
+        truncate_wait_see_thread(nodes, node, thread);
     }
     while (is_unknown_to_kernel(nodes, node, now_ns)) {
-        if (now_ns >= begun_ns + CUTS_WAIT_NS) {
+        if (now_ns >= begun_ns + TRUNCATE_WAIT_WAIT_NS) {
             return alx_fail_posix(err, ALX_ABORTED, ESTALE, "the file is being made shorter");
         }
         (void)nanosleep(&pause, NULL);

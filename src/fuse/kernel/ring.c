@@ -85,7 +85,7 @@ struct ring {
     unsigned processors;
     pthread_mutex_t lock;
     pthread_cond_t changed;
-    struct place *places;
+    struct place *dir_cookies;
     unsigned threads, prepared, failed;
     bool started, stopping;
     _Atomic unsigned idle[]; /* threads of a processor that serve nothing */
@@ -291,8 +291,8 @@ static bool add_place(struct ring *ring, unsigned processor)
         free(place);
         return false;
     }
-    place->next = ring->places;
-    ring->places = place;
+    place->next = ring->dir_cookies;
+    ring->dir_cookies = place;
     ring->threads++;
     atomic_fetch_add(&ring->idle[processor], 1);
     return true;
@@ -423,7 +423,7 @@ void ring_stop(struct ring *ring)
     ring->stopping = true; /* the list is whole */
     (void)pthread_cond_broadcast(&ring->changed);
     (void)pthread_mutex_unlock(&ring->lock);
-    for (struct place *place = ring->places; place != NULL; place = place->next) {
+    for (struct place *place = ring->dir_cookies; place != NULL; place = place->next) {
         (void)pthread_join(place->thread, NULL);
     }
 }
@@ -436,7 +436,7 @@ void ring_free(struct ring *ring)
         return;
     }
     /* Not before all threads are gone: the kernel writes to a place until its thread is. */
-    for (struct place *place = ring->places; place != NULL; place = next) {
+    for (struct place *place = ring->dir_cookies; place != NULL; place = next) {
         next = place->next;
         (void)munmap(place->memory, PAYLOAD_AT + ring->options.payload_bytes);
         free(place);

@@ -22,7 +22,7 @@
 #define STUCK_MS 1000 /* the threads of a killed process end within some ms */
 #define LOOK_MS 5000  /* for a crash, of which nobody tells */
 
-void rescuer_start(const char *point)
+void watchdog_start(const char *point)
 {
     char connection[16], served[16];
     struct statx status;
@@ -36,7 +36,7 @@ void rescuer_start(const char *point)
     (void)snprintf(served, sizeof(served), "%d", (int)getpid());
     /* Other threads run, so the child can do little but become another program. */
     if (fork() == 0) {
-        (void)execl("/proc/self/exe", RESCUER_NAME, connection, served, (char *)NULL);
+        (void)execl("/proc/self/exe", WATCHDOG_NAME, connection, served, (char *)NULL);
         _exit(127);
     }
 }
@@ -62,7 +62,7 @@ static bool abort_connection(const char *connection)
             mount("fusectl", CONNECTIONS, "fusectl", 0, NULL) == 0 && write_abort(connection));
 }
 
-int rescuer_main(const char *connection, const char *served_pid)
+int watchdog_main(const char *connection, const char *served_pid)
 {
     pid_t served = (pid_t)strtol(served_pid, NULL, 10);
     struct pollfd events[2] = {{.events = POLLIN}, {.events = POLLIN}};

@@ -10,12 +10,12 @@
 #ifndef ALX_FUSE_WATCHDOG_H
 #define ALX_FUSE_WATCHDOG_H
 
-#define RESCUER_NAME "alluxio-fuse-rescuer"
+#define WATCHDOG_NAME "alluxio-fuse-rescuer"
 
 /* Once @point is mounted; from the thread that lives as long as the process. */
-void rescuer_start(const char *point);
-/* What that process does, as a program named RESCUER_NAME: @connection and @served_pid are the numbers of the
+void watchdog_start(const char *point);
+/* What that process does, as a program named WATCHDOG_NAME: @connection and @served_pid are the numbers of the
  * mount's connection and process. Returns its exit status, when that process has ended. */
-int rescuer_main(const char *connection, const char *served_pid);
+int watchdog_main(const char *connection, const char *served_pid);
 
 #endif

@@ -17,7 +17,7 @@
 #define AHEAD_MAX_NS 500000000u
 #define RECALL_NS 400000000u /* twice that is less than the kernel remembers other files */
 
-struct news {
+struct invalidator {
     struct mount *mount;
     struct watch *watch;
     pthread_t guard;
@@ -25,7 +25,7 @@ struct news {
     pthread_cond_t wake;
     bool stopping;
     bool keeps;    /* the kernel remembers things for long */
-    bool entrusts; /* it does so for files that stay as they are: node_entrust() */
+    bool entrusts; /* it does so for files that stay as they are: node_cache_long() */
     bool recalls;  /* it has to forget those */
     uint64_t until_ns;
 };
@@ -37,7 +37,7 @@ static bool trusts_always(const struct mount *mount)
            mount->options.entry_timeout_ns > SECOND_NS;
 }
 
-bool news_let_names_last(const struct mount *mount)
+bool invalidator_keeps_names(const struct mount *mount)
 {
     return !mount->kernel_opens || node_table_keeps(mount->nodes) || trusts_always(mount);
 }
@@ -57,21 +57,21 @@ static bool forget(void *context, fuse_ino_t ino)
 
 /* The kernel's answer that it does not know an inode has two reasons: it is dropping it, or it is about to
  * take in our answer to a look-up, which may be out of date. Either takes a moment. */
-static void distrust(struct mount *mount, const char *path, bool below)
+static void invalidate(struct mount *mount, const char *path, bool below)
 {
     const struct node_forgetter forgetter = {.forget = forget, .context = mount};
     const struct timespec pause = {.tv_nsec = PAUSE_NS};
 
-    for (unsigned i = 0; !node_distrust(mount->nodes, path, below, &forgetter) && i < TRIES_MAX;
+    for (unsigned i = 0; !node_invalidate(mount->nodes, path, below, &forgetter) && i < TRIES_MAX;
          i++) {
         (void)nanosleep(&pause, NULL);
     }
 }
 
-void news_follow_rename(struct mount *mount, const char *path, uint64_t since_ns)
+void invalidator_follow_rename(struct mount *mount, const char *path, uint64_t since_ns)
 {
     if (node_missed_since(mount->nodes, since_ns)) {
-        distrust(mount, path, true);
+        invalidate(mount, path, true);
     }
 }
 
@@ -102,7 +102,7 @@ static void part(struct mount *mount, struct node *node, const struct watch_chan
     if (!node->is_directory) {
         node_part(mount->nodes, node);
     }
-    if (used && paths_changing(mount->paths, node)) {
+    if (used && path_lock_changing(mount->paths, node)) {
         node_misname(mount->nodes, node);
     } else if (used && node_is_known(mount->nodes, node)) {
         node->name_kept = false;
@@ -118,7 +118,7 @@ static void forget_kept_name(struct mount *mount, const char *path)
     char name[LIMIT_NAME_BYTES + 1];
     fuse_ino_t directory;
 
-    if (news_let_names_last(mount) && node_known_name(mount->nodes, path, &directory, name)) {
+    if (invalidator_keeps_names(mount) && node_known_name(mount->nodes, path, &directory, name)) {
         session_forget_name(mount->session, directory, name);
     }
 }
@@ -132,7 +132,7 @@ static void forget_lost_name(struct mount *mount, const char *path)
     struct node *node = node_lost(mount->nodes, path, &directory, name);
 
     if (node != NULL) {
-        if (!paths_changing(mount->paths, node)) {
+        if (!path_lock_changing(mount->paths, node)) {
             session_forget_name(mount->session, directory, name);
         }
         node_unhold(mount->nodes, node);
@@ -146,24 +146,24 @@ static void forget_all(struct mount *mount)
     fuse_ino_t directory;
     size_t at = 0;
 
-    distrust(mount, "/", true);
+    invalidate(mount, "/", true);
     while (kernel_keeps(mount) && node_next_kept(mount->nodes, &at, &directory, name)) {
         session_expire_name(mount->session, directory, name);
     }
 }
 
 /* The master may refuse by now what it told before. */
-static void closed(struct news *news)
+static void closed(struct invalidator *invalidator)
 {
-    node_table_closed(news->mount->nodes);
-    (void)pthread_mutex_lock(&news->lock);
-    news->recalls = true;
-    (void)pthread_mutex_unlock(&news->lock);
+    node_table_closed(invalidator->mount->nodes);
+    (void)pthread_mutex_lock(&invalidator->lock);
+    invalidator->recalls = true;
+    (void)pthread_mutex_unlock(&invalidator->lock);
 }
 
 static void changed(void *context, const struct watch_change *change)
 {
-    struct mount *mount = ((struct news *)context)->mount;
+    struct mount *mount = ((struct invalidator *)context)->mount;
     struct node *node = NULL;
 
     if (change == NULL) {
@@ -179,7 +179,7 @@ static void changed(void *context, const struct watch_change *change)
     if (change->renamed) {
         node = node_at(mount->nodes, change->path);
     }
-    distrust(mount, change->path, change->below && change->renamed);
+    invalidate(mount, change->path, change->below && change->renamed);
     if (change->below && !change->renamed) {
         closed(context);
     } else if (change->below) {
@@ -199,40 +199,41 @@ static void changed(void *context, const struct watch_change *change)
 }
 
 /* Under the lock. */
-static void keep(struct news *news, bool keeps)
+static void keep(struct invalidator *invalidator, bool keeps)
 {
-    news->keeps = keeps && kernel_keeps(news->mount);
-    node_table_keep(news->mount->nodes, news->keeps ? NODE_KERNEL_TRUSTS
-                                        : keeps     ? NODE_TRUSTED_LONG
-                                                    : NODE_TRUSTED_BRIEFLY);
+    invalidator->keeps = keeps && kernel_keeps(invalidator->mount);
+    node_table_keep(invalidator->mount->nodes, invalidator->keeps ? NODE_KERNEL_TRUSTS
+                                               : keeps            ? NODE_TRUSTED_LONG
+                                                                  : NODE_TRUSTED_BRIEFLY);
 }
 
 /* Under the lock. */
-static void entrust(struct news *news, bool entrusts)
+static void entrust(struct invalidator *invalidator, bool entrusts)
 {
-    news->recalls = news->recalls || (news->entrusts && !entrusts);
-    news->entrusts = entrusts;
-    node_table_entrust(news->mount->nodes, entrusts);
+    invalidator->recalls = invalidator->recalls || (invalidator->entrusts && !entrusts);
+    invalidator->entrusts = entrusts;
+    node_table_cache_long(invalidator->mount->nodes, entrusts);
 }
 
 static void trusted(void *context, uint64_t until_ns, bool may_keep)
 {
-    struct news *news = context;
-    struct mount *mount = news->mount;
+    struct invalidator *invalidator = context;
+    struct mount *mount = invalidator->mount;
     bool kept;
 
     /* Where files are compared with their store when somebody asks, somebody has to. */
     may_keep = may_keep && conf_ms(mount->conf, CONF_ALLUXIO_USER_FILE_METADATA_SYNC_INTERVAL) < 0;
-    (void)pthread_mutex_lock(&news->lock);
-    kept = news->keeps;
-    keep(news, mount->options.keeps && may_keep);
-    entrust(news, mount->options.keeps && may_keep && !mount->kernel_opens && mount->names_expire);
-    news->until_ns = until_ns;
+    (void)pthread_mutex_lock(&invalidator->lock);
+    kept = invalidator->keeps;
+    keep(invalidator, mount->options.keeps && may_keep);
+    entrust(invalidator,
+            mount->options.keeps && may_keep && !mount->kernel_opens && mount->names_expire);
+    invalidator->until_ns = until_ns;
     node_table_trust(mount->nodes, trusts_always(mount) ? UINT64_MAX : until_ns);
-    if (news->keeps != kept) {
-        (void)pthread_cond_signal(&news->wake);
+    if (invalidator->keeps != kept) {
+        (void)pthread_cond_signal(&invalidator->wake);
     }
-    (void)pthread_mutex_unlock(&news->lock);
+    (void)pthread_mutex_unlock(&invalidator->lock);
     if (kept && !may_keep) {
         forget_all(mount);
     }
@@ -271,90 +272,91 @@ static void recall(struct mount *mount, struct buf *inos)
  * changed it does not wait for that: he has told the kernel as much as it has to know at once. */
 static void *guard(void *arg)
 {
-    struct news *news = arg;
-    struct mount *mount = news->mount;
+    struct invalidator *invalidator = arg;
+    struct mount *mount = invalidator->mount;
     const struct timespec pause = {.tv_nsec = PAUSE_NS};
-    struct buf lapsed = {0}, all = {0};
+    struct buf expired = {0}, all = {0};
     uint64_t round_ns = 0;
 
     (void)pthread_setname_np(pthread_self(), "fuse-trust");
-    (void)pthread_mutex_lock(&news->lock);
-    while (!news->stopping) {
+    (void)pthread_mutex_lock(&invalidator->lock);
+    while (!invalidator->stopping) {
         uint64_t now_ns = clock_mono_ns(clock_real());
-        uint64_t end_ns = news->keeps || news->entrusts
-                              ? clock_elapsed(news->until_ns, ahead_ns(mount))
+        uint64_t end_ns = invalidator->keeps || invalidator->entrusts
+                              ? clock_elapsed(invalidator->until_ns, ahead_ns(mount))
                               : UINT64_MAX;
 
-        if (now_ns >= end_ns && news->keeps) {
-            keep(news, false);
+        if (now_ns >= end_ns && invalidator->keeps) {
+            keep(invalidator, false);
             node_table_trust(mount->nodes, 0);
-            (void)pthread_mutex_unlock(&news->lock);
+            (void)pthread_mutex_unlock(&invalidator->lock);
             (void)nanosleep(&pause, NULL); /* for answers that are on their way to the kernel */
             forget_all(mount);
-            (void)pthread_mutex_lock(&news->lock);
+            (void)pthread_mutex_lock(&invalidator->lock);
         } else if (now_ns >= end_ns) {
-            entrust(news, false);
-        } else if (news->recalls) {
-            news->recalls = false;
-            (void)pthread_mutex_unlock(&news->lock);
-            node_lapse_all(mount->nodes);
+            entrust(invalidator, false);
+        } else if (invalidator->recalls) {
+            invalidator->recalls = false;
+            (void)pthread_mutex_unlock(&invalidator->lock);
+            node_expire_all(mount->nodes);
             (void)nanosleep(&pause, NULL);
-            node_take_lapsed(mount->nodes, &all);
+            node_take_expired(mount->nodes, &all);
             recall(mount, &all);
-            (void)pthread_mutex_lock(&news->lock);
+            (void)pthread_mutex_lock(&invalidator->lock);
         } else if (now_ns >= round_ns) {
-            (void)pthread_mutex_unlock(&news->lock);
-            recall(mount, &lapsed);
-            node_take_lapsed(mount->nodes, &lapsed);
+            (void)pthread_mutex_unlock(&invalidator->lock);
+            recall(mount, &expired);
+            node_take_expired(mount->nodes, &expired);
             round_ns = clock_mono_ns(clock_real()) + RECALL_NS;
-            (void)pthread_mutex_lock(&news->lock);
+            (void)pthread_mutex_lock(&invalidator->lock);
         } else {
-            (void)cond_wait_until(&news->wake, &news->lock, end_ns < round_ns ? end_ns : round_ns);
+            (void)cond_wait_until(&invalidator->wake, &invalidator->lock,
+                                  end_ns < round_ns ? end_ns : round_ns);
         }
     }
-    (void)pthread_mutex_unlock(&news->lock);
-    buf_deinit(&lapsed);
+    (void)pthread_mutex_unlock(&invalidator->lock);
+    buf_deinit(&expired);
     return NULL;
 }
 
-enum alx_code news_start(struct mount *mount, struct alx_error *err)
+enum alx_code invalidator_start(struct mount *mount, struct alx_error *err)
 {
     struct watch_listener listener = {.changed = changed, .trusted = trusted};
-    struct news *news;
+    struct invalidator *invalidator;
 
     /* Without operation ids the master would tell us of our own changes, and have them wait for us. */
     if (!conf_bool(mount->conf, CONF_ALLUXIO_USER_FILE_INCLUDE_OPERATION_ID)) {
         return ALX_OK;
     }
-    news = calloc(1, sizeof(*news));
-    if (news == NULL) {
+    invalidator = calloc(1, sizeof(*invalidator));
+    if (invalidator == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "mounting: out of memory");
     }
-    news->mount = mount;
-    (void)pthread_mutex_init(&news->lock, NULL);
-    (void)pthread_cond_init(&news->wake, NULL);
-    if (pthread_create(&news->guard, NULL, guard, news) != 0) {
-        free(news);
+    invalidator->mount = mount;
+    (void)pthread_mutex_init(&invalidator->lock, NULL);
+    (void)pthread_cond_init(&invalidator->wake, NULL);
+    if (pthread_create(&invalidator->guard, NULL, guard, invalidator) != 0) {
+        free(invalidator);
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "mounting: cannot start a thread");
     }
-    mount->news = news;
+    mount->invalidator = invalidator;
     listener.keeps = mount->options.keeps;
-    listener.context = news;
-    return watch_start(mount->fs, &listener, &news->watch, err);
+    listener.context = invalidator;
+    return watch_start(mount->fs, &listener, &invalidator->watch, err);
 }
 
-void news_stop(struct news *news)
+void invalidator_stop(struct invalidator *invalidator)
 {
-    if (news == NULL) {
+    if (invalidator == NULL) {
         return;
     }
-    watch_stop(news->watch);
-    (void)pthread_mutex_lock(&news->lock);
-    news->stopping = true;
-    (void)pthread_cond_signal(&news->wake);
-    (void)pthread_mutex_unlock(&news->lock);
-    (void)pthread_join(news->guard, NULL);
-    (void)pthread_cond_destroy(&news->wake);
-    (void)pthread_mutex_destroy(&news->lock);
-    free(news);
+    watch_stop(invalidator->watch);
+    (void)pthread_mutex_lock(&invalidator->lock);
+    invalidator->stopping = true;
+    (void)pthread_cond_signal(&invalidator->wake);
+    (void)pthread_mutex_unlock(&invalidator->lock);
+    (void)pthread_join(invalidator->guard, NULL);
+    (void)pthread_cond_destroy(&invalidator->wake);
+    (void)pthread_mutex_destroy(&invalidator->lock);
+    free(invalidator);
 }

@@ -19,13 +19,13 @@ struct mount {
     struct alx_fs *fs;
     struct session *session;
     struct node_table *nodes;
-    struct paths *paths;
+    struct path_lock *paths;
     struct open_files *opens;
     struct writers *writers;
     struct pool *lister; /* fetches listings ahead */
-    struct places *places;
-    struct ahead *ahead;
-    struct news *news;
+    struct dir_cookies *dir_cookies;
+    struct prefetch *prefetch;
+    struct invalidator *invalidator;
     struct outages outages;
     pthread_mutex_t directories_lock;
     struct list_node directories; /* open ones */

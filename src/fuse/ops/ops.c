@@ -387,7 +387,7 @@ static enum alx_code ask_status(struct mount *mount, struct node *node,
         code = alx_fs_get_status(mount->fs, path, ALX_SYNC_DEFAULT, &status, err);
     }
     if ((code == ALX_NOT_FOUND || (code == ALX_OK && !is_of(mount, node, status))) &&
-        paths_changing(mount->paths, node) && (known = op_last_known(mount, node)) != NULL) {
+        path_lock_changing(mount->paths, node) && (known = op_last_known(mount, node)) != NULL) {
         alx_status_free(status);
         *out_status = known;
         return ALX_OK;

@@ -33,7 +33,7 @@ static void make(fuse_req_t request, enum op op, fuse_ino_t parent, const char *
     uint64_t asked_ns;
 
     op_may_wait(request);
-    if (paths_keep(mount->paths, request, directory, &use, &err) != ALX_OK) {
+    if (path_lock_keep(mount->paths, request, directory, &use, &err) != ALX_OK) {
         reply_failed(request, op, &err);
         return;
     }
@@ -49,7 +49,7 @@ static void make(fuse_req_t request, enum op op, fuse_ino_t parent, const char *
                        : alx_fs_make_directory(mount->fs, path, &options, &status, &err);
         }
     } while (code != ALX_OK && op_follow(request, directory, &restarts, &err));
-    paths_release(mount->paths, &use);
+    path_lock_release(mount->paths, &use);
     if (code != ALX_OK) {
         reply_node_failed(request, op, &err);
         return;
@@ -97,7 +97,7 @@ void op_mknod(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t mo
         return;
     }
     op_may_wait(request);
-    if (paths_keep(mount->paths, request, directory, &use, &err) != ALX_OK) {
+    if (path_lock_keep(mount->paths, request, directory, &use, &err) != ALX_OK) {
         reply_failed(request, OP_mknod, &err);
         return;
     }
@@ -122,7 +122,7 @@ void op_mknod(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t mo
         asked_ns = clock_mono_ns(clock_real());
         code = alx_fs_get_status(mount->fs, path, ALX_SYNC_DEFAULT, &status, &err);
     }
-    paths_release(mount->paths, &use);
+    path_lock_release(mount->paths, &use);
     if (code != ALX_OK) {
         reply_failed(request, OP_mknod, &err);
         return;
@@ -191,7 +191,7 @@ static void remove_name(fuse_req_t request, enum op op, fuse_ino_t parent, const
     enum alx_code code;
 
     op_may_wait(request);
-    if (paths_change(mount->paths, request, NULL, node, directory, &use, &err) != ALX_OK) {
+    if (path_lock_change(mount->paths, request, NULL, node, directory, &use, &err) != ALX_OK) {
         give_back(mount, node);
         reply_failed(request, op, &err);
         return;
@@ -214,7 +214,7 @@ static void remove_name(fuse_req_t request, enum op op, fuse_ino_t parent, const
         node_unlink(mount->nodes, directory, name);
     }
     writers_end_rename(&writing);
-    paths_release(mount->paths, &use);
+    path_lock_release(mount->paths, &use);
     give_back(mount, node);
     if (code != ALX_OK) {
         reply_failed(request, op, &err);
@@ -272,7 +272,7 @@ void op_rename(fuse_req_t request, fuse_ino_t parent, const char *name, fuse_ino
     op_may_wait(request);
     node = node_find(mount->nodes, from, name);
     target = node_find(mount->nodes, to, new_name);
-    if (paths_change(mount->paths, request, node, target, to, &use, &err) != ALX_OK) {
+    if (path_lock_change(mount->paths, request, node, target, to, &use, &err) != ALX_OK) {
         give_back(mount, node);
         give_back(mount, target);
         reply_failed(request, OP_rename, &err);
@@ -303,11 +303,11 @@ void op_rename(fuse_req_t request, fuse_ino_t parent, const char *name, fuse_ino
         if (!node_rename(mount->nodes, from, name, to, new_name, &misnamed)) {
             code = alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "renaming: out of memory");
         } else if (node != NULL && node->is_directory) {
-            news_follow_rename(mount, to_path, begun_ns);
+            invalidator_follow_rename(mount, to_path, begun_ns);
         }
     }
     writers_end_rename(&writing);
-    paths_release(mount->paths, &use);
+    path_lock_release(mount->paths, &use);
     give_back(mount, node);
     give_back(mount, target);
     if (code != ALX_OK) {
@@ -366,7 +366,8 @@ void op_opendir(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
         reply_failed(request, OP_opendir, &err);
         return;
     }
-    directory->pages = dir_pages_new(mount->fs, mount->lister, mount->places, directory->status);
+    directory->pages =
+        dir_pages_new(mount->fs, mount->lister, mount->dir_cookies, directory->status);
     if (directory->pages == NULL) {
         alx_status_free(directory->status);
         free(directory);

@@ -235,9 +235,9 @@ static struct open_file *open_kept(fuse_req_t request, struct mount *mount, stru
     if (paged) {
         file = open_files_add_paged(mount->opens, node, out_mode);
     }
-    if (file != NULL && atomic_load_explicit(&file->ahead, memory_order_relaxed) &&
-        atomic_exchange(&file->ahead, false)) {
-        ahead_see_open(mount->ahead, node, true, fuse_req_ctx(request)->pid);
+    if (file != NULL && atomic_load_explicit(&file->prefetch, memory_order_relaxed) &&
+        atomic_exchange(&file->prefetch, false)) {
+        prefetch_see_open(mount->prefetch, node, true, fuse_req_ctx(request)->pid);
     }
     return file;
 }
@@ -299,7 +299,7 @@ static enum alx_code open_new(fuse_req_t request, struct node *node, struct open
         op_may_wait_briefly(request);
         asked_ns = clock_mono_ns(clock_real());
         at = node->unlinked ? status->path : path;
-        code = unfinished ? alx_file_open_so_far(mount->fs, at, status, &file, err)
+        code = unfinished ? alx_file_open_incomplete(mount->fs, at, status, &file, err)
                           : alx_file_open(mount->fs, at, status, ALX_READ_DEFAULT, &file, err);
     }
     if (code == ALX_OK && alx_file_status(file) != status) {
@@ -331,7 +331,7 @@ enum alx_code op_open_for_read(fuse_req_t request, struct node *node, struct ope
     if (*out_file != NULL) {
         return ALX_OK;
     }
-    ahead_see_open(mount->ahead, node, false, fuse_req_ctx(request)->pid);
+    prefetch_see_open(mount->prefetch, node, false, fuse_req_ctx(request)->pid);
     for (unsigned attempt = 0; code == ALX_ABORTED && attempt < OP_ATTEMPTS_MAX; attempt++) {
         code = open_new(request, node, out_file, out_mode, err);
     }
@@ -411,7 +411,7 @@ static void open_for_reading(fuse_req_t request, struct mount *mount, struct nod
             }
         }
         if (code == ALX_OK) {
-            ahead_see_open(mount->ahead, node, false, fuse_req_ctx(request)->pid);
+            prefetch_see_open(mount->prefetch, node, false, fuse_req_ctx(request)->pid);
             code = open_new(request, node, &file, &mode, &err);
         }
         if (code == ALX_NOT_FOUND && !session_was_answered()) {
@@ -502,7 +502,7 @@ enum alx_code op_open_writer(fuse_req_t request, struct node *node, int flags,
                              struct writer_handle **out_handle, enum open_mode *out_mode,
                              struct alx_error *err)
 {
-    struct paths *paths = mount_of(request)->paths;
+    struct path_lock *paths = mount_of(request)->paths;
     enum alx_code code = ALX_ABORTED;
     bool take_over = false;
 
@@ -511,13 +511,13 @@ enum alx_code op_open_writer(fuse_req_t request, struct node *node, int flags,
         struct alx_status *incomplete = NULL;
         struct path_use use;
 
-        code = paths_keep(paths, request, node, &use, err);
+        code = path_lock_keep(paths, request, node, &use, err);
         if (code != ALX_OK) {
             return code;
         }
         code = try_writer(request, node, flags, out_handle, out_mode,
                           take_over ? NULL : &incomplete, err);
-        paths_release(paths, &use);
+        path_lock_release(paths, &use);
         if (incomplete != NULL) {
             code = wait_complete(request, node, &incomplete, err);
             /* Nothing is kept of what that one writes; its close(2) will hear of it. */
@@ -571,9 +571,9 @@ static enum alx_code open_emptied(fuse_req_t request, struct node *node, int fla
     enum alx_code code = take_set_ids(request, node, err);
 
     if (code == ALX_OK) {
-        cuts_begin(nodes, node);
+        truncate_wait_begin(nodes, node);
         code = op_open_writer(request, node, flags, out_handle, out_mode, err);
-        cuts_end(nodes, node, thread);
+        truncate_wait_end(nodes, node, thread);
     }
     return code;
 }
@@ -690,11 +690,11 @@ void op_create(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t m
     struct new_file file = {0};
     struct path_use use;
     struct alx_error err;
-    enum alx_code code = paths_keep(mount->paths, request, directory, &use, &err);
+    enum alx_code code = path_lock_keep(mount->paths, request, directory, &use, &err);
 
     if (code == ALX_OK) {
         code = create(request, directory, name, mode, info->flags, &file, &err);
-        paths_release(mount->paths, &use);
+        path_lock_release(mount->paths, &use);
     }
     if (code == ALX_OK) {
         reply_create(
@@ -732,7 +732,7 @@ void op_write(fuse_req_t request, fuse_ino_t ino, const char *data, size_t bytes
     }
     session_set_request(request);
     if (!info->writepage) {
-        cuts_see_thread(mount->nodes, node, fuse_req_ctx(request)->pid);
+        truncate_wait_see_thread(mount->nodes, node, fuse_req_ctx(request)->pid);
     }
     code = take_set_ids(request, node, &err);
     if (code == ALX_OK) {
@@ -772,7 +772,7 @@ void op_flush(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
         return;
     }
     if (writer != NULL) {
-        cuts_see_thread(mount->nodes, node_of_ino(mount, ino), fuse_req_ctx(request)->pid);
+        truncate_wait_see_thread(mount->nodes, node_of_ino(mount, ino), fuse_req_ctx(request)->pid);
         op_may_wait(request);
         if (writer_handle_flush(writer, fuse_req_ctx(request)->pid, &err) != ALX_OK) {
             reply_failed(request, OP_flush, &err);

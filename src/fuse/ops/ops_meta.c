@@ -570,7 +570,7 @@ void op_setattr(fuse_req_t request, fuse_ino_t ino, struct stat *attributes, int
     pid_t thread = fuse_req_ctx(request)->pid;
 
     if (cuts) {
-        cuts_begin(mount->nodes, node);
+        truncate_wait_begin(mount->nodes, node);
     }
     if (node_path(mount->nodes, node, path) && !writers_may_be_moved(mount->writers, node)) {
         op_may_ask(request, path);
@@ -589,7 +589,7 @@ void op_setattr(fuse_req_t request, fuse_ino_t ino, struct stat *attributes, int
         code = status_after(request, node, &change, &status, &err);
     }
     if (cuts) {
-        cuts_end(mount->nodes, node, thread);
+        truncate_wait_end(mount->nodes, node, thread);
     }
     if (code != ALX_OK) {
         reply_node_failed(request, OP_setattr, &err);

@@ -74,7 +74,7 @@ static bool waits_for_ufs(struct read_call *read, const struct alx_error *err)
     };
     uint64_t deadline_ms;
 
-    if (!read->for_pages || !alx_error_is_of_store(err) || err->posix == ALX_ERRNO_STORE_REFUSED ||
+    if (!read->for_pages || !alx_error_is_ufs(err) || err->posix == ALX_ERRNO_STORE_REFUSED ||
         session_was_answered()) {
         return false;
     }
@@ -352,8 +352,8 @@ static void read_own(struct read_call *read, struct open_file *own)
 /* Before an answer that is shorter than what was asked for. */
 static enum alx_code await_length(const struct read_call *read, struct alx_error *err)
 {
-    return read->for_pages ? cuts_wait(mount_of(read->request)->nodes, read->node,
-                                       fuse_req_ctx(read->request)->pid, err)
+    return read->for_pages ? truncate_wait_wait(mount_of(read->request)->nodes, read->node,
+                                                fuse_req_ctx(read->request)->pid, err)
                            : ALX_OK;
 }
 
@@ -579,7 +579,7 @@ static void read_by_node(struct read_call *read)
     int64_t file_id;
 
     if (op_open_for_read(request, node, &file, &mode, &err) != ALX_OK) {
-        if (alx_error_is_of_store(&err)) {
+        if (alx_error_is_ufs(&err)) {
             fail_read(read, &err);
         } else {
             reply_node_failed(request, OP_read, &err);

@@ -115,7 +115,7 @@ static void fill_stat(struct mount *mount, struct node *node, const struct alx_s
         }
     } else if (!status->folder && !status->completed &&
                !node->unlinked) { /* another one writes it */
-        bytes = alx_fs_length_so_far(mount->fs, status);
+        bytes = alx_fs_incomplete_length(mount->fs, status);
     }
     node->told_bytes = bytes;
     node->told_time = node_time_mark(modified_ns);
@@ -168,7 +168,7 @@ static bool may_have_old_pages(const struct mount *mount, struct node *node)
     return old;
 }
 
-/* @entrusted_ns, here and below: as node_entrust() says. */
+/* @entrusted_ns, here and below: as node_cache_long() says. */
 static uint64_t left_ns(const struct mount *mount, struct node *node, uint64_t entrusted_ns,
                         uint64_t timeout_ns)
 {
@@ -191,7 +191,7 @@ static uint64_t entry_timeout_ns(const struct mount *mount, struct node *node,
                                  const struct alx_status *status, uint64_t entrusted_ns)
 {
     return node->writer == NULL && !status->folder &&
-                   (!status->completed || !news_let_names_last(mount))
+                   (!status->completed || !invalidator_keeps_names(mount))
                ? 0
                : left_ns(mount, node, entrusted_ns, mount->options.entry_timeout_ns);
 }
@@ -199,7 +199,7 @@ static uint64_t entry_timeout_ns(const struct mount *mount, struct node *node,
 void fill_entry(struct mount *mount, struct node *node, const struct alx_status *status,
                 struct fuse_entry_param *out)
 {
-    uint64_t entrusted_ns = node_entrust(mount->nodes, node, status);
+    uint64_t entrusted_ns = node_cache_long(mount->nodes, node, status);
 
     memset(out, 0, sizeof(*out));
     out->ino = node_ino(mount->nodes, node);
@@ -236,7 +236,8 @@ void reply_attributes(fuse_req_t request, struct node *node, const struct alx_st
     add_appended(mount, node, &attributes);
     node->resized = false;
     if (!untold) {
-        timeout_ns = attr_timeout_ns(mount, node, status, node_entrust(mount->nodes, node, status));
+        timeout_ns =
+            attr_timeout_ns(mount, node, status, node_cache_long(mount->nodes, node, status));
     }
     (void)fuse_reply_attr(request, &attributes, (double)timeout_ns / (double)NS_PER_S);
 }

@@ -298,7 +298,7 @@ struct open_file *open_files_reuse(struct open_files *files, struct node *node, 
         detach(files, node);
         return NULL;
     }
-    if (!atomic_load(&file->ahead)) { /* else the worker has counted it already */
+    if (!atomic_load(&file->prefetch)) { /* else the worker has counted it already */
         atomic_store(&file->again, true);
     }
     if (file->opens == 0) {
@@ -350,7 +350,7 @@ struct open_file *open_files_add(struct open_files *files, struct node *node, st
     node_lock(files->nodes, node);
     node->granted = true;
     node->fetched = false;
-    node->presence = alx_file_presence(file);
+    node->presence = alx_file_eviction_stamp(file);
     /* Another open may have been faster: all shall share one backing file. */
     current = open_files_reuse(files, node, direct_io, out_mode);
     if (current == NULL) {
@@ -379,7 +379,7 @@ static void expect_content(struct open_files *files, struct node *node, struct o
 struct open_file *open_files_add_paged(struct open_files *files, struct node *node,
                                        enum open_mode *out_mode)
 {
-    uint64_t presence = alx_fs_presence(files->fs, node->file_id);
+    uint64_t presence = alx_fs_eviction_stamp(files->fs, node->file_id);
     struct open_file *added = presence == 0 ? NULL : new_file(files, node), *current = NULL;
 
     if (added == NULL) {
@@ -512,7 +512,8 @@ static bool had_no_room(struct alx_file *file)
 static bool is_useless(const struct node *node, const struct open_file *file)
 {
     return file->file == NULL || node->unlinked ||
-           (!atomic_load(&file->ahead) && (node_is_paged(node) || alx_file_passing(file->file)));
+           (!atomic_load(&file->prefetch) &&
+            (node_is_paged(node) || alx_file_is_transient(file->file)));
 }
 
 void open_files_rest(struct open_files *files, struct node *node)
@@ -603,10 +604,10 @@ static void drop_surplus(struct open_files *files, unsigned kept_max)
 /* The worker has evicted it, or waits for the lease to do so. What was opened ahead is kept for its reader. */
 static bool is_leaving(struct open_files *files, struct open_file *file)
 {
-    uint64_t presence = alx_file_presence(file->file);
+    uint64_t presence = alx_file_eviction_stamp(file->file);
 
-    return (presence != 0 && !atomic_load(&file->ahead) &&
-            presence != alx_fs_presence(files->fs, open_file_id(file))) ||
+    return (presence != 0 && !atomic_load(&file->prefetch) &&
+            presence != alx_fs_eviction_stamp(files->fs, open_file_id(file))) ||
            alx_file_evicted(file->file);
 }
 

@@ -36,7 +36,7 @@ struct open_file {
     int32_t backing_id;    /* 0: none; the whole file is in the cache when there is one */
     uint32_t page_version; /* of the node when it was opened */
     _Atomic bool again;    /* it was opened again, and the worker was not told yet */
-    _Atomic bool ahead;    /* by prefetch.h, and nobody read it since */
+    _Atomic bool prefetch; /* by prefetch.h, and nobody read it since */
     /* Private. */
     struct alx_status *status; /* owned: what @file is to be; NULL: there always was one */
     struct list_node all;      /* of all there are */

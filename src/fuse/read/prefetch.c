@@ -34,7 +34,7 @@
 struct item {
     struct pool_job job;
     struct list_node link;
-    struct ahead *ahead;
+    struct prefetch *prefetch;
     struct walk *walk;                /* NULL: it has no more use for this */
     struct node *node;                /* held */
     bool directory;                   /* to be listed; else a file to be fetched */
@@ -48,14 +48,14 @@ struct item {
 /* Files for one request to the worker. */
 struct batch {
     struct pool_job job;
-    struct ahead *ahead;
+    struct prefetch *prefetch;
     struct walk *walk; /* NULL: they are neighbours */
     uint64_t begun;    /* walk->begun: else it is another walk by now */
     uint64_t bytes;
     size_t count;
-    struct alx_status *files[AHEAD_BATCH_FILES];
-    size_t node_count;                     /* to be opened afterwards, cached before or not */
-    struct node *nodes[AHEAD_BATCH_FILES]; /* held */
+    struct alx_status *files[PREFETCH_BATCH_FILES];
+    size_t node_count;                        /* to be opened afterwards, cached before or not */
+    struct node *nodes[PREFETCH_BATCH_FILES]; /* held */
 };
 
 struct walk {
@@ -71,8 +71,8 @@ struct walk {
     pid_t reader;              /* the last that it served */
 };
 
-struct ahead {
-    struct ahead_options options;
+struct prefetch {
+    struct prefetch_options options;
     struct pool *pool;
     struct metric *files_asked, *files_opened, *files_used;
     pthread_mutex_t lock; /* of what follows; before those of nodes and open files */
@@ -93,20 +93,20 @@ struct ahead {
 
 static void free_item(struct item *item)
 {
-    node_unhold(item->ahead->options.nodes, item->node);
+    node_unhold(item->prefetch->options.nodes, item->node);
     free(item);
 }
 
 /* Takes the hold of @node. NULL when memory runs out. */
-static struct item *new_item(struct ahead *ahead, struct node *node, unsigned height)
+static struct item *new_item(struct prefetch *prefetch, struct node *node, unsigned height)
 {
     struct item *item = calloc(1, sizeof(*item));
 
     if (item == NULL) {
-        node_unhold(ahead->options.nodes, node);
+        node_unhold(prefetch->options.nodes, node);
         return NULL;
     }
-    item->ahead = ahead;
+    item->prefetch = prefetch;
     item->node = node;
     item->directory = true;
     item->height = height;
@@ -131,7 +131,7 @@ static void drop_opened(struct walk *walk, struct item *item)
 }
 
 /* What brought little is not tried again soon. */
-static void end_walk(struct ahead *ahead, struct walk *walk)
+static void end_walk(struct prefetch *prefetch, struct walk *walk)
 {
     list_for_each_safe (at, &walk->coming) {
         drop_item(container_of(at, struct item, link));
@@ -141,37 +141,39 @@ static void end_walk(struct ahead *ahead, struct walk *walk)
     }
     walk->seen = 0;
     if (walk->used >= RUN_MIN) {
-        ahead->pause = RUN_MIN;
-    } else if (ahead->pause < PAUSE_MAX) {
-        ahead->pause *= 2;
+        prefetch->pause = RUN_MIN;
+    } else if (prefetch->pause < PAUSE_MAX) {
+        prefetch->pause *= 2;
     }
-    ahead->resume = ahead->order.opens + ahead->pause;
+    prefetch->resume = prefetch->order.opens + prefetch->pause;
 }
 
 /* The reader did not do what was expected. */
-static void lose_credit(struct ahead *ahead, struct walk *walk)
+static void lose_credit(struct prefetch *prefetch, struct walk *walk)
 {
     if (--walk->credit == 0) {
-        end_walk(ahead, walk);
+        end_walk(prefetch, walk);
     }
 }
 
 /* What follows @node in its directory, then what follows that in its own, up to the root. */
-static void begin_walk(struct ahead *ahead, struct walk *walk, struct node *node, pid_t reader)
+static void begin_walk(struct prefetch *prefetch, struct walk *walk, struct node *node,
+                       pid_t reader)
 {
     char name[LIMIT_NAME_BYTES + 1];
-    struct node *directory = node_parent(ahead->options.nodes, node, name);
+    struct node *directory = node_parent(prefetch->options.nodes, node, name);
 
-    *walk = (struct walk){.window = ahead->options.files_max < WINDOW_MIN ? ahead->options.files_max
-                                                                          : WINDOW_MIN,
+    *walk = (struct walk){.window = prefetch->options.files_max < WINDOW_MIN
+                                        ? prefetch->options.files_max
+                                        : WINDOW_MIN,
                           .credit = RUN_MIN,
-                          .begun = ahead->order.opens,
-                          .seen = ahead->order.opens,
+                          .begun = prefetch->order.opens,
+                          .seen = prefetch->order.opens,
                           .reader = reader};
     list_init(&walk->coming);
     list_init(&walk->opened);
     for (unsigned height = 0; directory != NULL; height++) {
-        struct item *item = new_item(ahead, directory, height);
+        struct item *item = new_item(prefetch, directory, height);
 
         if (item == NULL) {
             break; /* it ends there */
@@ -179,7 +181,7 @@ static void begin_walk(struct ahead *ahead, struct walk *walk, struct node *node
         item->walk = walk;
         memcpy(item->after, name, sizeof(name));
         list_push_back(&walk->coming, &item->link);
-        directory = node_parent(ahead->options.nodes, directory, name);
+        directory = node_parent(prefetch->options.nodes, directory, name);
     }
 }
 
@@ -197,7 +199,7 @@ static unsigned window_for(const struct walk *walk, const struct item *next)
 /* A quarter of the window, so that the reader has the rest while they come. */
 static unsigned batch_files(unsigned window)
 {
-    return window < 4 ? 1 : window / 4 < AHEAD_BATCH_FILES ? window / 4 : AHEAD_BATCH_FILES;
+    return window < 4 ? 1 : window / 4 < PREFETCH_BATCH_FILES ? window / 4 : PREFETCH_BATCH_FILES;
 }
 
 static bool has_room(const struct walk *walk, const struct item *next, unsigned files)
@@ -214,22 +216,23 @@ static bool is_window_full(const struct walk *walk, const struct item *next)
     return !has_room(walk, next, batch_files(window_for(walk, next)));
 }
 
-static bool start(struct ahead *ahead, struct pool_job *job, void (*run)(struct pool_job *job))
+static bool start(struct prefetch *prefetch, struct pool_job *job,
+                  void (*run)(struct pool_job *job))
 {
     struct alx_error ignored; /* then the reader has it fetched himself */
 
     job->run = run;
-    if (pool_submit(ahead->pool, job, &ignored) != ALX_OK) {
+    if (pool_submit(prefetch->pool, job, &ignored) != ALX_OK) {
         return false;
     }
-    ahead->running++;
+    prefetch->running++;
     return true;
 }
 
 /* Unless a worker has the file, or was asked for it before, also by an open. */
 static void add_file(struct batch *batch, struct node *node)
 {
-    struct node_table *nodes = batch->ahead->options.nodes;
+    struct node_table *nodes = batch->prefetch->options.nodes;
 
     node_lock(nodes, node);
     if (!node->fetched && !node->granted && node->writer == NULL && node_status(node) != NULL &&
@@ -247,7 +250,7 @@ static void clear_batch(struct batch *batch)
         alx_status_free(batch->files[--batch->count]);
     }
     while (batch->node_count > 0) {
-        node_unhold(batch->ahead->options.nodes, batch->nodes[--batch->node_count]);
+        node_unhold(batch->prefetch->options.nodes, batch->nodes[--batch->node_count]);
     }
 }
 
@@ -257,7 +260,7 @@ static struct item *next_item(struct walk *walk)
 }
 
 /* The files at the front of what comes. False: there is no memory or no thread for them. */
-static bool start_batch(struct ahead *ahead, struct walk *walk)
+static bool start_batch(struct prefetch *prefetch, struct walk *walk)
 {
     struct batch *batch = calloc(1, sizeof(*batch));
     struct item *item = next_item(walk);
@@ -266,10 +269,10 @@ static bool start_batch(struct ahead *ahead, struct walk *walk)
     if (batch == NULL) {
         return false;
     }
-    *batch = (struct batch){.ahead = ahead, .walk = walk, .begun = walk->begun};
+    *batch = (struct batch){.prefetch = prefetch, .walk = walk, .begun = walk->begun};
     for (; files > 0 && item != NULL && !item->directory && has_room(walk, item, 1); files--) {
         add_file(batch, item->node);
-        node_hold(ahead->options.nodes, item->node);
+        node_hold(prefetch->options.nodes, item->node);
         batch->nodes[batch->node_count++] = item->node;
         list_remove(&item->link);
         list_push_back(&walk->opened, &item->link);
@@ -278,7 +281,7 @@ static bool start_batch(struct ahead *ahead, struct walk *walk)
         walk->opened_bytes += item->length_bytes;
         item = next_item(walk);
     }
-    if (start(ahead, &batch->job, run_fetch)) {
+    if (start(prefetch, &batch->job, run_fetch)) {
         return true;
     }
     clear_batch(batch);
@@ -286,35 +289,36 @@ static bool start_batch(struct ahead *ahead, struct walk *walk)
     return false;
 }
 
-static bool may_begin(const struct ahead *ahead, const struct walk *walk, const struct item *next)
+static bool may_begin(const struct prefetch *prefetch, const struct walk *walk,
+                      const struct item *next)
 {
-    return next != NULL && ahead->running < THREADS_MAX && ahead->running <= walk->window / 2 &&
-           !is_window_full(walk, next);
+    return next != NULL && prefetch->running < THREADS_MAX &&
+           prefetch->running <= walk->window / 2 && !is_window_full(walk, next);
 }
 
 /* Files are fetched in order, so that those which fill the window are the next to be read: none
  * before all directories in front of it are listed. Those are listed side by side, but no further
  * than a window's length. */
-static void work_on(struct ahead *ahead, struct walk *walk)
+static void work_on(struct prefetch *prefetch, struct walk *walk)
 {
     unsigned passed = 0;
     bool listing = false;
 
-    while (may_begin(ahead, walk, next_item(walk)) && !next_item(walk)->directory) {
-        if (!start_batch(ahead, walk)) {
+    while (may_begin(prefetch, walk, next_item(walk)) && !next_item(walk)->directory) {
+        if (!start_batch(prefetch, walk)) {
             return;
         }
     }
     list_for_each (at, &walk->coming) {
         struct item *item = container_of(at, struct item, link);
 
-        if (!may_begin(ahead, walk, item) || passed >= walk->window) {
+        if (!may_begin(prefetch, walk, item) || passed >= walk->window) {
             break;
         }
         if (!item->directory) {
             passed++;
         } else if (!item->running) {
-            if ((listing && item->after[0] != '\0') || !start(ahead, &item->job, run_list)) {
+            if ((listing && item->after[0] != '\0') || !start(prefetch, &item->job, run_list)) {
                 break;
             }
             item->running = true;
@@ -323,15 +327,15 @@ static void work_on(struct ahead *ahead, struct walk *walk)
     }
 }
 
-static void work(struct ahead *ahead)
+static void work(struct prefetch *prefetch)
 {
-    for (unsigned i = 0; i < WALKS_MAX && !ahead->stopping; i++) {
-        struct walk *walk = &ahead->walks[i];
+    for (unsigned i = 0; i < WALKS_MAX && !prefetch->stopping; i++) {
+        struct walk *walk = &prefetch->walks[i];
 
         if (walk->seen != 0 && list_empty(&walk->coming) && list_empty(&walk->opened)) {
             walk->seen = 0; /* all was read */
         } else if (walk->seen != 0) {
-            work_on(ahead, walk);
+            work_on(prefetch, walk);
         }
     }
 }
@@ -339,10 +343,10 @@ static void work(struct ahead *ahead)
 static enum alx_code fetch(struct batch *batch, struct alx_error *err)
 {
     enum alx_code code = batch->count == 0 ? ALX_OK
-                                           : alx_fs_fetch_ahead(batch->ahead->options.fs,
-                                                                batch->files, batch->count, err);
+                                           : alx_fs_prefetch(batch->prefetch->options.fs,
+                                                             batch->files, batch->count, err);
 
-    metric_add(batch->ahead->files_asked, (int64_t)batch->count);
+    metric_add(batch->prefetch->files_asked, (int64_t)batch->count);
     if (code != ALX_OK) {
         LOG_DEBUG("event=ahead_ends error=\"%s\"", log_text(err->message));
     }
@@ -371,10 +375,10 @@ static struct alx_status *status_to_open(struct node_table *nodes, struct node *
 }
 
 /* Takes @file, which is kept for the next open unless the node has changed since @version. */
-static void keep_open(struct ahead *ahead, struct node *node, uint32_t version,
+static void keep_open(struct prefetch *prefetch, struct node *node, uint32_t version,
                       struct alx_file *file)
 {
-    const struct ahead_options *options = &ahead->options;
+    const struct prefetch_options *options = &prefetch->options;
     struct open_file *opened;
     enum open_mode mode;
     bool usable;
@@ -391,8 +395,8 @@ static void keep_open(struct ahead *ahead, struct node *node, uint32_t version,
         return;
     }
     if (opened->file == file) { /* else a reader was faster */
-        opened->ahead = true;
-        metric_add(ahead->files_opened, 1);
+        opened->prefetch = true;
+        metric_add(prefetch->files_opened, 1);
     }
     open_files_release(options->opens, opened, mode);
 }
@@ -400,11 +404,11 @@ static void keep_open(struct ahead *ahead, struct node *node, uint32_t version,
 /* Those of the batch that the worker has whole. */
 static void open_cached(struct batch *batch)
 {
-    const struct ahead_options *options = &batch->ahead->options;
-    struct alx_status *statuses[AHEAD_BATCH_FILES];
-    struct alx_file *files[AHEAD_BATCH_FILES];
-    struct node *nodes[AHEAD_BATCH_FILES];
-    uint32_t versions[AHEAD_BATCH_FILES];
+    const struct prefetch_options *options = &batch->prefetch->options;
+    struct alx_status *statuses[PREFETCH_BATCH_FILES];
+    struct alx_file *files[PREFETCH_BATCH_FILES];
+    struct node *nodes[PREFETCH_BATCH_FILES];
+    uint32_t versions[PREFETCH_BATCH_FILES];
     size_t count = 0;
 
     for (size_t i = 0; i < batch->node_count; i++) {
@@ -415,7 +419,7 @@ static void open_cached(struct batch *batch)
     alx_fs_open_cached(options->fs, statuses, count, files);
     for (size_t i = 0; i < count; i++) {
         if (files[i] != NULL) {
-            keep_open(batch->ahead, nodes[i], versions[i], files[i]);
+            keep_open(batch->prefetch, nodes[i], versions[i], files[i]);
         }
         alx_status_free(statuses[i]);
     }
@@ -424,7 +428,7 @@ static void open_cached(struct batch *batch)
 static void run_fetch(struct pool_job *job)
 {
     struct batch *batch = container_of(job, struct batch, job);
-    struct ahead *ahead = batch->ahead;
+    struct prefetch *prefetch = batch->prefetch;
     struct walk *walk = batch->walk;
     struct alx_error err;
     enum alx_code code = fetch(batch, &err);
@@ -433,14 +437,14 @@ static void run_fetch(struct pool_job *job)
         open_cached(batch);
     }
     clear_batch(batch);
-    (void)pthread_mutex_lock(&ahead->lock);
-    ahead->running--;
+    (void)pthread_mutex_lock(&prefetch->lock);
+    prefetch->running--;
     if (code != ALX_OK && walk->seen != 0 && walk->begun == batch->begun) {
         walk->used = 0; /* the reader came, and found nothing */
-        end_walk(ahead, walk);
+        end_walk(prefetch, walk);
     }
-    work(ahead);
-    (void)pthread_mutex_unlock(&ahead->lock);
+    work(prefetch);
+    (void)pthread_mutex_unlock(&prefetch->lock);
     free(batch);
 }
 
@@ -456,7 +460,7 @@ static bool take_entry(void *context, const struct alx_status *status)
 {
     struct listing *listing = context;
     const struct item *directory = listing->directory;
-    struct node_table *nodes = directory->ahead->options.nodes;
+    struct node_table *nodes = directory->prefetch->options.nodes;
     struct item *item;
     struct node *node;
 
@@ -468,7 +472,7 @@ static bool take_entry(void *context, const struct alx_status *status)
         return true;
     }
     node = node_find(nodes, directory->node, status->name);
-    item = node == NULL ? NULL : new_item(directory->ahead, node, directory->height);
+    item = node == NULL ? NULL : new_item(directory->prefetch, node, directory->height);
     if (item != NULL) {
         item->directory = status->folder;
         item->length_bytes = status->folder ? 0 : status->length_bytes;
@@ -479,7 +483,7 @@ static bool take_entry(void *context, const struct alx_status *status)
 
 /* Under the lock: the entries take the place of their directory, or stand before what is left of
  * it. */
-static void expand(struct ahead *ahead, struct item *directory, struct listing *listing)
+static void expand(struct prefetch *prefetch, struct item *directory, struct listing *listing)
 {
     for (struct list_node *at; (at = list_pop_front(&listing->items)) != NULL;) {
         struct item *entry = container_of(at, struct item, link);
@@ -498,13 +502,13 @@ static void expand(struct ahead *ahead, struct item *directory, struct listing *
     } else {
         drop_item(directory);
     }
-    work(ahead);
+    work(prefetch);
 }
 
 static void run_list(struct pool_job *job)
 {
     struct item *item = container_of(job, struct item, job);
-    struct ahead *ahead = item->ahead;
+    struct prefetch *prefetch = item->prefetch;
     struct listing listing = {.directory = item, .asked_ns = clock_mono_ns(clock_real())};
     struct alx_list_options options = {
         .sync_interval_ms = ALX_SYNC_DEFAULT,
@@ -516,18 +520,18 @@ static void run_list(struct pool_job *job)
     enum alx_code code = ALX_NOT_FOUND;
 
     list_init(&listing.items);
-    if (node_path(ahead->options.nodes, item->node, path)) {
-        code = alx_fs_list(ahead->options.fs, path, &options, take_entry, &listing, &err);
+    if (node_path(prefetch->options.nodes, item->node, path)) {
+        code = alx_fs_list(prefetch->options.fs, path, &options, take_entry, &listing, &err);
     }
-    (void)pthread_mutex_lock(&ahead->lock);
-    ahead->running--;
+    (void)pthread_mutex_lock(&prefetch->lock);
+    prefetch->running--;
     if (code != ALX_OK && code != ALX_NOT_FOUND && item->walk != NULL) {
         LOG_DEBUG("event=ahead_ends error=\"%s\"", log_text(err.message));
-        end_walk(ahead, item->walk); /* takes all but this one, which runs */
+        end_walk(prefetch, item->walk); /* takes all but this one, which runs */
     }
     item->running = false;
-    expand(ahead, item, &listing);
-    (void)pthread_mutex_unlock(&ahead->lock);
+    expand(prefetch, item, &listing);
+    (void)pthread_mutex_unlock(&prefetch->lock);
 }
 
 /* --- The neighbours of what is read in no order --- */
@@ -543,7 +547,7 @@ struct neighbours {
 static bool take_neighbour(void *context, const struct alx_status *status)
 {
     struct neighbours *neighbours = context;
-    struct node_table *nodes = neighbours->batch.ahead->options.nodes;
+    struct node_table *nodes = neighbours->batch.prefetch->options.nodes;
     struct node *node;
 
     node_foresee(nodes, neighbours->directory, status->name, status, neighbours->asked_ns);
@@ -553,13 +557,13 @@ static bool take_neighbour(void *context, const struct alx_status *status)
         add_file(&neighbours->batch, node);
         node_unhold(nodes, node);
     }
-    return ++neighbours->listed < AHEAD_BATCH_FILES;
+    return ++neighbours->listed < PREFETCH_BATCH_FILES;
 }
 
 /* Behind the name, and then from the directory's beginning. */
 static enum alx_code list_neighbours(struct neighbours *neighbours, struct alx_error *err)
 {
-    const struct ahead_options *options = &neighbours->batch.ahead->options;
+    const struct prefetch_options *options = &neighbours->batch.prefetch->options;
     const char *const after[] = {neighbours->name, NULL};
     char path[PATH_BUFFER_BYTES];
     enum alx_code code = ALX_OK;
@@ -567,10 +571,12 @@ static enum alx_code list_neighbours(struct neighbours *neighbours, struct alx_e
     if (!node_path(options->nodes, neighbours->directory, path)) {
         return alx_fail(err, ALX_NOT_FOUND, "the directory is gone");
     }
-    for (unsigned i = 0; i < 2 && code == ALX_OK && neighbours->listed < AHEAD_BATCH_FILES; i++) {
+    for (unsigned i = 0; i < 2 && code == ALX_OK && neighbours->listed < PREFETCH_BATCH_FILES;
+         i++) {
         const struct alx_list_options page = {.sync_interval_ms = ALX_SYNC_DEFAULT,
                                               .start_after = after[i],
-                                              .count_max = AHEAD_BATCH_FILES - neighbours->listed};
+                                              .count_max =
+                                                  PREFETCH_BATCH_FILES - neighbours->listed};
 
         neighbours->asked_ns = clock_mono_ns(clock_real());
         code = alx_fs_list(options->fs, path, &page, take_neighbour, neighbours, err);
@@ -581,49 +587,49 @@ static enum alx_code list_neighbours(struct neighbours *neighbours, struct alx_e
 static void run_neighbours(struct pool_job *job)
 {
     struct neighbours *neighbours = container_of(job, struct neighbours, batch.job);
-    struct ahead *ahead = neighbours->batch.ahead;
+    struct prefetch *prefetch = neighbours->batch.prefetch;
     struct alx_error ignored; /* readers meet it by themselves */
-    bool fetched = alx_fs_can_fetch_ahead(ahead->options.fs) &&
-                   !alx_fs_has_several_workers(ahead->options.fs) &&
+    bool fetched = alx_fs_can_prefetch(prefetch->options.fs) &&
+                   !alx_fs_has_several_workers(prefetch->options.fs) &&
                    list_neighbours(neighbours, &ignored) == ALX_OK &&
                    fetch(&neighbours->batch, &ignored) == ALX_OK;
 
     clear_batch(&neighbours->batch);
-    node_unhold(ahead->options.nodes, neighbours->directory);
+    node_unhold(prefetch->options.nodes, neighbours->directory);
     free(neighbours);
-    (void)pthread_mutex_lock(&ahead->lock);
-    ahead->running--;
+    (void)pthread_mutex_lock(&prefetch->lock);
+    prefetch->running--;
     if (fetched) {
-        ahead->shuffled.pause = RUN_MIN;
+        prefetch->shuffled.pause = RUN_MIN;
     } else {
-        ahead->shuffled.pause *= ahead->shuffled.pause < PAUSE_MAX ? 2 : 1;
-        ahead->shuffled.resume = ahead->order.opens + ahead->shuffled.pause;
+        prefetch->shuffled.pause *= prefetch->shuffled.pause < PAUSE_MAX ? 2 : 1;
+        prefetch->shuffled.resume = prefetch->order.opens + prefetch->shuffled.pause;
     }
-    work(ahead);
-    (void)pthread_mutex_unlock(&ahead->lock);
+    work(prefetch);
+    (void)pthread_mutex_unlock(&prefetch->lock);
 }
 
 /* Under the lock. An uncached file is opened, and nothing says which comes next. */
-static void note_shuffled(struct ahead *ahead, struct node *node)
+static void note_shuffled(struct prefetch *prefetch, struct node *node)
 {
     uint64_t now_ns = clock_mono_ns(clock_real());
     struct neighbours *neighbours;
 
-    if (now_ns >= ahead->shuffled.last_ns + SHUFFLED_PAUSE_NS) {
-        ahead->shuffled.opens = 0;
+    if (now_ns >= prefetch->shuffled.last_ns + SHUFFLED_PAUSE_NS) {
+        prefetch->shuffled.opens = 0;
     }
-    ahead->shuffled.last_ns = now_ns;
-    if (++ahead->shuffled.opens <= AHEAD_SHUFFLED_MIN ||
-        ahead->order.opens < ahead->shuffled.resume || ahead->running >= THREADS_MAX ||
-        ahead->stopping || (neighbours = calloc(1, sizeof(*neighbours))) == NULL) {
+    prefetch->shuffled.last_ns = now_ns;
+    if (++prefetch->shuffled.opens <= PREFETCH_SHUFFLED_MIN ||
+        prefetch->order.opens < prefetch->shuffled.resume || prefetch->running >= THREADS_MAX ||
+        prefetch->stopping || (neighbours = calloc(1, sizeof(*neighbours))) == NULL) {
         return;
     }
-    neighbours->batch.ahead = ahead;
-    neighbours->directory = node_parent(ahead->options.nodes, node, neighbours->name);
+    neighbours->batch.prefetch = prefetch;
+    neighbours->directory = node_parent(prefetch->options.nodes, node, neighbours->name);
     if (neighbours->directory == NULL) {
         free(neighbours);
-    } else if (!start(ahead, &neighbours->batch.job, run_neighbours)) {
-        node_unhold(ahead->options.nodes, neighbours->directory);
+    } else if (!start(prefetch, &neighbours->batch.job, run_neighbours)) {
+        node_unhold(prefetch->options.nodes, neighbours->directory);
         free(neighbours);
     }
 }
@@ -642,12 +648,12 @@ static struct item *find_item(struct list_node *items, const struct node *node)
     return NULL;
 }
 
-static void note_used(struct ahead *ahead, struct walk *walk, struct item *item)
+static void note_used(struct prefetch *prefetch, struct walk *walk, struct item *item)
 {
     walk->used++;
     walk->used_bytes += item->length_bytes;
     walk->credit += walk->credit < CREDIT_MAX;
-    walk->window += walk->window < ahead->options.files_max;
+    walk->window += walk->window < prefetch->options.files_max;
     walk->height = item->height > walk->height ? item->height : walk->height;
     drop_opened(walk, item);
     /* What was opened long before this, and not read, was passed by. */
@@ -657,7 +663,7 @@ static void note_used(struct ahead *ahead, struct walk *walk, struct item *item)
             break;
         }
         drop_opened(walk, item);
-        lose_credit(ahead, walk);
+        lose_credit(prefetch, walk);
         if (walk->seen == 0) {
             break;
         }
@@ -665,10 +671,10 @@ static void note_used(struct ahead *ahead, struct walk *walk, struct item *item)
 }
 
 /* A walk foresaw this open. */
-static bool take_foreseen(struct ahead *ahead, const struct node *node, pid_t reader)
+static bool take_foreseen(struct prefetch *prefetch, const struct node *node, pid_t reader)
 {
     for (unsigned i = 0; i < WALKS_MAX; i++) {
-        struct walk *walk = &ahead->walks[i];
+        struct walk *walk = &prefetch->walks[i];
         struct item *item;
 
         if (walk->seen == 0) {
@@ -676,20 +682,20 @@ static bool take_foreseen(struct ahead *ahead, const struct node *node, pid_t re
         }
         item = find_item(&walk->opened, node);
         if (item != NULL) {
-            walk->seen = ahead->order.opens;
+            walk->seen = prefetch->order.opens;
             walk->reader = reader;
-            note_used(ahead, walk, item);
+            note_used(prefetch, walk, item);
             return true;
         }
         item = find_item(&walk->coming, node);
         if (item != NULL) {
             bool passed_by = is_window_full(walk, item);
 
-            walk->seen = ahead->order.opens;
+            walk->seen = prefetch->order.opens;
             walk->reader = reader;
             drop_item(item);
             if (passed_by) { /* all that was opened; else the reader is only faster */
-                lose_credit(ahead, walk);
+                lose_credit(prefetch, walk);
             }
             return true;
         }
@@ -703,29 +709,29 @@ static bool is_listing(const struct walk *walk)
            container_of(walk->coming.next, struct item, link)->running;
 }
 
-static void note_miss(struct ahead *ahead, struct node *node, pid_t reader, unsigned run)
+static void note_miss(struct prefetch *prefetch, struct node *node, pid_t reader, unsigned run)
 {
-    struct walk *oldest = &ahead->walks[0];
+    struct walk *oldest = &prefetch->walks[0];
     bool young = false;
 
     for (unsigned i = 0; i < WALKS_MAX; i++) {
-        struct walk *walk = &ahead->walks[i];
+        struct walk *walk = &prefetch->walks[i];
 
-        if (walk->seen != 0 && ahead->order.opens - walk->seen > STALE_OPENS) {
-            end_walk(ahead, walk);
+        if (walk->seen != 0 && prefetch->order.opens - walk->seen > STALE_OPENS) {
+            end_walk(prefetch, walk);
         } else if (walk->seen != 0 && walk->reader == reader && !is_listing(walk)) {
-            lose_credit(ahead, walk);
+            lose_credit(prefetch, walk);
         }
         /* One at a time is tried: threads that share a list of files need only one. */
         young = young || (walk->seen != 0 && walk->used == 0 &&
-                          ahead->order.opens - walk->begun < YOUNG_OPENS);
+                          prefetch->order.opens - walk->begun < YOUNG_OPENS);
         oldest = walk->seen < oldest->seen ? walk : oldest;
     }
-    if (run >= RUN_MIN && !young && ahead->order.opens >= ahead->resume) {
+    if (run >= RUN_MIN && !young && prefetch->order.opens >= prefetch->resume) {
         if (oldest->seen != 0) {
-            end_walk(ahead, oldest);
+            end_walk(prefetch, oldest);
         }
-        begin_walk(ahead, oldest, node, reader);
+        begin_walk(prefetch, oldest, node, reader);
     }
 }
 
@@ -740,70 +746,70 @@ static bool has_to_be_fetched(struct node_table *nodes, struct node *node)
     return missing;
 }
 
-void ahead_see_open(struct ahead *ahead, struct node *node, bool kept, pid_t reader)
+void prefetch_see_open(struct prefetch *prefetch, struct node *node, bool kept, pid_t reader)
 {
     char path[PATH_BUFFER_BYTES];
     unsigned run;
 
-    if (ahead->options.files_max == 0 || !node_path(ahead->options.nodes, node, path)) {
+    if (prefetch->options.files_max == 0 || !node_path(prefetch->options.nodes, node, path)) {
         return;
     }
-    metric_add(ahead->files_used, kept);
-    (void)pthread_mutex_lock(&ahead->lock);
-    run = open_order_note(&ahead->order, reader, path);
-    if (!take_foreseen(ahead, node, reader) && !kept) {
-        note_miss(ahead, node, reader, run);
-        if (run < RUN_MIN && has_to_be_fetched(ahead->options.nodes, node)) {
-            note_shuffled(ahead, node);
+    metric_add(prefetch->files_used, kept);
+    (void)pthread_mutex_lock(&prefetch->lock);
+    run = open_order_note(&prefetch->order, reader, path);
+    if (!take_foreseen(prefetch, node, reader) && !kept) {
+        note_miss(prefetch, node, reader, run);
+        if (run < RUN_MIN && has_to_be_fetched(prefetch->options.nodes, node)) {
+            note_shuffled(prefetch, node);
         }
     }
-    work(ahead);
-    (void)pthread_mutex_unlock(&ahead->lock);
+    work(prefetch);
+    (void)pthread_mutex_unlock(&prefetch->lock);
 }
 
 /* --- Life --- */
 
-enum alx_code ahead_new(const struct ahead_options *options, struct ahead **out_ahead,
-                        struct alx_error *err)
+enum alx_code prefetch_new(const struct prefetch_options *options, struct prefetch **out_prefetch,
+                           struct alx_error *err)
 {
-    struct ahead *ahead = calloc(1, sizeof(*ahead));
+    struct prefetch *prefetch = calloc(1, sizeof(*prefetch));
     enum alx_code code;
 
-    if (ahead == NULL) {
+    if (prefetch == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "fetching ahead: out of memory");
     }
-    ahead->options = *options;
-    ahead->pause = ahead->shuffled.pause = RUN_MIN;
-    code = pool_new("fuse-ahead", THREADS_MAX, THREADS_MAX, &ahead->pool, err);
+    prefetch->options = *options;
+    prefetch->pause = prefetch->shuffled.pause = RUN_MIN;
+    code = pool_new("fuse-ahead", THREADS_MAX, THREADS_MAX, &prefetch->pool, err);
     if (code != ALX_OK) {
-        free(ahead);
+        free(prefetch);
         return code;
     }
-    (void)pthread_mutex_init(&ahead->lock, NULL);
-    ahead->files_asked = metric_counter(
+    (void)pthread_mutex_init(&prefetch->lock, NULL);
+    prefetch->files_asked = metric_counter(
         "Fuse.AheadFiles", "Files that the worker was asked to fetch before their reader came");
-    ahead->files_opened =
+    prefetch->files_opened =
         metric_counter("Fuse.AheadOpens", "Files opened before their reader came");
-    ahead->files_used =
+    prefetch->files_used =
         metric_counter("Fuse.AheadOpensUsed", "Those of them that a reader then opened");
-    *out_ahead = ahead;
+    *out_prefetch = prefetch;
     return ALX_OK;
 }
 
-void ahead_free(struct ahead *ahead)
+void prefetch_free(struct prefetch *prefetch)
 {
-    if (ahead == NULL) {
+    if (prefetch == NULL) {
         return;
     }
-    (void)pthread_mutex_lock(&ahead->lock);
-    ahead->stopping = true;
+    (void)pthread_mutex_lock(&prefetch->lock);
+    prefetch->stopping = true;
     for (unsigned i = 0; i < WALKS_MAX; i++) {
-        if (ahead->walks[i].seen != 0) {
-            end_walk(ahead, &ahead->walks[i]);
+        if (prefetch->walks[i].seen != 0) {
+            end_walk(prefetch, &prefetch->walks[i]);
         }
     }
-    (void)pthread_mutex_unlock(&ahead->lock);
-    pool_free(ahead->pool);
-    (void)pthread_mutex_destroy(&ahead->lock);
-    free(ahead);
+    (void)pthread_mutex_unlock(&prefetch->lock);
+    pool_free(prefetch->pool);
+    (void)pthread_mutex_destroy(&prefetch->lock);
+    free(prefetch);
 }

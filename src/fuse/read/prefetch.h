@@ -7,10 +7,10 @@
  *
  * Shuffled. Once many uncached files were opened in no order, each further one has its neighbours fetched: the small
  * files that follow it in its directory. So a data set is there when a tenth of it was asked for, and no reader of a few
- * files has more fetched than AHEAD_BATCH_FILES times what he opens. Not where the cluster has several workers: each
+ * files has more fetched than PREFETCH_BATCH_FILES times what he opens. Not where the cluster has several workers: each
  * would fetch the same files.
  *
- * Thread: any. Only ahead_free() waits for servers. */
+ * Thread: any. Only prefetch_free() waits for servers. */
 #ifndef ALX_FUSE_PREFETCH_H
 #define ALX_FUSE_PREFETCH_H
 
@@ -18,26 +18,27 @@
 #include "fuse/inode/node.h"
 #include "fuse/read/open_file.h"
 
-#define AHEAD_BATCH_FILES 32u
-#define AHEAD_SHUFFLED_MIN 16u /* opens of uncached files in no order, before anything is fetched */
+#define PREFETCH_BATCH_FILES 32u
+#define PREFETCH_SHUFFLED_MIN                                                                      \
+    16u /* opens of uncached files in no order, before anything is fetched */
 
-struct ahead;
+struct prefetch;
 
-/* The pointers are borrowed until ahead_free(). */
-struct ahead_options {
+/* The pointers are borrowed until prefetch_free(). */
+struct prefetch_options {
     struct alx_fs *fs;
     struct node_table *nodes;
     struct open_files *opens;
     bool direct_io;     /* as for open_files_add() */
     unsigned files_max; /* the widest window; 0: nothing is fetched ahead, in any order */
 };
-ALX_MUST_USE enum alx_code ahead_new(const struct ahead_options *options, struct ahead **out_ahead,
-                                     struct alx_error *err);
+ALX_MUST_USE enum alx_code prefetch_new(const struct prefetch_options *options,
+                                        struct prefetch **out_prefetch, struct alx_error *err);
 /* What waits for a server must be interrupted by then. NULL is a no-op. */
-void ahead_free(struct ahead *ahead);
+void prefetch_free(struct prefetch *prefetch);
 
 /* The thread @reader is opening @node to read it. Call it for files that were not kept open (@kept false), and for those
  * that are kept open because they were opened ahead (open_file.ahead). */
-void ahead_see_open(struct ahead *ahead, struct node *node, bool kept, pid_t reader);
+void prefetch_see_open(struct prefetch *prefetch, struct node *node, bool kept, pid_t reader);
 
 #endif

@@ -99,7 +99,7 @@ static bool is_empty_one_open_elsewhere(const struct writer_handle *handle, pid_
 
 bool writer_completes(const struct writer_handle *handle, pid_t pid)
 {
-    bool private = !handle->completed && alx_file_fd(handle->file) >= 0;
+    bool staging = !handle->completed && alx_file_fd(handle->file) >= 0;
     bool others = !handle->completed && !handle->shared && pid != handle->opener;
     pid_t opener = others ? proc_process_of(handle->opener) : 0;
 
@@ -111,7 +111,7 @@ bool writer_completes(const struct writer_handle *handle, pid_t pid)
     }
     /* A private file with data can be written on at a price, so it is not looked for others before
      * that happens; what goes to a worker cannot, and an empty one is often about to be moved. */
-    if (private) {
+    if (staging) {
         return alx_file_length(handle->file) > 0 || !is_empty_one_open_elsewhere(handle, pid);
     }
     return !is_open_elsewhere(handle, pid);

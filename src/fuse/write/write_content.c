@@ -51,7 +51,7 @@ static enum alx_code open_existing(struct writer_handle *handle, const char *pat
 {
     struct alx_fs *fs = handle->writers->fs;
     enum alx_code code =
-        handle->unfinished ? alx_file_open_so_far(fs, path, known, &handle->reader, err)
+        handle->unfinished ? alx_file_open_incomplete(fs, path, known, &handle->reader, err)
                            : alx_file_open(fs, path, known, ALX_READ_DEFAULT, &handle->reader, err);
 
     /* A file that is being written is another one: this one was complete when it was opened. */
@@ -98,7 +98,7 @@ void writer_close_reader(struct writer_handle *handle)
 /* Not by the worker of this host: on its disk, or elsewhere. */
 static bool is_far(struct alx_file *file)
 {
-    return !alx_file_is_lent(file);
+    return !alx_file_has_cache_handle(file);
 }
 
 void writer_hold_content(struct writer_handle *handle)
@@ -106,7 +106,7 @@ void writer_hold_content(struct writer_handle *handle)
     struct alx_error err;
     enum alx_code code = ALX_OK;
 
-    if (handle->file == NULL && handle->private_fd < 0) {
+    if (handle->file == NULL && handle->staging_fd < 0) {
         code = writer_open_reader(handle, &err);
     } else if (handle->file != NULL && is_far(handle->file) &&
                alx_file_continued_bytes(handle->file) > 0) {
@@ -137,7 +137,8 @@ void writer_take_file(struct writer_handle *handle, struct alx_file *file)
         handle->named_id = alx_file_status(file)->file_id;
     }
     atomic_store(&handle->writing, true);
-    if (node == NULL && alx_file_is_lent(file)) { /* once it is open the kernel's way is chosen */
+    if (node == NULL &&
+        alx_file_has_cache_handle(file)) { /* once it is open the kernel's way is chosen */
         (void)pthread_mutex_lock(&handle->writers->lock);
         handle->backing_id = passthrough_open_to_write(handle->writers->passthrough, fd);
         handle->backing_fd = handle->backing_id > 0 ? dup(fd) : -1;
@@ -189,10 +190,10 @@ static enum alx_code read_old(struct writer_handle *handle, void *data, size_t l
 {
     ssize_t got;
 
-    if (handle->private_fd < 0) {
+    if (handle->staging_fd < 0) {
         return alx_file_pread(handle->reader, data, length_bytes, offset_bytes, out_bytes, err);
     }
-    got = io_read(handle->private_fd, data, length_bytes, offset_bytes);
+    got = io_read(handle->staging_fd, data, length_bytes, offset_bytes);
     if (got < 0) {
         return alx_from_errno(err, errno, "reading back what was written");
     }
@@ -205,7 +206,7 @@ static enum alx_code copy_content(struct writer_handle *handle, struct alx_file 
                                   uint64_t length_bytes, struct alx_error *err)
 {
     char *buffer = length_bytes == 0 ? NULL : io_memory_new(COPY_BYTES);
-    int from = handle->private_fd >= 0 || handle->reader == NULL ? handle->private_fd
+    int from = handle->staging_fd >= 0 || handle->reader == NULL ? handle->staging_fd
                                                                  : alx_file_fd(handle->reader);
     enum alx_code code = ALX_OK;
 
@@ -297,7 +298,7 @@ static enum alx_code create_aside(struct writer_handle *handle, struct alx_file 
 /* All of the old content stays: it is copied only if somebody writes over it. */
 static bool continues(struct writer_handle *handle, struct alx_file *file, uint64_t keep_bytes)
 {
-    if (handle->private_fd >= 0 || handle->reader == NULL ||
+    if (handle->staging_fd >= 0 || handle->reader == NULL ||
         (is_far(file) ? keep_bytes == 0 || keep_bytes > alx_file_length(handle->reader)
                       : keep_bytes != alx_file_length(handle->reader)) ||
         !alx_file_continue(file, handle->reader)) {
@@ -313,10 +314,10 @@ static void read_completed(struct writer_handle *handle)
 {
     struct alx_error ignored; /* then it is copied */
 
-    if (handle->private_fd >= 0 && handle->completed && !handle->owed && !handle->anew &&
+    if (handle->staging_fd >= 0 && handle->completed && !handle->owed && !handle->anew &&
         !writer_is_written_behind(handle) && writer_open_reader(handle, &ignored) == ALX_OK) {
-        (void)close(handle->private_fd);
-        handle->private_fd = -1;
+        (void)close(handle->staging_fd);
+        handle->staging_fd = -1;
     }
 }
 
@@ -359,7 +360,7 @@ static enum alx_code begin(struct writer_handle *handle, uint64_t keep_bytes, bo
     if (aside) {
         /* Appends do not depend on that version: they wait for the claim to end. */
         code = handle->appends ? ALX_OK : writer_check_opened_version(handle, err);
-        if (code == ALX_OK && keep_bytes > 0 && handle->private_fd < 0) {
+        if (code == ALX_OK && keep_bytes > 0 && handle->staging_fd < 0) {
             code = writer_open_reader(handle, err);
         }
         if (code == ALX_OK) {
@@ -495,14 +496,14 @@ void writer_throw_away(struct writer_handle *handle)
 }
 
 /* Keep a copy of the descriptor, to read from while no file is being written. */
-static void keep_private(struct writer_handle *handle, struct alx_file *file)
+static void keep_staging(struct writer_handle *handle, struct alx_file *file)
 {
     int fd = alx_file_continued_bytes(file) > 0 ? -1 : alx_file_fd(file);
 
-    if (handle->private_fd >= 0) {
-        (void)close(handle->private_fd);
+    if (handle->staging_fd >= 0) {
+        (void)close(handle->staging_fd);
     }
-    handle->private_fd = fd < 0 ? -1 : dup(fd);
+    handle->staging_fd = fd < 0 ? -1 : dup(fd);
 }
 
 void writer_keep_written(struct writer_handle *handle)
@@ -513,24 +514,24 @@ void writer_keep_written(struct writer_handle *handle)
         LOG_ERROR("event=content_not_held path=%s error=\"%s\"", log_text(handle->path),
                   log_text(err.message));
     }
-    keep_private(handle, handle->file);
+    keep_staging(handle, handle->file);
 }
 
 /* By a user, and nothing was written since. */
-static bool is_set(const struct writer_handle *handle, const struct stat *private)
+static bool is_set(const struct writer_handle *handle, const struct stat *staging)
 {
     return handle->modification_ns != ALX_TIME_LEAVE &&
-           handle->set_ns == times_from_timespec(&private->st_mtim);
+           handle->set_ns == times_from_timespec(&staging->st_mtim);
 }
 
-int64_t writer_modified_ns(const struct writer_handle *handle, const struct stat *private)
+int64_t writer_modified_ns(const struct writer_handle *handle, const struct stat *staging)
 {
-    return is_set(handle, private) ? handle->modification_ns
-                                   : times_whole_ms(times_from_timespec(&private->st_mtim));
+    return is_set(handle, staging) ? handle->modification_ns
+                                   : times_whole_ms(times_from_timespec(&staging->st_mtim));
 }
 
 /* Of its data, and where they lie; 0: it cannot be read. */
-static uint64_t sum_private(int fd)
+static uint64_t sum_staging(int fd)
 {
     void *buffer = io_memory_new(COPY_BYTES);
     uint32_t sum = 0;
@@ -549,14 +550,14 @@ static uint64_t sum_private(int fd)
  * on has to show. So the file gets a time that no write gives it, not even one within the same tick of the
  * clock. Setting it also waits for a write that has set its time, but not yet its data. @as: its status,
  * before and afterwards. */
-static void mark_private(struct writer_handle *handle, int fd, struct stat *as)
+static void mark_staging(struct writer_handle *handle, int fd, struct stat *as)
 {
     struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, as->st_mtim};
 
     times[1].tv_nsec -= times[1].tv_nsec > 0;
     (void)futimens(fd, times); /* the file of another user only waits, and has the clock's ticks */
     (void)fstat(fd, as);       /* of our own open descriptor */
-    handle->completed_sum = handle->mappable ? sum_private(fd) : 0;
+    handle->completed_sum = handle->mappable ? sum_staging(fd) : 0;
 }
 
 /* The worker lost what it lent, and there is one to which it can be written anew. */
@@ -573,7 +574,7 @@ static bool can_complete_anew(const struct writer_handle *handle, const struct a
     bool restarted = was_restarted(err);
     bool displaced = err->code == ALX_ABORTED && handle->empties && !handle->completed;
 
-    return (restarted || (displaced && err->posix == EIO)) && handle->private_fd >= 0 &&
+    return (restarted || (displaced && err->posix == EIO)) && handle->staging_fd >= 0 &&
            !handle->anew;
 }
 
@@ -721,12 +722,12 @@ static enum alx_code complete_once(struct writer_handle *handle, bool *out_again
         alx_file_sync_at_end(file);
     }
     if (handle->backing_id > 0 && !handle->completed && fd >= 0) {
-        mark_private(handle, fd, &as);
+        mark_staging(handle, fd, &as);
     }
     /* What continues an old file may become a file of its own as it is completed. An empty one is given
      * back then, and who inherited it may go on writing. */
     if (keeps && !continues_old) {
-        keep_private(handle, file);
+        keep_staging(handle, file);
     }
     code = aside ? alx_file_complete_for(file, handle->path, &existing, &placed, err)
                  : alx_file_complete(file, err);
@@ -736,7 +737,7 @@ static enum alx_code complete_once(struct writer_handle *handle, bool *out_again
 
             (void)!alx_file_own(file, &ignored);
         }
-        keep_private(handle, file);
+        keep_staging(handle, file);
     }
     if (code == ALX_OK && aside && !placed) {
         code = alx_file_put_in_place(file, handle->path, &existing, err);
@@ -765,7 +766,7 @@ static enum alx_code complete_once(struct writer_handle *handle, bool *out_again
     }
     if (*out_again) {
         handle->file = file;
-    } else if (handle->private_fd >= 0 && can_complete_later(handle, err)) {
+    } else if (handle->staging_fd >= 0 && can_complete_later(handle, err)) {
         prepare_anew(handle, file, aside);
         handle->owed = true;
     } else {
@@ -827,25 +828,25 @@ enum alx_code writer_complete_sent(struct writer_handle *handle, struct alx_erro
     return complete(handle, err);
 }
 
-bool writer_private_differs(const struct writer_handle *handle)
+bool writer_staging_differs(const struct writer_handle *handle)
 {
     const struct stat *as = &handle->completed_as;
     struct stat now;
 
-    if (handle->private_fd < 0 || fstat(handle->private_fd, &now) != 0) {
+    if (handle->staging_fd < 0 || fstat(handle->staging_fd, &now) != 0) {
         return false;
     }
     return now.st_size != as->st_size || now.st_mtim.tv_sec != as->st_mtim.tv_sec ||
            now.st_mtim.tv_nsec != as->st_mtim.tv_nsec ||
            /* A mapping sets no time when it writes to a page again. */
            (handle->mappable && (handle->completed_sum == 0 ||
-                                 handle->completed_sum != sum_private(handle->private_fd)));
+                                 handle->completed_sum != sum_staging(handle->staging_fd)));
 }
 
 bool writer_changed_behind(const struct writer_handle *handle)
 {
     return handle->file == NULL && (handle->owed || (handle->completed && handle->backing_id > 0 &&
-                                                     writer_private_differs(handle)));
+                                                     writer_staging_differs(handle)));
 }
 
 enum alx_code writer_complete_again(struct writer_handle *handle, struct alx_error *err)
@@ -854,11 +855,11 @@ enum alx_code writer_complete_again(struct writer_handle *handle, struct alx_err
     int64_t modified_ns;
     enum alx_code code;
 
-    if (fstat(handle->private_fd, &as) != 0) {
+    if (fstat(handle->staging_fd, &as) != 0) {
         return alx_from_errno(err, errno, "%s", handle->path);
     }
     modified_ns = writer_modified_ns(handle, &as);
-    mark_private(handle, handle->private_fd, &as);
+    mark_staging(handle, handle->staging_fd, &as);
     handle->appends = false;
     code = writer_begin(handle, (uint64_t)as.st_size, true, err);
     if (code == ALX_OK) {

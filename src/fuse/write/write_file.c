@@ -65,7 +65,7 @@ static struct writer_handle *new_handle(struct writers *writers, const char *pat
         return NULL;
     }
     handle->writers = writers;
-    handle->private_fd = handle->backing_fd = -1;
+    handle->staging_fd = handle->backing_fd = -1;
     handle->opener = opener;
     handle->opened_ns = clock_mono_ns(clock_real());
     handle->modification_ns = handle->access_ns = ALX_TIME_LEAVE;
@@ -77,7 +77,7 @@ static struct writer_handle *new_handle(struct writers *writers, const char *pat
     return handle;
 }
 
-static void note_private(struct writer_handle *handle, const struct stat *status)
+static void note_staging(struct writer_handle *handle, const struct stat *status)
 {
     int64_t written_ns = times_from_timespec(&status->st_mtim);
     bool told = handle->file == NULL && handle->completed &&
@@ -91,11 +91,11 @@ static void note_private(struct writer_handle *handle, const struct stat *status
 /* Of what is read through the handle now. */
 static void note_written(struct writer_handle *handle)
 {
-    int fd = handle->file != NULL ? alx_file_fd(handle->file) : handle->private_fd;
+    int fd = handle->file != NULL ? alx_file_fd(handle->file) : handle->staging_fd;
     struct stat status;
 
     if (fd >= 0 && fstat(fd, &status) == 0) {
-        note_private(handle, &status);
+        note_staging(handle, &status);
     } else if (handle->file != NULL) {
         handle->length_bytes = (int64_t)alx_file_length(handle->file);
     } else if (handle->completed) {
@@ -163,8 +163,8 @@ void writer_unref(struct writer_handle *handle)
     }
     writer_forgo_passthrough(handle);
     writer_close_reader(handle);
-    if (handle->private_fd >= 0) {
-        (void)close(handle->private_fd);
+    if (handle->staging_fd >= 0) {
+        (void)close(handle->staging_fd);
     }
     if (handle->node != NULL) {
         node_unhold(writers->nodes, handle->node);
@@ -704,9 +704,9 @@ static enum alx_code truncate_locked(struct writer_handle *handle, uint64_t leng
     if (handle->file == NULL && length_bytes == now_bytes) {
         return ALX_OK;
     }
-    if (handle->backing_id > 0 && handle->file == NULL && handle->private_fd >= 0) {
+    if (handle->backing_id > 0 && handle->file == NULL && handle->staging_fd >= 0) {
         /* The kernel writes to this one: the change is noticed at the next close. */
-        return ftruncate(handle->private_fd, (off_t)length_bytes) == 0
+        return ftruncate(handle->staging_fd, (off_t)length_bytes) == 0
                    ? ALX_OK
                    : alx_from_errno(err, errno, "%s", handle->path);
     }

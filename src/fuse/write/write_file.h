@@ -118,7 +118,7 @@ ALX_MUST_USE enum alx_code writers_set_times(struct writers *writers, struct nod
                                              int64_t modification_ns, int64_t access_ns,
                                              bool *out_later, struct alx_error *err);
 
-/* Between paths_change() and paths_release(), around the renaming of @node to the name of @target,
+/* Between path_lock_change() and path_lock_release(), around the renaming of @node to the name of @target,
  * or the removal of @target; either may be NULL. What is being written at or below @node is
  * completed, and what is written later goes to the new name; what is written to @target has no name
  * afterwards, unless others had moved that file. Between the two calls only the kernel by itself may write there. On an error, which

@@ -53,7 +53,7 @@ struct writer_handle {
     _Atomic int32_t backing_id; /* the accountant looks at it without the lock */
     /* What the kernel writes to; -1: nothing, it writes through us. Under writers->lock. */
     int backing_fd;
-    int private_fd; /* of what was completed last, -1: none */
+    int staging_fd; /* of what was completed last, -1: none */
     struct stat completed_as;
     uint64_t completed_sum; /* of a mappable one; 0: not known */
     bool completed;         /* at least once */
@@ -148,9 +148,9 @@ void writer_throw_away(struct writer_handle *handle);
 void writer_keep_written(struct writer_handle *handle);
 /* When the file was modified, by what the private one says: whole ms, as the library tells it at the
  * end, or what a user has set since the last write. */
-int64_t writer_modified_ns(const struct writer_handle *handle, const struct stat *private);
+int64_t writer_modified_ns(const struct writer_handle *handle, const struct stat *staging);
 /* Has the private file another content than what was completed last? */
-bool writer_private_differs(const struct writer_handle *handle);
+bool writer_staging_differs(const struct writer_handle *handle);
 /* Did the kernel write to the private file since it was completed? Or could it not be completed? */
 bool writer_changed_behind(const struct writer_handle *handle);
 /* Take the private file as it is now for the content. */

@@ -46,11 +46,11 @@ bool writer_follow_mapping(struct writer_handle *handle)
     int fd;
 
     if (handle->error.code != ALX_OK || !handle->completed || handle->node->unlinked ||
-        handle->private_fd < 0 || (fd = reopen(handle->private_fd)) < 0) {
+        handle->staging_fd < 0 || (fd = reopen(handle->staging_fd)) < 0) {
         return false;
     }
-    (void)close(handle->private_fd); /* of nothing but what the kernel has written */
-    handle->private_fd = fd;
+    (void)close(handle->staging_fd); /* of nothing but what the kernel has written */
+    handle->staging_fd = fd;
     writer_forgo_passthrough(handle);
     handle->mapped = io_can_be_written(fd, false);
     if (handle->mapped) {
@@ -75,10 +75,10 @@ bool writer_look_at_mapping(struct writer_handle *handle, bool last)
 {
     bool known;
 
-    if (!last && io_can_be_written(handle->private_fd, false)) {
+    if (!last && io_can_be_written(handle->staging_fd, false)) {
         return false;
     }
-    if (!writer_private_differs(
+    if (!writer_staging_differs(
             handle)) { /* or there was no mapping: a program was still closing */
         return true;
     }

@@ -191,10 +191,10 @@ static enum alx_code take_newest(struct writer_handle *handle, uint64_t *out_len
     }
     writer_close_reader(handle);
     if (!writer_is_written_behind(handle)) {
-        if (handle->private_fd >= 0) {
-            (void)close(handle->private_fd);
+        if (handle->staging_fd >= 0) {
+            (void)close(handle->staging_fd);
         }
-        handle->private_fd = -1;
+        handle->staging_fd = -1;
         handle->completed_as = (struct stat){.st_size = (off_t)newest->length_bytes};
     }
     handle->completed = true;
@@ -509,7 +509,7 @@ static enum alx_code check_place(struct writer_handle *handle, struct alx_error 
 static bool must_complete(const struct writer_handle *handle)
 {
     return handle->owed ||
-           (handle->file != NULL && (handle->appends || !alx_file_is_lent(handle->file) ||
+           (handle->file != NULL && (handle->appends || !alx_file_has_cache_handle(handle->file) ||
                                      alx_file_is_forgotten(handle->file)));
 }
 
@@ -531,7 +531,7 @@ static enum alx_code claim(struct writer_handle *handle, int64_t file_id, struct
 static enum alx_code secure_staging_file(struct writer_handle *handle, struct alx_error *err)
 {
     int64_t id = writer_existing_id(handle);
-    enum alx_code code = alx_file_outlive(handle->file, handle->path, id, err);
+    enum alx_code code = alx_file_make_recoverable(handle->file, handle->path, id, err);
 
     if (code == ALX_UNIMPLEMENTED || (code != ALX_OK && alx_file_is_forgotten(handle->file))) {
         return writer_settle(handle, err);
@@ -577,8 +577,8 @@ enum alx_code writer_handle_sync(struct writer_handle *handle, struct alx_error 
         return code;
     }
     atomic_fetch_add(&handle->references, 1); /* as in writer_handle_write() */
-    far = handle->file != NULL && !alx_file_is_lent(handle->file);
-    fd = handle->file != NULL ? alx_file_fd(handle->file) : handle->private_fd;
+    far = handle->file != NULL && !alx_file_has_cache_handle(handle->file);
+    fd = handle->file != NULL ? alx_file_fd(handle->file) : handle->staging_fd;
     if (handle->error.code != ALX_OK) {
         *err = handle->error;
         code = err->code;

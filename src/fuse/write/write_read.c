@@ -44,8 +44,8 @@ enum alx_code writer_handle_read(struct writer_handle *handle, void *data, size_
         *out_bytes = 0;
     } else if (handle->file != NULL) {
         code = alx_file_pread(handle->file, data, length_bytes, offset_bytes, out_bytes, err);
-    } else if (handle->private_fd >= 0) {
-        code = read_fd(handle->private_fd, data, length_bytes, offset_bytes, out_bytes, err);
+    } else if (handle->staging_fd >= 0) {
+        code = read_fd(handle->staging_fd, data, length_bytes, offset_bytes, out_bytes, err);
     } else { /* open for reading and writing, and not changed yet */
         code = writer_check_opened_version(handle, err);
         code = code == ALX_OK ? writer_open_reader(handle, err) : code;

@@ -10,7 +10,7 @@
 
 struct search {
     struct arena *arena;
-    struct conf_news *out;
+    struct conf_updates *out;
     bool failed;
 };
 
@@ -21,7 +21,7 @@ static bool is_change(const char *space, const char *key)
 
 static void count_change(void *context, const char *space, const char *key, const char *value)
 {
-    struct conf_news *out = context;
+    struct conf_updates *out = context;
 
     if (is_change(space, key)) {
         out->number = hash_u64(out->number ^ hash_bytes(key, strlen(key)));
@@ -48,12 +48,12 @@ static void add_change(void *context, const char *space, const char *key, const 
         search->failed || property == NULL || property->name == NULL || property->value == NULL;
 }
 
-bool conf_news_since(struct namespace *ns, uint64_t known, struct arena *arena,
-                     struct conf_news *out)
+bool conf_updates_since(struct namespace *ns, uint64_t known, struct arena *arena,
+                        struct conf_updates *out)
 {
     struct search search = {.arena = arena, .out = out};
 
-    *out = (struct conf_news){.number = 1};
+    *out = (struct conf_updates){.number = 1};
     namespace_rdlock(ns);
     namespace_keys(ns, CONF_SPACE, count_change, out);
     out->number += out->number == 0;
@@ -84,10 +84,11 @@ static void hash_path_key(void *lanes, const char *space, const char *key, const
     hash_text(lanes, value);
 }
 
-void conf_news_hash_paths(const struct namespace *ns, char out_hash[CONF_NEWS_HASH_BYTES])
+void conf_updates_hash_paths(const struct namespace *ns, char out_hash[CONF_UPDATES_HASH_BYTES])
 {
     uint64_t lanes[2] = {0};
 
     namespace_keys(ns, PATH_CONF_SPACE, hash_path_key, lanes);
-    (void)snprintf(out_hash, CONF_NEWS_HASH_BYTES, "%016" PRIx64 "%016" PRIx64, lanes[0], lanes[1]);
+    (void)snprintf(out_hash, CONF_UPDATES_HASH_BYTES, "%016" PRIx64 "%016" PRIx64, lanes[0],
+                   lanes[1]);
 }

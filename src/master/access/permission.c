@@ -98,7 +98,7 @@ const char *caller_group(const struct caller *caller)
 
 /* An inode's entries, unpacked: rare, so the memory is taken from the heap and given back. */
 struct acl {
-    Alluxd__Journal__Rare *rare;
+    Alluxd__Journal__OptionalAttrs *opt_attrs;
     Alluxd__Journal__AclEntry **entries;
     size_t count;
 };
@@ -106,12 +106,13 @@ struct acl {
 static void acl_open(struct acl *acl, const struct inode_view *inode)
 {
     *acl = (struct acl){0};
-    if (inode->has_rare) {
-        acl->rare = alluxd__journal__rare__unpack(NULL, inode->rare_bytes, inode->rare);
+    if (inode->has_opt_attrs) {
+        acl->opt_attrs =
+            alluxd__journal__optional_attrs__unpack(NULL, inode->opt_attrs_bytes, inode->opt_attrs);
     }
-    if (acl->rare != NULL) {
-        acl->entries = acl->rare->acl;
-        acl->count = acl->rare->n_acl;
+    if (acl->opt_attrs != NULL) {
+        acl->entries = acl->opt_attrs->acl;
+        acl->count = acl->opt_attrs->n_acl;
     }
 }
 
@@ -182,8 +183,8 @@ static unsigned bits_of(const struct caller *caller, const struct inode_view *in
     } else {
         bits = inode->mode >> (group_list_has(caller->groups, inode->group) ? 3 : 0) & 7;
     }
-    if (acl.rare != NULL) {
-        alluxd__journal__rare__free_unpacked(acl.rare, NULL);
+    if (acl.opt_attrs != NULL) {
+        alluxd__journal__optional_attrs__free_unpacked(acl.opt_attrs, NULL);
     }
     return bits;
 }

@@ -50,7 +50,7 @@ static bool answers(const struct block_master *blocks, const struct worker *work
 static bool is_lasting(const struct block_master *blocks, const struct worker *holder,
                        uint64_t block_id, const struct block_want *want)
 {
-    return !holder->leaving && (!want->unsaved || map_get(&holder->kept, block_id) != NULL) &&
+    return !holder->leaving && (!want->unpersisted || map_get(&holder->kept, block_id) != NULL) &&
            (!want->leaving || answers(blocks, holder));
 }
 
@@ -146,7 +146,7 @@ enum block_need block_master_need(struct block_master *blocks, uint64_t block_id
 
 bool block_master_strands(struct block_master *blocks, int64_t worker_id, uint64_t block_id)
 {
-    static const struct block_want want = {.copies = 1, .unsaved = true, .leaving = true};
+    static const struct block_want want = {.copies = 1, .unpersisted = true, .leaving = true};
     const struct worker *holders[BLOCK_REPLICAS_MAX];
     bool here = false, elsewhere = false;
     size_t count;

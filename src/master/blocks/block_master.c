@@ -513,8 +513,8 @@ static size_t keep_live(const struct block_master *blocks, struct block_replica 
     return kept;
 }
 
-static struct block_presence presence_of(const struct block_master *blocks,
-                                         const struct block_replica *replicas, size_t count)
+static struct block_presence eviction_map_stamp(const struct block_master *blocks,
+                                                const struct block_replica *replicas, size_t count)
 {
     struct block_presence presence = {.replica_count = (unsigned)count};
 
@@ -534,7 +534,7 @@ struct block_presence block_master_presence(struct block_master *blocks, uint64_
     }
     pthread_rwlock_rdlock(&blocks->lock);
     count = keep_live(blocks, replicas, count);
-    struct block_presence presence = presence_of(blocks, replicas, count);
+    struct block_presence presence = eviction_map_stamp(blocks, replicas, count);
     pthread_rwlock_unlock(&blocks->lock);
     return presence;
 }
@@ -552,7 +552,7 @@ size_t block_master_pack_locations(struct block_master *blocks, uint64_t block_i
     }
     pthread_rwlock_rdlock(&blocks->lock);
     count = keep_live(blocks, replicas, count);
-    *out_presence = presence_of(blocks, replicas, count);
+    *out_presence = eviction_map_stamp(blocks, replicas, count);
     for (size_t i = 0; i < count; i++) {
         const struct packed *packed = &blocks->slots[replicas[i].slot]->locations[replicas[i].kind];
 

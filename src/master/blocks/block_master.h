@@ -195,9 +195,9 @@ enum block_need {
     BLOCK_NEEDS_WORKER, /* but nobody can take one */
 };
 struct block_want {
-    unsigned copies; /* on workers that do not leave */
-    bool unsaved;    /* no store has it: only copies that were committed as kept count */
-    bool leaving;    /* only what a worker that leaves has; who is silent does not count */
+    unsigned copies;  /* on workers that do not leave */
+    bool unpersisted; /* no store has it: only copies that were committed as kept count */
+    bool leaving;     /* only what a worker that leaves has; who is silent does not count */
 };
 /* Is there what is wanted? If not, who shall take a copy? That may be one that has an evictable one already.
  * @avoided: ids of workers, with any value. *out is in @arena. */

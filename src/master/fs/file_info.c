@@ -175,15 +175,15 @@ static void put_acl_entry(struct writer *out, const Alluxd__Journal__AclEntry *e
 
 /* A default ACL travels as the mode of its base entries and the others as they are. */
 static void put_default_acl(struct writer *out, const struct inode_view *inode,
-                            const Alluxd__Journal__Rare *rare)
+                            const Alluxd__Journal__OptionalAttrs *opt_attrs)
 {
     uint8_t *start = nest_begin(out, TAG_BYTES(28));
     uint32_t mode = 0;
 
     put_text(out, 1, inode->owner);
     put_text(out, 2, inode->group);
-    for (size_t i = 0; i < rare->n_default_acl; i++) {
-        const Alluxd__Journal__AclEntry *entry = rare->default_acl[i];
+    for (size_t i = 0; i < opt_attrs->n_default_acl; i++) {
+        const Alluxd__Journal__AclEntry *entry = opt_attrs->default_acl[i];
 
         switch (entry->type) {
         case ALLUXIO__GRPC__FILE__PACL_ENTRY_TYPE__Owner:
@@ -207,63 +207,63 @@ static void put_default_acl(struct writer *out, const struct inode_view *inode,
 }
 
 static void put_acl(struct writer *out, const struct inode_view *inode,
-                    const Alluxd__Journal__Rare *rare)
+                    const Alluxd__Journal__OptionalAttrs *opt_attrs)
 {
     uint8_t *start = nest_begin(out, TAG_BYTES(27));
 
     put_text(out, 1, inode->owner);
     put_text(out, 2, inode->group);
-    for (size_t i = 0; rare != NULL && i < rare->n_acl; i++) {
-        put_acl_entry(out, rare->acl[i], false);
+    for (size_t i = 0; opt_attrs != NULL && i < opt_attrs->n_acl; i++) {
+        put_acl_entry(out, opt_attrs->acl[i], false);
     }
     put_varint(out, 4, inode->mode & 0777);
     put_varint(out, 5, false);
     nest_end(out, start);
 }
 
-static void put_rare(struct writer *out, const struct inode_view *inode,
-                     const Alluxd__Journal__Rare *rare)
+static void put_opt_attrs(struct writer *out, const struct inode_view *inode,
+                          const Alluxd__Journal__OptionalAttrs *opt_attrs)
 {
-    bool has_ttl = rare != NULL && rare->has_ttl_ms;
+    bool has_ttl = opt_attrs != NULL && opt_attrs->has_ttl_ms;
 
-    put_signed(out, 15, has_ttl ? rare->ttl_ms : -1);
+    put_signed(out, 15, has_ttl ? opt_attrs->ttl_ms : -1);
     /* Without a TTL there is nothing to do when it ends: the default for files, as Alluxio shows.
      */
     put_varint(out, 22,
-               has_ttl ? (uint64_t)rare->ttl_action : ALLUXD__JOURNAL__TTL_ACTION__TTL_FREE);
-    put_signed(out, 29, inode->directory ? 0 : rare == NULL ? -1 : rare->replication_max);
-    put_signed(out, 30, rare == NULL ? 0 : rare->replication_min);
-    put_acl(out, inode, rare);
-    if (rare == NULL) {
+               has_ttl ? (uint64_t)opt_attrs->ttl_action : ALLUXD__JOURNAL__TTL_ACTION__TTL_FREE);
+    put_signed(out, 29, inode->directory ? 0 : opt_attrs == NULL ? -1 : opt_attrs->replication_max);
+    put_signed(out, 30, opt_attrs == NULL ? 0 : opt_attrs->replication_min);
+    put_acl(out, inode, opt_attrs);
+    if (opt_attrs == NULL) {
         return;
     }
-    if (rare->n_default_acl > 0) {
-        put_default_acl(out, inode, rare);
+    if (opt_attrs->n_default_acl > 0) {
+        put_default_acl(out, inode, opt_attrs);
     }
-    for (size_t i = 0; i < rare->n_xattrs; i++) {
+    for (size_t i = 0; i < opt_attrs->n_xattrs; i++) {
         uint8_t *start = nest_begin(out, TAG_BYTES(32));
 
-        put_text(out, 1, text_or_empty(rare->xattrs[i]->name));
-        put_bytes(out, 2, rare->xattrs[i]->value.data, rare->xattrs[i]->value.len);
+        put_text(out, 1, text_or_empty(opt_attrs->xattrs[i]->name));
+        put_bytes(out, 2, opt_attrs->xattrs[i]->value.data, opt_attrs->xattrs[i]->value.len);
         nest_end(out, start);
     }
-    for (size_t i = 0; i < rare->n_pinned_media; i++) {
-        put_text(out, 33, rare->pinned_media[i]);
+    for (size_t i = 0; i < opt_attrs->n_pinned_media; i++) {
+        put_text(out, 33, opt_attrs->pinned_media[i]);
     }
-    if (rare->link != NULL) {
-        put_text(out, 1000, rare->link);
+    if (opt_attrs->link != NULL) {
+        put_text(out, 1000, opt_attrs->link);
     }
-    if (rare->alone || rare->claim_name != NULL) {
+    if (opt_attrs->alone || opt_attrs->claim_name != NULL) {
         put_varint(out, 1004, 1);
     }
-    if (rare->has_origin_id) {
-        put_varint(out, 1005, rare->origin_id);
+    if (opt_attrs->has_origin_id) {
+        put_varint(out, 1005, opt_attrs->origin_id);
     }
-    if (rare->has_grown_id) {
-        put_varint(out, 1006, rare->grown_id);
+    if (opt_attrs->has_grown_id) {
+        put_varint(out, 1006, opt_attrs->grown_id);
     }
-    if (rare->has_displaced_id) {
-        put_varint(out, 1008, rare->displaced_id);
+    if (opt_attrs->has_displaced_id) {
+        put_varint(out, 1008, opt_attrs->displaced_id);
     }
 }
 
@@ -315,7 +315,7 @@ static void put_rest(struct writer *out, uint32_t number, int64_t ns)
 }
 
 static void put_file_info(struct writer *out, const struct file_info_source *source,
-                          const Alluxd__Journal__Rare *rare)
+                          const Alluxd__Journal__OptionalAttrs *opt_attrs)
 {
     const struct inode_view *inode = source->inode;
     const char *fingerprint =
@@ -326,8 +326,8 @@ static void put_file_info(struct writer *out, const struct file_info_source *sou
     put_bytes(out, 2, inode->name, inode->name_bytes);
     put_text(out, 3, source->path);
     put_varint(out, 5,
-               inode->link && rare != NULL ? strlen(text_or_empty(rare->link))
-                                           : inode->length_bytes);
+               inode->link && opt_attrs != NULL ? strlen(text_or_empty(opt_attrs->link))
+                                                : inode->length_bytes);
     put_varint(out, 6, inode->block_bytes);
     put_signed(out, 7, inode->creation_ms);
     put_varint(out, 8, inode->completed);
@@ -343,7 +343,7 @@ static void put_file_info(struct writer *out, const struct file_info_source *sou
     put_varint(out, 20, inode->mount_point);
     put_signed(out, 31, times_to_ms(inode->access_ns));
     put_ufs(out, source, fingerprint);
-    put_rare(out, inode, rare);
+    put_opt_attrs(out, inode, opt_attrs);
     put_blocks(out, source);
     if (changed_ns != inode->modification_ns) {
         put_signed(out, 1001, times_to_ms(changed_ns));
@@ -356,13 +356,13 @@ static void put_file_info(struct writer *out, const struct file_info_source *sou
 bool file_info_append(struct buf *out, uint8_t tag, const struct file_info_source *source)
 {
     const struct inode_view *inode = source->inode;
-    const Alluxd__Journal__Rare *rare = NULL;
-    size_t room = 1024 + 3 * strlen(source->path) + inode->rare_bytes * 2ul +
+    const Alluxd__Journal__OptionalAttrs *opt_attrs = NULL;
+    size_t room = 1024 + 3 * strlen(source->path) + inode->opt_attrs_bytes * 2ul +
                   (inode->directory ? 0 : inode->block_count) * (size_t)BLOCK_INFO_BYTES;
 
-    if (inode->has_rare) {
-        rare = namespace_rare(inode, source->arena);
-        if (rare == NULL) {
+    if (inode->has_opt_attrs) {
+        opt_attrs = namespace_opt_attrs(inode, source->arena);
+        if (opt_attrs == NULL) {
             return false;
         }
     }
@@ -374,7 +374,7 @@ bool file_info_append(struct buf *out, uint8_t tag, const struct file_info_sourc
         struct writer writer = {.at = base, .end = base + room};
         uint8_t *start = nest_begin(&writer, tag);
 
-        put_file_info(&writer, source, rare);
+        put_file_info(&writer, source, opt_attrs);
         nest_end(&writer, start);
         if (!writer.full) {
             out->length_bytes += (size_t)(writer.at - base);

@@ -138,16 +138,16 @@ static bool target_take(struct fs_call *call, const struct inode_view *inode, co
         .acl = {.mode = inode->mode},
         .path = arena_strdup(call->arena, path),
         .fingerprint = inode->has_fingerprint ? namespace_fingerprint(inode, call->arena) : ""};
-    if (inode->has_rare) {
-        const Alluxd__Journal__Rare *rare = namespace_rare(inode, call->arena);
+    if (inode->has_opt_attrs) {
+        const Alluxd__Journal__OptionalAttrs *opt_attrs = namespace_opt_attrs(inode, call->arena);
 
-        if (rare == NULL) {
+        if (opt_attrs == NULL) {
             return false;
         }
-        out->acl.entries = rare->acl;
-        out->acl.count = rare->n_acl;
-        out->acl.defaults = rare->default_acl;
-        out->acl.default_count = rare->n_default_acl;
+        out->acl.entries = opt_attrs->acl;
+        out->acl.count = opt_attrs->n_acl;
+        out->acl.defaults = opt_attrs->default_acl;
+        out->acl.default_count = opt_attrs->n_default_acl;
     }
     return out->path != NULL && out->owner != NULL && out->group != NULL &&
            out->fingerprint != NULL;
@@ -280,7 +280,7 @@ static void attributes_set(struct fs_call *call)
         if (call->changing) { /* when the call came, the store had the file */
             carry_in_turn(call);
         } else {
-            fs_change_alone(call, call->path, NULL, carry_in_turn);
+            fs_lock_paths(call, call->path, NULL, carry_in_turn);
         }
         return;
     }
@@ -543,7 +543,7 @@ static void attributes_fresh(struct fs_call *call)
         fs_fail(call);
     } else if (on_ufs && !target.directory && !call->changing) {
         /* In a turn of its own: another file may just be getting the path in the UFS. */
-        fs_change_alone(call, call->path, NULL, attributes_fresh);
+        fs_lock_paths(call, call->path, NULL, attributes_fresh);
     } else if (setting->to_ufs && (on_ufs || (setting->recursive && target.directory))) {
         fs_run_on_mount(call, call->path, true, change_waiting);
     } else if (reaches_below(setting) && target.directory) {

@@ -34,11 +34,11 @@ static void go_on(struct fs_call *call, fs_step_fn step)
     uint64_t before = trace_set_request(rpc_call_trace(call->rpc));
 
     (void)namespace_watch(&call->unread);
-    namespace_stay_near(near ? &call->far : NULL);
+    namespace_use_memory_only(near ? &call->far : NULL);
     step(call);
     (void)trace_set_request(before);
     (void)namespace_watch(NULL); /* the call may be gone */
-    namespace_stay_near(NULL);
+    namespace_use_memory_only(NULL);
 }
 
 static void forget_attempt(struct fs_call *call)
@@ -581,7 +581,7 @@ void fs_call_on_cancel(void *service, struct rpc_call *rpc)
     ufs_guard_heed_given_up(master->guard);
 }
 
-void fs_change_alone(struct fs_call *call, const char *path, const char *other, fs_step_fn next)
+void fs_lock_paths(struct fs_call *call, const char *path, const char *other, fs_step_fn next)
 {
     if (fetched_first(call)) {
         return;
@@ -654,7 +654,7 @@ bool fs_begun_before(const struct fs_call *call,
                                     ~(uint64_t)common->operationid->leastsignificantbits, NULL);
 }
 
-void fs_begin_anew(struct fs_call *call)
+void fs_restart(struct fs_call *call)
 {
     forget_attempt(call);
     call->route_count = call->links_followed = 0; /* a link may lead elsewhere by now */
@@ -704,7 +704,7 @@ static void proposed(struct proposal *proposal)
     trace_waited(TRACE_JOURNAL, clock_mono_ns(clock_real()) - call->waits_since_ns);
     call->result = proposal->result;
     if (proposal->error.code == ALX_ABORTED) {
-        fs_run_in(call, call->master->names, fs_begin_anew);
+        fs_run_in(call, call->master->names, fs_restart);
         return;
     }
     call->settled = true;
@@ -742,7 +742,7 @@ bool fs_change(struct fs_call *call, const Alluxd__Journal__Command *command, fs
         undo(call);
     }
     if (code == ALX_ABORTED) {
-        fs_begin_anew(call);
+        fs_restart(call);
         return false;
     }
     call->settled = true;

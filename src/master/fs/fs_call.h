@@ -66,14 +66,14 @@ struct fs_call {
     bool waits;
     struct ufs_change change; /* fs_change_begin() */
     bool changing;
-    fs_step_fn at_turn;             /* fs_change_alone()'s */
+    fs_step_fn at_turn;             /* fs_lock_paths()'s */
     bool settled;                   /* the journal has answered: that stands, whoever leads now */
     struct namespace_result result; /* in the step after fs_propose() */
     void *locating;                 /* fs_locate_blocks()'s own */
     struct watch_wait told;         /* fs_when_told()'s */
     /* fs_delegate.h */
     uint64_t changed_directories[2];       /* fs_begin_change(); 0: none */
-    Alluxd__Posix__Delegation *delegation; /* fs_lend(): for the reply; NULL: none */
+    Alluxd__Posix__Delegation *delegation; /* fs_delegate(): for the reply; NULL: none */
     Alluxd__Posix__Containers *containers;
     fs_step_fn after_lending;
     struct list_node delay;
@@ -90,8 +90,8 @@ struct fs_call {
     unsigned fetches;
     bool unread; /* the metastore could not be read: nothing that was seen counts */
     /* What follows is large and most calls need none of it: it is not zeroed with the rest. */
-    struct alx_error err;     /* the handlers': why it failed */
-    struct metastore_far far; /* what to read before the handler begins anew */
+    struct alx_error err;        /* the handlers': why it failed */
+    struct metastore_misses far; /* what to read before the handler begins anew */
     struct sync_request sync;
     struct proposal proposal;
 };
@@ -99,7 +99,7 @@ struct fs_call {
 /* Begin a call (an on_unary or on_start of the RPC server). */
 void fs_call_start(struct master *master, struct rpc_call *rpc, const struct fs_method *method,
                    struct rpc_bytes request);
-/* The on_cancel of methods that use fs_change_alone(): a call that waits there for its turn fails
+/* The on_cancel of methods that use fs_lock_paths(): a call that waits there for its turn fails
  * at once. */
 void fs_call_on_cancel(void *service, struct rpc_call *rpc);
 
@@ -168,10 +168,10 @@ void fs_change_begin(struct fs_call *call, const char *path);
 /* The same for a change that moves, removes or replaces something. No two of them run at once on
  * these paths: @next runs when it is this one's turn, maybe in a pool, and must look at the paths
  * again. @other may be NULL. */
-void fs_change_alone(struct fs_call *call, const char *path, const char *other, fs_step_fn next);
+void fs_lock_paths(struct fs_call *call, const char *path, const char *other, fs_step_fn next);
 
 /* What the handler looked at has changed: run it again from its start, a few times at most. */
-void fs_begin_anew(struct fs_call *call);
+void fs_restart(struct fs_call *call);
 
 /* Propose a change. @applied runs once it is made (call->result) and fs_when_told() lets it, so it
  * must be quick. When the tree changed meanwhile (ABORTED), the handler runs again, a few times at

@@ -76,9 +76,9 @@ void fs_claim_file(struct fs_call *call)
     } else if (!request->has_staging_id) {
         fs_reply_empty(call);
     } else if (!call->changing) {
-        fs_change_alone(call, call->path, NULL, fs_claim_file);
+        fs_lock_paths(call, call->path, NULL, fs_claim_file);
     } else if (strcmp(call->path, call->change.path) != 0) { /* renamed while this call waited */
-        fs_begin_anew(call);
+        fs_restart(call);
     } else {
         propose_claim(call);
     }

@@ -53,8 +53,8 @@ static void file_committed(struct fs_call *call)
         }
         namespace_rdunlock(call->master->ns);
     }
-    fs_lend(call, directory_id, fs_client_of(request->operation_id), request->delegation,
-            reply_committed);
+    fs_delegate(call, directory_id, fs_client_of(request->operation_id), request->delegation,
+                reply_committed);
 }
 
 enum alx_code fs_check_commit(struct fs_call *call, const Alluxd__Posix__CommitFilePRequest *commit,

@@ -53,10 +53,11 @@ static enum alx_code take_parent(struct fs_call *call, struct create *create,
     create->parent_id = parent->id;
     create->parent_pinned = parent->pinned;
     create->parent_listed = parent->children_loaded;
-    create->parent_rare = NULL;
-    if (parent->has_rare) {
-        create->parent_rare = (Alluxd__Journal__Rare *)namespace_rare(parent, call->arena);
-        if (create->parent_rare == NULL) {
+    create->parent_opt_attrs = NULL;
+    if (parent->has_opt_attrs) {
+        create->parent_opt_attrs =
+            (Alluxd__Journal__OptionalAttrs *)namespace_opt_attrs(parent, call->arena);
+        if (create->parent_opt_attrs == NULL) {
             return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
         }
     }
@@ -141,10 +142,10 @@ static enum alx_code look(struct fs_call *call, struct create *create, bool *out
 
 /* What a directory with a default ACL gives to what is made in it: the base entries cut the mode,
  * the others become extended entries; directories hand the default on. */
-static void inherit_acl(struct create *create, Alluxd__Journal__Rare *rare,
+static void inherit_acl(struct create *create, Alluxd__Journal__OptionalAttrs *opt_attrs,
                         Alluxd__Journal__NewInode *inode, struct arena *arena)
 {
-    const Alluxd__Journal__Rare *from = create->parent_rare;
+    const Alluxd__Journal__OptionalAttrs *from = create->parent_opt_attrs;
     uint32_t allowed = 0;
     size_t count = 0;
 
@@ -174,11 +175,11 @@ static void inherit_acl(struct create *create, Alluxd__Journal__Rare *rare,
         }
     }
     inode->mode &= allowed | 07000;
-    rare->n_acl = count;
-    rare->acl = entries;
+    opt_attrs->n_acl = count;
+    opt_attrs->acl = entries;
     if (inode->directory) {
-        rare->n_default_acl = from->n_default_acl;
-        rare->default_acl = from->default_acl;
+        opt_attrs->n_default_acl = from->n_default_acl;
+        opt_attrs->default_acl = from->default_acl;
     }
 }
 
@@ -215,13 +216,14 @@ static Alluxd__Journal__NewInode *new_inode(struct fs_call *call, struct create 
 {
     struct arena *arena = call->arena;
     Alluxd__Journal__NewInode *inode = message_new(arena, &alluxd__journal__new_inode__descriptor);
-    Alluxd__Journal__Rare *rare = message_new(arena, &alluxd__journal__rare__descriptor);
+    Alluxd__Journal__OptionalAttrs *opt_attrs =
+        message_new(arena, &alluxd__journal__optional_attrs__descriptor);
 
-    if (inode == NULL || rare == NULL) {
+    if (inode == NULL || opt_attrs == NULL) {
         return NULL;
     }
     if (last) {
-        *rare = create->rare;
+        *opt_attrs = create->opt_attrs;
     }
     inode->has_directory = 1;
     inode->directory = !last || create->directory;
@@ -254,21 +256,21 @@ static Alluxd__Journal__NewInode *new_inode(struct fs_call *call, struct create 
     }
     if (create->parent_pinned) {
         inode->has_pinned = inode->pinned = 1;
-        if (create->parent_rare != NULL) {
-            rare->n_pinned_media = create->parent_rare->n_pinned_media;
-            rare->pinned_media = create->parent_rare->pinned_media;
+        if (create->parent_opt_attrs != NULL) {
+            opt_attrs->n_pinned_media = create->parent_opt_attrs->n_pinned_media;
+            opt_attrs->pinned_media = create->parent_opt_attrs->pinned_media;
         }
     }
     if (!last || create->link == NULL) {
-        inherit_acl(create, rare, inode, arena);
+        inherit_acl(create, opt_attrs, inode, arena);
     }
     if (index > 0) {
         inode->has_parent_index = 1;
         inode->parent_index = (uint32_t)index - 1;
     }
-    if ((last && create->has_rare) || rare->n_pinned_media > 0 || rare->n_acl > 0 ||
-        rare->n_default_acl > 0) {
-        inode->rare = rare;
+    if ((last && create->has_opt_attrs) || opt_attrs->n_pinned_media > 0 || opt_attrs->n_acl > 0 ||
+        opt_attrs->n_default_acl > 0) {
+        inode->opt_attrs = opt_attrs;
     }
     return inode;
 }
@@ -343,16 +345,17 @@ static void reply_removed(struct fs_call *call)
 
     inode.name_bytes = (uint8_t)strlen(inode.name);
     if (create->link != NULL) {
-        uint8_t *rare =
-            arena_alloc(call->arena, alluxd__journal__rare__get_packed_size(&create->rare));
+        uint8_t *opt_attrs = arena_alloc(
+            call->arena, alluxd__journal__optional_attrs__get_packed_size(&create->opt_attrs));
 
-        if (rare == NULL) {
+        if (opt_attrs == NULL) {
             fs_fail_memory(call);
             return;
         }
-        inode.has_rare = true;
-        inode.rare = rare;
-        inode.rare_bytes = (uint32_t)alluxd__journal__rare__pack(&create->rare, rare);
+        inode.has_opt_attrs = true;
+        inode.opt_attrs = opt_attrs;
+        inode.opt_attrs_bytes =
+            (uint32_t)alluxd__journal__optional_attrs__pack(&create->opt_attrs, opt_attrs);
     }
     namespace_rdlock(call->master->ns);
     (void)namespace_mount_of(call->master->ns, create->path, &mount, NULL); /* it is not empty */
@@ -400,8 +403,8 @@ static void made(struct fs_call *call)
     if (create->persist) {
         persist_kick(call->master->persist);
     }
-    fs_lend(call, create->directory ? call->result.id : create->parent_id, client_of(create),
-            create->delegation, reply_made);
+    fs_delegate(call, create->directory ? call->result.id : create->parent_id, client_of(create),
+                create->delegation, reply_made);
 }
 
 /* False: the call has failed. */
@@ -583,7 +586,7 @@ static void create_fresh(struct fs_call *call)
     } else if (there) {
         reply_made(call);
     } else if (takes_turn && !call->changing) {
-        fs_change_alone(call, create->path, NULL, create_fresh);
+        fs_lock_paths(call, create->path, NULL, create_fresh);
     } else if (!fs_begin_change(call, &change)) {
         return;
     } else if (create->through) {
@@ -623,8 +626,8 @@ void create_start(struct fs_call *call, struct create *create)
         freshness.interval_ms = -1;
     }
     if (create->rewrite && watchers_have(call->master->watchers, client_of(create))) {
-        create->rare.has_writer_id = create->has_rare = true; /* see upkeep/abandoned.h */
-        create->rare.writer_id = client_of(create);
+        create->opt_attrs.has_writer_id = create->has_opt_attrs = true; /* see upkeep/abandoned.h */
+        create->opt_attrs.writer_id = client_of(create);
     }
     call->state = create;
     fs_freshen(call, create->path, freshness, create_fresh);

@@ -16,8 +16,8 @@ struct create {
     const char *owner, *group; /* NULL: the caller's */
     uint32_t mode;
     uint64_t block_bytes;
-    Alluxd__Journal__Rare rare;
-    bool has_rare;
+    Alluxd__Journal__OptionalAttrs opt_attrs;
+    bool has_opt_attrs;
     /* Of our own client. */
     const Alluxd__Posix__MakeFilePRequest *made; /* not NULL: it made the file already */
     bool persist;                                /* that file is complete, and to be persisted */
@@ -30,7 +30,7 @@ struct create {
     uint8_t replaced_persistence;
     bool parent_pinned;
     bool parent_listed; /* the namespace has all that the UFS has in it */
-    Alluxd__Journal__Rare *parent_rare;
+    Alluxd__Journal__OptionalAttrs *parent_opt_attrs;
     bool in_group; /* the parent has the set-group-id bit: its group, and to directories the bit */
     const char *mount_uri;
     /* Of directories written through, by position of the missing names. */

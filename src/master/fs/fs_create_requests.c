@@ -32,10 +32,10 @@ static enum alx_code take_xattrs(struct fs_call *call, struct create *create, si
         xattrs[i]->has_value = 1;
         xattrs[i]->value = *value;
     }
-    create->rare.n_xattrs = count;
-    create->rare.xattrs = xattrs;
-    create->has_rare |= count > 0;
-    return namespace_check_rare(&create->rare, &call->err);
+    create->opt_attrs.n_xattrs = count;
+    create->opt_attrs.xattrs = xattrs;
+    create->has_opt_attrs |= count > 0;
+    return namespace_check_opt_attrs(&create->opt_attrs, &call->err);
 }
 
 static const char *file_xattr(const void *entries, size_t i, const ProtobufCBinaryData **value)
@@ -59,11 +59,11 @@ static void take_common(struct create *create,
 {
     create->common = common;
     if (common != NULL && common->has_ttl && common->ttl >= 0) {
-        create->rare.has_ttl_ms = 1;
-        create->rare.ttl_ms = common->ttl;
-        create->rare.has_ttl_action = common->has_ttlaction;
-        create->rare.ttl_action = (Alluxd__Journal__TtlAction)common->ttlaction;
-        create->has_rare = true;
+        create->opt_attrs.has_ttl_ms = 1;
+        create->opt_attrs.ttl_ms = common->ttl;
+        create->opt_attrs.has_ttl_action = common->has_ttlaction;
+        create->opt_attrs.ttl_action = (Alluxd__Journal__TtlAction)common->ttlaction;
+        create->has_opt_attrs = true;
     }
 }
 
@@ -90,15 +90,15 @@ static enum alx_code take_replication(struct fs_call *call, struct create *creat
                         "0, and max >= min or -1 for no limit",
                         min, max, create->path);
     }
-    create->rare.has_replication_max = max != -1;
-    create->rare.replication_max = max;
-    create->rare.has_replication_min = min != 0;
-    create->rare.replication_min = min;
+    create->opt_attrs.has_replication_max = max != -1;
+    create->opt_attrs.replication_max = max;
+    create->opt_attrs.has_replication_min = min != 0;
+    create->opt_attrs.replication_min = min;
     if (options->has_replicationdurable && options->replicationdurable > 1) {
-        create->rare.has_replication_durable = 1;
-        create->rare.replication_durable = options->replicationdurable;
+        create->opt_attrs.has_replication_durable = 1;
+        create->opt_attrs.replication_durable = options->replicationdurable;
     }
-    create->has_rare |= max != -1 || min != 0 || create->rare.has_replication_durable;
+    create->has_opt_attrs |= max != -1 || min != 0 || create->opt_attrs.has_replication_durable;
     return ALX_OK;
 }
 
@@ -128,19 +128,19 @@ static enum alx_code take_file_options(struct fs_call *call, struct create *crea
         create->mode = mode_of(options->mode);
     }
     if (options->has_persistencewaittime && options->persistencewaittime != 0) {
-        create->rare.has_persist_wait_ms = 1;
-        create->rare.persist_wait_ms = options->persistencewaittime;
-        create->has_rare = true;
+        create->opt_attrs.has_persist_wait_ms = 1;
+        create->opt_attrs.persist_wait_ms = options->persistencewaittime;
+        create->has_opt_attrs = true;
     }
     if (options->has_writetier && options->writetier != 0) {
-        create->rare.has_write_tier = 1;
-        create->rare.write_tier = options->writetier;
-        create->has_rare = true;
+        create->opt_attrs.has_write_tier = 1;
+        create->opt_attrs.write_tier = options->writetier;
+        create->has_opt_attrs = true;
     }
     if (options->has_copyof) {
-        create->rare.has_copy_of = 1;
-        create->rare.copy_of = options->copyof;
-        create->has_rare = true;
+        create->opt_attrs.has_copy_of = 1;
+        create->opt_attrs.copy_of = options->copyof;
+        create->has_opt_attrs = true;
     }
     take_common(create, options->commonoptions);
     enum alx_code code = take_xattrs(call, create, options->n_xattr, file_xattr, options->xattr);
@@ -179,7 +179,7 @@ static struct create *create_new(struct fs_call *call, const char *path)
         fs_fail_memory(call);
         return NULL;
     }
-    alluxd__journal__rare__init(&create->rare);
+    alluxd__journal__optional_attrs__init(&create->opt_attrs);
     if (!fs_take_path(call, path, &create->path)) {
         return NULL;
     }
@@ -285,10 +285,10 @@ static enum alx_code take_made_file(struct fs_call *call, struct create *create)
     }
     create->persist = commit->async_persist && !fs_is_blacklisted(call);
     if (create->persist && commit->persist_wait_ms > 0) {
-        create->rare.has_persist_after_ms = 1;
-        create->rare.persist_after_ms =
+        create->opt_attrs.has_persist_after_ms = 1;
+        create->opt_attrs.persist_after_ms =
             clock_wall_ms(call->master->clock) + commit->persist_wait_ms;
-        create->has_rare = true;
+        create->has_opt_attrs = true;
     }
     return fs_check_commit(call, commit, request->file_id);
 }
@@ -360,9 +360,9 @@ void fs_make_link(struct fs_call *call)
     create->through = writes_through(request->has_write_type != 0, request->write_type);
     create->persist =
         writes_async(request->has_write_type != 0, request->write_type) && !fs_is_blacklisted(call);
-    create->rare.link = (char *)create->link;
-    create->has_rare = true;
-    if (namespace_check_rare(&create->rare, &call->err) != ALX_OK) {
+    create->opt_attrs.link = (char *)create->link;
+    create->has_opt_attrs = true;
+    if (namespace_check_opt_attrs(&create->opt_attrs, &call->err) != ALX_OK) {
         fs_fail(call);
         return;
     }

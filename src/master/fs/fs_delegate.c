@@ -52,7 +52,7 @@ static void serve_delays(struct pool_job *job)
         struct fs_call *call = container_of(node, struct fs_call, delay);
 
         sleep_until(delays->master->clock, call->delay_until_ms);
-        fs_run_in(call, delays->master->names, fs_begin_anew);
+        fs_run_in(call, delays->master->names, fs_restart);
     }
 }
 
@@ -77,7 +77,7 @@ void fs_delays_free(struct fs_delays *delays)
     }
 }
 
-void fs_begin_anew_in(struct fs_call *call, uint32_t ms)
+void fs_restart_after(struct fs_call *call, uint32_t ms)
 {
     struct fs_delays *delays = call->master->delays;
     bool refused = false;
@@ -111,7 +111,7 @@ bool fs_begin_change(struct fs_call *call, const struct delegation_change *chang
 
     if (ms > 0) {
         fs_end_change(call);
-        fs_begin_anew_in(call, ms);
+        fs_restart_after(call, ms);
         return false;
     }
     ALX_ASSERT(call->changed_directories[1] == 0);
@@ -176,7 +176,7 @@ static bool may_lend(struct fs_call *call, uint64_t directory_id, bool knows_nam
 
     namespace_rdlock(ns);
     may = namespace_get(ns, directory_id, &directory) && directory.directory &&
-          !directory.has_rare && !directory.pinned &&
+          !directory.has_opt_attrs && !directory.pinned &&
           (knows_names || directory.length_bytes <= NAMES_MAX) &&
           namespace_path(ns, directory_id, path) && namespace_mount_of(ns, path, &mount, NULL) &&
           !mount.read_only &&
@@ -225,8 +225,8 @@ static void give_containers(struct fs_call *call, const Alluxd__Posix__Delegatio
     }
 }
 
-void fs_lend(struct fs_call *call, uint64_t directory_id, uint64_t client,
-             const Alluxd__Posix__DelegationRequest *wanted, fs_step_fn next)
+void fs_delegate(struct fs_call *call, uint64_t directory_id, uint64_t client,
+                 const Alluxd__Posix__DelegationRequest *wanted, fs_step_fn next)
 {
     struct master *master = call->master;
     Alluxd__Posix__Delegation *delegation;
@@ -248,7 +248,7 @@ void fs_lend(struct fs_call *call, uint64_t directory_id, uint64_t client,
         .known = wanted->knows_names,
         .complete = ufs_sync_is_fresh(master->sync, path, SYNC_CHILDREN, SYNC_LOAD_ONCE, -1)};
 
-    answer = delegations_lend(master->delegations, directory_id, client, &names);
+    answer = delegations_grant(master->delegations, directory_id, client, &names);
     if (answer == DELEGATION_REFUSED) {
         next(call);
         return;
@@ -256,7 +256,7 @@ void fs_lend(struct fs_call *call, uint64_t directory_id, uint64_t client,
     delegation->has_ms = delegation->has_directory_id = delegation->has_names_told = 1;
     delegation->ms = DELEGATION_MS;
     delegation->directory_id = (int64_t)directory_id;
-    delegation->names_told = answer == DELEGATION_LENT;
+    delegation->names_told = answer == DELEGATION_GRANTED;
     call->delegation = delegation;
     give_containers(call, wanted);
     if (delegation->names_told && !is_empty(master->ns, directory_id)) {

@@ -10,7 +10,7 @@ struct fs_delays *fs_delays_new(struct master *master);
 void fs_delays_free(struct fs_delays *delays); /* after the pools; NULL is a no-op */
 
 /* The call is given away, and begins anew after so many ms. */
-void fs_begin_anew_in(struct fs_call *call, uint32_t ms);
+void fs_restart_after(struct fs_call *call, uint32_t ms);
 
 /* The client that sends an operation: ours keeps the first half of its ids. 0: no id. */
 uint64_t fs_client_of(const Alluxio__Grpc__File__FsOpPId *operation);
@@ -24,9 +24,9 @@ void fs_end_change(struct fs_call *call);
 
 /* Lend the directory to the caller when it asks for that and it is possible, then go on with @next,
  * maybe in a pool. @wanted may be NULL. On the journal's thread or in a pool; not under a lock. */
-void fs_lend(struct fs_call *call, uint64_t directory_id, uint64_t client,
-             const Alluxd__Posix__DelegationRequest *wanted, fs_step_fn next);
-/* Append what fs_lend() came to, as fields 2 and 3 of the reply. False: out of memory. */
+void fs_delegate(struct fs_call *call, uint64_t directory_id, uint64_t client,
+                 const Alluxd__Posix__DelegationRequest *wanted, fs_step_fn next);
+/* Append what fs_delegate() came to, as fields 2 and 3 of the reply. False: out of memory. */
 ALX_MUST_USE bool fs_append_delegation(const struct fs_call *call, struct buf *out);
 
 #endif

@@ -252,9 +252,9 @@ void fs_complete_file(struct fs_call *call)
     } else if (!complete->persisted) {
         propose_complete(call);
     } else if (!call->changing) {
-        fs_change_alone(call, call->path, NULL, fs_complete_file);
+        fs_lock_paths(call, call->path, NULL, fs_complete_file);
     } else if (strcmp(call->path, call->change.path) != 0) { /* while this waited for its turn */
-        fs_begin_anew(call);
+        fs_restart(call);
     } else {
         fs_run_on_mount(call, call->path, true, fs_complete_written);
     }

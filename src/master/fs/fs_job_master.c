@@ -343,16 +343,16 @@ static void add_done_files(struct files *files)
     load_walk_init(walk, files->job->plan->path, "", &files->call->caller);
     while (end != LOAD_WALK_ENDED && !files->no_memory && files->count < files->count_max) {
         size_t before = files->count;
-        struct near_read read = {0};
+        struct memory_read read = {0};
 
         place = *walk;
         do {
             *walk = place;
             files->count = before;
             files->page = 0;
-            near_read_begin(&read, ns);
+            memory_read_begin(&read, ns);
             end = load_walk_on(walk, ns, see_file, files);
-        } while (near_read_again(&read));
+        } while (memory_read_retry(&read));
         walk->listed = true; /* the job has had it listed */
     }
 }

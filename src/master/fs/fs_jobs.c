@@ -102,12 +102,12 @@ bool fs_is_own_job(const struct fs_call *call, const Alluxd__Jobs__Job *job)
 static bool is_in_sight(const struct fs_call *call, const char *path)
 {
     struct namespace *ns = call->master->ns;
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct namespace_lookup found;
     bool seen;
 
     do {
-        near_read_begin(&read, ns);
+        memory_read_begin(&read, ns);
         namespace_lookup(ns, path, NULL, NULL, &found);
         seen = found.found;
         while (seen && found.inode.id != INODE_ROOT_ID) {
@@ -115,7 +115,7 @@ static bool is_in_sight(const struct fs_call *call, const char *path)
                 namespace_get(ns, found.inode.parent_id, &found.inode) &&
                 permission_has(&call->caller, &found.inode, PERMISSION_READ | PERMISSION_EXECUTE);
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return seen;
 }
 

@@ -21,7 +21,7 @@
 #include "master/persist/persist.h"
 #include "master/ufs/fingerprint.h"
 
-#define UNSAVED_PAGE 512u
+#define UNPERSISTED_PAGE 512u
 
 /* --- Mount --- */
 
@@ -577,30 +577,32 @@ static void updated(struct fs_call *call)
 }
 
 /* Is a file below the directory still to be saved? The first that is found. */
-static bool find_unsaved(struct master *master, uint64_t root_id, char out_path[PATH_BUFFER_BYTES])
+static bool find_unpersisted(struct master *master, uint64_t root_id,
+                             char out_path[PATH_BUFFER_BYTES])
 {
-    uint64_t ids[UNSAVED_PAGE], after = 0;
+    uint64_t ids[UNPERSISTED_PAGE], after = 0;
     size_t count;
 
     do {
         namespace_rdlock(master->ns);
-        count = namespace_set_ids(master->ns, NAMESPACE_TO_BE_PERSISTED, after, ids, UNSAVED_PAGE);
+        count =
+            namespace_set_ids(master->ns, NAMESPACE_TO_BE_PERSISTED, after, ids, UNPERSISTED_PAGE);
         namespace_rdunlock(master->ns);
         for (size_t i = 0; i < count; i++) {
-            struct near_read read = {0};
+            struct memory_read read = {0};
             bool below;
 
             do {
-                near_read_begin(&read, master->ns);
+                memory_read_begin(&read, master->ns);
                 below = namespace_is_below(master->ns, ids[i], root_id) &&
                         namespace_path(master->ns, ids[i], out_path);
-            } while (near_read_again(&read));
+            } while (memory_read_retry(&read));
             if (below) {
                 return true;
             }
             after = ids[i];
         }
-    } while (count == UNSAVED_PAGE);
+    } while (count == UNPERSISTED_PAGE);
     return false;
 }
 
@@ -613,7 +615,7 @@ static void unmount_saved(struct fs_call *call)
     Alluxd__Journal__Unmount unmount = ALLUXD__JOURNAL__UNMOUNT__INIT;
     char path[PATH_BUFFER_BYTES];
 
-    if (find_unsaved(call->master, mounting->root_id, path)) {
+    if (find_unpersisted(call->master, mounting->root_id, path)) {
         persist_kick(call->master->persist);
         (void)alx_fail(
             &call->err, ALX_UNAVAILABLE,

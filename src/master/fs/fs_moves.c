@@ -289,13 +289,13 @@ static bool look_once(struct namespace *ns, struct unfinished *unfinished)
 /* False: the namespace cannot be read. */
 static bool look(struct master *master, struct unfinished *move)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     bool found;
 
     do {
-        near_read_begin(&read, master->ns);
+        memory_read_begin(&read, master->ns);
         found = look_once(master->ns, move);
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     move->mount_id = found ? move->mount_id : 0;
     return !read.unread;
 }
@@ -404,15 +404,15 @@ static enum alx_code move_inode(struct master *master, const struct unfinished *
 
 static bool is_at(struct master *master, uint64_t id, uint64_t parent_id, const char *name)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view inode;
     bool there;
 
     do {
-        near_read_begin(&read, master->ns);
+        memory_read_begin(&read, master->ns);
         there = namespace_get(master->ns, id, &inode) && inode.parent_id == parent_id &&
                 strcmp(inode.name, name) == 0;
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return there;
 }
 

@@ -487,7 +487,7 @@ static void partial_list(struct fs_call *call)
         partial_fill(call, lister, options.recursive);
         return;
     case ALX_ABORTED:
-        fs_begin_anew(call); /* with the path of now */
+        fs_restart(call); /* with the path of now */
         return;
     default:
         fs_fail(call);

@@ -664,7 +664,7 @@ static void remove_fresh(struct fs_call *call)
     if (repeated) {
         fs_when_told(call, fs_reply_empty);
     } else if (takes_turn(removal) && !call->changing) {
-        fs_change_alone(call, call->path, NULL, remove_fresh);
+        fs_lock_paths(call, call->path, NULL, remove_fresh);
     } else if (removal->directory && !begin_change(call, removal)) {
         return; /* a client may be making files in it */
     } else if (removal->directory && removal->options->recursive &&

@@ -58,17 +58,17 @@ static enum alx_code cross_device(struct fs_call *call)
 static enum alx_code check_unfinished(struct fs_call *call, const struct inode_view *existing)
 {
     const struct renaming *renaming = call->state;
-    const Alluxd__Journal__Rare *rare;
+    const Alluxd__Journal__OptionalAttrs *opt_attrs;
 
     if (existing->completed) {
         return alx_fail_posix(&call->err, ALX_ABORTED, ESTALE, "%.300s was completed meanwhile",
                               renaming->to);
     }
-    rare = namespace_rare(existing, call->arena);
-    if (rare == NULL) {
+    opt_attrs = namespace_opt_attrs(existing, call->arena);
+    if (opt_attrs == NULL) {
         return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
-    return existing->block_count == 0 && !rare->alone
+    return existing->block_count == 0 && !opt_attrs->alone
                ? ALX_OK
                : alx_fail_posix(&call->err, ALX_ABORTED, EBUSY, "%.300s is being written",
                                 renaming->to);
@@ -802,7 +802,7 @@ static void target_fresh(struct fs_call *call)
                        renaming->to);
         fs_fail(call);
     } else if (takes_turn && !call->changing) {
-        fs_change_alone(call, call->path, renaming->to, target_fresh);
+        fs_lock_paths(call, call->path, renaming->to, target_fresh);
     } else if (!begin_change(call, renaming)) {
         return;
     } else if (in_ufs) {

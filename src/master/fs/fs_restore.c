@@ -103,11 +103,12 @@ static enum alx_code check_request(struct fs_call *call, struct restore *restore
         return alx_fail(&call->err, ALX_ALREADY_EXISTS, "File %.300s has already been completed.",
                         call->path);
     }
-    const Alluxd__Journal__Rare *rare = namespace_rare(&found.inode, call->arena);
-    if (rare == NULL) {
+    const Alluxd__Journal__OptionalAttrs *opt_attrs =
+        namespace_opt_attrs(&found.inode, call->arena);
+    if (opt_attrs == NULL) {
         return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
-    if (request->if_unsynced && (!rare->alone || rare->synced)) {
+    if (request->if_unsynced && (!opt_attrs->alone || opt_attrs->synced)) {
         return alx_fail(&call->err, ALX_FAILED_PRECONDITION, "%.300s is new, or has been synced",
                         call->path);
     }
@@ -140,9 +141,9 @@ void fs_restore_file(struct fs_call *call)
     } else if (repeated) {
         fs_when_told(call, reply_restored);
     } else if (!call->changing) {
-        fs_change_alone(call, call->path, NULL, fs_restore_file);
+        fs_lock_paths(call, call->path, NULL, fs_restore_file);
     } else if (strcmp(call->path, call->change.path) != 0) { /* renamed while this call waited */
-        fs_begin_anew(call);
+        fs_restart(call);
     } else {
         fs_run_on_mount(call, call->path, true, restore_from_ufs);
     }

@@ -11,7 +11,7 @@
 /* --- GetPinnedFileIds --- */
 
 #define PAGE 1024u
-#define RARE_BYTES (1u << 20)
+#define OPT_ATTRS_BYTES (1u << 20)
 
 /* Ids of one set, appended to a growing array. False: out of memory. */
 static bool append_set(struct fs_call *call, enum namespace_set set, struct buf *ids)
@@ -34,28 +34,28 @@ static bool append_set(struct fs_call *call, enum namespace_set set, struct buf 
 /* Not for pinned files: they are in the answer already. */
 static bool has_minimum(struct fs_call *call, uint64_t file_id, struct arena *arena)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view inode;
     bool has;
 
     do {
-        const Alluxd__Journal__Rare *rare = NULL;
+        const Alluxd__Journal__OptionalAttrs *opt_attrs = NULL;
 
         arena_reset(arena);
-        near_read_begin(&read, call->master->ns);
+        memory_read_begin(&read, call->master->ns);
         if (namespace_get(call->master->ns, file_id, &inode) && inode.has_replication &&
             !inode.pinned) {
-            rare = namespace_rare(&inode, arena);
+            opt_attrs = namespace_opt_attrs(&inode, arena);
         }
-        has = rare != NULL && rare->replication_min > 0;
-    } while (near_read_again(&read));
+        has = opt_attrs != NULL && opt_attrs->replication_min > 0;
+    } while (memory_read_retry(&read));
     return has;
 }
 
 /* Files of which so many replicas are to stay. */
 static bool append_replicated(struct fs_call *call, struct buf *ids)
 {
-    struct arena *arena = arena_new(RARE_BYTES);
+    struct arena *arena = arena_new(OPT_ATTRS_BYTES);
     struct buf all = {0};
     bool good = arena != NULL && append_set(call, NAMESPACE_REPLICATION, &all);
     const uint64_t *each = (const void *)all.data;
@@ -70,14 +70,14 @@ static bool append_replicated(struct fs_call *call, struct buf *ids)
 
 static int64_t namespace_made_ms(struct namespace *ns)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view root;
     int64_t made_ms;
 
     do {
-        near_read_begin(&read, ns);
+        memory_read_begin(&read, ns);
         made_ms = namespace_get(ns, INODE_ROOT_ID, &root) ? root.creation_ms : 0;
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return made_ms;
 }
 
@@ -109,14 +109,14 @@ static void get_pinned_file_ids(struct fs_call *call)
 
 static bool is_persisted(struct namespace *ns, uint64_t file_id)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view inode;
     bool persisted;
 
     do {
-        near_read_begin(&read, ns);
+        memory_read_begin(&read, ns);
         persisted = namespace_get(ns, file_id, &inode) && inode.persistence == INODE_PERSISTED;
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return persisted;
 }
 

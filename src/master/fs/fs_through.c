@@ -280,9 +280,9 @@ void fs_place_file(struct fs_call *call)
             fs_fail_memory(call);
             return;
         }
-        fs_change_alone(call, call->path, NULL, fs_place_file);
+        fs_lock_paths(call, call->path, NULL, fs_place_file);
     } else if (strcmp(call->path, path) != 0) { /* while this waited for its turn */
-        fs_begin_anew(call);
+        fs_restart(call);
     } else {
         fs_run_on_mount(call, call->path, true, inode.completed ? drop_second : place);
     }

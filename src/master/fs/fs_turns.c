@@ -21,7 +21,7 @@ bool fs_begin_turn(struct fs_call *call, const char *path,
     uint32_t ms = turns_wait(call->master->turns, &asker);
 
     if (ms > 0) {
-        fs_begin_anew_in(call, ms);
+        fs_restart_after(call, ms);
     }
     return ms == 0;
 }

@@ -94,9 +94,9 @@ static void take_out(void *context, uint64_t client)
 struct asking {
     struct fs_call *call;
     struct watch_question question;
-    struct conf_news
+    struct conf_updates
         conf; /* number 0: none. Found out before, since answers are given under a lock */
-    char path_hash[CONF_NEWS_HASH_BYTES];
+    char path_hash[CONF_UPDATES_HASH_BYTES];
 };
 
 /* False: no memory. */
@@ -113,7 +113,7 @@ static bool fill_changes(struct fs_call *call, const struct list_node *news,
         return false;
     }
     list_for_each (at, news) {
-        const struct watch_news *one = container_of(at, struct watch_news, link);
+        const struct watch_event *one = container_of(at, struct watch_event, link);
         Alluxd__Posix__WatchedChange *change =
             message_new(call->arena, &alluxd__posix__watched_change__descriptor);
 
@@ -199,12 +199,12 @@ void fs_watch_changes(struct fs_call *call)
         asking->question = (struct watch_question){
             .client = client, .known = request->known, .keeps = request->keeps, .answer = answer};
         call->state = asking;
-        if (!conf_news_since(call->master->ns, request->configuration, call->arena,
-                             &asking->conf)) {
+        if (!conf_updates_since(call->master->ns, request->configuration, call->arena,
+                                &asking->conf)) {
             asking->conf.number = 0;
         }
         namespace_rdlock(call->master->ns);
-        conf_news_hash_paths(call->master->ns, asking->path_hash);
+        conf_updates_hash_paths(call->master->ns, asking->path_hash);
         namespace_rdunlock(call->master->ns);
         if (!watchers_ask(call->master->watchers, &asking->question)) {
             write_client(call, client);

@@ -36,9 +36,9 @@ struct lister {
     size_t depth, capacity;
     uint64_t skip, child_count, client;
     int64_t begun_ms;
-    bool torn;             /* is_torn() */
-    struct near_read read; /* listings take the lock again and again */
-    const char *limit;     /* lister_limit() */
+    bool torn;               /* is_torn() */
+    struct memory_read read; /* listings take the lock again and again */
+    const char *limit;       /* lister_limit() */
     bool held;
     bool recursive, leave_out_mount, show_links, file;
     struct inode_view views[PAGE];
@@ -173,9 +173,9 @@ enum alx_code lister_new(struct master *master, const struct caller *caller,
         while (lister->depth > 0) {
             pop(lister);
         }
-        near_read_begin(&lister->read, master->ns);
+        memory_read_begin(&lister->read, master->ns);
         code = begin(lister, options, err);
-    } while (near_read_again(&lister->read));
+    } while (memory_read_retry(&lister->read));
     if (lister->read.unread) {
         code = namespace_fail_unread(err);
     }
@@ -351,7 +351,7 @@ static bool fill_page(struct lister *lister, struct filling *filling)
     size_t count = namespace_children(ns, frame->id, frame->after, lister->views, page);
 
     lister->torn = is_torn(lister, frame);
-    if (near_read_missed(&lister->read)) {
+    if (memory_read_missed(&lister->read)) {
         return true;
     }
     if (lister->torn) {
@@ -371,7 +371,7 @@ static bool fill_page(struct lister *lister, struct filling *filling)
         }
         if (listed && inode->link && !lister->show_links) {
             listed = see_through(lister, &end, &entry);
-            if (near_read_missed(&lister->read)) {
+            if (memory_read_missed(&lister->read)) {
                 return true;
             }
         }
@@ -429,9 +429,9 @@ enum alx_code lister_fill(struct lister *lister, uint8_t tag, size_t items_max, 
 
     while (whole && !lister->held && !filled(&filling) && (file || lister->depth > 0)) {
         arena_reset(lister->scratch);
-        near_read_begin(&lister->read, lister->master->ns);
+        memory_read_begin(&lister->read, lister->master->ns);
         whole = file ? fill_file(lister, &filling) : fill_page(lister, &filling);
-        again = near_read_again(&lister->read);
+        again = memory_read_retry(&lister->read);
         failed |= lister->read.unread && !again;
         file &= again;
     }

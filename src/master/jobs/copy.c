@@ -128,9 +128,9 @@ static enum alx_code check_target(const struct copying *copying, const struct in
 static enum alx_code describe_link(struct copying *copying, const struct inode_view *file,
                                    struct copy_item *item, struct alx_error *err)
 {
-    const Alluxd__Journal__Rare *rare = namespace_rare(file, copying->arena);
+    const Alluxd__Journal__OptionalAttrs *opt_attrs = namespace_opt_attrs(file, copying->arena);
 
-    item->wire.link = rare == NULL ? NULL : rare->link;
+    item->wire.link = opt_attrs == NULL ? NULL : opt_attrs->link;
     return item->wire.link == NULL ? alx_fail(err, ALX_INTERNAL, "where it leads is not known")
                                    : ALX_OK;
 }
@@ -313,7 +313,7 @@ static bool enter(struct copying *copying, struct alx_error *out_error)
 {
     struct copy_item *item = &copying->items[0];
     struct namespace_lookup source = {0};
-    struct near_read read = {0};
+    struct memory_read read = {0};
     char *target;
     enum alx_code code;
 
@@ -342,10 +342,10 @@ static bool enter(struct copying *copying, struct alx_error *out_error)
     item->wire.has_directory = item->wire.directory = true;
     do {
         alx_error_clear(out_error);
-        near_read_begin(&read, copying->job->master->ns);
+        memory_read_begin(&read, copying->job->master->ns);
         code = check_directory(copying, copying->walk.directory, target, &source, out_error);
         copy_fill_owner(copying, source.inode.mode | 0700, &item->wire);
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     copying->give_up |= read.unread;
     if (copying->give_up || code != ALX_OK || !source.inode.directory) {
         return true;
@@ -366,7 +366,7 @@ static enum load_walk_end fill(struct copying *copying, load_walk_fn see)
 {
     const struct load_walk place = copying->walk;
     const Alluxd__Jobs__Copy *plan = copying->job->message->plan->copy;
-    struct near_read read = {0};
+    struct memory_read read = {0};
     enum load_walk_end end;
 
     pthread_mutex_lock(&copying->job->lock);
@@ -379,9 +379,9 @@ static enum load_walk_end fill(struct copying *copying, load_walk_fn see)
         copying->walk = place;
         copying->count = copying->looked = 0;
         copying->checked[0] = copying->waits_for[0] = '\0'; /* things change */
-        near_read_begin(&read, copying->job->master->ns);
+        memory_read_begin(&read, copying->job->master->ns);
         end = load_walk_on(&copying->walk, copying->job->master->ns, see, copying);
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     copying->give_up |= read.unread; /* what seems to be absent may be there */
     return end;
 }

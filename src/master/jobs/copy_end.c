@@ -97,7 +97,7 @@ static bool set_mode(struct copying *copying, const char *path)
 {
     struct copy_item *item = &copying->items[0];
     struct namespace_lookup source, copy;
-    struct near_read read = {0};
+    struct memory_read read = {0};
     bool differs;
     char *target;
 
@@ -112,7 +112,7 @@ static bool set_mode(struct copying *copying, const char *path)
     item->wire.has_directory = item->wire.directory = true;
     item->wire.has_set_mode = item->wire.set_mode = true;
     do {
-        near_read_begin(&read, copying->job->master->ns);
+        memory_read_begin(&read, copying->job->master->ns);
         namespace_lookup(copying->job->master->ns, path, NULL, NULL, &source);
         differs = source.found && source.inode.directory && (source.inode.mode & 0700) != 0700;
         if (differs) {
@@ -120,7 +120,7 @@ static bool set_mode(struct copying *copying, const char *path)
             namespace_lookup(copying->job->master->ns, target, NULL, NULL, &copy);
             differs = copy.found && is_open_copy(copying, &copy.inode, &source.inode);
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     if (read.unread || !differs) {
         return !read.unread;
     }
@@ -144,7 +144,7 @@ static bool find_left(struct copying *copying, const char *path)
     const struct namespace *ns = copying->job->master->ns;
     char prefix[24], place[PATH_BUFFER_BYTES], file[PATH_BUFFER_BYTES];
     struct inode_view children[COPY_WAVE_FILES];
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct namespace_lookup found;
 
     (void)snprintf(prefix, sizeof(prefix), ".%016" PRIx64 ".", (uint64_t)copying->job->message->id);
@@ -157,7 +157,7 @@ static bool find_left(struct copying *copying, const char *path)
             target = "/";
         }
         (void)snprintf(place, sizeof(place), "%s", target);
-        near_read_begin(&read, copying->job->master->ns);
+        memory_read_begin(&read, copying->job->master->ns);
         namespace_lookup(ns, place, NULL, NULL, &found);
         if (!found.found || !found.inode.directory) { /* a file alone */
             path_parent(target, place);
@@ -179,7 +179,7 @@ static bool find_left(struct copying *copying, const char *path)
                                     : NULL;
             copying->give_up |= item->wire.target == NULL;
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return !copying->give_up && !read.unread;
 }
 

@@ -13,18 +13,18 @@
 bool copy_is_moved(const struct copying *copying, const struct inode_view *file,
                    const struct inode_view *copy)
 {
-    const Alluxd__Journal__Rare *rare = namespace_rare(copy, copying->arena);
+    const Alluxd__Journal__OptionalAttrs *opt_attrs = namespace_opt_attrs(copy, copying->arena);
 
-    if (copy->directory || rare == NULL || strcmp(copy->owner, copying->caller.user) != 0) {
+    if (copy->directory || opt_attrs == NULL || strcmp(copy->owner, copying->caller.user) != 0) {
         return false;
     }
     if (file->link) {
-        const Alluxd__Journal__Rare *link = namespace_rare(file, copying->arena);
+        const Alluxd__Journal__OptionalAttrs *link = namespace_opt_attrs(file, copying->arena);
 
-        return copy->link && link != NULL && rare->link != NULL && link->link != NULL &&
-               strcmp(link->link, rare->link) == 0;
+        return copy->link && link != NULL && opt_attrs->link != NULL && link->link != NULL &&
+               strcmp(link->link, opt_attrs->link) == 0;
     }
-    return copy->completed && rare->has_copy_of && rare->copy_of == inode_version(file);
+    return copy->completed && opt_attrs->has_copy_of && opt_attrs->copy_of == inode_version(file);
 }
 
 void copy_see_moved(struct copying *copying, const struct inode_view *file, const char *path,
@@ -87,12 +87,12 @@ static bool find_names(struct copying *copying, const char *path, const char **o
     struct namespace *ns = copying->job->master->ns;
     struct inode_view children[COPY_WAVE_FILES];
     struct namespace_lookup found;
-    struct near_read read = {0};
+    struct memory_read read = {0};
     char child[PATH_BUFFER_BYTES];
 
     do {
         arena_reset(copying->arena);
-        near_read_begin(&read, ns);
+        memory_read_begin(&read, ns);
         namespace_lookup(ns, path, NULL, NULL, &found);
         *out_count = found.found && found.inode.directory
                          ? namespace_children(ns, found.inode.id, "", children, COPY_WAVE_FILES)
@@ -101,7 +101,7 @@ static bool find_names(struct copying *copying, const char *path, const char **o
             out[i] = path_join(path, children[i].name, child) ? arena_strdup(copying->arena, child)
                                                               : NULL;
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return found.found && found.inode.directory && !found.inode.mount_point;
 }
 
@@ -110,15 +110,15 @@ static bool has_copy(struct copying *copying, const char *path)
 {
     const char *target = copy_target_of(copying, path);
     struct namespace_lookup found = {0};
-    struct near_read read = {0};
+    struct memory_read read = {0};
 
     if (target == NULL) {
         return false;
     }
     do {
-        near_read_begin(&read, copying->job->master->ns);
+        memory_read_begin(&read, copying->job->master->ns);
         namespace_lookup(copying->job->master->ns, target, NULL, NULL, &found);
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return found.found && found.inode.directory;
 }
 

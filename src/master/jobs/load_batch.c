@@ -438,15 +438,15 @@ static enum load_walk_end walk_on(struct filling *filling, struct alx_error *err
     struct namespace *ns = load->job->master->ns;
     const struct load_batch before = *batch;
     const struct load_walk place = load->walk;
-    struct near_read read = {0};
+    struct memory_read read = {0};
     enum load_walk_end end;
 
     do {
         go_back(batch, &before, &place);
-        near_read_begin(&read, ns);
+        memory_read_begin(&read, ns);
         end = load_walk_on(&load->walk, ns, load->phase == LOAD_COUNTS ? see_to_count : see_to_load,
                            filling);
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     if (read.unread) { /* what seemed to be absent may be there */
         go_back(batch, &before, &place);
         (void)namespace_fail_unread(err);

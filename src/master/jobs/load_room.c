@@ -68,7 +68,7 @@ void load_room_note_file(struct load *load, const struct inode_view *file, const
 
 /* --- What may not be evicted --- */
 
-enum keeping { KEPT_PINNED, KEPT_UNSAVED, KEPT_SAVING, KEEPINGS };
+enum keeping { KEPT_PINNED, KEPT_UNPERSISTED, KEPT_SAVING, KEEPINGS };
 
 /* On one worker. */
 struct kept {
@@ -93,9 +93,11 @@ static bool counts_in(const struct survey *survey, enum namespace_set set,
         return false;
     }
     if (set == NAMESPACE_REPLICATION) {
-        const Alluxd__Journal__Rare *rare = namespace_rare(file, survey->scratch);
+        const Alluxd__Journal__OptionalAttrs *opt_attrs =
+            namespace_opt_attrs(file, survey->scratch);
 
-        if (file->persistence != INODE_PERSISTED || rare == NULL || rare->replication_min <= 0) {
+        if (file->persistence != INODE_PERSISTED || opt_attrs == NULL ||
+            opt_attrs->replication_min <= 0) {
             return false;
         }
     }
@@ -109,18 +111,18 @@ static bool counts_in(const struct survey *survey, enum namespace_set set,
 static void add_file(struct survey *survey, enum namespace_set set, uint64_t id)
 {
     const struct master *master = survey->load->job->master;
-    enum keeping why = set == NAMESPACE_CACHED            ? KEPT_UNSAVED
+    enum keeping why = set == NAMESPACE_CACHED            ? KEPT_UNPERSISTED
                        : set == NAMESPACE_TO_BE_PERSISTED ? KEPT_SAVING
                                                           : KEPT_PINNED;
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view file;
     bool counts;
 
     do {
         arena_reset(survey->scratch);
-        near_read_begin(&read, master->ns);
+        memory_read_begin(&read, master->ns);
         counts = namespace_get(master->ns, id, &file) && counts_in(survey, set, &file);
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     for (uint32_t i = 0; counts && !read.unread && i < file.block_count; i++) {
         Alluxio__Grpc__BlockLocation **at;
         size_t count = 0;
@@ -128,7 +130,7 @@ static void add_file(struct survey *survey, enum namespace_set set, uint64_t id)
         arena_reset(survey->scratch);
         at = block_master_locations(master->blocks, id_block(id_container(id), i), survey->scratch,
                                     &count);
-        if (at == NULL || (why == KEPT_UNSAVED && count > 1)) {
+        if (at == NULL || (why == KEPT_UNPERSISTED && count > 1)) {
             continue; /* nobody knows which of those is a mere copy */
         }
         for (size_t j = 0; j < count; j++) {
@@ -250,7 +252,7 @@ static void explain(const struct load *load, const struct load_need *need, const
                     struct load_lack *out)
 {
     uint64_t pinned_bytes = room->kept.bytes[KEPT_PINNED];
-    uint64_t unsaved_bytes = room->kept.bytes[KEPT_UNSAVED] + room->kept.bytes[KEPT_SAVING];
+    uint64_t unpersisted_bytes = room->kept.bytes[KEPT_UNPERSISTED] + room->kept.bytes[KEPT_SAVING];
     char copies[96] = "", taken[160] = "";
 
     if (load->replication > 1) {
@@ -258,12 +260,12 @@ static void explain(const struct load *load, const struct load_need *need, const
                        " (%u copies of %" PRIu64 " MB, each on another worker)", load->replication,
                        needed_mb(need->once_bytes));
     }
-    if (pinned_bytes + unsaved_bytes > 0) {
+    if (pinned_bytes + unpersisted_bytes > 0) {
         (void)snprintf(taken, sizeof(taken),
                        ": of their %" PRIu64 " MB, pinned files take %" PRIu64
                        " MB, and those that are not persisted %" PRIu64 " MB",
                        load->workers.capacity_bytes >> 20, needed_mb(pinned_bytes),
-                       needed_mb(unsaved_bytes));
+                       needed_mb(unpersisted_bytes));
     }
     (void)snprintf(out->text, sizeof(out->text),
                    "it does not fit: %" PRIu64 " MB are to be cached%s%s, and the workers that may "

@@ -71,11 +71,11 @@ static json_t *inode_json(const struct namespace *ns, const struct inode_view *i
         (void)json_object_set_new(object, "fingerprint",
                                   json_string(namespace_fingerprint(inode, arena)));
     }
-    if (inode->has_rare) {
-        const Alluxd__Journal__Rare *rare = namespace_rare(inode, arena);
+    if (inode->has_opt_attrs) {
+        const Alluxd__Journal__OptionalAttrs *opt_attrs = namespace_opt_attrs(inode, arena);
 
         (void)json_object_set_new(object, "rare",
-                                  rare == NULL ? json_null() : message_json(&rare->base));
+                                  opt_attrs == NULL ? json_null() : message_json(&opt_attrs->base));
     }
     return json_pack("{s:o}", "inode", object);
 }

@@ -388,11 +388,11 @@ void journal_install_abandon(struct journal *journal, bool wait);
 /* ---------------------------------------------------------------- journal_repair.c */
 
 /* The metastore is damaged, and nobody has looked yet what can be done. */
-bool journal_can_mend(const struct journal *journal);
+bool journal_can_repair(const struct journal *journal);
 /* Then, while the journal opens: empties the metastore if checkpoint and log have all that was in it;
  * else it stays, and @resumed, what namespace_resume() returned, is the result. */
-ALX_MUST_USE enum alx_code journal_mend(struct journal *journal, enum alx_code resumed,
-                                        struct alx_error *err);
+ALX_MUST_USE enum alx_code journal_repair(struct journal *journal, enum alx_code resumed,
+                                          struct alx_error *err);
 /* Without the root nothing can be served, and a namespace that seems to be empty would get another. */
 ALX_MUST_USE enum alx_code journal_check_root(const struct journal *journal, struct alx_error *err);
 /* DATA_LOSS of the namespace or of the log, with what to do; @err is the cause. */

@@ -198,7 +198,7 @@ static bool is_hopeless(const struct alx_error *error)
 static void plan_reopening(struct journal *journal, const struct alx_error *error,
                            uint64_t delay_ms)
 {
-    journal->reopen_at_ms = is_hopeless(error) && !journal_can_mend(journal)
+    journal->reopen_at_ms = is_hopeless(error) && !journal_can_repair(journal)
                                 ? UINT64_MAX
                                 : uv_now(&journal->loop) + delay_ms;
 }
@@ -365,8 +365,8 @@ static enum alx_code open_now(struct journal *journal, struct alx_error *err)
     journal->checkpoint_damaged = false;
     journal->open_again = false;
     code = namespace_resume(journal->ns, journal->identity.cluster_id, &position, err);
-    if (journal_can_mend(journal)) {
-        code = journal_mend(journal, code, err);
+    if (journal_can_repair(journal)) {
+        code = journal_repair(journal, code, err);
         position = namespace_position(journal->ns);
     }
     if (code != ALX_OK) {
@@ -447,7 +447,7 @@ static void start_now(struct journal *journal)
         journal->reopen_at_ms = uv_now(&journal->loop); /* at the next tick, still LOADING */
         return;
     }
-    if (journal_can_mend(journal)) {
+    if (journal_can_repair(journal)) {
         journal->reopen_at_ms = uv_now(&journal->loop);
         return;
     }
@@ -668,7 +668,7 @@ void journal_on_tick(uv_timer_t *tick)
         uv_now(&journal->loop) >= journal->reopen_at_ms && !waits_for_room(journal)) {
         start_now(journal);
     }
-    if (journal_is_usable(journal) && journal_can_mend(journal)) {
+    if (journal_is_usable(journal) && journal_can_repair(journal)) {
         journal_reopen(journal);
     }
     if (journal_is_usable(journal)) {

@@ -9,7 +9,7 @@
 #include "master/journal/disk/journal_files.h"
 #include "master/journal/journal_internal.h"
 
-bool journal_can_mend(const struct journal *journal)
+bool journal_can_repair(const struct journal *journal)
 {
     return !journal->damage_stays && namespace_is_damaged(journal->ns);
 }
@@ -43,7 +43,7 @@ static enum alx_code look_for_another(struct journal *journal, struct alx_error 
     return code;
 }
 
-enum alx_code journal_mend(struct journal *journal, enum alx_code resumed, struct alx_error *err)
+enum alx_code journal_repair(struct journal *journal, enum alx_code resumed, struct alx_error *err)
 {
     struct alx_error why;
     enum alx_code code = look_for_another(journal, &why);

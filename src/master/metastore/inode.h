@@ -44,12 +44,12 @@ struct inode_view {
     bool children_loaded; /* of a directory: all its UFS children are in the namespace */
     bool written;         /* made here, not loaded from the UFS */
     bool has_fingerprint; /* text: namespace_fingerprint() */
-    bool has_rare;        /* message: namespace_rare() */
+    bool has_opt_attrs;   /* message: namespace_opt_attrs() */
     bool has_ttl;         /* its rare says so */
     bool has_replication; /* its rare has replication_min > 0 or replication_max >= 0 */
-    /* Packed alluxd.journal.Rare, and the fingerprint in two pieces; borrowed as well. */
-    const uint8_t *rare;
-    uint32_t rare_bytes;
+    /* Packed alluxd.journal.OptionalAttrs, and the fingerprint in two pieces; borrowed as well. */
+    const uint8_t *opt_attrs;
+    uint32_t opt_attrs_bytes;
     uint32_t fingerprint_bytes; /* second piece */
     const char *fingerprint_head;
     const char *fingerprint; /* not NUL-terminated */

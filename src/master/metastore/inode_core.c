@@ -59,7 +59,7 @@ static uint16_t flags_of(const struct inode_view *inode)
     flags |= !inode->written ? 0u : inode->directory ? CORE_DIRECTORY_WRITTEN : CORE_FILE_WRITTEN;
     flags |= (unsigned)inode->persistence << CORE_PERSISTENCE_SHIFT;
     flags |= inode->has_fingerprint ? CORE_FINGERPRINT : 0u;
-    flags |= inode->has_rare ? CORE_RARE : 0u;
+    flags |= inode->has_opt_attrs ? CORE_OPT_ATTRS : 0u;
     flags |= inode->has_ttl ? CORE_TTL : 0u;
     flags |= inode->has_replication ? CORE_REPLICATION : 0u;
     flags |= inode_core_is_odd(inode->block_bytes) ? CORE_BLOCK_ODD : 0u;
@@ -129,7 +129,7 @@ void inode_core_read(const struct inode_core *core, const uint8_t *times, struct
         .children_loaded = directory && (flags & CORE_CHILDREN_LOADED) != 0,
         .written = (flags & (directory ? CORE_DIRECTORY_WRITTEN : CORE_FILE_WRITTEN)) != 0,
         .has_fingerprint = (flags & CORE_FINGERPRINT) != 0,
-        .has_rare = (flags & (CORE_RARE | CORE_RARE_OUTSIDE)) != 0,
+        .has_opt_attrs = (flags & (CORE_OPT_ATTRS | CORE_OPT_ATTRS_OUTSIDE)) != 0,
         .has_ttl = (flags & CORE_TTL) != 0,
         .has_replication = (flags & CORE_REPLICATION) != 0,
     };

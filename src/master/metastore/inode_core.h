@@ -19,8 +19,8 @@ enum {
     CORE_CHILDREN_LOADED = 1 << 4,
     CORE_PERSISTENCE_SHIFT = 5, /* two bits */
     CORE_FINGERPRINT = 1 << 7,
-    CORE_RARE = 1 << 8,
-    CORE_RARE_OUTSIDE = 1 << 9, /* the heap's: of a rare that lies elsewhere */
+    CORE_OPT_ATTRS = 1 << 8,
+    CORE_OPT_ATTRS_OUTSIDE = 1 << 9, /* the heap's: of a rare that lies elsewhere */
     CORE_TTL = 1 << 10,
     CORE_REPLICATION = 1 << 11,
     CORE_BLOCK_ODD = 1 << 12, /* the block size is no power of two: the record has it */

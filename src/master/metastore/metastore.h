@@ -27,8 +27,8 @@
 
 struct metastore;
 
-/* What a thread wanted to read that lies on the disk: see metastore_stay_near(). */
-struct metastore_far {
+/* What a thread wanted to read that lies on the disk: see metastore_use_memory_only(). */
+struct metastore_misses {
     bool any;
     /* Private to the metastore. */
     bool row; /* the records from the key on */
@@ -54,7 +54,7 @@ struct metastore_ops {
     bool (*has_room)(const struct metastore *store);
     uint64_t (*bytes)(const struct metastore *store);
     void (*release)(void); /* NULL: views lie in the store itself */
-    void (*fetch)(struct metastore *store, const struct metastore_far *far); /* not NULL then */
+    void (*fetch)(struct metastore *store, const struct metastore_misses *far); /* not NULL then */
 };
 struct metastore {
     const struct metastore_ops *ops;
@@ -148,10 +148,10 @@ bool *metastore_watch(bool *unread);
 
 /* From now on this thread reads memory alone, of any store. What is not in memory seems not to
  * exist: metastore_watch() tells of it, and *@far says what it was. NULL: read the disk, too. */
-void metastore_stay_near(struct metastore_far *far);
+void metastore_use_memory_only(struct metastore_misses *far);
 /* Bring what @far names to memory, where it stays for a while. On any thread, without the lock that
  * readers share with the writer: so nobody waits meanwhile. */
-static inline void metastore_fetch(struct metastore *store, const struct metastore_far *far)
+static inline void metastore_fetch(struct metastore *store, const struct metastore_misses *far)
 {
     store->ops->fetch(store, far);
 }

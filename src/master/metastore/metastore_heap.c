@@ -4,7 +4,7 @@
  *
  *   struct record | name NUL | [times] | [block size u64]
  *                 | [fingerprint: head u24, length u8, bytes]
- *                 | [rare: length u16, bytes  or  struct rare_outside]
+ *                 | [rare: length u16, bytes  or  struct opt_attrs_outside]
  *
  * Nothing here fails for memory: has_room() is asked before changes are proposed; a change that is
  * in the log must be applied. */
@@ -22,7 +22,7 @@
 #include "master/metastore/metastore_slab.h"
 #include "master/metastore/metastore_tree.h"
 
-#define RARE_INSIDE_MAX 256u
+#define OPT_ATTRS_INSIDE_MAX 256u
 
 struct record {
     uint32_t container_low;
@@ -37,7 +37,7 @@ struct record {
 } __attribute__((packed));
 static_assert(sizeof(struct record) == 42, "what the memory of a file is counted by");
 
-struct rare_outside {
+struct opt_attrs_outside {
     uint8_t *data; /* owned by the record */
     uint32_t bytes;
 } __attribute__((packed));
@@ -89,13 +89,13 @@ static size_t fingerprint_bytes(const struct inode_view *inode)
     return inode->has_fingerprint ? 4 + (size_t)inode->fingerprint_bytes : 0;
 }
 
-static size_t rare_bytes(const struct inode_view *inode)
+static size_t opt_attrs_bytes(const struct inode_view *inode)
 {
-    if (!inode->has_rare) {
+    if (!inode->has_opt_attrs) {
         return 0;
     }
-    return inode->rare_bytes <= RARE_INSIDE_MAX ? 2 + (size_t)inode->rare_bytes
-                                                : sizeof(struct rare_outside);
+    return inode->opt_attrs_bytes <= OPT_ATTRS_INSIDE_MAX ? 2 + (size_t)inode->opt_attrs_bytes
+                                                          : sizeof(struct opt_attrs_outside);
 }
 
 static size_t record_bytes_for(const struct inode_view *inode)
@@ -104,11 +104,11 @@ static size_t record_bytes_for(const struct inode_view *inode)
     size_t odd = inode_core_is_odd(inode->block_bytes) ? 8 : 0;
 
     return sizeof(struct record) + inode->name_bytes + 1u + times + odd + fingerprint_bytes(inode) +
-           rare_bytes(inode);
+           opt_attrs_bytes(inode);
 }
 
 static_assert(sizeof(struct record) + LIMIT_NAME_BYTES + 1 + TIMES_BYTES_MAX + 8 + 4 +
-                      METASTORE_FINGERPRINT_MAX + 2 + RARE_INSIDE_MAX <=
+                      METASTORE_FINGERPRINT_MAX + 2 + OPT_ATTRS_INSIDE_MAX <=
                   SLAB_PIECE_MAX,
               "the largest record is one piece");
 
@@ -134,9 +134,9 @@ static size_t record_bytes(struct record *record)
     if ((record->core.flags & CORE_FINGERPRINT) != 0) {
         at += 4 + (uint8_t)at[3];
     }
-    if ((record->core.flags & CORE_RARE_OUTSIDE) != 0) {
-        at += sizeof(struct rare_outside);
-    } else if ((record->core.flags & CORE_RARE) != 0) {
+    if ((record->core.flags & CORE_OPT_ATTRS_OUTSIDE) != 0) {
+        at += sizeof(struct opt_attrs_outside);
+    } else if ((record->core.flags & CORE_OPT_ATTRS) != 0) {
         uint16_t bytes;
 
         memcpy(&bytes, at, sizeof(bytes));
@@ -183,18 +183,18 @@ static void record_read(const struct heap *heap, uint32_t ref, struct inode_view
         out->fingerprint = at + 4;
         at += 4 + out->fingerprint_bytes;
     }
-    if ((flags & CORE_RARE_OUTSIDE) != 0) {
-        struct rare_outside outside;
+    if ((flags & CORE_OPT_ATTRS_OUTSIDE) != 0) {
+        struct opt_attrs_outside outside;
 
         memcpy(&outside, at, sizeof(outside));
-        out->rare = outside.data;
-        out->rare_bytes = outside.bytes;
-    } else if ((flags & CORE_RARE) != 0) {
+        out->opt_attrs = outside.data;
+        out->opt_attrs_bytes = outside.bytes;
+    } else if ((flags & CORE_OPT_ATTRS) != 0) {
         uint16_t bytes;
 
         memcpy(&bytes, at, sizeof(bytes));
-        out->rare_bytes = bytes;
-        out->rare = (const uint8_t *)at + 2;
+        out->opt_attrs_bytes = bytes;
+        out->opt_attrs = (const uint8_t *)at + 2;
     }
 }
 
@@ -245,19 +245,19 @@ static void tail_write(struct heap *heap, const struct inode_view *inode, uint16
         memcpy(at + 4, inode->fingerprint, inode->fingerprint_bytes);
         at += 4 + inode->fingerprint_bytes;
     }
-    if ((flags & CORE_RARE) != 0) {
-        uint16_t bytes = (uint16_t)inode->rare_bytes;
+    if ((flags & CORE_OPT_ATTRS) != 0) {
+        uint16_t bytes = (uint16_t)inode->opt_attrs_bytes;
 
-        ALX_ASSERT(inode->rare_bytes <= RARE_INSIDE_MAX);
+        ALX_ASSERT(inode->opt_attrs_bytes <= OPT_ATTRS_INSIDE_MAX);
         memcpy(at, &bytes, sizeof(bytes));
-        memcpy(at + 2, inode->rare, bytes);
-    } else if ((flags & CORE_RARE_OUTSIDE) != 0) {
-        struct rare_outside outside = {.data = malloc(inode->rare_bytes),
-                                       .bytes = inode->rare_bytes};
+        memcpy(at + 2, inode->opt_attrs, bytes);
+    } else if ((flags & CORE_OPT_ATTRS_OUTSIDE) != 0) {
+        struct opt_attrs_outside outside = {.data = malloc(inode->opt_attrs_bytes),
+                                            .bytes = inode->opt_attrs_bytes};
 
         ALX_ASSERT(outside.data != NULL);
-        memcpy(outside.data, inode->rare, inode->rare_bytes);
-        heap->outside_bytes += inode->rare_bytes;
+        memcpy(outside.data, inode->opt_attrs, inode->opt_attrs_bytes);
+        heap->outside_bytes += inode->opt_attrs_bytes;
         memcpy(at, &outside, sizeof(outside));
     }
 }
@@ -278,8 +278,9 @@ static void record_write(struct heap *heap, const struct inode_view *inode, uint
     record->ownership_high = (uint8_t)(ownership >> 16);
     record->name_bytes = inode->name_bytes;
     inode_core_write(&record->core, record_times(record), inode, children);
-    if (inode->has_rare && inode->rare_bytes > RARE_INSIDE_MAX) {
-        record->core.flags = (uint16_t)((record->core.flags & ~CORE_RARE) | CORE_RARE_OUTSIDE);
+    if (inode->has_opt_attrs && inode->opt_attrs_bytes > OPT_ATTRS_INSIDE_MAX) {
+        record->core.flags =
+            (uint16_t)((record->core.flags & ~CORE_OPT_ATTRS) | CORE_OPT_ATTRS_OUTSIDE);
     }
     memcpy(record->name, inode->name, inode->name_bytes);
     record->name[inode->name_bytes] = '\0';
@@ -289,9 +290,9 @@ static void record_write(struct heap *heap, const struct inode_view *inode, uint
 /* Memory that a record holds outside; NULL: none. */
 static uint8_t *record_outside(struct record *record, uint32_t *out_bytes)
 {
-    struct rare_outside outside;
+    struct opt_attrs_outside outside;
 
-    if ((record->core.flags & CORE_RARE_OUTSIDE) == 0) {
+    if ((record->core.flags & CORE_OPT_ATTRS_OUTSIDE) == 0) {
         return NULL;
     }
     memcpy(&outside, (const char *)record + record_bytes(record) - sizeof(outside),
@@ -550,8 +551,8 @@ static uint64_t heap_bytes(const struct metastore *store)
 static bool free_outside(void *context, const struct inode_view *inode)
 {
     (void)context;
-    if (inode->has_rare && inode->rare_bytes > RARE_INSIDE_MAX) {
-        free((void *)(uintptr_t)inode->rare);
+    if (inode->has_opt_attrs && inode->opt_attrs_bytes > OPT_ATTRS_INSIDE_MAX) {
+        free((void *)(uintptr_t)inode->opt_attrs);
     }
     return true;
 }

@@ -10,8 +10,8 @@
 
 static _Thread_local struct arena *lent;
 static _Thread_local bool *watcher;
-static _Thread_local struct metastore_far *far_away; /* NULL: all may be read */
-static pthread_key_t lent_key;                       /* only to free it at the thread's end */
+static _Thread_local struct metastore_misses *far_away; /* NULL: all may be read */
+static pthread_key_t lent_key;                          /* only to free it at the thread's end */
 
 static void free_lent(void *arena)
 {
@@ -76,12 +76,12 @@ bool *metastore_watch(bool *unread)
     return before;
 }
 
-void metastore_stay_near(struct metastore_far *far)
+void metastore_use_memory_only(struct metastore_misses *far)
 {
     far_away = far;
 }
 
-struct metastore_far *metastore_lend_far(void)
+struct metastore_misses *metastore_lend_far(void)
 {
     return far_away;
 }

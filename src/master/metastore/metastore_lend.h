@@ -1,5 +1,5 @@
 /* What a metastore on disk keeps for each thread that reads it: the memory of the texts that it
- * lends, which lie nowhere else for long; what metastore_watch() and metastore_stay_near() were
+ * lends, which lie nowhere else for long; what metastore_watch() and metastore_use_memory_only() were
  * given. */
 #ifndef ALX_MASTER_METASTORE_LEND_H
 #define ALX_MASTER_METASTORE_LEND_H
@@ -13,7 +13,7 @@ void metastore_lend_release(void);
 /* Something could not be read on this thread: see metastore_watch(). */
 void metastore_lend_unread(void);
 
-/* What metastore_stay_near() was given last. */
-struct metastore_far *metastore_lend_far(void);
+/* What metastore_use_memory_only() was given last. */
+struct metastore_misses *metastore_lend_far(void);
 
 #endif

@@ -67,7 +67,7 @@ bool record_pack(const struct inode_view *inode, uint64_t children, struct buf *
     buf_clear(out);
     if (!buf_reserve(out, sizeof(head) + owner_bytes + group_bytes + 2 + sizeof(times) + 8 +
                               fingerprint_head_bytes + 4 + METASTORE_FINGERPRINT_MAX +
-                              (inode->has_rare ? inode->rare_bytes : 0))) {
+                              (inode->has_opt_attrs ? inode->opt_attrs_bytes : 0))) {
         return false;
     }
     container_write(id_container(inode->id), head.container);
@@ -89,8 +89,8 @@ bool record_pack(const struct inode_view *inode, uint64_t children, struct buf *
         at = put(at, &bytes, 1);
         at = put(at, inode->fingerprint, bytes);
     }
-    if (inode->has_rare) {
-        at = put(at, inode->rare, inode->rare_bytes);
+    if (inode->has_opt_attrs) {
+        at = put(at, inode->opt_attrs, inode->opt_attrs_bytes);
     }
     out->length_bytes = (size_t)(at - (char *)out->data);
     ALX_ASSERT(out->length_bytes <= out->capacity_bytes);
@@ -193,9 +193,9 @@ bool record_unpack(const char *value, size_t value_bytes, const char *key, size_
     if (out->has_fingerprint && !read_fingerprint(&reader, out)) {
         return false;
     }
-    if (out->has_rare) {
-        out->rare = (const uint8_t *)reader.at;
-        out->rare_bytes = (uint32_t)reader.left;
+    if (out->has_opt_attrs) {
+        out->opt_attrs = (const uint8_t *)reader.at;
+        out->opt_attrs_bytes = (uint32_t)reader.left;
     }
     return true;
 }

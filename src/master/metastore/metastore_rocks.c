@@ -56,7 +56,7 @@ static void say_damaged(const struct rocks *rocks)
 
 static void note_far(unsigned table, const char *key, size_t key_bytes, bool row)
 {
-    struct metastore_far *far = metastore_lend_far();
+    struct metastore_misses *far = metastore_lend_far();
 
     metastore_lend_unread();
     if (!far->any) {
@@ -365,7 +365,7 @@ static bool rocks_scan(const struct metastore *store,
     return iterate_end(rocks, at, &(struct record_key){0}) && whole;
 }
 
-static void rocks_fetch(struct metastore *store, const struct metastore_far *far)
+static void rocks_fetch(struct metastore *store, const struct metastore_misses *far)
 {
     struct rocks *rocks = rocks_of(store);
     char *text = NULL; /* who reads next meets the same */

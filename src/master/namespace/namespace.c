@@ -170,12 +170,12 @@ bool *namespace_watch(bool *unread)
     return metastore_watch(unread);
 }
 
-void namespace_stay_near(struct metastore_far *far)
+void namespace_use_memory_only(struct metastore_misses *far)
 {
-    metastore_stay_near(far);
+    metastore_use_memory_only(far);
 }
 
-void namespace_fetch(struct namespace *ns, const struct metastore_far *far)
+void namespace_fetch(struct namespace *ns, const struct metastore_misses *far)
 {
     metastore_fetch(ns->store, far);
 }
@@ -374,19 +374,21 @@ const char *namespace_fingerprint(const struct inode_view *inode, struct arena *
     return text;
 }
 
-const Alluxd__Journal__Rare *namespace_rare(const struct inode_view *inode, struct arena *arena)
+const Alluxd__Journal__OptionalAttrs *namespace_opt_attrs(const struct inode_view *inode,
+                                                          struct arena *arena)
 {
-    static const Alluxd__Journal__Rare defaults = ALLUXD__JOURNAL__RARE__INIT;
+    static const Alluxd__Journal__OptionalAttrs defaults = ALLUXD__JOURNAL__OPTIONAL_ATTRS__INIT;
 
-    if (!inode->has_rare) {
+    if (!inode->has_opt_attrs) {
         return &defaults;
     }
-    return alluxd__journal__rare__unpack(arena_protobuf(arena), inode->rare_bytes, inode->rare);
+    return alluxd__journal__optional_attrs__unpack(arena_protobuf(arena), inode->opt_attrs_bytes,
+                                                   inode->opt_attrs);
 }
 
 uint64_t namespace_block_length(const struct inode_view *inode, uint32_t index, struct arena *arena)
 {
-    const Alluxd__Journal__Rare *rare;
+    const Alluxd__Journal__OptionalAttrs *opt_attrs;
 
     if (inode->directory || index >= inode->block_count) {
         return 0;
@@ -396,19 +398,20 @@ uint64_t namespace_block_length(const struct inode_view *inode, uint32_t index, 
                    ? inode->block_bytes
                    : inode->length_bytes - (uint64_t)index * inode->block_bytes;
     }
-    rare = namespace_rare(inode, arena);
-    if (rare == NULL || index / 8 >= rare->blocks_committed.len ||
-        (rare->blocks_committed.data[index / 8] >> (index % 8) & 1) == 0) {
+    opt_attrs = namespace_opt_attrs(inode, arena);
+    if (opt_attrs == NULL || index / 8 >= opt_attrs->blocks_committed.len ||
+        (opt_attrs->blocks_committed.data[index / 8] >> (index % 8) & 1) == 0) {
         return 0;
     }
-    return rare->has_partial_index && rare->partial_index == index ? rare->partial_bytes
-                                                                   : inode->block_bytes;
+    return opt_attrs->has_partial_index && opt_attrs->partial_index == index
+               ? opt_attrs->partial_bytes
+               : inode->block_bytes;
 }
 
 void namespace_find_unknown(struct namespace *ns, const uint64_t *block_ids, size_t count,
                             bool *unknown)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     uint64_t file_id = 0,
              known_blocks = 0; /* of the newest file: most blocks follow another one of theirs */
     struct inode_view inode;
@@ -420,14 +423,14 @@ void namespace_find_unknown(struct namespace *ns, const uint64_t *block_ids, siz
         file_id = id_file_of_block(block_ids[i]);
         if (!same) {
             do {
-                near_read_begin(&read, ns);
+                memory_read_begin(&read, ns);
                 /* One that is still to come, from a backup or the leader, condemns nothing. */
                 empty = namespace_is_empty(ns);
                 known_blocks = empty                                 ? UINT64_MAX
                                : !namespace_get(ns, file_id, &inode) ? 0
                                : inode.completed                     ? inode.block_count
                                                                      : UINT64_MAX;
-            } while (near_read_again(&read));
+            } while (memory_read_retry(&read));
             if (read.unread) { /* the worker would remove what may be the only copy */
                 known_blocks = UINT64_MAX;
             }
@@ -440,7 +443,7 @@ size_t namespace_set_ids(const struct namespace *ns, enum namespace_set set, uin
                          uint64_t *out_ids, size_t max)
 {
     uint64_t container = after_id == 0 ? 0 : id_container(after_id) + 1;
-    const struct metastore_far *far = metastore_lend_far();
+    const struct metastore_misses *far = metastore_lend_far();
     size_t count = 0;
 
     /* Who stays near looks again anyway after the first that it missed. */

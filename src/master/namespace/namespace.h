@@ -21,7 +21,7 @@
 #include "master/metastore/inode.h"
 
 struct namespace;
-struct metastore_far;
+struct metastore_misses;
 struct metastore_rocks_options;
 
 /* An inode changes, comes (@before is NULL) or goes (@after is NULL). */
@@ -59,9 +59,9 @@ void namespace_rdunlock(struct namespace *ns);
  * that happens on this thread, so that nobody reports or acts on a false absence. NULL: stop
  * watching. Returns the @unread of before. */
 bool *namespace_watch(bool *unread);
-/* metastore_stay_near() and metastore_fetch(), by which the disk is read while no lock is held. */
-void namespace_stay_near(struct metastore_far *far);
-void namespace_fetch(struct namespace *ns, const struct metastore_far *far);
+/* metastore_use_memory_only() and metastore_fetch(), by which the disk is read while no lock is held. */
+void namespace_use_memory_only(struct metastore_misses *far);
+void namespace_fetch(struct namespace *ns, const struct metastore_misses *far);
 /* The error for a caller who met that: UNAVAILABLE. */
 enum alx_code namespace_fail_unread(struct alx_error *err);
 
@@ -136,23 +136,24 @@ size_t namespace_children(const struct namespace *ns, uint64_t parent_id, const 
 /* The fingerprint's text in @arena; "" when it has none, NULL when the arena is full. */
 const char *namespace_fingerprint(const struct inode_view *inode, struct arena *arena);
 /* TTL, replication, pinned media, xattrs, ACLs, state of an incomplete file. All defaults where
- * !has_rare; NULL when the arena is full. Lives as long as the arena. */
-const Alluxd__Journal__Rare *namespace_rare(const struct inode_view *inode, struct arena *arena);
+ * !has_opt_attrs; NULL when the arena is full. Lives as long as the arena. */
+const Alluxd__Journal__OptionalAttrs *namespace_opt_attrs(const struct inode_view *inode,
+                                                          struct arena *arena);
 /* Check that the staging file @staging_id (0: a new one) may become the next version of @file.
  * ABORTED (EBUSY): another staging file has claimed it. */
 ALX_MUST_USE enum alx_code namespace_check_claim(const struct namespace *ns,
                                                  const struct inode_view *file, uint64_t staging_id,
                                                  struct arena *arena, struct alx_error *err);
-/* Of a file: stays the same while new contents take its place (Rare.origin_id). @rare: its own. */
+/* Of a file: stays the same while new contents take its place (OptionalAttrs.origin_id). @rare: its own. */
 static inline uint64_t namespace_origin_id(const struct inode_view *inode,
-                                           const Alluxd__Journal__Rare *rare)
+                                           const Alluxd__Journal__OptionalAttrs *opt_attrs)
 {
-    return rare->has_origin_id ? rare->origin_id : inode->id;
+    return opt_attrs->has_origin_id ? opt_attrs->origin_id : inode->id;
 }
 /* Could an inode have these? As namespace_apply() will say it: INVALID_ARGUMENT, RESOURCE_EXHAUSTED.
  * Without the lock. */
-ALX_MUST_USE enum alx_code namespace_check_rare(const Alluxd__Journal__Rare *rare,
-                                                struct alx_error *err);
+ALX_MUST_USE enum alx_code
+namespace_check_opt_attrs(const Alluxd__Journal__OptionalAttrs *opt_attrs, struct alx_error *err);
 /* The length that block @index has: block_bytes for all but the last of a completed file; for an
  * incomplete one what was committed, 0 before. */
 uint64_t namespace_block_length(const struct inode_view *inode, uint32_t index,

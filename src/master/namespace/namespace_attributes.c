@@ -37,42 +37,47 @@ enum alx_code namespace_split_fingerprint(struct change *change, const char *tex
     return ALX_OK;
 }
 
-static bool valid_rare(const Alluxd__Journal__Rare *rare)
+static bool valid_opt_attrs(const Alluxd__Journal__OptionalAttrs *opt_attrs)
 {
-    for (size_t i = 0; i < rare->n_xattrs; i++) {
-        if (rare->xattrs[i]->name == NULL || rare->xattrs[i]->name[0] == '\0' ||
-            strlen(rare->xattrs[i]->name) > LIMIT_NAME_BYTES ||
-            rare->xattrs[i]->value.len > LIMIT_XATTR_BYTES) {
+    for (size_t i = 0; i < opt_attrs->n_xattrs; i++) {
+        if (opt_attrs->xattrs[i]->name == NULL || opt_attrs->xattrs[i]->name[0] == '\0' ||
+            strlen(opt_attrs->xattrs[i]->name) > LIMIT_NAME_BYTES ||
+            opt_attrs->xattrs[i]->value.len > LIMIT_XATTR_BYTES) {
             return false;
         }
     }
-    if (rare->link != NULL && (rare->link[0] == '\0' || strlen(rare->link) > LIMIT_PATH_BYTES)) {
+    if (opt_attrs->link != NULL &&
+        (opt_attrs->link[0] == '\0' || strlen(opt_attrs->link) > LIMIT_PATH_BYTES)) {
         return false;
     }
-    return (unsigned)rare->ttl_action <= ALLUXD__JOURNAL__TTL_ACTION__TTL_DELETE_ALLUXIO &&
-           rare->replication_max >= -1 && rare->replication_min >= 0 &&
-           (rare->replication_max < 0 || rare->replication_min <= rare->replication_max);
+    return (unsigned)opt_attrs->ttl_action <= ALLUXD__JOURNAL__TTL_ACTION__TTL_DELETE_ALLUXIO &&
+           opt_attrs->replication_max >= -1 && opt_attrs->replication_min >= 0 &&
+           (opt_attrs->replication_max < 0 ||
+            opt_attrs->replication_min <= opt_attrs->replication_max);
 }
 
-enum alx_code namespace_check_rare(const Alluxd__Journal__Rare *rare, struct alx_error *err)
+enum alx_code namespace_check_opt_attrs(const Alluxd__Journal__OptionalAttrs *opt_attrs,
+                                        struct alx_error *err)
 {
-    if (!valid_rare(rare)) {
+    if (!valid_opt_attrs(opt_attrs)) {
         return alx_fail(
             err, ALX_INVALID_ARGUMENT,
             "xattr too large, replication min > max, link empty or too long, or another attribute "
             "out of range");
     }
-    if (alluxd__journal__rare__get_packed_size(rare) > LIMIT_RARE_BYTES) {
+    if (alluxd__journal__optional_attrs__get_packed_size(opt_attrs) > LIMIT_OPT_ATTRS_BYTES) {
         return alx_fail_posix(err, ALX_RESOURCE_EXHAUSTED, E2BIG,
-                              "more than %u bytes of attributes on one inode", LIMIT_RARE_BYTES);
+                              "more than %u bytes of attributes on one inode",
+                              LIMIT_OPT_ATTRS_BYTES);
     }
     return ALX_OK;
 }
 
-enum alx_code namespace_pack_rare(struct change *change, const Alluxd__Journal__Rare *rare,
-                                  struct inode_view *inode)
+enum alx_code namespace_pack_opt_attrs(struct change *change,
+                                       const Alluxd__Journal__OptionalAttrs *opt_attrs,
+                                       struct inode_view *inode)
 {
-    Alluxd__Journal__Rare plain = *rare;
+    Alluxd__Journal__OptionalAttrs plain = *opt_attrs;
     enum alx_code code;
     size_t bytes;
     uint8_t *packed;
@@ -87,16 +92,16 @@ enum alx_code namespace_pack_rare(struct change *change, const Alluxd__Journal__
     plain.has_persist_wait_ms = plain.persist_wait_ms != 0;
     plain.has_persist_after_ms = plain.persist_after_ms != 0;
     plain.has_write_tier = plain.write_tier != 0;
-    code = namespace_check_rare(&plain, change->err);
+    code = namespace_check_opt_attrs(&plain, change->err);
     if (code != ALX_OK) {
         return code;
     }
     inode->link = plain.link != NULL;
     inode->has_ttl = plain.has_ttl_ms != 0;
     inode->has_replication = plain.has_replication_min || plain.has_replication_max;
-    bytes = alluxd__journal__rare__get_packed_size(&plain);
-    inode->has_rare = bytes > 0;
-    inode->rare_bytes = (uint32_t)bytes;
+    bytes = alluxd__journal__optional_attrs__get_packed_size(&plain);
+    inode->has_opt_attrs = bytes > 0;
+    inode->opt_attrs_bytes = (uint32_t)bytes;
     if (bytes == 0) {
         return ALX_OK;
     }
@@ -104,20 +109,21 @@ enum alx_code namespace_pack_rare(struct change *change, const Alluxd__Journal__
     if (packed == NULL) {
         return alx_fail(change->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
-    (void)alluxd__journal__rare__pack(&plain, packed);
-    inode->rare = packed;
+    (void)alluxd__journal__optional_attrs__pack(&plain, packed);
+    inode->opt_attrs = packed;
     return ALX_OK;
 }
 
-enum alx_code namespace_copy_rare(struct change *change, const struct inode_view *inode,
-                                  Alluxd__Journal__Rare *out)
+enum alx_code namespace_copy_opt_attrs(struct change *change, const struct inode_view *inode,
+                                       Alluxd__Journal__OptionalAttrs *out)
 {
-    const Alluxd__Journal__Rare *rare = namespace_rare(inode, change->ns->scratch);
+    const Alluxd__Journal__OptionalAttrs *opt_attrs =
+        namespace_opt_attrs(inode, change->ns->scratch);
 
-    if (rare == NULL) {
+    if (opt_attrs == NULL) {
         return alx_fail(change->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
-    *out = *rare;
+    *out = *opt_attrs;
     return ALX_OK;
 }
 
@@ -127,43 +133,44 @@ enum alx_code namespace_take_over(struct change *change, const struct inode_view
 {
     bool grows = rename != NULL && rename->grows;
     bool displaces = rename != NULL && rename->if_existing_unfinished;
-    Alluxd__Journal__Rare kept, rare;
-    enum alx_code code = namespace_copy_rare(change, old, &kept);
+    Alluxd__Journal__OptionalAttrs kept, opt_attrs;
+    enum alx_code code = namespace_copy_opt_attrs(change, old, &kept);
 
     ALX_ASSERT(!old->directory);
     if (code == ALX_OK) {
-        code = namespace_copy_rare(change, inode, &rare);
+        code = namespace_copy_opt_attrs(change, inode, &opt_attrs);
     }
     if (code != ALX_OK) {
         return code;
     }
-    rare.has_origin_id = 1;
-    rare.origin_id = namespace_origin_id(old, &kept);
-    rare.has_grown_id = grows;
-    rare.grown_id = !grows ? 0 : kept.has_grown_id ? kept.grown_id : old->id;
-    rare.has_displaced_id = displaces || (grows && kept.has_displaced_id);
-    rare.displaced_id = displaces ? old->id : kept.displaced_id;
+    opt_attrs.has_origin_id = 1;
+    opt_attrs.origin_id = namespace_origin_id(old, &kept);
+    opt_attrs.has_grown_id = grows;
+    opt_attrs.grown_id = !grows ? 0 : kept.has_grown_id ? kept.grown_id : old->id;
+    opt_attrs.has_displaced_id = displaces || (grows && kept.has_displaced_id);
+    opt_attrs.displaced_id = displaces ? old->id : kept.displaced_id;
     /* Falling back to writing through keeps a claim. Taking the claimed file's place ends it. */
-    rare.has_synced = rare.synced = rename == NULL && kept.synced && aside_is_rewritten(old->name);
-    rare.has_ttl_ms = kept.has_ttl_ms;
-    rare.ttl_ms = kept.ttl_ms;
-    rare.has_ttl_action = kept.has_ttl_action;
-    rare.ttl_action = kept.ttl_action;
-    rare.has_ttl_start_ms = kept.has_ttl_start_ms;
-    rare.ttl_start_ms = kept.ttl_start_ms;
-    rare.replication_min = kept.replication_min;
-    rare.replication_max = kept.replication_max;
-    rare.replication_durable = kept.replication_durable;
-    rare.n_pinned_media = kept.n_pinned_media;
-    rare.pinned_media = kept.pinned_media;
-    rare.n_xattrs = kept.n_xattrs;
-    rare.xattrs = kept.xattrs;
-    rare.n_acl = kept.n_acl;
-    rare.acl = kept.acl;
+    opt_attrs.has_synced = opt_attrs.synced =
+        rename == NULL && kept.synced && aside_is_rewritten(old->name);
+    opt_attrs.has_ttl_ms = kept.has_ttl_ms;
+    opt_attrs.ttl_ms = kept.ttl_ms;
+    opt_attrs.has_ttl_action = kept.has_ttl_action;
+    opt_attrs.ttl_action = kept.ttl_action;
+    opt_attrs.has_ttl_start_ms = kept.has_ttl_start_ms;
+    opt_attrs.ttl_start_ms = kept.ttl_start_ms;
+    opt_attrs.replication_min = kept.replication_min;
+    opt_attrs.replication_max = kept.replication_max;
+    opt_attrs.replication_durable = kept.replication_durable;
+    opt_attrs.n_pinned_media = kept.n_pinned_media;
+    opt_attrs.pinned_media = kept.pinned_media;
+    opt_attrs.n_xattrs = kept.n_xattrs;
+    opt_attrs.xattrs = kept.xattrs;
+    opt_attrs.n_acl = kept.n_acl;
+    opt_attrs.acl = kept.acl;
     /* Else what is written all the time would never be persisted. */
     if (old->persistence == INODE_TO_BE_PERSISTED && kept.persist_after_ms > change->wall_ms &&
-        kept.persist_after_ms < rare.persist_after_ms) {
-        rare.persist_after_ms = kept.persist_after_ms;
+        kept.persist_after_ms < opt_attrs.persist_after_ms) {
+        opt_attrs.persist_after_ms = kept.persist_after_ms;
     }
     inode->owner = arena_strdup(change->ns->scratch, old->owner);
     inode->group = arena_strdup(change->ns->scratch, old->group);
@@ -174,20 +181,20 @@ enum alx_code namespace_take_over(struct change *change, const struct inode_view
     inode->pinned = old->pinned;
     inode->creation_ms = old->creation_ms;
     inode->change_ns = old->change_ns > inode->change_ns ? old->change_ns : inode->change_ns;
-    return namespace_pack_rare(change, &rare, inode);
+    return namespace_pack_opt_attrs(change, &opt_attrs, inode);
 }
 
 enum alx_code namespace_keep_ufs_version(struct change *change, const struct inode_view *old,
                                          struct inode_view *inode)
 {
     const char *fingerprint = namespace_fingerprint(old, change->ns->scratch);
-    const Alluxd__Journal__Rare *rare = namespace_rare(old, change->ns->scratch);
+    const Alluxd__Journal__OptionalAttrs *opt_attrs = namespace_opt_attrs(old, change->ns->scratch);
 
-    if (fingerprint == NULL || rare == NULL) {
+    if (fingerprint == NULL || opt_attrs == NULL) {
         return alx_fail(change->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
     bool persisting =
-        old->persistence == INODE_TO_BE_PERSISTED && rare->persist_after_ms <= change->wall_ms;
+        old->persistence == INODE_TO_BE_PERSISTED && opt_attrs->persist_after_ms <= change->wall_ms;
     if (inode->persistence == INODE_PERSISTED || !(inode_is_in_ufs(old) || persisting)) {
         return ALX_OK;
     }
@@ -219,9 +226,9 @@ static bool removed_xattr(const Alluxd__Journal__SetAttributes *set, const char 
 }
 
 static enum alx_code change_xattrs(struct change *change, const Alluxd__Journal__SetAttributes *set,
-                                   Alluxd__Journal__Rare *rare)
+                                   Alluxd__Journal__OptionalAttrs *opt_attrs)
 {
-    size_t most = rare->n_xattrs + set->n_set_xattrs;
+    size_t most = opt_attrs->n_xattrs + set->n_set_xattrs;
     Alluxd__Journal__Xattr **xattrs =
         arena_alloc(change->ns->scratch, (most + 1) * sizeof(*xattrs));
     size_t count = 0;
@@ -229,9 +236,9 @@ static enum alx_code change_xattrs(struct change *change, const Alluxd__Journal_
     if (xattrs == NULL) {
         return alx_fail(change->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
-    for (size_t i = 0; !set->truncate_xattrs && i < rare->n_xattrs; i++) {
-        if (!removed_xattr(set, rare->xattrs[i]->name)) {
-            xattrs[count++] = rare->xattrs[i];
+    for (size_t i = 0; !set->truncate_xattrs && i < opt_attrs->n_xattrs; i++) {
+        if (!removed_xattr(set, opt_attrs->xattrs[i]->name)) {
+            xattrs[count++] = opt_attrs->xattrs[i];
         }
     }
     for (size_t i = 0; i < set->n_set_xattrs; i++) {
@@ -253,67 +260,68 @@ static enum alx_code change_xattrs(struct change *change, const Alluxd__Journal_
             xattrs[at] = wanted;
         }
     }
-    rare->xattrs = xattrs;
-    rare->n_xattrs = count;
+    opt_attrs->xattrs = xattrs;
+    opt_attrs->n_xattrs = count;
     return ALX_OK;
 }
 
 /* ---------------------------------------------------------------- attributes */
 
-static enum alx_code change_rare(struct change *change, const Alluxd__Journal__SetAttributes *set,
-                                 struct inode_view *inode)
+static enum alx_code change_opt_attrs(struct change *change,
+                                      const Alluxd__Journal__SetAttributes *set,
+                                      struct inode_view *inode)
 {
-    Alluxd__Journal__Rare rare;
-    enum alx_code code = namespace_copy_rare(change, inode, &rare);
+    Alluxd__Journal__OptionalAttrs opt_attrs;
+    enum alx_code code = namespace_copy_opt_attrs(change, inode, &opt_attrs);
 
     if (code == ALX_OK &&
         (set->n_set_xattrs > 0 || set->n_remove_xattrs > 0 || set->truncate_xattrs)) {
-        code = change_xattrs(change, set, &rare);
+        code = change_xattrs(change, set, &opt_attrs);
     }
     if (code != ALX_OK) {
         return code;
     }
     if (set->has_ttl_ms) {
-        rare.has_ttl_ms = 1;
-        rare.ttl_ms = set->ttl_ms;
-        rare.has_ttl_start_ms = 1;
-        rare.ttl_start_ms = change->wall_ms;
+        opt_attrs.has_ttl_ms = 1;
+        opt_attrs.ttl_ms = set->ttl_ms;
+        opt_attrs.has_ttl_start_ms = 1;
+        opt_attrs.ttl_start_ms = change->wall_ms;
     }
     if (set->has_ttl_action) {
-        rare.has_ttl_action = 1;
-        rare.ttl_action = set->ttl_action;
+        opt_attrs.has_ttl_action = 1;
+        opt_attrs.ttl_action = set->ttl_action;
     }
     if (set->has_replication_min) {
-        rare.replication_min = set->replication_min;
+        opt_attrs.replication_min = set->replication_min;
     }
     if (set->has_replication_max) {
-        rare.replication_max = set->replication_max;
+        opt_attrs.replication_max = set->replication_max;
     }
     if (set->has_replication_durable) {
-        rare.replication_durable = set->replication_durable;
+        opt_attrs.replication_durable = set->replication_durable;
     }
     if (set->has_persist_after_ms) {
-        rare.persist_after_ms = set->persist_after_ms;
+        opt_attrs.persist_after_ms = set->persist_after_ms;
     }
     if (set->has_persist_wait_ms) {
-        rare.persist_wait_ms = set->persist_wait_ms;
+        opt_attrs.persist_wait_ms = set->persist_wait_ms;
     }
     if (set->set_pinned_media) {
-        rare.pinned_media = set->pinned_media;
-        rare.n_pinned_media = set->n_pinned_media;
+        opt_attrs.pinned_media = set->pinned_media;
+        opt_attrs.n_pinned_media = set->n_pinned_media;
     }
     if (set->set_acl) {
-        rare.acl = set->acl;
-        rare.n_acl = set->n_acl;
+        opt_attrs.acl = set->acl;
+        opt_attrs.n_acl = set->n_acl;
     }
     if (set->set_default_acl) {
-        rare.default_acl = set->default_acl;
-        rare.n_default_acl = set->n_default_acl;
+        opt_attrs.default_acl = set->default_acl;
+        opt_attrs.n_default_acl = set->n_default_acl;
     }
-    return namespace_pack_rare(change, &rare, inode);
+    return namespace_pack_opt_attrs(change, &opt_attrs, inode);
 }
 
-static bool touches_rare(const Alluxd__Journal__SetAttributes *set)
+static bool touches_opt_attrs(const Alluxd__Journal__SetAttributes *set)
 {
     return set->has_ttl_ms || set->has_ttl_action || set->has_replication_min ||
            set->has_replication_max || set->has_replication_durable || set->has_persist_after_ms ||
@@ -405,8 +413,8 @@ static enum alx_code set_one(struct change *change, const Alluxd__Journal__SetAt
     if (set->has_children_loaded && after.directory) {
         after.children_loaded = set->children_loaded != 0;
     }
-    if (touches_rare(set)) {
-        code = change_rare(change, set, &after);
+    if (touches_opt_attrs(set)) {
+        code = change_opt_attrs(change, set, &after);
     }
     if (code == ALX_OK && set->fingerprint != NULL) {
         code = namespace_split_fingerprint(change, set->fingerprint, &after);

@@ -11,21 +11,21 @@
 enum alx_code namespace_check_claim(const struct namespace *ns, const struct inode_view *file,
                                     uint64_t staging_id, struct arena *arena, struct alx_error *err)
 {
-    const Alluxd__Journal__Rare *rare = namespace_rare(file, arena);
+    const Alluxd__Journal__OptionalAttrs *opt_attrs = namespace_opt_attrs(file, arena);
     char path[PATH_BUFFER_BYTES];
     struct inode_view holder;
 
-    if (rare == NULL) {
+    if (opt_attrs == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
-    if (rare->claim_name == NULL ||
-        !namespace_child(ns, rare->claim_directory_id, rare->claim_name, strlen(rare->claim_name),
-                         &holder) ||
+    if (opt_attrs->claim_name == NULL ||
+        !namespace_child(ns, opt_attrs->claim_directory_id, opt_attrs->claim_name,
+                         strlen(opt_attrs->claim_name), &holder) ||
         holder.id == staging_id) {
         return ALX_OK;
     }
-    rare = namespace_rare(&holder, arena);
-    if (rare != NULL && !rare->synced) {
+    opt_attrs = namespace_opt_attrs(&holder, arena);
+    if (opt_attrs != NULL && !opt_attrs->synced) {
         return ALX_OK;
     }
     return alx_fail_posix(err, ALX_ABORTED, EBUSY,
@@ -37,17 +37,17 @@ enum alx_code namespace_check_claim(const struct namespace *ns, const struct ino
 static enum alx_code set_synced(struct change *change, uint64_t staging_id, bool synced)
 {
     struct inode_view before, after;
-    Alluxd__Journal__Rare rare;
+    Alluxd__Journal__OptionalAttrs opt_attrs;
     enum alx_code code;
 
     namespace_get_known(change->ns, staging_id, &before);
-    code = namespace_copy_rare(change, &before, &rare);
+    code = namespace_copy_opt_attrs(change, &before, &opt_attrs);
     if (code != ALX_OK) {
         return code;
     }
-    rare.has_synced = rare.synced = synced;
+    opt_attrs.has_synced = opt_attrs.synced = synced;
     after = before;
-    code = namespace_pack_rare(change, &rare, &after);
+    code = namespace_pack_opt_attrs(change, &opt_attrs, &after);
     if (code == ALX_OK) {
         namespace_put(change->ns, &before, &after);
         change->result->id = staging_id;
@@ -61,19 +61,20 @@ static enum alx_code record_claim(struct change *change, const struct inode_view
 {
     struct namespace *ns = change->ns;
     struct inode_view after = *file;
-    Alluxd__Journal__Rare rare;
+    Alluxd__Journal__OptionalAttrs opt_attrs;
     enum alx_code code = namespace_check_claim(ns, file, staging->id, ns->scratch, change->err);
 
     if (code == ALX_OK) {
-        code = namespace_copy_rare(change, file, &rare);
+        code = namespace_copy_opt_attrs(change, file, &opt_attrs);
     }
     if (code != ALX_OK) {
         return code;
     }
-    rare.has_claim_directory_id = 1;
-    rare.claim_directory_id = staging->parent_id;
-    rare.claim_name = (char *)(uintptr_t)staging->name; /* protobuf-c's structs know no const */
-    code = namespace_pack_rare(change, &rare, &after);
+    opt_attrs.has_claim_directory_id = 1;
+    opt_attrs.claim_directory_id = staging->parent_id;
+    opt_attrs.claim_name =
+        (char *)(uintptr_t)staging->name; /* protobuf-c's structs know no const */
+    code = namespace_pack_opt_attrs(change, &opt_attrs, &after);
     if (code == ALX_OK) {
         namespace_put(ns, file, &after);
     }

@@ -49,7 +49,7 @@ static enum alx_code check_inode(struct change *change, const Alluxd__Journal__N
                         (unsigned long long)wire->block_bytes,
                         (unsigned long long)wire->length_bytes);
     }
-    if (wire->rare != NULL && wire->rare->link != NULL &&
+    if (wire->opt_attrs != NULL && wire->opt_attrs->link != NULL &&
         (wire->directory || !wire->completed || wire->length_bytes != 0)) {
         return alx_fail(change->err, ALX_INVALID_ARGUMENT,
                         "CreateInodes: a link is a completed file without blocks");
@@ -95,8 +95,8 @@ static enum alx_code view_of_wire(struct change *change, const Alluxd__Journal__
             return code;
         }
     }
-    if (wire->rare != NULL) {
-        return namespace_pack_rare(change, wire->rare, out);
+    if (wire->opt_attrs != NULL) {
+        return namespace_pack_opt_attrs(change, wire->opt_attrs, out);
     }
     return ALX_OK;
 }
@@ -196,14 +196,14 @@ static enum alx_code check_inodes(struct change *change,
     return ALX_OK;
 }
 
-/* See Rare.alone. */
+/* See OptionalAttrs.alone. */
 static enum alx_code note_alone(struct change *change, struct inode_view *inode)
 {
-    Alluxd__Journal__Rare rare;
-    enum alx_code code = namespace_copy_rare(change, inode, &rare);
+    Alluxd__Journal__OptionalAttrs opt_attrs;
+    enum alx_code code = namespace_copy_opt_attrs(change, inode, &opt_attrs);
 
-    rare.has_alone = rare.alone = 1;
-    return code == ALX_OK ? namespace_pack_rare(change, &rare, inode) : code;
+    opt_attrs.has_alone = opt_attrs.alone = 1;
+    return code == ALX_OK ? namespace_pack_opt_attrs(change, &opt_attrs, inode) : code;
 }
 
 /* ABORTED: the file to be replaced is not in the state that the leader saw. */
@@ -211,14 +211,14 @@ static enum alx_code check_replaced(struct change *change,
                                     const Alluxd__Journal__CreateInodes *create,
                                     const struct inode_view *replaced)
 {
-    Alluxd__Journal__Rare rare;
-    enum alx_code code = namespace_copy_rare(change, replaced, &rare);
+    Alluxd__Journal__OptionalAttrs opt_attrs;
+    enum alx_code code = namespace_copy_opt_attrs(change, replaced, &opt_attrs);
 
     if (code != ALX_OK) {
         return code;
     }
     if ((create->if_existing_incomplete && replaced->completed) ||
-        (create->if_existing_unsynced && rare.synced)) {
+        (create->if_existing_unsynced && opt_attrs.synced)) {
         return alx_fail(change->err, ALX_ABORTED, "the file was completed or synced meanwhile");
     }
     return namespace_check_persistence(change, create->has_if_existing_persistence,

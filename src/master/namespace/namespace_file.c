@@ -41,28 +41,28 @@ enum alx_code apply_add_block(struct change *change, const Alluxd__Journal__AddB
     return ALX_OK;
 }
 
-static bool is_committed(const Alluxd__Journal__Rare *rare, uint32_t index)
+static bool is_committed(const Alluxd__Journal__OptionalAttrs *opt_attrs, uint32_t index)
 {
-    return index / 8 < rare->blocks_committed.len &&
-           (rare->blocks_committed.data[index / 8] >> (index % 8) & 1) != 0;
+    return index / 8 < opt_attrs->blocks_committed.len &&
+           (opt_attrs->blocks_committed.data[index / 8] >> (index % 8) & 1) != 0;
 }
 
 static enum alx_code commit_first(struct change *change, const struct inode_view *before,
                                   uint32_t index, uint64_t length)
 {
-    Alluxd__Journal__Rare rare;
+    Alluxd__Journal__OptionalAttrs opt_attrs;
     struct inode_view after = *before;
     size_t bytes;
     uint8_t *bits;
-    enum alx_code code = namespace_copy_rare(change, before, &rare);
+    enum alx_code code = namespace_copy_opt_attrs(change, before, &opt_attrs);
 
     ALX_ASSERT(index < before->block_count);
     if (code != ALX_OK) {
         return code;
     }
-    if (is_committed(&rare, index)) {
-        uint64_t known = rare.has_partial_index && rare.partial_index == index
-                             ? rare.partial_bytes
+    if (is_committed(&opt_attrs, index)) {
+        uint64_t known = opt_attrs.has_partial_index && opt_attrs.partial_index == index
+                             ? opt_attrs.partial_bytes
                              : before->block_bytes;
 
         if (known == length) {
@@ -73,28 +73,28 @@ static enum alx_code commit_first(struct change *change, const struct inode_view
                         namespace_say(change->ns, before->id), known, length);
     }
     if (length < before->block_bytes) {
-        if (rare.has_partial_index) {
+        if (opt_attrs.has_partial_index) {
             return alx_fail(change->err, ALX_INVALID_ARGUMENT,
                             "Blocks %u and %u of %s are both smaller than the file's block size",
-                            rare.partial_index, index, namespace_say(change->ns, before->id));
+                            opt_attrs.partial_index, index, namespace_say(change->ns, before->id));
         }
-        rare.has_partial_index = rare.has_partial_bytes = 1;
-        rare.partial_index = index;
-        rare.partial_bytes = length;
+        opt_attrs.has_partial_index = opt_attrs.has_partial_bytes = 1;
+        opt_attrs.partial_index = index;
+        opt_attrs.partial_bytes = length;
     }
     bytes = index / 8 + 1;
-    bytes = bytes > rare.blocks_committed.len ? bytes : rare.blocks_committed.len;
+    bytes = bytes > opt_attrs.blocks_committed.len ? bytes : opt_attrs.blocks_committed.len;
     bits = arena_zalloc(change->ns->scratch, bytes);
     if (bits == NULL) {
         return alx_fail(change->err, ALX_RESOURCE_EXHAUSTED, "CommitBlock: out of memory");
     }
-    if (rare.blocks_committed.len > 0) {
-        memcpy(bits, rare.blocks_committed.data, rare.blocks_committed.len);
+    if (opt_attrs.blocks_committed.len > 0) {
+        memcpy(bits, opt_attrs.blocks_committed.data, opt_attrs.blocks_committed.len);
     }
     bits[index / 8] = (uint8_t)(bits[index / 8] | 1u << (index % 8));
-    rare.has_blocks_committed = 1;
-    rare.blocks_committed = (ProtobufCBinaryData){.len = bytes, .data = bits};
-    code = namespace_pack_rare(change, &rare, &after);
+    opt_attrs.has_blocks_committed = 1;
+    opt_attrs.blocks_committed = (ProtobufCBinaryData){.len = bytes, .data = bits};
+    code = namespace_pack_opt_attrs(change, &opt_attrs, &after);
     if (code == ALX_OK) {
         namespace_put(change->ns, before, &after);
         change->result->count = 1;
@@ -129,24 +129,25 @@ enum alx_code apply_commit_block(struct change *change, const Alluxd__Journal__C
 
 /* The sum of the committed blocks. */
 static enum alx_code committed_length(struct change *change, const struct inode_view *inode,
-                                      const Alluxd__Journal__Rare *rare, uint64_t *out)
+                                      const Alluxd__Journal__OptionalAttrs *opt_attrs,
+                                      uint64_t *out)
 {
     uint64_t length = 0;
 
     for (uint32_t i = 0; i < inode->block_count; i++) {
-        if (!is_committed(rare, i)) {
+        if (!is_committed(opt_attrs, i)) {
             return alx_fail(change->err, ALX_INVALID_ARGUMENT,
                             "Cannot complete %s: block %u of %u is not committed",
                             namespace_say(change->ns, inode->id), i, inode->block_count);
         }
-        if (rare->has_partial_index && rare->partial_index == i) {
+        if (opt_attrs->has_partial_index && opt_attrs->partial_index == i) {
             if (i + 1 < inode->block_count) {
                 return alx_fail(change->err, ALX_INVALID_ARGUMENT,
                                 "Cannot complete %s: block %u has a size smaller than the file's "
                                 "block size",
                                 namespace_say(change->ns, inode->id), i);
             }
-            length += rare->partial_bytes;
+            length += opt_attrs->partial_bytes;
         } else {
             length += inode->block_bytes;
         }
@@ -180,7 +181,7 @@ enum alx_code namespace_complete(struct change *change,
 {
     const struct inode_view before = *inode;
     struct inode_view after = before;
-    Alluxd__Journal__Rare rare;
+    Alluxd__Journal__OptionalAttrs opt_attrs;
     uint64_t length = complete->length_bytes;
     enum alx_code code;
 
@@ -188,9 +189,9 @@ enum alx_code namespace_complete(struct change *change,
         return alx_fail(change->err, ALX_ALREADY_EXISTS, "File %s has already been completed.",
                         namespace_say(change->ns, before.id));
     }
-    code = namespace_copy_rare(change, &before, &rare);
+    code = namespace_copy_opt_attrs(change, &before, &opt_attrs);
     if (code == ALX_OK && !complete->has_length_bytes) {
-        code = committed_length(change, &before, &rare, &length);
+        code = committed_length(change, &before, &opt_attrs, &length);
     }
     if (code != ALX_OK) {
         return code;
@@ -208,14 +209,15 @@ enum alx_code namespace_complete(struct change *change,
     if (complete->has_persistence && (before.persistence != INODE_PERSISTED || complete->unsent)) {
         after.persistence = (uint8_t)complete->persistence;
     }
-    rare.has_blocks_committed = rare.has_partial_index = rare.has_partial_bytes = 0;
-    rare.has_alone = rare.has_writer_id = 0;
-    rare.has_synced = rare.has_synced && aside_is_rewritten(before.name); /* until it is renamed */
+    opt_attrs.has_blocks_committed = opt_attrs.has_partial_index = opt_attrs.has_partial_bytes = 0;
+    opt_attrs.has_alone = opt_attrs.has_writer_id = 0;
+    opt_attrs.has_synced =
+        opt_attrs.has_synced && aside_is_rewritten(before.name); /* until it is renamed */
     if (complete->has_persist_after_ms) {
-        rare.has_persist_after_ms = 1;
-        rare.persist_after_ms = complete->persist_after_ms;
+        opt_attrs.has_persist_after_ms = 1;
+        opt_attrs.persist_after_ms = complete->persist_after_ms;
     }
-    code = namespace_pack_rare(change, &rare, &after);
+    code = namespace_pack_opt_attrs(change, &opt_attrs, &after);
     if (code == ALX_OK && complete->fingerprint != NULL) {
         code = namespace_split_fingerprint(change, complete->fingerprint, &after);
     } else if (code == ALX_OK && complete->unsent && before.persistence == INODE_PERSISTED) {

@@ -19,7 +19,7 @@
 #define LIMIT_MOUNTS 10000u
 #define LIMIT_KEYS 100000u
 #define LIMIT_KEY_BYTES 65536u            /* of a key's space, name and value each */
-#define LIMIT_RARE_BYTES (1u << 20)       /* xattrs, ACLs and the like of one inode, packed */
+#define LIMIT_OPT_ATTRS_BYTES (1u << 20)  /* xattrs, ACLs and the like of one inode, packed */
 #define LIMIT_COMMAND_INODES 100000u      /* of one CreateInodes or SetAttributes */
 #define LIMIT_COMMAND_MEMORY (256u << 20) /* what applying one command may take for a moment */
 
@@ -196,9 +196,9 @@ ALX_MUST_USE enum alx_code apply_set_attributes(struct change *change,
 ALX_MUST_USE enum alx_code namespace_split_fingerprint(struct change *change, const char *text,
                                                        struct inode_view *inode);
 /* Give @inode what @rare says, without what are defaults; packs into the scratch arena. */
-ALX_MUST_USE enum alx_code namespace_pack_rare(struct change *change,
-                                               const Alluxd__Journal__Rare *rare,
-                                               struct inode_view *inode);
+ALX_MUST_USE enum alx_code namespace_pack_opt_attrs(struct change *change,
+                                                    const Alluxd__Journal__OptionalAttrs *opt_attrs,
+                                                    struct inode_view *inode);
 /* @inode is to replace @old as the same file: give it what was set on that one. @rename says what it has of the old
  * content; NULL: nothing. */
 ALX_MUST_USE enum alx_code namespace_take_over(struct change *change, const struct inode_view *old,
@@ -210,9 +210,9 @@ ALX_MUST_USE enum alx_code namespace_keep_ufs_version(struct change *change,
                                                       const struct inode_view *old,
                                                       struct inode_view *inode);
 /* A changeable copy in the scratch arena. */
-ALX_MUST_USE enum alx_code namespace_copy_rare(struct change *change,
-                                               const struct inode_view *inode,
-                                               Alluxd__Journal__Rare *out);
+ALX_MUST_USE enum alx_code namespace_copy_opt_attrs(struct change *change,
+                                                    const struct inode_view *inode,
+                                                    Alluxd__Journal__OptionalAttrs *out);
 
 /* namespace_claim.c */
 ALX_MUST_USE enum alx_code apply_claim_file(struct change *change,

@@ -106,15 +106,16 @@ static enum alx_code follow_link(struct walk *walk, const struct inode_view *lin
 
 static enum alx_code follow(struct walk *walk, const struct inode_view *link, const char *left)
 {
-    Alluxd__Journal__Rare *rare = alluxd__journal__rare__unpack(NULL, link->rare_bytes, link->rare);
+    Alluxd__Journal__OptionalAttrs *opt_attrs =
+        alluxd__journal__optional_attrs__unpack(NULL, link->opt_attrs_bytes, link->opt_attrs);
     enum alx_code code;
 
-    if (rare == NULL || rare->link == NULL) {
+    if (opt_attrs == NULL || opt_attrs->link == NULL) {
         code = alx_fail(walk->err, ALX_RESOURCE_EXHAUSTED, "out of memory for a symbolic link");
     } else {
-        code = follow_link(walk, link, rare->link, left);
+        code = follow_link(walk, link, opt_attrs->link, left);
     }
-    alluxd__journal__rare__free_unpacked(rare, NULL);
+    alluxd__journal__optional_attrs__free_unpacked(opt_attrs, NULL);
     return code;
 }
 

@@ -34,7 +34,7 @@ enum {
     SAVE_NEW_BLOCK_BYTES = 1 << 10,
     SAVE_FINGERPRINT = 1 << 11,
     SAVE_NEW_FINGERPRINT_HEAD = 1 << 12,
-    SAVE_RARE = 1 << 13,
+    SAVE_OPT_ATTRS = 1 << 13,
     SAVE_TTL = 1 << 14,
     SAVE_REPLICATION = 1 << 15,
     SAVE_LINK = 1 << 16,
@@ -131,7 +131,7 @@ static unsigned bits_of(const struct inode_view *inode, const struct previous *p
     bits |= inode->children_loaded ? SAVE_CHILDREN_LOADED : 0u;
     bits |= !inode->written ? 0u : inode->directory ? SAVE_DIRECTORY_WRITTEN : SAVE_FILE_WRITTEN;
     bits |= inode->has_fingerprint ? SAVE_FINGERPRINT : 0u;
-    bits |= inode->has_rare ? SAVE_RARE : 0u;
+    bits |= inode->has_opt_attrs ? SAVE_OPT_ATTRS : 0u;
     bits |= inode->has_ttl ? SAVE_TTL : 0u;
     bits |= inode->has_replication ? SAVE_REPLICATION : 0u;
     bits |= inode_core_times_flags(inode) != 0 ? SAVE_TIMES : 0u;
@@ -194,9 +194,9 @@ static bool save_inode(void *context, const struct inode_view *inode)
         put_number(saver, inode->fingerprint_bytes);
         put_bytes(saver, inode->fingerprint, inode->fingerprint_bytes);
     }
-    if ((bits & SAVE_RARE) != 0) {
-        put_number(saver, inode->rare_bytes);
-        put_bytes(saver, inode->rare, inode->rare_bytes);
+    if ((bits & SAVE_OPT_ATTRS) != 0) {
+        put_number(saver, inode->opt_attrs_bytes);
+        put_bytes(saver, inode->opt_attrs, inode->opt_attrs_bytes);
     }
     previous->container = container;
     previous->parent = id_container(inode->parent_id);
@@ -334,7 +334,7 @@ struct loader {
     size_t at, filled; /* of piece */
     uint8_t piece[SAVE_BUFFER_BYTES];
     struct buf text; /* long texts */
-    struct buf rare;
+    struct buf opt_attrs;
 };
 
 static void damaged(struct loader *loader, const char *what)
@@ -615,18 +615,19 @@ static void load_texts(struct loader *loader, unsigned bits, struct inode_view *
         out->fingerprint = loader->fingerprint;
         out->fingerprint_bytes = (uint32_t)bytes;
     }
-    if ((bits & SAVE_RARE) != 0) {
+    if ((bits & SAVE_OPT_ATTRS) != 0) {
         uint64_t bytes = get_number(loader);
 
-        buf_clear(&loader->rare);
-        if (bytes == 0 || bytes > LIMIT_RARE_BYTES || !buf_reserve(&loader->rare, (size_t)bytes)) {
+        buf_clear(&loader->opt_attrs);
+        if (bytes == 0 || bytes > LIMIT_OPT_ATTRS_BYTES ||
+            !buf_reserve(&loader->opt_attrs, (size_t)bytes)) {
             damaged(loader, "the attributes of an inode");
             return;
         }
-        get_bytes(loader, loader->rare.data, (size_t)bytes);
-        out->has_rare = true;
-        out->rare = loader->rare.data;
-        out->rare_bytes = (uint32_t)bytes;
+        get_bytes(loader, loader->opt_attrs.data, (size_t)bytes);
+        out->has_opt_attrs = true;
+        out->opt_attrs = loader->opt_attrs.data;
+        out->opt_attrs_bytes = (uint32_t)bytes;
     }
 }
 
@@ -848,7 +849,7 @@ static enum alx_code loader_end(struct loader *loader)
 
     inode_set_deinit(&loader->seen);
     buf_deinit(&loader->text);
-    buf_deinit(&loader->rare);
+    buf_deinit(&loader->opt_attrs);
     buf_deinit(&loader->families);
     free(loader);
     return code;

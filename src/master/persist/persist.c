@@ -640,14 +640,14 @@ static size_t list_refused(struct persist *persist, struct refused *out)
 /* A task outlives its file: see forget_gone(). */
 static bool still_waits(struct namespace *ns, uint64_t file_id)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view inode;
     bool waits;
 
     do {
-        near_read_begin(&read, ns);
+        memory_read_begin(&read, ns);
         waits = namespace_get(ns, file_id, &inode) && inode.persistence == INODE_TO_BE_PERSISTED;
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return waits || read.unread;
 }
 

@@ -77,12 +77,12 @@ static void find_unpersisted(struct master *master, const char *path, bool itsel
 {
     struct namespace_lookup found;
     struct mount_view mount;
-    struct near_read read = {0};
+    struct memory_read read = {0};
     const char *rest;
 
     do {
         out->found = false;
-        near_read_begin(&read, master->ns);
+        memory_read_begin(&read, master->ns);
         namespace_lookup(master->ns, path, note_unpersisted, out, &found);
         if (!out->found && (itself || !found.found) && found.inode.directory) {
             (void)note_unpersisted(out, &found.inode);
@@ -95,7 +95,7 @@ static void find_unpersisted(struct master *master, const char *path, bool itsel
             (void)snprintf(out->ufs_path, sizeof(out->ufs_path), "%s", rest);
             (void)snprintf(out->ufs_uri, sizeof(out->ufs_uri), "%s", mount.ufs_uri);
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
 }
 
 static enum alx_code mark_persisted(struct master *master, struct unpersisted *directory,

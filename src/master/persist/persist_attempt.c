@@ -29,7 +29,7 @@
 
 #define PERSIST_FILE_PATH "/alluxd.worker.WorkerControl/PersistFile"
 #define ARENA_BYTES (1u << 20)
-#define RARE_BYTES_MAX (1u << 20)
+#define OPT_ATTRS_BYTES_MAX (1u << 20)
 
 /* --- Turns --- */
 
@@ -58,9 +58,10 @@ static void finish(struct persist_attempt *attempt, enum persist_outcome outcome
 
 static bool has_origin(const struct inode_view *file, uint64_t origin_id)
 {
-    struct arena *arena = arena_new(RARE_BYTES_MAX);
-    const Alluxd__Journal__Rare *rare = arena == NULL ? NULL : namespace_rare(file, arena);
-    bool has = rare != NULL && namespace_origin_id(file, rare) == origin_id;
+    struct arena *arena = arena_new(OPT_ATTRS_BYTES_MAX);
+    const Alluxd__Journal__OptionalAttrs *opt_attrs =
+        arena == NULL ? NULL : namespace_opt_attrs(file, arena);
+    bool has = opt_attrs != NULL && namespace_origin_id(file, opt_attrs) == origin_id;
 
     arena_free(arena);
     return has;
@@ -82,19 +83,19 @@ static void find_places(const struct persist_attempt *attempt, struct persist_pl
 {
     struct namespace *ns = attempt->master->ns;
     char directory[PATH_BUFFER_BYTES];
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view file;
     bool wanted, there;
 
     do {
-        near_read_begin(&read, ns);
+        memory_read_begin(&read, ns);
         wanted = namespace_get(ns, attempt->file_id, &file) &&
                  file.persistence == INODE_TO_BE_PERSISTED &&
                  (file.directory || file.length_bytes == attempt->length_bytes);
         out->newer = !wanted && find_newer(ns, &attempt->identity, &file);
         wanted = (wanted || out->newer) && namespace_path(ns, file.id, out->file);
         there = namespace_path(ns, attempt->directory_id, directory);
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     if (!wanted) {
         out->file[0] = '\0';
     }
@@ -221,12 +222,12 @@ static void carry_changes(struct persist_attempt *attempt, struct ufs *ufs)
     char fingerprint[FINGERPRINT_BYTES];
     struct ufs_status status;
     struct inode_view file;
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct alx_error err;
 
     do {
         now = (struct ufs_attributes){.mode = -1, .mtime_ns = UFS_TIME_LEAVE};
-        near_read_begin(&read, attempt->master->ns);
+        memory_read_begin(&read, attempt->master->ns);
         if (namespace_get(attempt->master->ns, attempt->file_id, &file)) {
             if (strcmp(file.owner, attempt->user) != 0 || strcmp(file.group, attempt->group) != 0 ||
                 file.mode != attempt->mode) {
@@ -238,7 +239,7 @@ static void carry_changes(struct persist_attempt *attempt, struct ufs *ufs)
                 now.mtime_ns = file.modification_ns;
             }
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     if (!ufs_keeps(ufs, &now)) {
         return;
     }
@@ -296,15 +297,15 @@ static enum alx_code check_whole(struct persist_attempt *attempt, struct ufs *uf
 /* Another leader may have been quicker, while this one's under file system stood still. */
 static bool is_persisted(const struct persist_attempt *attempt)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view file;
     bool persisted;
 
     do {
-        near_read_begin(&read, attempt->master->ns);
+        memory_read_begin(&read, attempt->master->ns);
         persisted = namespace_get(attempt->master->ns, attempt->file_id, &file) &&
                     file.persistence == INODE_PERSISTED;
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return persisted || read.unread;
 }
 
@@ -575,29 +576,29 @@ static enum alx_code look_up(struct persist_attempt *attempt)
     struct arena *arena = attempt->arena;
     char path[PATH_BUFFER_BYTES];
     bool ready;
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view file;
     struct mount_view mount;
     const char *rest;
 
     do {
         ready = false;
-        near_read_begin(&read, master->ns);
+        memory_read_begin(&read, master->ns);
         if (namespace_get(master->ns, attempt->file_id, &file) &&
             (file.directory || file.completed) && file.persistence == INODE_TO_BE_PERSISTED &&
             namespace_path(master->ns, file.id, path) &&
             namespace_mount_of(master->ns, path, &mount, &rest)) {
-            const Alluxd__Journal__Rare *rare = namespace_rare(&file, arena);
+            const Alluxd__Journal__OptionalAttrs *opt_attrs = namespace_opt_attrs(&file, arena);
 
-            ready = rare == NULL || !rare->has_persist_after_ms ||
-                    rare->persist_after_ms <= clock_wall_ms(master->clock);
-            attempt->link = rare == NULL ? NULL : rare->link;
+            ready = opt_attrs == NULL || !opt_attrs->has_persist_after_ms ||
+                    opt_attrs->persist_after_ms <= clock_wall_ms(master->clock);
+            attempt->link = opt_attrs == NULL ? NULL : opt_attrs->link;
             attempt->path = arena_strdup(arena, path);
             attempt->directory = file.directory;
             attempt->identity = (struct persist_identity){
                 .file_id = file.id,
                 .parent_id = file.parent_id,
-                .origin_id = rare == NULL ? file.id : namespace_origin_id(&file, rare)};
+                .origin_id = opt_attrs == NULL ? file.id : namespace_origin_id(&file, opt_attrs)};
             memcpy(attempt->identity.name, file.name, file.name_bytes + 1u);
             attempt->mount_path_bytes = (size_t)(rest - path);
             attempt->directory_id =
@@ -614,7 +615,7 @@ static enum alx_code look_up(struct persist_attempt *attempt)
             attempt->mount_id = mount.id;
             attempt->block_count = file.block_count;
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     if (!ready) {
         return alx_fail(&attempt->error, ALX_FAILED_PRECONDITION, "nothing to persist");
     }
@@ -688,16 +689,16 @@ enum alx_code persist_attempt_start(struct persist_attempt *attempt, unsigned ea
 
 bool persist_attempt_is_wanted(struct master *master, const struct persist_identity *identity)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view file;
     bool wanted;
 
     do {
-        near_read_begin(&read, master->ns);
+        memory_read_begin(&read, master->ns);
         wanted = (namespace_get(master->ns, identity->file_id, &file) &&
                   file.persistence == INODE_TO_BE_PERSISTED) ||
                  find_newer(master->ns, identity, &file);
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return wanted || read.unread;
 }
 

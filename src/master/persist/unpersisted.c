@@ -11,7 +11,7 @@
 #define DRAIN_FILES_MAX 512u
 #define LOST_SAMPLE_MAX 1024u /* searched for files that the caller may list */
 #define FAILING_MAX 10000u
-#define RARE_BYTES (1u << 20)
+#define OPT_ATTRS_BYTES (1u << 20)
 #define STATE(name) ALLUXD__POSIX__UNPERSISTED_FILE__STATE__##name
 #define DRAIN(name) ALLUXD__POSIX__FIND_PERSISTED_PREQUEST__DRAIN__##name
 
@@ -52,29 +52,29 @@ struct facts {
 static struct facts read_facts(struct master *master, uint64_t file_id, struct arena *scratch,
                                char *out_path)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view file;
     struct facts facts;
 
     do {
         facts = (struct facts){.state = STATE(UNKNOWN)};
         arena_reset(scratch);
-        near_read_begin(&read, master->ns);
+        memory_read_begin(&read, master->ns);
         if (namespace_get(master->ns, file_id, &file) && !file.directory) {
-            const Alluxd__Journal__Rare *rare = namespace_rare(&file, scratch);
+            const Alluxd__Journal__OptionalAttrs *opt_attrs = namespace_opt_attrs(&file, scratch);
 
             facts.persisted = file.persistence == INODE_PERSISTED;
             facts.length_bytes = file.length_bytes;
             facts.state = !file.completed                             ? STATE(INCOMPLETE)
                           : file.persistence == INODE_TO_BE_PERSISTED ? STATE(PENDING)
                                                                       : STATE(CACHE_ONLY);
-            facts.delayed = facts.state == STATE(PENDING) && rare != NULL &&
-                            rare->persist_after_ms > clock_wall_ms(master->clock);
+            facts.delayed = facts.state == STATE(PENDING) && opt_attrs != NULL &&
+                            opt_attrs->persist_after_ms > clock_wall_ms(master->clock);
         }
         if (out_path != NULL && !namespace_path(master->ns, file_id, out_path)) {
             out_path[0] = '\0';
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return facts;
 }
 
@@ -113,7 +113,7 @@ enum alx_code unpersisted_drain(struct master *master,
         return alx_fail(err, ALX_INVALID_ARGUMENT, "FindPersisted: more than %u files to drain",
                         DRAIN_FILES_MAX);
     }
-    scratch = arena_new(RARE_BYTES);
+    scratch = arena_new(OPT_ATTRS_BYTES);
     reply->file_ids = arena_alloc(arena, DRAIN_FILES_MAX * sizeof(int64_t));
     reply->unpersisted = arena_alloc(arena, DRAIN_FILES_MAX * sizeof(*reply->unpersisted));
     good = scratch != NULL && reply->file_ids != NULL && reply->unpersisted != NULL;
@@ -158,14 +158,14 @@ enum alx_code unpersisted_drain(struct master *master,
 static bool find_file(struct master *master, const struct caller *caller, uint64_t file_id,
                       enum inode_persistence persistence, char *out_path)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view file, parent;
     struct namespace_lookup at;
     struct alx_error ignored; /* the file is counted without its name */
     bool found;
 
     do {
-        near_read_begin(&read, master->ns);
+        memory_read_begin(&read, master->ns);
         found = namespace_get(master->ns, file_id, &file) && file.persistence == persistence;
         if (found && out_path != NULL &&
             !(namespace_path(master->ns, file_id, out_path) &&
@@ -174,7 +174,7 @@ static bool find_file(struct master *master, const struct caller *caller, uint64
               permission_has(caller, &parent, PERMISSION_READ))) {
             out_path[0] = '\0';
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return found;
 }
 

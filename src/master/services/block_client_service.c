@@ -27,12 +27,12 @@ static bool out_of_safe_mode(struct master *master, struct rpc_call *call)
 static bool block_length(struct master *master, uint64_t block_id, struct arena *arena,
                          int64_t *out_length, bool *out_lost)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view file;
     bool found;
 
     do {
-        near_read_begin(&read, master->ns);
+        memory_read_begin(&read, master->ns);
         found = !id_is_file(block_id) &&
                 namespace_get(master->ns, id_file_of_block(block_id), &file) &&
                 id_sequence(block_id) < file.block_count;
@@ -40,20 +40,20 @@ static bool block_length(struct master *master, uint64_t block_id, struct arena 
             *out_length = (int64_t)namespace_block_length(&file, id_sequence(block_id), arena);
             *out_lost = file.persistence == INODE_LOST;
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return found;
 }
 
 static enum alx_code check_block_visible(struct master *master, const struct caller *caller,
                                          uint64_t block_id, struct alx_error *err)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     enum alx_code code;
 
     do {
-        near_read_begin(&read, master->ns);
+        memory_read_begin(&read, master->ns);
         code = permission_check_id(caller, master->ns, id_file_of_block(block_id), err);
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return code == ALX_OK && read.unread ? namespace_fail_unread(err) : code;
 }
 

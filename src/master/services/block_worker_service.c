@@ -137,7 +137,7 @@ static void take_heartbeat(struct master *master, struct rpc_call *call, struct 
 {
     Alluxio__Grpc__Block__BlockHeartbeatPResponse reply =
         ALLUXIO__GRPC__BLOCK__BLOCK_HEARTBEAT_PRESPONSE__INIT;
-    struct conf_news news;
+    struct conf_updates news;
     struct alx_error err;
     const Alluxio__Grpc__Block__BlockHeartbeatPRequest *wire = (const void *)rpc_call_unpack(
         call, &alluxio__grpc__block__block_heartbeat_prequest__descriptor, request, &err);
@@ -158,7 +158,7 @@ static void take_heartbeat(struct master *master, struct rpc_call *call, struct 
         cluster_metrics_add("Worker", wire->options->metrics, wire->options->n_metrics);
     }
     if (wire->has_configuration && journal_phase(master->journal) == JOURNAL_LEADER &&
-        conf_news_since(master->ns, wire->configuration, rpc_call_arena(call), &news)) {
+        conf_updates_since(master->ns, wire->configuration, rpc_call_arena(call), &news)) {
         reply.has_configuration = 1;
         reply.configuration = news.number;
         reply.updates = news.list;
@@ -448,11 +448,11 @@ static enum block_file look_up_block(struct master *master, uint64_t block_id, u
 {
     struct inode_view file;
     enum block_file found;
-    struct near_read read = {0};
+    struct memory_read read = {0};
 
     do {
         found = BLOCK_OF_NO_FILE;
-        near_read_begin(&read, master->ns);
+        memory_read_begin(&read, master->ns);
         if (namespace_get(master->ns, id_file_of_block(block_id), &file)) {
             uint32_t index = id_sequence(block_id);
             bool known = file.completed || (index < file.block_count && length != 0 &&
@@ -460,7 +460,7 @@ static enum block_file look_up_block(struct master *master, uint64_t block_id, u
 
             found = known ? BLOCK_KNOWN : BLOCK_TO_COMMIT;
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return read.unread ? BLOCK_TO_COMMIT : found; /* whoever applies it knows */
 }
 

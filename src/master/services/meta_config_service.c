@@ -17,7 +17,7 @@
 
 #define PATH(method) "/alluxio.grpc.meta.MetaMasterConfigurationService/" method
 
-#define HASH_BYTES CONF_NEWS_HASH_BYTES
+#define HASH_BYTES CONF_UPDATES_HASH_BYTES
 #define SPACE_BYTES (PATH_BUFFER_BYTES + sizeof(PATH_CONF_SPACE))
 
 /* The list of pointers, with room for another; without memory it stays full. */
@@ -166,7 +166,7 @@ static bool collect_paths(struct master *master, struct path_confs *all, char ou
     all->current = (struct properties){.arena = all->arena};
     namespace_rdlock(master->ns);
     namespace_keys(master->ns, PATH_CONF_SPACE, visit_path_key, all);
-    conf_news_hash_paths(master->ns, out_hash);
+    conf_updates_hash_paths(master->ns, out_hash);
     namespace_rdunlock(master->ns);
     close_path(all);
     return !all->failed;

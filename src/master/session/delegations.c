@@ -156,8 +156,8 @@ void delegations_end_change(struct delegations *delegations, uint64_t directory_
     (void)pthread_mutex_unlock(&delegations->lock);
 }
 
-enum delegation_answer delegations_lend(struct delegations *delegations, uint64_t directory_id,
-                                        uint64_t client, const struct delegation_names *names)
+enum delegation_answer delegations_grant(struct delegations *delegations, uint64_t directory_id,
+                                         uint64_t client, const struct delegation_names *names)
 {
     uint64_t now_ms = clock_mono_ms(delegations->clock);
     enum delegation_answer answer = DELEGATION_REFUSED;
@@ -174,7 +174,7 @@ enum delegation_answer delegations_lend(struct delegations *delegations, uint64_
         } else if (names->complete &&
                    (directory->client == client ||
                     (now_ms >= directory->until_ms && directory->changes == 0))) {
-            answer = DELEGATION_LENT;
+            answer = DELEGATION_GRANTED;
         }
     }
     if (answer != DELEGATION_REFUSED) {

@@ -42,7 +42,7 @@ void delegations_end_change(struct delegations *delegations, uint64_t directory_
 
 enum delegation_answer {
     DELEGATION_REFUSED,
-    DELEGATION_LENT,    /* the client has to be told which names are there */
+    DELEGATION_GRANTED, /* the client has to be told which names are there */
     DELEGATION_RENEWED, /* nobody else added one since it was */
 };
 struct delegation_names {
@@ -52,8 +52,8 @@ struct delegation_names {
     bool complete;
 };
 /* Lend the directory for DELEGATION_MS from now. */
-enum delegation_answer delegations_lend(struct delegations *delegations, uint64_t directory_id,
-                                        uint64_t client, const struct delegation_names *names);
+enum delegation_answer delegations_grant(struct delegations *delegations, uint64_t directory_id,
+                                         uint64_t client, const struct delegation_names *names);
 /* Before a directory becomes persistent: did the under file system have none there until now? */
 void delegations_note_new(struct delegations *delegations, uint64_t directory_id, bool is_new);
 /* Containers for the files that clients make, out of stretches that the journal was told of

@@ -32,7 +32,7 @@ struct told {
 };
 
 struct debt {
-    struct watch_news news;
+    struct watch_event news;
     struct told *told; /* NULL: nobody waits for it any more */
     uint64_t until_ms; /* then the client remembers nothing of it */
     char path[];
@@ -162,7 +162,7 @@ static struct told *get_told(struct watchers *watchers, uint64_t change)
 }
 
 static void owe(struct watchers *watchers, struct watcher *watcher, uint64_t change,
-                const struct watch_news *news)
+                const struct watch_event *news)
 {
     size_t bytes = strlen(news->path) + 1;
     struct debt *debt = NULL;
@@ -575,14 +575,15 @@ static bool is_closed(const struct inode_view *before, const struct inode_view *
     return before->directory && before->length_bytes > 0 && after != NULL &&
            ((before->mode & ~after->mode & 0111u) != 0 ||
             strcmp(after->owner, before->owner) != 0 || strcmp(after->group, before->group) != 0 ||
-            after->has_rare != before->has_rare ||
-            (after->has_rare && (after->rare_bytes != before->rare_bytes ||
-                                 memcmp(after->rare, before->rare, after->rare_bytes) != 0)));
+            after->has_opt_attrs != before->has_opt_attrs ||
+            (after->has_opt_attrs &&
+             (after->opt_attrs_bytes != before->opt_attrs_bytes ||
+              memcmp(after->opt_attrs, before->opt_attrs, after->opt_attrs_bytes) != 0)));
 }
 
 /* To the clients of @bits but the one that makes the change. The path is only worked out for somebody. */
 static void tell(struct watchers *watchers, const struct namespace *ns,
-                 const struct namespace_notice *notice, uint64_t bits, struct watch_news *news)
+                 const struct namespace_notice *notice, uint64_t bits, struct watch_event *news)
 {
     char path[PATH_BUFFER_BYTES];
 
@@ -609,7 +610,7 @@ void watchers_see(struct watchers *watchers, const struct namespace *ns,
                   const struct namespace_notice *notice)
 {
     const struct inode_view *before = notice->before;
-    struct watch_news news = {0};
+    struct watch_event news = {0};
     uint64_t bits, now_ms;
 
     if (atomic_load_explicit(&watchers->count, memory_order_relaxed) == 0) {
@@ -662,7 +663,7 @@ bool watchers_wait(struct watchers *watchers, uint64_t change, struct watch_wait
 
 bool watchers_wait_all(struct watchers *watchers, struct watch_wait *wait)
 {
-    const struct watch_news nothing = {.path = ""};
+    const struct watch_event nothing = {.path = ""};
     uint64_t change;
     struct list_node ready;
 

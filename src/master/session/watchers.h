@@ -48,7 +48,7 @@ void watchers_see(struct watchers *watchers, const struct namespace *ns,
 /* --- Questions --- */
 
 /* Lies in the answer, and is gone with the next question. */
-struct watch_news {
+struct watch_event {
     struct list_node link;
     uint64_t file_id;
     bool renamed, below, grows; /* as in WatchedChange */
@@ -59,7 +59,7 @@ struct watch_question {
     uint64_t client;
     uint64_t known; /* number of the last answer */
     bool keeps;     /* the client remembers for an hour, not only for a second; always the same */
-    /* Exactly once, maybe at once; it must not call the watchers. @news: of struct watch_news. */
+    /* Exactly once, maybe at once; it must not call the watchers. @news: of struct watch_event. */
     void (*answer)(struct watch_question *question, const struct list_node *news);
     /* Valid in @answer. */
     uint64_t number;

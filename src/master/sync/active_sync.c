@@ -47,7 +47,7 @@ struct branch {
     bool skip;               /* what is there already does not count */
     bool deaf;               /* the system does not let us watch so much: not tried again */
     struct ufs_watch *watch; /* NULL: the store tells nothing */
-    struct store_news *news;
+    struct ufs_events *news;
     bool missed; /* some of them */
     char watch_error[ALX_ERROR_MESSAGE_MAX], compare_error[ALX_ERROR_MESSAGE_MAX]; /* logged last */
     _Atomic long long compare_error_ms;
@@ -65,7 +65,7 @@ static uint64_t interval_ms(const struct branch *branch)
 
 /* --- News --- */
 
-static void hear(void *context, const struct ufs_news *heard)
+static void hear(void *context, const struct ufs_event *heard)
 {
     struct branch *branch = context;
     bool top = heard->directory[1] == '\0' && branch->mount_path_bytes > 0;
@@ -74,7 +74,7 @@ static void hear(void *context, const struct ufs_news *heard)
                          top ? "" : heard->directory);
 
     if (bytes <= (int)LIMIT_PATH_BYTES &&
-        !store_news_add(branch->news, path, heard->name, heard->tree,
+        !ufs_events_add(branch->news, path, heard->name, heard->tree,
                         clock_mono_ms(branch->sync->master->clock))) {
         branch->missed = true;
     }
@@ -102,7 +102,7 @@ static void begin_listening(struct branch *branch, struct ufs_mount *mount)
     if (branch->deaf || ufs_mount_open(mount, false, &ufs, &err) != ALX_OK) {
         return; /* comparing says what is wrong with the store */
     }
-    branch->news = store_news_new((size_t)conf_int(
+    branch->news = ufs_events_new((size_t)conf_int(
         branch->sync->master->conf, CONF_ALLUXIO_MASTER_UFS_ACTIVE_SYNC_MAX_ACTIVITIES));
     if (branch->news != NULL &&
         ufs_watch_open(ufs, within[0] == '\0' ? "/" : within, &branch->watch, &err) == ALX_OK) {
@@ -120,7 +120,7 @@ static void begin_listening(struct branch *branch, struct ufs_mount *mount)
 static void end_listening(struct branch *branch)
 {
     ufs_watch_close(branch->watch);
-    store_news_free(branch->news);
+    ufs_events_free(branch->news);
     branch->watch = NULL;
     branch->news = NULL;
 }
@@ -205,10 +205,10 @@ static void take_over_news(struct branch *branch)
     struct store_change *change;
 
     while (!branch->missed && !atomic_load(&branch->stopping) &&
-           (change = store_news_take(branch->news, now_ms, busy_max_ms)) != NULL) {
+           (change = ufs_events_take(branch->news, now_ms, busy_max_ms)) != NULL) {
         if (take_over(branch, change)) {
             store_change_free(change);
-        } else if (!store_news_put_back(branch->news, change, clock_mono_ms(master->clock))) {
+        } else if (!ufs_events_put_back(branch->news, change, clock_mono_ms(master->clock))) {
             branch->missed = true;
         }
     }

@@ -7,15 +7,15 @@
 #include "common/base/map.h"
 #include "common/base/path.h"
 
-struct store_news {
+struct ufs_events {
     size_t names_max;
     struct map by_path;
     struct list_node changes; /* in the order in which they began */
 };
 
-struct store_news *store_news_new(size_t names_max)
+struct ufs_events *ufs_events_new(size_t names_max)
 {
-    struct store_news *news = calloc(1, sizeof(*news));
+    struct ufs_events *news = calloc(1, sizeof(*news));
 
     if (news != NULL) {
         news->names_max = names_max;
@@ -33,7 +33,7 @@ void store_change_free(struct store_change *change)
     free(change);
 }
 
-void store_news_free(struct store_news *news)
+void ufs_events_free(struct ufs_events *news)
 {
     struct list_node *node;
 
@@ -48,7 +48,7 @@ void store_news_free(struct store_news *news)
 }
 
 /* That of the directory, made where there is none. NULL: there is no room. */
-static struct store_change *change_of(struct store_news *news, const char *path, uint64_t now_ms)
+static struct store_change *change_of(struct ufs_events *news, const char *path, uint64_t now_ms)
 {
     size_t bytes = strlen(path);
     struct store_change *change = map_get_text(&news->by_path, path, bytes);
@@ -57,7 +57,7 @@ static struct store_change *change_of(struct store_news *news, const char *path,
         change->last_ms = now_ms;
         return change;
     }
-    change = news->by_path.count < STORE_NEWS_DIRECTORIES_MAX
+    change = news->by_path.count < UFS_EVENTS_DIRECTORIES_MAX
                  ? calloc(1, sizeof(*change) + bytes + 1)
                  : NULL;
     if (change == NULL) {
@@ -74,7 +74,7 @@ static struct store_change *change_of(struct store_news *news, const char *path,
     return change;
 }
 
-static bool add_name(struct store_news *news, struct store_change *change, const char *name)
+static bool add_name(struct ufs_events *news, struct store_change *change, const char *name)
 {
     for (size_t i = 0; i < change->name_count; i++) {
         if (strcmp(change->names[i], name) == 0) {
@@ -89,7 +89,7 @@ static bool add_name(struct store_news *news, struct store_change *change, const
     return change->names[change->name_count++] != NULL;
 }
 
-bool store_news_add(struct store_news *news, const char *directory, const char *name, bool tree,
+bool ufs_events_add(struct ufs_events *news, const char *directory, const char *name, bool tree,
                     uint64_t now_ms)
 {
     char path[PATH_BUFFER_BYTES];
@@ -114,11 +114,11 @@ static bool is_due(const struct store_change *change, uint64_t now_ms, uint64_t 
     uint64_t quiet_ms = clock_elapsed(now_ms, change->last_ms);
     uint64_t age_ms = clock_elapsed(now_ms, change->first_ms);
 
-    return change->whole ? quiet_ms >= STORE_NEWS_QUIET_MS || age_ms >= busy_max_ms
-                         : quiet_ms >= STORE_NEWS_SETTLE_MS || age_ms >= STORE_NEWS_QUIET_MS;
+    return change->whole ? quiet_ms >= UFS_EVENTS_QUIET_MS || age_ms >= busy_max_ms
+                         : quiet_ms >= UFS_EVENTS_SETTLE_MS || age_ms >= UFS_EVENTS_QUIET_MS;
 }
 
-struct store_change *store_news_take(struct store_news *news, uint64_t now_ms, uint64_t busy_max_ms)
+struct store_change *ufs_events_take(struct ufs_events *news, uint64_t now_ms, uint64_t busy_max_ms)
 {
     list_for_each (node, &news->changes) {
         struct store_change *change = container_of(node, struct store_change, link);
@@ -132,7 +132,7 @@ struct store_change *store_news_take(struct store_news *news, uint64_t now_ms, u
     return NULL;
 }
 
-bool store_news_put_back(struct store_news *news, struct store_change *change, uint64_t now_ms)
+bool ufs_events_put_back(struct ufs_events *news, struct store_change *change, uint64_t now_ms)
 {
     struct store_change *now = change_of(news, change->path, now_ms);
     bool kept = now != NULL;

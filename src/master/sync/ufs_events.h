@@ -10,11 +10,11 @@
 
 #include "common/base/list.h"
 
-#define STORE_NEWS_SETTLE_MS 200u /* names are looked at when nothing more has come for so long */
-#define STORE_NEWS_QUIET_MS 1000u /* a busy directory; and names at the latest */
-#define STORE_NEWS_DIRECTORIES_MAX 10000u
+#define UFS_EVENTS_SETTLE_MS 200u /* names are looked at when nothing more has come for so long */
+#define UFS_EVENTS_QUIET_MS 1000u /* a busy directory; and names at the latest */
+#define UFS_EVENTS_DIRECTORIES_MAX 10000u
 
-struct store_news;
+struct ufs_events;
 
 /* Something to look at. */
 struct store_change {
@@ -29,18 +29,18 @@ struct store_change {
 };
 
 /* A directory in which more than @names_max names change is busy. NULL: out of memory. */
-struct store_news *store_news_new(size_t names_max);
-void store_news_free(struct store_news *news); /* NULL is a no-op */
+struct ufs_events *ufs_events_new(size_t names_max);
+void ufs_events_free(struct ufs_events *news); /* NULL is a no-op */
 
 /* @name changed in @directory; "": the directory itself. @tree: it is a directory that has come. False: there
  * is too much to remember it. */
-bool store_news_add(struct store_news *news, const char *directory, const char *name, bool tree,
+bool ufs_events_add(struct ufs_events *news, const char *directory, const char *name, bool tree,
                     uint64_t now_ms);
 /* What is to be looked at by now; NULL: nothing. A busy directory is waited for for @busy_max_ms at most. */
-struct store_change *store_news_take(struct store_news *news, uint64_t now_ms,
+struct store_change *ufs_events_take(struct ufs_events *news, uint64_t now_ms,
                                      uint64_t busy_max_ms);
-/* It could not be looked at: later. False: as store_news_add(). Takes the change. */
-bool store_news_put_back(struct store_news *news, struct store_change *change, uint64_t now_ms);
+/* It could not be looked at: later. False: as ufs_events_add(). Takes the change. */
+bool ufs_events_put_back(struct ufs_events *news, struct store_change *change, uint64_t now_ms);
 void store_change_free(struct store_change *change);
 
 #endif

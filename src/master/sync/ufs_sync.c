@@ -166,7 +166,7 @@ bool ufs_sync_waits_for_questions(const struct ufs_sync *sync)
            (marked_ms != 0 && sync_now_ms(sync) - marked_ms < TOLD_MS);
 }
 
-void ufs_sync_distrust(struct ufs_sync *sync)
+void ufs_sync_invalidate(struct ufs_sync *sync)
 {
     atomic_store(&sync->distrusted_ms, mark_ms(sync));
 }
@@ -179,7 +179,7 @@ void ufs_sync_mark_stale(struct ufs_sync *sync, const char *path)
 
     path_cache_forget(sync->absent, path);
     if (path_cache_room(sync->marks) <= path_depth(path)) {
-        ufs_sync_distrust(sync); /* instead of forgetting one */
+        ufs_sync_invalidate(sync); /* instead of forgetting one */
         path_cache_clear(sync->marks);
         return;
     }

@@ -98,7 +98,7 @@ void ufs_sync_forget_absent(struct ufs_sync *sync, const char *path, bool below)
 void ufs_sync_forget_all(struct ufs_sync *sync);
 /* All that is known may be old, since it comes from a backup: from now on each path is compared
  * once, also for callers who never want that. Until the master restarts. */
-void ufs_sync_distrust(struct ufs_sync *sync);
+void ufs_sync_invalidate(struct ufs_sync *sync);
 /* The path, and all that lies below it, may have changed: the next access to each of them compares it, and
  * so does listing what is above, also for callers who never want that. Until another master leads. */
 void ufs_sync_mark_stale(struct ufs_sync *sync, const char *path);

@@ -53,7 +53,7 @@ struct merge {
     bool mark; /* the directory as one whose children are all loaded, when they are */
     bool kept; /* some of its names are on their way to the namespace */
     struct batch batch;
-    struct near_read read;
+    struct memory_read read;
 };
 
 static bool batch_full(const struct batch *batch)
@@ -77,7 +77,7 @@ static enum alx_code merge_known(struct merge *merge, const struct inode_view *i
                                .modification_ns = inode->modification_ns,
                                .block_count = inode->block_count,
                                .pinned = inode->pinned,
-                               .unsaved = inode->persistence != INODE_PERSISTED,
+                               .unpersisted = inode->persistence != INODE_PERSISTED,
                                .written = inode->written};
     Alluxd__Journal__UfsChange *change;
     char path[PATH_BUFFER_BYTES];
@@ -93,7 +93,7 @@ static enum alx_code merge_known(struct merge *merge, const struct inode_view *i
         return ALX_OK;
     }
     known.fingerprint = inode->has_fingerprint ? namespace_fingerprint(inode, run->scratch) : "";
-    known.rare = inode->has_rare ? namespace_rare(inode, run->scratch) : NULL;
+    known.opt_attrs = inode->has_opt_attrs ? namespace_opt_attrs(inode, run->scratch) : NULL;
     if (known.fingerprint == NULL) {
         return sync_no_memory(run);
     }
@@ -143,7 +143,7 @@ static enum alx_code merge_some(struct merge *merge)
         namespace_children(merge->run->ns, merge->directory->id, merge->after, views, PAGE);
     enum alx_code code = ALX_OK;
 
-    if (near_read_missed(&merge->read)) {
+    if (memory_read_missed(&merge->read)) {
         return ALX_OK;
     }
     size_t i = 0;
@@ -222,14 +222,14 @@ static void merge_filter(struct merge *merge)
 
 enum alx_code sync_note_gone(struct sync_run *run, const char *path, uint64_t id)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view inode;
     bool there;
 
     do {
-        near_read_begin(&read, run->ns);
+        memory_read_begin(&read, run->ns);
         there = namespace_get(run->ns, id, &inode) && inode.directory;
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return there ? sync_paths_add(run->clearing ? &run->gone_within : &run->gone, path, run->err)
                  : ALX_OK;
 }
@@ -414,9 +414,9 @@ static enum alx_code merge_children(struct merge *merge)
         arena_reset(merge->run->scratch);
         merge->batch.create_count = merge->batch.change_count = 0;
         do {
-            near_read_begin(&merge->read, merge->run->ns);
+            memory_read_begin(&merge->read, merge->run->ns);
             code = merge_some(merge);
-        } while (near_read_again(&merge->read));
+        } while (memory_read_retry(&merge->read));
         if (merge->read.unread) {
             return namespace_fail_unread(merge->run->err);
         }
@@ -466,7 +466,7 @@ static enum alx_code list_and_merge(struct sync_run *run, const struct sync_plac
     const char *path = sync_within_mount(place, place->path);
     struct sync_listing own = {
         .arena = run->arena, .count_max = count_max, .moment = place->moment};
-    struct sync_listing *listing = run->clearing ? NULL : sync_ahead_take(run, path);
+    struct sync_listing *listing = run->clearing ? NULL : sync_prefetch_take(run, path);
     struct merge *merge = malloc(sizeof(*merge));
     enum alx_code code;
 
@@ -519,15 +519,15 @@ static void load_target(struct sync_run *run, const char *link_path)
 {
     struct namespace_route route = {0};
     char loaded[PATH_BUFFER_BYTES] = "";
-    struct near_read read = {0};
+    struct memory_read read = {0};
     enum alx_code code;
 
     for (;;) {
         do {
-            near_read_begin(&read, run->ns);
+            memory_read_begin(&read, run->ns);
             route.links = 0;
             code = namespace_follow(run->ns, link_path, true, NULL, NULL, &route, run->err);
-        } while (near_read_again(&read));
+        } while (memory_read_retry(&read));
         /* It may lead on by another link, which is known only now. */
         if (code != ALX_OK || route.found || strcmp(route.path, loaded) == 0) {
             break;

@@ -15,13 +15,13 @@
 static bool find_covered(struct ufs_sync *sync, int64_t mount_id, const char *within, char *out)
 {
     struct namespace *ns = sync->master->ns;
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct namespace_lookup known;
     struct mount_view mount;
     bool mounted;
 
     do {
-        near_read_begin(&read, ns);
+        memory_read_begin(&read, ns);
         mounted = namespace_mount(ns, mount_id, &mount);
         if (mounted && within[1] == '\0') {
             memcpy(out, mount.path, strlen(mount.path) + 1);
@@ -31,7 +31,7 @@ static bool find_covered(struct ufs_sync *sync, int64_t mount_id, const char *wi
         if (mounted) {
             namespace_lookup(ns, out, NULL, NULL, &known);
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return mounted && (known.found || read.unread);
 }
 

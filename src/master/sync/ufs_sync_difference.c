@@ -17,13 +17,13 @@ static bool inherit_pin(struct sync_run *run, const struct sync_place *parent,
         return true;
     }
     inode->has_pinned = inode->pinned = 1;
-    if (parent->rare != NULL && parent->rare->n_pinned_media > 0) {
-        inode->rare = message_new(run->scratch, &alluxd__journal__rare__descriptor);
-        if (inode->rare == NULL) {
+    if (parent->opt_attrs != NULL && parent->opt_attrs->n_pinned_media > 0) {
+        inode->opt_attrs = message_new(run->scratch, &alluxd__journal__optional_attrs__descriptor);
+        if (inode->opt_attrs == NULL) {
             return false;
         }
-        inode->rare->n_pinned_media = parent->rare->n_pinned_media;
-        inode->rare->pinned_media = parent->rare->pinned_media;
+        inode->opt_attrs->n_pinned_media = parent->opt_attrs->n_pinned_media;
+        inode->opt_attrs->pinned_media = parent->opt_attrs->pinned_media;
     }
     return true;
 }
@@ -31,13 +31,13 @@ static bool inherit_pin(struct sync_run *run, const struct sync_place *parent,
 static bool take_link(struct sync_run *run, const struct ufs_status *status,
                       Alluxd__Journal__NewInode *inode)
 {
-    if (inode->rare == NULL) {
-        inode->rare = message_new(run->scratch, &alluxd__journal__rare__descriptor);
+    if (inode->opt_attrs == NULL) {
+        inode->opt_attrs = message_new(run->scratch, &alluxd__journal__optional_attrs__descriptor);
     }
-    if (inode->rare != NULL) {
-        inode->rare->link = arena_strdup(run->scratch, status->link);
+    if (inode->opt_attrs != NULL) {
+        inode->opt_attrs->link = arena_strdup(run->scratch, status->link);
     }
-    return inode->rare != NULL && inode->rare->link != NULL;
+    return inode->opt_attrs != NULL && inode->opt_attrs->link != NULL;
 }
 
 Alluxd__Journal__NewInode *sync_inode_from(struct sync_run *run, const struct sync_place *parent,
@@ -108,9 +108,11 @@ static Alluxd__Journal__Delete *delete_of(struct sync_run *run, const struct syn
 }
 
 /* What users set on a file outlives a change of its content. */
-static Alluxd__Journal__Rare *rare_kept(struct sync_run *run, const Alluxd__Journal__Rare *old)
+static Alluxd__Journal__OptionalAttrs *opt_attrs_kept(struct sync_run *run,
+                                                      const Alluxd__Journal__OptionalAttrs *old)
 {
-    Alluxd__Journal__Rare *kept = message_new(run->scratch, &alluxd__journal__rare__descriptor);
+    Alluxd__Journal__OptionalAttrs *kept =
+        message_new(run->scratch, &alluxd__journal__optional_attrs__descriptor);
 
     if (kept != NULL) {
         *kept = *old;
@@ -148,15 +150,16 @@ static bool keep_origin(struct sync_run *run, const struct sync_known *known,
         !fingerprint_same_file(known->fingerprint, inode->fingerprint)) {
         return true;
     }
-    if (inode->rare == NULL) {
-        inode->rare = message_new(run->scratch, &alluxd__journal__rare__descriptor);
+    if (inode->opt_attrs == NULL) {
+        inode->opt_attrs = message_new(run->scratch, &alluxd__journal__optional_attrs__descriptor);
     }
-    if (inode->rare != NULL) {
-        inode->rare->has_origin_id = 1;
-        inode->rare->origin_id =
-            known->rare != NULL && known->rare->has_origin_id ? known->rare->origin_id : known->id;
+    if (inode->opt_attrs != NULL) {
+        inode->opt_attrs->has_origin_id = 1;
+        inode->opt_attrs->origin_id = known->opt_attrs != NULL && known->opt_attrs->has_origin_id
+                                          ? known->opt_attrs->origin_id
+                                          : known->id;
     }
-    return inode->rare != NULL;
+    return inode->opt_attrs != NULL;
 }
 
 static bool fill_replacement(struct sync_run *run, const struct sync_place *parent,
@@ -179,8 +182,8 @@ static bool fill_replacement(struct sync_run *run, const struct sync_place *pare
     if (known->pinned) {
         inodes[0]->has_pinned = inodes[0]->pinned = 1;
     }
-    if (known->rare != NULL && known->type == UFS_FILE && status->type == UFS_FILE) {
-        inodes[0]->rare = rare_kept(run, known->rare);
+    if (known->opt_attrs != NULL && known->type == UFS_FILE && status->type == UFS_FILE) {
+        inodes[0]->opt_attrs = opt_attrs_kept(run, known->opt_attrs);
     }
     if (!keep_origin(run, known, status, inodes[0])) {
         return false;
@@ -314,7 +317,7 @@ enum alx_code sync_difference(struct sync_run *run, const struct sync_place *par
     if (change == NULL) {
         return sync_no_memory(run);
     }
-    if (known->unsaved) {
+    if (known->unpersisted) {
         if (!is_found(known, status)) {
             return ALX_OK;
         }

@@ -28,7 +28,7 @@ static bool place_take(struct sync_run *run, const struct namespace_lookup *foun
         .owner = arena_strdup(arena, inode->owner),
         .group = arena_strdup(arena, inode->group),
         .fingerprint = inode->has_fingerprint ? namespace_fingerprint(inode, arena) : "",
-        .rare = inode->has_rare ? namespace_rare(inode, arena) : NULL,
+        .opt_attrs = inode->has_opt_attrs ? namespace_opt_attrs(inode, arena) : NULL,
         .mount_id = found->mount.id,
         .mount_path = arena_strdup(arena, found->mount.path),
         .ufs_uri = arena_strdup(arena, found->mount.ufs_uri),
@@ -47,22 +47,22 @@ static bool place_take(struct sync_run *run, const struct namespace_lookup *foun
     };
     return out->name != NULL && out->owner != NULL && out->group != NULL &&
            out->fingerprint != NULL && out->mount_path != NULL && out->ufs_uri != NULL &&
-           (!inode->has_rare || out->rare != NULL);
+           (!inode->has_opt_attrs || out->opt_attrs != NULL);
 }
 
 enum alx_code sync_look(struct sync_run *run, const char *path, struct sync_place *out)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct namespace_lookup found;
     uint64_t moment = ufs_guard_now(run->sync->master->guard);
     bool taken;
 
     do {
-        near_read_begin(&read, run->ns);
+        memory_read_begin(&read, run->ns);
         namespace_lookup(run->ns, path, NULL, NULL, &found);
         taken = place_take(run, &found, out);
         out->mount_below = found.found && namespace_has_mount_below(run->ns, path);
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     if (read.unread) {
         return namespace_fail_unread(run->err);
     }

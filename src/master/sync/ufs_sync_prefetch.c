@@ -20,7 +20,7 @@
     500u /* in a directory that has a job of its own: one for several reads past their end */
 #define ENTRIES_MAX 100000u /* of all jobs of a run, before their turn: some 20 MB */
 
-struct sync_ahead {
+struct sync_prefetch {
     atomic_uint refs; /* of the run and of the jobs */
     pthread_mutex_t lock;
     pthread_cond_t changed;
@@ -42,7 +42,7 @@ struct ahead_job {
     struct pool_job job;
     atomic_uint refs;  /* of the run and of the pool */
     atomic_bool begun; /* by one of them */
-    struct sync_ahead *ahead;
+    struct sync_prefetch *ahead;
     struct ufs_mount *mount;
     struct ufs *ufs;
     struct arena *arena;
@@ -67,7 +67,7 @@ struct ahead_job {
     bool used, measured;
 };
 
-static void unref_ahead(struct sync_ahead *ahead)
+static void unref_ahead(struct sync_prefetch *ahead)
 {
     if (ahead != NULL && atomic_fetch_sub(&ahead->refs, 1) == 1) {
         (void)pthread_mutex_destroy(&ahead->lock);
@@ -107,7 +107,7 @@ static bool has_room(const struct ahead_job *job)
 /* Wait until there is room for one more entry. False: stop. */
 static bool take_room(struct ahead_job *job)
 {
-    struct sync_ahead *ahead = job->ahead;
+    struct sync_prefetch *ahead = job->ahead;
 
     (void)pthread_mutex_lock(&ahead->lock);
     /* Stores without trees may be taken for dead while they wait: ufs_silent_ms(). */
@@ -230,7 +230,7 @@ static void run_job(struct pool_job *pool_job)
 
 static void drop(struct ahead_job *job)
 {
-    struct sync_ahead *ahead = job->ahead;
+    struct sync_prefetch *ahead = job->ahead;
 
     (void)pthread_mutex_lock(&ahead->lock);
     job->dropped = true;
@@ -247,7 +247,7 @@ static bool is_at(const struct ahead_job *job)
     return job->first < job->level->next && job->level->next <= job->end;
 }
 
-static void drop_taken(struct sync_ahead *ahead)
+static void drop_taken(struct sync_prefetch *ahead)
 {
     if (ahead->taken != NULL) {
         free(ahead->taken->children);
@@ -265,7 +265,7 @@ static bool is_used_up(struct ahead_job *job)
 
 /* Forget what has been taken, and what lies behind the walk, which is about to take the next directory of
  * @top. */
-static void drop_passed(struct sync_ahead *ahead, const struct sync_level *top)
+static void drop_passed(struct sync_prefetch *ahead, const struct sync_level *top)
 {
     struct ahead_job **link = &ahead->jobs;
 
@@ -395,7 +395,7 @@ static bool begin_ahead(struct sync_run *run)
 }
 
 /* The next ones are for as many directories as have some pages of names. */
-static void measure(struct sync_ahead *ahead, struct ahead_job *job)
+static void measure(struct sync_prefetch *ahead, struct ahead_job *job)
 {
     (void)pthread_mutex_lock(&ahead->lock);
     job->measured = job->ended;
@@ -408,7 +408,7 @@ static void measure(struct sync_ahead *ahead, struct ahead_job *job)
     }
 }
 
-void sync_ahead_look(struct sync_run *run, struct sync_level *top, bool compare)
+void sync_prefetch_look(struct sync_run *run, struct sync_level *top, bool compare)
 {
     size_t waiting = 0;
 
@@ -448,7 +448,7 @@ static bool is_lost(const struct sync_run *run, uint64_t moment)
 /* With the lock: until the job has the listing, or has ended without it. */
 static struct ahead_job *wait_for(struct sync_run *run, struct ahead_job *job, const char *within)
 {
-    struct sync_ahead *ahead = run->ahead;
+    struct sync_prefetch *ahead = run->ahead;
     struct ahead_job *found;
 
     job->awaited = within;
@@ -466,9 +466,9 @@ static struct ahead_job *wait_for(struct sync_run *run, struct ahead_job *job, c
     return found;
 }
 
-struct sync_listing *sync_ahead_take(struct sync_run *run, const char *within)
+struct sync_listing *sync_prefetch_take(struct sync_run *run, const char *within)
 {
-    struct sync_ahead *ahead = run->ahead;
+    struct sync_prefetch *ahead = run->ahead;
     struct ahead_job *job, *next;
 
     if (ahead == NULL) {
@@ -493,9 +493,9 @@ struct sync_listing *sync_ahead_take(struct sync_run *run, const char *within)
     return job == NULL || is_lost(run, ahead->taken->moment) ? NULL : ahead->taken;
 }
 
-void sync_ahead_clear(struct sync_run *run)
+void sync_prefetch_clear(struct sync_run *run)
 {
-    struct sync_ahead *ahead = run->ahead;
+    struct sync_prefetch *ahead = run->ahead;
 
     if (ahead != NULL) {
         drop_taken(ahead);

@@ -176,13 +176,13 @@ static enum alx_code compare_one(struct sync_run *run, const struct sync_place *
                                .group = place->group,
                                .mode = place->mode,
                                .fingerprint = place->fingerprint,
-                               .rare = place->rare,
+                               .opt_attrs = place->opt_attrs,
                                .modification_ns = place->modification_ns,
                                .block_count = place->block_count,
                                .written = place->written,
                                .type = sync_type_of(place->directory, place->link),
                                .pinned = place->pinned,
-                               .unsaved = place->persistence != INODE_PERSISTED};
+                               .unpersisted = place->persistence != INODE_PERSISTED};
     Alluxd__Journal__UfsChange *difference_found = NULL;
     struct ufs_status status;
     bool exists;

@@ -31,7 +31,7 @@ struct sync_level {
     size_t asked; /* the first that nobody has begun to list */
 };
 
-struct sync_ahead;
+struct sync_prefetch;
 
 struct sync_change {
     struct proposal proposal;
@@ -55,9 +55,9 @@ struct sync_run {
     struct arena *arena;   /* of the whole run */
     struct arena *scratch; /* of one batch */
     struct ufs_mount *mount;
-    struct ufs *ufs;          /* of the mount */
-    struct sync_link *links;  /* that the last listing has met */
-    struct sync_ahead *ahead; /* listings that were begun before their turn */
+    struct ufs *ufs;             /* of the mount */
+    struct sync_link *links;     /* that the last listing has met */
+    struct sync_prefetch *ahead; /* listings that were begun before their turn */
     /* Directories that the UFS has no more, and that could not go at once: they hold what only we have, or
      * too much. See clear_gone(). */
     struct sync_paths gone;
@@ -82,7 +82,7 @@ struct sync_place {
     const char *missing; /* in the asked path; NULL when it exists */
     uint64_t id, parent_id, length_bytes;
     const char *name, *owner, *group, *fingerprint;
-    const Alluxd__Journal__Rare *rare;
+    const Alluxd__Journal__OptionalAttrs *opt_attrs;
     int64_t mount_id;
     const char *mount_path, *ufs_uri;
     uint32_t mode;
@@ -97,14 +97,14 @@ struct sync_place {
 struct sync_known {
     uint64_t id, parent_id, length_bytes;
     const char *name, *owner, *group, *fingerprint;
-    const Alluxd__Journal__Rare *rare;
+    const Alluxd__Journal__OptionalAttrs *opt_attrs;
     enum ufs_type type;
     uint32_t mode;
     int64_t modification_ns;
     uint32_t block_count;
     bool pinned;
-    bool unsaved; /* a directory that was made in the namespace alone, or a file that is lost */
-    bool written; /* made here */
+    bool unpersisted; /* a directory that was made in the namespace alone, or a file that is lost */
+    bool written;     /* made here */
 };
 
 /* Is an inode compared with the UFS? Files only once it has them. A directory that was made in the namespace
@@ -208,12 +208,12 @@ void sync_listing_sort(struct sync_listing *listing);
 
 /* A store that is far away is asked for several directories at a time. @top comes next: begin to list the
  * directories of it and of those above, and forget what lies behind. */
-void sync_ahead_look(struct sync_run *run, struct sync_level *top, bool compare);
+void sync_prefetch_look(struct sync_run *run, struct sync_level *top, bool compare);
 /* The listing of the directory at @within its mount, if one was begun: waits for it. NULL: it is still to be asked
- * for. Valid until the next sync_ahead_look(). */
-struct sync_listing *sync_ahead_take(struct sync_run *run, const char *within);
+ * for. Valid until the next sync_prefetch_look(). */
+struct sync_listing *sync_prefetch_take(struct sync_run *run, const char *within);
 /* Forget them all. */
-void sync_ahead_clear(struct sync_run *run);
+void sync_prefetch_clear(struct sync_run *run);
 
 /* --- ufs_sync_tree.c --- */
 

@@ -16,29 +16,29 @@ static enum alx_code find_directories(struct sync_run *run, const char *path,
 {
     char after[LIMIT_NAME_BYTES + 1] = "";
     struct inode_view views[PAGE];
-    struct near_read read = {0};
+    struct memory_read read = {0};
     enum alx_code code = ALX_OK;
     size_t count;
 
     do {
         struct namespace_lookup found;
 
-        near_read_begin(&read, run->ns);
+        memory_read_begin(&read, run->ns);
         namespace_lookup(run->ns, path, NULL, NULL, &found);
         count = found.found && found.inode.directory
                     ? namespace_children(run->ns, found.inode.id, after, views, PAGE)
                     : 0;
-        for (size_t i = 0; i < count && !near_read_missed(&read); i++) {
+        for (size_t i = 0; i < count && !memory_read_missed(&read); i++) {
             if (views[i].directory &&
                 (!views[i].mount_point || run->task->depth != SYNC_IN_MOUNT) &&
                 (!run->task->covered || views[i].length_bytes > 0)) {
                 code = code == ALX_OK ? sync_paths_add(names, views[i].name, run->err) : code;
             }
         }
-        if (count > 0 && !near_read_missed(&read)) {
+        if (count > 0 && !memory_read_missed(&read)) {
             memcpy(after, views[count - 1].name, views[count - 1].name_bytes + 1u);
         }
-    } while (near_read_again(&read) || (code == ALX_OK && !read.unread && count == PAGE));
+    } while (memory_read_retry(&read) || (code == ALX_OK && !read.unread && count == PAGE));
     return read.unread ? namespace_fail_unread(run->err) : code;
 }
 
@@ -92,7 +92,7 @@ enum alx_code sync_settle_below(struct sync_run *run, const char *path, bool com
     run->walking = run->task->findings == NULL && !compare;
     while (code == ALX_OK && top != NULL) {
         arena_reset(run->arena);
-        sync_ahead_look(run, top, compare);
+        sync_prefetch_look(run, top, compare);
         if (top->next == top->names.count) {
             go_up(&top);
             continue;
@@ -115,7 +115,7 @@ enum alx_code sync_settle_below(struct sync_run *run, const char *path, bool com
         }
     }
     run->walking = false;
-    sync_ahead_clear(run);
+    sync_prefetch_clear(run);
     while (top != NULL) {
         go_up(&top);
     }

@@ -225,7 +225,7 @@ static enum alx_code check_silence(const struct entry *entry, struct alx_error *
 
     return silent_ms <= entry->owner->options.silence_max_ms
                ? ALX_OK
-               : alx_fail_posix(err, ALX_UNAVAILABLE, ALX_ERRNO_STORE,
+               : alx_fail_posix(err, ALX_UNAVAILABLE, ALX_ERRNO_UFS,
                                 "the under file system %.300s has not answered for %" PRIu64 " s",
                                 entry->uri, silent_ms / 1000);
 }
@@ -290,7 +290,7 @@ static bool is_impatient(const struct entry *entry, const struct ufs_wait *wait,
     if (wait->patience_ms == 0 || waited_ms < wait->patience_ms) {
         return false;
     }
-    (void)alx_fail_posix(why, ALX_DEADLINE_EXCEEDED, ALX_ERRNO_STORE,
+    (void)alx_fail_posix(why, ALX_DEADLINE_EXCEEDED, ALX_ERRNO_UFS,
                          "the under file system %.300s has not answered for %" PRIu64
                          " ms: it is needed for %.300s",
                          entry->uri, waited_ms, wait->path);
@@ -435,23 +435,23 @@ static bool has_persisted(const struct entry *entry)
     char after[LIMIT_NAME_BYTES + 1] = "";
     struct namespace *ns = entry->owner->ns;
     struct inode_view views[PAGE];
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct mount_view mount;
     bool found = false;
     size_t count;
 
     do {
-        near_read_begin(&read, ns);
+        memory_read_begin(&read, ns);
         count = namespace_mount(ns, entry->mount.mount_id, &mount)
                     ? namespace_children(ns, mount.root_id, after, views, PAGE)
                     : 0;
-        for (size_t i = 0; i < count && !near_read_missed(&read); i++) {
+        for (size_t i = 0; i < count && !memory_read_missed(&read); i++) {
             found = found || (views[i].persistence == INODE_PERSISTED && !views[i].mount_point);
         }
-        if (count > 0 && !near_read_missed(&read)) {
+        if (count > 0 && !memory_read_missed(&read)) {
             memcpy(after, views[count - 1].name, views[count - 1].name_bytes + 1u);
         }
-    } while (near_read_again(&read) || (!found && !read.unread && count == PAGE));
+    } while (memory_read_retry(&read) || (!found && !read.unread && count == PAGE));
     return found;
 }
 
@@ -482,7 +482,7 @@ static enum alx_code check_not_empty(const struct entry *entry, struct ufs *ufs,
     return code != ALX_OK || any || !has_persisted(entry)
                ? code
                : alx_fail_posix(
-                     err, ALX_UNAVAILABLE, ALX_ERRNO_STORE,
+                     err, ALX_UNAVAILABLE, ALX_ERRNO_UFS,
                      "the under file system %.300s had files, and is an empty directory now: "
                      "is it mounted? If it was emptied, run: alluxio fs updateMount %.300s",
                      entry->uri, entry->path);
@@ -507,7 +507,7 @@ static enum alx_code open_entry(struct entry *entry, struct alx_error *err)
     atomic_store(&entry->opening_ms, 0);
 
     if (code == ALX_NOT_FOUND) { /* which would say that a file is absent */
-        return alx_fail_posix(err, ALX_UNAVAILABLE, ALX_ERRNO_STORE,
+        return alx_fail_posix(err, ALX_UNAVAILABLE, ALX_ERRNO_UFS,
                               "the under file system %.300s is not there", entry->uri);
     }
     return code;

@@ -26,23 +26,23 @@ struct suspect {
 /* Return true if the file is of one of the two kinds in abandoned.h. */
 static bool read_file(struct namespace *ns, uint64_t id, struct arena *arena, struct suspect *out)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view file;
     struct mount_view mount;
     const char *rest;
     bool found;
 
     do {
-        const Alluxd__Journal__Rare *rare = NULL;
+        const Alluxd__Journal__OptionalAttrs *opt_attrs = NULL;
 
         arena_reset(arena);
-        near_read_begin(&read, ns);
-        if (namespace_get(ns, id, &file) && !file.completed && file.has_rare) {
-            rare = namespace_rare(&file, arena);
+        memory_read_begin(&read, ns);
+        if (namespace_get(ns, id, &file) && !file.completed && file.has_opt_attrs) {
+            opt_attrs = namespace_opt_attrs(&file, arena);
         }
-        found = rare != NULL && rare->has_writer_id &&
-                (aside_is_rewritten(file.name) ? rare->synced
-                                               : !rare->synced && inode_is_in_ufs(&file)) &&
+        found = opt_attrs != NULL && opt_attrs->has_writer_id &&
+                (aside_is_rewritten(file.name) ? opt_attrs->synced
+                                               : !opt_attrs->synced && inode_is_in_ufs(&file)) &&
                 namespace_path(ns, id, out->path) &&
                 namespace_mount_of(ns, out->path, &mount, &rest);
         if (found) {
@@ -51,12 +51,12 @@ static bool read_file(struct namespace *ns, uint64_t id, struct arena *arena, st
                                             .block_bytes = file.block_bytes,
                                             .name = path_name(out->path),
                                             .if_unsynced = true};
-            out->writer_id = rare->writer_id;
-            out->holds_claim = rare->synced;
+            out->writer_id = opt_attrs->writer_id;
+            out->holds_claim = opt_attrs->synced;
             out->mount_id = mount.id;
             out->mount_path_bytes = (size_t)(rest - out->path);
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return found;
 }
 
@@ -165,14 +165,14 @@ static bool clean_up(struct master *master, struct suspect *file, uint64_t timeo
 
 static bool next_incomplete(struct namespace *ns, uint64_t *id)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     uint64_t next = 0;
     size_t count;
 
     do {
-        near_read_begin(&read, ns);
+        memory_read_begin(&read, ns);
         count = namespace_set_ids(ns, NAMESPACE_INCOMPLETE, *id, &next, 1);
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     *id = next;
     return count > 0;
 }

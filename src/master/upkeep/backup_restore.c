@@ -129,7 +129,7 @@ enum alx_code backup_restore(struct master *master, const char *uri,
     }
     note_restored(master, began_ms);
     if (conf_bool(master->conf, CONF_ALLUXIO_MASTER_JOURNAL_SYNC_ROOT_AFTER_INIT_FROM_BACKUP)) {
-        ufs_sync_distrust(master->sync);
+        ufs_sync_invalidate(master->sync);
     }
     LOG_INFO("event=restored backup=%s", log_text(uri));
     return ALX_OK;

@@ -72,10 +72,10 @@ uint64_t conf_overrides_apply(struct master *master)
     /* Whoever comes last has read last. */
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
     struct arena *arena = arena_new(ARENA_BYTES);
-    struct conf_news news;
+    struct conf_updates news;
 
     (void)pthread_mutex_lock(&lock);
-    if (arena != NULL && conf_news_since(master->ns, 0, arena, &news) &&
+    if (arena != NULL && conf_updates_since(master->ns, 0, arena, &news) &&
         follow_conf(master->conf, news.list, news.count)) {
         use_changes(master);
     } else {

@@ -12,7 +12,7 @@
 ALX_MUST_USE enum alx_code conf_override_check(const struct master *master, const char *key,
                                                const char *value, struct alx_error *err);
 /* Make the running configuration what the namespace says, and keep it for the next start, which waits for the disk.
- * Returns conf_news.number of that; 0: out of memory. */
+ * Returns conf_updates.number of that; 0: out of memory. */
 uint64_t conf_overrides_apply(struct master *master);
 /* Have all workers send their next heartbeat now, whose answer tells them of the change. One that is not reached
  * hears of it with its regular one. Blocks, for half a second at most. */

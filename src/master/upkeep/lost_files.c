@@ -5,7 +5,7 @@
 #include "master/namespace/memory_read.h"
 
 #define BATCH 512u /* files in one command */
-#define RARE_BYTES (1u << 20)
+#define OPT_ATTRS_BYTES (1u << 20)
 
 /* A change of state, for the files of @set that are in the state @from. */
 struct transition {
@@ -22,14 +22,15 @@ struct candidate {
 static bool applies(const struct transition *change, const struct inode_view *file,
                     struct arena *scratch)
 {
-    const Alluxd__Journal__Rare *rare;
+    const Alluxd__Journal__OptionalAttrs *opt_attrs;
 
     if (change->from != INODE_LOST) {
         return file->completed;
     }
     arena_reset(scratch);
-    rare = namespace_rare(file, scratch);
-    return rare != NULL && (rare->persist_after_ms != 0) == (change->to == INODE_TO_BE_PERSISTED);
+    opt_attrs = namespace_opt_attrs(file, scratch);
+    return opt_attrs != NULL &&
+           (opt_attrs->persist_after_ms != 0) == (change->to == INODE_TO_BE_PERSISTED);
 }
 
 /* Files for @change behind @after; *out_last is the last that was looked at, 0 at the end. */
@@ -39,7 +40,7 @@ static size_t gather(const struct lost_files *files, const struct transition *ch
 {
     uint64_t ids[BATCH];
     size_t found, count = 0;
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view file;
 
     namespace_rdlock(files->ns);
@@ -49,9 +50,9 @@ static size_t gather(const struct lost_files *files, const struct transition *ch
         bool exists;
 
         do {
-            near_read_begin(&read, files->ns);
+            memory_read_begin(&read, files->ns);
             exists = namespace_get(files->ns, ids[i], &file) && applies(change, &file, scratch);
-        } while (near_read_again(&read));
+        } while (memory_read_retry(&read));
         if (exists) {
             out[count++] = (struct candidate){.id = file.id, .block_count = file.block_count};
         }
@@ -91,7 +92,7 @@ static bool check(const struct lost_files *files, const struct transition *chang
 {
     struct candidate candidates[BATCH];
     uint64_t ids[BATCH], last = 0;
-    struct arena *scratch = arena_new(RARE_BYTES);
+    struct arena *scratch = arena_new(OPT_ATTRS_BYTES);
     bool whole = change->from == INODE_LOST, good = scratch != NULL;
 
     while (good) {

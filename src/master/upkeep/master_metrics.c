@@ -19,7 +19,7 @@ enum figure {
     FIGURE_PATHS,
     FIGURE_PINNED,
     FIGURE_TO_BE_PERSISTED,
-    FIGURE_UNSAVED_SINCE,
+    FIGURE_UNPERSISTED_SINCE,
     FIGURE_LOST_FILES,
     FIGURE_REPLICATION,
     FIGURE_TTL,
@@ -64,7 +64,7 @@ static struct gauge {
     [FIGURE_PATHS] = {"Master.TotalPaths", "Files and directories"},
     [FIGURE_PINNED] = {"Master.FilesPinned", "Pinned files"},
     [FIGURE_TO_BE_PERSISTED] = {"Master.FilesToBePersisted", "Files waiting to be persisted"},
-    [FIGURE_UNSAVED_SINCE] =
+    [FIGURE_UNPERSISTED_SINCE] =
         {"Master.FilesToBePersistedSince",
          "When the oldest of them was last written, ms since 1970; 0: none waits"},
     [FIGURE_LOST_FILES] = {"Master.LostFileCount", "Files whose data was lost"},
@@ -118,7 +118,7 @@ static struct gauge {
 
 /* Ids ascend, and each new content of a file has another one: so the first is the oldest. What
  * was copied with its times (cp -p) may have been modified before there was the file here. */
-static int64_t read_unsaved_since(struct namespace *ns)
+static int64_t read_unpersisted_since(struct namespace *ns)
 {
     struct inode_view inode;
     int64_t modification_ms;
@@ -154,8 +154,8 @@ static int64_t read_namespace(const struct master *master, enum figure figure)
     case FIGURE_TO_BE_PERSISTED:
         value = namespace_set_count(ns, NAMESPACE_TO_BE_PERSISTED);
         break;
-    case FIGURE_UNSAVED_SINCE:
-        value = (uint64_t)read_unsaved_since(ns);
+    case FIGURE_UNPERSISTED_SINCE:
+        value = (uint64_t)read_unpersisted_since(ns);
         break;
     case FIGURE_TTL:
         value = namespace_set_count(ns, NAMESPACE_TTL);

@@ -49,13 +49,15 @@ struct file {
 static const enum namespace_set wanted_sets[] = {NAMESPACE_REPLICATION, NAMESPACE_TO_BE_PERSISTED};
 #define WANTED_SETS (sizeof(wanted_sets) / sizeof(wanted_sets[0]))
 
-static unsigned copies_wanted(const struct inode_view *inode, const Alluxd__Journal__Rare *rare)
+static unsigned copies_wanted(const struct inode_view *inode,
+                              const Alluxd__Journal__OptionalAttrs *opt_attrs)
 {
-    int32_t copies = rare != NULL && rare->replication_min > 0 ? rare->replication_min : 0;
+    int32_t copies =
+        opt_attrs != NULL && opt_attrs->replication_min > 0 ? opt_attrs->replication_min : 0;
 
-    if (rare != NULL && inode->persistence == INODE_TO_BE_PERSISTED &&
-        rare->replication_durable > 1 && rare->replication_durable > copies) {
-        copies = rare->replication_durable;
+    if (opt_attrs != NULL && inode->persistence == INODE_TO_BE_PERSISTED &&
+        opt_attrs->replication_durable > 1 && opt_attrs->replication_durable > copies) {
+        copies = opt_attrs->replication_durable;
     }
     return (unsigned)copies < BLOCK_REPLICAS_MAX ? (unsigned)copies : BLOCK_REPLICAS_MAX;
 }
@@ -63,13 +65,13 @@ static unsigned copies_wanted(const struct inode_view *inode, const Alluxd__Jour
 /* False: it is gone, or wants none. */
 static bool look_up(struct round *round, uint64_t file_id, struct file *out)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view inode;
     bool wanted;
 
     do {
         arena_reset(round->arena);
-        near_read_begin(&read, round->master->ns);
+        memory_read_begin(&read, round->master->ns);
         wanted = namespace_get(round->master->ns, file_id, &inode) && !inode.directory;
         if (wanted) {
             *out = (struct file){.id = file_id,
@@ -79,10 +81,10 @@ static bool look_up(struct round *round, uint64_t file_id, struct file *out)
                                  .persisted = inode.persistence == INODE_PERSISTED};
         }
         if (wanted && round->which == REPLICAS_WANTED) {
-            out->copies = copies_wanted(&inode, namespace_rare(&inode, round->arena));
+            out->copies = copies_wanted(&inode, namespace_opt_attrs(&inode, round->arena));
             wanted = out->copies > 0 && inode.completed;
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return wanted;
 }
 
@@ -98,9 +100,9 @@ static enum alx_code ask(struct round *round, const struct file *file, uint64_t 
     if (code != ALX_OK) {
         return code;
     }
-    request.has_block_id = request.has_unsaved = 1;
+    request.has_block_id = request.has_unpersisted = 1;
     request.block_id = (int64_t)block_id;
-    request.unsaved = !file->persisted;
+    request.unpersisted = !file->persisted;
     if (copy->from != NULL) {
         request.source_host = copy->from->host;
         request.has_source_port = 1;
@@ -120,7 +122,7 @@ static bool make_one(struct round *round, const struct file *file, uint64_t bloc
     struct block_master *blocks = round->master->blocks;
     struct block_copy copy = {0};
     struct block_want want = {.copies = file->copies,
-                              .unsaved = !file->persisted,
+                              .unpersisted = !file->persisted,
                               .leaving = round->which == REPLICAS_LEAVING};
     struct block_commit commit = {
         .block_id = block_id, .used_bytes_on_tier = -1, .kept = !file->persisted};
@@ -200,25 +202,25 @@ void replicas_make(struct master *master, enum replicas_of which, const _Atomic 
 /* --- Media --- */
 
 /* What it is pinned to, in the round's arena. NULL: to no medium. */
-static const Alluxd__Journal__Rare *find_media(struct round *round, uint64_t file_id,
-                                               struct file *out)
+static const Alluxd__Journal__OptionalAttrs *find_media(struct round *round, uint64_t file_id,
+                                                        struct file *out)
 {
-    const Alluxd__Journal__Rare *rare;
-    struct near_read read = {0};
+    const Alluxd__Journal__OptionalAttrs *opt_attrs;
+    struct memory_read read = {0};
     struct inode_view inode;
 
     do {
-        rare = NULL;
+        opt_attrs = NULL;
         arena_reset(round->arena);
-        near_read_begin(&read, round->master->ns);
+        memory_read_begin(&read, round->master->ns);
         if (namespace_get(round->master->ns, file_id, &inode) && !inode.directory &&
             inode.completed) {
             *out = (struct file){
                 .id = file_id, .block_bytes = inode.block_bytes, .block_count = inode.block_count};
-            rare = namespace_rare(&inode, round->arena);
+            opt_attrs = namespace_opt_attrs(&inode, round->arena);
         }
-    } while (near_read_again(&read));
-    return rare != NULL && rare->n_pinned_media > 0 ? rare : NULL;
+    } while (memory_read_retry(&read));
+    return opt_attrs != NULL && opt_attrs->n_pinned_media > 0 ? opt_attrs : NULL;
 }
 
 static enum alx_code ask_to_move(struct round *round, const struct file *file,
@@ -248,18 +250,19 @@ static enum alx_code ask_to_move(struct round *round, const struct file *file,
 
 /* To the first of the media that takes it. */
 static void move_replica(struct round *round, const struct file *file,
-                         const Alluxio__Grpc__BlockLocation *at, const Alluxd__Journal__Rare *rare)
+                         const Alluxio__Grpc__BlockLocation *at,
+                         const Alluxd__Journal__OptionalAttrs *opt_attrs)
 {
     static _Atomic long long last_ms;
     struct alx_error err = {0};
 
-    for (size_t i = 0; i < rare->n_pinned_media; i++) {
-        if (strcmp(rare->pinned_media[i], at->mediumtype) == 0) {
+    for (size_t i = 0; i < opt_attrs->n_pinned_media; i++) {
+        if (strcmp(opt_attrs->pinned_media[i], at->mediumtype) == 0) {
             return;
         }
     }
-    for (size_t i = 0; i < rare->n_pinned_media; i++) {
-        if (ask_to_move(round, file, at, rare->pinned_media[i], &err) == ALX_OK) {
+    for (size_t i = 0; i < opt_attrs->n_pinned_media; i++) {
+        if (ask_to_move(round, file, at, opt_attrs->pinned_media[i], &err) == ALX_OK) {
             return;
         }
     }
@@ -277,17 +280,17 @@ static void move_replica(struct round *round, const struct file *file,
 static void move_replicas(struct round *round, uint64_t file_id)
 {
     struct file file = {0};
-    const Alluxd__Journal__Rare *rare = find_media(round, file_id, &file);
+    const Alluxd__Journal__OptionalAttrs *opt_attrs = find_media(round, file_id, &file);
     Alluxio__Grpc__BlockLocation **locations = NULL;
     size_t count = 0;
 
-    if (rare != NULL) {
+    if (opt_attrs != NULL) {
         locations = block_master_locations(
             round->master->blocks, id_block(id_container(file_id), 0), round->arena, &count);
     }
     for (size_t i = 0; locations != NULL && i < count; i++) {
         if (map_get(&round->avoided, (uint64_t)locations[i]->workerid) == NULL) {
-            move_replica(round, &file, locations[i], rare);
+            move_replica(round, &file, locations[i], opt_attrs);
         }
     }
 }
@@ -312,14 +315,14 @@ void replicas_move_pinned(struct master *master, const _Atomic bool *stop)
 
 static bool is_only_on(struct master *master, int64_t worker_id, uint64_t file_id)
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view file;
     uint32_t count;
 
     do {
-        near_read_begin(&read, master->ns);
+        memory_read_begin(&read, master->ns);
         count = namespace_get(master->ns, file_id, &file) ? file.block_count : 0;
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     for (uint32_t i = 0; i < count; i++) {
         if (block_master_strands(master->blocks, worker_id, id_block(id_container(file_id), i))) {
             return true;

@@ -39,13 +39,13 @@ static bool stopped(const struct pass *pass)
 static size_t next_children(struct pass *pass, uint64_t id, char after[LIMIT_NAME_BYTES + 1],
                             uint64_t ids[PAGE])
 {
-    struct near_read read = {0};
+    struct memory_read read = {0};
     size_t count;
 
     do {
-        near_read_begin(&read, pass->master->ns);
+        memory_read_begin(&read, pass->master->ns);
         count = namespace_children(pass->master->ns, id, after, pass->views, PAGE);
-        count = near_read_missed(&read) ? 0 : count;
+        count = memory_read_missed(&read) ? 0 : count;
         for (size_t i = 0; i < count; i++) {
             ids[i] = pass->views[i].id;
         }
@@ -54,7 +54,7 @@ static size_t next_children(struct pass *pass, uint64_t id, char after[LIMIT_NAM
 
             memcpy(after, last->name, (size_t)last->name_bytes + 1);
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return count;
 }
 
@@ -77,12 +77,12 @@ static bool look_up_leaf(struct pass *pass, uint64_t id, struct leaf *out)
     struct inode_view inode;
     struct mount_view mount;
     const char *rest;
-    struct near_read read = {0};
+    struct memory_read read = {0};
     bool found;
 
     do {
         arena_reset(pass->arena);
-        near_read_begin(&read, ns);
+        memory_read_begin(&read, ns);
         found = namespace_get(ns, id, &inode) && namespace_path(ns, id, path) &&
                 namespace_mount_of(ns, path, &mount, &rest);
         if (found) {
@@ -104,7 +104,7 @@ static bool look_up_leaf(struct pass *pass, uint64_t id, struct leaf *out)
             };
             found = out->path != NULL && out->ufs_path != NULL && out->name != NULL;
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return found;
 }
 
@@ -288,15 +288,15 @@ static enum alx_code set_attributes(struct pass *pass, Alluxd__Journal__SetAttri
 static enum alx_code free_file(struct pass *pass, uint64_t id, struct alx_error *err)
 {
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view file;
     bool found, only_here;
 
     do {
-        near_read_begin(&read, pass->master->ns);
+        memory_read_begin(&read, pass->master->ns);
         found = namespace_get(pass->master->ns, id, &file);
         only_here = found && (!file.completed || file.persistence != INODE_PERSISTED);
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     if (!found) {
         return ALX_OK;
     }
@@ -356,26 +356,28 @@ static enum alx_code free_expired(struct pass *pass, uint64_t id, struct alx_err
 static bool expired(struct pass *pass, uint64_t id, Alluxd__Journal__TtlAction *out_action)
 {
     int64_t now = clock_wall_ms(pass->master->clock);
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view inode;
     bool answer;
 
     do {
         answer = false;
         arena_reset(pass->arena);
-        near_read_begin(&read, pass->master->ns);
+        memory_read_begin(&read, pass->master->ns);
         if (namespace_get(pass->master->ns, id, &inode) && inode.has_ttl) {
-            const Alluxd__Journal__Rare *rare = namespace_rare(&inode, pass->arena);
-            int64_t start_ms =
-                rare != NULL && rare->has_ttl_start_ms ? rare->ttl_start_ms : inode.creation_ms;
+            const Alluxd__Journal__OptionalAttrs *opt_attrs =
+                namespace_opt_attrs(&inode, pass->arena);
+            int64_t start_ms = opt_attrs != NULL && opt_attrs->has_ttl_start_ms
+                                   ? opt_attrs->ttl_start_ms
+                                   : inode.creation_ms;
 
-            answer = rare != NULL && rare->has_ttl_ms && rare->ttl_ms >= 0 && start_ms <= now &&
-                     now - start_ms >= rare->ttl_ms && inode.completed;
+            answer = opt_attrs != NULL && opt_attrs->has_ttl_ms && opt_attrs->ttl_ms >= 0 &&
+                     start_ms <= now && now - start_ms >= opt_attrs->ttl_ms && inode.completed;
             if (answer) {
-                *out_action = rare->ttl_action;
+                *out_action = opt_attrs->ttl_action;
             }
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     return answer;
 }
 
@@ -409,7 +411,7 @@ static void act(struct pass *pass, uint64_t id, Alluxd__Journal__TtlAction actio
 void ttl_check(struct master *master, const _Atomic bool *stop)
 {
     struct pass *pass = calloc(1, sizeof(*pass));
-    struct near_read read = {0};
+    struct memory_read read = {0};
     uint64_t id = 0;
 
     if (pass != NULL) {
@@ -427,9 +429,9 @@ void ttl_check(struct master *master, const _Atomic bool *stop)
         size_t count;
 
         do {
-            near_read_begin(&read, master->ns);
+            memory_read_begin(&read, master->ns);
             count = namespace_set_ids(master->ns, NAMESPACE_TTL, id, &next, 1);
-        } while (near_read_again(&read));
+        } while (memory_read_retry(&read));
         if (count == 0) {
             break;
         }

@@ -76,7 +76,7 @@ struct upkeep {
     uint64_t since_ms[CHORES]; /* when its interval began; 0: it has not run, and is to at once */
     uint64_t keys_version;
     uint64_t conf_number,
-        hurried_number; /* conf_news.number: what holds, and what workers were hurried for */
+        hurried_number; /* conf_updates.number: what holds, and what workers were hurried for */
 };
 
 /* --- Chores --- */
@@ -100,7 +100,7 @@ static void apply_overrides(struct upkeep *upkeep)
 static void trim_file(struct master *master, uint64_t file_id)
 {
     struct arena *arena = arena_new(1u << 20);
-    struct near_read read = {0};
+    struct memory_read read = {0};
     struct inode_view file;
     int32_t keep;
 
@@ -109,14 +109,14 @@ static void trim_file(struct master *master, uint64_t file_id)
     }
     do {
         keep = -1;
-        near_read_begin(&read, master->ns);
+        memory_read_begin(&read, master->ns);
         if (namespace_get(master->ns, file_id, &file) && file.completed && file.has_replication &&
             file.persistence == INODE_PERSISTED) {
-            const Alluxd__Journal__Rare *rare = namespace_rare(&file, arena);
+            const Alluxd__Journal__OptionalAttrs *opt_attrs = namespace_opt_attrs(&file, arena);
 
-            keep = rare == NULL ? -1 : rare->replication_max;
+            keep = opt_attrs == NULL ? -1 : opt_attrs->replication_max;
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     arena_free(arena);
     for (uint32_t i = 0; keep >= 0 && i < file.block_count; i++) {
         uint64_t block_id = id_block(id_container(file_id), i);

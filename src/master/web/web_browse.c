@@ -40,7 +40,7 @@ static int64_t begin_of(const struct part *part, int64_t total)
 struct browsing {
     const struct master_web *web;
     struct arena *arena;
-    struct budget budget;
+    struct deadline deadline;
     struct alx_error err;
 };
 
@@ -123,7 +123,7 @@ static enum alx_code get_status(struct browsing *at, const char *path, bool to_r
     options.updatetimestamps = 0;
     options.has_accessmode = to_read;
     options.accessmode = ALLUXIO__GRPC__BITS__READ;
-    if (master_call(at->web->masters, &at->budget, SERVICE "GetStatus", &request.base,
+    if (master_call(at->web->masters, &at->deadline, SERVICE "GetStatus", &request.base,
                     &alluxio__grpc__file__get_status_presponse__descriptor, at->arena, &reply,
                     &at->err) != ALX_OK) {
         return at->err.code;
@@ -159,7 +159,7 @@ static enum alx_code list_piece(struct browsing *at, const char *path, const str
             ALLUXIO__GRPC__FILE__LIST_STATUS_PARTIAL_POPTIONS__OFFSET_TYPE_OFFSET_COUNT;
         options.offsetcount = part->offset > INT32_MAX ? INT32_MAX : (int32_t)part->offset;
     }
-    if (master_call(at->web->masters, &at->budget, SERVICE "ListStatusPartial", &request.base,
+    if (master_call(at->web->masters, &at->deadline, SERVICE "ListStatusPartial", &request.base,
                     &alluxio__grpc__file__list_status_partial_presponse__descriptor, at->arena,
                     &reply, &at->err) != ALX_OK) {
         return at->err.code;
@@ -245,13 +245,13 @@ static enum alx_code receive(struct browsing *at, struct rpc_channel *channel,
         ufs.mountid = info->mountid;
         ufs.no_cache = 1; /* looking at a page changes nothing */
     }
-    code =
-        rpc_stream_open(channel, READ_BLOCK, budget_remaining_ms(&at->budget), &stream, &at->err);
+    code = rpc_stream_open(channel, READ_BLOCK, deadline_remaining_ms(&at->deadline), &stream,
+                           &at->err);
     if (code == ALX_OK) {
-        code = call_send_message(stream, &at->budget, &request.base, &at->err);
+        code = call_send_message(stream, &at->deadline, &request.base, &at->err);
     }
     if (code == ALX_OK) {
-        code = call_fill(stream, &at->budget, &fill, &at->err);
+        code = call_fill(stream, &at->deadline, &fill, &at->err);
     }
     if (code == ALX_OK && fill.length_bytes < piece->length_bytes) {
         code =
@@ -395,8 +395,8 @@ int web_browse(void *context, const struct web_request *request, struct web_answ
     (void)json_object_set_new(page, "masterNodeAddress",
                               json_sprintf("%s:%u", web->master->host, web->master->rpc_port));
     at.arena = arena_new(REPLY_BYTES);
-    budget_start(&at.budget, web->browse_ms, NULL);
-    at.budget.strict = true; /* a browser is told that the store is slow */
+    deadline_start(&at.deadline, web->browse_ms, NULL);
+    at.deadline.strict = true; /* a browser is told that the store is slow */
     if (at.arena == NULL) {
         code = alx_fail(&at.err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     } else if (asked != NULL && asked[0] != '\0') {

@@ -23,14 +23,14 @@ static bool look(const struct master *master, const struct caller *caller, uint6
                  unsigned *blocks_left, struct cached_file *out)
 {
     char path[PATH_BUFFER_BYTES];
-    struct near_read read = {0};
+    struct memory_read read = {0};
     bool found;
 
     do {
         struct namespace_lookup at;
         struct alx_error err;
 
-        near_read_begin(&read, master->ns);
+        memory_read_begin(&read, master->ns);
         found = namespace_get(master->ns, file_id, &out->inode) && out->inode.completed &&
                 namespace_path(master->ns, file_id, path) &&
                 permission_lookup(caller, master->ns, path, &at, &err) == ALX_OK && at.found;
@@ -38,7 +38,7 @@ static bool look(const struct master *master, const struct caller *caller, uint6
             (void)strncpy(out->owner, out->inode.owner, sizeof(out->owner) - 1);
             (void)strncpy(out->group, out->inode.group, sizeof(out->group) - 1);
         }
-    } while (near_read_again(&read));
+    } while (memory_read_retry(&read));
     found = found && out->inode.block_count <= *blocks_left;
     for (uint32_t i = 0; found && i < out->inode.block_count; i++) {
         (*blocks_left)--;

@@ -42,12 +42,12 @@ static enum alx_code add_jobs(const struct master_web *web, struct arena *arena,
     Alluxd__Jobs__GetJobsRequest request = ALLUXD__JOBS__GET_JOBS_REQUEST__INIT;
     const Alluxd__Jobs__GetJobsResponse *all;
     ProtobufCMessage *reply;
-    struct budget budget;
+    struct deadline deadline;
 
     request.path = (char *)(uintptr_t) ""; /* protobuf-c's structs know no const */
-    budget_start(&budget, web->browse_ms, NULL);
-    budget.strict = true;
-    if (master_call(web->masters, &budget, GET_JOBS, &request.base,
+    deadline_start(&deadline, web->browse_ms, NULL);
+    deadline.strict = true;
+    if (master_call(web->masters, &deadline, GET_JOBS, &request.base,
                     &alluxd__jobs__get_jobs_response__descriptor, arena, &reply, err) != ALX_OK) {
         return err->code;
     }

@@ -4,13 +4,13 @@
  * dead one wrote then gets its place before that, as it would have had when he closed the file.
  *
  * What he wrote to a file that was there before lies beside it, and has been written whole once he has synced it
- * (LEASE_KEEP). Then it takes the place of the old content, unless others have changed that.
+ * (CACHE_HANDLE_KEEP). Then it takes the place of the old content, unless others have changed that.
  *
- * Only for a client that has said so (LEASE_OUTLIVES), and whose process is gone. A process in another container cannot
+ * Only for a client that has said so (CACHE_HANDLE_RECOVERABLE), and whose process is gone. A process in another container cannot
  * be seen: then the master tells whether it still hears the client. So it does where the worker ended, too, alone or with
  * the whole host: the next worker finds the private files.
  *
- * Who lives has the descriptor still. He comes back for his lease (LEASE_AGAIN), or sends the file by another worker. If
+ * Who lives has the descriptor still. He comes back for his lease (CACHE_HANDLE_RECLAIM), or sends the file by another worker. If
  * he lets go of it, and has not completed it, he has given up, and it is completed for him as well. */
 #include <errno.h>
 #include <inttypes.h>
@@ -47,12 +47,12 @@
 #define LEFT_AT_ONCE 64u    /* of an earlier worker, or of who has not come back for a while */
 
 struct orphan {
-    struct lease_server *server;
-    struct lease_left *left;
-    struct private_file *private; /* or */
+    struct cache_handle_server *server;
+    struct cache_handle_left *left;
+    struct staging_file *staging; /* or */
     struct cache_file *file;      /* a use: it was committed, and the master perhaps not told yet */
     struct file_facts facts;
-    bool unsaved, cached_only;
+    bool unpersisted, cached_only;
     bool inherited;    /* from an earlier worker */
     uint64_t since_ms; /* the client has hung up */
     int process;       /* -1: it is gone, or cannot be seen */
@@ -83,8 +83,8 @@ static void find_process(struct orphan *orphan, int socket)
 /* He may have left many files: the first of them finds it out for all. False: nobody has found it out. */
 static bool know_silence(const struct orphan *orphan, bool *out_silent)
 {
-    struct lease_server *server = orphan->server;
-    struct lease_client_seen seen;
+    struct cache_handle_server *server = orphan->server;
+    struct cache_handle_client_seen seen;
 
     (void)pthread_mutex_lock(&server->lock);
     seen = server->seen;
@@ -108,7 +108,7 @@ static bool ask_master(const struct orphan *orphan, bool *out_heard)
 static bool is_silent(const struct orphan *orphan)
 {
     const struct timespec pause = {.tv_nsec = HEARD_PAUSE_MS * 1000000};
-    struct lease_server *server = orphan->server;
+    struct cache_handle_server *server = orphan->server;
     unsigned silent_times = 0;
     bool silent = false, heard;
 
@@ -126,7 +126,7 @@ static bool is_silent(const struct orphan *orphan)
         } else if (heard ? now_ms >= orphan->since_ms + HEARD_MAX_MS
                          : ++silent_times == SILENT_TIMES) {
             (void)pthread_mutex_lock(&server->lock);
-            server->seen = (struct lease_client_seen){
+            server->seen = (struct cache_handle_client_seen){
                 .client_id = orphan->left->client_id, .heard = heard, .at_ms = now_ms};
             (void)pthread_mutex_unlock(&server->lock);
             return !heard;
@@ -147,14 +147,14 @@ static bool is_undecided(enum alx_code code)
 /* Under server->lock: else he could take it back meanwhile. */
 static bool is_held(struct orphan *orphan, bool unsure)
 {
-    struct lease_server *server = orphan->server;
+    struct cache_handle_server *server = orphan->server;
     bool held = unsure;
 
     (void)pthread_mutex_lock(&server->lock);
     if (orphan->taken_back) {
         held = true;
-    } else if (orphan->private != NULL) {
-        held = private_is_held(orphan->private, unsure);
+    } else if (orphan->staging != NULL) {
+        held = staging_is_held(orphan->staging, unsure);
     }
     (void)pthread_mutex_unlock(&server->lock);
     return held;
@@ -166,7 +166,7 @@ static bool is_held(struct orphan *orphan, bool unsure)
 static bool is_let_go(struct orphan *orphan, bool unsure)
 {
     struct pollfd died = {.fd = orphan->process, .events = POLLIN};
-    const struct lease_server *server = orphan->server;
+    const struct cache_handle_server *server = orphan->server;
     uint64_t end_ms = orphan->since_ms + HELD_MAX_MS;
 
     while (is_held(orphan, unsure)) {
@@ -211,7 +211,7 @@ static bool has_ended(const struct orphan *orphan)
 /* From now on he comes too late. False: he was here. */
 static bool is_given_up(struct orphan *orphan)
 {
-    struct lease_server *server = orphan->server;
+    struct cache_handle_server *server = orphan->server;
 
     (void)pthread_mutex_lock(&server->lock);
     list_remove(&orphan->link);
@@ -224,21 +224,21 @@ static enum alx_code commit(struct orphan *orphan, struct cache_file **out_file,
                             struct alx_error *err)
 {
     struct worker *worker = orphan->server->worker;
-    const struct private_commit commit = {
+    const struct staging_commit commit = {
         .facts = orphan->facts,
         .sync = !orphan->cached_only,
-        .unsaved = true,
+        .unpersisted = true,
         .withhold = true,
-        .timeout_ms = worker_room_wait_ms(worker),
+        .timeout_ms = worker_space_wait_ms(worker),
     };
-    struct private_file *private = orphan->private;
+    struct staging_file *staging = orphan->staging;
 
-    orphan->private = NULL;
+    orphan->staging = NULL;
     if (orphan->facts.length_bytes == 0) {
-        private_abort(private);
+        staging_abort(staging);
         return ALX_OK;
     }
-    return private_commit_file(private, &commit, out_file, err);
+    return staging_commit_file(staging, &commit, out_file, err);
 }
 
 /* --- Others have appended to the file --- */
@@ -404,7 +404,7 @@ static enum alx_code write_old(void *context, const void *data, size_t bytes, st
 static enum alx_code read_old(const struct orphan *orphan, struct alx_error *err)
 {
     struct worker *worker = orphan->server->worker;
-    struct old_content old = {.fd = private_fd(orphan->private)};
+    struct old_content old = {.fd = staging_fd(orphan->staging)};
     struct content content = {.take = write_old, .context = &old};
     struct file_info info;
     enum alx_code code =
@@ -439,7 +439,7 @@ static enum alx_code read_old(const struct orphan *orphan, struct alx_error *err
 /* What was appended to it lies behind a hole. */
 static enum alx_code fill_hole(const struct orphan *orphan, struct alx_error *err)
 {
-    const struct lease_kept *left = &orphan->left->kept;
+    const struct cache_handle_kept *left = &orphan->left->kept;
     struct cache_file *old;
     enum alx_code code;
     int fd;
@@ -452,7 +452,7 @@ static enum alx_code fill_hole(const struct orphan *orphan, struct alx_error *er
         cache_file_facts(old).length_bytes == left->continued_bytes) {
         code = cache_file_fd(old, &fd, err);
         if (code == ALX_OK &&
-            !io_copy_data(fd, private_fd(orphan->private), 0, left->continued_bytes)) {
+            !io_copy_data(fd, staging_fd(orphan->staging), 0, left->continued_bytes)) {
             code = alx_from_errno(err, errno, "private file");
         }
     } else {
@@ -555,8 +555,8 @@ static enum alx_code look(struct orphan *orphan, int *out_fd, struct stat *out_w
     if (orphan->file != NULL) {
         code = cache_file_fd(orphan->file, out_fd, err);
     } else {
-        code = private_open(orphan->private, err);
-        *out_fd = private_fd(orphan->private);
+        code = staging_open(orphan->staging, err);
+        *out_fd = staging_fd(orphan->staging);
     }
     if (code == ALX_OK && fstat(*out_fd, out_written) != 0) {
         code = alx_from_errno(err, errno, "what a writer has left");
@@ -579,7 +579,7 @@ static enum alx_code complete_itself(struct orphan *orphan, const struct stat *w
         .modification_ms = times_to_ms(times_from_timespec(&written->st_mtim)),
         .persists = !orphan->cached_only,
         .persist_wait_ms = orphan->left->kept.replaced_id == 0 ? 0 : PERSIST_WAIT_MS,
-        .unsent = !orphan->unsaved,
+        .unsent = !orphan->unpersisted,
     };
     unsigned retries = 0;
     enum alx_code code = ALX_OK;
@@ -646,7 +646,7 @@ static enum alx_code complete(struct orphan *orphan, struct alx_error *err)
         code = complete_itself(orphan, &written, err);
     }
     if (code == ALX_NOT_FOUND && !replaces && orphan->facts.length_bytes > 0 &&
-        (orphan->file != NULL || orphan->private != NULL) && has_ended(orphan) &&
+        (orphan->file != NULL || orphan->staging != NULL) && has_ended(orphan) &&
         look(orphan, &fd, &written, err) == ALX_OK) {
         code = join(orphan, fd, err);
         joined = true;
@@ -667,14 +667,14 @@ static enum alx_code complete(struct orphan *orphan, struct alx_error *err)
 
 static void end(struct orphan *orphan)
 {
-    struct lease_server *server = orphan->server;
+    struct cache_handle_server *server = orphan->server;
 
     (void)is_given_up(orphan);  /* else he could take it back while it goes */
     if (orphan->file != NULL) { /* as if the client had given it back */
         store_tell(orphan->file);
         store_put(orphan->file);
     }
-    private_abort(orphan->private);
+    staging_abort(orphan->staging);
     worker_write_end(server->worker);
     if (orphan->process >= 0) {
         (void)close(orphan->process);
@@ -694,19 +694,19 @@ static void end(struct orphan *orphan)
 static void put_back(struct orphan *orphan)
 {
     (void)pthread_mutex_lock(&orphan->server->lock);
-    if (orphan->private != NULL) {
-        store_put_left(orphan->private);
-        orphan->private = NULL;
+    if (orphan->staging != NULL) {
+        store_put_left(orphan->staging);
+        orphan->staging = NULL;
     }
     (void)pthread_mutex_unlock(&orphan->server->lock);
 }
 
-static void take_next(struct lease_server *server);
+static void take_next(struct cache_handle_server *server);
 
 static void run(struct pool_job *job)
 {
     struct orphan *orphan = container_of(job, struct orphan, job);
-    struct lease_server *server = orphan->server;
+    struct cache_handle_server *server = orphan->server;
     struct alx_error err = {0};
     bool died = has_died(orphan) && is_given_up(orphan);
     bool wanted = died && (orphan->left->outlives || orphan->left->kept.replaced_id != 0);
@@ -723,7 +723,7 @@ static void run(struct pool_job *job)
                  orphan->facts.file_id, orphan->facts.length_bytes);
     } else if (wanted && code != ALX_NOT_FOUND && code != ALX_ALREADY_EXISTS) {
         LOG_WARN("event=%s file=%" PRIu64 " error=\"%s\"",
-                 stays && (orphan->private != NULL || orphan->file != NULL) ? "left_file_waits"
+                 stays && (orphan->staging != NULL || orphan->file != NULL) ? "left_file_waits"
                                                                             : "left_file_lost",
                  orphan->facts.file_id, log_text(err.message));
     }
@@ -739,7 +739,7 @@ static void run(struct pool_job *job)
 /* Takes it. The write is counted already. */
 static void start(struct orphan *orphan)
 {
-    struct lease_server *server = orphan->server;
+    struct cache_handle_server *server = orphan->server;
     struct alx_error err;
 
     orphan->job.run = run;
@@ -753,34 +753,34 @@ static void start(struct orphan *orphan)
     }
 }
 
-void lease_leave(struct lease_connection *connection, struct lease *lease)
+void cache_handle_leave(struct cache_handle_connection *connection, struct cache_handle *handle)
 {
-    struct lease_server *server = connection->server;
-    const struct lease_left *left = lease->left;
+    struct cache_handle_server *server = connection->server;
+    const struct cache_handle_left *left = handle->left;
     struct orphan *orphan;
 
-    if ((lease->private == NULL && !lease->withheld) || atomic_load(&server->stopping) ||
+    if ((handle->staging == NULL && !handle->withheld) || atomic_load(&server->stopping) ||
         left == NULL || (!left->outlives && left->client_id == 0) ||
         (orphan = calloc(1, sizeof(*orphan))) == NULL) {
         return;
     }
-    if (lease->withheld) {
-        orphan->file = lease->file;
-        store_ref(lease->file);
-        lease->withheld = false;
+    if (handle->withheld) {
+        orphan->file = handle->file;
+        store_ref(handle->file);
+        handle->withheld = false;
     }
     find_process(orphan, connection->fd);
     orphan->since_ms = clock_mono_ms(clock_real());
     orphan->server = server;
-    orphan->private = lease->private;
-    orphan->left = lease->left;
-    lease->left = NULL;
-    orphan->facts =
-        (struct file_facts){.file_id = lease->file_id, .block_size_bytes = lease->block_size_bytes};
-    orphan->unsaved = lease->unsaved;
-    orphan->cached_only = lease->cached_only;
-    lease->private = NULL;
-    lease->writes = false; /* it counts until the orphan's end */
+    orphan->staging = handle->staging;
+    orphan->left = handle->left;
+    handle->left = NULL;
+    orphan->facts = (struct file_facts){.file_id = handle->file_id,
+                                        .block_size_bytes = handle->block_size_bytes};
+    orphan->unpersisted = handle->unpersisted;
+    orphan->cached_only = handle->cached_only;
+    handle->staging = NULL;
+    handle->writes = false; /* it counts until the orphan's end */
     start(orphan);
 }
 
@@ -788,66 +788,67 @@ void lease_leave(struct lease_connection *connection, struct lease *lease)
 
 #define NOTE_NUMBERS 5
 
-void lease_write_note(const struct lease *lease, char out_note[PRIVATE_NOTE_BYTES])
+void cache_handle_write_note(const struct cache_handle *handle, char out_note[STAGING_NOTE_BYTES])
 {
-    const struct lease_left *left = lease->left;
-    unsigned flags = (lease->unsaved ? LEASE_UNSAVED : 0) |
-                     (lease->cached_only ? LEASE_CACHED_ONLY : 0) |
-                     (left->outlives ? LEASE_OUTLIVES : 0);
+    const struct cache_handle_left *left = handle->left;
+    unsigned flags = (handle->unpersisted ? CACHE_HANDLE_UNPERSISTED : 0) |
+                     (handle->cached_only ? CACHE_HANDLE_CACHED_ONLY : 0) |
+                     (left->outlives ? CACHE_HANDLE_RECOVERABLE : 0);
 
-    (void)snprintf(out_note, PRIVATE_NOTE_BYTES, "%x.%" PRIx64 ".%" PRIx64 ".%" PRIx64 ".%" PRIx64,
+    (void)snprintf(out_note, STAGING_NOTE_BYTES, "%x.%" PRIx64 ".%" PRIx64 ".%" PRIx64 ".%" PRIx64,
                    flags, (uint64_t)left->client_id, left->kept.replaced_id,
                    left->kept.continued_id, left->kept.continued_bytes);
 }
 
-static unsigned read_note(const char *note, uint64_t *out_client_id, struct lease_kept *out_kept)
+static unsigned read_note(const char *note, uint64_t *out_client_id,
+                          struct cache_handle_kept *out_kept)
 {
     unsigned flags = 0;
 
     *out_client_id = 0; /* nobody, and it goes */
-    *out_kept = (struct lease_kept){0};
+    *out_kept = (struct cache_handle_kept){0};
     return sscanf(note, "%x.%" SCNx64 ".%" SCNx64 ".%" SCNx64 ".%" SCNx64, &flags, out_client_id,
                   &out_kept->replaced_id, &out_kept->continued_id,
                   &out_kept->continued_bytes) == NOTE_NUMBERS
                ? flags
-               : flags | LEASE_OUTLIVES; /* an older worker noted only such files */
+               : flags | CACHE_HANDLE_RECOVERABLE; /* an older worker noted only such files */
 }
 
-struct private_file *lease_take_back(struct lease_server *server, uint64_t file_id,
-                                     struct lease_kept *out_kept)
+struct staging_file *cache_handle_take_back(struct cache_handle_server *server, uint64_t file_id,
+                                            struct cache_handle_kept *out_kept)
 {
-    struct private_file *private = NULL;
-    char note[PRIVATE_NOTE_BYTES];
+    struct staging_file *staging = NULL;
+    char note[STAGING_NOTE_BYTES];
     uint64_t client_id;
 
     (void)pthread_mutex_lock(&server->lock);
     list_for_each (at, &server->orphans) {
         struct orphan *orphan = container_of(at, struct orphan, link);
 
-        if (orphan->facts.file_id == file_id && orphan->private != NULL) {
-            private = orphan->private;
-            orphan->private = NULL;
+        if (orphan->facts.file_id == file_id && orphan->staging != NULL) {
+            staging = orphan->staging;
+            orphan->staging = NULL;
             orphan->taken_back = true;
             *out_kept = orphan->left->kept;
             break;
         }
     }
-    if (private == NULL) {
-        private = store_take_left_of(server->worker->store, file_id, note);
-        if (private != NULL) {
+    if (staging == NULL) {
+        staging = store_take_left_of(server->worker->store, file_id, note);
+        if (staging != NULL) {
             (void)read_note(note, &client_id, out_kept);
         }
     }
     (void)pthread_mutex_unlock(&server->lock);
-    return private;
+    return staging;
 }
 
 /* False: no memory, or the worker is to stop. */
-static bool take_one(struct lease_server *server, struct private_file *private, uint64_t file_id,
-                     const char *note)
+static bool take_one(struct cache_handle_server *server, struct staging_file *staging,
+                     uint64_t file_id, const char *note)
 {
     struct orphan *orphan = calloc(1, sizeof(*orphan));
-    struct lease_left *left = calloc(1, sizeof(*left) + 1); /* its path is not known */
+    struct cache_handle_left *left = calloc(1, sizeof(*left) + 1); /* its path is not known */
     struct alx_error ignored;
     unsigned flags;
     uint64_t client_id;
@@ -859,14 +860,14 @@ static bool take_one(struct lease_server *server, struct private_file *private, 
     }
     flags = read_note(note, &client_id, &left->kept);
     left->client_id = (int64_t)client_id;
-    left->outlives = (flags & LEASE_OUTLIVES) != 0;
+    left->outlives = (flags & CACHE_HANDLE_RECOVERABLE) != 0;
     *orphan = (struct orphan){
         .server = server,
-        .private = private,
+        .staging = staging,
         .left = left,
         .facts = {.file_id = file_id},
-        .unsaved = (flags & LEASE_UNSAVED) != 0,
-        .cached_only = (flags & LEASE_CACHED_ONLY) != 0,
+        .unpersisted = (flags & CACHE_HANDLE_UNPERSISTED) != 0,
+        .cached_only = (flags & CACHE_HANDLE_CACHED_ONLY) != 0,
         .inherited = true,
         .since_ms = clock_mono_ms(clock_real()),
         .process = -1,
@@ -877,7 +878,7 @@ static bool take_one(struct lease_server *server, struct private_file *private, 
 }
 
 /* Those who write now need threads, too. */
-static bool may_take_another(struct lease_server *server)
+static bool may_take_another(struct cache_handle_server *server)
 {
     bool may;
 
@@ -888,28 +889,28 @@ static bool may_take_another(struct lease_server *server)
     return may;
 }
 
-static void take_next(struct lease_server *server)
+static void take_next(struct cache_handle_server *server)
 {
-    char note[PRIVATE_NOTE_BYTES];
-    struct private_file *private;
+    char note[STAGING_NOTE_BYTES];
+    struct staging_file *staging;
     uint64_t file_id;
 
     if (!may_take_another(server)) {
         return;
     }
-    private = store_take_left(server->worker->store, &file_id, note);
-    if (private != NULL && take_one(server, private, file_id, note)) {
+    staging = store_take_left(server->worker->store, &file_id, note);
+    if (staging != NULL && take_one(server, staging, file_id, note)) {
         return;
     }
-    if (private != NULL) {
-        store_put_left(private);
+    if (staging != NULL) {
+        store_put_left(staging);
     }
     (void)pthread_mutex_lock(&server->lock);
     server->inherited--;
     (void)pthread_mutex_unlock(&server->lock);
 }
 
-void lease_take_left(struct lease_server *server)
+void cache_handle_take_left(struct cache_handle_server *server)
 {
     for (unsigned i = 0; i < LEFT_AT_ONCE; i++) {
         take_next(server); /* each brings another one at its end */

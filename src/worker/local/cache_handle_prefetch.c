@@ -1,12 +1,12 @@
-/* The requests for many files, whose reader is still to come. LEASE_AHEAD is a load (load.h), which ends at the first
- * trouble that is not of one file alone. LEASE_OPEN_MANY leases what is here. */
+/* The requests for many files, whose reader is still to come. CACHE_HANDLE_PREFETCH is a load (load.h), which ends at the first
+ * trouble that is not of one file alone. CACHE_HANDLE_OPEN_MANY leases what is here. */
 #include <stdlib.h>
 
 #include "worker/local/cache_handle_internal.h"
 #include "worker/tasks/load.h"
 
-static struct file_facts facts_of(const struct lease_connection *connection,
-                                  const struct lease_ahead_file *file)
+static struct file_facts facts_of(const struct cache_handle_connection *connection,
+                                  const struct cache_handle_prefetch_file *file)
 {
     return (struct file_facts){.file_id = file->file_id,
                                .length_bytes = file->length_bytes,
@@ -19,10 +19,10 @@ static struct file_facts facts_of(const struct lease_connection *connection,
 
 struct ahead_load {
     struct load load;
-    struct lease_connection *connection;
+    struct cache_handle_connection *connection;
     atomic_bool failed;
     struct alx_error error; /* of who has set @failed */
-    struct load_piece pieces[LEASE_AHEAD_MAX];
+    struct load_piece pieces[CACHE_HANDLE_PREFETCH_MAX];
 };
 
 static bool is_over(struct load *load)
@@ -57,9 +57,9 @@ static void answer(struct load *load, const struct alx_error *error)
         error = &ahead->error;
     }
     if (error == NULL) {
-        lease_answer(ahead->connection, &(struct lease_reply){0}, NULL, NULL);
+        cache_handle_answer(ahead->connection, &(struct cache_handle_reply){0}, NULL, NULL);
     }
-    lease_finish_job(ahead->connection, error);
+    cache_handle_finish_job(ahead->connection, error);
     free(ahead);
 }
 
@@ -67,10 +67,11 @@ static void answer(struct load *load, const struct alx_error *error)
 static bool take_files(struct ahead_load *ahead)
 {
     char *text = ahead->connection->path;
-    struct lease_ahead_file file;
+    struct cache_handle_prefetch_file file;
 
     while (*text != '\0') {
-        if (ahead->load.count == LEASE_AHEAD_MAX || !lease_get_file(&text, &file)) {
+        if (ahead->load.count == CACHE_HANDLE_PREFETCH_MAX ||
+            !cache_handle_get_file(&text, &file)) {
             return false;
         }
         ahead->pieces[ahead->load.count++] = (struct load_piece){
@@ -82,12 +83,12 @@ static bool take_files(struct ahead_load *ahead)
     return true;
 }
 
-void lease_handle_ahead(struct lease_connection *connection)
+void cache_handle_serve_prefetch(struct cache_handle_connection *connection)
 {
     struct ahead_load *ahead = calloc(1, sizeof(*ahead));
 
     if (ahead == NULL) {
-        lease_answer_fail(connection, ALX_RESOURCE_EXHAUSTED, "AHEAD: out of memory");
+        cache_handle_answer_fail(connection, ALX_RESOURCE_EXHAUSTED, "AHEAD: out of memory");
         return;
     }
     ahead->connection = connection;
@@ -100,17 +101,18 @@ void lease_handle_ahead(struct lease_connection *connection)
                                 .done = answer};
     if (!take_files(ahead)) {
         free(ahead);
-        lease_answer_fail(connection, ALX_INVALID_ARGUMENT, "AHEAD: what follows are no files");
+        cache_handle_answer_fail(connection, ALX_INVALID_ARGUMENT,
+                                 "AHEAD: what follows are no files");
         return;
     }
-    lease_job_begin(connection);
+    cache_handle_job_begin(connection);
     load_start(&ahead->load);
 }
 
 /* --- OPEN_MANY --- */
 
 struct many {
-    struct lease_connection *connection;
+    struct cache_handle_connection *connection;
     struct pool_job job;
     atomic_size_t checking; /* files, and the job itself */
     size_t count;
@@ -118,45 +120,46 @@ struct many {
         struct many *many;
         struct file_facts facts;
         struct fetch check; /* .file: a use; NULL: it is not all here */
-    } files[LEASE_MANY_MAX];
+    } files[CACHE_HANDLE_MANY_MAX];
 };
 
-static void lease_and_answer(struct many *many)
+static void cache_handle_and_answer(struct many *many)
 {
-    struct lease_connection *connection = many->connection;
-    char text[2 * LEASE_ID_DIGITS * LEASE_MANY_MAX + 1] = "";
-    struct cache_file *leased[LEASE_MANY_MAX];
-    int fds[LEASE_MANY_MAX] = {0};
+    struct cache_handle_connection *connection = many->connection;
+    char text[2 * CACHE_HANDLE_ID_DIGITS * CACHE_HANDLE_MANY_MAX + 1] = "";
+    struct cache_file *leased[CACHE_HANDLE_MANY_MAX];
+    int fds[CACHE_HANDLE_MANY_MAX] = {0};
     uint32_t count = 0;
 
     for (size_t i = 0; i < many->count; i++) {
         struct cache_file *file = many->files[i].check.file;
-        struct lease_reply one = {0};
-        struct lease *lease = NULL;
+        struct cache_handle_reply one = {0};
+        struct cache_handle *handle = NULL;
         struct alx_error ignored; /* its reader will hear */
 
         if (file != NULL && cache_file_fd(file, &fds[count], &ignored) == ALX_OK) {
-            lease = lease_take_complete(connection, &many->files[i].facts, &one, &fds[count]);
+            handle =
+                cache_handle_take_complete(connection, &many->files[i].facts, &one, &fds[count]);
         }
-        if (lease != NULL) {
-            leased[count++] = lease->file;
+        if (handle != NULL) {
+            leased[count++] = handle->file;
         }
         store_put(file);
-        lease_put_id(text + 2 * i * LEASE_ID_DIGITS, one.lease_id);
-        lease_put_id(text + (2 * i + 1) * LEASE_ID_DIGITS, one.flags);
+        cache_handle_put_id(text + 2 * i * CACHE_HANDLE_ID_DIGITS, one.cache_handle_id);
+        cache_handle_put_id(text + (2 * i + 1) * CACHE_HANDLE_ID_DIGITS, one.flags);
     }
-    lease_answer(connection, &(struct lease_reply){.fd_count = count}, text, fds);
+    cache_handle_answer(connection, &(struct cache_handle_reply){.fd_count = count}, text, fds);
     while (count > 0) {
         store_put(leased[--count]);
     }
-    lease_finish_job(connection, NULL);
+    cache_handle_finish_job(connection, NULL);
     free(many);
 }
 
 static void end_check(struct many *many)
 {
     if (atomic_fetch_sub(&many->checking, 1) == 1) {
-        lease_and_answer(many);
+        cache_handle_and_answer(many);
     }
 }
 
@@ -179,7 +182,7 @@ static void check_many(struct pool_job *job)
         struct cache_facts cached = file == NULL ? (struct cache_facts){0} : cache_file_facts(file);
 
         if (!cached.whole || !store_matches(file, &one->facts) ||
-            (!cached.complete && cached.length_bytes > LEASE_VERIFY_IN_OPEN_BYTES)) {
+            (!cached.complete && cached.length_bytes > CACHE_HANDLE_VERIFY_IN_OPEN_BYTES)) {
             store_put(file);
             continue;
         }
@@ -196,10 +199,10 @@ static void check_many(struct pool_job *job)
 
 static enum alx_code take_many(struct many *many, struct alx_error *err)
 {
-    struct lease_ahead_file file;
+    struct cache_handle_prefetch_file file;
 
     for (char *text = many->connection->path; *text != '\0';) {
-        if (many->count == LEASE_MANY_MAX || !lease_get_file(&text, &file)) {
+        if (many->count == CACHE_HANDLE_MANY_MAX || !cache_handle_get_file(&text, &file)) {
             return alx_fail(err, ALX_INVALID_ARGUMENT, "OPEN_MANY: what follows are no files");
         }
         many->files[many->count++].facts = facts_of(many->connection, &file);
@@ -207,21 +210,21 @@ static enum alx_code take_many(struct many *many, struct alx_error *err)
     return ALX_OK;
 }
 
-void lease_handle_open_many(struct lease_connection *connection)
+void cache_handle_serve_open_many(struct cache_handle_connection *connection)
 {
     struct many *many = calloc(1, sizeof(*many));
     struct alx_error err = {0};
 
     if (many == NULL) {
-        lease_answer_fail(connection, ALX_RESOURCE_EXHAUSTED, "OPEN_MANY: out of memory");
+        cache_handle_answer_fail(connection, ALX_RESOURCE_EXHAUSTED, "OPEN_MANY: out of memory");
         return;
     }
     many->connection = connection;
     many->job.run = check_many;
-    lease_job_begin(connection);
+    cache_handle_job_begin(connection);
     if (take_many(many, &err) != ALX_OK ||
         pool_submit(connection->server->worker->disk_pool, &many->job, &err) != ALX_OK) {
         free(many);
-        lease_finish_job(connection, &err);
+        cache_handle_finish_job(connection, &err);
     }
 }

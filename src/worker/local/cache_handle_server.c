@@ -1,8 +1,8 @@
 /* The lease socket, its connections, and the table of leases that each connection has.
  *
  * The server's thread accepts a connection, receives a packet, checks it, and gives the request to
- * lease_handle() (cache_handle_requests.c). A request that must wait becomes a job. The thread does not listen
- * to the connection from lease_job_begin() to lease_job_end(). When the client hangs up, the thread
+ * cache_handle_dispatch() (cache_handle_requests.c). A request that must wait becomes a job. The thread does not listen
+ * to the connection from cache_handle_job_begin() to cache_handle_job_end(). When the client hangs up, the thread
  * releases all leases of the connection. */
 #include "worker/local/cache_handle_server.h"
 
@@ -30,62 +30,69 @@
 
 /* --- Leases of a connection --- */
 
-uint64_t lease_id_of(const struct lease_connection *connection, const struct lease *lease)
+uint64_t cache_handle_id_of(const struct cache_handle_connection *connection,
+                            const struct cache_handle *handle)
 {
-    return (uint64_t)lease->generation << 32 | (uint64_t)(lease - connection->leases);
+    return (uint64_t)handle->generation << 32 | (uint64_t)(handle - connection->handles);
 }
 
-struct lease *lease_find(struct lease_connection *connection, uint64_t lease_id)
+struct cache_handle *cache_handle_find(struct cache_handle_connection *connection,
+                                       uint64_t cache_handle_id)
 {
-    uint32_t slot = (uint32_t)lease_id;
-    struct lease *lease = slot < connection->lease_count ? &connection->leases[slot] : NULL;
+    uint32_t slot = (uint32_t)cache_handle_id;
+    struct cache_handle *handle =
+        slot < connection->cache_handle_count ? &connection->handles[slot] : NULL;
 
-    return lease != NULL && lease->used && lease->generation == lease_id >> 32 ? lease : NULL;
+    return handle != NULL && handle->used && handle->generation == cache_handle_id >> 32 ? handle
+                                                                                         : NULL;
 }
 
-struct lease *lease_new(struct lease_connection *connection, struct alx_error *err)
+struct cache_handle *cache_handle_new(struct cache_handle_connection *connection,
+                                      struct alx_error *err)
 {
-    struct lease *lease;
+    struct cache_handle *handle;
     uint32_t generation;
 
-    if (connection->free_count == 0 && connection->lease_count == connection->lease_capacity) {
-        uint32_t capacity = connection->lease_capacity == 0 ? 16 : 2 * connection->lease_capacity;
-        struct lease *leases = NULL;
+    if (connection->free_count == 0 &&
+        connection->cache_handle_count == connection->cache_handle_capacity) {
+        uint32_t capacity =
+            connection->cache_handle_capacity == 0 ? 16 : 2 * connection->cache_handle_capacity;
+        struct cache_handle *handles = NULL;
         uint32_t *slots = NULL;
 
-        if (capacity <= LEASES_PER_CONNECTION_MAX) {
-            leases = realloc(connection->leases, capacity * sizeof(*leases));
-            connection->leases = leases != NULL ? leases : connection->leases;
+        if (capacity <= HANDLES_PER_CONNECTION_MAX) {
+            handles = realloc(connection->handles, capacity * sizeof(*handles));
+            connection->handles = handles != NULL ? handles : connection->handles;
             slots = realloc(connection->free_slots, capacity * sizeof(*slots));
             connection->free_slots = slots != NULL ? slots : connection->free_slots;
         }
-        if (leases == NULL || slots == NULL) {
+        if (handles == NULL || slots == NULL) {
             (void)alx_fail(err, ALX_RESOURCE_EXHAUSTED,
                            "this connection holds %u leases; give some back",
-                           connection->lease_count);
+                           connection->cache_handle_count);
             return NULL;
         }
-        memset(leases + connection->lease_capacity, 0,
-               (capacity - connection->lease_capacity) * sizeof(*leases));
-        connection->lease_capacity = capacity;
+        memset(handles + connection->cache_handle_capacity, 0,
+               (capacity - connection->cache_handle_capacity) * sizeof(*handles));
+        connection->cache_handle_capacity = capacity;
     }
-    lease = connection->free_count > 0
-                ? &connection->leases[connection->free_slots[--connection->free_count]]
-                : &connection->leases[connection->lease_count++];
-    generation = lease->generation + 1;
-    *lease = (struct lease){.used = true, .generation = generation};
-    return lease;
+    handle = connection->free_count > 0
+                 ? &connection->handles[connection->free_slots[--connection->free_count]]
+                 : &connection->handles[connection->cache_handle_count++];
+    generation = handle->generation + 1;
+    *handle = (struct cache_handle){.used = true, .generation = generation};
+    return handle;
 }
 
-void lease_forget(struct lease_connection *connection, struct lease *lease)
+void cache_handle_forget(struct cache_handle_connection *connection, struct cache_handle *handle)
 {
-    lease->used = false;
-    connection->free_slots[connection->free_count++] = (uint32_t)(lease - connection->leases);
+    handle->used = false;
+    connection->free_slots[connection->free_count++] = (uint32_t)(handle - connection->handles);
 }
 
 /* --- Connections --- */
 
-static void listen_to(struct lease_connection *connection, int operation, uint32_t events)
+static void listen_to(struct cache_handle_connection *connection, int operation, uint32_t events)
 {
     struct epoll_event event = {.events = events, .data.ptr = connection};
 
@@ -96,9 +103,9 @@ static void listen_to(struct lease_connection *connection, int operation, uint32
     }
 }
 
-void lease_job_begin(struct lease_connection *connection)
+void cache_handle_job_begin(struct cache_handle_connection *connection)
 {
-    struct lease_server *server = connection->server;
+    struct cache_handle_server *server = connection->server;
 
     /* Taken out altogether: a hang-up would be reported whatever events are asked for. */
     (void)epoll_ctl(server->epoll_fd, EPOLL_CTL_DEL, connection->fd, NULL);
@@ -107,9 +114,9 @@ void lease_job_begin(struct lease_connection *connection)
     (void)pthread_mutex_unlock(&server->lock);
 }
 
-void lease_job_end(struct lease_connection *connection)
+void cache_handle_job_end(struct cache_handle_connection *connection)
 {
-    struct lease_server *server = connection->server;
+    struct cache_handle_server *server = connection->server;
 
     /* Under the lock: a stopping server frees connections once there are no jobs. */
     (void)pthread_mutex_lock(&server->lock);
@@ -121,41 +128,41 @@ void lease_job_end(struct lease_connection *connection)
     (void)pthread_mutex_unlock(&server->lock);
 }
 
-static void close_connection(struct lease_connection *connection)
+static void close_connection(struct cache_handle_connection *connection)
 {
-    struct lease_server *server = connection->server;
-    struct lease_connection *last = server->connections[--server->connection_count];
+    struct cache_handle_server *server = connection->server;
+    struct cache_handle_connection *last = server->connections[--server->connection_count];
 
     server->connections[connection->position] = last;
     last->position = connection->position;
-    for (uint32_t i = 0; i < connection->lease_count; i++) {
-        if (connection->leases[i].used) {
-            lease_leave(connection, &connection->leases[i]);
-            lease_release(connection, &connection->leases[i]);
+    for (uint32_t i = 0; i < connection->cache_handle_count; i++) {
+        if (connection->handles[i].used) {
+            cache_handle_leave(connection, &connection->handles[i]);
+            cache_handle_release(connection, &connection->handles[i]);
         }
     }
     (void)close(connection->fd); /* takes it out of the epoll set */
-    free(connection->leases);
+    free(connection->handles);
     free(connection->free_slots);
     free(connection);
 }
 
-static void accept_connection(struct lease_server *server)
+static void accept_connection(struct cache_handle_server *server)
 {
-    struct lease_connection *connection;
+    struct cache_handle_connection *connection;
     int fd = accept4(server->listen_fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
 
     if (fd < 0) {
         return; /* the peer went already, or descriptors are short: it tries again */
     }
-    if (server->connection_count == LEASE_CONNECTIONS_MAX) {
+    if (server->connection_count == CACHE_HANDLE_CONNECTIONS_MAX) {
         (void)close(fd);
         return;
     }
     if (server->connection_count == server->connection_capacity) {
         unsigned capacity = server->connection_capacity == 0 ? 16 : 2 * server->connection_capacity;
-        struct lease_connection **grown =
-            realloc(server->connections, capacity * sizeof(struct lease_connection *));
+        struct cache_handle_connection **grown =
+            realloc(server->connections, capacity * sizeof(struct cache_handle_connection *));
 
         if (grown == NULL) {
             (void)close(fd);
@@ -176,25 +183,25 @@ static void accept_connection(struct lease_server *server)
     listen_to(connection, EPOLL_CTL_ADD, EPOLLIN);
 }
 
-static bool good_request(const struct lease_connection *connection, const uint8_t *packet,
+static bool good_request(const struct cache_handle_connection *connection, const uint8_t *packet,
                          size_t bytes)
 {
-    const struct lease_request *request = &connection->request;
+    const struct cache_handle_request *request = &connection->request;
 
-    return bytes >= sizeof(*request) && request->magic == LEASE_MAGIC &&
+    return bytes >= sizeof(*request) && request->magic == CACHE_HANDLE_MAGIC &&
            request->path_bytes == bytes - sizeof(*request) &&
            request->path_bytes < sizeof(connection->path) &&
            memchr(packet + sizeof(*request), '\0', request->path_bytes) == NULL;
 }
 
-static void receive(struct lease_connection *connection)
+static void receive(struct cache_handle_connection *connection)
 {
-    uint8_t packet[LEASE_PACKET_MAX_BYTES];
-    int fds[LEASE_FDS_MAX];
+    uint8_t packet[CACHE_HANDLE_PACKET_MAX_BYTES];
+    int fds[CACHE_HANDLE_FDS_MAX];
     size_t bytes, fd_count = 0;
     struct alx_error err = {0};
 
-    if (lease_recv(connection->fd, packet, sizeof(packet), &bytes, fds, &fd_count, &err) !=
+    if (cache_handle_recv(connection->fd, packet, sizeof(packet), &bytes, fds, &fd_count, &err) !=
         ALX_OK) {
         close_connection(connection);
         return;
@@ -218,14 +225,14 @@ static void receive(struct lease_connection *connection)
     connection->path[connection->request.path_bytes] = '\0';
     connection->began_ns = clock_mono_ns(clock_real());
     trace_take_waits(NULL);
-    (void)trace_set_request(*lease_trace(&connection->request));
-    lease_handle(connection);
+    (void)trace_set_request(*cache_handle_trace(&connection->request));
+    cache_handle_dispatch(connection);
     (void)trace_set_request(0);
 }
 
 static void *run_thread(void *arg)
 {
-    struct lease_server *server = arg;
+    struct cache_handle_server *server = arg;
     struct epoll_event events[EVENTS_MAX];
 
     (void)pthread_setname_np(pthread_self(), "leases"); /* only for the eyes of a human */
@@ -299,7 +306,7 @@ static enum alx_code admit(const char *socket_path, const char *group, struct al
                                          : alx_from_errno(err, errno, "chmod of %s", socket_path);
 }
 
-enum alx_code lease_server_check_path(const char *socket_path, struct alx_error *err)
+enum alx_code cache_handle_server_check_path(const char *socket_path, struct alx_error *err)
 {
     struct sockaddr_un address;
 
@@ -310,11 +317,11 @@ enum alx_code lease_server_check_path(const char *socket_path, struct alx_error 
     return ALX_OK;
 }
 
-static enum alx_code open_socket(struct lease_server *server, const char *socket_path,
+static enum alx_code open_socket(struct cache_handle_server *server, const char *socket_path,
                                  struct alx_error *err)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    enum alx_code code = lease_server_check_path(socket_path, err);
+    enum alx_code code = cache_handle_server_check_path(socket_path, err);
 
     if (code != ALX_OK) {
         return code;
@@ -342,7 +349,7 @@ static enum alx_code open_socket(struct lease_server *server, const char *socket
     return code;
 }
 
-static enum alx_code open_epoll(struct lease_server *server, struct alx_error *err)
+static enum alx_code open_epoll(struct cache_handle_server *server, struct alx_error *err)
 {
     struct epoll_event listening = {.events = EPOLLIN, .data.ptr = server};
     struct epoll_event waking = {.events = EPOLLIN, .data.ptr = NULL};
@@ -357,7 +364,7 @@ static enum alx_code open_epoll(struct lease_server *server, struct alx_error *e
     return ALX_OK;
 }
 
-static void free_server(struct lease_server *server)
+static void free_server(struct cache_handle_server *server)
 {
     if (server->listen_fd >= 0) {
         (void)close(server->listen_fd);
@@ -377,10 +384,11 @@ static void free_server(struct lease_server *server)
     free(server);
 }
 
-enum alx_code lease_server_start(struct worker *worker, const char *socket_path,
-                                 struct lease_server **out_server, struct alx_error *err)
+enum alx_code cache_handle_server_start(struct worker *worker, const char *socket_path,
+                                        struct cache_handle_server **out_server,
+                                        struct alx_error *err)
 {
-    struct lease_server *server = calloc(1, sizeof(*server));
+    struct cache_handle_server *server = calloc(1, sizeof(*server));
     enum alx_code code;
 
     if (server == NULL) {
@@ -404,12 +412,12 @@ enum alx_code lease_server_start(struct worker *worker, const char *socket_path,
         free_server(server);
         return code;
     }
-    lease_take_left(server);
+    cache_handle_take_left(server);
     *out_server = server;
     return ALX_OK;
 }
 
-void lease_server_stop(struct lease_server *server)
+void cache_handle_server_stop(struct cache_handle_server *server)
 {
     uint64_t one = 1;
 

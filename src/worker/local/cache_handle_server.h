@@ -8,17 +8,18 @@
 
 #include "worker/parts.h"
 
-struct lease_server;
+struct cache_handle_server;
 
 /* INVALID_ARGUMENT: @socket_path is not absolute, or too long for a socket. */
-ALX_MUST_USE enum alx_code lease_server_check_path(const char *socket_path, struct alx_error *err);
+ALX_MUST_USE enum alx_code cache_handle_server_check_path(const char *socket_path,
+                                                          struct alx_error *err);
 
 /* Missing folders above @socket_path are made. A stale socket is replaced.
  * ALREADY_EXISTS: another worker listens there. */
-ALX_MUST_USE enum alx_code lease_server_start(struct worker *worker, const char *socket_path,
-                                              struct lease_server **out_server,
-                                              struct alx_error *err);
+ALX_MUST_USE enum alx_code cache_handle_server_start(struct worker *worker, const char *socket_path,
+                                                     struct cache_handle_server **out_server,
+                                                     struct alx_error *err);
 /* Ends all connections and leases, waits for what runs. NULL is a no-op. */
-void lease_server_stop(struct lease_server *server);
+void cache_handle_server_stop(struct cache_handle_server *server);
 
 #endif

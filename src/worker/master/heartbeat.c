@@ -32,7 +32,7 @@
 #define RETRY_MAX_MS 3000u
 #define CALL_MS_MAX 30000u
 #define SOON_MS 10u
-#define UNSAVED_MAX                                                                                \
+#define UNPERSISTED_MAX                                                                            \
     20000u            /* asked about at a time: some more than are written between two heartbeats */
 #define LOOK_MS 5000u /* the leader may have taken in another master */
 #define LEADERLESS_MS 1000u /* it may be one that is not known yet */
@@ -439,11 +439,12 @@ static enum alx_code find_saved(struct standing *standing, struct arena *arena,
     ProtobufCMessage *message = NULL;
     enum alx_code code;
 
-    request.file_ids = arena_alloc(arena, UNSAVED_MAX * sizeof(int64_t));
+    request.file_ids = arena_alloc(arena, UNPERSISTED_MAX * sizeof(int64_t));
     if (request.file_ids == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "saved files: out of memory");
     }
-    request.n_file_ids = store_list_unsaved(standing->options.store, request.file_ids, UNSAVED_MAX);
+    request.n_file_ids =
+        store_list_unpersisted(standing->options.store, request.file_ids, UNPERSISTED_MAX);
     if (request.n_file_ids == 0) {
         return ALX_OK;
     }

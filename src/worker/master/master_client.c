@@ -211,20 +211,20 @@ enum alx_code master_client_call(struct master_client *client, const char *path,
                                  const ProtobufCMessageDescriptor *reply_type, struct arena *arena,
                                  ProtobufCMessage **out_reply, struct alx_error *err)
 {
-    struct budget budget;
+    struct deadline deadline;
 
     if (master_call_may_take_long(path)) {
         calling = client;
-        budget_start(&budget, conf_ms(client->conf, CONF_ALLUXIO_USER_MASTER_POLLING_TIMEOUT),
-                     is_stopping);
+        deadline_start(&deadline, conf_ms(client->conf, CONF_ALLUXIO_USER_MASTER_POLLING_TIMEOUT),
+                       is_stopping);
     } else {
-        budget_start(&budget, CALL_MS, NULL);
-        budget.strict = true;
+        deadline_start(&deadline, CALL_MS, NULL);
+        deadline.strict = true;
     }
     return master_count(client->link) == 1
-               ? master_call_one(client->link, 0, &budget, path, request, reply_type, arena,
+               ? master_call_one(client->link, 0, &deadline, path, request, reply_type, arena,
                                  out_reply, err)
-               : master_call(client->link, &budget, path, request, reply_type, arena, out_reply,
+               : master_call(client->link, &deadline, path, request, reply_type, arena, out_reply,
                              err);
 }
 

@@ -153,7 +153,7 @@ static void keep_cached(const struct persist_call *persist)
     int64_t blocks = (request->length - 1) / request->block_size + 1;
     struct alx_error err;
 
-    for (int64_t i = 0; i < blocks && !store_is_unsaved(store, file_id); i++) {
+    for (int64_t i = 0; i < blocks && !store_is_unpersisted(store, file_id); i++) {
         /* One that is not here is read elsewhere. */
         (void)!store_keep_block(store, id_block(id_container(file_id), (uint32_t)i), &err);
     }
@@ -248,7 +248,7 @@ const struct rpc_method worker_control_methods[] = {
      .on_unary = persist_file_unary},
     {.path = "/alluxd.worker.WorkerControl/ReadSoFar",
      .caller = RPC_CALLER_USER,
-     .on_unary = read_so_far_unary},
+     .on_unary = read_incomplete_unary},
     {.path = "/alluxd.worker.WorkerControl/LoadPieces",
      .caller = RPC_CALLER_SERVER,
      .on_unary = load_pieces_unary},

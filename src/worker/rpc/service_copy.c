@@ -403,33 +403,33 @@ static enum alx_code cache_copy(struct copy_call *copy, uint64_t file_id,
                                 struct cache_file **out_file, struct alx_error *err)
 {
     const Alluxd__Worker__Piece *wire = copy->request->file;
-    const struct private_options options = {
+    const struct staging_options options = {
         .id = file_id,
         .reserve_bytes = length_of(copy),
-        .timeout_ms = may_go_through(copy) ? ROOM_WAIT_MS : worker_room_wait_ms(copy->worker),
+        .timeout_ms = may_go_through(copy) ? ROOM_WAIT_MS : worker_space_wait_ms(copy->worker),
     };
-    const struct private_commit commit = {
+    const struct staging_commit commit = {
         .facts = {.file_id = file_id,
                   .length_bytes = length_of(copy),
                   .block_size_bytes = (uint64_t)wire->block_size},
         .sync = copy->request->persist,
-        .unsaved = true,
+        .unpersisted = true,
         .withhold = true,
-        .timeout_ms = worker_room_wait_ms(copy->worker),
+        .timeout_ms = worker_space_wait_ms(copy->worker),
     };
-    struct private_file *private = NULL;
-    enum alx_code code = private_create(copy->worker->store, &options, &private, err);
+    struct staging_file *staging = NULL;
+    enum alx_code code = staging_create(copy->worker->store, &options, &staging, err);
 
     if (code != ALX_OK) {
         return code;
     }
-    copy->fd = private_fd(private);
+    copy->fd = staging_fd(staging);
     code = fill(copy, err);
     if (code != ALX_OK) {
-        private_abort(private);
+        staging_abort(staging);
         return code;
     }
-    return private_commit_file(private, &commit, out_file, err);
+    return staging_commit_file(staging, &commit, out_file, err);
 }
 
 static enum alx_code hide(struct copy_call *copy, struct alx_error *err)

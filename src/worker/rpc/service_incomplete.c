@@ -13,20 +13,20 @@
 
 #define ANSWER_BYTES_MAX (1u << 20)
 
-struct so_far_call {
+struct incomplete_reader_call {
     struct worker *worker;
     struct rpc_call *call;
     const Alluxd__Worker__ReadSoFarRequest *request; /* in the call's arena */
     struct pool_job job;
 };
 
-static enum alx_code read_so_far(const struct so_far_call *so_far, int fd,
-                                 Alluxd__Worker__ReadSoFarResponse *out, struct alx_error *err)
+static enum alx_code read_incomplete(const struct incomplete_reader_call *incomplete_reader, int fd,
+                                     Alluxd__Worker__ReadSoFarResponse *out, struct alx_error *err)
 {
-    const Alluxd__Worker__ReadSoFarRequest *request = so_far->request;
+    const Alluxd__Worker__ReadSoFarRequest *request = incomplete_reader->request;
     size_t bytes =
         request->length < ANSWER_BYTES_MAX ? (size_t)request->length : (size_t)ANSWER_BYTES_MAX;
-    uint8_t *data = arena_alloc(rpc_call_arena(so_far->call), bytes + 1);
+    uint8_t *data = arena_alloc(rpc_call_arena(incomplete_reader->call), bytes + 1);
     struct stat status;
     ssize_t got;
 
@@ -46,37 +46,39 @@ static enum alx_code read_so_far(const struct so_far_call *so_far, int fd,
 /* In the look-up pool: the master may have to be asked for the right. */
 static void read_job(struct pool_job *job)
 {
-    struct so_far_call *so_far = container_of(job, struct so_far_call, job);
+    struct incomplete_reader_call *incomplete_reader =
+        container_of(job, struct incomplete_reader_call, job);
     Alluxd__Worker__ReadSoFarResponse reply = ALLUXD__WORKER__READ_SO_FAR_RESPONSE__INIT;
-    struct worker *worker = so_far->worker;
-    uint64_t file_id = (uint64_t)so_far->request->file_id;
+    struct worker *worker = incomplete_reader->worker;
+    uint64_t file_id = (uint64_t)incomplete_reader->request->file_id;
     struct alx_error err = {0};
     int fd = -1;
-    enum alx_code code =
-        master_client_check_reader(worker->master, file_id, rpc_call_user(so_far->call), &err);
+    enum alx_code code = master_client_check_reader(worker->master, file_id,
+                                                    rpc_call_user(incomplete_reader->call), &err);
 
     if (code == ALX_OK) {
-        code = private_open_so_far(worker->store, file_id, &fd, &err);
+        code = staging_open_incomplete(worker->store, file_id, &fd, &err);
     }
     if (code == ALX_OK) {
-        code = read_so_far(so_far, fd, &reply, &err);
+        code = read_incomplete(incomplete_reader, fd, &reply, &err);
         (void)close(fd); /* only read */
     }
     if (code == ALX_OK) {
-        rpc_call_reply(so_far->call, &reply.base);
+        rpc_call_reply(incomplete_reader->call, &reply.base);
     } else {
-        rpc_call_fail(so_far->call, &err);
+        rpc_call_fail(incomplete_reader->call, &err);
     }
 }
 
-void read_so_far_unary(void *service, struct rpc_call *call, struct rpc_bytes message)
+void read_incomplete_unary(void *service, struct rpc_call *call, struct rpc_bytes message)
 {
     struct worker *worker = service;
-    struct so_far_call *so_far = arena_zalloc(rpc_call_arena(call), sizeof(*so_far));
+    struct incomplete_reader_call *incomplete_reader =
+        arena_zalloc(rpc_call_arena(call), sizeof(*incomplete_reader));
     const Alluxd__Worker__ReadSoFarRequest *request;
     struct alx_error err = {0};
 
-    if (so_far == NULL) {
+    if (incomplete_reader == NULL) {
         rpc_call_fail_memory(call);
         return;
     }
@@ -92,9 +94,9 @@ void read_so_far_unary(void *service, struct rpc_call *call, struct rpc_bytes me
         rpc_call_fail(call, &err);
         return;
     }
-    *so_far = (struct so_far_call){
+    *incomplete_reader = (struct incomplete_reader_call){
         .worker = worker, .call = call, .request = request, .job.run = read_job};
-    if (pool_submit(worker->lookup_pool, &so_far->job, &err) != ALX_OK) {
+    if (pool_submit(worker->lookup_pool, &incomplete_reader->job, &err) != ALX_OK) {
         rpc_call_fail(call, &err);
     }
 }

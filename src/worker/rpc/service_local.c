@@ -254,14 +254,14 @@ struct create_local {
     struct alx_error refused; /* a message that could not be taken */
     struct pool_job job;
     /* The job's alone. */
-    struct private_file *file;
+    struct staging_file *file;
     uint64_t block_id;
     bool keep_on_failure, pin;
 };
 
 static void end_create(struct create_local *stream, const struct alx_error *error)
 {
-    private_abort(stream->file);
+    staging_abort(stream->file);
     stream->file = NULL;
     (void)pthread_mutex_lock(&stream->lock);
     stream->ended = true;
@@ -279,10 +279,10 @@ static enum alx_code create_block(struct create_local *stream, const struct crea
     struct worker *worker = stream->worker;
     Alluxio__Grpc__Block__CreateLocalBlockResponse reply =
         ALLUXIO__GRPC__BLOCK__CREATE_LOCAL_BLOCK_RESPONSE__INIT;
-    struct private_options options = {
+    struct staging_options options = {
         .id = item->block_id,
         .reserve_bytes = item->reserve_bytes,
-        .timeout_ms = worker_room_wait_ms(worker),
+        .timeout_ms = worker_space_wait_ms(worker),
         .medium = item->medium,
         .shared = true,
     };
@@ -294,7 +294,7 @@ static enum alx_code create_block(struct create_local *stream, const struct crea
     if (store_has_block(worker->store, item->block_id)) {
         return alx_fail(err, ALX_INTERNAL, "block %" PRIu64 " is cached already", item->block_id);
     }
-    code = private_create(worker->store, &options, &stream->file, err);
+    code = staging_create(worker->store, &options, &stream->file, err);
     if (code == ALX_ALREADY_EXISTS) {
         err->code = code = ALX_INTERNAL; /* what Alluxio's worker answers */
     }
@@ -304,7 +304,7 @@ static enum alx_code create_block(struct create_local *stream, const struct crea
     stream->block_id = item->block_id;
     stream->keep_on_failure = item->keep_on_failure;
     stream->pin = item->pin;
-    reply.path = (char *)(uintptr_t)private_path(stream->file);
+    reply.path = (char *)(uintptr_t)staging_path(stream->file);
     rpc_call_send(stream->call, &reply.base);
     return ALX_OK;
 }
@@ -320,7 +320,7 @@ static enum alx_code reserve_more(struct create_local *stream, const struct crea
     if (stream->file == NULL) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "CreateLocalBlock: reserve before create");
     }
-    code = private_reserve(stream->file, item->reserve_bytes, worker_room_wait_ms(stream->worker),
+    code = staging_reserve(stream->file, item->reserve_bytes, worker_space_wait_ms(stream->worker),
                            err);
     if (code == ALX_OK) {
         rpc_call_send(stream->call, &reply.base);
@@ -332,9 +332,9 @@ static enum alx_code commit_created(struct create_local *stream, struct alx_erro
 {
     struct worker *worker = stream->worker;
     /* It is pinned because it is to be persisted later. */
-    struct private_commit commit = {
-        .unsaved = true, .sync = stream->pin, .timeout_ms = worker_room_wait_ms(worker)};
-    struct private_file *file = stream->file;
+    struct staging_commit commit = {
+        .unpersisted = true, .sync = stream->pin, .timeout_ms = worker_space_wait_ms(worker)};
+    struct staging_file *file = stream->file;
     struct cache_file *cached;
     const struct tier_dir *dir = NULL;
     uint64_t length = 0;
@@ -348,7 +348,7 @@ static enum alx_code commit_created(struct create_local *stream, struct alx_erro
         return code;
     }
     stream->file = NULL;
-    code = private_commit_block(file, stream->block_id, &commit, &length, err);
+    code = staging_commit_block(file, stream->block_id, &commit, &length, err);
     if (code == ALX_OK) {
         cached = store_get(worker->store, commit.facts.file_id);
         dir = cached != NULL ? cache_file_facts(cached).dir : NULL;

@@ -332,7 +332,7 @@ static void fail_from_ufs(struct read_stream *stream, const struct alx_error *er
         }
         break;
     }
-    if ((archived || alx_error_is_of_store(&mapped)) && log_every(&last_ms, 10000)) {
+    if ((archived || alx_error_is_ufs(&mapped)) && log_every(&last_ms, 10000)) {
         LOG_WARN("event=store_read_failed block=%" PRIu64 " code=%s error=\"%s\"", stream->block_id,
                  alx_code_name((int)error->code), log_text(error->message));
     }
@@ -404,7 +404,7 @@ static void ask_ahead(struct read_stream *stream)
     uint32_t first = (uint32_t)(from / page_bytes);
     /* Who begins with a block has probably read those before it. */
     uint64_t begin = stream->begin > 0 ? stream->file_base + stream->begin : 0;
-    uint64_t ahead_bytes = fetch_ahead_bytes(stream->source, from - begin);
+    uint64_t ahead_bytes = fetch_readahead_bytes(stream->source, from - begin);
     uint32_t end;
 
     if (to - from > ahead_bytes) {
@@ -417,7 +417,7 @@ static void ask_ahead(struct read_stream *stream)
         (stream->ahead_page == 0 ||
          end == (uint32_t)((stream->file_base + stream->end + page_bytes - 1) / page_bytes) ||
          (uint64_t)(end - first) * page_bytes >= ahead_bytes / 2)) {
-        fetch_ahead(stream->worker->fetcher, stream->file, stream->source, first, end - first);
+        fetch_readahead(stream->worker->fetcher, stream->file, stream->source, first, end - first);
         stream->ahead_page = end;
     }
 }

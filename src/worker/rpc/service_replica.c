@@ -26,7 +26,7 @@ static void take_job(struct pool_job *job)
         .source_host = request->source_host,
         .source_port = (uint16_t)request->source_port,
         .wanted = true,
-        .room_wait_ms = worker_room_wait_ms(worker),
+        .room_wait_ms = worker_space_wait_ms(worker),
     };
     struct alx_error err = {0};
     enum alx_code code = cache_task_run(worker, &task, &err);
@@ -34,7 +34,7 @@ static void take_job(struct pool_job *job)
     if (code != ALX_OK && code != ALX_RESOURCE_EXHAUSTED) { /* which is no room here */
         err.code = code = ALX_ABORTED;
     }
-    if (code == ALX_OK && request->unsaved) {
+    if (code == ALX_OK && request->unpersisted) {
         code = store_keep_block(worker->store, task.block_id, &err);
     }
     if (code == ALX_OK) {

@@ -176,7 +176,7 @@ static void cache_block(struct worker *worker, struct rpc_call *rpc, const struc
     call->task.untrusted = !master_client_knows_superuser(worker->master, rpc_call_user(rpc));
     call->task.wanted = wait;
     call->task.doubled = place == PLACE_DOUBLED;
-    call->task.room_wait_ms = wait ? worker_room_wait_ms(worker) : ASYNC_ROOM_WAIT_MS;
+    call->task.room_wait_ms = wait ? worker_space_wait_ms(worker) : ASYNC_ROOM_WAIT_MS;
     if (pool_submit(worker->cache_pool, &call->job, &err) != ALX_OK) {
         count_cached(worker, &call->task, err.code);
         free(call->texts);
@@ -310,7 +310,7 @@ static enum alx_code load_block(struct worker *worker, const char *user,
         .mount_id = block->mountid,
         .untrusted = !master_client_knows_superuser(worker->master, user),
         .wanted = true,
-        .room_wait_ms = worker_room_wait_ms(worker),
+        .room_wait_ms = worker_space_wait_ms(worker),
     };
     enum alx_code code;
 
@@ -416,7 +416,7 @@ static void remove_job(struct pool_job *job)
         return;
     }
     /* Masters say with the heartbeat what is to go. */
-    if (store_is_unsaved(unary->worker->store, id_file_of_block((uint64_t)request->block_id))) {
+    if (store_is_unpersisted(unary->worker->store, id_file_of_block((uint64_t)request->block_id))) {
         rpc_call_fail_with(unary->call, ALX_FAILED_PRECONDITION,
                            "block %" PRId64 " stays: no under file system has its file yet",
                            request->block_id);
@@ -518,14 +518,14 @@ static void free_job(struct pool_job *job)
     struct unary_call *unary = container_of(job, struct unary_call, job);
     Alluxio__Grpc__Block__FreeWorkerResponse reply =
         ALLUXIO__GRPC__BLOCK__FREE_WORKER_RESPONSE__INIT;
-    size_t unsaved;
+    size_t unpersisted;
 
     if (!is_of_superuser(unary, "freeWorker")) {
         return;
     }
-    unsaved = store_free_all(unary->worker->store);
+    unpersisted = store_free_all(unary->worker->store);
     LOG_INFO("event=worker_freed by=%s unsaved_files_kept=%zu",
-             log_text(rpc_call_user(unary->call)), unsaved);
+             log_text(rpc_call_user(unary->call)), unpersisted);
     rpc_call_reply(unary->call, &reply.base);
 }
 

@@ -72,7 +72,7 @@ static enum alx_code open_block(struct write_stream *stream,
         .sequence = id_sequence(stream->block_id),
         .reserve_bytes = command->space_to_reserve > 0 ? (uint64_t)command->space_to_reserve : 0,
         .reserve_after_bytes = command->reserve_after,
-        .timeout_ms = worker_room_wait_ms(worker),
+        .timeout_ms = worker_space_wait_ms(worker),
         .medium = command->medium_type,
         .sync = command->pin_on_create, /* it is persisted later */
     };

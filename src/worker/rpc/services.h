@@ -8,7 +8,7 @@ extern const struct rpc_method block_worker_methods[];
 extern const struct rpc_method worker_control_methods[];
 
 /* ReadSoFar */
-void read_so_far_unary(void *service, struct rpc_call *call, struct rpc_bytes message);
+void read_incomplete_unary(void *service, struct rpc_call *call, struct rpc_bytes message);
 
 /* LoadPieces */
 void load_pieces_unary(void *service, struct rpc_call *call, struct rpc_bytes message);

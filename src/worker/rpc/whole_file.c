@@ -1,5 +1,5 @@
 /* Happy path: whole_file_open() makes a private file, as for a program on this host. Where the new content begins with
- * one that is cached, and only adds to it, private_continue() joins the two at the end; else that is copied first. */
+ * one that is cached, and only adds to it, staging_continue() joins the two at the end; else that is copied first. */
 #include "worker/rpc/whole_file.h"
 
 #include <errno.h>
@@ -15,10 +15,10 @@
 
 struct whole_file {
     struct worker *worker;
-    struct private_file *private; /* NULL: committed */
+    struct staging_file *staging; /* NULL: committed */
     struct cache_file *file;      /* a use, once it is */
     struct file_facts facts, old; /* old.file_id 0: it begins with no other */
-    bool unsaved, sync;
+    bool unpersisted, sync;
     uint64_t reserved_bytes, taken_bytes;
 };
 
@@ -35,7 +35,7 @@ static enum alx_code reserve(struct whole_file *file, uint64_t bytes, struct alx
     more_bytes = more_bytes < ROOM_STEP_BYTES && file->taken_bytes > ROOM_STEP_BYTES
                      ? ROOM_STEP_BYTES
                      : more_bytes;
-    code = private_reserve(file->private, more_bytes, worker_room_wait_ms(file->worker), err);
+    code = staging_reserve(file->staging, more_bytes, worker_space_wait_ms(file->worker), err);
     file->reserved_bytes += code == ALX_OK ? more_bytes : 0;
     return code;
 }
@@ -63,7 +63,7 @@ static enum alx_code copy_old(struct whole_file *file, uint64_t bytes, struct al
 
         code = reserve(file, room < bytes ? room : bytes, err);
     }
-    if (code == ALX_OK && !io_copy_data(fd, private_fd(file->private), 0, bytes)) {
+    if (code == ALX_OK && !io_copy_data(fd, staging_fd(file->staging), 0, bytes)) {
         code = alx_from_errno(err, errno, "copying file %" PRIu64, cache_file_facts(old).file_id);
     }
     store_put(old);
@@ -75,11 +75,11 @@ static enum alx_code begin(struct whole_file *file, const Alluxd__Write__WholeFi
 {
     uint64_t kept =
         (uint64_t)(wire->old_kept < wire->old_length ? wire->old_kept : wire->old_length);
-    const struct private_options options = {.id = file->facts.file_id,
+    const struct staging_options options = {.id = file->facts.file_id,
                                             .expected_bytes =
                                                 wire->appends ? 0 : (uint64_t)wire->length,
-                                            .timeout_ms = worker_room_wait_ms(file->worker)};
-    enum alx_code code = private_create(file->worker->store, &options, &file->private, err);
+                                            .timeout_ms = worker_space_wait_ms(file->worker)};
+    enum alx_code code = staging_create(file->worker->store, &options, &file->staging, err);
 
     if (code ==
         ALX_ALREADY_EXISTS) { /* an earlier try of the same client, whose end has not come here yet */
@@ -88,7 +88,7 @@ static enum alx_code begin(struct whole_file *file, const Alluxd__Write__WholeFi
     if (code == ALX_OK && file->old.file_id != 0 && !wire->appends) {
         code = copy_old(file, kept, err);
     }
-    if (code == ALX_OK && ftruncate(private_fd(file->private), (off_t)wire->length) != 0) {
+    if (code == ALX_OK && ftruncate(staging_fd(file->staging), (off_t)wire->length) != 0) {
         code = alx_from_errno(err, errno, "file %" PRIu64, file->facts.file_id);
     }
     return code;
@@ -115,7 +115,7 @@ enum alx_code whole_file_open(struct worker *worker, const struct file_facts *fa
     file->old = (struct file_facts){.file_id = (uint64_t)wire->old_id,
                                     .length_bytes = (uint64_t)wire->old_length,
                                     .block_size_bytes = facts->block_size_bytes};
-    file->unsaved = wire->unsaved;
+    file->unpersisted = wire->unpersisted;
     file->sync = wire->sync;
     code = begin(file, wire, err);
     if (code != ALX_OK) {
@@ -131,12 +131,12 @@ enum alx_code whole_file_write(struct whole_file *file, const void *data, size_t
 {
     enum alx_code code;
 
-    if (file->private == NULL || offset_bytes > file->facts.length_bytes ||
+    if (file->staging == NULL || offset_bytes > file->facts.length_bytes ||
         bytes > file->facts.length_bytes - offset_bytes) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "WriteBlock: data behind the end of the file");
     }
     code = reserve(file, bytes, err);
-    if (code == ALX_OK && !io_write(private_fd(file->private), data, bytes, offset_bytes)) {
+    if (code == ALX_OK && !io_write(staging_fd(file->staging), data, bytes, offset_bytes)) {
         code = alx_from_errno(err, errno, "file %" PRIu64, file->facts.file_id);
     }
     return code;
@@ -145,25 +145,25 @@ enum alx_code whole_file_write(struct whole_file *file, const void *data, size_t
 enum alx_code whole_file_commit(struct whole_file *file, const struct tier_dir **out_dir,
                                 struct alx_error *err)
 {
-    struct private_file *private = file->private;
-    const struct private_commit commit = {
+    struct staging_file *staging = file->staging;
+    const struct staging_commit commit = {
         .facts = file->facts,
         .sync = file->sync,
-        .unsaved = file->unsaved,
+        .unpersisted = file->unpersisted,
         .withhold = true,
-        .timeout_ms = worker_room_wait_ms(file->worker),
+        .timeout_ms = worker_space_wait_ms(file->worker),
     };
     enum alx_code code = ALX_OK;
 
-    if (private == NULL) {
+    if (staging == NULL) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "WriteBlock: the file is complete already");
     }
     if (file->old.file_id != 0) {
-        code = private_continue(private, &file->old, err);
+        code = staging_continue(staging, &file->old, err);
     }
     if (code == ALX_OK) {
-        file->private = NULL;
-        code = private_commit_file(private, &commit, &file->file, err);
+        file->staging = NULL;
+        code = staging_commit_file(staging, &commit, &file->file, err);
     }
     if (code == ALX_ALREADY_EXISTS) { /* by an earlier try, whose answer was lost */
         file->file = store_get(file->worker->store, file->facts.file_id);
@@ -178,7 +178,7 @@ enum alx_code whole_file_commit(struct whole_file *file, const struct tier_dir *
 void whole_file_close(struct whole_file *file)
 {
     if (file != NULL) {
-        private_abort(file->private);
+        staging_abort(file->staging);
         if (file->file != NULL) {
             store_tell(file->file);
             store_put(file->file);

@@ -57,7 +57,7 @@ struct policy_node {
     bool aside : 1;
     bool held : 1;    /* see policy_hold() */
     bool doubled : 1; /* another worker has it, too */
-    bool dormant : 1; /* the caller's: which struct of his it is in */
+    bool compact : 1; /* the caller's: which struct of his it is in */
 };
 
 /* What a node is known by after its eviction. @id: the same whenever the same extent is cached. */

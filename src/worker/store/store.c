@@ -120,7 +120,7 @@ static void free_store(struct store *store)
     while ((entry = entry_next_locked(store, &cursor)) != NULL) {
         const struct cache_file *file = entry_file(entry);
 
-        ALX_ASSERT(file == NULL || (file->uses == 0 && file->leases == 0));
+        ALX_ASSERT(file == NULL || (file->uses == 0 && file->handles == 0));
         entry_free(entry);
     }
     for (unsigned i = 0; i < store->tiers.dir_count; i++) {
@@ -169,8 +169,8 @@ static void init_store(struct store *store, const struct store_options *options)
     store->observer = options->observer;
     for (unsigned i = 0; i < TIER_DIRS_MAX; i++) {
         list_init(&store->dirty[i]);
-        list_init(&store->passing[i]);
-        list_init(&store->passing_leased[i]);
+        list_init(&store->transient[i]);
+        list_init(&store->transient_leased[i]);
         list_init(&store->idle_block_files[i]);
     }
     list_init(&store->dropped_block_files);
@@ -180,7 +180,7 @@ static void init_store(struct store *store, const struct store_options *options)
     list_init(&store->dead);
     list_init(&store->drowsy);
     list_init(&store->late);
-    list_init(&store->unsaved);
+    list_init(&store->unpersisted);
     list_init(&store->climbers);
     store->open_max = 512;
     if (getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur / 4 > store->open_max) {
@@ -304,7 +304,7 @@ static void set_quota_locked(struct store *store, struct tier_dir *dir, uint64_t
     dir->ahead_bytes = dir->retry_ms = 0;
     if (dir->used_bytes > dir->limit_bytes) {
         dir_is_short(dir, 0);
-        passing_give_up_locked(store, dir, 0, true);
+        transient_give_up_locked(store, dir, 0, true);
     }
     (void)pthread_cond_signal(&store->wake);
     (void)pthread_cond_broadcast(&store->changed);
@@ -351,8 +351,8 @@ static bool set_pinned_locked(struct store *store, struct file_entry *entry, boo
         file_stay_locked(file);
     }
     file_rank_locked(file);
-    if (file->unsaved) { /* perhaps it was persisted */
-        file_set_unsaved_locked(file, true);
+    if (file->unpersisted) { /* perhaps it was persisted */
+        file_set_unpersisted_locked(file, true);
     }
     return true;
 }
@@ -391,31 +391,31 @@ enum alx_code store_set_pinned(struct store *store, const int64_t *file_ids, siz
     return ALX_OK;
 }
 
-size_t store_list_unsaved(struct store *store, int64_t *out_ids, size_t max)
+size_t store_list_unpersisted(struct store *store, int64_t *out_ids, size_t max)
 {
     struct list_node listed;
     size_t count = 0;
 
     list_init(&listed);
     store_lock(store);
-    while (count < max && !list_empty(&store->unsaved)) {
-        struct list_node *at = list_pop_front(&store->unsaved);
+    while (count < max && !list_empty(&store->unpersisted)) {
+        struct list_node *at = list_pop_front(&store->unpersisted);
 
-        out_ids[count++] = (int64_t)container_of(at, struct cache_file, unsaved_link)->file_id;
+        out_ids[count++] = (int64_t)container_of(at, struct cache_file, unpersisted_link)->file_id;
         list_push_back(&listed, at);
     }
-    list_splice_back(&store->unsaved, &listed);
+    list_splice_back(&store->unpersisted, &listed);
     store_unlock(store);
     return count;
 }
 
-bool store_list_unsaved_in_memory(struct store *store, struct buf *ids)
+bool store_list_unpersisted_in_memory(struct store *store, struct buf *ids)
 {
     bool good = true;
 
     store_lock(store);
-    list_for_each (at, &store->unsaved) {
-        const struct cache_file *file = container_of(at, struct cache_file, unsaved_link);
+    list_for_each (at, &store->unpersisted) {
+        const struct cache_file *file = container_of(at, struct cache_file, unpersisted_link);
 
         if (file->dir != NULL && file->dir->memory_backed) {
             good = good && buf_append(ids, &file->file_id, sizeof(file->file_id));
@@ -446,12 +446,12 @@ void store_set_saved(struct store *store, const int64_t *file_ids, size_t count)
 
         store_lock(store);
         file = file_find_locked(store, (uint64_t)file_ids[i]);
-        marked = file != NULL && file->unsaved && file->on_disk;
+        marked = file != NULL && file->unpersisted && file->on_disk;
         if (marked) {
             file_path(file, file->dir, path);
         }
         if (file != NULL) {
-            file_set_unsaved_locked(file, false);
+            file_set_unpersisted_locked(file, false);
         }
         store_unlock(store);
         if (marked) {
@@ -463,16 +463,16 @@ void store_set_saved(struct store *store, const int64_t *file_ids, size_t count)
     store_unlock(store);
 }
 
-bool store_is_unsaved(struct store *store, uint64_t file_id)
+bool store_is_unpersisted(struct store *store, uint64_t file_id)
 {
     const struct cache_file *file;
-    bool unsaved;
+    bool unpersisted;
 
     store_lock(store);
     file = file_find_locked(store, file_id);
-    unsaved = file != NULL && file->unsaved;
+    unpersisted = file != NULL && file->unpersisted;
     store_unlock(store);
-    return unsaved;
+    return unpersisted;
 }
 
 enum alx_code store_keep_block(struct store *store, uint64_t block_id, struct alx_error *err)
@@ -485,7 +485,7 @@ enum alx_code store_keep_block(struct store *store, uint64_t block_id, struct al
         store_lock(store);
         there = !file->detached && block_present_locked(file, id_sequence(block_id));
         if (there) {
-            file_set_unsaved_locked(file, true);
+            file_set_unpersisted_locked(file, true);
         }
         store_unlock(store);
     }

@@ -103,7 +103,7 @@ struct cache_facts {
     bool whole;            /* the length is final and every page there */
     bool complete;         /* and ready */
     bool detached;
-    bool passing;               /* it goes when nobody uses it and its room is needed */
+    bool transient;             /* it goes when nobody uses it and its room is needed */
     const struct tier_dir *dir; /* NULL: none chosen yet */
     int fd;                     /* as cache_file_fd(); -1: it is not open */
     /* Is it known which UFS version the bytes are of? Not before the first of them comes, and not
@@ -149,16 +149,16 @@ void store_discard(struct cache_file *file, const char *reason);
 
 /* A lease: like a use, but the file may be unlinked. While it lives the presence map is kept. When the file is among the
  * next to be evicted, it counts as departed (store_departures_fd()): who does not read it gives his lease back then. */
-void store_lease(struct cache_file *file);
+void store_open_handle(struct cache_file *file);
 void store_unlease(struct cache_file *file); /* the use it was taken through may be over */
 /* Descriptor of the presence map, read-only, owned by the file, valid while leased; the length
  * must be known. Blocks. */
-ALX_MUST_USE enum alx_code store_lease_map(struct cache_file *file, int *out_fd,
-                                           struct alx_error *err);
+ALX_MUST_USE enum alx_code store_handle_map(struct cache_file *file, int *out_fd,
+                                            struct alx_error *err);
 /* The fast way to open a cached file: looks it up, checks and leases it under one lock. NULL unless
  * it is complete, matches @facts, and has its descriptor open or lies in memory. */
-struct cache_file *store_lease_complete(struct store *store, const struct file_facts *facts,
-                                        int *out_fd);
+struct cache_file *store_open_complete_handle(struct store *store, const struct file_facts *facts,
+                                              int *out_fd);
 
 /* The caller is about to fetch the file for a reader who is still to come. That counts as its read, and the first lease
  * does not: else it would seem to be read twice. Nothing changes where somebody has begun with it already. */
@@ -328,9 +328,9 @@ uint64_t store_idle_bytes(struct store *store);
  *
  * A file of its own, outside the cache until it is committed: for a program on this host that
  * writes it itself. */
-struct private_file;
+struct staging_file;
 
-struct private_options {
+struct staging_options {
     uint64_t id; /* file id, or block id: two at once of one id are refused */
     uint64_t reserve_bytes;
     uint64_t expected_bytes; /* it is begun in a directory that can hold so much; 0: not known */
@@ -341,84 +341,84 @@ struct private_options {
      * dots. NULL: it goes. */
     const char *note;
 };
-#define PRIVATE_NOTE_BYTES 128u
+#define STAGING_NOTE_BYTES 128u
 
 /* RESOURCE_EXHAUSTED: no room. ALREADY_EXISTS: one of that id is being written. Blocks. */
-ALX_MUST_USE enum alx_code private_create(struct store *store,
-                                          const struct private_options *options,
-                                          struct private_file **out_private, struct alx_error *err);
-int private_fd(const struct private_file *private_file); /* read-write */
-const char *private_path(const struct private_file *private_file);
+ALX_MUST_USE enum alx_code staging_create(struct store *store,
+                                          const struct staging_options *options,
+                                          struct staging_file **out_staging, struct alx_error *err);
+int staging_fd(const struct staging_file *staging_file); /* read-write */
+const char *staging_path(const struct staging_file *staging_file);
 /* Tell the observer of files that have been written for a second by now: as having the block
  * ID_SEQUENCE_WRITER, until their end. */
 void store_tell_writing(struct store *store);
 /* A descriptor for reading, the caller's, of what is being written as @id. NOT_FOUND: nothing is. */
-ALX_MUST_USE enum alx_code private_open_so_far(struct store *store, uint64_t id, int *out_fd,
-                                               struct alx_error *err);
+ALX_MUST_USE enum alx_code staging_open_incomplete(struct store *store, uint64_t id, int *out_fd,
+                                                   struct alx_error *err);
 /* Would it be larger than its directory's quota with so much more? */
-bool private_outgrows(const struct private_file *private_file, uint64_t more_bytes);
-/* As private_reserve(), for one that does: it is copied to a larger directory. private_fd() is of that copy afterwards,
+bool staging_outgrows(const struct staging_file *staging_file, uint64_t more_bytes);
+/* As staging_reserve(), for one that does: it is copied to a larger directory. staging_fd() is of that copy afterwards,
  * and what is written by an older descriptor is no part of the file. On an error nothing has changed. */
-ALX_MUST_USE enum alx_code private_move(struct private_file *private_file, uint64_t more_bytes,
+ALX_MUST_USE enum alx_code staging_move(struct staging_file *staging_file, uint64_t more_bytes,
                                         uint32_t timeout_ms, struct alx_error *err);
 /* RESOURCE_EXHAUSTED: no room within @timeout_ms; at once where it outgrows its directory. Blocks. */
-ALX_MUST_USE enum alx_code private_reserve(struct private_file *private_file, uint64_t more_bytes,
+ALX_MUST_USE enum alx_code staging_reserve(struct staging_file *staging_file, uint64_t more_bytes,
                                            uint32_t timeout_ms, struct alx_error *err);
-void private_abort(struct private_file *private_file); /* NULL is a no-op */
+void staging_abort(struct staging_file *staging_file); /* NULL is a no-op */
 /* The same, but what has a note stays for the next worker. */
-void private_leave(struct private_file *private_file);
+void staging_leave(struct staging_file *staging_file);
 /* It has another note from now on, and is on the disk with all that was written so far. Blocks. */
-ALX_MUST_USE enum alx_code private_keep(struct private_file *private_file, const char *note,
+ALX_MUST_USE enum alx_code staging_keep(struct staging_file *staging_file, const char *note,
                                         struct alx_error *err);
-/* What a program was writing when the worker before this one ended, as private_create() gave it; its id is @out_id. The
+/* What a program was writing when the worker before this one ended, as staging_create() gave it; its id is @out_id. The
  * program may still be writing. NULL: there is no other one. What nobody takes stays for the next worker. */
-struct private_file *store_take_left(struct store *store, uint64_t *out_id,
-                                     char out_note[PRIVATE_NOTE_BYTES]);
+struct staging_file *store_take_left(struct store *store, uint64_t *out_id,
+                                     char out_note[STAGING_NOTE_BYTES]);
 /* The one of that id. NULL: there is none, or it was taken. */
-struct private_file *store_take_left_of(struct store *store, uint64_t id,
-                                        char out_note[PRIVATE_NOTE_BYTES]);
+struct staging_file *store_take_left_of(struct store *store, uint64_t id,
+                                        char out_note[STAGING_NOTE_BYTES]);
 /* Back to the others, the last to be taken. Without a note it goes. */
-void store_put_left(struct private_file *private_file);
+void store_put_left(struct staging_file *staging_file);
 /* Its program goes on writing, as if this worker had made the file. On an error nothing has changed. ALREADY_EXISTS:
  * one of that id is being written. */
-ALX_MUST_USE enum alx_code private_resume(struct private_file *private_file, struct alx_error *err);
+ALX_MUST_USE enum alx_code staging_resume(struct staging_file *staging_file, struct alx_error *err);
 /* To be called before anything else is done with that one: there may be more of them than descriptors. No-op for
  * others. Blocks. */
-ALX_MUST_USE enum alx_code private_open(struct private_file *private_file, struct alx_error *err);
+ALX_MUST_USE enum alx_code staging_open(struct staging_file *staging_file, struct alx_error *err);
 /* Does another process, or the kernel for one, still have it open? @unsure where its file system cannot tell. Blocks;
- * private_fd() is another one afterwards. */
-bool private_is_held(struct private_file *private_file, bool unsure);
+ * staging_fd() is another one afterwards. */
+bool staging_is_held(struct staging_file *staging_file, bool unsure);
 /* The private file has a hole where the content of the cached file @old shall be. Give it that without
  * copying it: what follows the hole is put behind @old's bytes on the disk, which both files have in
- * common from then on. private_fd() is another one afterwards. FAILED_PRECONDITION, RESOURCE_EXHAUSTED:
+ * common from then on. staging_fd() is another one afterwards. FAILED_PRECONDITION, RESOURCE_EXHAUSTED:
  * nothing has changed. Blocks. */
-ALX_MUST_USE enum alx_code private_continue(struct private_file *private_file,
+ALX_MUST_USE enum alx_code staging_continue(struct staging_file *staging_file,
                                             const struct file_facts *old, struct alx_error *err);
 
-struct private_commit {
+struct staging_commit {
     /* Of the file. Its length may be unknown: that of the private file. What a program writes behind it meanwhile
      * stays in the private file's inode, but is no part of the cached one. */
     struct file_facts facts;
-    bool sync;    /* on the disk before it returns */
-    bool unsaved; /* the UFS has it not: never evict, until store_set_saved() */
+    bool sync;        /* on the disk before it returns */
+    bool unpersisted; /* the UFS has it not: never evict, until store_set_saved() */
     /* The master may not know the file yet, and would have its blocks removed. So the observer does
      * not hear of them before store_tell(). */
     bool withhold;
     uint32_t timeout_ms; /* how long to wait for room, where it needs more than was reserved */
 };
-/* The whole file is there: it becomes the cache file. Takes @private_file, also on errors. @out_file
+/* The whole file is there: it becomes the cache file. Takes @staging_file, also on errors. @out_file
  * (may be NULL): a use of it. FAILED_PRECONDITION: it is shorter than @facts say. ALREADY_EXISTS.
  * RESOURCE_EXHAUSTED: it grew beyond what there is room for. One that has outgrown its directory is moved first
- * (private_move()). Blocks. */
-ALX_MUST_USE enum alx_code private_commit_file(struct private_file *private_file,
-                                               const struct private_commit *commit,
+ * (staging_move()). Blocks. */
+ALX_MUST_USE enum alx_code staging_commit_file(struct staging_file *staging_file,
+                                               const struct staging_commit *commit,
                                                struct cache_file **out_file, struct alx_error *err);
 /* The observer hears now of the blocks of a file committed with @withhold. Harmless for others. */
 void store_tell(struct cache_file *file);
 /* The private file is one block of a file. @facts' length is not looked at. */
-ALX_MUST_USE enum alx_code private_commit_block(struct private_file *private_file,
+ALX_MUST_USE enum alx_code staging_commit_block(struct staging_file *staging_file,
                                                 uint64_t block_id,
-                                                const struct private_commit *commit,
+                                                const struct staging_commit *commit,
                                                 uint64_t *out_length_bytes, struct alx_error *err);
 
 /* A block written through this process, straight into its place in the cache file. */
@@ -460,12 +460,12 @@ ALX_MUST_USE enum alx_code store_set_pinned(struct store *store, const int64_t *
 /* What was written here is never evicted either, until the master has said that the UFS has it: nobody
  * else may. These are the ids to ask about, at most @max; those that were not asked for longest come
  * first. Returns how many. */
-size_t store_list_unsaved(struct store *store, int64_t *out_ids, size_t max);
+size_t store_list_unpersisted(struct store *store, int64_t *out_ids, size_t max);
 /* Append to @ids (int64_t) all such files that lie on a tmpfs or ramfs. False: out of memory. */
 struct buf;
-ALX_MUST_USE bool store_list_unsaved_in_memory(struct store *store, struct buf *ids);
+ALX_MUST_USE bool store_list_unpersisted_in_memory(struct store *store, struct buf *ids);
 void store_set_saved(struct store *store, const int64_t *file_ids, size_t count);
-bool store_is_unsaved(struct store *store, uint64_t file_id);
+bool store_is_unpersisted(struct store *store, uint64_t file_id);
 /* Treat a copy of what others have as if it had been written here: they may go, and no UFS has it. Blocks.
  * NOT_FOUND: the block is not here any more. */
 ALX_MUST_USE enum alx_code store_keep_block(struct store *store, uint64_t block_id,

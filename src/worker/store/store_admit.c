@@ -17,9 +17,9 @@
 #define AHEAD_PART 256u
 #define AHEAD_BYTES_MIN (512u << 10)
 #define AHEAD_BYTES_MAX (256u << 20)
-#define AHEAD_FILES 4u        /* passing at a time, at least, if they are large */
-#define AHEAD_PART_MOST 16u   /* never more than this, whatever would be needed */
-#define PASSING_PART_MOST 64u /* a larger file does not pass */
+#define AHEAD_FILES 4u          /* passing at a time, at least, if they are large */
+#define AHEAD_PART_MOST 16u     /* never more than this, whatever would be needed */
+#define TRANSIENT_PART_MOST 64u /* a larger file does not pass */
 
 static uint64_t least(uint64_t a, uint64_t b)
 {
@@ -42,7 +42,7 @@ void dir_is_short(struct tier_dir *dir, uint64_t file_bytes)
 /* What stays there if nothing is evicted. */
 static uint64_t staying_bytes(const struct tier_dir *dir)
 {
-    return dir->used_bytes - dir->leaving_bytes - dir->passing_bytes;
+    return dir->used_bytes - dir->leaving_bytes - dir->transient_bytes;
 }
 
 uint64_t dir_lacks_bytes(const struct tier_dir *dir)
@@ -50,7 +50,7 @@ uint64_t dir_lacks_bytes(const struct tier_dir *dir)
     if (dir->lost || staying_bytes(dir) + dir->ahead_bytes / 2 <= dir->limit_bytes) {
         return 0;
     }
-    return dir->ahead_bytes > dir->passing_bytes ? dir->ahead_bytes - dir->passing_bytes : 0;
+    return dir->ahead_bytes > dir->transient_bytes ? dir->ahead_bytes - dir->transient_bytes : 0;
 }
 
 /* The master may have named it a moment ago. */
@@ -112,7 +112,7 @@ static bool is_admitted(struct store *store, const struct policy_node *added)
              staying_bytes(dir) + dir->ahead_bytes + added->bytes <= dir->limit_bytes)) {
             return true;
         }
-        passes = passes || (!dir->lost && added->bytes <= dir->quota_bytes / PASSING_PART_MOST);
+        passes = passes || (!dir->lost && added->bytes <= dir->quota_bytes / TRANSIENT_PART_MOST);
     }
     return !passes && !added->doubled;
 }
@@ -152,12 +152,12 @@ void file_admit_locked(struct cache_file *file, uint64_t bytes)
     if (file->used_bytes > 0 || file->on_disk || file->detached) {
         return;
     }
-    file->passing =
+    file->transient =
         !file->wanted && !file->doubled && !file->pinned && !is_admitted(file->store, &added);
-    if (file->passing && !file->judged) { /* not again when it is tried again for want of room */
+    if (file->transient && !file->judged) { /* not again when it is tried again for want of room */
         file->judged = true;
         file->wanted = reuse_is_favourite(file_reuse(file), file->file_id);
-        file->passing = !file->wanted;
+        file->transient = !file->wanted;
     }
 }
 
@@ -165,7 +165,7 @@ void file_admit_locked(struct cache_file *file, uint64_t bytes)
 #define FREE_PART 4u
 static void keep_some_free_locked(struct store *store, const struct tier_dir *dir)
 {
-    passing_give_up_locked(store, dir, dir->ahead_bytes / FREE_PART, false);
+    transient_give_up_locked(store, dir, dir->ahead_bytes / FREE_PART, false);
 }
 
 void file_rest_locked(struct cache_file *file)
@@ -173,25 +173,25 @@ void file_rest_locked(struct cache_file *file)
     struct store *store = file->store;
     unsigned at = file->dir->position;
 
-    list_remove(&file->passing_link);
-    list_push_back(file->leases > 0 ? &store->passing_leased[at] : &store->passing[at],
-                   &file->passing_link);
+    list_remove(&file->transient_link);
+    list_push_back(file->handles > 0 ? &store->transient_leased[at] : &store->transient[at],
+                   &file->transient_link);
     keep_some_free_locked(store, file->dir);
 }
 
-/* Clients that do not know LEASE_PASSING keep their leases. They close a file whose name is gone. One that is not
+/* Clients that do not know CACHE_HANDLE_TRANSIENT keep their leases. They close a file whose name is gone. One that is not
  * whole is being read. */
 static bool may_go(const struct cache_file *file)
 {
     return !file_busy_locked(file) &&
-           (file->leases == 0 || file->pages_present == file->page_count);
+           (file->handles == 0 || file->pages_present == file->page_count);
 }
 
-void passing_give_up_locked(struct store *store, const struct tier_dir *dir, uint64_t bytes,
-                            bool leased_too)
+void transient_give_up_locked(struct store *store, const struct tier_dir *dir, uint64_t bytes,
+                              bool leased_too)
 {
-    struct list_node *lists[] = {&store->passing[dir->position],
-                                 &store->passing_leased[dir->position]};
+    struct list_node *lists[] = {&store->transient[dir->position],
+                                 &store->transient_leased[dir->position]};
 
     for (unsigned i = 0; i < (leased_too ? 2 : 1); i++) {
         while (dir->used_bytes - dir->leaving_bytes + bytes > dir->limit_bytes) {
@@ -201,7 +201,7 @@ void passing_give_up_locked(struct store *store, const struct tier_dir *dir, uin
             if (node == NULL) {
                 break;
             }
-            file = container_of(node, struct cache_file, passing_link);
+            file = container_of(node, struct cache_file, transient_link);
             if (may_go(file)) {
                 file_detach_locked(file, true);
             } /* else it comes back at the end of its use */
@@ -224,7 +224,7 @@ static bool can_pass(struct cache_file *file, uint64_t bytes)
             return true;
         }
         dir_is_short(dir, file->length_bytes);
-        passing_give_up_locked(store, dir, bytes, true); /* for the next one */
+        transient_give_up_locked(store, dir, bytes, true); /* for the next one */
     }
     (void)pthread_cond_signal(&store->wake);
     return false;
@@ -236,7 +236,7 @@ enum alx_code store_reserve(struct cache_file *file, uint64_t bytes, struct alx_
 
     store_lock(file->store);
     file_admit_locked(file, file->length_exact ? file->length_bytes : bytes);
-    if (file->passing && !can_pass(file, bytes)) {
+    if (file->transient && !can_pass(file, bytes)) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED,
                         "no space for %" PRIu64 " bytes: what is cached is read more often", bytes);
     } else {
@@ -253,16 +253,16 @@ enum alx_code store_reserve(struct cache_file *file, uint64_t bytes, struct alx_
 }
 
 /* It does not pass any more. */
-static void stop_passing_locked(struct cache_file *file)
+static void stop_transient_locked(struct cache_file *file)
 {
-    if (!file->passing) {
+    if (!file->transient) {
         return;
     }
-    file->passing = false;
-    list_remove(&file->passing_link);
+    file->transient = false;
+    list_remove(&file->transient_link);
     if (file->dir != NULL && !file->detached) {
-        ALX_ASSERT(file->dir->passing_bytes >= file->used_bytes);
-        file->dir->passing_bytes -= file->used_bytes;
+        ALX_ASSERT(file->dir->transient_bytes >= file->used_bytes);
+        file->dir->transient_bytes -= file->used_bytes;
         mark_dirty_locked(file);
         file_rank_locked(file);
         file_tell_locked(file);
@@ -272,7 +272,7 @@ static void stop_passing_locked(struct cache_file *file)
 void file_stay_locked(struct cache_file *file)
 {
     file->wanted = true;
-    stop_passing_locked(file);
+    stop_transient_locked(file);
     if (!file->doubled) {
         return;
     }
@@ -286,9 +286,9 @@ void file_stay_locked(struct cache_file *file)
 void store_double(struct cache_file *file)
 {
     store_lock(file->store);
-    if (!file->wanted && (file->passing || file->used_bytes == 0)) {
+    if (!file->wanted && (file->transient || file->used_bytes == 0)) {
         file->doubled = true;
-        stop_passing_locked(file);
+        stop_transient_locked(file);
     }
     store_unlock(file->store);
 }

@@ -1,7 +1,7 @@
 /* Appending to a cached file without copying it.
  *
  * A program that appends writes only what is new, into a private file with a hole where the old content
- * is. private_continue() makes a second name for the old cache file's inode, copies what is new to its
+ * is. staging_continue() makes a second name for the old cache file's inode, copies what is new to its
  * end, and gives that to the private file, which is then committed as any other. So there are two cache
  * files with the same bytes on the disk, until the master has the older one removed. That one is read
  * up to its own length.
@@ -68,14 +68,14 @@ void file_cut(struct cache_file *file, int fd)
 
 /* --- Older and newer files --- */
 
-void file_continue_locked(struct cache_file *file, struct private_file *private_file)
+void file_continue_locked(struct cache_file *file, struct staging_file *staging_file)
 {
-    struct cache_file *older = private_file->older;
+    struct cache_file *older = staging_file->older;
 
     if (older == NULL) {
         return;
     }
-    private_file->older = NULL;
+    staging_file->older = NULL;
     file->undivided = older->undivided = true;
     file->older_bytes = older->used_bytes;
     file->used_bytes += older->used_bytes;
@@ -102,7 +102,7 @@ void file_part_locked(struct cache_file *file)
     }
     file->older = older->newer = NULL;
     /* Else a newer one has the bytes, and the room; or somebody reads this one to its end still. */
-    if (!file->continued && file->leases == 0) {
+    if (!file->continued && file->handles == 0) {
         ALX_ASSERT(file->used_bytes >= file->older_bytes);
         file->used_bytes -= file->older_bytes;
         older->used_bytes += file->older_bytes;
@@ -128,11 +128,11 @@ static void leave(struct cache_file *older)
     store_put(older);
 }
 
-void private_part(struct private_file *private_file)
+void staging_part(struct staging_file *staging_file)
 {
-    if (private_file->older != NULL) {
-        leave(private_file->older);
-        private_file->older = NULL;
+    if (staging_file->older != NULL) {
+        leave(staging_file->older);
+        staging_file->older = NULL;
     }
 }
 
@@ -163,7 +163,7 @@ static struct cache_file *begin(struct store *store, const struct file_facts *ol
 
 /* Another name for the inode, in @path; a descriptor to write to it. -1, with errno: somebody else has it,
  * too. */
-static int name_again(const struct private_file *private_file, struct cache_file *older, int fd,
+static int name_again(const struct staging_file *staging_file, struct cache_file *older, int fd,
                       char path[PATH_MAX])
 {
     char from[32];
@@ -179,7 +179,7 @@ static int name_again(const struct private_file *private_file, struct cache_file
         return -1;
     }
     (void)snprintf(path, PATH_MAX, "%.*s/%" PRIu64 ".%" PRIu64, PATH_MAX - 48, older->dir->temp,
-                   private_file->id, ++older->store->last_version);
+                   staging_file->id, ++older->store->last_version);
     fd_path(fd, from);
     if (linkat(AT_FDCWD, from, AT_FDCWD, path, AT_SYMLINK_FOLLOW) != 0) {
         return -1;
@@ -197,42 +197,42 @@ static int name_again(const struct private_file *private_file, struct cache_file
     return -1;
 }
 
-static bool append(const struct private_file *private_file, int to, uint64_t at)
+static bool append(const struct staging_file *staging_file, int to, uint64_t at)
 {
     struct stat status;
 
-    if (fstat(private_file->fd, &status) != 0 || (uint64_t)status.st_size < at) {
+    if (fstat(staging_file->fd, &status) != 0 || (uint64_t)status.st_size < at) {
         return false;
     }
     return ftruncate(to, (off_t)at) == 0 &&
-           io_copy_data(private_file->fd, to, at, (uint64_t)status.st_size) &&
+           io_copy_data(staging_file->fd, to, at, (uint64_t)status.st_size) &&
            ftruncate(to, status.st_size) == 0;
 }
 
 /* Room for what is new, where the older file lies. */
-static enum alx_code move_room(struct private_file *private_file, struct tier_dir *dir,
+static enum alx_code move_room(struct staging_file *staging_file, struct tier_dir *dir,
                                struct alx_error *err)
 {
-    struct store *store = private_file->store;
-    uint64_t bytes = private_file->reserved_bytes;
+    struct store *store = staging_file->store;
+    uint64_t bytes = staging_file->reserved_bytes;
     enum alx_code code = ALX_OK;
 
     store_lock(store);
-    if (dir != private_file->dir) {
+    if (dir != staging_file->dir) {
         code = room_take_locked(store, &dir, bytes, bytes, NULL, err);
     }
-    if (code == ALX_OK && dir != private_file->dir) {
-        room_give_locked(store, private_file->dir, bytes);
-        private_file->dir = dir;
+    if (code == ALX_OK && dir != staging_file->dir) {
+        room_give_locked(store, staging_file->dir, bytes);
+        staging_file->dir = dir;
     }
     store_unlock(store);
     return code;
 }
 
-enum alx_code private_continue(struct private_file *private_file, const struct file_facts *old,
+enum alx_code staging_continue(struct staging_file *staging_file, const struct file_facts *old,
                                struct alx_error *err)
 {
-    struct cache_file *older = begin(private_file->store, old);
+    struct cache_file *older = begin(staging_file->store, old);
     char path[PATH_MAX];
     int fd, write_fd = -1;
     enum alx_code code = ALX_OK;
@@ -242,14 +242,14 @@ enum alx_code private_continue(struct private_file *private_file, const struct f
                         old->file_id);
     }
     if (cache_file_fd(older, &fd, err) == ALX_OK) {
-        write_fd = name_again(private_file, older, fd, path);
+        write_fd = name_again(staging_file, older, fd, path);
     }
     if (write_fd < 0) {
         code = alx_fail(err, ALX_FAILED_PRECONDITION, "file %" PRIu64 " is in use", old->file_id);
-    } else if (!append(private_file, write_fd, older->length_bytes)) {
+    } else if (!append(staging_file, write_fd, older->length_bytes)) {
         code = alx_from_errno(err, errno, "appending to file %" PRIu64, old->file_id);
     } else {
-        code = move_room(private_file, older->dir, err);
+        code = move_room(staging_file, older->dir, err);
     }
     if (code != ALX_OK) {
         if (write_fd >= 0) {
@@ -260,9 +260,9 @@ enum alx_code private_continue(struct private_file *private_file, const struct f
         err->code = ALX_FAILED_PRECONDITION; /* whatever it was: the caller copies the content */
         return err->code;
     }
-    (void)unlink(private_file->path);
-    private_set_fd(private_file, write_fd);
-    memcpy(private_file->path, path, sizeof(path));
-    private_file->older = older;
+    (void)unlink(staging_file->path);
+    staging_set_fd(staging_file, write_fd);
+    memcpy(staging_file->path, path, sizeof(path));
+    staging_file->older = older;
     return ALX_OK;
 }

@@ -224,7 +224,7 @@ static void withdraw(struct block_writer *writer)
         page_clear_locked(file, writer->claim.first + i);
     }
     if (file->pages_present == 0) {
-        file_set_unsaved_locked(file, false);
+        file_set_unpersisted_locked(file, false);
     }
     store_unlock(file->store);
     (void)!claim_punch(&writer->claim); /* else its room comes back with the file's */

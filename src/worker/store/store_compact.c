@@ -1,5 +1,5 @@
 /* A worker has millions of small files, and few of them are in use at a time. So one that nobody uses goes *dormant*: a
- * struct dormant_file, of a quarter of the memory, takes its place in the table and in the order of eviction. Whoever
+ * struct compact_file, of a quarter of the memory, takes its place in the table and in the order of eviction. Whoever
  * asks for it wakes it.
  *
  * Only the store's thread puts files to sleep, and only those to which nobody has a reference. So who holds the lock, or
@@ -20,11 +20,11 @@
 /* clang-format on */
 
 /* A file of one page, which is there. Its length is the node's bytes. */
-struct dormant_file {
+struct compact_file {
     union {
         struct file_entry entry;
         struct { /* in the room that is left in that */
-            uint8_t of_entry[offsetof(struct file_entry, dormant) + 1];
+            uint8_t of_entry[offsetof(struct file_entry, compact) + 1];
             uint8_t dir; /* its position; NO_DIR: none */
             uint16_t dataset;
             uint32_t crc;
@@ -46,18 +46,18 @@ struct dormant_file {
 };
 #define NO_DIR UINT8_MAX
 
-static_assert(sizeof(struct dormant_file) <= 112, "the next size that memory comes in is 128");
+static_assert(sizeof(struct compact_file) <= 112, "the next size that memory comes in is 128");
 static_assert(TIER_DIRS_MAX <= NO_DIR, "a byte names the directory");
 
-static struct dormant_file *dormant_of(struct file_entry *entry)
+static struct compact_file *compact_of(struct file_entry *entry)
 {
-    ALX_ASSERT(entry->dormant);
-    return container_of(entry, struct dormant_file, entry);
+    ALX_ASSERT(entry->compact);
+    return container_of(entry, struct compact_file, entry);
 }
 
 /* --- From one form to the other --- */
 
-/* Does a struct dormant_file say all that it is? */
+/* Does a struct compact_file say all that it is? */
 static bool fits(const struct cache_file *file)
 {
     return file->page_count == 1 && file->pages_present == 1 && file->on_disk &&
@@ -65,95 +65,95 @@ static bool fits(const struct cache_file *file)
            file->one_extent.node.bytes == file->length_bytes &&
            file->block_size_bytes <= UINT32_MAX &&
            (file->page_bytes & (file->page_bytes - 1)) == 0 && !file->undivided &&
-           !file->continued && file->older == NULL && file->newer == NULL && !file->unsaved &&
-           !file->restored && !file->passing && !file->withheld && !file->moving &&
+           !file->continued && file->older == NULL && file->newer == NULL && !file->unpersisted &&
+           !file->restored && !file->transient && !file->withheld && !file->moving &&
            file->fd_read < 0 && file->fd_write < 0 && file->map == NULL;
 }
 
 /* NULL: no memory. */
-static struct dormant_file *to_dormant(struct cache_file *file)
+static struct compact_file *to_compact(struct cache_file *file)
 {
-    struct dormant_file *dormant = calloc(1, sizeof(*dormant));
+    struct compact_file *compact = calloc(1, sizeof(*compact));
 
-    if (dormant == NULL) {
+    if (compact == NULL) {
         return NULL;
     }
-    dormant->entry.file_id = file->file_id;
-    dormant->entry.dormant = true;
-    dormant->dir = file->dir == NULL ? NO_DIR : (uint8_t)file->dir->position;
-    dormant->dataset = file->dataset;
-    dormant->crc = file->one_crc;
-    dormant->version = file->version;
-    dormant->identity_known = file->identity.known;
-    dormant->mount_id = file->identity.mount_id;
-    dormant->ufs_mtime_ms = file->identity.mtime_ms;
-    dormant->content_hash = file->identity.content_hash;
-    dormant->mtime_ns = file->mtime_ns;
-    dormant->block_size_bytes = (uint32_t)file->block_size_bytes;
-    dormant->page_shift = (unsigned)__builtin_ctz(file->page_bytes) & 31u;
-    dormant->verified = file->pages_verified > 0;
-    dormant->read_below = file->lower_read_ms != 0;
-#define KEEP(name) dormant->name = file->name;
+    compact->entry.file_id = file->file_id;
+    compact->entry.compact = true;
+    compact->dir = file->dir == NULL ? NO_DIR : (uint8_t)file->dir->position;
+    compact->dataset = file->dataset;
+    compact->crc = file->one_crc;
+    compact->version = file->version;
+    compact->identity_known = file->identity.known;
+    compact->mount_id = file->identity.mount_id;
+    compact->ufs_mtime_ms = file->identity.mtime_ms;
+    compact->content_hash = file->identity.content_hash;
+    compact->mtime_ns = file->mtime_ns;
+    compact->block_size_bytes = (uint32_t)file->block_size_bytes;
+    compact->page_shift = (unsigned)__builtin_ctz(file->page_bytes) & 31u;
+    compact->verified = file->pages_verified > 0;
+    compact->read_below = file->lower_read_ms != 0;
+#define KEEP(name) compact->name = file->name;
     KEPT_FLAGS(KEEP)
 #undef KEEP
     policy_relocate(file->dir == NULL ? NULL : file_policy(file), &file->one_extent.node,
-                    &dormant->node);
-    dormant->node.part = file->part;
-    dormant->node.dormant = true;
-    return dormant;
+                    &compact->node);
+    compact->node.part = file->part;
+    compact->node.compact = true;
+    return compact;
 }
 
 /* NULL: no memory. */
-static struct cache_file *to_awake(struct store *store, struct dormant_file *dormant)
+static struct cache_file *to_awake(struct store *store, struct compact_file *compact)
 {
-    struct cache_file *file = file_new_as(store, dormant->entry.file_id, dormant->version,
-                                          dormant->block_size_bytes, 1u << dormant->page_shift);
+    struct cache_file *file = file_new_as(store, compact->entry.file_id, compact->version,
+                                          compact->block_size_bytes, 1u << compact->page_shift);
 
     if (file == NULL) {
         return NULL;
     }
-    file->dir = entry_dir(store, &dormant->entry);
-    file->dataset = dormant->dataset;
-    file->part = dormant->node.part;
-    file->length_bytes = file->used_bytes = dormant->node.bytes;
+    file->dir = entry_dir(store, &compact->entry);
+    file->dataset = compact->dataset;
+    file->part = compact->node.part;
+    file->length_bytes = file->used_bytes = compact->node.bytes;
     file->on_disk = true;
     file->page_count = file->pages_present = file->present[0] = 1;
-    file->pages_verified = file->verified[0] = dormant->verified;
-    file->one_crc = dormant->crc;
-    file->identity = (struct record_identity){.known = dormant->identity_known,
-                                              .mount_id = dormant->mount_id,
-                                              .mtime_ms = dormant->ufs_mtime_ms,
-                                              .content_hash = dormant->content_hash};
-    file->mtime_ns = dormant->mtime_ns;
-    file->lower_read_ms = dormant->read_below; /* long ago */
-#define TAKE(name) file->name = dormant->name;
+    file->pages_verified = file->verified[0] = compact->verified;
+    file->one_crc = compact->crc;
+    file->identity = (struct record_identity){.known = compact->identity_known,
+                                              .mount_id = compact->mount_id,
+                                              .mtime_ms = compact->ufs_mtime_ms,
+                                              .content_hash = compact->content_hash};
+    file->mtime_ns = compact->mtime_ns;
+    file->lower_read_ms = compact->read_below; /* long ago */
+#define TAKE(name) file->name = compact->name;
     KEPT_FLAGS(TAKE)
 #undef TAKE
-    policy_relocate(file->dir == NULL ? NULL : file_policy(file), &dormant->node,
+    policy_relocate(file->dir == NULL ? NULL : file_policy(file), &compact->node,
                     &file->one_extent.node);
-    file->one_extent.node.dormant = false;
+    file->one_extent.node.compact = false;
     return file;
 }
 
 struct file_entry *file_pack(struct cache_file *file)
 {
-    struct dormant_file *dormant = fits(file) ? to_dormant(file) : NULL;
+    struct compact_file *compact = fits(file) ? to_compact(file) : NULL;
 
-    if (dormant == NULL) {
+    if (compact == NULL) {
         return &file->entry;
     }
     file_free(file);
-    return &dormant->entry;
+    return &compact->entry;
 }
 
 struct cache_file *file_unpack(struct store *store, struct file_entry *entry)
 {
     struct cache_file *file;
 
-    if (!entry->dormant) {
+    if (!entry->compact) {
         return entry_file(entry);
     }
-    file = to_awake(store, dormant_of(entry));
+    file = to_awake(store, compact_of(entry));
     if (file != NULL) {
         entry_free(entry);
     }
@@ -162,8 +162,8 @@ struct cache_file *file_unpack(struct store *store, struct file_entry *entry)
 
 void entry_free(struct file_entry *entry)
 {
-    if (entry->dormant) {
-        free(dormant_of(entry));
+    if (entry->compact) {
+        free(compact_of(entry));
     } else {
         file_free(entry_file(entry));
     }
@@ -178,25 +178,25 @@ struct file_entry *entry_next_locked(const struct store *store, size_t *cursor)
 
 struct tier_dir *entry_dir(const struct store *store, struct file_entry *entry)
 {
-    if (!entry->dormant) {
+    if (!entry->compact) {
         return entry_file(entry)->dir;
     }
-    return dormant_of(entry)->dir == NO_DIR ? NULL : store->tiers.dirs[dormant_of(entry)->dir];
+    return compact_of(entry)->dir == NO_DIR ? NULL : store->tiers.dirs[compact_of(entry)->dir];
 }
 
 bool entry_is_pinned(struct file_entry *entry)
 {
-    return entry->dormant ? dormant_of(entry)->pinned : entry_file(entry)->pinned;
+    return entry->compact ? compact_of(entry)->pinned : entry_file(entry)->pinned;
 }
 
 struct cache_file *file_wake_locked(struct store *store, struct file_entry *entry)
 {
     struct cache_file *file;
 
-    if (!entry->dormant) {
+    if (!entry->compact) {
         return entry_file(entry);
     }
-    file = to_awake(store, dormant_of(entry));
+    file = to_awake(store, compact_of(entry));
     if (file != NULL) {
         id_set_replace(&store->files, &file->file_id);
         entry_free(entry);
@@ -217,10 +217,10 @@ struct extent *extent_wake_locked(struct store *store, struct policy_node *node)
 {
     struct cache_file *file;
 
-    if (node == NULL || !node->dormant) {
+    if (node == NULL || !node->compact) {
         return node == NULL ? NULL : container_of(node, struct extent, node);
     }
-    file = file_wake_locked(store, &container_of(node, struct dormant_file, node)->entry);
+    file = file_wake_locked(store, &container_of(node, struct compact_file, node)->entry);
     return file == NULL ? NULL : &file->one_extent;
 }
 
@@ -237,7 +237,7 @@ void file_doze_locked(struct cache_file *file)
 /* Whatever keeps it awake calls file_doze_locked() when that is over, unless it is only the time. */
 static void lull_locked(struct cache_file *file, uint64_t now_ms)
 {
-    struct dormant_file *dormant;
+    struct compact_file *compact;
 
     if (file->refs > 1 || !fits(file) || !list_empty(&file->claims) ||
         !list_empty(&file->dirty_link) || !list_empty(&file->climb_link)) {
@@ -248,9 +248,9 @@ static void lull_locked(struct cache_file *file, uint64_t now_ms)
         file_doze_locked(file);
         return;
     }
-    dormant = to_dormant(file);
-    if (dormant != NULL) {
-        id_set_replace(&file->store->files, &dormant->entry.file_id);
+    compact = to_compact(file);
+    if (compact != NULL) {
+        id_set_replace(&file->store->files, &compact->entry.file_id);
         file_free(file);
     }
 }

@@ -144,7 +144,7 @@ enum alx_code file_write_fd(struct cache_file *file, int *out_fd, struct alx_err
 {
     char path[PATH_MAX];
     int fd;
-    bool on_disk, exact, detached, lent, unsaved;
+    bool on_disk, exact, detached, lent, unpersisted;
     uint64_t length;
 
     store_lock(file->store);
@@ -155,7 +155,7 @@ enum alx_code file_write_fd(struct cache_file *file, int *out_fd, struct alx_err
     length = file->length_bytes;
     detached = file->detached;
     lent = file->lent;
-    unsaved = file->unsaved;
+    unpersisted = file->unpersisted;
     file_path(file, file->dir, path);
     store_unlock(file->store);
     if (fd >= 0) {
@@ -163,7 +163,7 @@ enum alx_code file_write_fd(struct cache_file *file, int *out_fd, struct alx_err
         return ALX_OK;
     }
     if (!detached && lent && file_is_still_written(file)) {
-        if (!unsaved) {
+        if (!unpersisted) {
             store_detach(file, "the program that wrote it has it open still");
         }
         detached = true;
@@ -329,7 +329,7 @@ enum alx_code file_reserve_locked(struct cache_file *file, uint64_t bytes, const
     code = room_take_locked(file->store, &file->dir, bytes, whole_bytes, medium, err);
     if (code == ALX_OK) {
         file->used_bytes += bytes;
-        file->dir->passing_bytes += file->passing ? bytes : 0;
+        file->dir->transient_bytes += file->transient ? bytes : 0;
     }
     return code;
 }
@@ -363,8 +363,8 @@ void file_unreserve_locked(struct cache_file *file, uint64_t bytes)
     if (file->detached) {
         ALX_ASSERT(dir->leaving_bytes >= bytes);
         dir->leaving_bytes -= bytes;
-    } else if (file->passing) {
-        dir->passing_bytes -= bytes;
+    } else if (file->transient) {
+        dir->transient_bytes -= bytes;
     }
 }
 
@@ -434,7 +434,7 @@ void dir_lost_locked(struct store *store, struct tier_dir *dir, const char *why)
         struct cache_file *file =
             entry_dir(store, entry) == dir ? file_wake_locked(store, entry) : NULL;
 
-        if (file != NULL && file->unsaved) {
+        if (file != NULL && file->unpersisted) {
             kept++; /* most disks that fail can still be read */
         } else if (file != NULL) {
             files[count++] = file;

@@ -57,7 +57,7 @@ struct policy *file_policy(const struct cache_file *file)
 
 void mark_dirty_locked(struct cache_file *file)
 {
-    if (!file->detached && !file->passing && file->on_disk && list_empty(&file->dirty_link)) {
+    if (!file->detached && !file->transient && file->on_disk && list_empty(&file->dirty_link)) {
         list_push_back(&file->store->dirty[file->dir->position], &file->dirty_link);
     }
 }
@@ -165,8 +165,8 @@ struct cache_file *file_new_as(struct store *store, uint64_t file_id, uint64_t v
     list_init(&file->dirty_link);
     list_init(&file->open_link);
     list_init(&file->reap_link);
-    list_init(&file->unsaved_link);
-    list_init(&file->passing_link);
+    list_init(&file->unpersisted_link);
+    list_init(&file->transient_link);
     list_init(&file->climb_link);
     return file;
 }
@@ -329,7 +329,7 @@ void file_rank_locked(struct cache_file *file)
     for (uint32_t i = 0; file->dir != NULL && !file->detached && i < file->extent_count; i++) {
         struct policy_node *node = &file->extents[i].node;
 
-        if (file->pinned || file->unsaved || file->passing) {
+        if (file->pinned || file->unpersisted || file->transient) {
             policy_remove(file_policy(file), node);
         } else if (!node->member) {
             extent_rank_locked(file, i);
@@ -337,21 +337,21 @@ void file_rank_locked(struct cache_file *file)
     }
 }
 
-void file_set_unsaved_locked(struct cache_file *file, bool unsaved)
+void file_set_unpersisted_locked(struct cache_file *file, bool unpersisted)
 {
-    bool was = file->unsaved;
+    bool was = file->unpersisted;
 
-    if (unsaved) {
+    if (unpersisted) {
         file_stay_locked(file);
     }
-    file->unsaved = unsaved;
-    list_remove(&file->unsaved_link);
-    if (unsaved) {
-        list_push_front(&file->store->unsaved, &file->unsaved_link);
+    file->unpersisted = unpersisted;
+    list_remove(&file->unpersisted_link);
+    if (unpersisted) {
+        list_push_front(&file->store->unpersisted, &file->unpersisted_link);
     }
-    if (!unsaved && file->dir != NULL && file->dir->lost) {
+    if (!unpersisted && file->dir != NULL && file->dir->lost) {
         file_detach_locked(file, false); /* it was kept there for that alone */
-    } else if (unsaved != was) {
+    } else if (unpersisted != was) {
         file_rank_locked(file);
         file_doze_locked(file);
     }
@@ -374,7 +374,7 @@ void file_climb_locked(struct cache_file *file)
     struct store *store = file->store;
     uint64_t now_ms;
 
-    if (file->dir == NULL || file->dir->level == 0 || file->passing || file->unsaved ||
+    if (file->dir == NULL || file->dir->level == 0 || file->transient || file->unpersisted ||
         file->placed || file->detached || !list_empty(&file->climb_link) ||
         store->climber_count == CLIMBERS_MAX ||
         !conf_bool(store->conf, CONF_ALLUXIO_WORKER_MANAGEMENT_TIER_PROMOTE_ENABLED)) {
@@ -410,7 +410,7 @@ void file_detach_locked(struct cache_file *file, bool unlink_name)
     block_files_drop_locked(file);
     store->block_count -= whole_blocks_locked(file);
     for (uint32_t i = 0; i < block_count_locked(file); i++) {
-        if (store->observer.block_removed != NULL && !file->passing &&
+        if (store->observer.block_removed != NULL && !file->transient &&
             block_present_locked(file, i)) {
             store->observer.block_removed(store->observer.context,
                                           id_block(id_container(file->file_id), i));
@@ -424,23 +424,23 @@ void file_detach_locked(struct cache_file *file, bool unlink_name)
     }
     list_remove(&file->reap_link);
     list_remove(&file->dirty_link);
-    list_remove(&file->unsaved_link);
-    list_remove(&file->passing_link);
+    list_remove(&file->unpersisted_link);
+    list_remove(&file->transient_link);
     file_rest_below_locked(file);
     id_set_remove(&store->files, file->file_id);
     departures_note(store->departures, file->file_id);
     if (file->dir != NULL) {
-        if (!file->passing && !file->dir->lost) {
+        if (!file->transient && !file->dir->lost) {
             /* A record that stays behind lists a file that is gone: dropped at the next start. */
             (void)!map_put(&store->deleted[file->dir->position], file->file_id, store);
         }
         file->dir->leaving_bytes += file->used_bytes;
-        file->dir->passing_bytes -= file->passing ? file->used_bytes : 0;
+        file->dir->transient_bytes -= file->transient ? file->used_bytes : 0;
     }
     if (unlink_name && file->on_disk) {
         file->aside =
-            file->unsaved && file->length_bytes > 0; /* also where all its pages are damaged */
-        file->refs++;                                /* the reaper's */
+            file->unpersisted && file->length_bytes > 0; /* also where all its pages are damaged */
+        file->refs++;                                    /* the reaper's */
         list_push_back(&store->unlinks, &file->reap_link);
         (void)pthread_cond_signal(&store->wake);
     }
@@ -449,7 +449,7 @@ void file_detach_locked(struct cache_file *file, bool unlink_name)
 
 void file_remove_locked(struct cache_file *file)
 {
-    file->unsaved = false;
+    file->unpersisted = false;
     file_detach_locked(file, true);
 }
 
@@ -458,9 +458,9 @@ void file_use_ended_locked(struct cache_file *file)
     if (file_busy_locked(file) || file->detached) {
         return;
     }
-    if (file->passing && file->pages_present > 0) {
+    if (file->transient && file->pages_present > 0) {
         file_rest_locked(file);
-    } else if (file->leases == 0 && file->pages_present == 0) {
+    } else if (file->handles == 0 && file->pages_present == 0) {
         file_detach_locked(file, true); /* nothing came of it */
     }
 }
@@ -740,7 +740,7 @@ static void detach(struct cache_file *file, const char *reason, bool wanted)
     store_lock(file->store);
     if (!file->detached) {
         LOG_INFO("event=cache_dropped file=%" PRIu64 " reason=\"%s\"", file->file_id, reason);
-        file->unsaved = file->unsaved && wanted;
+        file->unpersisted = file->unpersisted && wanted;
         file_detach_locked(file, true);
     }
     store_unlock(file->store);

@@ -67,7 +67,7 @@ static enum alx_code write_batch(struct store *store, struct tier_dir *dir,
 }
 
 /* After a failed write, under the index's lock: all records again, once there is room. */
-static bool mend_index(struct store *store, struct tier_dir *dir)
+static bool repair_index(struct store *store, struct tier_dir *dir)
 {
     struct file_entry *entry;
     struct alx_error err = {0};
@@ -170,7 +170,7 @@ static bool write_some(struct store *store, struct tier_dir *dir, struct records
     bool more = true;
 
     /* One that cannot be read well would be begun anew, and what it lists would not come back. */
-    if (store_dir_lost(store, dir) || (dir->index_failed && !mend_index(store, dir))) {
+    if (store_dir_lost(store, dir) || (dir->index_failed && !repair_index(store, dir))) {
         return false;
     }
     store_lock(store);

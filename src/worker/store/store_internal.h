@@ -31,10 +31,10 @@ struct extent {
 /* What the store's table has of a file: this begins a struct cache_file, or what stands for one (store_compact.c). */
 struct file_entry {
     uint64_t file_id;
-    bool dormant;
+    bool compact;
 };
 
-/* A member that outlasts the uses of a small file needs a place in struct dormant_file, or has to keep it awake. */
+/* A member that outlasts the uses of a small file needs a place in struct compact_file, or has to keep it awake. */
 struct cache_file {
     union {
         struct file_entry entry;
@@ -49,7 +49,7 @@ struct cache_file {
     struct tier_dir *dir; /* NULL until the first reservation */
     uint32_t page_bytes, page_count, pages_present, pages_verified;
     uint32_t refs; /* uses + leases + the table's + the reaper's; freed at 0 */
-    uint32_t uses, leases;
+    uint32_t uses, handles;
     uint8_t one_bits[2]; /* what @present and @verified point to, in a file of one page */
     uint16_t dataset;    /* as datasets_find() */
     uint8_t part;        /* of the cache, that it belongs to */
@@ -58,20 +58,20 @@ struct cache_file {
     bool unpunched; /* somebody may read it without a lease: from an earlier life, or so far */
     bool lent;      /* who wrote it may have it open still, and write on: see file_write_fd() */
     bool on_disk;
-    bool dirty;    /* its record waits to be written */
-    bool pinned;   /* by the master's list */
-    bool placed;   /* pinned, and moved to a medium that was asked for: it does not go up */
-    bool unsaved;  /* written here, and not known to be in the UFS */
-    bool restored; /* unsaved, and the master may have forgotten it: store_join.c */
-    bool aside;    /* detached while it was: its name becomes a hidden one, instead of going */
+    bool dirty;       /* its record waits to be written */
+    bool pinned;      /* by the master's list */
+    bool placed;      /* pinned, and moved to a medium that was asked for: it does not go up */
+    bool unpersisted; /* written here, and not known to be in the UFS */
+    bool restored;    /* unsaved, and the master may have forgotten it: store_join.c */
+    bool aside;       /* detached while it was: its name becomes a hidden one, instead of going */
     /* Its pages are being copied to another directory, and none came or went since that began. */
     bool moving;
-    bool withheld; /* until store_tell() */
-    bool passing;  /* store_admit.c */
-    bool wanted;   /* store_want(), or a favourite */
-    bool foreseen; /* store_foresee() */
-    bool judged;   /* it is known whether it is a favourite */
-    bool doubled;  /* another worker has it, too, and nobody wants it here: store_double() */
+    bool withheld;  /* until store_tell() */
+    bool transient; /* store_admit.c */
+    bool wanted;    /* store_want(), or a favourite */
+    bool foreseen;  /* store_foresee() */
+    bool judged;    /* it is known whether it is a favourite */
+    bool doubled;   /* another worker has it, too, and nobody wants it here: store_double() */
     /* Its room is not that of its pages, since it has holes, or its bytes are also those of another
      * file: so it goes only as a whole. */
     bool undivided;
@@ -95,20 +95,20 @@ struct cache_file {
     struct list_node dirty_link; /* dirty */
     struct list_node open_link;  /* has descriptors, least recently used first */
     struct list_node reap_link;  /* drowsy; once it is detached: to unlink, or dead */
-    struct list_node unsaved_link;
-    struct list_node passing_link; /* passing, and in no use */
+    struct list_node unpersisted_link;
+    struct list_node transient_link; /* passing, and in no use */
     struct list_node climb_link;
     uint64_t
         recall_until_ms; /* store_reaper.c waits so long for its leases; 0: not recalled since the last one began */
     uint64_t lower_read_ms; /* when it was first read in a lower tier; 0: not yet */
 };
 
-struct private_file {
+struct staging_file {
     struct store *store;
     uint64_t id;
     struct tier_dir *dir;
     uint64_t reserved_bytes; /* of @dir */
-    bool read_so_far;        /* somebody has a descriptor, and no lease */
+    bool read_incomplete;    /* somebody has a descriptor, and no lease */
     bool shared;             /* others can write it until it is committed */
     uint64_t since_ms;
     bool told; /* store_tell_writing() */
@@ -143,7 +143,7 @@ struct store {
     struct list_node drowsy;       /* files that may be ready to go dormant */
     struct departures *departures; /* from these */
     size_t block_count;            /* wholly present, of these files */
-    struct map writing;            /* id -> private_file */
+    struct map writing;            /* id -> staging_file */
     struct list_node left;         /* store_take_left() */
     struct map pinned;             /* ids of the master's list */
     uint64_t pinned_hash;
@@ -152,10 +152,10 @@ struct store {
     struct list_node open_files, unlinks, dead;
     struct list_node late; /* store_move.c: old copies of files whose new ones have no record yet */
     /* Passing files in no use, of each directory; the front is so for longest. Some are in use again. */
-    struct list_node passing[TIER_DIRS_MAX], passing_leased[TIER_DIRS_MAX];
+    struct list_node transient[TIER_DIRS_MAX], transient_leased[TIER_DIRS_MAX];
     struct list_node climbers; /* in lower tiers, and read again: they may go up */
     size_t climber_count;
-    struct list_node unsaved;          /* those that the master was asked about longest ago first */
+    struct list_node unpersisted;      /* those that the master was asked about longest ago first */
     _Atomic uint64_t damaged_pages;    /* of them */
     struct map deleted[TIER_DIRS_MAX]; /* ids whose records go with the next batch */
     struct map block_files;            /* store_share.c: block id -> block_file */
@@ -202,12 +202,12 @@ static inline void bit_clear(uint8_t *bits, uint32_t at)
 /* --- store_file.c: life in the table, numbers --- */
 
 /* store_write.c: what store_tell_writing() told of. */
-void private_for_each_told_locked(struct store *store, store_block_fn visit, void *context);
+void staging_for_each_told_locked(struct store *store, store_block_fn visit, void *context);
 /* store_left.c: find what is left in @dir, and count its room. The store's threads do not run yet. */
 ALX_MUST_USE enum alx_code left_load(struct store *store, struct tier_dir *dir,
                                      struct alx_error *err);
 /* What it is left with for the next worker. False: it goes. */
-bool left_note(const struct private_file *private_file, char out_note[PRIVATE_NOTE_BYTES]);
+bool left_note(const struct staging_file *staging_file, char out_note[STAGING_NOTE_BYTES]);
 void left_free(struct store *store); /* those that nobody took */
 
 /* The counters of the store. */
@@ -260,7 +260,7 @@ void file_detach_locked(struct cache_file *file, bool unlink_name);
 void file_remove_locked(struct cache_file *file);
 /* Into the order of eviction, or out of it, after what keeps it has changed. */
 void file_rank_locked(struct cache_file *file);
-void file_set_unsaved_locked(struct cache_file *file, bool unsaved);
+void file_set_unpersisted_locked(struct cache_file *file, bool unpersisted);
 bool file_busy_locked(const struct cache_file *file);
 /* A use or a lease is over, perhaps the last one. */
 void file_use_ended_locked(struct cache_file *file);
@@ -293,7 +293,7 @@ struct file_entry *entry_next_locked(const struct store *store, size_t *cursor);
 /* NULL: it is dormant. Then it has one block, which is there and was told of. It is saved, and not passing. */
 static inline struct cache_file *entry_file(struct file_entry *entry)
 {
-    return entry->dormant ? NULL : container_of(entry, struct cache_file, entry);
+    return entry->compact ? NULL : container_of(entry, struct cache_file, entry);
 }
 struct tier_dir *entry_dir(const struct store *store, struct file_entry *entry);
 bool entry_is_pinned(struct file_entry *entry);
@@ -312,7 +312,7 @@ void entry_free(struct file_entry *entry); /* as file_free() */
 /* Modes of cache files. An only copy says so by itself, since the index could get lost: without a record it is
  * set aside at the next start, while all others are removed. */
 #define MODE_SAVED 0644
-#define MODE_UNSAVED (MODE_SAVED | S_ISVTX)
+#define MODE_UNPERSISTED (MODE_SAVED | S_ISVTX)
 /* Whoever finds it may know what it is: the cache file @name in @folder_fd gets a hidden name, and is out of the quota.
  * @name may be a path. False: it has its old one still (a WARN line says why). */
 bool set_aside(int folder_fd, const char *name);
@@ -362,8 +362,8 @@ void file_note_read_locked(struct cache_file *file, uint32_t page, bool cached);
 /* Nobody uses a passing file just now: it goes when its room is needed. */
 void file_rest_locked(struct cache_file *file);
 /* Have @bytes free, or about to be, by giving up such files; @leased_too: also whole ones that have leases. */
-void passing_give_up_locked(struct store *store, const struct tier_dir *dir, uint64_t bytes,
-                            bool leased_too);
+void transient_give_up_locked(struct store *store, const struct tier_dir *dir, uint64_t bytes,
+                              bool leased_too);
 /* It stays when nobody uses it any more. */
 void file_stay_locked(struct cache_file *file);
 
@@ -405,18 +405,18 @@ ALX_MUST_USE enum alx_code sum_page(int fd, uint64_t offset_bytes, size_t bytes,
 
 /* --- store_append.c --- */
 
-/* @file becomes the cache file of a private file that continues private_file->older: it takes over the
+/* @file becomes the cache file of a private file that continues staging_file->older: it takes over the
  * room. */
-void file_continue_locked(struct cache_file *file, struct private_file *private_file);
+void file_continue_locked(struct cache_file *file, struct staging_file *staging_file);
 /* @file goes: what it continued is the newest again, and has its room back. */
 void file_part_locked(struct cache_file *file);
 /* Cut off what is behind the end of the file, left there by a commit that came to nothing. @fd: of the
  * file, for reading. Blocks. */
 void file_cut(struct cache_file *file, int fd);
 /* Another descriptor instead of the old one, which is closed. Takes @fd; -1: none. */
-void private_set_fd(struct private_file *private_file, int fd);
+void staging_set_fd(struct staging_file *staging_file, int fd);
 /* A private file that is given up continues nothing any more. Blocks. */
-void private_part(struct private_file *private_file);
+void staging_part(struct staging_file *staging_file);
 
 /* --- store_write.c, and above it store_block.c --- */
 

@@ -144,7 +144,7 @@ static void choose_files(struct leaving *leaving, uint64_t last_version)
     for (size_t i = 0; i < count; i++) {
         struct cache_file *file = leaving->files[i];
 
-        if (file->unsaved && file->pages_present > 0) {
+        if (file->unpersisted && file->pages_present > 0) {
             file->refs++;
             leaving->files[leaving->count++] = file;
         } else {
@@ -209,8 +209,8 @@ static void distrust_removals(struct store *store, const struct tier_dir *dir,
                               uint64_t last_version)
 {
     store_lock(store);
-    list_for_each (at, &store->unsaved) {
-        struct cache_file *file = container_of(at, struct cache_file, unsaved_link);
+    list_for_each (at, &store->unpersisted) {
+        struct cache_file *file = container_of(at, struct cache_file, unpersisted_link);
 
         file->restored = file->restored || (file->dir == dir && file->version <= last_version);
     }

@@ -16,7 +16,7 @@
 
 /* False: it is none of ours. */
 static bool read_name(const char *name, uint64_t *out_id, uint64_t *out_version,
-                      char out_note[PRIVATE_NOTE_BYTES])
+                      char out_note[STAGING_NOTE_BYTES])
 {
     char canonical[NAME_MAX + 1];
 
@@ -32,44 +32,44 @@ static bool read_name(const char *name, uint64_t *out_id, uint64_t *out_version,
 static enum alx_code load_one(struct store *store, struct tier_dir *dir, int folder_fd,
                               const char *name, uint64_t id, struct alx_error *err)
 {
-    struct private_file *private_file = calloc(1, sizeof(*private_file));
+    struct staging_file *staging_file = calloc(1, sizeof(*staging_file));
     struct stat status;
 
-    if (private_file == NULL) {
+    if (staging_file == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
     if (fstatat(folder_fd, name, &status, AT_SYMLINK_NOFOLLOW) != 0) {
-        free(private_file);
+        free(staging_file);
         return alx_from_errno(err, errno, "%s/%s", dir->left, name);
     }
-    private_file->store = store;
-    private_file->id = id;
-    private_file->dir = dir;
-    private_file->since_ms = clock_mono_ms(store->clock);
-    private_file->fd = -1;
-    (void)snprintf(private_file->path, sizeof(private_file->path), "%.*s/%s",
+    staging_file->store = store;
+    staging_file->id = id;
+    staging_file->dir = dir;
+    staging_file->since_ms = clock_mono_ms(store->clock);
+    staging_file->fd = -1;
+    (void)snprintf(staging_file->path, sizeof(staging_file->path), "%.*s/%s",
                    PATH_MAX - NAME_MAX - 2, dir->left, name);
-    private_file->reserved_bytes = (uint64_t)status.st_blocks * 512;
-    dir->used_bytes += private_file->reserved_bytes;
-    list_push_back(&store->left, &private_file->left_link);
+    staging_file->reserved_bytes = (uint64_t)status.st_blocks * 512;
+    dir->used_bytes += staging_file->reserved_bytes;
+    list_push_back(&store->left, &staging_file->left_link);
     return ALX_OK;
 }
 
-static uint64_t version_of(const struct private_file *private_file)
+static uint64_t version_of(const struct staging_file *staging_file)
 {
-    char note[PRIVATE_NOTE_BYTES];
+    char note[STAGING_NOTE_BYTES];
     uint64_t id, version = 0;
 
-    (void)!read_name(strrchr(private_file->path, '/') + 1, &id, &version, note);
+    (void)!read_name(strrchr(staging_file->path, '/') + 1, &id, &version, note);
     return version;
 }
 
-static void forget(struct private_file *private_file)
+static void forget(struct staging_file *staging_file)
 {
-    (void)unlink(private_file->path); /* else it is found again at the next start */
-    private_file->dir->used_bytes -= private_file->reserved_bytes;
-    list_remove(&private_file->left_link);
-    free(private_file);
+    (void)unlink(staging_file->path); /* else it is found again at the next start */
+    staging_file->dir->used_bytes -= staging_file->reserved_bytes;
+    list_remove(&staging_file->left_link);
+    free(staging_file);
 }
 
 /* A writer that outlived a worker has begun the file anew. When the next worker ended, too, there are both. */
@@ -79,8 +79,8 @@ static enum alx_code keep_newest(struct store *store, struct alx_error *err)
     enum alx_code code = ALX_OK;
 
     list_for_each_safe (at, &store->left) {
-        struct private_file *found = container_of(at, struct private_file, left_link);
-        struct private_file *other = map_get(&newest, found->id);
+        struct staging_file *found = container_of(at, struct staging_file, left_link);
+        struct staging_file *other = map_get(&newest, found->id);
 
         if (other != NULL && version_of(other) > version_of(found)) {
             forget(found);
@@ -109,7 +109,7 @@ enum alx_code left_load(struct store *store, struct tier_dir *dir, struct alx_er
     }
     for (struct dirent *entry = readdir(folder); code == ALX_OK && entry != NULL;
          entry = readdir(folder)) {
-        char note[PRIVATE_NOTE_BYTES];
+        char note[STAGING_NOTE_BYTES];
         uint64_t id, version;
 
         if (read_name(entry->d_name, &id, &version, note)) {
@@ -130,55 +130,55 @@ enum alx_code left_load(struct store *store, struct tier_dir *dir, struct alx_er
 }
 
 /* Else it is in the folder of those that go. */
-static bool has_note(const struct private_file *private_file)
+static bool has_note(const struct staging_file *staging_file)
 {
-    const char *left = private_file->dir == NULL ? "" : private_file->dir->left;
+    const char *left = staging_file->dir == NULL ? "" : staging_file->dir->left;
 
-    return left[0] != '\0' && strncmp(private_file->path, left, strlen(left)) == 0;
+    return left[0] != '\0' && strncmp(staging_file->path, left, strlen(left)) == 0;
 }
 
-bool left_note(const struct private_file *private_file, char out_note[PRIVATE_NOTE_BYTES])
+bool left_note(const struct staging_file *staging_file, char out_note[STAGING_NOTE_BYTES])
 {
     uint64_t id, version;
 
-    return has_note(private_file) &&
-           read_name(strrchr(private_file->path, '/') + 1, &id, &version, out_note);
+    return has_note(staging_file) &&
+           read_name(strrchr(staging_file->path, '/') + 1, &id, &version, out_note);
 }
 
-void private_leave(struct private_file *private_file)
+void staging_leave(struct staging_file *staging_file)
 {
-    if (private_file != NULL && has_note(private_file)) {
-        private_file->path[0] = '\0';
+    if (staging_file != NULL && has_note(staging_file)) {
+        staging_file->path[0] = '\0';
     }
-    private_abort(private_file);
+    staging_abort(staging_file);
 }
 
-enum alx_code private_keep(struct private_file *private_file, const char *note,
+enum alx_code staging_keep(struct staging_file *staging_file, const char *note,
                            struct alx_error *err)
 {
-    char path[sizeof(private_file->path)];
+    char path[sizeof(staging_file->path)];
 
     (void)snprintf(path, sizeof(path), "%.*s/%" PRIu64 ".%" PRIu64 ".%s",
-                   PATH_MAX - 48 - (int)PRIVATE_NOTE_BYTES, private_file->dir->left,
-                   private_file->id, ++private_file->store->last_version, note);
-    if (rename(private_file->path, path) != 0) {
-        return alx_from_errno(err, errno, "keeping %s", private_file->path);
+                   PATH_MAX - 48 - (int)STAGING_NOTE_BYTES, staging_file->dir->left,
+                   staging_file->id, ++staging_file->store->last_version, note);
+    if (rename(staging_file->path, path) != 0) {
+        return alx_from_errno(err, errno, "keeping %s", staging_file->path);
     }
-    memcpy(private_file->path, path, sizeof(path));
+    memcpy(staging_file->path, path, sizeof(path));
     /* With its new name: a file that was given another one has changed. */
-    return fsync(private_file->fd) == 0 ? ALX_OK : alx_from_errno(err, errno, "syncing %s", path);
+    return fsync(staging_file->fd) == 0 ? ALX_OK : alx_from_errno(err, errno, "syncing %s", path);
 }
 
-static struct private_file *take(struct store *store, uint64_t id)
+static struct staging_file *take(struct store *store, uint64_t id)
 {
-    struct private_file *found = NULL;
+    struct staging_file *found = NULL;
 
     store_lock(store);
     list_for_each (at, &store->left) {
-        struct private_file *private_file = container_of(at, struct private_file, left_link);
+        struct staging_file *staging_file = container_of(at, struct staging_file, left_link);
 
-        if (id == 0 || private_file->id == id) {
-            found = private_file;
+        if (id == 0 || staging_file->id == id) {
+            found = staging_file;
             list_remove(&found->left_link);
             break;
         }
@@ -187,105 +187,105 @@ static struct private_file *take(struct store *store, uint64_t id)
     return found;
 }
 
-struct private_file *store_take_left(struct store *store, uint64_t *out_id,
-                                     char out_note[PRIVATE_NOTE_BYTES])
+struct staging_file *store_take_left(struct store *store, uint64_t *out_id,
+                                     char out_note[STAGING_NOTE_BYTES])
 {
-    struct private_file *private_file = take(store, 0);
+    struct staging_file *staging_file = take(store, 0);
     uint64_t version;
 
-    if (private_file != NULL) {
-        (void)!read_name(strrchr(private_file->path, '/') + 1, out_id, &version, out_note);
+    if (staging_file != NULL) {
+        (void)!read_name(strrchr(staging_file->path, '/') + 1, out_id, &version, out_note);
     }
-    return private_file;
+    return staging_file;
 }
 
-struct private_file *store_take_left_of(struct store *store, uint64_t id,
-                                        char out_note[PRIVATE_NOTE_BYTES])
+struct staging_file *store_take_left_of(struct store *store, uint64_t id,
+                                        char out_note[STAGING_NOTE_BYTES])
 {
-    struct private_file *private_file = take(store, id);
+    struct staging_file *staging_file = take(store, id);
     uint64_t version;
 
-    if (private_file != NULL) {
-        (void)!read_name(strrchr(private_file->path, '/') + 1, &id, &version, out_note);
+    if (staging_file != NULL) {
+        (void)!read_name(strrchr(staging_file->path, '/') + 1, &id, &version, out_note);
     }
-    return private_file;
+    return staging_file;
 }
 
-void store_put_left(struct private_file *private_file)
+void store_put_left(struct staging_file *staging_file)
 {
-    struct store *store = private_file->store;
+    struct store *store = staging_file->store;
 
-    if (!has_note(private_file)) {
-        private_abort(private_file);
+    if (!has_note(staging_file)) {
+        staging_abort(staging_file);
         return;
     }
-    private_set_fd(private_file, -1);
+    staging_set_fd(staging_file, -1);
     store_lock(store);
-    if (map_get(&store->writing, private_file->id) == private_file) {
-        (void)map_remove(&store->writing, private_file->id);
+    if (map_get(&store->writing, staging_file->id) == staging_file) {
+        (void)map_remove(&store->writing, staging_file->id);
     }
-    list_push_back(&store->left, &private_file->left_link);
+    list_push_back(&store->left, &staging_file->left_link);
     store_unlock(store);
 }
 
-enum alx_code private_resume(struct private_file *private_file, struct alx_error *err)
+enum alx_code staging_resume(struct staging_file *staging_file, struct alx_error *err)
 {
-    struct store *store = private_file->store;
-    enum alx_code code = private_open(private_file, err);
-    const struct private_file *other;
+    struct store *store = staging_file->store;
+    enum alx_code code = staging_open(staging_file, err);
+    const struct staging_file *other;
 
     if (code != ALX_OK) {
         return code;
     }
     store_lock(store);
-    other = map_get(&store->writing, private_file->id);
-    if (other != NULL && other != private_file) {
-        code = alx_fail(err, ALX_ALREADY_EXISTS, "%" PRIu64 " is being written", private_file->id);
-    } else if (other == NULL && !map_put(&store->writing, private_file->id, private_file)) {
+    other = map_get(&store->writing, staging_file->id);
+    if (other != NULL && other != staging_file) {
+        code = alx_fail(err, ALX_ALREADY_EXISTS, "%" PRIu64 " is being written", staging_file->id);
+    } else if (other == NULL && !map_put(&store->writing, staging_file->id, staging_file)) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "private file: out of memory");
     }
     store_unlock(store);
     return code;
 }
 
-enum alx_code private_open(struct private_file *private_file, struct alx_error *err)
+enum alx_code staging_open(struct staging_file *staging_file, struct alx_error *err)
 {
     int fd;
 
-    if (private_file->fd >= 0) {
+    if (staging_file->fd >= 0) {
         return ALX_OK;
     }
-    fd = open(private_file->path, O_RDWR | O_CLOEXEC);
+    fd = open(staging_file->path, O_RDWR | O_CLOEXEC);
     if (fd < 0) {
-        return alx_from_errno(err, errno, "opening %s", private_file->path);
+        return alx_from_errno(err, errno, "opening %s", staging_file->path);
     }
-    private_set_fd(private_file, fd);
+    staging_set_fd(staging_file, fd);
     return ALX_OK;
 }
 
 /* A lease for writing is given only to who is alone with the file. Ours is shared with the program that got it, so it is
  * opened anew first. Whoever opens the file in between would have us sent a signal, by default a deadly one. */
-bool private_is_held(struct private_file *private_file, bool unsure)
+bool staging_is_held(struct staging_file *staging_file, bool unsure)
 {
     struct alx_error ignored; /* whoever wants its content hears it, too */
     char path[64];
     bool held;
     int fd;
 
-    if (private_open(private_file, &ignored) != ALX_OK) {
+    if (staging_open(staging_file, &ignored) != ALX_OK) {
         return unsure;
     }
-    (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", private_file->fd);
+    (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", staging_file->fd);
     fd = open(path, O_RDWR | O_CLOEXEC);
     if (fd < 0) {
         return unsure;
     }
-    private_set_fd(private_file, fd);
-    store_lock(private_file->store); /* for private_open_so_far() */
+    staging_set_fd(staging_file, fd);
+    store_lock(staging_file->store); /* for staging_open_incomplete() */
     held = fcntl(fd, F_SETSIG, SIGURG) != 0 || fcntl(fd, F_SETLEASE, F_WRLCK) != 0;
     held = held && (unsure || errno == EAGAIN || errno == EBUSY);
     (void)fcntl(fd, F_SETLEASE, F_UNLCK); /* fails where there is none */
-    store_unlock(private_file->store);
+    store_unlock(staging_file->store);
     return held;
 }
 
@@ -294,6 +294,6 @@ void left_free(struct store *store)
     struct list_node *node;
 
     while ((node = list_pop_front(&store->left)) != NULL) {
-        free(container_of(node, struct private_file, left_link));
+        free(container_of(node, struct staging_file, left_link));
     }
 }

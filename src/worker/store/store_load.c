@@ -1,6 +1,6 @@
 /* After a restart the cache is warm: what the index lists and a file is there for is adopted, as
  * unverified pages. Every other file in the data folders is removed, unless it says that it may be an only copy
- * (MODE_UNSAVED): then its record got lost, and it is set aside. */
+ * (MODE_UNPERSISTED): then its record got lost, and it is set aside. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -156,7 +156,7 @@ static enum meeting adopt(struct load *load, struct cache_file *file)
     if (file->identity.known) {
         file_rank_locked(file);
     } else {
-        file_set_unsaved_locked(file, true);
+        file_set_unpersisted_locked(file, true);
     }
     if (load->damaged) {
         mark_dirty_locked(file);
@@ -325,7 +325,7 @@ static void tell_set_aside(const struct load *load)
     }
 }
 
-static void mend_damage(struct load *load)
+static void repair_damage(struct load *load)
 {
     struct alx_error err = {0};
 
@@ -391,7 +391,7 @@ static enum alx_code load_dir(struct store *store, unsigned dir_index, struct al
     }
     tell_set_aside(&load);
     if (code == ALX_OK && load.damaged) {
-        mend_damage(&load);
+        repair_damage(&load);
     }
     map_deinit(&load.waiting);
     buf_deinit(&load.storage);

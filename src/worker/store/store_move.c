@@ -40,7 +40,7 @@ static bool is_free_locked(const struct cache_file *file, const struct tier_dir 
 
     return !file->detached && file->uses == 1 && !file->withheld && !file->continued &&
            file->older == NULL &&
-           (file->leases == 0 || (whole && (file->dir->lost || target->level < file->dir->level)));
+           (file->handles == 0 || (whole && (file->dir->lost || target->level < file->dir->level)));
 }
 
 /* By errno. */
@@ -204,7 +204,7 @@ static bool is_settled(struct late_copy *late)
     bool needed, there;
 
     store_lock(file->store);
-    needed = file->unsaved;
+    needed = file->unpersisted;
     there = !file->detached && !file->dir->lost;
     store_unlock(file->store);
     if (!needed || !there) {
@@ -292,7 +292,7 @@ static enum alx_code move_claimed(const struct page_claim *claim, struct tier_di
     int fd = -1;
 
     store_lock(store);
-    sync = file->pinned || file->unsaved;
+    sync = file->pinned || file->unpersisted;
     store_unlock(store);
     code = make_copy(claim, target, version, sync, &fd, err);
     if (code != ALX_OK) {
@@ -300,7 +300,7 @@ static enum alx_code move_claimed(const struct page_claim *claim, struct tier_di
     }
     store_lock(store);
     done = file->moving && is_free_locked(file, target) && !target->lost &&
-           file->used_bytes == bytes && (sync || !file->unsaved);
+           file->used_bytes == bytes && (sync || !file->unpersisted);
     if (done) {
         change_over_locked(file, target, version, fd, &old);
     }
@@ -327,7 +327,7 @@ enum alx_code file_move(struct cache_file *file, struct tier_dir *target, struct
     bytes = file->used_bytes;
     if (file->dir == NULL || file->pages_present == 0) {
         code = alx_fail(err, ALX_NOT_FOUND, "nothing of file %" PRIu64 " is cached", file->file_id);
-    } else if (!is_free_locked(file, target) || written || file->passing ||
+    } else if (!is_free_locked(file, target) || written || file->transient ||
                !list_empty(&file->claims)) {
         code = alx_fail(err, ALX_UNAVAILABLE, "file %" PRIu64 " is in use", file->file_id);
     } else if (target->lost || tier_dir_free_bytes(target) < bytes) {
@@ -381,8 +381,8 @@ enum alx_code store_move(struct store *store, uint64_t file_id, const char *medi
             target = dir;
         }
     }
-    there = there ||
-            (medium[0] == '\0' && (file->unsaved || file->placed)); /* as in file_climb_locked() */
+    there = there || (medium[0] == '\0' &&
+                      (file->unpersisted || file->placed)); /* as in file_climb_locked() */
     if (medium[0] != '\0' && target != NULL && file->pinned) {
         struct alx_error ignored; /* room is made for the next try */
 

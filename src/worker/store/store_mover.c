@@ -17,9 +17,9 @@
 #include "worker/store/store_internal.h"
 
 #define RETRY_MS 1000u
-#define TRIES_MAX 64u      /* of files that are in use, for one that is not */
-#define UNSAVED_MAX 10000u /* likewise, under the lock */
-#define SPARE_PART 16u     /* of a quota: so that files do not go back and forth */
+#define TRIES_MAX 64u          /* of files that are in use, for one that is not */
+#define UNPERSISTED_MAX 10000u /* likewise, under the lock */
+#define SPARE_PART 16u         /* of a quota: so that files do not go back and forth */
 
 struct mover {
     struct store *store;
@@ -29,7 +29,7 @@ struct mover {
 
 static bool is_stranded_locked(const struct cache_file *file)
 {
-    return file->unsaved && file->dir != NULL && file->dir->lost;
+    return file->unpersisted && file->dir != NULL && file->dir->lost;
 }
 
 static bool any_lost_locked(const struct store *store)
@@ -54,12 +54,12 @@ static uint64_t *list_stranded(struct store *store, size_t *out_count)
         store_unlock(store);
         return NULL;
     }
-    list_for_each (at, &store->unsaved) {
-        count += is_stranded_locked(container_of(at, struct cache_file, unsaved_link));
+    list_for_each (at, &store->unpersisted) {
+        count += is_stranded_locked(container_of(at, struct cache_file, unpersisted_link));
     }
     ids = count > 0 ? calloc(count, sizeof(*ids)) : NULL;
-    list_for_each (at, &store->unsaved) {
-        const struct cache_file *file = container_of(at, struct cache_file, unsaved_link);
+    list_for_each (at, &store->unpersisted) {
+        const struct cache_file *file = container_of(at, struct cache_file, unpersisted_link);
 
         if (ids != NULL && is_stranded_locked(file)) {
             ids[(*out_count)++] = file->file_id;
@@ -224,7 +224,7 @@ static struct tier_dir *room_below_locked(struct store *store, const struct tier
 
 static bool is_idle_locked(const struct cache_file *file)
 {
-    return !file_busy_locked(file) && file->leases == 0 && !file->withheld && !file->continued &&
+    return !file_busy_locked(file) && file->handles == 0 && !file->withheld && !file->continued &&
            file->older == NULL;
 }
 
@@ -269,15 +269,15 @@ static struct cache_file *choose_cold_locked(struct store *store, const struct t
 }
 
 /* The same for what may not be evicted, since no under file system has it. */
-static struct cache_file *choose_unsaved_locked(struct store *store, const struct tier_dir *dir,
-                                                struct tier_dir **out_target)
+static struct cache_file *choose_unpersisted_locked(struct store *store, const struct tier_dir *dir,
+                                                    struct tier_dir **out_target)
 {
     unsigned looked = 0;
 
-    list_for_each (at, &store->unsaved) {
-        struct cache_file *file = container_of(at, struct cache_file, unsaved_link);
+    list_for_each (at, &store->unpersisted) {
+        struct cache_file *file = container_of(at, struct cache_file, unpersisted_link);
 
-        if (++looked > UNSAVED_MAX) {
+        if (++looked > UNPERSISTED_MAX) {
             break;
         }
         if (file->dir != dir || !is_idle_locked(file)) {
@@ -307,7 +307,7 @@ static bool demote_one(struct mover *mover, struct tier_dir *dir, uint64_t bytes
     store_lock(store);
     if (lacks_locked(dir, bytes)) {
         file = choose_cold_locked(store, dir, &target);
-        file = file != NULL ? file : choose_unsaved_locked(store, dir, &target);
+        file = file != NULL ? file : choose_unpersisted_locked(store, dir, &target);
     }
     if (file != NULL) {
         moved = file->used_bytes;
@@ -404,8 +404,8 @@ static void promote(struct mover *mover, struct cache_file *file)
 
     store_lock(store);
     bytes = file->used_bytes;
-    target = file->unsaved ? NULL : choose_above_locked(store, file, false);
-    if (target == NULL && !file->unsaved &&
+    target = file->unpersisted ? NULL : choose_above_locked(store, file, false);
+    if (target == NULL && !file->unpersisted &&
         conf_bool(store->conf, CONF_ALLUXIO_WORKER_MANAGEMENT_TIER_ALIGN_ENABLED)) {
         swap = true;
         target = choose_above_locked(store, file, true);

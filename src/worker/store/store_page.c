@@ -43,7 +43,7 @@ struct cache_facts cache_file_facts(struct cache_file *file)
     facts.whole = file->length_exact && file->pages_present == file->page_count;
     facts.complete = complete_locked(file);
     facts.detached = file->detached;
-    facts.passing = file->passing;
+    facts.transient = file->transient;
     facts.dir = file->dir;
     facts.fd = file->fd_read;
     facts.identity = file->identity;
@@ -153,7 +153,7 @@ void page_commit_locked(struct cache_file *file, uint32_t page, uint32_t crc, bo
     }
     if (extent->node.member) {
         policy_access(file_policy(file), &extent->node);
-    } else if (!file->pinned && !file->unsaved && !file->passing) {
+    } else if (!file->pinned && !file->unpersisted && !file->transient) {
         extent_rank_locked(file, page / file->extent_pages);
     }
     mark_dirty_locked(file);
@@ -162,7 +162,7 @@ void page_commit_locked(struct cache_file *file, uint32_t page, uint32_t crc, bo
     }
     file->store->block_count++;
     block_file_foresee_locked(file, sequence);
-    if (tell && !file->passing && file->store->observer.block_added != NULL) {
+    if (tell && !file->transient && file->store->observer.block_added != NULL) {
         file->store->observer.block_added(file->store->observer.context,
                                           id_block(id_container(file->file_id), sequence),
                                           file->dir);
@@ -413,18 +413,18 @@ void store_set_identity(struct cache_file *file, const struct record_identity *i
 {
     store_lock(file->store);
     file->identity = *identity;
-    file_set_unsaved_locked(file, false);
+    file_set_unpersisted_locked(file, false);
     mark_dirty_locked(file);
     store_unlock(file->store);
 }
 
 /* --- Leases --- */
 
-static void lease_locked(struct cache_file *file)
+static void cache_handle_locked(struct cache_file *file)
 {
     ALX_ASSERT(file->refs > 0); /* as in store_ref() */
     file->refs++;
-    file->leases++;
+    file->handles++;
     file->recall_until_ms = 0;
     if (!file->foreseen) { /* else this read was noted when the file came */
         access_all_locked(file);
@@ -449,10 +449,10 @@ bool store_take_foreseen(struct cache_file *file)
     return foreseen;
 }
 
-void store_lease(struct cache_file *file)
+void store_open_handle(struct cache_file *file)
 {
     store_lock(file->store);
-    lease_locked(file);
+    cache_handle_locked(file);
     store_unlock(file->store);
 }
 
@@ -461,9 +461,9 @@ void store_unlease(struct cache_file *file)
     struct store *store = file->store;
 
     store_lock(store);
-    ALX_ASSERT(file->leases > 0);
-    file->leases--;
-    for (uint32_t i = 0; file->leases == 0 && i < file->extent_count; i++) {
+    ALX_ASSERT(file->handles > 0);
+    file->handles--;
+    for (uint32_t i = 0; file->handles == 0 && i < file->extent_count; i++) {
         if (file->extents[i].node.held) {
             policy_hold(file_policy(file), &file->extents[i].node, false);
         }
@@ -493,7 +493,7 @@ bool store_note_read(struct store *store, uint64_t file_id)
 }
 
 /* A shared memory file with the bits of the verified pages, which from now on live in it. */
-enum alx_code store_lease_map(struct cache_file *file, int *out_fd, struct alx_error *err)
+enum alx_code store_handle_map(struct cache_file *file, int *out_fd, struct alx_error *err)
 {
     size_t bytes;
     char path[64];
@@ -502,7 +502,7 @@ enum alx_code store_lease_map(struct cache_file *file, int *out_fd, struct alx_e
     enum alx_code code = ALX_OK;
 
     store_lock(file->store);
-    ALX_ASSERT(file->length_exact && file->leases > 0);
+    ALX_ASSERT(file->length_exact && file->handles > 0);
     read_fd = file->map_fd;
     bytes = record_bitmap_bytes(file->page_count);
     store_unlock(file->store);
@@ -573,8 +573,8 @@ static void open_if_in_memory(struct store *store, uint64_t file_id)
     }
 }
 
-struct cache_file *store_lease_complete(struct store *store, const struct file_facts *facts,
-                                        int *out_fd)
+struct cache_file *store_open_complete_handle(struct store *store, const struct file_facts *facts,
+                                              int *out_fd)
 {
     struct cache_file *file;
 
@@ -584,7 +584,7 @@ struct cache_file *store_lease_complete(struct store *store, const struct file_f
     if (file != NULL && file->fd_read >= 0 && !file->surplus && complete_locked(file) &&
         file->length_bytes == facts->length_bytes) {
         file_set_dataset_locked(file, facts);
-        lease_locked(file);
+        cache_handle_locked(file);
         file->uses++; /* until the descriptor was sent */
         file->refs++;
         *out_fd = file->fd_read;
@@ -694,7 +694,7 @@ static enum removal removal_locked(struct cache_file *file, uint32_t sequence,
     if (!other_blocks_locked(file, sequence, also)) {
         return WITH_ITS_FILE;
     }
-    if (file->leases == 0 && file->uses == 0 && !file->unpunched && !file->undivided) {
+    if (file->handles == 0 && file->uses == 0 && !file->unpunched && !file->undivided) {
         return ALONE;
     }
     /* It can only go whole. Its other blocks may go too if the UFS has them. */
@@ -737,7 +737,7 @@ enum alx_code store_remove_block(struct store *store, uint64_t block_id, const s
 
 size_t store_free_all(struct store *store)
 {
-    size_t cursor = 0, count = 0, unsaved = 0;
+    size_t cursor = 0, count = 0, unpersisted = 0;
     struct file_entry *entry;
     struct cache_file **files;
 
@@ -746,8 +746,8 @@ size_t store_free_all(struct store *store)
     while (files != NULL && (entry = entry_next_locked(store, &cursor)) != NULL) {
         struct cache_file *file = file_wake_locked(store, entry);
 
-        if (file != NULL && file->unsaved) {
-            unsaved++;
+        if (file != NULL && file->unpersisted) {
+            unpersisted++;
         } else if (file != NULL) {
             files[count++] = file;
         }
@@ -757,7 +757,7 @@ size_t store_free_all(struct store *store)
     }
     free(files);
     store_unlock(store);
-    return unsaved;
+    return unpersisted;
 }
 
 void store_for_each_block(struct store *store, store_block_fn visit, void *context)
@@ -769,9 +769,9 @@ void store_for_each_block(struct store *store, store_block_fn visit, void *conte
     store_lock(store);
     while (more && (entry = entry_next_locked(store, &cursor)) != NULL) {
         const struct cache_file *file = entry_file(entry);
-        uint32_t count = file == NULL                      ? 1
-                         : file->withheld || file->passing ? 0
-                                                           : block_count_locked(file);
+        uint32_t count = file == NULL                        ? 1
+                         : file->withheld || file->transient ? 0
+                                                             : block_count_locked(file);
 
         for (uint32_t i = 0; more && i < count; i++) {
             more =
@@ -780,7 +780,7 @@ void store_for_each_block(struct store *store, store_block_fn visit, void *conte
         }
     }
     if (more) {
-        private_for_each_told_locked(store, visit, context);
+        staging_for_each_told_locked(store, visit, context);
     }
     store_unlock(store);
 }

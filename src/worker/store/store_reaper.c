@@ -146,7 +146,7 @@ static uint64_t evict_locked(struct extent *extent, struct list_node *punches)
     struct punch *punch = NULL;
     uint32_t first, end;
 
-    if (!only_extent_locked(file, index) && file->leases == 0 && !file->unpunched &&
+    if (!only_extent_locked(file, index) && file->handles == 0 && !file->unpunched &&
         !file->undivided) {
         punch = calloc(1, sizeof(*punch));
     }
@@ -192,8 +192,8 @@ static void recall_ahead_locked(struct policy *policy, const struct tier_dir *di
         if (node == NULL) {
             break;
         }
-        file = node->dormant ? NULL : container_of(node, struct extent, node)->file;
-        if (file != NULL && file->leases > 0) {
+        file = node->compact ? NULL : container_of(node, struct extent, node)->file;
+        if (file != NULL && file->handles > 0) {
             (void)recall_locked(file); /* nobody waits for these */
         }
         bytes += node->bytes;
@@ -226,12 +226,12 @@ static enum evicted evict_some(struct store *store, unsigned dir_index, uint64_t
             break;
         }
         node = &extent->node;
-        recalls = recalls || (extent->file->leases > 0 && extent->file->recall_until_ms == 0);
-        if (extent->file->leases > 0 && recall_locked(extent->file)) {
+        recalls = recalls || (extent->file->handles > 0 && extent->file->recall_until_ms == 0);
+        if (extent->file->handles > 0 && recall_locked(extent->file)) {
             recalled_bytes += node->bytes;
             policy_set_aside(policy, node);
-        } else if (file_busy_locked(extent->file) || (extent->file->leases > 0 && !read_too)) {
-            policy_hold(policy, node, extent->file->leases > 0);
+        } else if (file_busy_locked(extent->file) || (extent->file->handles > 0 && !read_too)) {
+            policy_hold(policy, node, extent->file->handles > 0);
             policy_set_aside(policy, node);
         } else if (evict_locked(extent, &punches) > 0) {
             victims++;
@@ -292,7 +292,7 @@ static void make_room(struct store *store, unsigned dir_index)
     /* What may not be evicted is not known before the master said so. */
     free_bytes = store->pins_known ? wanted_free_locked(store, dir) : 0;
     if (free_bytes > 0) {
-        passing_give_up_locked(store, dir, free_bytes, false);
+        transient_give_up_locked(store, dir, free_bytes, false);
     }
     if (free_bytes > 0 && mover_ask_locked(store, dir, free_bytes, urgent)) {
         dir->retry_ms = clock_mono_ms(store->clock) + RETRY_MS;

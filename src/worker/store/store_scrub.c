@@ -95,19 +95,19 @@ static void drop_page(struct page_claim *claim, uint32_t page, int fd, const cha
 {
     struct cache_file *file = claim->file;
     bool written = file_is_still_written(file); /* so the change is the writer's */
-    bool stamped, unsaved;
+    bool stamped, unpersisted;
     char path[PATH_MAX];
 
     store_lock(file->store);
     stamped = file->stamped;
-    unsaved = file->unsaved && !written;
+    unpersisted = file->unpersisted && !written;
     file_path(file, file->dir, path);
     page_clear_locked(file, page);
     file->stamped = stamped; /* nothing was written: another's change is still to be noticed */
     store_unlock(file->store);
     (void)futimens(fd, NULL); /* who keeps it open sees that it changed, and asks anew */
     metric_add(store_metrics()->pages_corrupted, 1);
-    if (unsaved) {
+    if (unpersisted) {
         metric_add(store_metrics()->pages_lost, 1);
         atomic_fetch_add(&file->store->damaged_pages, 1);
         LOG_ERROR("event=unsaved_page_damaged file=%" PRIu64 " page=%u bytes=%u reason=\"%s\" "
@@ -308,7 +308,7 @@ static int open_file(struct cache_file *file, bool *out_direct)
 }
 
 /* The disk has the page otherwise. Does the memory have it still as it was? Then the disk gets it from there. */
-static bool mend_from_memory(struct page_claim *claim, uint32_t crc, size_t length)
+static bool repair_from_memory(struct page_claim *claim, uint32_t crc, size_t length)
 {
     struct cache_file *file = claim->file;
     uint64_t offset = (uint64_t)claim->first * file->page_bytes;
@@ -374,7 +374,7 @@ static bool check_page(struct look *look, int fd, bool direct, uint8_t *buffer)
     bool good = code == ALX_OK && crc == look->crc;
 
     if (!good && direct) {
-        good = mend_from_memory(claim, look->crc, look->length);
+        good = repair_from_memory(claim, look->crc, look->length);
     }
     if (!good) {
         drop_page(claim, claim->first, fd, code == ALX_OK ? "checksum" : log_text(err.message));

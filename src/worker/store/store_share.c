@@ -486,7 +486,7 @@ static enum alx_code share_whole(struct cache_file *file, struct block_share *sh
         code = name_for_client(fd, cache_file_facts(file).dir, share->path, err);
     }
     if (code == ALX_OK) {
-        store_lease(file);
+        store_open_handle(file);
         share->leased = file;
     }
     return code;

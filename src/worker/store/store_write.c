@@ -1,6 +1,6 @@
 /* Private files of local programs, and how they become cache files.
  *
- * private_create() takes room and makes a file in the folder of unfinished ones; the program writes
+ * staging_create() takes room and makes a file in the folder of unfinished ones; the program writes
  * it by itself. One that becomes larger than its directory is copied to another. At the commit its
  * pages are summed, it enters the table as a cache file whose pages are all claimed, it is renamed to
  * its place, and its record is written before the program gets its answer. One block of several is
@@ -26,85 +26,85 @@
 #define HOLES_MIN_BYTES (1u << 20) /* what is less is not worth a count of its own */
 #define TELL_AFTER_MS 1000u        /* most files are complete before */
 
-static uint64_t writer_block(const struct private_file *private_file)
+static uint64_t writer_block(const struct staging_file *staging_file)
 {
-    return id_block(id_container(private_file->id), ID_SEQUENCE_WRITER);
+    return id_block(id_container(staging_file->id), ID_SEQUENCE_WRITER);
 }
 
-static void give_back(struct private_file *private_file)
+static void give_back(struct staging_file *staging_file)
 {
-    struct store *store = private_file->store;
+    struct store *store = staging_file->store;
 
     store_lock(store);
-    if (private_file->told) {
-        store->observer.block_removed(store->observer.context, writer_block(private_file));
+    if (staging_file->told) {
+        store->observer.block_removed(store->observer.context, writer_block(staging_file));
     }
-    if (map_get(&store->writing, private_file->id) == private_file) {
-        (void)map_remove(&store->writing, private_file->id);
+    if (map_get(&store->writing, staging_file->id) == staging_file) {
+        (void)map_remove(&store->writing, staging_file->id);
     }
-    if (private_file->dir != NULL) {
-        room_give_locked(store, private_file->dir, private_file->reserved_bytes);
+    if (staging_file->dir != NULL) {
+        room_give_locked(store, staging_file->dir, staging_file->reserved_bytes);
     }
     store_unlock(store);
-    free(private_file);
+    free(staging_file);
 }
 
-void private_set_fd(struct private_file *private_file, int fd)
+void staging_set_fd(struct staging_file *staging_file, int fd)
 {
     int old;
 
-    store_lock(private_file->store); /* for private_open_so_far() */
-    old = private_file->fd;
-    private_file->fd = fd;
-    store_unlock(private_file->store);
+    store_lock(staging_file->store); /* for staging_open_incomplete() */
+    old = staging_file->fd;
+    staging_file->fd = fd;
+    store_unlock(staging_file->store);
     if (old >= 0) {
         (void)close(old); /* what matters was synced */
     }
 }
 
-void private_abort(struct private_file *private_file)
+void staging_abort(struct staging_file *staging_file)
 {
-    if (private_file == NULL) {
+    if (staging_file == NULL) {
         return;
     }
-    if (private_file->path[0] != '\0') {
-        (void)unlink(private_file->path); /* what stays behind is removed at the next start */
+    if (staging_file->path[0] != '\0') {
+        (void)unlink(staging_file->path); /* what stays behind is removed at the next start */
     }
-    private_set_fd(private_file, -1);
-    private_part(private_file);
-    give_back(private_file);
+    staging_set_fd(staging_file, -1);
+    staging_part(staging_file);
+    give_back(staging_file);
 }
 
-bool private_outgrows(const struct private_file *private_file, uint64_t more_bytes)
+bool staging_outgrows(const struct staging_file *staging_file, uint64_t more_bytes)
 {
-    return more_bytes > 0 && private_file->dir != NULL &&
-           private_file->reserved_bytes + more_bytes > private_file->dir->quota_bytes;
+    return more_bytes > 0 && staging_file->dir != NULL &&
+           staging_file->reserved_bytes + more_bytes > staging_file->dir->quota_bytes;
 }
 
-static enum alx_code too_large(const struct private_file *private_file, uint64_t more_bytes,
+static enum alx_code too_large(const struct staging_file *staging_file, uint64_t more_bytes,
                                struct alx_error *err)
 {
     return alx_fail(err, ALX_RESOURCE_EXHAUSTED,
                     "no space for a file of %" PRIu64 " bytes in %s, whose quota is %" PRIu64,
-                    private_file->reserved_bytes + more_bytes, private_file->dir->root,
-                    private_file->dir->quota_bytes);
+                    staging_file->reserved_bytes + more_bytes, staging_file->dir->root,
+                    staging_file->dir->quota_bytes);
 }
 
-static enum alx_code take_more(struct private_file *private_file, uint64_t more_bytes,
+static enum alx_code take_more(struct staging_file *staging_file, uint64_t more_bytes,
                                uint64_t deadline_ns, struct alx_error *err)
 {
-    struct store *store = private_file->store;
+    struct store *store = staging_file->store;
     enum alx_code code;
 
-    if (private_outgrows(private_file, more_bytes)) {
-        return too_large(private_file, more_bytes, err);
+    if (staging_outgrows(staging_file, more_bytes)) {
+        return too_large(staging_file, more_bytes, err);
     }
     store_lock(store);
     do {
-        code = room_take_locked(store, &private_file->dir, more_bytes, more_bytes, NULL, err);
+        code = room_take_locked(store, &staging_file->dir, more_bytes, more_bytes, NULL, err);
     } while (code == ALX_RESOURCE_EXHAUSTED && room_wait_locked(store, deadline_ns));
     if (code == ALX_OK) {
-        private_file->reserved_bytes += more_bytes;
+        staging_file->reserved_bytes += more_bytes;
     }
     store_unlock(store);
     return code;
@@ -112,23 +112,23 @@ static enum alx_code take_more(struct private_file *private_file, uint64_t more_
 
 /* Who writes the file would meet the full disk alone, and nothing would be evicted for it. Then
  * @more_bytes are given back. */
-static bool is_disk_full(struct private_file *private_file, uint64_t more_bytes)
+static bool is_disk_full(struct staging_file *staging_file, uint64_t more_bytes)
 {
-    struct store *store = private_file->store;
-    struct tier_dir *dir = private_file->dir;
+    struct store *store = staging_file->store;
+    struct tier_dir *dir = staging_file->dir;
 
     if (tier_disk_free_bytes(dir) >= more_bytes) {
         return false;
     }
     store_lock(store);
-    ALX_ASSERT(private_file->reserved_bytes >= more_bytes);
-    private_file->reserved_bytes -= more_bytes;
+    ALX_ASSERT(staging_file->reserved_bytes >= more_bytes);
+    staging_file->reserved_bytes -= more_bytes;
     room_give_locked(store, dir, more_bytes);
     store_unlock(store);
-    return dir_failed(store, dir, ENOSPC, private_file->path);
+    return dir_failed(store, dir, ENOSPC, staging_file->path);
 }
 
-enum alx_code private_reserve(struct private_file *private_file, uint64_t more_bytes,
+enum alx_code staging_reserve(struct staging_file *staging_file, uint64_t more_bytes,
                               uint32_t timeout_ms, struct alx_error *err)
 {
     uint64_t deadline_ns = cond_deadline_ns(timeout_ms);
@@ -139,15 +139,15 @@ enum alx_code private_reserve(struct private_file *private_file, uint64_t more_b
                         more_bytes);
     }
     do {
-        code = take_more(private_file, more_bytes, deadline_ns, err);
-    } while (code == ALX_OK && is_disk_full(private_file, more_bytes));
+        code = take_more(staging_file, more_bytes, deadline_ns, err);
+    } while (code == ALX_OK && is_disk_full(staging_file, more_bytes));
     return code;
 }
 
-static enum alx_code take_room(struct private_file *private_file,
-                               const struct private_options *options, struct alx_error *err)
+static enum alx_code take_room(struct staging_file *staging_file,
+                               const struct staging_options *options, struct alx_error *err)
 {
-    struct store *store = private_file->store;
+    struct store *store = staging_file->store;
     uint64_t deadline_ns = cond_deadline_ns(options->timeout_ms);
     uint64_t whole_bytes = options->expected_bytes > options->reserve_bytes
                                ? options->expected_bytes
@@ -158,91 +158,91 @@ static enum alx_code take_room(struct private_file *private_file,
     store_lock(store);
     /* Later blocks go where the file already is: a copy within one file system is cheap. */
     beside = file_find_locked(store, id_file_of_block(options->id));
-    private_file->dir = beside != NULL ? beside->dir : NULL;
+    staging_file->dir = beside != NULL ? beside->dir : NULL;
     do {
-        code = room_take_locked(store, &private_file->dir, options->reserve_bytes, whole_bytes,
+        code = room_take_locked(store, &staging_file->dir, options->reserve_bytes, whole_bytes,
                                 options->medium, err);
     } while (code == ALX_RESOURCE_EXHAUSTED && room_wait_locked(store, deadline_ns));
     if (code == ALX_OK) {
-        private_file->reserved_bytes = options->reserve_bytes;
+        staging_file->reserved_bytes = options->reserve_bytes;
     }
     if (code != ALX_OK) {
-        private_file->dir = NULL;
+        staging_file->dir = NULL;
     }
     store_unlock(store);
     return code;
 }
 
-static enum alx_code make_private(struct private_file *private_file,
-                                  const struct private_options *options, struct alx_error *err)
+static enum alx_code make_staging(struct staging_file *staging_file,
+                                  const struct staging_options *options, struct alx_error *err)
 {
-    struct store *store = private_file->store;
+    struct store *store = staging_file->store;
     mode_t mode = options->shared ? 0666 : MODE_SAVED;
     const char *note = options->note;
 
-    private_file->shared = options->shared;
+    staging_file->shared = options->shared;
     if (options->shared) {
-        tier_dir_shared_path(private_file->dir, private_file->path);
+        tier_dir_shared_path(staging_file->dir, staging_file->path);
     } else {
-        (void)snprintf(private_file->path, sizeof(private_file->path),
-                       "%.*s/%" PRIu64 ".%" PRIu64 "%s%s", PATH_MAX - 48 - (int)PRIVATE_NOTE_BYTES,
-                       note != NULL ? private_file->dir->left : private_file->dir->temp,
-                       private_file->id, ++store->last_version, note != NULL ? "." : "",
+        (void)snprintf(staging_file->path, sizeof(staging_file->path),
+                       "%.*s/%" PRIu64 ".%" PRIu64 "%s%s", PATH_MAX - 48 - (int)STAGING_NOTE_BYTES,
+                       note != NULL ? staging_file->dir->left : staging_file->dir->temp,
+                       staging_file->id, ++store->last_version, note != NULL ? "." : "",
                        note != NULL ? note : "");
     }
-    private_file->fd = open(private_file->path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+    staging_file->fd = open(staging_file->path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, mode);
     /* open(2) applies the umask. */
-    if (private_file->fd < 0 || fchmod(private_file->fd, mode) != 0) {
+    if (staging_file->fd < 0 || fchmod(staging_file->fd, mode) != 0) {
         int error = errno;
 
-        (void)dir_failed(store, private_file->dir, error, private_file->path);
-        return alx_from_errno(err, error, "making %s", private_file->path);
+        (void)dir_failed(store, staging_file->dir, error, staging_file->path);
+        return alx_from_errno(err, error, "making %s", staging_file->path);
     }
     return ALX_OK;
 }
 
-enum alx_code private_create(struct store *store, const struct private_options *options,
-                             struct private_file **out_private, struct alx_error *err)
+enum alx_code staging_create(struct store *store, const struct staging_options *options,
+                             struct staging_file **out_staging, struct alx_error *err)
 {
-    struct private_file *private_file = calloc(1, sizeof(*private_file));
+    struct staging_file *staging_file = calloc(1, sizeof(*staging_file));
     enum alx_code code = ALX_OK;
 
-    if (private_file == NULL) {
+    if (staging_file == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "private file: out of memory");
     }
-    private_file->store = store;
-    private_file->id = options->id;
-    private_file->since_ms = clock_mono_ms(store->clock);
-    private_file->fd = -1;
+    staging_file->store = store;
+    staging_file->id = options->id;
+    staging_file->since_ms = clock_mono_ms(store->clock);
+    staging_file->fd = -1;
     store_lock(store);
     if (map_get(&store->writing, options->id) != NULL) {
         code = alx_fail(err, ALX_ALREADY_EXISTS, "%" PRIu64 " is being written", options->id);
-    } else if (!map_put(&store->writing, options->id, private_file)) {
+    } else if (!map_put(&store->writing, options->id, staging_file)) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "private file: out of memory");
     }
     store_unlock(store);
     if (code == ALX_OK) {
-        code = take_room(private_file, options, err);
+        code = take_room(staging_file, options, err);
     }
     if (code == ALX_OK) {
-        code = make_private(private_file, options, err);
+        code = make_staging(staging_file, options, err);
     }
     if (code != ALX_OK) {
-        private_abort(private_file);
+        staging_abort(staging_file);
         return code;
     }
-    *out_private = private_file;
+    *out_staging = staging_file;
     return ALX_OK;
 }
 
-int private_fd(const struct private_file *private_file)
+int staging_fd(const struct staging_file *staging_file)
 {
-    return private_file->fd;
+    return staging_file->fd;
 }
 
-const char *private_path(const struct private_file *private_file)
+const char *staging_path(const struct staging_file *staging_file)
 {
-    return private_file->path;
+    return staging_file->path;
 }
 
 void store_tell_writing(struct store *store)
@@ -253,49 +253,49 @@ void store_tell_writing(struct store *store)
 
     store_lock(store);
     while (map_next(&store->writing, &cursor, &slot)) {
-        struct private_file *private_file = slot.value;
+        struct staging_file *staging_file = slot.value;
 
-        if (!private_file->told && id_is_file(private_file->id) && private_file->fd >= 0 &&
-            clock_elapsed(now_ms, private_file->since_ms) >= TELL_AFTER_MS &&
+        if (!staging_file->told && id_is_file(staging_file->id) && staging_file->fd >= 0 &&
+            clock_elapsed(now_ms, staging_file->since_ms) >= TELL_AFTER_MS &&
             store->observer.block_added != NULL) {
-            private_file->told = true;
-            store->observer.block_added(store->observer.context, writer_block(private_file),
-                                        private_file->dir);
+            staging_file->told = true;
+            store->observer.block_added(store->observer.context, writer_block(staging_file),
+                                        staging_file->dir);
         }
     }
     store_unlock(store);
 }
 
-void private_for_each_told_locked(struct store *store, store_block_fn visit, void *context)
+void staging_for_each_told_locked(struct store *store, store_block_fn visit, void *context)
 {
     size_t cursor = 0;
     struct map_slot slot;
     bool more = true;
 
     while (more && map_next(&store->writing, &cursor, &slot)) {
-        const struct private_file *private_file = slot.value;
+        const struct staging_file *staging_file = slot.value;
 
-        more = !private_file->told || visit(context, writer_block(private_file), private_file->dir);
+        more = !staging_file->told || visit(context, writer_block(staging_file), staging_file->dir);
     }
 }
 
-enum alx_code private_open_so_far(struct store *store, uint64_t id, int *out_fd,
-                                  struct alx_error *err)
+enum alx_code staging_open_incomplete(struct store *store, uint64_t id, int *out_fd,
+                                      struct alx_error *err)
 {
-    struct private_file *private_file;
+    struct staging_file *staging_file;
     struct cache_file *file;
     char path[64];
     int fd = -1, error = ENOENT;
 
     store_lock(store); /* the file stays, and opening it once more waits for no disk */
-    private_file = map_get(&store->writing, id);
-    if (private_file != NULL && private_file->fd >= 0) {
-        private_file->read_so_far = true;
+    staging_file = map_get(&store->writing, id);
+    if (staging_file != NULL && staging_file->fd >= 0) {
+        staging_file->read_incomplete = true;
         file = file_find_locked(store, id);
         if (file != NULL) { /* it is being committed */
             file->unpunched = true;
         }
-        (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", private_file->fd);
+        (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", staging_file->fd);
         fd = open(path, O_RDONLY | O_CLOEXEC);
         error = errno;
     }
@@ -310,14 +310,14 @@ enum alx_code private_open_so_far(struct store *store, uint64_t id, int *out_fd,
 /* --- To a larger directory --- */
 
 /* @copy has its room. With a note it counts instead of @from at the next start, since it is the newer one. */
-static enum alx_code copy_private(const struct private_file *from, struct private_file *copy,
+static enum alx_code copy_staging(const struct staging_file *from, struct staging_file *copy,
                                   struct alx_error *err)
 {
-    const struct private_options options = {0};
-    char note[PRIVATE_NOTE_BYTES];
+    const struct staging_options options = {0};
+    char note[STAGING_NOTE_BYTES];
     bool noted = left_note(from, note);
     struct stat status;
-    enum alx_code code = make_private(copy, &options, err);
+    enum alx_code code = make_staging(copy, &options, err);
 
     if (code != ALX_OK) {
         return code;
@@ -327,59 +327,59 @@ static enum alx_code copy_private(const struct private_file *from, struct privat
         (noted && fdatasync(copy->fd) != 0)) {
         return alx_from_errno(err, errno, "copying %s to %s", from->path, copy->dir->root);
     }
-    return noted ? private_keep(copy, note, err) : ALX_OK;
+    return noted ? staging_keep(copy, note, err) : ALX_OK;
 }
 
 /* Each has the other's directory, room, name and descriptor afterwards. */
-static void change_places(struct private_file *private_file, struct private_file *copy)
+static void change_places(struct staging_file *staging_file, struct staging_file *copy)
 {
-    struct private_file old;
+    struct staging_file old;
 
-    store_lock(private_file->store);
-    old = *private_file;
-    private_file->dir = copy->dir;
-    private_file->reserved_bytes = copy->reserved_bytes;
-    private_file->fd = copy->fd;
-    private_file->shared = false;
-    memcpy(private_file->path, copy->path, sizeof(copy->path));
-    store_unlock(private_file->store);
+    store_lock(staging_file->store);
+    old = *staging_file;
+    staging_file->dir = copy->dir;
+    staging_file->reserved_bytes = copy->reserved_bytes;
+    staging_file->fd = copy->fd;
+    staging_file->shared = false;
+    memcpy(staging_file->path, copy->path, sizeof(copy->path));
+    store_unlock(staging_file->store);
     copy->dir = old.dir;
     copy->reserved_bytes = old.reserved_bytes;
     copy->fd = old.fd;
     memcpy(copy->path, old.path, sizeof(old.path));
 }
 
-enum alx_code private_move(struct private_file *private_file, uint64_t more_bytes,
+enum alx_code staging_move(struct staging_file *staging_file, uint64_t more_bytes,
                            uint32_t timeout_ms, struct alx_error *err)
 {
-    struct store *store = private_file->store;
-    uint64_t bytes = private_file->reserved_bytes + more_bytes;
-    struct private_file *copy;
+    struct store *store = staging_file->store;
+    uint64_t bytes = staging_file->reserved_bytes + more_bytes;
+    struct staging_file *copy;
     enum alx_code code;
     bool possible;
 
     store_lock(store);
-    possible = more_bytes <= LIMIT_FILE_BYTES && private_file->older == NULL &&
+    possible = more_bytes <= LIMIT_FILE_BYTES && staging_file->older == NULL &&
                room_exists_locked(store, bytes);
     store_unlock(store);
     if (!possible) {
-        return too_large(private_file, more_bytes, err);
+        return too_large(staging_file, more_bytes, err);
     }
     copy = calloc(1, sizeof(*copy));
     if (copy == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "private file: out of memory");
     }
     copy->store = store;
-    copy->id = private_file->id;
+    copy->id = staging_file->id;
     copy->fd = -1;
-    code = private_reserve(copy, bytes, timeout_ms, err);
+    code = staging_reserve(copy, bytes, timeout_ms, err);
     if (code == ALX_OK) {
-        code = copy_private(private_file, copy, err);
+        code = copy_staging(staging_file, copy, err);
     }
     if (code == ALX_OK) {
-        change_places(private_file, copy);
+        change_places(staging_file, copy);
     }
-    private_abort(copy);
+    staging_abort(copy);
     return code;
 }
 
@@ -429,7 +429,7 @@ static uint64_t room_of(const struct stat *status, uint64_t length)
 }
 
 /* Programs may go on writing while the file is committed. What is behind the announced length is none of it. */
-static enum alx_code find_length(const struct private_file *private_file, const struct stat *status,
+static enum alx_code find_length(const struct staging_file *staging_file, const struct stat *status,
                                  uint64_t announced, uint64_t *out_length, struct alx_error *err)
 {
     uint64_t written = (uint64_t)status->st_size;
@@ -437,7 +437,7 @@ static enum alx_code find_length(const struct private_file *private_file, const 
     if (announced != STORE_LENGTH_UNKNOWN && announced > written) {
         return alx_fail(err, ALX_FAILED_PRECONDITION,
                         "%" PRIu64 " bytes of file %" PRIu64 " were written, %" PRIu64 " announced",
-                        written, private_file->id, announced);
+                        written, staging_file->id, announced);
     }
     *out_length = announced != STORE_LENGTH_UNKNOWN ? announced : written;
     return ALX_OK;
@@ -445,37 +445,37 @@ static enum alx_code find_length(const struct private_file *private_file, const 
 
 /* How long it is, and room for all that is in it: a client that writes by itself may have written more
  * than it reserved. */
-static enum alx_code settle_room(struct private_file *private_file,
-                                 const struct private_commit *commit, uint64_t *out_length,
+static enum alx_code settle_room(struct staging_file *staging_file,
+                                 const struct staging_commit *commit, uint64_t *out_length,
                                  struct alx_error *err)
 {
-    struct store *store = private_file->store;
+    struct store *store = staging_file->store;
     struct stat status;
     uint64_t room;
     enum alx_code code;
 
-    if (fstat(private_file->fd, &status) != 0) {
-        return alx_from_errno(err, errno, "%s", private_file->path);
+    if (fstat(staging_file->fd, &status) != 0) {
+        return alx_from_errno(err, errno, "%s", staging_file->path);
     }
-    code = find_length(private_file, &status, commit->facts.length_bytes, out_length, err);
+    code = find_length(staging_file, &status, commit->facts.length_bytes, out_length, err);
     if (code != ALX_OK) {
         return code;
     }
     room = room_of(&status, *out_length);
     store_lock(store);
-    if (private_file->older != NULL) { /* it comes with its room */
-        room -= room < private_file->older->used_bytes ? room : private_file->older->used_bytes;
+    if (staging_file->older != NULL) { /* it comes with its room */
+        room -= room < staging_file->older->used_bytes ? room : staging_file->older->used_bytes;
     }
-    if (room <= private_file->reserved_bytes) {
-        room_give_locked(store, private_file->dir, private_file->reserved_bytes - room);
-        private_file->reserved_bytes = room;
+    if (room <= staging_file->reserved_bytes) {
+        room_give_locked(store, staging_file->dir, staging_file->reserved_bytes - room);
+        staging_file->reserved_bytes = room;
     }
     store_unlock(store);
-    room -= private_file->reserved_bytes;
-    if (private_outgrows(private_file, room)) {
-        return private_move(private_file, room, commit->timeout_ms, err);
+    room -= staging_file->reserved_bytes;
+    if (staging_outgrows(staging_file, room)) {
+        return staging_move(staging_file, room, commit->timeout_ms, err);
     }
-    return room > 0 ? take_more(private_file, room, cond_deadline_ns(commit->timeout_ms), err)
+    return room > 0 ? take_more(staging_file, room, cond_deadline_ns(commit->timeout_ms), err)
                     : ALX_OK;
 }
 
@@ -503,15 +503,16 @@ enum alx_code file_keep(struct cache_file *file, bool sync, struct alx_error *er
 {
     enum alx_code code = file_write_record(file, err);
     char path[PATH_MAX];
-    bool unsaved;
+    bool unpersisted;
     int fd, error;
 
     store_lock(file->store);
-    unsaved = file->unsaved;
+    unpersisted = file->unpersisted;
     file_path(file, file->dir, path);
     store_unlock(file->store);
-    if (code == ALX_OK && unsaved) {
-        (void)chmod(path, MODE_UNSAVED); /* its record is there: this is for when that gets lost */
+    if (code == ALX_OK && unpersisted) {
+        (void)chmod(path,
+                    MODE_UNPERSISTED); /* its record is there: this is for when that gets lost */
     }
     if (code != ALX_OK || !sync || file->dir->memory_backed) {
         return code;
@@ -529,11 +530,11 @@ enum alx_code file_keep(struct cache_file *file, bool sync, struct alx_error *er
 }
 
 /* A cache file of what was written, complete, in no table yet. The checksums of an older file count for its pages. */
-static struct cache_file *whole_file(struct private_file *private_file,
+static struct cache_file *whole_file(struct staging_file *staging_file,
                                      const struct file_facts *facts, uint64_t length_bytes)
 {
-    struct store *store = private_file->store;
-    const struct cache_file *older = private_file->older;
+    struct store *store = staging_file->store;
+    const struct cache_file *older = staging_file->older;
     uint32_t page_bytes = older != NULL
                               ? older->page_bytes
                               : page_bytes_for(store->page_bytes, facts->block_size_bytes);
@@ -547,11 +548,11 @@ static struct cache_file *whole_file(struct private_file *private_file,
 }
 
 /* Under the table's name from here on. On success the file has the room and descriptor. */
-static enum alx_code adopt_locked(struct private_file *private_file, struct cache_file *file,
-                                  const struct private_commit *commit, struct page_claim *claim,
+static enum alx_code adopt_locked(struct staging_file *staging_file, struct cache_file *file,
+                                  const struct staging_commit *commit, struct page_claim *claim,
                                   struct alx_error *err)
 {
-    struct store *store = private_file->store;
+    struct store *store = staging_file->store;
     struct cache_file *old = file_find_locked(store, file->file_id);
 
     if (old != NULL && (old->pages_present > 0 || !list_empty(&old->claims))) {
@@ -564,26 +565,26 @@ static enum alx_code adopt_locked(struct private_file *private_file, struct cach
     if (!file_insert_locked(file)) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "cache file: out of memory");
     }
-    ALX_ASSERT(private_file->reserved_bytes <= file->length_bytes);
-    file->undivided = private_file->reserved_bytes < file->length_bytes;
-    file->dir = private_file->dir;
-    file->used_bytes = private_file->reserved_bytes;
-    private_file->reserved_bytes = 0;
-    file_continue_locked(file, private_file);
+    ALX_ASSERT(staging_file->reserved_bytes <= file->length_bytes);
+    file->undivided = staging_file->reserved_bytes < file->length_bytes;
+    file->dir = staging_file->dir;
+    file->used_bytes = staging_file->reserved_bytes;
+    staging_file->reserved_bytes = 0;
+    file_continue_locked(file, staging_file);
     file->length_exact = commit->facts.length_bytes != STORE_LENGTH_UNKNOWN;
     file->withheld = commit->withhold;
-    file->unpunched = private_file->read_so_far;
+    file->unpunched = staging_file->read_incomplete;
     file->lent = commit->withhold;
     claim_begin_locked(file, 0, file->page_count, claim); /* until it has its name */
-    if (commit->unsaved) {
-        file_set_unsaved_locked(file, true);
+    if (commit->unpersisted) {
+        file_set_unpersisted_locked(file, true);
     }
     file->refs++;
     file->uses++;
     return ALX_OK;
 }
 
-static enum alx_code name_and_publish(struct private_file *private_file, struct cache_file *file,
+static enum alx_code name_and_publish(struct staging_file *staging_file, struct cache_file *file,
                                       const uint32_t *crcs, struct alx_error *err)
 {
     char path[PATH_MAX];
@@ -591,18 +592,18 @@ static enum alx_code name_and_publish(struct private_file *private_file, struct 
     bool detached, grown;
 
     file_path(file, file->dir, path);
-    if (rename(private_file->path, path) != 0) {
+    if (rename(staging_file->path, path) != 0) {
         int error = errno;
 
         (void)dir_failed(file->store, file->dir, error, path);
         store_detach(file, "it got no name");
         return alx_from_errno(err, error, "renaming to %s", path);
     }
-    private_file->path[0] = '\0';
-    if (private_file->shared) {
+    staging_file->path[0] = '\0';
+    if (staging_file->shared) {
         (void)chmod(path, MODE_SAVED);
     }
-    grown = fstat(private_file->fd, &status) == 0 && (uint64_t)status.st_size > file->length_bytes;
+    grown = fstat(staging_file->fd, &status) == 0 && (uint64_t)status.st_size > file->length_bytes;
     store_lock(file->store);
     file->on_disk = true;
     file->surplus = grown; /* by a program that goes on writing: cut when it has ended */
@@ -614,14 +615,14 @@ static enum alx_code name_and_publish(struct private_file *private_file, struct 
     if (detached) {
         (void)unlink(path); /* removed before it had its name */
     }
-    file_stamp(file, private_file->fd);
+    file_stamp(file, staging_file->fd);
     return ALX_OK;
 }
 
 /* Of the older file, whose bytes are not read again. Returns how many these are. */
-static uint64_t take_sums(const struct private_file *private_file, uint32_t *crcs)
+static uint64_t take_sums(const struct staging_file *staging_file, uint32_t *crcs)
 {
-    const struct cache_file *older = private_file->older;
+    const struct cache_file *older = staging_file->older;
 
     if (older == NULL) {
         return 0;
@@ -632,24 +633,24 @@ static uint64_t take_sums(const struct private_file *private_file, uint32_t *crc
     return older->length_bytes;
 }
 
-enum alx_code private_commit_file(struct private_file *private_file,
-                                  const struct private_commit *commit, struct cache_file **out_file,
+enum alx_code staging_commit_file(struct staging_file *staging_file,
+                                  const struct staging_commit *commit, struct cache_file **out_file,
                                   struct alx_error *err)
 {
-    struct store *store = private_file->store;
-    struct cache_file *older = private_file->older;
+    struct store *store = staging_file->store;
+    struct cache_file *older = staging_file->older;
     struct cache_file *file = NULL;
     uint32_t *crcs = NULL;
     uint64_t length = 0;
     struct page_claim claim;
     bool adopted = false;
-    enum alx_code code = settle_room(private_file, commit, &length, err);
+    enum alx_code code = settle_room(staging_file, commit, &length, err);
 
     if (code == ALX_OK) {
-        file = whole_file(private_file, &commit->facts, length);
+        file = whole_file(staging_file, &commit->facts, length);
         crcs = file != NULL ? calloc((size_t)file->page_count + 1, sizeof(*crcs)) : NULL;
-        code = crcs != NULL ? sum_pages(private_file->fd, file->page_bytes,
-                                        take_sums(private_file, crcs), length, crcs, err)
+        code = crcs != NULL ? sum_pages(staging_file->fd, file->page_bytes,
+                                        take_sums(staging_file, crcs), length, crcs, err)
                             : alx_fail(err, ALX_RESOURCE_EXHAUSTED,
                                        "a file of %" PRIu64 " bytes in blocks of %" PRIu64
                                        " cannot be cached",
@@ -657,12 +658,12 @@ enum alx_code private_commit_file(struct private_file *private_file,
     }
     if (code == ALX_OK) {
         store_lock(store);
-        code = adopt_locked(private_file, file, commit, &claim, err);
+        code = adopt_locked(staging_file, file, commit, &claim, err);
         adopted = code == ALX_OK;
         store_unlock(store);
     }
     if (code == ALX_OK) {
-        code = name_and_publish(private_file, file, crcs, err);
+        code = name_and_publish(staging_file, file, crcs, err);
         if (code == ALX_OK) {
             code = file_keep(file, commit->sync, err);
             if (code != ALX_OK) {
@@ -680,7 +681,7 @@ enum alx_code private_commit_file(struct private_file *private_file,
         *out_file = file;
     }
     free(crcs);
-    private_abort(private_file); /* its name is gone when all went well */
+    staging_abort(staging_file); /* its name is gone when all went well */
     store_put(adopted ? older : NULL);
     return code;
 }
@@ -738,7 +739,7 @@ enum alx_code block_publish(struct page_claim *claim, uint64_t length_bytes, con
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "cache file: out of memory");
     }
     if (code == ALX_OK && !copy) {
-        file_set_unsaved_locked(file, true);
+        file_set_unpersisted_locked(file, true);
     }
     file->stamped = file->stamped && code != ALX_OK;
     for (uint32_t i = 0; code == ALX_OK && (uint64_t)i * file->page_bytes < length_bytes; i++) {
@@ -748,7 +749,7 @@ enum alx_code block_publish(struct page_claim *claim, uint64_t length_bytes, con
     return code;
 }
 
-static enum alx_code copy_block(struct private_file *private_file, struct cache_file *file,
+static enum alx_code copy_block(struct staging_file *staging_file, struct cache_file *file,
                                 uint32_t sequence, uint64_t length, uint32_t timeout_ms,
                                 struct alx_error *err)
 {
@@ -762,7 +763,7 @@ static enum alx_code copy_block(struct private_file *private_file, struct cache_
         return code;
     }
     crcs = calloc((size_t)(length / file->page_bytes) + 1, sizeof(*crcs));
-    code = crcs != NULL ? sum_pages(private_file->fd, file->page_bytes, 0, length, crcs, err)
+    code = crcs != NULL ? sum_pages(staging_file->fd, file->page_bytes, 0, length, crcs, err)
                         : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "checksums: out of memory");
     if (code == ALX_OK) {
         code = file_reserve_wait(file, length, NULL, timeout_ms, err);
@@ -773,7 +774,7 @@ static enum alx_code copy_block(struct private_file *private_file, struct cache_
     }
     if (code == ALX_OK) {
         ssize_t copied =
-            io_copy(private_file->fd, 0, fd, sequence * file->block_size_bytes, (size_t)length);
+            io_copy(staging_file->fd, 0, fd, sequence * file->block_size_bytes, (size_t)length);
 
         if (copied < 0) {
             code = alx_from_errno(err, errno, "copying a block into its file");
@@ -792,47 +793,47 @@ static enum alx_code copy_block(struct private_file *private_file, struct cache_
     return code;
 }
 
-enum alx_code private_commit_block(struct private_file *private_file, uint64_t block_id,
-                                   const struct private_commit *commit, uint64_t *out_length_bytes,
+enum alx_code staging_commit_block(struct staging_file *staging_file, uint64_t block_id,
+                                   const struct staging_commit *commit, uint64_t *out_length_bytes,
                                    struct alx_error *err)
 {
-    struct store *store = private_file->store;
+    struct store *store = staging_file->store;
     struct file_facts facts = commit->facts;
-    struct private_commit whole = *commit;
+    struct staging_commit whole = *commit;
     struct cache_file *file = NULL;
     struct stat status;
     enum alx_code code = ALX_OK;
 
     facts.length_bytes = STORE_LENGTH_UNKNOWN;
     whole.facts = facts;
-    if (fstat(private_file->fd, &status) != 0) {
-        code = alx_from_errno(err, errno, "%s", private_file->path);
+    if (fstat(staging_file->fd, &status) != 0) {
+        code = alx_from_errno(err, errno, "%s", staging_file->path);
     } else if ((uint64_t)status.st_size > facts.block_size_bytes) {
         code = alx_fail(err, ALX_INVALID_ARGUMENT,
                         "a block of %jd bytes in a file whose blocks have %" PRIu64,
                         (intmax_t)status.st_size, facts.block_size_bytes);
     }
     if (code != ALX_OK) {
-        private_abort(private_file);
+        staging_abort(staging_file);
         return code;
     }
     *out_length_bytes = (uint64_t)status.st_size;
     file = store_get(store, facts.file_id);
     if (file == NULL && id_sequence(block_id) == 0) {
         /* The first block is the file so far: it needs a name, not a copy. */
-        return private_commit_file(private_file, &whole, NULL, err);
+        return staging_commit_file(staging_file, &whole, NULL, err);
     }
     if (file == NULL) {
         code = store_obtain(store, &facts, &file, err);
     }
     if (code == ALX_OK) {
-        code = copy_block(private_file, file, id_sequence(block_id), (uint64_t)status.st_size,
+        code = copy_block(staging_file, file, id_sequence(block_id), (uint64_t)status.st_size,
                           commit->timeout_ms, err);
     }
     if (code == ALX_OK) {
         code = file_keep(file, commit->sync, err);
     }
     store_put(file);
-    private_abort(private_file);
+    staging_abort(staging_file);
     return code;
 }

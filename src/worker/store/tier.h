@@ -47,11 +47,11 @@ struct tier_dir {
     uint64_t used_bytes;    /* reserved or filled, until the disk has it back */
     uint64_t leaving_bytes; /* the part of it that unlinked files hold until their last user ends */
     uint64_t limit_bytes;   /* the quota, or less where the disk was found to hold less */
-    uint64_t passing_bytes; /* the part of it that passing files have: store_admit.c */
-    uint64_t idle_bytes;    /* no part of it: block files that nobody reads, see store_share.c */
-    uint64_t ahead_bytes;   /* kept free for what comes; 0: room was never short */
-    uint64_t wanted_bytes;  /* asked for and not free: the reserver makes room */
-    uint64_t retry_ms;      /* there was nothing to evict: not again before */
+    uint64_t transient_bytes; /* the part of it that passing files have: store_admit.c */
+    uint64_t idle_bytes;      /* no part of it: block files that nobody reads, see store_share.c */
+    uint64_t ahead_bytes;     /* kept free for what comes; 0: room was never short */
+    uint64_t wanted_bytes;    /* asked for and not free: the reserver makes room */
+    uint64_t retry_ms;        /* there was nothing to evict: not again before */
     uint64_t demote_bytes;  /* the mover shall have so much free, by moving files to lower tiers */
     bool demoted_in_vain;   /* it could not */
     bool lost;              /* it failed: nothing more is read from or written to it */

@@ -156,7 +156,7 @@ static enum alx_code cache_from_worker(struct worker *worker, struct cache_task 
                   .ufs_path = info->ufs_path[0] != '\0' ? info->ufs_path : NULL,
                   .mount_id = info->mount_id},
         .sequence = id_sequence(task->block_id),
-        .timeout_ms = worker_room_wait_ms(worker),
+        .timeout_ms = worker_space_wait_ms(worker),
         .copy = true,
         .doubled = task->doubled,
     };

@@ -102,14 +102,14 @@ static enum alx_code call_master(struct worker *worker, const ProtobufCMessage *
     const ProtobufCMessageDescriptor *type = &alluxd__posix__find_persisted_presponse__descriptor;
     struct master_link *link = master_client_link(worker->master);
     uint64_t ms = timeout_ms(worker);
-    struct budget budget;
+    struct deadline deadline;
 
-    budget_start(&budget, (int64_t)(ms > NO_MASTER_MS ? ms : NO_MASTER_MS), NULL);
-    budget.strict = true;
+    deadline_start(&deadline, (int64_t)(ms > NO_MASTER_MS ? ms : NO_MASTER_MS), NULL);
+    deadline.strict = true;
     return master_count(link) == 1
-               ? master_call_one(link, 0, &budget, FIND_PERSISTED, request, type, arena, out_reply,
-                                 err)
-               : master_call(link, &budget, FIND_PERSISTED, request, type, arena, out_reply, err);
+               ? master_call_one(link, 0, &deadline, FIND_PERSISTED, request, type, arena,
+                                 out_reply, err)
+               : master_call(link, &deadline, FIND_PERSISTED, request, type, arena, out_reply, err);
 }
 
 static enum alx_code run_batch(struct worker *worker, int64_t *ids, size_t count,
@@ -144,7 +144,7 @@ static enum alx_code run_round(struct worker *worker, struct round *round, struc
 {
     struct buf list = {0};
     enum alx_code code =
-        store_list_unsaved_in_memory(worker->store, &list)
+        store_list_unpersisted_in_memory(worker->store, &list)
             ? ALX_OK
             : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "listing files: out of memory");
     int64_t *ids = (void *)list.data;
@@ -230,7 +230,7 @@ static size_t log_file_ids(struct worker *worker)
 {
     struct buf list = {0};
 
-    (void)!store_list_unsaved_in_memory(worker->store, &list); /* logs those that fit */
+    (void)!store_list_unpersisted_in_memory(worker->store, &list); /* logs those that fit */
     const int64_t *ids = (const void *)list.data;
     size_t count = list.length_bytes / sizeof(*ids);
 

@@ -20,7 +20,8 @@ static void release_piece(struct load_piece *piece, const struct alx_error *erro
     struct alx_error ignored; /* its reader will hear of that */
     int fd;
 
-    if (load->ahead && error == NULL) { /* so that he is answered at once: store_lease_complete() */
+    if (load->ahead &&
+        error == NULL) { /* so that he is answered at once: store_open_complete_handle() */
         (void)!cache_file_fd(piece->file, &fd, &ignored);
     }
     store_put(piece->file);
@@ -109,8 +110,8 @@ static bool pace(struct load_piece *piece)
         if (!await_turn(load, pages * page_bytes)) {
             return false;
         }
-        fetch_ahead(load->worker->fetcher, piece->file, piece->source, (uint32_t)(at / page_bytes),
-                    (uint32_t)pages);
+        fetch_readahead(load->worker->fetcher, piece->file, piece->source,
+                        (uint32_t)(at / page_bytes), (uint32_t)pages);
     }
     return await_turn(load, end - at);
 }
@@ -242,7 +243,7 @@ static void begin_pieces(struct pool_job *job)
     struct load *load = container_of(job, struct load, job);
 
     load->began_ms = clock_mono_ms(clock_real());
-    load->room_until_ms = load->began_ms + worker_room_wait_ms(load->worker);
+    load->room_until_ms = load->began_ms + worker_space_wait_ms(load->worker);
     atomic_store(&load->running, load->count + 1);
     for (size_t i = 0; i < load->count; i++) {
         load->pieces[i].load = load;

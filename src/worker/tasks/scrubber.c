@@ -69,8 +69,8 @@ static enum alx_code keep(const struct scrubbed *found, const struct taken *take
     return code;
 }
 
-static enum alx_code mend_from_worker(struct worker *worker, const struct scrubbed *found,
-                                      struct alx_error *err)
+static enum alx_code repair_from_worker(struct worker *worker, const struct scrubbed *found,
+                                        struct alx_error *err)
 {
     struct cache_facts facts = cache_file_facts(found->damaged);
     uint64_t offset = (uint64_t)found->page * facts.page_bytes;
@@ -98,8 +98,8 @@ static enum alx_code mend_from_worker(struct worker *worker, const struct scrubb
     return code;
 }
 
-static enum alx_code mend_from_ufs(struct worker *worker, const struct scrubbed *found,
-                                   const struct file_info *info, struct alx_error *err)
+static enum alx_code repair_from_ufs(struct worker *worker, const struct scrubbed *found,
+                                     const struct file_info *info, struct alx_error *err)
 {
     struct fetch_source *source =
         fetch_source_new(worker->fetcher, info->mount_id, info->ufs_path, info->content_hash);
@@ -116,7 +116,7 @@ static enum alx_code mend_from_ufs(struct worker *worker, const struct scrubbed 
 
 /* Programs may have the file open, and read it without asking. Should it fail, the next one who asks has the page
  * fetched. */
-static void mend(struct worker *worker, const struct scrubbed *found)
+static void repair(struct worker *worker, const struct scrubbed *found)
 {
     uint64_t file_id = cache_file_facts(found->damaged).file_id;
     struct file_info info;
@@ -125,8 +125,8 @@ static void mend(struct worker *worker, const struct scrubbed *found)
     bool persisted = code == ALX_OK && info.persisted && info.ufs_path[0] != '\0';
 
     if (code == ALX_OK) {
-        code = persisted ? mend_from_ufs(worker, found, &info, &err)
-                         : mend_from_worker(worker, found, &err);
+        code = persisted ? repair_from_ufs(worker, found, &info, &err)
+                         : repair_from_worker(worker, found, &err);
     }
     if (code == ALX_OK) {
         LOG_INFO("event=page_mended file=%" PRIu64 " page=%u from=\"%s\"", file_id, found->page,
@@ -161,7 +161,7 @@ static uint64_t read_some(struct scrubber *scrubber, uint64_t most_ms)
         scrubber->budget_bytes -= (double)found.bytes;
         spent_ms = clock_elapsed(clock_mono_ms(clock_real()), began_ms);
         if (found.damaged != NULL) {
-            mend(worker, &found);
+            repair(worker, &found);
             store_put(found.damaged);
             break; /* that took as long as it did */
         }

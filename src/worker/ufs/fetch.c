@@ -62,12 +62,12 @@ struct run {
     struct page_claim claim;
     struct cache_facts cached; /* while it is filled */
     /* Of a run that keeps no thread waiting. */
-    struct flight_pass pass;
+    struct inflight_limit_pass pass;
     struct ufs_read read;
     struct sink sink;
     struct page_pour *pour; /* NULL: what comes is collected in @data */
     uint8_t *data;
-    struct inflow inflow;
+    struct fetch_rate fetch_rate;
 };
 
 /* After each request: @code and @err tell how it went, @got of @bytes came from @offset_bytes on. */
@@ -193,13 +193,13 @@ static void finish_run(struct run *run, const struct alx_error *error)
 static bool take_bytes(struct sink *sink, uint64_t at, const void *data, size_t bytes)
 {
     struct run *run = container_of(sink, struct run, sink);
-    struct inflow_piece piece = {
+    struct fetch_rate_piece piece = {
         .offset_bytes = at, .length_bytes = bytes, .now_ms = clock_mono_ms(clock_real())};
 
-    if (inflow_note(&run->inflow, piece)) {
-        atomic_store(&run->source->page_ms, run->inflow.page_ms);
+    if (fetch_rate_note(&run->fetch_rate, piece)) {
+        atomic_store(&run->source->page_ms, run->fetch_rate.page_ms);
     }
-    if (run->inflow.too_slow) {
+    if (run->fetch_rate.too_slow) {
         return false;
     }
     if (run->pour != NULL) {
@@ -215,7 +215,7 @@ static bool take_bytes(struct sink *sink, uint64_t at, const void *data, size_t 
 static void land(struct pool_job *job)
 {
     struct run *run = container_of(job, struct run, job);
-    struct flight *flight = mount_flight(run->source->mount);
+    struct inflight_limit *inflight_limit = mount_flight(run->source->mount);
     struct alx_error *err = &run->read.error;
     uint64_t bytes = run->pass.bytes;
     uint32_t done = 0;
@@ -230,9 +230,9 @@ static void land(struct pool_job *job)
     free(run->data);
     store_pour_free(run->pour);
     unreserve_missing(run, done);
-    flight_leave(flight, bytes); /* first: others have waited longer than we need */
+    inflight_limit_leave(inflight_limit, bytes); /* first: others have waited longer than we need */
     /* Who waits for a run that was broken off looks again. */
-    finish_run(run, code == ALX_OK || run->inflow.too_slow ? NULL : err);
+    finish_run(run, code == ALX_OK || run->fetch_rate.too_slow ? NULL : err);
 }
 
 /* On a thread of the store. */
@@ -248,7 +248,7 @@ static void end_flight(struct ufs_read *read)
     }
 }
 
-static bool begin_read(struct flight_pass *pass)
+static bool begin_read(struct inflight_limit_pass *pass)
 {
     struct run *run = container_of(pass, struct run, pass);
     struct alx_error err;
@@ -283,7 +283,8 @@ static enum alx_code begin_flight(struct run *run, struct ufs_reader *reader, st
         return code;
     }
     run->sink.take = take_bytes;
-    run->inflow = (struct inflow){.page_bytes = run->cached.page_bytes, .length_bytes = bytes};
+    run->fetch_rate =
+        (struct fetch_rate){.page_bytes = run->cached.page_bytes, .length_bytes = bytes};
     run->read = (struct ufs_read){
         .reader = reader,
         .sink = &run->sink,
@@ -291,8 +292,8 @@ static enum alx_code begin_flight(struct run *run, struct ufs_reader *reader, st
         .offset_bytes = run->claim.first * (uint64_t)run->cached.page_bytes,
         .done = end_flight,
     };
-    run->pass = (struct flight_pass){.bytes = bytes, .begin = begin_read};
-    flight_enter(mount_flight(run->source->mount), &run->pass);
+    run->pass = (struct inflight_limit_pass){.bytes = bytes, .begin = begin_read};
+    inflight_limit_enter(mount_flight(run->source->mount), &run->pass);
     return ALX_OK;
 }
 
@@ -374,7 +375,7 @@ static struct run *claim_run(struct fetcher *fetcher, struct cache_file *file,
     if (run == NULL) {
         return NULL;
     }
-    most = most == 0 || is_slower(source, INFLOW_SLOW_PAGE_MS) ? 1 : most;
+    most = most == 0 || is_slower(source, FETCH_RATE_SLOW_PAGE_MS) ? 1 : most;
     most = most < count ? most : count;
     run->fetcher = fetcher;
     claimed = store_claim(file, PAGE_UNVERIFIED, page, most, &run->claim);
@@ -389,18 +390,18 @@ static struct run *claim_run(struct fetcher *fetcher, struct cache_file *file,
     return run;
 }
 
-uint64_t fetch_ahead_bytes(struct fetch_source *source, uint64_t read_bytes)
+uint64_t fetch_readahead_bytes(struct fetch_source *source, uint64_t read_bytes)
 {
     struct mount *mount = source != NULL ? fetch_source_mount_if_known(source) : NULL;
-    struct flight *flight = mount != NULL ? mount_flight(mount) : NULL;
-    uint64_t most = flight != NULL ? flight->bytes_max / 2 : 0;
+    struct inflight_limit *inflight_limit = mount != NULL ? mount_flight(mount) : NULL;
+    uint64_t most = inflight_limit != NULL ? inflight_limit->bytes_max / 2 : 0;
     uint64_t bytes = read_bytes < most ? read_bytes : most;
 
     return bytes > AHEAD_BYTES ? bytes : AHEAD_BYTES;
 }
 
-void fetch_ahead(struct fetcher *fetcher, struct cache_file *file, struct fetch_source *source,
-                 uint32_t first, uint32_t count)
+void fetch_readahead(struct fetcher *fetcher, struct cache_file *file, struct fetch_source *source,
+                     uint32_t first, uint32_t count)
 {
     uint32_t page_count = cache_file_facts(file).page_count;
     uint32_t end = first + count < page_count ? first + count : page_count;
@@ -476,7 +477,8 @@ static void step(struct fetch *fetch)
             ALX_ASSERT(waits);
             submit_run(run);
             if (next < end) {
-                fetch_ahead(fetcher, file, source, next, end - next < ahead ? end - next : ahead);
+                fetch_readahead(fetcher, file, source, next,
+                                end - next < ahead ? end - next : ahead);
             }
             fetch_source_unref(source);
             store_put(file);

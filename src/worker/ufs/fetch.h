@@ -62,10 +62,10 @@ struct fetch {
 void fetch_start(struct fetch *fetch);
 /* How much should be on its way before a reader comes there who has read @read_bytes in order. The further a
  * store is away, the more pieces have to come at a time. @source may be NULL, as in a fetch. */
-uint64_t fetch_ahead_bytes(struct fetch_source *source, uint64_t read_bytes);
+uint64_t fetch_readahead_bytes(struct fetch_source *source, uint64_t read_bytes);
 /* Begin to bring pages; nobody is told when they are there. From a very slow @source none are brought. */
-void fetch_ahead(struct fetcher *fetcher, struct cache_file *file, struct fetch_source *source,
-                 uint32_t first, uint32_t count);
+void fetch_readahead(struct fetcher *fetcher, struct cache_file *file, struct fetch_source *source,
+                     uint32_t first, uint32_t count);
 
 /* Bring pages, or check them when there is no @source, and wait for that. Errors as of a fetch. */
 struct page_range {

@@ -6,14 +6,15 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define INFLOW_SLOW_PAGE_MS 2000u /* where a page takes so long, pages are asked for one by one */
-#define INFLOW_REST_MS                                                                             \
+#define FETCH_RATE_SLOW_PAGE_MS                                                                    \
+    2000u /* where a page takes so long, pages are asked for one by one */
+#define FETCH_RATE_REST_MS                                                                         \
     10000u /* what ends within this is waited for: breaking off loses what came */
 
-struct inflow {
+struct fetch_rate {
     /* Set by the owner, who zeroes the rest. */
     uint64_t page_bytes, length_bytes;
-    /* What a page has taken, or will. Valid when inflow_note() has returned true. */
+    /* What a page has taken, or will. Valid when fetch_rate_note() has returned true. */
     uint64_t page_ms;
     bool too_slow; /* for several pages in one request */
     /* Private. */
@@ -21,13 +22,13 @@ struct inflow {
     bool has_paused;
 };
 
-struct inflow_piece {
+struct fetch_rate_piece {
     uint64_t offset_bytes; /* in the answer; 0 begins it anew */
     uint64_t length_bytes;
     uint64_t now_ms;
 };
 
 /* @piece has come. False: it is too early to tell. */
-bool inflow_note(struct inflow *inflow, struct inflow_piece piece);
+bool fetch_rate_note(struct fetch_rate *fetch_rate, struct fetch_rate_piece piece);
 
 #endif

@@ -2,41 +2,42 @@
 
 #include "common/base/assert.h"
 
-void flight_init(struct flight *flight, uint64_t bytes_max)
+void inflight_limit_init(struct inflight_limit *inflight_limit, uint64_t bytes_max)
 {
-    (void)pthread_mutex_init(&flight->lock, NULL); /* cannot fail with default attributes */
-    flight->bytes = 0;
-    flight->bytes_max = bytes_max;
-    list_init(&flight->waiting);
+    (void)pthread_mutex_init(&inflight_limit->lock, NULL); /* cannot fail with default attributes */
+    inflight_limit->bytes = 0;
+    inflight_limit->bytes_max = bytes_max;
+    list_init(&inflight_limit->waiting);
 }
 
-void flight_deinit(struct flight *flight)
+void inflight_limit_deinit(struct inflight_limit *inflight_limit)
 {
-    ALX_ASSERT(flight->bytes == 0 && list_empty(&flight->waiting));
-    (void)pthread_mutex_destroy(&flight->lock);
+    ALX_ASSERT(inflight_limit->bytes == 0 && list_empty(&inflight_limit->waiting));
+    (void)pthread_mutex_destroy(&inflight_limit->lock);
 }
 
 /* Let those begin for whom there is room, after @left bytes have arrived. It is a loop, since each of
  * thousands may end at once. */
-static void begin_waiting(struct flight *flight, uint64_t left)
+static void begin_waiting(struct inflight_limit *inflight_limit, uint64_t left)
 {
     for (;;) {
-        struct flight_pass *pass = NULL;
+        struct inflight_limit_pass *pass = NULL;
         uint64_t bytes;
 
-        (void)pthread_mutex_lock(&flight->lock);
-        ALX_ASSERT(flight->bytes >= left);
-        flight->bytes -= left;
-        if (!list_empty(&flight->waiting)) {
-            pass = container_of(flight->waiting.next, struct flight_pass, link);
-            if (flight->bytes > 0 && flight->bytes + pass->bytes > flight->bytes_max) {
+        (void)pthread_mutex_lock(&inflight_limit->lock);
+        ALX_ASSERT(inflight_limit->bytes >= left);
+        inflight_limit->bytes -= left;
+        if (!list_empty(&inflight_limit->waiting)) {
+            pass = container_of(inflight_limit->waiting.next, struct inflight_limit_pass, link);
+            if (inflight_limit->bytes > 0 &&
+                inflight_limit->bytes + pass->bytes > inflight_limit->bytes_max) {
                 pass = NULL;
             } else {
                 list_remove(&pass->link);
-                flight->bytes += pass->bytes;
+                inflight_limit->bytes += pass->bytes;
             }
         }
-        (void)pthread_mutex_unlock(&flight->lock);
+        (void)pthread_mutex_unlock(&inflight_limit->lock);
         if (pass == NULL) {
             return;
         }
@@ -45,15 +46,15 @@ static void begin_waiting(struct flight *flight, uint64_t left)
     }
 }
 
-void flight_enter(struct flight *flight, struct flight_pass *pass)
+void inflight_limit_enter(struct inflight_limit *inflight_limit, struct inflight_limit_pass *pass)
 {
-    (void)pthread_mutex_lock(&flight->lock);
-    list_push_back(&flight->waiting, &pass->link);
-    (void)pthread_mutex_unlock(&flight->lock);
-    begin_waiting(flight, 0);
+    (void)pthread_mutex_lock(&inflight_limit->lock);
+    list_push_back(&inflight_limit->waiting, &pass->link);
+    (void)pthread_mutex_unlock(&inflight_limit->lock);
+    begin_waiting(inflight_limit, 0);
 }
 
-void flight_leave(struct flight *flight, uint64_t bytes)
+void inflight_limit_leave(struct inflight_limit *inflight_limit, uint64_t bytes)
 {
-    begin_waiting(flight, bytes);
+    begin_waiting(inflight_limit, bytes);
 }

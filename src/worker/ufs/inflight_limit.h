@@ -9,23 +9,23 @@
 
 #include "common/base/list.h"
 
-struct flight {
+struct inflight_limit {
     pthread_mutex_t lock;
     uint64_t bytes, bytes_max;
     struct list_node waiting;
 };
-void flight_init(struct flight *flight, uint64_t bytes_max);
-void flight_deinit(struct flight *flight); /* nobody may be on the way */
+void inflight_limit_init(struct inflight_limit *inflight_limit, uint64_t bytes_max);
+void inflight_limit_deinit(struct inflight_limit *inflight_limit); /* nobody may be on the way */
 
-/* Embedded; belongs to the flight from flight_enter() until @begin. */
-struct flight_pass {
+/* Embedded; belongs to the flight from inflight_limit_enter() until @begin. */
+struct inflight_limit_pass {
     uint64_t bytes; /* more than ever fits goes alone */
-    /* There is room: runs once, within flight_enter(), or within the flight_leave() of another one. False:
-     * it has ended already, and its memory may be gone; nobody calls flight_leave() for it. */
-    bool (*begin)(struct flight_pass *pass);
+    /* There is room: runs once, within inflight_limit_enter(), or within the inflight_limit_leave() of another one. False:
+     * it has ended already, and its memory may be gone; nobody calls inflight_limit_leave() for it. */
+    bool (*begin)(struct inflight_limit_pass *pass);
     struct list_node link; /* private */
 };
-void flight_enter(struct flight *flight, struct flight_pass *pass);
-void flight_leave(struct flight *flight, uint64_t bytes);
+void inflight_limit_enter(struct inflight_limit *inflight_limit, struct inflight_limit_pass *pass);
+void inflight_limit_leave(struct inflight_limit *inflight_limit, uint64_t bytes);
 
 #endif

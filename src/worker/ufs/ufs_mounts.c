@@ -31,7 +31,7 @@ struct mount {
     _Atomic bool failed; /* it could not be opened: the master may have changed the mount since */
     struct pool *pool;
     bool is_async;
-    struct flight flight;
+    struct inflight_limit inflight_limit;
     struct metric *bytes_read, *bytes_written;
     struct mount *next; /* in the owner's list */
 };
@@ -67,7 +67,7 @@ static void free_mount(struct mount *mount)
         pool_free(mount->pool);
         ufs_close(mount->ufs);
         mount_info_free(&mount->info);
-        flight_deinit(&mount->flight);
+        inflight_limit_deinit(&mount->inflight_limit);
         (void)pthread_mutex_destroy(&mount->lock);
         free(mount);
     }
@@ -165,7 +165,7 @@ static enum alx_code new_mount(const struct mounts *mounts, int64_t mount_id,
     trust(mount);
     (void)pthread_mutex_init(&mount->lock, NULL); /* cannot fail with default attributes */
     mount->is_async = can != NULL && can->async;
-    flight_init(&mount->flight, mounts->limits.flight_bytes_max);
+    inflight_limit_init(&mount->inflight_limit, mounts->limits.flight_bytes_max);
     (void)snprintf(name, sizeof(name), "ufs%" PRId64, mount_id);
     code = pool_new(name, POOL_THREADS, POOL_QUEUE_MAX, &mount->pool, err);
     if (code == ALX_OK) {
@@ -296,7 +296,7 @@ enum alx_code mount_open_ufs(struct mount *mount, struct ufs **out_ufs, struct a
         code = ufs_open(mount->info.uri, mount->info.options, mount->info.option_count, &mount->ufs,
                         err);
         if (code == ALX_NOT_FOUND) { /* which would say that a file is absent */
-            code = alx_fail_posix(err, ALX_UNAVAILABLE, ALX_ERRNO_STORE,
+            code = alx_fail_posix(err, ALX_UNAVAILABLE, ALX_ERRNO_UFS,
                                   "the under file system %.300s is not there", mount->info.uri);
         }
         atomic_store(&mount->failed, code != ALX_OK);
@@ -313,9 +313,9 @@ struct pool *mount_pool(const struct mount *mount)
     return mount->pool;
 }
 
-struct flight *mount_flight(struct mount *mount)
+struct inflight_limit *mount_flight(struct mount *mount)
 {
-    return mount->is_async ? &mount->flight : NULL;
+    return mount->is_async ? &mount->inflight_limit : NULL;
 }
 
 void mount_count_read(const struct mount *mount, uint64_t bytes)

@@ -50,7 +50,7 @@ ALX_MUST_USE enum alx_code mount_open_ufs(struct mount *mount, struct ufs **out_
                                           struct alx_error *err);
 struct pool *mount_pool(const struct mount *mount);
 /* For what is read by ufs_read_start(). NULL: this store is read on threads of the pool. */
-struct flight *mount_flight(struct mount *mount);
+struct inflight_limit *mount_flight(struct mount *mount);
 /* Count bytes in Worker.BytesReadPerUfs and Worker.BytesWrittenPerUfs, with Alluxio's tag. */
 void mount_count_read(const struct mount *mount, uint64_t bytes);
 void mount_count_written(const struct mount *mount, uint64_t bytes);

@@ -46,10 +46,10 @@ static inline void assert_all_given_back(const struct fixture *fixture)
 {
     const struct timespec pause = {.tv_nsec = 10000000};
 
-    for (unsigned i = 0; i < 6000 && fake_cluster_counts(fixture->cluster).leases_open > 0; i++) {
+    for (unsigned i = 0; i < 6000 && fake_cluster_counts(fixture->cluster).handles_open > 0; i++) {
         (void)nanosleep(&pause, NULL);
     }
-    assert_int_equal(fake_cluster_counts(fixture->cluster).leases_open, 0);
+    assert_int_equal(fake_cluster_counts(fixture->cluster).handles_open, 0);
 }
 
 #define assert_ok(call, err)                                                                       \

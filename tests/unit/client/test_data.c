@@ -14,7 +14,7 @@
 #define MIB (1u << 20)
 
 static const struct fake_options local = {.block_bytes = MIB};
-static const struct fake_options remote = {.block_bytes = MIB, .no_lease = true};
+static const struct fake_options remote = {.block_bytes = MIB, .no_handle = true};
 
 static struct alx_file *open_file(struct fixture *fixture, const char *path)
 {
@@ -159,7 +159,7 @@ static void the_worker_hears_what_is_read_again(void **state)
     assert_false(alx_fs_read_again(fixture.fs, many, 1));
     atomic_store(&fake_cluster_trouble(fixture.cluster)->worker_broken, true);
     assert_true(alx_fs_read_again(fixture.fs, many, 1));
-    assert_false(alx_file_passing(file));
+    assert_false(alx_file_is_transient(file));
     close_reader(file);
     fixture_stop(&fixture);
 }
@@ -291,7 +291,7 @@ static void chunks_of_every_size_are_put_together(void **state)
 {
     static const unsigned chunks[] = {1000, 65536, 1048575, MIB, 4 * MIB};
     static const size_t reads[] = {4096, 65537, 300000, MIB + 1};
-    struct fake_options options = {.block_bytes = 4 * MIB, .no_lease = true};
+    struct fake_options options = {.block_bytes = 4 * MIB, .no_handle = true};
     struct fixture fixture = fixture_start(&options);
     const uint64_t size = 9 * MIB + 777;
 
@@ -455,7 +455,7 @@ static void an_interrupted_fetch_leaves_the_connection_usable(void **state)
     file = open_file(&fixture, "/f");
     alx_fs_set_interrupt(fixture.fs, is_interrupted);
     atomic_store(&interrupted, false);
-    atomic_store(&fixture.trouble->leases_stall, true);
+    atomic_store(&fixture.trouble->handles_stall, true);
     assert_int_equal(pthread_create(&thread, NULL, interrupt_soon, NULL), 0);
     assert_int_equal(alx_file_pread(file, data, sizeof(data), 0, &got, &err), ALX_CANCELLED);
     (void)pthread_join(thread, NULL);
@@ -463,7 +463,7 @@ static void an_interrupted_fetch_leaves_the_connection_usable(void **state)
     /* Others do not wait behind the reply that is still to come. */
     struct alx_file *other = open_file(&fixture, "/g");
 
-    atomic_store(&fixture.trouble->leases_stall, false);
+    atomic_store(&fixture.trouble->handles_stall, false);
     check_read(file, 0, 100, 3);
     check_read(other, 12345, 100, 4);
     close_reader(other);
@@ -490,7 +490,7 @@ static void a_local_worker_that_stands_still_is_left_alone(void **state)
     for (size_t i = 0; i < sizeof(many) / sizeof(many[0]); i++) {
         many[i] = open_file(&fixture, "/f");
     }
-    atomic_store(&fixture.trouble->leases_silent, true);
+    atomic_store(&fixture.trouble->handles_silent, true);
     began_ms = clock_mono_ms(clock_real());
     after = open_file(&fixture, "/g");
     assert_in_range(clock_mono_ms(clock_real()) - began_ms, 5000, 25000);
@@ -508,15 +508,15 @@ static void a_local_worker_that_stands_still_is_left_alone(void **state)
     assert_ok(alx_file_close(writer, &err), err);
     assert_in_range(clock_mono_ms(clock_real()) - began_ms, 0, 6500); /* once more: 7,000 */
     /* It wakes up, gets its leases back, though nobody reads or writes, and is used again. */
-    atomic_store(&fixture.trouble->leases_silent, false);
+    atomic_store(&fixture.trouble->handles_silent, false);
     assert_all_given_back(&fixture);
-    opens = fake_cluster_counts(fixture.cluster).lease_opens;
-    for (unsigned i = 0; i < 6000 && fake_cluster_counts(fixture.cluster).lease_opens <= opens + 1;
-         i++) {
+    opens = fake_cluster_counts(fixture.cluster).cache_handle_opens;
+    for (unsigned i = 0;
+         i < 6000 && fake_cluster_counts(fixture.cluster).cache_handle_opens <= opens + 1; i++) {
         close_reader(open_file(&fixture, "/g"));
         (void)nanosleep(&pause, NULL);
     }
-    assert_true(fake_cluster_counts(fixture.cluster).lease_opens > opens + 1);
+    assert_true(fake_cluster_counts(fixture.cluster).cache_handle_opens > opens + 1);
     assert_all_given_back(&fixture);
     fixture_stop(&fixture);
 }
@@ -534,20 +534,20 @@ static void what_a_worker_did_not_hear_is_not_safe(void **state)
     assert_ok(alx_file_create(fixture.fs, "/new", &options, &file, &err), err);
     assert_ok(alx_file_write(file, "new", 3, &err), err);
     assert_ok(alx_file_tell(file, &err), err);
-    atomic_store(&fixture.trouble->leases_silent, true);
+    atomic_store(&fixture.trouble->handles_silent, true);
     assert_ok(
         conf_set(conf, "alluxio.user.rpc.retry.max.duration", "100ms", CONF_SOURCE_RUNTIME, &err),
         err);
-    assert_int_equal(alx_file_outlive(file, "/old", 7, &err), ALX_DEADLINE_EXCEEDED);
+    assert_int_equal(alx_file_make_recoverable(file, "/old", 7, &err), ALX_DEADLINE_EXCEEDED);
     assert_int_equal(alx_error_errno(&err), EIO);
-    atomic_store(&fixture.trouble->leases_silent, false);
+    atomic_store(&fixture.trouble->handles_silent, false);
     assert_ok(
         conf_set(conf, "alluxio.user.rpc.retry.max.duration", "2min", CONF_SOURCE_RUNTIME, &err),
         err);
     atomic_store(&fixture.trouble->worker_old, true);
-    assert_int_equal(alx_file_outlive(file, "/old", 7, &err), ALX_UNIMPLEMENTED);
+    assert_int_equal(alx_file_make_recoverable(file, "/old", 7, &err), ALX_UNIMPLEMENTED);
     atomic_store(&fixture.trouble->worker_old, false);
-    assert_ok(alx_file_outlive(file, "/old", 7, &err), err);
+    assert_ok(alx_file_make_recoverable(file, "/old", 7, &err), err);
     alx_file_cancel(file);
     fixture_stop(&fixture);
 }
@@ -568,9 +568,9 @@ static void a_range_that_does_not_come_in_time_is_an_error(void **state)
     fake_cluster_add_file(fixture.cluster, "/f", 30 * MIB, 3);
     file = open_file(&fixture, "/f");
     check_read(file, 0, 1000, 3);
-    atomic_store(&fixture.trouble->leases_silent, true);
+    atomic_store(&fixture.trouble->handles_silent, true);
     assert_int_equal(alx_file_range_fd(file, 1000, 20 * MIB, &fd, &err), ALX_DEADLINE_EXCEEDED);
-    atomic_store(&fixture.trouble->leases_silent, false);
+    atomic_store(&fixture.trouble->handles_silent, false);
     close_reader(file);
     fixture_stop(&fixture);
 }
@@ -668,7 +668,7 @@ static void a_worker_that_says_nothing_is_outrun_by_another_one(void **state)
     static const char *const extra[] = {"alluxio.user.network.streaming.keepalive.time=1h",
                                         "alluxio.user.block.read.retry.max.duration=1h", NULL};
     struct fake_options options = {
-        .block_bytes = 4 * MIB, .no_lease = true, .second_worker = true, .extra = extra};
+        .block_bytes = 4 * MIB, .no_handle = true, .second_worker = true, .extra = extra};
     struct fixture fixture = fixture_start(&options);
 
     (void)state;
@@ -689,12 +689,12 @@ static uint64_t read_past_a_silent_local_worker(void)
 
     fake_cluster_add_file(fixture.cluster, "/f", 3 * MIB, 3);
     cache_all(&fixture, "/f");
-    atomic_store(&fixture.trouble->leases_silent, true);
+    atomic_store(&fixture.trouble->handles_silent, true);
     began_ms = clock_mono_ms(clock_real());
     file = open_file(&fixture, "/f");
     check_read(file, 0, 3 * MIB, 3);
     took_ms = clock_mono_ms(clock_real()) - began_ms;
-    atomic_store(&fixture.trouble->leases_silent, false);
+    atomic_store(&fixture.trouble->handles_silent, false);
     close_reader(file);
     fixture_stop(&fixture);
     return took_ms;
@@ -779,7 +779,7 @@ static void every_write_type_stores_the_bytes(void **state)
     free(data);
 }
 
-static void a_private_file_is_written_anywhere(void **state)
+static void a_staging_file_is_written_anywhere(void **state)
 {
     static const enum alx_write_type types[] = {ALX_WRITE_MUST_CACHE, ALX_WRITE_CACHE_THROUGH,
                                                 ALX_WRITE_THROUGH, ALX_WRITE_ASYNC_THROUGH};
@@ -877,7 +877,7 @@ static void a_full_cache_fails_what_it_must_and_nothing_else(void **state)
 
 static void a_block_that_finds_no_room_goes_to_another_worker(void **state)
 {
-    struct fake_options options = {.block_bytes = MIB, .no_lease = true, .second_worker = true};
+    struct fake_options options = {.block_bytes = MIB, .no_handle = true, .second_worker = true};
     struct fixture fixture = fixture_start(&options);
     uint8_t *data = make_pattern(3 * MIB, 8);
 
@@ -893,7 +893,7 @@ static void a_block_that_finds_no_room_goes_to_another_worker(void **state)
 static void what_was_sent_to_a_full_worker_is_sent_to_the_other_one(void **state)
 {
     struct fake_options options = {
-        .block_bytes = 16 * MIB, .no_lease = true, .second_worker = true};
+        .block_bytes = 16 * MIB, .no_handle = true, .second_worker = true};
     struct alx_create_options create = {.write_type = ALX_WRITE_MUST_CACHE};
     struct fixture fixture = fixture_start(&options);
     uint8_t *data = make_pattern(16 * MIB, 8);
@@ -931,7 +931,7 @@ static void who_avoids_eviction_writes_elsewhere_when_the_local_worker_is_full(v
         options.first_is_full = i == 1;
         fixture = fixture_start(&options);
         assert_ok(alx_file_create(fixture.fs, "/m", &create, &file, &err), err);
-        assert_int_equal(alx_file_is_lent(file), i == 0);
+        assert_int_equal(alx_file_has_cache_handle(file), i == 0);
         assert_ok(alx_file_write(file, "content", 7, &err), err);
         assert_ok(alx_file_close(file, &err), err);
         fixture_stop(&fixture);
@@ -1023,13 +1023,13 @@ static void check_noticed(const struct fake_options *options)
     struct fixture fixture;
     struct alx_file *file;
     struct worker *worker;
-    struct budget budget;
+    struct deadline deadline;
     struct alx_error err;
 
     patient.extra = extra;
     fixture = fixture_start(&patient);
-    assert_ok(fs_begin(fixture.fs, &budget, &err), err);
-    assert_ok(workers_pick(fixture.fs->workers, &budget, WORKER_POLICY_LOCAL_FIRST,
+    assert_ok(fs_begin(fixture.fs, &deadline, &err), err);
+    assert_ok(workers_pick(fixture.fs->workers, &deadline, WORKER_POLICY_LOCAL_FIRST,
                            &(struct worker_ask){0}, &worker, &err),
               err);
     workers_failed(fixture.fs->workers, worker, &refused);
@@ -1147,12 +1147,12 @@ static void a_store_that_is_too_slow_is_named(void **state)
         fixture = fixture_start(&options);
         fake_cluster_add_file(fixture.cluster, "/f", 30 * MIB, 3);
         file = open_file(&fixture, "/f");
-        atomic_store(&fixture.trouble->leases_stall, true);
+        atomic_store(&fixture.trouble->handles_stall, true);
         atomic_store(&fixture.trouble->reads_silent, 1000);
         assert_int_equal(alx_file_pread(file, data, sizeof(data), 20 * MIB, &got, &err),
                          ALX_DEADLINE_EXCEEDED);
         assert_non_null(strstr(err.message, "its store is too slow"));
-        atomic_store(&fixture.trouble->leases_stall, false);
+        atomic_store(&fixture.trouble->handles_stall, false);
         close_reader(file);
         fixture_stop(&fixture);
     }
@@ -1185,7 +1185,7 @@ int main(void)
         cmocka_unit_test(a_worker_that_says_nothing_is_outrun_by_another_one),
         cmocka_unit_test(a_silent_local_worker_is_soon_left_when_another_one_has_the_file),
         cmocka_unit_test(every_write_type_stores_the_bytes),
-        cmocka_unit_test(a_private_file_is_written_anywhere),
+        cmocka_unit_test(a_staging_file_is_written_anywhere),
         cmocka_unit_test(what_goes_to_a_worker_elsewhere_is_written_in_order),
         cmocka_unit_test(a_cancelled_file_leaves_nothing),
         cmocka_unit_test(a_full_cache_fails_what_it_must_and_nothing_else),

@@ -173,15 +173,15 @@ static void start_worker(struct fake_cluster *cluster)
         listen_on(cluster->worker, "127.0.0.2", &port);
     }
     atomic_store(&cluster->worker_port, port);
-    if (!cluster->options.no_lease) {
-        fake_lease_start(cluster);
+    if (!cluster->options.no_handle) {
+        fake_handle_start(cluster);
     }
 }
 
 static void stop_worker(struct fake_cluster *cluster)
 {
-    if (!cluster->options.no_lease) {
-        fake_lease_stop(cluster);
+    if (!cluster->options.no_handle) {
+        fake_handle_stop(cluster);
     }
     rpc_server_stop(cluster->worker, 0);
     rpc_server_free(cluster->worker);
@@ -212,9 +212,9 @@ static void make_conf(struct fake_cluster *cluster)
                                             ? 64ull << 20
                                             : cluster->options.block_bytes));
     override(cluster, "alluxio.master.rpc.addresses", addresses);
-    override(cluster, "alluxd.worker.lease.socket", cluster->lease_path);
+    override(cluster, "alluxd.worker.lease.socket", cluster->cache_handle_path);
     override(cluster, "alluxio.user.hostname",
-             cluster->options.no_lease ? "elsewhere" : "127.0.0.1");
+             cluster->options.no_handle ? "elsewhere" : "127.0.0.1");
     override(cluster, "alluxio.work.dir", cluster->directory);
     override(cluster, "alluxio.security.authentication.type", "NOSASL");
     override(cluster, "alluxio.user.rpc.retry.max.duration", "60s");
@@ -250,7 +250,7 @@ struct fake_cluster *fake_cluster_start(const struct fake_options *options)
     ALX_ASSERT(mkdir(path, 0755) == 0);
     (void)snprintf(path, sizeof(path), "%s/cache", cluster->directory);
     ALX_ASSERT(mkdir(path, 0755) == 0);
-    (void)snprintf(cluster->lease_path, sizeof(cluster->lease_path), "%s/lease",
+    (void)snprintf(cluster->cache_handle_path, sizeof(cluster->cache_handle_path), "%s/lease",
                    cluster->directory);
     cluster->next_container = 1;
     cluster->now_ms = 1700000000000;

@@ -27,17 +27,17 @@ struct fake_trouble {
     _Atomic bool worker_full;          /* no room: RESOURCE_EXHAUSTED */
     _Atomic unsigned blocks_refused;   /* so many blocks that are sent to it find no room */
     _Atomic uint64_t refused_at_bytes; /* one block finds no room when it has so many; 0: none */
-    _Atomic bool worker_old;           /* it does not know LEASE_READ_AGAIN and LEASE_KEEP */
+    _Atomic bool worker_old; /* it does not know CACHE_HANDLE_READ_AGAIN and CACHE_HANDLE_KEEP */
     _Atomic bool worker_awaited;    /* the master cannot tell whether one will come with a block */
     _Atomic bool worker_broken;     /* one of its disks failed */
     _Atomic uint64_t bytes_written; /* no trouble: how many were sent to it */
     _Atomic unsigned ufs_writes_fail; /* so many streams to the UFS end with INTERNAL */
-    _Atomic bool leases_stall;        /* LEASE_FETCH waits until this is false again */
-    _Atomic bool leases_silent;       /* every request on the lease socket does */
+    _Atomic bool handles_stall;       /* CACHE_HANDLE_FETCH waits until this is false again */
+    _Atomic bool handles_silent;      /* every request on the lease socket does */
     _Atomic unsigned open_aborts;     /* so many LEASE_OPENs are ABORTED */
     _Atomic unsigned open_expires;    /* ... are DEADLINE_EXCEEDED */
     _Atomic bool worker_started;      /* just now: it does not know its id */
-    _Atomic unsigned commit_probes;   /* LEASE_COMMIT waits for so many liveness probes */
+    _Atomic unsigned commit_probes;   /* CACHE_HANDLE_COMMIT waits for so many liveness probes */
     _Atomic unsigned commits_fail;    /* so many LEASE_COMMITs are INTERNAL */
     _Atomic bool lends_nothing;       /* directories stay the master's */
     _Atomic unsigned lent_ms;         /* a directory is lent for so long; 0: 250 */
@@ -46,7 +46,7 @@ struct fake_trouble {
 };
 
 struct fake_options {
-    bool no_lease;            /* the worker is on another host: gRPC only */
+    bool no_handle;           /* the worker is on another host: gRPC only */
     bool second_worker;       /* another one, at 127.0.0.2, has the same */
     bool one_copy;            /* but the master does not say so */
     unsigned masters;         /* 0: one. Of several the last is the primary */
@@ -105,11 +105,12 @@ struct fake_counts {
     unsigned makes; /* files that the client made; commits counts those that are complete, too */
     unsigned operations_repeated; /* with an operation id that was seen before */
     unsigned reads_uncached;      /* of @reads those that leave nothing in the cache */
-    unsigned lease_opens, lease_fetches, reads, leases_open, read_again, unknown_requests;
-    unsigned lease_misses;                /* of @lease_opens those of what was not cached */
-    unsigned ahead_requests, ahead_files; /* LEASE_AHEAD */
-    unsigned many_requests;               /* LEASE_OPEN_MANY */
-    unsigned synced;                      /* by LEASE_COMMIT with LEASE_SYNC */
+    unsigned cache_handle_opens, cache_handle_fetches, reads, handles_open, read_again,
+        unknown_requests;
+    unsigned cache_handle_misses;         /* of @cache_handle_opens those of what was not cached */
+    unsigned prefetch_requests, prefetch_files; /* CACHE_HANDLE_PREFETCH */
+    unsigned many_requests;               /* CACHE_HANDLE_OPEN_MANY */
+    unsigned synced;                      /* by CACHE_HANDLE_COMMIT with CACHE_HANDLE_SYNC */
     char attributes[160];                 /* what the last SetAttribute sets: "pinned=1 " */
 };
 struct fake_counts fake_cluster_counts(struct fake_cluster *cluster);

@@ -15,7 +15,7 @@
 #define FAKE_PAGE_BYTES (64u << 10)
 #define FAKE_WORKER_ID 4711
 #define FAKE_OPERATIONS_MAX 4096u
-#define FAKE_LEASES_MAX 4096u
+#define FAKE_HANDLES_MAX 4096u
 #define FAKE_MASTERS_MAX 5u
 
 struct fake_node {
@@ -45,7 +45,7 @@ static inline int64_t fake_origin_id(const struct fake_node *node)
 struct fake_cluster {
     pthread_mutex_t lock; /* of everything below */
     char directory[64];
-    char lease_path[96];
+    char cache_handle_path[96];
     struct conf *conf;
     char override_texts[32][384];
     const char *overrides[32];
@@ -69,11 +69,11 @@ struct fake_cluster {
     unsigned master_count;
     /* cache_handle.c */
     struct departures *departures;
-    int lease_fd;
-    pthread_t lease_thread;
-    bool lease_stopping;
-    int lease_conns[256];
-    unsigned lease_conn_count;
+    int cache_handle_fd;
+    pthread_t cache_handle_thread;
+    bool cache_handle_stopping;
+    int cache_handle_conns[256];
+    unsigned cache_handle_conn_count;
 };
 
 /* Under the lock. */
@@ -128,7 +128,7 @@ void fake_watch_changes(void *service, struct rpc_call *call, struct rpc_bytes b
 void fake_watch_on_cancel(void *service, struct rpc_call *call);
 
 extern const struct rpc_method fake_master_methods[], fake_standby_methods[], fake_worker_methods[];
-void fake_lease_start(struct fake_cluster *cluster);
-void fake_lease_stop(struct fake_cluster *cluster);
+void fake_handle_start(struct fake_cluster *cluster);
+void fake_handle_stop(struct fake_cluster *cluster);
 
 #endif

@@ -332,21 +332,21 @@ const struct rpc_method fake_worker_methods[] = {
 
 /* --- Leases --- */
 
-struct fake_lease {
+struct fake_handle {
     int64_t file_id;
     bool writing;
 };
 
-struct lease_session {
+struct cache_handle_session {
     struct fake_cluster *cluster;
     int fd;
-    struct fake_lease leases[FAKE_LEASES_MAX]; /* file_id 0: free; the index + 1 is the id */
+    struct fake_handle handles[FAKE_HANDLES_MAX]; /* file_id 0: free; the index + 1 is the id */
 };
 
 struct answer {
-    struct lease_reply head;
-    char text[LEASE_TEXT_MAX_BYTES + 1];
-    int fds[LEASE_FDS_MAX];
+    struct cache_handle_reply head;
+    char text[CACHE_HANDLE_TEXT_MAX_BYTES + 1];
+    int fds[CACHE_HANDLE_FDS_MAX];
     size_t fd_count;
 };
 
@@ -356,12 +356,12 @@ static void refuse(struct answer *answer, enum alx_code code, const char *text)
     (void)snprintf(answer->text, sizeof(answer->text), "%s", text);
 }
 
-static uint64_t add_lease(struct lease_session *session, int64_t file_id, bool writing)
+static uint64_t add_handle(struct cache_handle_session *session, int64_t file_id, bool writing)
 {
-    for (uint64_t i = 0; i < FAKE_LEASES_MAX; i++) {
-        if (session->leases[i].file_id == 0) {
-            session->leases[i] = (struct fake_lease){file_id, writing};
-            session->cluster->counts.leases_open++;
+    for (uint64_t i = 0; i < FAKE_HANDLES_MAX; i++) {
+        if (session->handles[i].file_id == 0) {
+            session->handles[i] = (struct fake_handle){file_id, writing};
+            session->cluster->counts.handles_open++;
             return i + 1;
         }
     }
@@ -369,18 +369,18 @@ static uint64_t add_lease(struct lease_session *session, int64_t file_id, bool w
 }
 
 /* Under the lock. */
-static void answer_ahead(struct fake_cluster *cluster, const struct lease_request *request,
+static void answer_ahead(struct fake_cluster *cluster, const struct cache_handle_request *request,
                          struct answer *answer)
 {
-    char files[LEASE_PACKET_MAX_BYTES] = "", *text = files;
-    struct lease_ahead_file file;
+    char files[CACHE_HANDLE_PACKET_MAX_BYTES] = "", *text = files;
+    struct cache_handle_prefetch_file file;
 
     memcpy(files, request + 1, request->path_bytes);
-    cluster->counts.ahead_requests++;
-    while (lease_get_file(&text, &file)) {
+    cluster->counts.prefetch_requests++;
+    while (cache_handle_get_file(&text, &file)) {
         struct fake_node *node = fake_find_id(cluster, (int64_t)file.file_id);
 
-        cluster->counts.ahead_files++;
+        cluster->counts.prefetch_files++;
         if (atomic_load(&cluster->trouble.worker_full)) {
             refuse(answer, ALX_RESOURCE_EXHAUSTED, "no room to spare");
         } else if (node != NULL && node->has_ufs && node->ufs_length == file.length_bytes) {
@@ -390,22 +390,23 @@ static void answer_ahead(struct fake_cluster *cluster, const struct lease_reques
 }
 
 /* Under the lock. */
-static void answer_open_many(struct lease_session *session, const struct lease_request *request,
-                             struct answer *answer)
+static void answer_open_many(struct cache_handle_session *session,
+                             const struct cache_handle_request *request, struct answer *answer)
 {
-    char files[LEASE_PACKET_MAX_BYTES] = "", *text = files, path[PATH_BUFFER_BYTES];
-    struct lease_ahead_file file;
+    char files[CACHE_HANDLE_PACKET_MAX_BYTES] = "", *text = files, path[PATH_BUFFER_BYTES];
+    struct cache_handle_prefetch_file file;
 
     memcpy(files, request + 1, request->path_bytes);
     session->cluster->counts.many_requests++;
-    for (char *at = answer->text; lease_get_file(&text, &file); at += 2 * LEASE_ID_DIGITS) {
+    for (char *at = answer->text; cache_handle_get_file(&text, &file);
+         at += 2 * CACHE_HANDLE_ID_DIGITS) {
         struct fake_node *node = fake_find_id(session->cluster, (int64_t)file.file_id);
         bool cached = node != NULL && node->cached;
 
-        lease_put_id(at, cached ? add_lease(session, node->id, false) : 0);
-        lease_put_id(at + LEASE_ID_DIGITS, cached ? LEASE_COMPLETE : 0);
+        cache_handle_put_id(at, cached ? add_handle(session, node->id, false) : 0);
+        cache_handle_put_id(at + CACHE_HANDLE_ID_DIGITS, cached ? CACHE_HANDLE_COMPLETE : 0);
         if (cached) {
-            session->cluster->counts.lease_opens++;
+            session->cluster->counts.cache_handle_opens++;
             fake_cache_path(session->cluster, node->id, path, sizeof(path));
             answer->fds[answer->fd_count++] = open(path, O_RDONLY | O_CLOEXEC);
         }
@@ -413,15 +414,15 @@ static void answer_open_many(struct lease_session *session, const struct lease_r
 }
 
 /* Under the lock. */
-static void answer_open(struct lease_session *session, const struct lease_request *request,
-                        struct answer *answer)
+static void answer_open(struct cache_handle_session *session,
+                        const struct cache_handle_request *request, struct answer *answer)
 {
     struct fake_cluster *cluster = session->cluster;
     struct fake_node *node = fake_find_id(cluster, (int64_t)request->file_id);
     char path[PATH_BUFFER_BYTES];
 
-    cluster->counts.lease_opens++;
-    cluster->counts.lease_misses += node != NULL && !node->cached;
+    cluster->counts.cache_handle_opens++;
+    cluster->counts.cache_handle_misses += node != NULL && !node->cached;
     if (fake_take(&cluster->trouble.open_expires)) {
         refuse(answer, ALX_DEADLINE_EXCEEDED, "the UFS has not answered");
         return;
@@ -447,16 +448,16 @@ static void answer_open(struct lease_session *session, const struct lease_reques
     answer->fds[answer->fd_count++] = open(path, O_RDONLY | O_CLOEXEC);
     ALX_ASSERT(answer->fds[0] >= 0);
     if (node->cached) {
-        answer->head.flags = LEASE_COMPLETE;
+        answer->head.flags = CACHE_HANDLE_COMPLETE;
     } else {
         answer->fds[answer->fd_count++] = dup(node->pages_fd);
         answer->head.page_bytes = FAKE_PAGE_BYTES;
     }
-    answer->head.lease_id = add_lease(session, node->id, false);
+    answer->head.cache_handle_id = add_handle(session, node->id, false);
 }
 
-static void answer_create(struct lease_session *session, const struct lease_request *request,
-                          struct answer *answer)
+static void answer_create(struct cache_handle_session *session,
+                          const struct cache_handle_request *request, struct answer *answer)
 {
     struct fake_cluster *cluster = session->cluster;
     char path[PATH_BUFFER_BYTES];
@@ -469,14 +470,14 @@ static void answer_create(struct lease_session *session, const struct lease_requ
     answer->fds[0] = open(path, O_CREAT | O_TRUNC | O_RDWR | O_CLOEXEC, 0644);
     ALX_ASSERT(answer->fds[0] >= 0);
     answer->fd_count = 1;
-    answer->head.lease_id = add_lease(session, (int64_t)request->file_id, true);
+    answer->head.cache_handle_id = add_handle(session, (int64_t)request->file_id, true);
 }
 
-static void answer_commit(struct lease_session *session, const struct lease_request *request,
-                          struct answer *answer)
+static void answer_commit(struct cache_handle_session *session,
+                          const struct cache_handle_request *request, struct answer *answer)
 {
     struct fake_cluster *cluster = session->cluster;
-    struct fake_lease *lease = &session->leases[request->lease_id - 1];
+    struct fake_handle *handle = &session->handles[request->cache_handle_id - 1];
     char path[PATH_BUFFER_BYTES];
     struct stat status;
 
@@ -484,7 +485,7 @@ static void answer_commit(struct lease_session *session, const struct lease_requ
         refuse(answer, ALX_FAILED_PRECONDITION, "the fake worker continues no file");
         return;
     }
-    fake_cache_path(cluster, lease->file_id, path, sizeof(path));
+    fake_cache_path(cluster, handle->file_id, path, sizeof(path));
     if (fake_take(&cluster->trouble.commits_fail)) {
         refuse(answer, ALX_INTERNAL, "the fake worker does not want it");
         return;
@@ -493,99 +494,101 @@ static void answer_commit(struct lease_session *session, const struct lease_requ
         refuse(answer, ALX_DATA_LOSS, "the file is shorter");
         return;
     }
-    lease->writing = false;
+    handle->writing = false;
     (void)snprintf(answer->text, sizeof(answer->text), "%d MEM MEM", own_id(cluster));
 }
 
-static void close_lease(struct lease_session *session, uint64_t id)
+static void close_handle(struct cache_handle_session *session, uint64_t id)
 {
-    struct fake_lease *lease = id == 0 ? NULL : &session->leases[id - 1];
+    struct fake_handle *handle = id == 0 ? NULL : &session->handles[id - 1];
     char path[PATH_BUFFER_BYTES];
 
-    if (lease != NULL && lease->file_id != 0) {
-        if (lease->writing) {
-            fake_cache_path(session->cluster, lease->file_id, path, sizeof(path));
+    if (handle != NULL && handle->file_id != 0) {
+        if (handle->writing) {
+            fake_cache_path(session->cluster, handle->file_id, path, sizeof(path));
             (void)unlink(path);
         }
-        lease->file_id = 0;
-        session->cluster->counts.leases_open--;
+        handle->file_id = 0;
+        session->cluster->counts.handles_open--;
     }
 }
 
-static void answer_request(struct lease_session *session, const struct lease_request *request,
-                           struct answer *answer)
+static void answer_request(struct cache_handle_session *session,
+                           const struct cache_handle_request *request, struct answer *answer)
 {
     struct fake_cluster *cluster = session->cluster;
     struct fake_node *node;
 
-    if (request->op == LEASE_CLOSE && request->lease_id == 0) {
+    if (request->op == CACHE_HANDLE_CLOSE && request->cache_handle_id == 0) {
         (void)fake_take(&cluster->trouble.commit_probes);
     }
-    while (atomic_load(&cluster->trouble.leases_silent) ||
-           (request->op == LEASE_COMMIT && atomic_load(&cluster->trouble.commit_probes) > 0) ||
-           (request->op == LEASE_FETCH && atomic_load(&cluster->trouble.leases_stall))) {
+    while (
+        atomic_load(&cluster->trouble.handles_silent) ||
+        (request->op == CACHE_HANDLE_COMMIT && atomic_load(&cluster->trouble.commit_probes) > 0) ||
+        (request->op == CACHE_HANDLE_FETCH && atomic_load(&cluster->trouble.handles_stall))) {
         struct timespec pause = {.tv_nsec = 1000000};
 
         (void)nanosleep(&pause, NULL);
     }
     (void)pthread_mutex_lock(&cluster->lock);
-    switch ((enum lease_op)request->op) {
-    case LEASE_OPEN:
+    switch ((enum cache_handle_op)request->op) {
+    case CACHE_HANDLE_OPEN:
         answer_open(session, request, answer);
         break;
-    case LEASE_FETCH:
-        cluster->counts.lease_fetches++;
-        node = fake_find_id(cluster, session->leases[request->lease_id - 1].file_id);
+    case CACHE_HANDLE_FETCH:
+        cluster->counts.cache_handle_fetches++;
+        node = fake_find_id(cluster, session->handles[request->cache_handle_id - 1].file_id);
         if (atomic_load(&cluster->trouble.worker_full)) {
             refuse(answer, ALX_RESOURCE_EXHAUSTED, "the fake worker is full");
         } else if (node == NULL ||
                    !fake_fetch(cluster, node, request->offset_bytes, request->length_bytes)) {
             refuse(answer, ALX_NOT_FOUND, "no such UFS file");
         } else if (node->cached) {
-            answer->head.flags = LEASE_COMPLETE;
+            answer->head.flags = CACHE_HANDLE_COMPLETE;
         }
         break;
-    case LEASE_CREATE:
+    case CACHE_HANDLE_CREATE:
         answer_create(session, request, answer);
         break;
-    case LEASE_COMMIT:
-        cluster->counts.synced += (request->flags & LEASE_SYNC) != 0;
+    case CACHE_HANDLE_COMMIT:
+        cluster->counts.synced += (request->flags & CACHE_HANDLE_SYNC) != 0;
         answer_commit(session, request, answer);
         break;
-    case LEASE_CLOSE:
-        close_lease(session, request->lease_id);
-        for (size_t at = 0; at < request->path_bytes; at += LEASE_ID_DIGITS) {
+    case CACHE_HANDLE_CLOSE:
+        close_handle(session, request->cache_handle_id);
+        for (size_t at = 0; at < request->path_bytes; at += CACHE_HANDLE_ID_DIGITS) {
             uint64_t id = 0;
 
-            ALX_ASSERT(lease_get_id((const char *)(request + 1) + at, &id));
-            close_lease(session, id);
+            ALX_ASSERT(cache_handle_get_id((const char *)(request + 1) + at, &id));
+            close_handle(session, id);
         }
         break;
-    case LEASE_RESERVE:
+    case CACHE_HANDLE_RESERVE:
         if (atomic_load(&cluster->trouble.worker_full)) {
             refuse(answer, ALX_RESOURCE_EXHAUSTED, "the fake worker is full");
         }
         break;
-    case LEASE_DEPARTURES:
+    case CACHE_HANDLE_DEPARTURES:
         answer->fds[0] = dup(departures_fd(cluster->departures));
         answer->fd_count = 1;
         break;
-    case LEASE_READ_AGAIN:
+    case CACHE_HANDLE_READ_AGAIN:
         if (atomic_load(&cluster->trouble.worker_old)) {
             cluster->counts.unknown_requests++;
             refuse(answer, ALX_FAILED_PRECONDITION, "this lease is not held here");
         } else {
-            cluster->counts.read_again += request->path_bytes / LEASE_ID_DIGITS;
-            answer->head.flags = atomic_load(&cluster->trouble.worker_broken) ? LEASE_BROKEN : 0;
+            cluster->counts.read_again += request->path_bytes / CACHE_HANDLE_ID_DIGITS;
+            answer->head.flags =
+                atomic_load(&cluster->trouble.worker_broken) ? CACHE_HANDLE_BROKEN : 0;
         }
         break;
-    case LEASE_AHEAD:
+    case CACHE_HANDLE_PREFETCH:
         answer_ahead(cluster, request, answer);
         break;
-    case LEASE_OPEN_MANY:
+    case CACHE_HANDLE_OPEN_MANY:
         answer_open_many(session, request, answer);
         break;
-    case LEASE_KEEP: /* nobody dies here */
+    case CACHE_HANDLE_KEEP: /* nobody dies here */
         if (atomic_load(&cluster->trouble.worker_old)) {
             refuse(answer, ALX_UNIMPLEMENTED, "an unknown request");
         }
@@ -596,19 +599,19 @@ static void answer_request(struct lease_session *session, const struct lease_req
 
 static void *serve_session(void *arg)
 {
-    struct lease_session *session = arg;
+    struct cache_handle_session *session = arg;
     struct alx_error err;
 
     for (;;) {
         union {
-            struct lease_request head;
-            char bytes[LEASE_PACKET_MAX_BYTES];
+            struct cache_handle_request head;
+            char bytes[CACHE_HANDLE_PACKET_MAX_BYTES];
         } packet;
-        struct answer answer = {.head = {.magic = LEASE_MAGIC}};
-        int fds[LEASE_FDS_MAX];
+        struct answer answer = {.head = {.magic = CACHE_HANDLE_MAGIC}};
+        int fds[CACHE_HANDLE_FDS_MAX];
         size_t bytes = 0, fd_count = 0;
 
-        if (lease_recv(session->fd, &packet, sizeof(packet), &bytes, fds, &fd_count, &err) !=
+        if (cache_handle_recv(session->fd, &packet, sizeof(packet), &bytes, fds, &fd_count, &err) !=
                 ALX_OK ||
             bytes < sizeof(packet.head) ||
             memchr(packet.bytes + sizeof(packet.head), '\0', bytes - sizeof(packet.head)) != NULL) {
@@ -621,8 +624,8 @@ static void *serve_session(void *arg)
 
         memcpy(reply, &answer.head, sizeof(answer.head));
         memcpy(reply + sizeof(answer.head), answer.text, strlen(answer.text));
-        if (lease_send(session->fd, reply, sizeof(answer.head) + strlen(answer.text), answer.fds,
-                       answer.fd_count, &err) != ALX_OK) {
+        if (cache_handle_send(session->fd, reply, sizeof(answer.head) + strlen(answer.text),
+                              answer.fds, answer.fd_count, &err) != ALX_OK) {
             break;
         }
         for (size_t i = 0; i < answer.fd_count; i++) {
@@ -630,13 +633,13 @@ static void *serve_session(void *arg)
         }
     }
     (void)pthread_mutex_lock(&session->cluster->lock);
-    for (uint64_t i = 1; i <= FAKE_LEASES_MAX; i++) {
-        close_lease(session, i);
+    for (uint64_t i = 1; i <= FAKE_HANDLES_MAX; i++) {
+        close_handle(session, i);
     }
-    for (unsigned i = 0; i < session->cluster->lease_conn_count; i++) {
-        if (session->cluster->lease_conns[i] == session->fd) {
-            session->cluster->lease_conns[i] =
-                session->cluster->lease_conns[--session->cluster->lease_conn_count];
+    for (unsigned i = 0; i < session->cluster->cache_handle_conn_count; i++) {
+        if (session->cluster->cache_handle_conns[i] == session->fd) {
+            session->cluster->cache_handle_conns[i] =
+                session->cluster->cache_handle_conns[--session->cluster->cache_handle_conn_count];
             break;
         }
     }
@@ -651,8 +654,8 @@ static void *accept_sessions(void *arg)
     struct fake_cluster *cluster = arg;
 
     for (;;) {
-        int fd = accept4(cluster->lease_fd, NULL, NULL, SOCK_CLOEXEC);
-        struct lease_session *session;
+        int fd = accept4(cluster->cache_handle_fd, NULL, NULL, SOCK_CLOEXEC);
+        struct cache_handle_session *session;
         pthread_t thread;
 
         if (fd < 0) {
@@ -662,39 +665,39 @@ static void *accept_sessions(void *arg)
         session->cluster = cluster;
         session->fd = fd;
         (void)pthread_mutex_lock(&cluster->lock);
-        cluster->lease_conns[cluster->lease_conn_count++] = fd;
+        cluster->cache_handle_conns[cluster->cache_handle_conn_count++] = fd;
         (void)pthread_mutex_unlock(&cluster->lock);
         ALX_ASSERT(pthread_create(&thread, NULL, serve_session, session) == 0);
         (void)pthread_detach(thread);
     }
 }
 
-void fake_lease_start(struct fake_cluster *cluster)
+void fake_handle_start(struct fake_cluster *cluster)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
 
-    (void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", cluster->lease_path);
-    (void)unlink(cluster->lease_path);
-    cluster->lease_fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
-    ALX_ASSERT(bind(cluster->lease_fd, (struct sockaddr *)&address, sizeof(address)) == 0);
-    ALX_ASSERT(listen(cluster->lease_fd, 64) == 0);
-    ALX_ASSERT(pthread_create(&cluster->lease_thread, NULL, accept_sessions, cluster) == 0);
+    (void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", cluster->cache_handle_path);
+    (void)unlink(cluster->cache_handle_path);
+    cluster->cache_handle_fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
+    ALX_ASSERT(bind(cluster->cache_handle_fd, (struct sockaddr *)&address, sizeof(address)) == 0);
+    ALX_ASSERT(listen(cluster->cache_handle_fd, 64) == 0);
+    ALX_ASSERT(pthread_create(&cluster->cache_handle_thread, NULL, accept_sessions, cluster) == 0);
 }
 
-void fake_lease_stop(struct fake_cluster *cluster)
+void fake_handle_stop(struct fake_cluster *cluster)
 {
-    (void)shutdown(cluster->lease_fd, SHUT_RDWR);
-    (void)pthread_join(cluster->lease_thread, NULL);
-    (void)close(cluster->lease_fd);
-    (void)unlink(cluster->lease_path);
+    (void)shutdown(cluster->cache_handle_fd, SHUT_RDWR);
+    (void)pthread_join(cluster->cache_handle_thread, NULL);
+    (void)close(cluster->cache_handle_fd);
+    (void)unlink(cluster->cache_handle_path);
     for (;;) {
         struct timespec pause = {.tv_nsec = 1000000};
         unsigned left;
 
         (void)pthread_mutex_lock(&cluster->lock);
-        left = cluster->lease_conn_count;
+        left = cluster->cache_handle_conn_count;
         for (unsigned i = 0; i < left; i++) {
-            (void)shutdown(cluster->lease_conns[i], SHUT_RDWR);
+            (void)shutdown(cluster->cache_handle_conns[i], SHUT_RDWR);
         }
         (void)pthread_mutex_unlock(&cluster->lock);
         if (left == 0) {

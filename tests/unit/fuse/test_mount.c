@@ -33,10 +33,10 @@ static void files_are_read_in_every_way(void **state)
     read_ways(&(struct fake_options){.block_bytes = MIB}, NULL);
     read_ways(&(struct fake_options){.block_bytes = MIB}, "no_passthrough");
     read_ways(&(struct fake_options){.block_bytes = MIB}, "no_passthrough,direct_io");
-    read_ways(&(struct fake_options){.block_bytes = MIB, .no_lease = true}, NULL);
+    read_ways(&(struct fake_options){.block_bytes = MIB, .no_handle = true}, NULL);
     read_ways(&(struct fake_options){.block_bytes = MIB}, "ro");
     read_ways(&(struct fake_options){.block_bytes = MIB}, "ro,passthrough");
-    read_ways(&(struct fake_options){.block_bytes = MIB, .no_lease = true}, "ro");
+    read_ways(&(struct fake_options){.block_bytes = MIB, .no_handle = true}, "ro");
 }
 
 static void an_open_again_asks_nobody(void **state)
@@ -61,18 +61,19 @@ static void an_open_again_asks_nobody(void **state)
     after = fake_cluster_counts(mounted.cluster);
     assert_true(after.calls - before.calls < 20); /* the mount itself asks now and then */
     /* A master that is not heard on a busy machine ends the trust in what is known. */
-    assert_true(after.lease_opens - before.lease_opens < 10);
+    assert_true(after.cache_handle_opens - before.cache_handle_opens < 10);
     assert_int_equal(after.reads, 0);
     /* Until the worker is another one. */
     fake_cluster_restart_worker(mounted.cluster, NULL);
     for (long waited = 0; waited < PATIENCE_MS; waited += 5) {
         check_file(&mounted, "f", 300000, 1);
-        if (fake_cluster_counts(mounted.cluster).lease_opens > before.lease_opens) {
+        if (fake_cluster_counts(mounted.cluster).cache_handle_opens > before.cache_handle_opens) {
             break;
         }
         pause_ms(5);
     }
-    assert_true(fake_cluster_counts(mounted.cluster).lease_opens > before.lease_opens);
+    assert_true(fake_cluster_counts(mounted.cluster).cache_handle_opens >
+                before.cache_handle_opens);
     unmount_it(&mounted);
 }
 
@@ -180,7 +181,7 @@ static void write_ways(const struct fake_options *options, const char *mount_opt
     assert_int_equal(close(fd), 0);
     check_content(&mounted, "/l", large, 3 * MIB);
     check_file(&mounted, "l", 3 * MIB, 7);
-    if (!options->no_lease) {
+    if (!options->no_handle) {
         /* Anywhere, and read back from the same descriptor. */
         fd = open(at_mount(&mounted, "r"), O_CREAT | O_RDWR, 0600);
         assert_int_equal(pwrite(fd, "tail", 4, 4996), 4);
@@ -210,9 +211,9 @@ static void files_are_written_in_every_way(void **state)
     }
     write_ways(&(struct fake_options){.extra = must_cache}, NULL);
     write_ways(&(struct fake_options){.extra = must_cache}, "no_passthrough");
-    write_ways(&(struct fake_options){.extra = must_cache, .no_lease = true, .block_bytes = MIB},
+    write_ways(&(struct fake_options){.extra = must_cache, .no_handle = true, .block_bytes = MIB},
                NULL);
-    write_ways(&(struct fake_options){.extra = through, .no_lease = true, .block_bytes = MIB},
+    write_ways(&(struct fake_options){.extra = through, .no_handle = true, .block_bytes = MIB},
                NULL);
 }
 
@@ -483,7 +484,7 @@ static void a_changed_file_is_read_anew(void **state)
         (void)close(fd);
         pause_ms(5);
         (void)stat(at_mount(&mounted, "f"), &status);
-        if (fake_cluster_counts(mounted.cluster).lease_opens > 50) {
+        if (fake_cluster_counts(mounted.cluster).cache_handle_opens > 50) {
             break;
         }
     }
@@ -504,7 +505,7 @@ static void a_stuck_reader_can_be_killed(void **state)
     fake_cluster_add_file(mounted.cluster, "/f", 30 * MIB, 5);
     fake_cluster_add_file(mounted.cluster, "/g", 100000, 6);
     check_file(&mounted, "g", 100000, 6);
-    atomic_store(&mounted.trouble->leases_stall, true);
+    atomic_store(&mounted.trouble->handles_stall, true);
     child = fork();
     if (child == 0) {
         char buffer[100];
@@ -524,7 +525,7 @@ static void a_stuck_reader_can_be_killed(void **state)
         assert_true(waited + 5 < PATIENCE_MS);
     }
     assert_true(WIFSIGNALED(status));
-    atomic_store(&mounted.trouble->leases_stall, false);
+    atomic_store(&mounted.trouble->handles_stall, false);
     check_file(&mounted, "f", 30 * MIB, 5);
     unmount_it(&mounted);
 }

@@ -5,9 +5,9 @@
 #define MUST_CACHE "alluxio.user.file.writetype.default=MUST_CACHE"
 
 static const char *const extra[] = {MUST_CACHE, "alluxd.user.file.private.size=2MB", NULL};
-static const struct fake_options remote = {.block_bytes = MIB, .no_lease = true, .extra = extra};
+static const struct fake_options remote = {.block_bytes = MIB, .no_handle = true, .extra = extra};
 static const struct fake_options unbounded = {
-    .block_bytes = MIB, .no_lease = true, .extra = (const char *const[]){MUST_CACHE, NULL}};
+    .block_bytes = MIB, .no_handle = true, .extra = (const char *const[]){MUST_CACHE, NULL}};
 
 static int open_to(const struct mounted *mounted, const char *name, int flags)
 {

@@ -65,7 +65,7 @@ static void rewritten_meanwhile(const struct fake_options *options)
     fake_fill(want, 200, 0, 6);
     memcpy(want + 200, "one2", 4);
     check_content(&mounted, "/f", want, sizeof(want));
-    if (!options->no_lease) {
+    if (!options->no_handle) {
         fd = open(at_mount(&mounted, "f"), O_WRONLY);
         assert_int_equal(pwrite(fd, "one", 3, 204), 3);
         assert_int_equal(fsync(fd), 0);
@@ -87,7 +87,7 @@ static void only_appends_go_to_what_another_client_wrote_meanwhile(void **state)
         skip();
     }
     rewritten_meanwhile(&(struct fake_options){0});
-    rewritten_meanwhile(&(struct fake_options){.no_lease = true, .block_bytes = MIB});
+    rewritten_meanwhile(&(struct fake_options){.no_handle = true, .block_bytes = MIB});
 }
 
 /* Others append to a file while its maker writes it. Then one of them may write it anew. */

@@ -4,15 +4,15 @@
 #include <pthread.h>
 #include <sys/mman.h>
 
-static void wait_for_leases(const struct mounted *mounted, unsigned count)
+static void wait_for_handles(const struct mounted *mounted, unsigned count)
 {
     for (long waited = 0; waited < PATIENCE_MS; waited += 5) {
-        if (fake_cluster_counts(mounted->cluster).leases_open == count) {
+        if (fake_cluster_counts(mounted->cluster).handles_open == count) {
             return;
         }
         pause_ms(5);
     }
-    assert_int_equal(fake_cluster_counts(mounted->cluster).leases_open, count);
+    assert_int_equal(fake_cluster_counts(mounted->cluster).handles_open, count);
 }
 
 static void a_small_file_is_held_only_by_who_has_it_open_for_long(void **state)
@@ -28,17 +28,17 @@ static void a_small_file_is_held_only_by_who_has_it_open_for_long(void **state)
     mount_it(&mounted, &(struct fake_options){0}, NULL);
     fake_cluster_add_file(mounted.cluster, "/f", sizeof(data), 1);
     check_file(&mounted, "f", sizeof(data), 1);
-    wait_for_leases(&mounted, 0);
+    wait_for_handles(&mounted, 0);
     fd = open(at_mount(&mounted, "f"), O_RDONLY);
     assert_true(fd >= 0);
     assert_int_equal(posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), 0); /* the kernel drops it */
     assert_int_equal(pread(fd, data, sizeof(data), 0), sizeof(data));
     check_bytes(data, sizeof(data), 0, 1);
     assert_int_equal(close(fd), 0);
-    wait_for_leases(&mounted, 0);
+    wait_for_handles(&mounted, 0);
     fd = open(at_mount(&mounted, "f"), O_RDONLY);
     assert_true(fd >= 0);
-    wait_for_leases(&mounted, 1);
+    wait_for_handles(&mounted, 1);
     assert_int_equal(unlink(at_mount(&mounted, "f")), 0);
     assert_int_equal(posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), 0);
     assert_int_equal(pread(fd, data, sizeof(data), 0), sizeof(data));
@@ -63,7 +63,7 @@ static void a_small_file_is_kept_for_who_may_write_it(void **state)
     fake_cluster_add_file(mounted.cluster, "/g", sizeof(data), 2);
     check_file(&mounted, "f", sizeof(data), 1);
     check_file(&mounted, "g", sizeof(data), 2);
-    wait_for_leases(&mounted, 0);
+    wait_for_handles(&mounted, 0);
     fd = open(at_mount(&mounted, "f"), O_RDONLY);
     assert_true(fd >= 0);
     assert_int_equal(posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), 0);
@@ -73,12 +73,12 @@ static void a_small_file_is_kept_for_who_may_write_it(void **state)
     assert_int_equal(close(fd), 0);
     fd = open(at_mount(&mounted, "g"), O_RDONLY);
     assert_true(fd >= 0);
-    wait_for_leases(&mounted, 2);
+    wait_for_handles(&mounted, 2);
     assert_int_equal(close(fd), 0);
-    wait_for_leases(&mounted, 1);
+    wait_for_handles(&mounted, 1);
     assert_int_equal(close(writer), 0);
     fake_cluster_evict(mounted.cluster, "/f"); /* nobody is in the way */
-    wait_for_leases(&mounted, 0);
+    wait_for_handles(&mounted, 0);
     unmount_it(&mounted);
 }
 
@@ -162,7 +162,7 @@ static void what_the_kernel_dropped_is_never_taken_from_another_file(void **stat
     mount_it(&mounted, &(struct fake_options){0}, NULL);
     fake_cluster_add_file(mounted.cluster, "/f", sizeof(data), 1);
     check_file(&mounted, "f", sizeof(data), 1);
-    wait_for_leases(&mounted, 0);
+    wait_for_handles(&mounted, 0);
     fd = open(at_mount(&mounted, "f"), O_RDONLY);
     assert_true(fd >= 0);
     fake_cluster_rewrite(mounted.cluster, "/f", sizeof(data), 2);
@@ -188,11 +188,11 @@ static void the_worker_is_asked_until_it_has_what_is_open(void **state)
     mount_it(&mounted, &(struct fake_options){0}, NULL);
     fake_cluster_add_file(mounted.cluster, "/f", 10000, 1);
     check_file(&mounted, "f", 10000, 1);
-    wait_for_leases(&mounted, 0);
+    wait_for_handles(&mounted, 0);
     atomic_store(&mounted.trouble->open_expires, 1); /* the first answer */
     fd = open(at_mount(&mounted, "f"), O_RDONLY);
     assert_true(fd >= 0);
-    wait_for_leases(&mounted, 1);
+    wait_for_handles(&mounted, 1);
     assert_int_equal(atomic_load(&mounted.trouble->open_expires), 0);
     assert_int_equal(close(fd), 0);
     unmount_it(&mounted);
@@ -232,7 +232,7 @@ static void what_left_the_cache_is_asked_for_again(void **state)
     mount_it(&mounted, &(struct fake_options){0}, NULL);
     fake_cluster_add_file(mounted.cluster, "/f", 10000, 1);
     check_file(&mounted, "f", 10000, 1);
-    wait_for_leases(&mounted, 0);
+    wait_for_handles(&mounted, 0);
     fake_cluster_change_ufs(mounted.cluster, "/f", 9000, 2);
     fake_cluster_evict(mounted.cluster, "/f");
     check_file(&mounted, "f", 9000, 2);
@@ -252,8 +252,8 @@ static void a_mount_ends_while_the_worker_is_silent(void **state)
     mount_it(&mounted, &(struct fake_options){0}, NULL);
     fake_cluster_add_file(mounted.cluster, "/f", 10000, 1);
     check_file(&mounted, "f", 10000, 1);
-    wait_for_leases(&mounted, 0);
-    atomic_store(&mounted.trouble->leases_silent, true);
+    wait_for_handles(&mounted, 0);
+    atomic_store(&mounted.trouble->handles_silent, true);
     for (size_t i = 0; i < 3; i++) {
         fds[i] = open(at_mount(&mounted, "f"), O_RDONLY);
         assert_true(fds[i] >= 0);
@@ -263,7 +263,7 @@ static void a_mount_ends_while_the_worker_is_silent(void **state)
     }
     assert_int_equal(umount2(mounted.point, 0), 0);
     assert_int_equal(waitpid(mounted.pid, NULL, 0), mounted.pid);
-    atomic_store(&mounted.trouble->leases_silent, false);
+    atomic_store(&mounted.trouble->handles_silent, false);
     fake_cluster_stop(mounted.cluster);
 }
 
@@ -287,11 +287,11 @@ static void what_this_mount_wrote_stays_for_who_has_it_open(void **state)
     writer = open(at_mount(&mounted, "f"), O_WRONLY | O_TRUNC);
     assert_int_equal(write(writer, "new", 3), 3);
     assert_int_equal(close(writer), 0);
-    wait_for_leases(&mounted, 2); /* of the old content, and of the new one */
+    wait_for_handles(&mounted, 2); /* of the old content, and of the new one */
     cut = open(at_mount(&mounted, "g"), O_RDONLY);
     assert_true(cut >= 0);
     assert_int_equal(truncate(at_mount(&mounted, "g"), 5000), 0);
-    wait_for_leases(&mounted, 4);
+    wait_for_handles(&mounted, 4);
     fake_cluster_rewrite(mounted.cluster, "/f", 20000, 2);
     fake_cluster_rewrite(mounted.cluster, "/g", 20000, 2);
     check_start(reader, "new");
@@ -361,7 +361,7 @@ static void who_holds_nothing_reads_what_others_hold(void **state)
     mount_it(&mounted, &(struct fake_options){0}, NULL);
     fake_cluster_add_file(mounted.cluster, "/f", sizeof(data), 1);
     check_file(&mounted, "f", sizeof(data), 1);
-    wait_for_leases(&mounted, 0);
+    wait_for_handles(&mounted, 0);
     first = open(at_mount(&mounted, "f"), O_RDONLY);
     assert_true(first >= 0);
     assert_int_equal(utimensat(AT_FDCWD, at_mount(&mounted, "f"), times, 0), 0);
@@ -407,13 +407,13 @@ static void what_is_not_held_can_be_read_past_the_page_cache(void **state)
     last = dup(writer);
     assert_int_equal(write(writer, "new", 3), 3);
     assert_int_equal(close(writer), 0);
-    atomic_store(&mounted.trouble->leases_silent, true);
+    atomic_store(&mounted.trouble->handles_silent, true);
     assert_int_equal(close(last), 0);
     pause_ms(500); /* so long it tries */
     assert_int_equal(
         pthread_create(&thread, NULL, read_anew, (void *)(uintptr_t)at_mount(&mounted, "f")), 0);
     pause_ms(100);
-    atomic_store(&mounted.trouble->leases_silent, false);
+    atomic_store(&mounted.trouble->handles_silent, false);
     assert_int_equal(pthread_join(thread, NULL), 0);
     assert_int_equal(close(reader), 0);
     unmount_it(&mounted);

@@ -383,8 +383,9 @@ static inline void keep_texts(struct inode_view *view)
         view->fingerprint_head = arena_strdup(texts, view->fingerprint_head);
         view->fingerprint = arena_strndup(texts, view->fingerprint, view->fingerprint_bytes);
     }
-    if (view->has_rare) {
-        view->rare = (uint8_t *)arena_strndup(texts, (const char *)view->rare, view->rare_bytes);
+    if (view->has_opt_attrs) {
+        view->opt_attrs =
+            (uint8_t *)arena_strndup(texts, (const char *)view->opt_attrs, view->opt_attrs_bytes);
     }
 }
 

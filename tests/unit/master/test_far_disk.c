@@ -41,14 +41,14 @@ static _Atomic uint64_t fetched, read_locked; /* without the namespace's lock, a
 /* For a thread that reads whatever it needs: is it in memory? */
 #define SLEEP_IF_FAR(call)                                                                         \
     do {                                                                                           \
-        struct metastore_far far = {0};                                                            \
+        struct metastore_misses far = {0};                                                         \
                                                                                                    \
         if (metastore_lend_far() == NULL) {                                                        \
             bool unread = false, *watcher = metastore_watch(&unread);                              \
                                                                                                    \
-            metastore_stay_near(&far);                                                             \
+            metastore_use_memory_only(&far);                                                       \
             (void)(call);                                                                          \
-            metastore_stay_near(NULL);                                                             \
+            metastore_use_memory_only(NULL);                                                       \
             (void)metastore_watch(watcher);                                                        \
         }                                                                                          \
         if (far.any) {                                                                             \
@@ -77,7 +77,7 @@ static size_t slow_children(const struct metastore *store, uint64_t parent_id,
     return rocks_ops.children(store, parent_id, start_after, out, max);
 }
 
-static void slow_fetch(struct metastore *store, const struct metastore_far *far)
+static void slow_fetch(struct metastore *store, const struct metastore_misses *far)
 {
     atomic_fetch_add(&fetched, 1);
     (void)usleep(DISK_US);
@@ -177,11 +177,12 @@ static void name_of(unsigned number, char out[LIMIT_NAME_BYTES])
 }
 
 /* In the namespace alone, all alike: @fill says what they have. */
-static void make_files(void (*fill)(Alluxd__Journal__NewInode *inode, Alluxd__Journal__Rare *rare))
+static void make_files(void (*fill)(Alluxd__Journal__NewInode *inode,
+                                    Alluxd__Journal__OptionalAttrs *opt_attrs))
 {
     static char names[BATCH][LIMIT_NAME_BYTES];
     static Alluxd__Journal__NewInode inodes[BATCH], *pointers[BATCH];
-    Alluxd__Journal__Rare rare = ALLUXD__JOURNAL__RARE__INIT;
+    Alluxd__Journal__OptionalAttrs opt_attrs = ALLUXD__JOURNAL__OPTIONAL_ATTRS__INIT;
 
     for (unsigned done = 0; done < FILES; done += BATCH) {
         Alluxd__Journal__Command command =
@@ -201,8 +202,8 @@ static void make_files(void (*fill)(Alluxd__Journal__NewInode *inode, Alluxd__Jo
             inodes[i].container = container + i;
             inodes[i].block_bytes = 1 << 20;
             inodes[i].mode = 0644;
-            inodes[i].rare = &rare;
-            fill(&inodes[i], &rare);
+            inodes[i].opt_attrs = &opt_attrs;
+            fill(&inodes[i], &opt_attrs);
             pointers[i] = &inodes[i];
         }
         create.has_parent_id = create.has_load = create.load = 1;
@@ -312,11 +313,11 @@ static void comparing_with_the_ufs_keeps_nobody_waiting(void **state)
     expect_nobody_waited("comparing");
 }
 
-static void with_ttl(Alluxd__Journal__NewInode *inode, Alluxd__Journal__Rare *rare)
+static void with_ttl(Alluxd__Journal__NewInode *inode, Alluxd__Journal__OptionalAttrs *opt_attrs)
 {
     (void)inode;
-    rare->has_ttl_ms = 1;
-    rare->ttl_ms = 1000000000;
+    opt_attrs->has_ttl_ms = 1;
+    opt_attrs->ttl_ms = 1000000000;
 }
 
 static void looking_for_expired_files_keeps_nobody_waiting(void **state)
@@ -331,12 +332,13 @@ static void looking_for_expired_files_keeps_nobody_waiting(void **state)
     expect_nobody_waited("TTL");
 }
 
-static void to_be_persisted(Alluxd__Journal__NewInode *inode, Alluxd__Journal__Rare *rare)
+static void to_be_persisted(Alluxd__Journal__NewInode *inode,
+                            Alluxd__Journal__OptionalAttrs *opt_attrs)
 {
     inode->has_persistence = 1;
     inode->persistence = ALLUXD__JOURNAL__PERSISTENCE__TO_BE_PERSISTED;
-    rare->has_replication_max = 1;
-    rare->replication_max = 1;
+    opt_attrs->has_replication_max = 1;
+    opt_attrs->replication_max = 1;
 }
 
 /* Both begin by themselves. */

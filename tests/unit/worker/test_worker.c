@@ -1300,15 +1300,15 @@ static void a_replica_of_what_may_go_elsewhere_is_kept(void **state)
     (void)state;
     begin(&fixture, "64MB");
     (void)add_persisted(&fixture, 5, "a", MIB);
-    request.has_block_id = request.has_unsaved = true;
-    for (request.unsaved = 0; request.unsaved <= 1; request.unsaved++) {
+    request.has_block_id = request.has_unpersisted = true;
+    for (request.unpersisted = 0; request.unpersisted <= 1; request.unpersisted++) {
         request.block_id = (int64_t)id_block(5, 0);
         assert_int_equal(unary(&fixture, "/alluxd.worker.WorkerControl/TakeReplica", &request.base,
                                &alluxd__worker__take_replica_response__descriptor),
                          ALX_OK);
         assert_true(store_has_block(fixture.worker->store, id_block(5, 0)));
-        if (!request.unsaved) { /* else the master soon says that it is saved */
-            assert_int_equal(store_list_unsaved(fixture.worker->store, &id, 1), 0);
+        if (!request.unpersisted) { /* else the master soon says that it is saved */
+            assert_int_equal(store_list_unpersisted(fixture.worker->store, &id, 1), 0);
         }
     }
     request.block_id = (int64_t)id_block(77, 0);
@@ -1403,7 +1403,7 @@ static void a_cached_file_is_persisted_for_the_master(void **state)
 
 /* --- Leases --- */
 
-static int lease_connect(struct fixture *fixture)
+static int cache_handle_connect(struct fixture *fixture)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
@@ -1415,38 +1415,38 @@ static int lease_connect(struct fixture *fixture)
 }
 
 struct leased {
-    struct lease_reply reply;
-    int fds[LEASE_FDS_MAX];
-    char text[LEASE_TEXT_MAX_BYTES + 1];
+    struct cache_handle_reply reply;
+    int fds[CACHE_HANDLE_FDS_MAX];
+    char text[CACHE_HANDLE_TEXT_MAX_BYTES + 1];
 };
 
-static struct leased ask(int socket_fd, struct lease_request request, const char *path)
+static struct leased ask(int socket_fd, struct cache_handle_request request, const char *path)
 {
-    uint8_t packet[LEASE_PACKET_MAX_BYTES];
+    uint8_t packet[CACHE_HANDLE_PACKET_MAX_BYTES];
     struct leased leased = {.fds = {-1, -1}};
     size_t bytes, fd_count;
 
-    request.magic = LEASE_MAGIC;
+    request.magic = CACHE_HANDLE_MAGIC;
     request.path_bytes = path != NULL ? (uint32_t)strlen(path) : 0;
     memcpy(packet, &request, sizeof(request));
     if (path != NULL) {
         memcpy(packet + sizeof(request), path, request.path_bytes);
     }
-    assert_ok(
-        lease_send(socket_fd, packet, sizeof(request) + request.path_bytes, NULL, 0, TEST_ERR));
-    assert_ok(
-        lease_recv(socket_fd, packet, sizeof(packet), &bytes, leased.fds, &fd_count, TEST_ERR));
+    assert_ok(cache_handle_send(socket_fd, packet, sizeof(request) + request.path_bytes, NULL, 0,
+                                TEST_ERR));
+    assert_ok(cache_handle_recv(socket_fd, packet, sizeof(packet), &bytes, leased.fds, &fd_count,
+                                TEST_ERR));
     memcpy(&leased.reply, packet, sizeof(leased.reply));
-    assert_int_equal(leased.reply.magic, LEASE_MAGIC);
+    assert_int_equal(leased.reply.magic, CACHE_HANDLE_MAGIC);
     assert_int_equal(leased.reply.fd_count, fd_count);
     memcpy(leased.text, packet + sizeof(leased.reply), leased.reply.message_bytes);
     return leased;
 }
 
-static struct leased lease_open(int socket_fd, const struct fake_file *file)
+static struct leased cache_handle_open(int socket_fd, const struct fake_file *file)
 {
-    struct lease_request request = {
-        .op = LEASE_OPEN,
+    struct cache_handle_request request = {
+        .op = CACHE_HANDLE_OPEN,
         .file_id = file->id,
         .block_size_bytes = file->block_size_bytes,
         .length_bytes = file->length_bytes,
@@ -1484,8 +1484,8 @@ static void clients_learn_what_leaves_the_cache(void **state)
 
         check_bytes(&result, 7 + (unsigned)i, MIB, 0, MIB);
     }
-    socket_fd = lease_connect(&fixture);
-    leased = ask(socket_fd, (struct lease_request){.op = LEASE_DEPARTURES}, NULL);
+    socket_fd = cache_handle_connect(&fixture);
+    leased = ask(socket_fd, (struct cache_handle_request){.op = CACHE_HANDLE_DEPARTURES}, NULL);
     assert_int_equal(leased.reply.code, ALX_OK);
     assert_ok(departures_map(leased.fds[0], &departures, TEST_ERR));
     before[0] = departures_count(departures, id_file(7));
@@ -1507,7 +1507,7 @@ static void what_a_dead_disk_had_comes_from_the_ufs(void **state)
     struct fake_file *file;
     struct cache_file *cached;
     struct read_result result;
-    struct lease_request read_again = {.op = LEASE_READ_AGAIN};
+    struct cache_handle_request read_again = {.op = CACHE_HANDLE_READ_AGAIN};
     int fd, broken, socket_fd;
 
     (void)state;
@@ -1526,13 +1526,14 @@ static void what_a_dead_disk_had_comes_from_the_ufs(void **state)
     result = read_block(&fixture, file, 0, 0, 3 * MIB, false);
     check_bytes(&result, 7, 3 * MIB, 0, 3 * MIB);
     assert_true(store_dir_lost(fixture.worker->store, store_tiers(fixture.worker->store)->dirs[0]));
-    socket_fd = lease_connect(&fixture); /* who has a descriptor of it hears that */
-    assert_int_equal(ask(socket_fd, read_again, "0000000000000007").reply.flags, LEASE_BROKEN);
+    socket_fd = cache_handle_connect(&fixture); /* who has a descriptor of it hears that */
+    assert_int_equal(ask(socket_fd, read_again, "0000000000000007").reply.flags,
+                     CACHE_HANDLE_BROKEN);
     (void)close(socket_fd);
     end(&fixture);
 }
 
-static void a_small_file_comes_complete_with_its_first_lease(void **state)
+static void a_small_file_comes_complete_with_its_first_handle(void **state)
 {
     struct fixture fixture;
     struct fake_file *file;
@@ -1542,48 +1543,49 @@ static void a_small_file_comes_complete_with_its_first_lease(void **state)
     (void)state;
     begin(&fixture, "64MB");
     file = add_persisted(&fixture, 5, "a", 110 * 1024);
-    socket_fd = lease_connect(&fixture);
+    socket_fd = cache_handle_connect(&fixture);
     for (int i = 0; i < 3; i++) {
-        leased = lease_open(socket_fd, file);
+        leased = cache_handle_open(socket_fd, file);
         assert_int_equal(leased.reply.code, ALX_OK);
-        assert_int_equal(leased.reply.flags, LEASE_COMPLETE);
+        assert_int_equal(leased.reply.flags, CACHE_HANDLE_COMPLETE);
         assert_int_equal(leased.reply.fd_count, 1);
         check_fd(leased.fds[0], 5, 110 * 1024, 0, 110 * 1024);
         assert_int_equal(write(leased.fds[0], "x", 1), -1);
         (void)close(leased.fds[0]);
-        struct lease_request request = {.op = LEASE_CLOSE, .lease_id = leased.reply.lease_id};
+        struct cache_handle_request request = {.op = CACHE_HANDLE_CLOSE,
+                                               .cache_handle_id = leased.reply.cache_handle_id};
         leased = ask(socket_fd, request, NULL);
         assert_int_equal(leased.reply.code, ALX_OK);
         leased = ask(socket_fd, request, NULL);
         assert_int_equal(leased.reply.code, ALX_FAILED_PRECONDITION);
     }
     wait_until(fake_has_block(&fixture.master, id_block(5, 0)));
-    assert_int_equal(metric_value(fixture.worker->metrics.leases_now), 0);
+    assert_int_equal(metric_value(fixture.worker->metrics.handles_now), 0);
     (void)close(socket_fd);
     end(&fixture);
 }
 
-static struct leased ask_many(int socket_fd, enum lease_op op, struct fake_file *const *files,
-                              size_t count)
+static struct leased ask_many(int socket_fd, enum cache_handle_op op,
+                              struct fake_file *const *files, size_t count)
 {
     char text[4096] = "";
     size_t used = 0;
 
     for (size_t i = 0; i < count; i++) {
-        assert_true(
-            lease_put_file(text, sizeof(text) - 1, &used,
-                           &(struct lease_ahead_file){.file_id = files[i]->id,
-                                                      .length_bytes = files[i]->length_bytes,
-                                                      .block_size_bytes = BLOCK_BYTES,
-                                                      .ufs_path = files[i]->ufs_path}));
+        assert_true(cache_handle_put_file(
+            text, sizeof(text) - 1, &used,
+            &(struct cache_handle_prefetch_file){.file_id = files[i]->id,
+                                                 .length_bytes = files[i]->length_bytes,
+                                                 .block_size_bytes = BLOCK_BYTES,
+                                                 .ufs_path = files[i]->ufs_path}));
     }
-    return ask(socket_fd, (struct lease_request){.op = op, .mount_id = 1}, text);
+    return ask(socket_fd, (struct cache_handle_request){.op = op, .mount_id = 1}, text);
 }
 
 /* For a reader who is still to come: larger files whole, and none for which something had to go. */
 static void files_are_fetched_ahead_while_there_is_room_to_spare(void **state)
 {
-    const struct lease_request bad = {.op = LEASE_AHEAD, .mount_id = 1};
+    const struct cache_handle_request bad = {.op = CACHE_HANDLE_PREFETCH, .mount_id = 1};
     struct fixture fixture;
     struct fake_file *files[4];
     struct leased leased;
@@ -1592,26 +1594,26 @@ static void files_are_fetched_ahead_while_there_is_room_to_spare(void **state)
 
     (void)state;
     begin(&fixture, "128MB");
-    foreseen = metric_value(fixture.worker->metrics.leases_foreseen);
-    socket_fd = lease_connect(&fixture);
+    foreseen = metric_value(fixture.worker->metrics.handles_foreseen);
+    socket_fd = cache_handle_connect(&fixture);
     files[0] = add_persisted(&fixture, 4, "gone", 1000);
     files[1] = add_persisted(&fixture, 7, "line\nfeed", 1000);
     files[2] = add_persisted(&fixture, 5, "a", 5 * MIB + 7);
     files[3] = add_persisted(&fixture, 6, "b", 12 * MIB);
     assert_int_equal(unlink(files[0]->ufs_path), 0);
-    assert_int_equal(ask_many(socket_fd, LEASE_AHEAD, files, 3).reply.code, ALX_OK);
-    assert_int_equal(ask_many(socket_fd, LEASE_AHEAD, files + 3, 1).reply.code,
+    assert_int_equal(ask_many(socket_fd, CACHE_HANDLE_PREFETCH, files, 3).reply.code, ALX_OK);
+    assert_int_equal(ask_many(socket_fd, CACHE_HANDLE_PREFETCH, files + 3, 1).reply.code,
                      ALX_RESOURCE_EXHAUSTED);
     assert_int_equal(store_tier_usage(fixture.worker->store, 0).used_bytes, 5 * MIB + 7 + 1000);
-    assert_int_equal(metric_value(fixture.worker->metrics.leases_now), 0);
+    assert_int_equal(metric_value(fixture.worker->metrics.handles_now), 0);
     for (int i = 0; i < 2; i++) {
-        leased = lease_open(socket_fd, files[2]);
-        assert_int_equal(leased.reply.flags, LEASE_COMPLETE);
+        leased = cache_handle_open(socket_fd, files[2]);
+        assert_int_equal(leased.reply.flags, CACHE_HANDLE_COMPLETE);
         check_fd(leased.fds[0], 5, 5 * MIB + 7, 0, 5 * MIB + 7);
         (void)close(leased.fds[0]);
     }
     assert_int_equal(ask(socket_fd, bad, "no file").reply.code, ALX_INVALID_ARGUMENT);
-    assert_int_equal(metric_value(fixture.worker->metrics.leases_foreseen), foreseen + 1);
+    assert_int_equal(metric_value(fixture.worker->metrics.handles_foreseen), foreseen + 1);
     (void)close(socket_fd);
     end(&fixture);
 }
@@ -1619,46 +1621,47 @@ static void files_are_fetched_ahead_while_there_is_room_to_spare(void **state)
 /* No store is asked for it. What an earlier life has left is checked first. */
 static void many_cached_files_are_leased_and_given_back_at_once(void **state)
 {
-    struct lease_request close_all = {.op = LEASE_CLOSE};
+    struct cache_handle_request close_all = {.op = CACHE_HANDLE_CLOSE};
     struct fixture fixture;
     struct fake_file *files[4], none = {.length_bytes = 1};
     uint64_t ids[4];
-    char more[LEASE_ID_DIGITS + 1] = "";
+    char more[CACHE_HANDLE_ID_DIGITS + 1] = "";
     int socket_fd;
 
     (void)state;
     begin(&fixture, "128MB");
-    socket_fd = lease_connect(&fixture);
+    socket_fd = cache_handle_connect(&fixture);
     files[0] = add_persisted(&fixture, 4, "a", 1000);
     files[1] = add_persisted(&fixture, 5, "uncached", 1000);
     files[2] = add_persisted(&fixture, 6, "b", 2 * MIB + 7);
     files[3] = &none;
-    assert_int_equal(ask_many(socket_fd, LEASE_AHEAD, files, 1).reply.code, ALX_OK);
-    assert_int_equal(ask_many(socket_fd, LEASE_AHEAD, files + 2, 1).reply.code, ALX_OK);
+    assert_int_equal(ask_many(socket_fd, CACHE_HANDLE_PREFETCH, files, 1).reply.code, ALX_OK);
+    assert_int_equal(ask_many(socket_fd, CACHE_HANDLE_PREFETCH, files + 2, 1).reply.code, ALX_OK);
     for (int life = 0; life < 2; life++) {
-        struct leased leased = ask_many(socket_fd, LEASE_OPEN_MANY, files, 4);
+        struct leased leased = ask_many(socket_fd, CACHE_HANDLE_OPEN_MANY, files, 4);
 
         assert_int_equal(leased.reply.fd_count, 2);
         for (size_t i = 0; i < 4; i++) {
-            assert_true(lease_get_id(leased.text + 2 * i * LEASE_ID_DIGITS, &ids[i]));
+            assert_true(cache_handle_get_id(leased.text + 2 * i * CACHE_HANDLE_ID_DIGITS, &ids[i]));
             assert_int_equal(ids[i] != 0, i % 2 == 0);
         }
         check_fd(leased.fds[0], 4, 1000, 0, 1000);
         check_fd(leased.fds[1], 6, 2 * MIB + 7, 0, 2 * MIB + 7);
         (void)close(leased.fds[0]);
         (void)close(leased.fds[1]);
-        assert_int_equal(metric_value(fixture.worker->metrics.leases_now), 2);
-        close_all.lease_id = ids[0];
-        lease_put_id(more, ids[2]);
+        assert_int_equal(metric_value(fixture.worker->metrics.handles_now), 2);
+        close_all.cache_handle_id = ids[0];
+        cache_handle_put_id(more, ids[2]);
         assert_int_equal(ask(socket_fd, close_all, more).reply.code, ALX_OK);
-        assert_int_equal(metric_value(fixture.worker->metrics.leases_now), 0);
+        assert_int_equal(metric_value(fixture.worker->metrics.handles_now), 0);
         (void)close(socket_fd);
         stop_worker(&fixture);
         start_worker(&fixture);
-        socket_fd = lease_connect(&fixture);
+        socket_fd = cache_handle_connect(&fixture);
     }
     assert_int_equal(
-        ask(socket_fd, (struct lease_request){.op = LEASE_OPEN_MANY}, "no file").reply.code,
+        ask(socket_fd, (struct cache_handle_request){.op = CACHE_HANDLE_OPEN_MANY}, "no file")
+            .reply.code,
         ALX_INVALID_ARGUMENT);
     (void)close(socket_fd);
     end(&fixture);
@@ -1667,8 +1670,10 @@ static void many_cached_files_are_leased_and_given_back_at_once(void **state)
 /* However much room there is: it would ask the UFS for what is in a cache already. */
 static void what_another_worker_has_is_not_fetched_from_the_ufs(void **state)
 {
-    struct lease_request open = {
-        .op = LEASE_OPEN, .block_size_bytes = BLOCK_BYTES, .mount_id = 1, .flags = LEASE_ELSEWHERE};
+    struct cache_handle_request open = {.op = CACHE_HANDLE_OPEN,
+                                        .block_size_bytes = BLOCK_BYTES,
+                                        .mount_id = 1,
+                                        .flags = CACHE_HANDLE_ELSEWHERE};
     struct fixture fixture;
     struct fake_file *file;
     struct leased leased;
@@ -1676,7 +1681,7 @@ static void what_another_worker_has_is_not_fetched_from_the_ufs(void **state)
 
     (void)state;
     begin(&fixture, "128MB");
-    socket_fd = lease_connect(&fixture);
+    socket_fd = cache_handle_connect(&fixture);
     file = add_persisted(&fixture, 5, "a", 1000);
     open.file_id = file->id;
     open.length_bytes = file->length_bytes;
@@ -1692,7 +1697,7 @@ static void a_large_file_is_leased_in_part_and_fetched_as_it_is_read(void **stat
     struct fixture fixture;
     struct fake_file *file;
     struct leased leased, fetched;
-    struct lease_request fetch = {.op = LEASE_FETCH};
+    struct cache_handle_request fetch = {.op = CACHE_HANDLE_FETCH};
     uint8_t map[4];
     size_t length = 20 * MIB + 7;
     int socket_fd;
@@ -1700,30 +1705,30 @@ static void a_large_file_is_leased_in_part_and_fetched_as_it_is_read(void **stat
     (void)state;
     begin(&fixture, "64MB");
     file = add_persisted(&fixture, 5, "a", length);
-    socket_fd = lease_connect(&fixture);
-    leased = lease_open(socket_fd, file);
+    socket_fd = cache_handle_connect(&fixture);
+    leased = cache_handle_open(socket_fd, file);
     assert_int_equal(leased.reply.code, ALX_OK);
     assert_int_equal(leased.reply.fd_count, 2);
     assert_int_equal(leased.reply.page_bytes, MIB);
-    fetch.lease_id = leased.reply.lease_id;
+    fetch.cache_handle_id = leased.reply.cache_handle_id;
     fetch.offset_bytes = 5 * MIB + 3;
     fetch.length_bytes = 2 * MIB;
     fetched = ask(socket_fd, fetch, NULL);
     assert_int_equal(fetched.reply.code, ALX_OK);
     assert_int_equal(fetched.reply.flags, 0);
     assert_int_equal(pread(leased.fds[1], map, 3, 0), 3);
-    assert_true(lease_map_has_range(map, MIB, 5 * MIB + 3, 2 * MIB));
+    assert_true(cache_handle_map_has_range(map, MIB, 5 * MIB + 3, 2 * MIB));
     check_fd(leased.fds[0], 5, length, 5 * MIB + 3, 2 * MIB);
     fetch.offset_bytes = 0;
     fetch.length_bytes = length;
     fetched = ask(socket_fd, fetch, NULL);
     assert_int_equal(fetched.reply.code, ALX_OK);
-    assert_int_equal(fetched.reply.flags, LEASE_COMPLETE);
+    assert_int_equal(fetched.reply.flags, CACHE_HANDLE_COMPLETE);
     check_fd(leased.fds[0], 5, length, 0, length);
     /* The connection's end ends its leases. */
-    assert_int_equal(metric_value(fixture.worker->metrics.leases_now), 1);
+    assert_int_equal(metric_value(fixture.worker->metrics.handles_now), 1);
     (void)close(socket_fd);
-    wait_until(metric_value(fixture.worker->metrics.leases_now) == 0);
+    wait_until(metric_value(fixture.worker->metrics.handles_now) == 0);
     (void)close(leased.fds[0]);
     (void)close(leased.fds[1]);
     end(&fixture);
@@ -1743,12 +1748,12 @@ static uint64_t content_hash(struct fixture *fixture, const char *path)
 static void a_path_is_not_cached_for_the_file_that_had_it_before(void **state)
 {
     struct fixture fixture;
-    struct lease_request open_old = {.op = LEASE_OPEN,
-                                     .file_id = id_file(5),
-                                     .block_size_bytes = BLOCK_BYTES,
-                                     .length_bytes = 3 * MIB,
-                                     .mount_id = 1};
-    struct lease_request fetch = {.op = LEASE_FETCH, .length_bytes = MIB};
+    struct cache_handle_request open_old = {.op = CACHE_HANDLE_OPEN,
+                                            .file_id = id_file(5),
+                                            .block_size_bytes = BLOCK_BYTES,
+                                            .length_bytes = 3 * MIB,
+                                            .mount_id = 1};
+    struct cache_handle_request fetch = {.op = CACHE_HANDLE_FETCH, .length_bytes = MIB};
     struct fake_file *file;
     struct leased leased, fetched;
     char before[128], after[128];
@@ -1756,7 +1761,7 @@ static void a_path_is_not_cached_for_the_file_that_had_it_before(void **state)
 
     (void)state;
     begin(&fixture, "64MB");
-    socket_fd = lease_connect(&fixture);
+    socket_fd = cache_handle_connect(&fixture);
     file = add_persisted(&fixture, 5, "a", 3 * MIB);
     open_old.content_hash = content_hash(&fixture, "/a");
     leased = ask(socket_fd, open_old, file->ufs_path);
@@ -1769,7 +1774,7 @@ static void a_path_is_not_cached_for_the_file_that_had_it_before(void **state)
     (void)pthread_mutex_lock(&fixture.master.lock);
     (void)snprintf(file->ufs_path, sizeof(file->ufs_path), "%s", after);
     (void)pthread_mutex_unlock(&fixture.master.lock);
-    fetch.lease_id = leased.reply.lease_id;
+    fetch.cache_handle_id = leased.reply.cache_handle_id;
     fetched = ask(socket_fd, fetch, NULL);
     assert_int_equal(fetched.reply.code, ALX_ABORTED);
     (void)close(leased.fds[0]);
@@ -1780,7 +1785,7 @@ static void a_path_is_not_cached_for_the_file_that_had_it_before(void **state)
     open_old.content_hash = content_hash(&fixture, "/b");
     leased = ask(socket_fd, open_old, after);
     assert_int_equal(leased.reply.code, ALX_OK);
-    fetch.lease_id = leased.reply.lease_id;
+    fetch.cache_handle_id = leased.reply.cache_handle_id;
     fetched = ask(socket_fd, fetch, NULL);
     assert_int_equal(fetched.reply.code, ALX_OK);
     check_fd(leased.fds[0], 5, 3 * MIB, 0, MIB);
@@ -1794,12 +1799,12 @@ static void a_path_is_not_cached_for_the_file_that_had_it_before(void **state)
 static void who_wants_to_outlive_a_file_gets_that_of_the_store(void **state)
 {
     struct fixture fixture;
-    struct lease_request open_file = {.op = LEASE_OPEN,
-                                      .file_id = id_file(5),
-                                      .block_size_bytes = BLOCK_BYTES,
-                                      .length_bytes = 3 * MIB,
-                                      .mount_id = 1,
-                                      .flags = LEASE_HOLD};
+    struct cache_handle_request open_file = {.op = CACHE_HANDLE_OPEN,
+                                             .file_id = id_file(5),
+                                             .block_size_bytes = BLOCK_BYTES,
+                                             .length_bytes = 3 * MIB,
+                                             .mount_id = 1,
+                                             .flags = CACHE_HANDLE_HOLD};
     struct fake_file *file;
     struct leased leased;
     char path[128];
@@ -1807,7 +1812,7 @@ static void who_wants_to_outlive_a_file_gets_that_of_the_store(void **state)
 
     (void)state;
     begin(&fixture, "64MB");
-    socket_fd = lease_connect(&fixture);
+    socket_fd = cache_handle_connect(&fixture);
     file = add_persisted(&fixture, 5, "a", 3 * MIB);
     (void)snprintf(path, sizeof(path), "%s/a", fixture.ufs);
     leased = ask(socket_fd, open_file, file->ufs_path); /* nobody says which version is meant */
@@ -1827,27 +1832,27 @@ static void who_wants_to_outlive_a_file_gets_that_of_the_store(void **state)
     end(&fixture);
 }
 
-static void leases_are_refused_with_the_right_code(void **state)
+static void handles_are_refused_with_the_right_code(void **state)
 {
     struct fixture fixture;
     struct fake_file *file,
         missing = {.id = id_file(9), .length_bytes = 10, .block_size_bytes = BLOCK_BYTES};
     struct leased leased;
     int socket_fd;
-    struct lease_request fetch = {.op = LEASE_FETCH, .length_bytes = MIB};
+    struct cache_handle_request fetch = {.op = CACHE_HANDLE_FETCH, .length_bytes = MIB};
 
     (void)state;
     begin(&fixture, "2MB");
-    socket_fd = lease_connect(&fixture);
-    leased = lease_open(socket_fd, &missing);
+    socket_fd = cache_handle_connect(&fixture);
+    leased = cache_handle_open(socket_fd, &missing);
     assert_int_equal(leased.reply.code, ALX_NOT_FOUND);
     file = add_persisted(&fixture, 5, "a", 100);
-    struct lease_request quiet = {.op = LEASE_OPEN,
-                                  .file_id = file->id,
-                                  .block_size_bytes = BLOCK_BYTES,
-                                  .length_bytes = 100,
-                                  .mount_id = 1,
-                                  .flags = LEASE_NO_CACHE};
+    struct cache_handle_request quiet = {.op = CACHE_HANDLE_OPEN,
+                                         .file_id = file->id,
+                                         .block_size_bytes = BLOCK_BYTES,
+                                         .length_bytes = 100,
+                                         .mount_id = 1,
+                                         .flags = CACHE_HANDLE_NO_CACHE};
     leased = ask(socket_fd, quiet, file->ufs_path);
     assert_int_equal(leased.reply.code, ALX_NOT_FOUND);
     quiet.flags = 0;
@@ -1856,21 +1861,21 @@ static void leases_are_refused_with_the_right_code(void **state)
     assert_int_equal(leased.reply.code, ALX_ABORTED);
     /* No room for all of it. */
     file = add_persisted(&fixture, 6, "b", 3 * MIB);
-    leased = lease_open(socket_fd, file);
+    leased = cache_handle_open(socket_fd, file);
     assert_int_equal(leased.reply.code, ALX_OK);
-    fetch.lease_id = leased.reply.lease_id;
+    fetch.cache_handle_id = leased.reply.cache_handle_id;
     fetch.length_bytes = 3 * MIB;
     struct leased fetched = ask(socket_fd, fetch, NULL);
     assert_int_equal(fetched.reply.code, ALX_RESOURCE_EXHAUSTED);
     /* Changed while leased. */
     put_ufs(&fixture, "b", 66, 3 * MIB);
-    struct leased again = lease_open(socket_fd, file);
+    struct leased again = cache_handle_open(socket_fd, file);
     assert_int_equal(again.reply.code, ALX_OK);
-    fetch.lease_id = again.reply.lease_id;
+    fetch.cache_handle_id = again.reply.cache_handle_id;
     fetch.length_bytes = MIB;
     fetched = ask(socket_fd, fetch, NULL);
     assert_true(fetched.reply.code == ALX_ABORTED || fetched.reply.code == ALX_OK);
-    struct lease_request read_again = {.op = LEASE_READ_AGAIN};
+    struct cache_handle_request read_again = {.op = CACHE_HANDLE_READ_AGAIN};
     fetched = ask(socket_fd, read_again, "00000000000000050000000000000006");
     assert_int_equal(fetched.reply.code, ALX_OK);
     fetched = ask(socket_fd, read_again, "000000000000000500000000000006");
@@ -1886,12 +1891,12 @@ static void leases_are_refused_with_the_right_code(void **state)
     end(&fixture);
 }
 
-static void a_local_writer_commits_its_private_file(void **state)
+static void a_local_writer_commits_its_staging_file(void **state)
 {
     struct fixture fixture;
-    struct lease_request create = {
-        .op = LEASE_CREATE, .file_id = id_file(3), .block_size_bytes = BLOCK_BYTES};
-    struct lease_request next = {0};
+    struct cache_handle_request create = {
+        .op = CACHE_HANDLE_CREATE, .file_id = id_file(3), .block_size_bytes = BLOCK_BYTES};
+    struct cache_handle_request next = {0};
     struct leased leased, reply;
     size_t length = 5 * MIB + 1;
     uint8_t *data = malloc(length);
@@ -1900,13 +1905,13 @@ static void a_local_writer_commits_its_private_file(void **state)
     (void)state;
     begin(&fixture, "64MB");
     fill_pattern(data, length, 3);
-    socket_fd = lease_connect(&fixture);
+    socket_fd = cache_handle_connect(&fixture);
     leased = ask(socket_fd, create, NULL);
     assert_int_equal(leased.reply.code, ALX_OK);
     reply = ask(socket_fd, create, NULL);
     assert_int_equal(reply.reply.code, ALX_ALREADY_EXISTS);
-    next.lease_id = leased.reply.lease_id;
-    next.op = LEASE_RESERVE;
+    next.cache_handle_id = leased.reply.cache_handle_id;
+    next.op = CACHE_HANDLE_RESERVE;
     next.length_bytes = 8 * MIB;
     reply = ask(socket_fd, next, NULL);
     assert_int_equal(reply.reply.code, ALX_OK);
@@ -1915,16 +1920,16 @@ static void a_local_writer_commits_its_private_file(void **state)
     assert_int_equal(reply.reply.code, ALX_RESOURCE_EXHAUSTED);
     assert_int_equal(pwrite(leased.fds[0], data + MIB, length - MIB, MIB), length - MIB);
     assert_int_equal(pwrite(leased.fds[0], data, MIB, 0), MIB);
-    next.op = LEASE_COMMIT;
+    next.op = CACHE_HANDLE_COMMIT;
     next.length_bytes = length;
-    next.flags = LEASE_SYNC;
+    next.flags = CACHE_HANDLE_SYNC;
     reply = ask(socket_fd, next, NULL);
     assert_int_equal(reply.reply.code, ALX_OK);
     assert_string_equal(reply.text, "4711 MEM MEM");
     struct fake_file file = {
         .id = id_file(3), .length_bytes = length, .block_size_bytes = BLOCK_BYTES};
-    struct leased reading = lease_open(socket_fd, &file);
-    assert_int_equal(reading.reply.flags, LEASE_COMPLETE);
+    struct leased reading = cache_handle_open(socket_fd, &file);
+    assert_int_equal(reading.reply.flags, CACHE_HANDLE_COMPLETE);
     check_fd(reading.fds[0], 3, length, 0, length);
     assert_int_equal(store_tier_usage(fixture.worker->store, 0).used_bytes, length);
     /* Not committed: thrown away with the connection. */
@@ -1933,7 +1938,7 @@ static void a_local_writer_commits_its_private_file(void **state)
     assert_int_equal(reply.reply.code, ALX_OK);
     (void)close(reply.fds[0]);
     (void)close(socket_fd);
-    wait_until(metric_value(fixture.worker->metrics.leases_now) == 0);
+    wait_until(metric_value(fixture.worker->metrics.handles_now) == 0);
     (void)close(leased.fds[0]);
     (void)close(reading.fds[0]);
     free(data);
@@ -1941,22 +1946,22 @@ static void a_local_writer_commits_its_private_file(void **state)
 }
 
 /* Who lives goes on with the file that he has. When he lets go of it, it is completed for him. */
-static void a_private_file_is_lent_again_to_who_has_it(void **state)
+static void a_staging_file_is_lent_again_to_who_has_it(void **state)
 {
     struct fixture fixture;
-    struct lease_request create = {.op = LEASE_CREATE,
-                                   .file_id = id_file(3),
-                                   .block_size_bytes = BLOCK_BYTES,
-                                   .client_id = 1,
-                                   .flags = LEASE_OUTLIVES};
-    struct lease_request commit = {.op = LEASE_COMMIT, .length_bytes = 3};
+    struct cache_handle_request create = {.op = CACHE_HANDLE_CREATE,
+                                          .file_id = id_file(3),
+                                          .block_size_bytes = BLOCK_BYTES,
+                                          .client_id = 1,
+                                          .flags = CACHE_HANDLE_RECOVERABLE};
+    struct cache_handle_request commit = {.op = CACHE_HANDLE_COMMIT, .length_bytes = 3};
     struct leased first, second, again;
     int socket_fd;
 
     (void)state;
     begin_completing(&fixture);
     (void)fake_add_file(&fixture.master, 4, 0, BLOCK_BYTES);
-    socket_fd = lease_connect(&fixture);
+    socket_fd = cache_handle_connect(&fixture);
     first = ask(socket_fd, create, "/a");
     create.file_id = id_file(4);
     second = ask(socket_fd, create, "/b");
@@ -1968,8 +1973,8 @@ static void a_private_file_is_lent_again_to_who_has_it(void **state)
             stop_worker(&fixture);
             start_worker(&fixture);
         }
-        socket_fd = lease_connect(&fixture);
-        create.flags = LEASE_OUTLIVES | LEASE_AGAIN;
+        socket_fd = cache_handle_connect(&fixture);
+        create.flags = CACHE_HANDLE_RECOVERABLE | CACHE_HANDLE_RECLAIM;
         create.file_id = id_file(3);
         do { /* it may not have noticed yet */
             again = ask(socket_fd, create, "/a");
@@ -1980,7 +1985,7 @@ static void a_private_file_is_lent_again_to_who_has_it(void **state)
     create.file_id = id_file(5);
     assert_int_equal(ask(socket_fd, create, "/c").reply.code, ALX_NOT_FOUND);
     assert_int_equal(pwrite(first.fds[0], "aa", 2, 1), 2);
-    commit.lease_id = again.reply.lease_id;
+    commit.cache_handle_id = again.reply.cache_handle_id;
     assert_int_equal(ask(socket_fd, commit, NULL).reply.code, ALX_OK);
     assert_false(fake_has_block(&fixture.master, id_block(4, 0)));
     (void)close(second.fds[0]);
@@ -1993,22 +1998,22 @@ static void a_private_file_is_lent_again_to_who_has_it(void **state)
 /* He has appended to @old, synced that, and ends. */
 static void append_and_die(struct fixture *fixture, const struct fake_file *old, uint64_t new_id)
 {
-    struct lease_request create = {.op = LEASE_CREATE,
-                                   .file_id = new_id,
-                                   .block_size_bytes = BLOCK_BYTES,
-                                   .client_id = 1,
-                                   .flags = LEASE_OUTLIVES};
-    struct lease_request keep = {.op = LEASE_KEEP,
-                                 .file_id = old->id,
-                                 .continued_id = old->id,
-                                 .offset_bytes = old->length_bytes,
-                                 .client_id = 1};
-    int socket_fd = lease_connect(fixture);
+    struct cache_handle_request create = {.op = CACHE_HANDLE_CREATE,
+                                          .file_id = new_id,
+                                          .block_size_bytes = BLOCK_BYTES,
+                                          .client_id = 1,
+                                          .flags = CACHE_HANDLE_RECOVERABLE};
+    struct cache_handle_request keep = {.op = CACHE_HANDLE_KEEP,
+                                        .file_id = old->id,
+                                        .continued_id = old->id,
+                                        .offset_bytes = old->length_bytes,
+                                        .client_id = 1};
+    int socket_fd = cache_handle_connect(fixture);
     struct leased leased = ask(socket_fd, create, "/hidden");
     bool good = leased.reply.code == ALX_OK &&
                 pwrite(leased.fds[0], "new", 3, (off_t)old->length_bytes) == 3;
 
-    keep.lease_id = leased.reply.lease_id;
+    keep.cache_handle_id = leased.reply.cache_handle_id;
     _exit(good && ask(socket_fd, keep, "/old").reply.code == ALX_OK ? 0 : 1);
 }
 
@@ -2040,16 +2045,16 @@ static void what_a_dead_writer_appended_to_comes_from_the_ufs(void **state)
     end(&fixture);
 }
 
-static void others_read_a_private_file_as_it_grows(void **state)
+static void others_read_a_staging_file_as_it_grows(void **state)
 {
     struct fixture fixture;
-    struct lease_request create = {
-        .op = LEASE_CREATE, .file_id = id_file(3), .block_size_bytes = BLOCK_BYTES};
-    struct lease_request look = {.op = LEASE_OPEN,
-                                 .file_id = id_file(3),
-                                 .block_size_bytes = BLOCK_BYTES,
-                                 .flags = LEASE_SO_FAR};
-    struct lease_request commit = {.op = LEASE_COMMIT, .length_bytes = 2 * MIB};
+    struct cache_handle_request create = {
+        .op = CACHE_HANDLE_CREATE, .file_id = id_file(3), .block_size_bytes = BLOCK_BYTES};
+    struct cache_handle_request look = {.op = CACHE_HANDLE_OPEN,
+                                        .file_id = id_file(3),
+                                        .block_size_bytes = BLOCK_BYTES,
+                                        .flags = CACHE_HANDLE_INCOMPLETE};
+    struct cache_handle_request commit = {.op = CACHE_HANDLE_COMMIT, .length_bytes = 2 * MIB};
     struct leased writer, reader, late;
     uint8_t *data = malloc(2 * MIB);
     int socket_fd;
@@ -2057,7 +2062,7 @@ static void others_read_a_private_file_as_it_grows(void **state)
     (void)state;
     begin(&fixture, "64MB");
     fill_pattern(data, 2 * MIB, 3);
-    socket_fd = lease_connect(&fixture);
+    socket_fd = cache_handle_connect(&fixture);
     assert_int_equal(ask(socket_fd, look, NULL).reply.code, ALX_NOT_FOUND);
     writer = ask(socket_fd, create, NULL);
     assert_int_equal(pwrite(writer.fds[0], data, MIB, 0), MIB);
@@ -2066,7 +2071,7 @@ static void others_read_a_private_file_as_it_grows(void **state)
     check_fd(reader.fds[0], 3, 2 * MIB, 0, MIB);
     assert_int_equal(write(reader.fds[0], "x", 1), -1);
     assert_int_equal(pwrite(writer.fds[0], data + MIB, MIB, MIB), MIB);
-    commit.lease_id = writer.reply.lease_id;
+    commit.cache_handle_id = writer.reply.cache_handle_id;
     assert_int_equal(ask(socket_fd, commit, NULL).reply.code, ALX_OK);
     late = ask(socket_fd, look, NULL); /* before the master knows that it is complete */
     assert_int_equal(late.reply.code, ALX_OK);
@@ -2091,11 +2096,11 @@ static void a_cache_file_without_its_name_is_fetched_again(void **state)
 
     (void)state;
     begin(&fixture, "64MB");
-    socket_fd = lease_connect(&fixture);
+    socket_fd = cache_handle_connect(&fixture);
     file = add_persisted(&fixture, 5, "a", length);
-    for (int by_lease = 0; by_lease <= 1; by_lease++) {
-        struct lease_request request = {
-            .op = LEASE_CREATE, .file_id = file->id, .block_size_bytes = BLOCK_BYTES};
+    for (int by_handle = 0; by_handle <= 1; by_handle++) {
+        struct cache_handle_request request = {
+            .op = CACHE_HANDLE_CREATE, .file_id = file->id, .block_size_bytes = BLOCK_BYTES};
         uint8_t *data = malloc(length);
         struct leased leased = ask(socket_fd, request, NULL);
 
@@ -2104,15 +2109,15 @@ static void a_cache_file_without_its_name_is_fetched_again(void **state)
         assert_int_equal(write(leased.fds[0], data, length), length);
         (void)close(leased.fds[0]);
         free(data);
-        request.op = LEASE_COMMIT;
-        request.lease_id = leased.reply.lease_id;
+        request.op = CACHE_HANDLE_COMMIT;
+        request.cache_handle_id = leased.reply.cache_handle_id;
         request.length_bytes = length;
         assert_int_equal(ask(socket_fd, request, NULL).reply.code, ALX_OK);
         assert_true(find_cache_file(store_tiers(fixture.worker->store)->dirs[0]->root,
                                     id_container(file->id), "", path));
         assert_int_equal(unlink(path), 0);
-        if (by_lease) {
-            leased = lease_open(socket_fd, file);
+        if (by_handle) {
+            leased = cache_handle_open(socket_fd, file);
             assert_int_equal(leased.reply.code, ALX_OK);
             check_fd(leased.fds[0], 5, length, 0, length);
             (void)close(leased.fds[0]);
@@ -2137,23 +2142,23 @@ static void a_thousand_connections_are_served(void **state)
     begin(&fixture, "64MB");
     file = add_persisted(&fixture, 5, "a", 1000);
     for (size_t i = 0; i < 1000; i++) {
-        sockets[i] = lease_connect(&fixture);
-        struct leased leased = lease_open(sockets[i], file);
+        sockets[i] = cache_handle_connect(&fixture);
+        struct leased leased = cache_handle_open(sockets[i], file);
         assert_int_equal(leased.reply.code, ALX_OK);
         (void)close(leased.fds[0]);
     }
-    assert_int_equal(metric_value(fixture.worker->metrics.leases_now), 1000);
+    assert_int_equal(metric_value(fixture.worker->metrics.handles_now), 1000);
     for (size_t i = 0; i < 1000; i++) {
         (void)close(sockets[i]);
     }
-    wait_until(metric_value(fixture.worker->metrics.leases_now) == 0);
+    wait_until(metric_value(fixture.worker->metrics.handles_now) == 0);
     end(&fixture);
 }
 
 /* False once the connection was ended. */
 static bool send_more(int socket_fd)
 {
-    struct lease_request request = {.magic = LEASE_MAGIC, .op = LEASE_CLOSE};
+    struct cache_handle_request request = {.magic = CACHE_HANDLE_MAGIC, .op = CACHE_HANDLE_CLOSE};
 
     return send(socket_fd, &request, sizeof(request), MSG_DONTWAIT | MSG_NOSIGNAL) > 0 ||
            errno == EAGAIN;
@@ -2166,11 +2171,11 @@ static void who_reads_no_replies_holds_up_nobody(void **state)
 
     (void)state;
     begin(&fixture, "64MB");
-    socket_fd = lease_connect(&fixture);
+    socket_fd = cache_handle_connect(&fixture);
     wait_until(!send_more(socket_fd));
     (void)close(socket_fd);
-    socket_fd = lease_connect(&fixture);
-    struct leased leased = lease_open(socket_fd, add_persisted(&fixture, 5, "a", 1000));
+    socket_fd = cache_handle_connect(&fixture);
+    struct leased leased = cache_handle_open(socket_fd, add_persisted(&fixture, 5, "a", 1000));
     assert_int_equal(leased.reply.code, ALX_OK);
     (void)close(leased.fds[0]);
     (void)close(socket_fd);
@@ -2180,7 +2185,8 @@ static void who_reads_no_replies_holds_up_nobody(void **state)
 static void broken_packets_end_the_connection_and_nothing_else(void **state)
 {
     struct fixture fixture;
-    struct lease_request request = {.magic = LEASE_MAGIC, .op = LEASE_OPEN, .path_bytes = 5};
+    struct cache_handle_request request = {
+        .magic = CACHE_HANDLE_MAGIC, .op = CACHE_HANDLE_OPEN, .path_bytes = 5};
     struct fake_file *file;
     int socket_fd, good;
     char byte;
@@ -2189,14 +2195,14 @@ static void broken_packets_end_the_connection_and_nothing_else(void **state)
     begin(&fixture, "64MB");
     log_set_level(LOG_LEVEL_OFF);
     file = add_persisted(&fixture, 5, "a", 1000);
-    good = lease_connect(&fixture);
+    good = cache_handle_connect(&fixture);
     for (size_t cut = 1; cut <= sizeof(request); cut++) {
-        socket_fd = lease_connect(&fixture);
-        assert_ok(lease_send(socket_fd, &request, cut, NULL, 0, TEST_ERR));
+        socket_fd = cache_handle_connect(&fixture);
+        assert_ok(cache_handle_send(socket_fd, &request, cut, NULL, 0, TEST_ERR));
         assert_true(recv(socket_fd, &byte, 1, 0) <= 0);
         (void)close(socket_fd);
     }
-    struct leased leased = lease_open(good, file);
+    struct leased leased = cache_handle_open(good, file);
     assert_int_equal(leased.reply.code, ALX_OK);
     (void)close(leased.fds[0]);
     (void)close(good);
@@ -2262,7 +2268,7 @@ static void check_refusal_is_blamed(struct fixture *fixture, const struct fake_f
         struct read_result result = read_block(fixture, file, 0, 0, 100, no_cache);
 
         assert_int_equal(result.code, ALX_UNAVAILABLE); /* another worker may be let in */
-        assert_true(alx_error_is_of_store(TEST_ERR));
+        assert_true(alx_error_is_ufs(TEST_ERR));
         assert_non_null(strstr(TEST_ERR->message, "403"));
         free(result.data);
     }
@@ -2271,18 +2277,19 @@ static void check_refusal_is_blamed(struct fixture *fixture, const struct fake_f
 static void check_one_page_is_waited_for(struct fixture *fixture, const struct fake_file *file,
                                          struct far_store *far)
 {
-    struct lease_request fetch = {.op = LEASE_FETCH, .length_bytes = 4 * MIB, .needed_bytes = 100};
-    int socket_fd = lease_connect(fixture);
-    struct leased leased = lease_open(socket_fd, file);
+    struct cache_handle_request fetch = {
+        .op = CACHE_HANDLE_FETCH, .length_bytes = 4 * MIB, .needed_bytes = 100};
+    int socket_fd = cache_handle_connect(fixture);
+    struct leased leased = cache_handle_open(socket_fd, file);
 
     assert_int_equal(leased.reply.code, ALX_OK);
-    fetch.lease_id = leased.reply.lease_id;
+    fetch.cache_handle_id = leased.reply.cache_handle_id;
     assert_int_equal(ask(socket_fd, fetch, NULL).reply.code, ALX_OK);
     check_fd(leased.fds[0], 5, FAR_BYTES, 0, MIB);
     atomic_store(&far->released, true);
     fetch.length_bytes = FAR_BYTES;
     fetch.needed_bytes = 0;
-    assert_int_equal(ask(socket_fd, fetch, NULL).reply.flags, LEASE_COMPLETE);
+    assert_int_equal(ask(socket_fd, fetch, NULL).reply.flags, CACHE_HANDLE_COMPLETE);
     check_fd(leased.fds[0], 5, FAR_BYTES, 0, FAR_BYTES);
     (void)close(socket_fd);
     (void)close(leased.fds[0]);
@@ -2342,18 +2349,18 @@ int main(void)
         cmocka_unit_test(a_worker_that_is_to_go_takes_no_writes),
         cmocka_unit_test(a_replica_of_what_may_go_elsewhere_is_kept),
         cmocka_unit_test(a_cached_file_is_persisted_for_the_master),
-        cmocka_unit_test(a_small_file_comes_complete_with_its_first_lease),
+        cmocka_unit_test(a_small_file_comes_complete_with_its_first_handle),
         cmocka_unit_test(files_are_fetched_ahead_while_there_is_room_to_spare),
         cmocka_unit_test(many_cached_files_are_leased_and_given_back_at_once),
         cmocka_unit_test(what_another_worker_has_is_not_fetched_from_the_ufs),
         cmocka_unit_test(a_large_file_is_leased_in_part_and_fetched_as_it_is_read),
         cmocka_unit_test(a_path_is_not_cached_for_the_file_that_had_it_before),
         cmocka_unit_test(who_wants_to_outlive_a_file_gets_that_of_the_store),
-        cmocka_unit_test(leases_are_refused_with_the_right_code),
-        cmocka_unit_test(a_local_writer_commits_its_private_file),
-        cmocka_unit_test(a_private_file_is_lent_again_to_who_has_it),
+        cmocka_unit_test(handles_are_refused_with_the_right_code),
+        cmocka_unit_test(a_local_writer_commits_its_staging_file),
+        cmocka_unit_test(a_staging_file_is_lent_again_to_who_has_it),
         cmocka_unit_test(what_a_dead_writer_appended_to_comes_from_the_ufs),
-        cmocka_unit_test(others_read_a_private_file_as_it_grows),
+        cmocka_unit_test(others_read_a_staging_file_as_it_grows),
         cmocka_unit_test(a_cache_file_without_its_name_is_fetched_again),
         cmocka_unit_test(a_thousand_connections_are_served),
         cmocka_unit_test(who_reads_no_replies_holds_up_nobody),

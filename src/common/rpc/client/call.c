@@ -18,7 +18,7 @@
 #define PROBE_SHARE 4u
 #define WATCH_MS 1000u
 
-void budget_start(struct budget *budget, int64_t total_ms, bool (*interrupted)(void))
+void deadline_start(struct deadline *deadline, int64_t total_ms, bool (*interrupted)(void))
 {
     if (total_ms < 1) {
         total_ms = 1;
@@ -26,43 +26,43 @@ void budget_start(struct budget *budget, int64_t total_ms, bool (*interrupted)(v
     if (total_ms > INT32_MAX) {
         total_ms = INT32_MAX; /* 24 days: as good as any longer time, and fits every timeout */
     }
-    *budget = (struct budget){
+    *deadline = (struct deadline){
         .deadline_ns = clock_mono_ns(clock_real()) + (uint64_t)total_ms * 1000000u,
         .interrupted = interrupted,
         .total_ms = total_ms,
     };
 }
 
-uint32_t budget_remaining_ms(const struct budget *budget)
+uint32_t deadline_remaining_ms(const struct deadline *deadline)
 {
     uint64_t now_ns = clock_mono_ns(clock_real());
 
-    if (now_ns >= budget->deadline_ns) {
+    if (now_ns >= deadline->deadline_ns) {
         return 1;
     }
-    return (uint32_t)((budget->deadline_ns - now_ns) / 1000000u) + 1;
+    return (uint32_t)((deadline->deadline_ns - now_ns) / 1000000u) + 1;
 }
 
-static bool is_interrupted(const struct budget *budget)
+static bool is_interrupted(const struct deadline *deadline)
 {
-    return budget->interrupted != NULL && budget->interrupted();
+    return deadline->interrupted != NULL && deadline->interrupted();
 }
 
-enum alx_code budget_check(const struct budget *budget, struct alx_error *err)
+enum alx_code deadline_check(const struct deadline *deadline, struct alx_error *err)
 {
-    if (is_interrupted(budget)) {
+    if (is_interrupted(deadline)) {
         return alx_fail_posix(err, ALX_CANCELLED, EINTR, "interrupted");
     }
-    if (clock_mono_ns(clock_real()) >= budget->deadline_ns) {
+    if (clock_mono_ns(clock_real()) >= deadline->deadline_ns) {
         return alx_fail(err, ALX_DEADLINE_EXCEEDED, "no answer within %lld ms",
-                        (long long)budget->total_ms);
+                        (long long)deadline->total_ms);
     }
     return ALX_OK;
 }
 
-enum alx_code budget_sleep(const struct budget *budget, uint32_t ms, struct alx_error *err)
+enum alx_code deadline_sleep(const struct deadline *deadline, uint32_t ms, struct alx_error *err)
 {
-    enum alx_code code = budget_check(budget, err);
+    enum alx_code code = deadline_check(deadline, err);
 
     while (code == ALX_OK && ms > 0) {
         uint32_t slice_ms = ms < WAIT_SLICE_MS ? ms : WAIT_SLICE_MS;
@@ -70,15 +70,16 @@ enum alx_code budget_sleep(const struct budget *budget, uint32_t ms, struct alx_
 
         (void)clock_nanosleep(CLOCK_MONOTONIC, 0, &time, NULL); /* a signal only ends it early */
         ms -= slice_ms;
-        code = budget_check(budget, err);
+        code = deadline_check(deadline, err);
     }
     return code;
 }
 
-enum alx_code budget_lock(const struct budget *budget, pthread_mutex_t *lock, struct alx_error *err)
+enum alx_code budget_lock(const struct deadline *deadline, pthread_mutex_t *lock,
+                          struct alx_error *err)
 {
     for (;;) {
-        uint32_t ms = budget_remaining_ms(budget);
+        uint32_t ms = deadline_remaining_ms(deadline);
         struct timespec until; /* a clock that jumps back only delays the look below */
         enum alx_code code;
 
@@ -90,7 +91,7 @@ enum alx_code budget_lock(const struct budget *budget, pthread_mutex_t *lock, st
         if (pthread_mutex_timedlock(lock, &until) == 0) {
             return ALX_OK;
         }
-        code = budget_check(budget, err);
+        code = deadline_check(deadline, err);
         if (code != ALX_OK) {
             return code;
         }
@@ -130,14 +131,14 @@ bool backoff_store_is_away(struct backoff *backoff, const struct alx_error *err,
 {
     uint64_t now_ns = clock_mono_ns(clock_real());
 
-    if (!alx_error_is_of_store(err)) {
+    if (!alx_error_is_ufs(err)) {
         backoff->store_ns = 0;
         return false;
     }
     if (backoff->store_ns == 0) {
         backoff->store_ns = backoff->begun_ns;
     }
-    return err->posix == ALX_ERRNO_STORE_AWAY ||
+    return err->posix == ALX_ERRNO_UFS_UNAVAILABLE ||
            (int64_t)(clock_elapsed(now_ns, backoff->store_ns) / 1000000u) >= patience_ms;
 }
 
@@ -183,17 +184,17 @@ static void call_done(struct rpc_request *request)
 }
 
 /* The last part of a budget is for asking whether the server still answers. */
-static uint64_t probe_ns(const struct budget *budget)
+static uint64_t probe_ns(const struct deadline *deadline)
 {
-    return (uint64_t)budget->total_ms * 1000000u / PROBE_SHARE;
+    return (uint64_t)deadline->total_ms * 1000000u / PROBE_SHARE;
 }
 
-static enum alx_code probe(const struct call_peer *peer, const struct budget *budget,
+static enum alx_code probe(const struct call_peer *peer, const struct deadline *deadline,
                            struct alx_error *err)
 {
-    struct budget rest = *budget;
+    struct deadline rest = *deadline;
 
-    rest.deadline_ns = clock_mono_ns(clock_real()) + probe_ns(budget);
+    rest.deadline_ns = clock_mono_ns(clock_real()) + probe_ns(deadline);
     return peer->probe(peer->context, &rest, err);
 }
 
@@ -216,37 +217,37 @@ static bool wait_done(struct waiting_call *call, uint32_t ms)
 }
 
 /* Returns why the wait ended early, ALX_OK when the call is over. */
-static enum alx_code wait_over(struct waiting_call *call, const struct budget *whole,
+static enum alx_code wait_over(struct waiting_call *call, const struct deadline *whole,
                                const struct call_peer *peer, struct alx_error *err)
 {
-    struct budget until_probe = *whole, *budget = &until_probe;
+    struct deadline until_probe = *whole, *deadline = &until_probe;
     bool patient = peer != NULL && peer->probe != NULL && !whole->strict;
     bool watches = peer != NULL && peer->watch != NULL;
     uint64_t watch_at_ms = clock_mono_ms(clock_real()) + WATCH_MS;
     enum alx_code code = ALX_OK;
 
     if (patient) {
-        budget->deadline_ns -= probe_ns(whole);
+        deadline->deadline_ns -= probe_ns(whole);
     }
     while (code == ALX_OK) {
-        uint32_t ms = budget_remaining_ms(budget);
-        uint32_t slice_ms = budget->interrupted != NULL ? WAIT_SLICE_MS : WATCH_MS;
+        uint32_t ms = deadline_remaining_ms(deadline);
+        uint32_t slice_ms = deadline->interrupted != NULL ? WAIT_SLICE_MS : WATCH_MS;
 
-        if (ms > slice_ms && (budget->interrupted != NULL || watches)) {
+        if (ms > slice_ms && (deadline->interrupted != NULL || watches)) {
             ms = slice_ms;
         }
         if (wait_done(call, ms)) {
             return ALX_OK;
         }
-        code = budget_check(budget, err);
+        code = deadline_check(deadline, err);
         if (code == ALX_OK && watches && clock_mono_ms(clock_real()) >= watch_at_ms) {
-            code = peer->watch(peer->context, budget, err);
+            code = peer->watch(peer->context, deadline, err);
             watch_at_ms = clock_mono_ms(clock_real()) + WATCH_MS;
         }
         if (code == ALX_DEADLINE_EXCEEDED && patient) {
             code = probe(peer, whole, err);
-            budget->deadline_ns = clock_mono_ns(clock_real()) +
-                                  (uint64_t)whole->total_ms * 1000000u - probe_ns(whole);
+            deadline->deadline_ns = clock_mono_ns(clock_real()) +
+                                    (uint64_t)whole->total_ms * 1000000u - probe_ns(whole);
         }
     }
     return wait_done(call, 0) ? ALX_OK : code;
@@ -259,7 +260,7 @@ static void wait_cancelled(struct waiting_call *call)
     }
 }
 
-enum alx_code call_unary(struct rpc_channel *channel, const struct budget *budget,
+enum alx_code call_unary(struct rpc_channel *channel, const struct deadline *deadline,
                          const struct call_peer *peer, const char *path,
                          const ProtobufCMessage *message,
                          const ProtobufCMessageDescriptor *reply_type, struct arena *arena,
@@ -272,12 +273,13 @@ enum alx_code call_unary(struct rpc_channel *channel, const struct budget *budge
     struct waiting_call call = {
         .request = {.path = path,
                     .message = {packed, bytes},
-                    .timeout_ms = peer != NULL && peer->probe != NULL ? RPC_NO_DEADLINE
-                                                                      : budget_remaining_ms(budget),
+                    .timeout_ms = peer != NULL && peer->probe != NULL
+                                      ? RPC_NO_DEADLINE
+                                      : deadline_remaining_ms(deadline),
                     .done = call_done},
         .wanted = &wanted,
     };
-    enum alx_code code = budget_check(budget, err);
+    enum alx_code code = deadline_check(deadline, err);
 
     if (code == ALX_OK && packed == NULL) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "%s: out of memory", path);
@@ -290,7 +292,7 @@ enum alx_code call_unary(struct rpc_channel *channel, const struct budget *budge
     (void)pthread_cond_init(&call.wake, NULL);
     call.taken = rpc_channel_take(channel);
     rpc_channel_call(call.taken == NULL ? channel : call.taken, &call.request);
-    code = wait_over(&call, budget, peer, err);
+    code = wait_over(&call, deadline, peer, err);
     if (code != ALX_OK) {
         wait_cancelled(&call);
     } else if (call.request.error.code != ALX_OK) {
@@ -339,7 +341,7 @@ void call_log_slow(const char *path, uint64_t began_ns)
 
 /* After a stream call: true when only its slice is over, and the budget is not. */
 static bool goes_on(enum alx_code *code, const struct alx_error *failed,
-                    const struct budget *budget, struct alx_error *err)
+                    const struct deadline *deadline, struct alx_error *err)
 {
     if (*code == ALX_OK) {
         return false;
@@ -348,41 +350,41 @@ static bool goes_on(enum alx_code *code, const struct alx_error *failed,
         *err = *failed;
         return false;
     }
-    *code = budget_check(budget, err);
+    *code = deadline_check(deadline, err);
     return *code == ALX_OK;
 }
 
-static uint32_t slice_ms(const struct budget *budget)
+static uint32_t slice_ms(const struct deadline *deadline)
 {
-    uint32_t ms = budget_remaining_ms(budget);
+    uint32_t ms = deadline_remaining_ms(deadline);
 
-    return budget->interrupted != NULL && ms > WAIT_SLICE_MS ? WAIT_SLICE_MS : ms;
+    return deadline->interrupted != NULL && ms > WAIT_SLICE_MS ? WAIT_SLICE_MS : ms;
 }
 
-enum alx_code call_recv(struct rpc_stream *stream, const struct budget *budget,
+enum alx_code call_recv(struct rpc_stream *stream, const struct deadline *deadline,
                         struct rpc_bytes *out_message, struct alx_error *err)
 {
     for (;;) {
         struct alx_error failed;
-        enum alx_code code = rpc_stream_recv(stream, slice_ms(budget), out_message, &failed);
+        enum alx_code code = rpc_stream_recv(stream, slice_ms(deadline), out_message, &failed);
 
-        if (!goes_on(&code, &failed, budget, err)) {
+        if (!goes_on(&code, &failed, deadline, err)) {
             return code;
         }
     }
 }
 
-enum alx_code call_fill(struct rpc_stream *stream, const struct budget *budget,
+enum alx_code call_fill(struct rpc_stream *stream, const struct deadline *deadline,
                         struct rpc_fill *fill, struct alx_error *err)
 {
     uint64_t began_ns = clock_mono_ns(clock_real());
-    enum alx_code code = call_fill_until(stream, budget, UINT64_MAX, fill, err);
+    enum alx_code code = call_fill_until(stream, deadline, UINT64_MAX, fill, err);
 
     call_log_slow("ReadBlock", began_ns); /* the only one whose data are taken so */
     return code;
 }
 
-enum alx_code call_fill_until(struct rpc_stream *stream, const struct budget *budget,
+enum alx_code call_fill_until(struct rpc_stream *stream, const struct deadline *deadline,
                               uint64_t until_ns, struct rpc_fill *fill, struct alx_error *err)
 {
     uint64_t began_ns = clock_mono_ns(clock_real()), now_ns = began_ns;
@@ -390,11 +392,11 @@ enum alx_code call_fill_until(struct rpc_stream *stream, const struct budget *bu
     for (;;) {
         /* At least 1: 0 stands for no limit. */
         uint64_t rest_ms = until_ns > now_ns ? (until_ns - now_ns) / 1000000u + 1 : 1;
-        uint32_t ms = slice_ms(budget);
+        uint32_t ms = slice_ms(deadline);
         struct alx_error failed;
         enum alx_code code =
             rpc_stream_fill(stream, fill, rest_ms < ms ? (uint32_t)rest_ms : ms, &failed);
-        bool over = !goes_on(&code, &failed, budget, err);
+        bool over = !goes_on(&code, &failed, deadline, err);
 
         now_ns = clock_mono_ns(clock_real());
         if (!over && now_ns >= until_ns) {
@@ -409,20 +411,20 @@ enum alx_code call_fill_until(struct rpc_stream *stream, const struct budget *bu
     }
 }
 
-enum alx_code call_send(struct rpc_stream *stream, const struct budget *budget,
+enum alx_code call_send(struct rpc_stream *stream, const struct deadline *deadline,
                         struct rpc_bytes head, struct rpc_bytes tail, struct alx_error *err)
 {
     for (;;) {
         struct alx_error failed;
-        enum alx_code code = rpc_stream_send_parts(stream, head, tail, slice_ms(budget), &failed);
+        enum alx_code code = rpc_stream_send_parts(stream, head, tail, slice_ms(deadline), &failed);
 
-        if (!goes_on(&code, &failed, budget, err)) {
+        if (!goes_on(&code, &failed, deadline, err)) {
             return code;
         }
     }
 }
 
-enum alx_code call_send_message(struct rpc_stream *stream, const struct budget *budget,
+enum alx_code call_send_message(struct rpc_stream *stream, const struct deadline *deadline,
                                 const ProtobufCMessage *message, struct alx_error *err)
 {
     uint8_t stack[PACK_STACK_BYTES];
@@ -434,7 +436,8 @@ enum alx_code call_send_message(struct rpc_stream *stream, const struct budget *
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "message of %zu bytes: out of memory", bytes);
     }
     (void)protobuf_c_message_pack(message, packed); /* its size was asked for above */
-    code = call_send(stream, budget, (struct rpc_bytes){packed, bytes}, (struct rpc_bytes){0}, err);
+    code =
+        call_send(stream, deadline, (struct rpc_bytes){packed, bytes}, (struct rpc_bytes){0}, err);
     if (packed != stack) {
         free(packed);
     }

@@ -154,11 +154,11 @@ void master_link_close(struct master_link *link)
 
 /* --- Looking for the primary --- */
 
-static enum alx_code check_patience(const struct master_link *link, const struct budget *budget,
+static enum alx_code check_patience(const struct master_link *link, const struct deadline *deadline,
                                     struct alx_error *err)
 {
     return link->patience.waits == NULL || link->patience.waits(link->patience.context)
-               ? budget_check(budget, err)
+               ? deadline_check(deadline, err)
                : alx_fail(err, ALX_UNAVAILABLE, "no master answers (the first is %s)",
                           link->ends[0].name);
 }
@@ -220,7 +220,7 @@ static void probe_done(struct rpc_request *request)
 
 /* Wait until one was found, all failed, or those that are left are silent; interruptible. */
 static enum alx_code wait_probes(const struct master_link *link, struct questioning *all,
-                                 const struct budget *budget, struct alx_error *err)
+                                 const struct deadline *deadline, struct alx_error *err)
 {
     struct search *search = &all->search;
     enum alx_code code = ALX_OK;
@@ -233,7 +233,7 @@ static enum alx_code wait_probes(const struct master_link *link, struct question
             silent_ms += WAIT_SLICE_MS;
         }
         (void)pthread_mutex_unlock(&search->lock);
-        code = check_patience(link, budget, err);
+        code = check_patience(link, deadline, err);
         (void)pthread_mutex_lock(&search->lock);
     }
     if (search->found != NO_LEADER) {
@@ -265,7 +265,7 @@ static void end_probes(struct questioning *all, size_t count)
 
 /* Afterwards @all->search says what came of it. */
 static enum alx_code ask_all(struct master_link *link, const struct question *question,
-                             const struct budget *budget, struct questioning *all,
+                             const struct deadline *deadline, struct questioning *all,
                              struct alx_error *err)
 {
     size_t count = link->count;
@@ -289,7 +289,7 @@ static enum alx_code ask_all(struct master_link *link, const struct question *qu
         rpc_channel_call(question->authenticated ? end->channel : end->open_channel,
                          &all->probes[i].request);
     }
-    code = wait_probes(link, all, budget, err);
+    code = wait_probes(link, all, deadline, err);
     end_probes(all, count);
     return code;
 }
@@ -320,7 +320,7 @@ static bool take_leader(struct search *search, struct rpc_bytes reply)
 
 /* None of those we know leads. Is it one that the configuration lacks? Then it leads from now on, until
  * it says otherwise. Else @err says why there is none, and stays where no master answers. */
-static enum alx_code learn_leader(struct master_link *link, const struct budget *budget,
+static enum alx_code learn_leader(struct master_link *link, const struct deadline *deadline,
                                   struct alx_error *err)
 {
     const struct question question = {
@@ -332,7 +332,7 @@ static enum alx_code learn_leader(struct master_link *link, const struct budget 
     struct questioning all;
     struct alx_error ignored; /* @err says more */
 
-    if (ask_all(link, &question, budget, &all, &ignored) != ALX_OK || !all.search.told) {
+    if (ask_all(link, &question, deadline, &all, &ignored) != ALX_OK || !all.search.told) {
         return err->code;
     }
     if (all.search.found == NO_LEADER) {
@@ -375,7 +375,7 @@ static int settle(const struct master_link *link, const struct search *search)
     return chosen;
 }
 
-static enum alx_code search_leader(struct master_link *link, const struct budget *budget,
+static enum alx_code search_leader(struct master_link *link, const struct deadline *deadline,
                                    struct alx_error *err)
 {
     Alluxio__Grpc__Version__GetServiceVersionPRequest message =
@@ -394,7 +394,7 @@ static enum alx_code search_leader(struct master_link *link, const struct budget
     message.servicetype = ALLUXIO__GRPC__VERSION__SERVICE_TYPE__META_MASTER_CLIENT_SERVICE;
     ALX_ASSERT(protobuf_c_message_get_packed_size(&message.base) <= sizeof(packed));
     question.message = (struct rpc_bytes){packed, protobuf_c_message_pack(&message.base, packed)};
-    code = ask_all(link, &question, budget, &all, err);
+    code = ask_all(link, &question, deadline, &all, err);
     if (code != ALX_OK) {
         return code;
     }
@@ -405,16 +405,16 @@ static enum alx_code search_leader(struct master_link *link, const struct budget
     }
     (void)alx_fail(err, ALX_UNAVAILABLE, "none of %zu masters (the first is %s) is the primary: %s",
                    link->count, link->ends[0].name, all.search.last.message);
-    return learn_leader(link, budget, err);
+    return learn_leader(link, deadline, err);
 }
 
-static enum alx_code find_leader(struct master_link *link, const struct budget *budget,
+static enum alx_code find_leader(struct master_link *link, const struct deadline *deadline,
                                  struct master_end **out_end, struct alx_error *err)
 {
     int leader = atomic_load(&link->leader);
 
     if (leader == NO_LEADER) {
-        enum alx_code code = budget_lock(budget, &link->find_lock, err);
+        enum alx_code code = budget_lock(deadline, &link->find_lock, err);
 
         if (code != ALX_OK) {
             return error_is_interrupt(err)
@@ -422,7 +422,7 @@ static enum alx_code find_leader(struct master_link *link, const struct budget *
                        : alx_fail(err, ALX_UNAVAILABLE, "no primary master was found in time");
         }
         if (atomic_load(&link->leader) == NO_LEADER) { /* nobody found it while we waited */
-            code = search_leader(link, budget, err);
+            code = search_leader(link, deadline, err);
         }
         (void)pthread_mutex_unlock(&link->find_lock);
         if (code != ALX_OK) {
@@ -455,22 +455,22 @@ bool master_should_retry(const struct alx_error *err)
 /* --- Calls --- */
 
 /* Sleep before the next attempt; the last attempt's error is told when there is none. */
-static enum alx_code wait_retry(struct master_link *link, const struct budget *budget,
+static enum alx_code wait_retry(struct master_link *link, const struct deadline *deadline,
                                 struct backoff *backoff, struct alx_error *err)
 {
     struct alx_error stopped, last = *err;
 
-    if (check_patience(link, budget, &stopped) == ALX_UNAVAILABLE) {
+    if (check_patience(link, deadline, &stopped) == ALX_UNAVAILABLE) {
         return err->code;
     }
     /* The only one that is configured may follow others by now. */
     if (link->count == 1 && pthread_mutex_trylock(&link->find_lock) == 0) {
-        (void)!learn_leader(link, budget, &last); /* then @err tells of it */
+        (void)!learn_leader(link, deadline, &last); /* then @err tells of it */
         (void)pthread_mutex_unlock(&link->find_lock);
     } else {
         master_link_lost(link);
     }
-    if (budget_sleep(budget, backoff_next_ms(backoff), &stopped) == ALX_OK) {
+    if (deadline_sleep(deadline, backoff_next_ms(backoff), &stopped) == ALX_OK) {
         return ALX_OK;
     }
     if (error_is_interrupt(&stopped)) {
@@ -479,11 +479,11 @@ static enum alx_code wait_retry(struct master_link *link, const struct budget *b
     }
     err->code = ALX_UNAVAILABLE;
     return alx_wrap(err, "gave up after %lld s (%u attempts)",
-                    (long long)(budget->total_ms + 999) / 1000, backoff->attempts);
+                    (long long)(deadline->total_ms + 999) / 1000, backoff->attempts);
 }
 
 /* After an attempt that gave @code: sleeps, and says whether to try again; else @code is the result. */
-static bool tries_again(struct master_link *link, const struct budget *budget,
+static bool tries_again(struct master_link *link, const struct deadline *deadline,
                         struct backoff *backoff, enum alx_code *code, struct alx_error *err)
 {
     if (*code == ALX_OK || !master_should_retry(err) ||
@@ -491,7 +491,7 @@ static bool tries_again(struct master_link *link, const struct budget *budget,
                               conf_ms(link->conf, CONF_ALLUXD_USER_UFS_RETRY_MAX_DURATION))) {
         return false;
     }
-    *code = wait_retry(link, budget, backoff, err);
+    *code = wait_retry(link, deadline, backoff, err);
     return *code == ALX_OK;
 }
 
@@ -514,7 +514,8 @@ struct attempt {
 };
 
 /* Any answer is a sign of life. */
-static enum alx_code probe_end(void *context, const struct budget *budget, struct alx_error *err)
+static enum alx_code probe_end(void *context, const struct deadline *deadline,
+                               struct alx_error *err)
 {
     struct master_end *end = context;
     Alluxio__Grpc__Version__GetServiceVersionPRequest message =
@@ -523,37 +524,38 @@ static enum alx_code probe_end(void *context, const struct budget *budget, struc
 
     message.has_servicetype = true;
     message.servicetype = ALLUXIO__GRPC__VERSION__SERVICE_TYPE__META_MASTER_CLIENT_SERVICE;
-    code = call_unary(end->open_channel, budget, NULL, PROBE_PATH, &message.base, NULL, NULL, NULL,
-                      err);
+    code = call_unary(end->open_channel, deadline, NULL, PROBE_PATH, &message.base, NULL, NULL,
+                      NULL, err);
     if (code == ALX_OK || error_is_interrupt(err)) {
         return code;
     }
     if (code == ALX_DEADLINE_EXCEEDED || code == ALX_UNAVAILABLE) {
         return alx_fail(err, ALX_DEADLINE_EXCEEDED,
                         "master %s has not answered for %lld ms, nor does it give a sign of life",
-                        end->name, (long long)budget->total_ms);
+                        end->name, (long long)deadline->total_ms);
     }
     return ALX_OK;
 }
 
 /* The primary may have lost its place without a word to us: it stands still, or the network between
  * us is cut. Then another one says that it leads, and gets the call. */
-static enum alx_code watch_end(void *context, const struct budget *budget, struct alx_error *err)
+static enum alx_code watch_end(void *context, const struct deadline *deadline,
+                               struct alx_error *err)
 {
     struct master_end *end = context;
     struct master_link *link = end->link;
     int index = (int)(end - link->ends), leader;
-    struct budget brief;
+    struct deadline brief;
     struct alx_error ignored; /* nobody knows of another one */
 
     if (link->count == 1 || pthread_mutex_trylock(&link->find_lock) != 0) {
         return ALX_OK;
     }
-    if (check_patience(link, budget, err) != ALX_OK) {
+    if (check_patience(link, deadline, err) != ALX_OK) {
         (void)pthread_mutex_unlock(&link->find_lock);
         return err->code;
     }
-    budget_start(&brief, WATCH_MS, budget->interrupted);
+    deadline_start(&brief, WATCH_MS, deadline->interrupted);
     leader = atomic_load(&link->leader);
     if (leader == index || leader == NO_LEADER) {
         (void)!search_leader(link, &brief, &ignored);
@@ -617,7 +619,7 @@ static bool waits_for_news(const char *path)
     return strcmp(strrchr(path, '/') + 1, "WatchChanges") == 0;
 }
 
-static enum alx_code call_primary(struct master_link *link, const struct budget *budget,
+static enum alx_code call_primary(struct master_link *link, const struct deadline *deadline,
                                   const struct attempt *attempt, ProtobufCMessage **out_reply,
                                   struct alx_error *err)
 {
@@ -632,7 +634,7 @@ static enum alx_code call_primary(struct master_link *link, const struct budget 
         if (backoff.attempts > 0) {
             arena_reset(attempt->arena);
         }
-        code = find_leader(link, budget, &end, err);
+        code = find_leader(link, deadline, &end, err);
         if (code == ALX_OK) {
             struct rpc_channel *channel =
                 attempt->unauthenticated ? end->open_channel : end->channel;
@@ -642,42 +644,41 @@ static enum alx_code call_primary(struct master_link *link, const struct budget 
                 .context = end,
             };
 
-            code = call_unary(channel, budget, &peer, attempt->path, attempt->message,
+            code = call_unary(channel, deadline, &peer, attempt->path, attempt->message,
                               attempt->reply_type, attempt->arena, out_reply, err);
-            if (code == ALX_DEADLINE_EXCEEDED && peer.probe == NULL &&
-                !alx_error_is_of_store(err)) {
+            if (code == ALX_DEADLINE_EXCEEDED && peer.probe == NULL && !alx_error_is_ufs(err)) {
                 (void)alx_wrap(err, "master %s", end->name);
             }
         }
-    } while (tries_again(link, budget, &backoff, &code, err));
+    } while (tries_again(link, deadline, &backoff, &code, err));
     if (!waits_for_news(attempt->path)) {
         call_waited(TRACE_MASTER, attempt->path, began_ns);
     }
     return code;
 }
 
-enum alx_code master_call(struct master_link *link, const struct budget *budget, const char *path,
-                          const ProtobufCMessage *message,
+enum alx_code master_call(struct master_link *link, const struct deadline *deadline,
+                          const char *path, const ProtobufCMessage *message,
                           const ProtobufCMessageDescriptor *reply_type, struct arena *arena,
                           ProtobufCMessage **out_reply, struct alx_error *err)
 {
     struct attempt attempt = {path, message, reply_type, arena, false};
 
-    return call_primary(link, budget, &attempt, out_reply, err);
+    return call_primary(link, deadline, &attempt, out_reply, err);
 }
 
-enum alx_code master_call_open(struct master_link *link, const struct budget *budget,
+enum alx_code master_call_open(struct master_link *link, const struct deadline *deadline,
                                const char *path, const ProtobufCMessage *message,
                                const ProtobufCMessageDescriptor *reply_type, struct arena *arena,
                                ProtobufCMessage **out_reply, struct alx_error *err)
 {
     struct attempt attempt = {path, message, reply_type, arena, true};
 
-    return call_primary(link, budget, &attempt, out_reply, err);
+    return call_primary(link, deadline, &attempt, out_reply, err);
 }
 
-enum alx_code master_stream(struct master_link *link, const struct budget *budget, const char *path,
-                            struct rpc_stream **out_stream, struct alx_error *err)
+enum alx_code master_stream(struct master_link *link, const struct deadline *deadline,
+                            const char *path, struct rpc_stream **out_stream, struct alx_error *err)
 {
     struct backoff backoff;
     enum alx_code code;
@@ -686,15 +687,15 @@ enum alx_code master_stream(struct master_link *link, const struct budget *budge
     do {
         struct master_end *end = NULL;
 
-        code = find_leader(link, budget, &end, err);
+        code = find_leader(link, deadline, &end, err);
         if (code == ALX_OK) {
             code = rpc_stream_open(end->channel, path, RPC_NO_DEADLINE, out_stream, err);
         }
-    } while (tries_again(link, budget, &backoff, &code, err));
+    } while (tries_again(link, deadline, &backoff, &code, err));
     return code;
 }
 
-enum alx_code master_find(struct master_link *link, const struct budget *budget,
+enum alx_code master_find(struct master_link *link, const struct deadline *deadline,
                           struct master_address *out_address, struct alx_error *err)
 {
     struct master_end *end = NULL;
@@ -703,22 +704,23 @@ enum alx_code master_find(struct master_link *link, const struct budget *budget,
 
     start_backoff(link, &backoff);
     do {
-        code = find_leader(link, budget, &end, err);
-    } while (tries_again(link, budget, &backoff, &code, err));
+        code = find_leader(link, deadline, &end, err);
+    } while (tries_again(link, deadline, &backoff, &code, err));
     if (code == ALX_OK) {
         *out_address = (struct master_address){end->at.host, end->at.port};
     }
     return code;
 }
 
-enum alx_code master_call_one(struct master_link *link, size_t index, const struct budget *budget,
-                              const char *path, const ProtobufCMessage *message,
+enum alx_code master_call_one(struct master_link *link, size_t index,
+                              const struct deadline *deadline, const char *path,
+                              const ProtobufCMessage *message,
                               const ProtobufCMessageDescriptor *reply_type, struct arena *arena,
                               ProtobufCMessage **out_reply, struct alx_error *err)
 {
     struct call_peer peer = {.probe = probe_end, .context = &link->ends[index]};
 
-    return call_unary(link->ends[index].channel, budget, &peer, path, message, reply_type, arena,
+    return call_unary(link->ends[index].channel, deadline, &peer, path, message, reply_type, arena,
                       out_reply, err);
 }
 

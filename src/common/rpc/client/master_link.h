@@ -27,7 +27,7 @@ void master_link_close(struct master_link *link);
 /* One unary call to the primary. UNAVAILABLE, CANCELLED and UNAUTHENTICATED are repeated, with
  * backoff and on another master when there is one, until @budget is over; then UNAVAILABLE says
  * what the last attempt met. @arena is reset between attempts. */
-ALX_MUST_USE enum alx_code master_call(struct master_link *link, const struct budget *budget,
+ALX_MUST_USE enum alx_code master_call(struct master_link *link, const struct deadline *deadline,
                                        const char *path, const ProtobufCMessage *message,
                                        const ProtobufCMessageDescriptor *reply_type,
                                        struct arena *arena, ProtobufCMessage **out_reply,
@@ -36,14 +36,13 @@ ALX_MUST_USE enum alx_code master_call(struct master_link *link, const struct bu
  * while the master answers a probe once per budget. */
 bool master_call_may_take_long(const char *path);
 /* As master_call(), without authentication, for GetConfiguration. */
-ALX_MUST_USE enum alx_code master_call_open(struct master_link *link, const struct budget *budget,
-                                            const char *path, const ProtobufCMessage *message,
-                                            const ProtobufCMessageDescriptor *reply_type,
-                                            struct arena *arena, ProtobufCMessage **out_reply,
-                                            struct alx_error *err);
+ALX_MUST_USE enum alx_code
+master_call_open(struct master_link *link, const struct deadline *deadline, const char *path,
+                 const ProtobufCMessage *message, const ProtobufCMessageDescriptor *reply_type,
+                 struct arena *arena, ProtobufCMessage **out_reply, struct alx_error *err);
 /* Open a stream to the primary, and repeat that as master_call() does. What happens on the stream
  * afterwards is the caller's. */
-ALX_MUST_USE enum alx_code master_stream(struct master_link *link, const struct budget *budget,
+ALX_MUST_USE enum alx_code master_stream(struct master_link *link, const struct deadline *deadline,
                                          const char *path, struct rpc_stream **out_stream,
                                          struct alx_error *err);
 /* Would master_call() repeat a call that failed like this? Then master_link_lost() has the primary
@@ -56,11 +55,11 @@ struct master_address {
     uint16_t port;
 };
 /* The primary's address. */
-ALX_MUST_USE enum alx_code master_find(struct master_link *link, const struct budget *budget,
+ALX_MUST_USE enum alx_code master_find(struct master_link *link, const struct deadline *deadline,
                                        struct master_address *out_address, struct alx_error *err);
 /* One call to the master at @index, whichever leads; not repeated. */
 ALX_MUST_USE enum alx_code master_call_one(struct master_link *link, size_t index,
-                                           const struct budget *budget, const char *path,
+                                           const struct deadline *deadline, const char *path,
                                            const ProtobufCMessage *message,
                                            const ProtobufCMessageDescriptor *reply_type,
                                            struct arena *arena, ProtobufCMessage **out_reply,

@@ -105,8 +105,8 @@ enum alx_code hdfs_check(const struct hdfs_ufs *ufs, const struct http_request *
 {
     enum alx_code code = check(ufs, request, verb, path, err);
 
-    if (code != ALX_OK && err->posix == ALX_ERRNO_STORE_AWAY) {
-        err->posix = ALX_ERRNO_STORE; /* the next try may be sent to another data node */
+    if (code != ALX_OK && err->posix == ALX_ERRNO_UFS_UNAVAILABLE) {
+        err->posix = ALX_ERRNO_UFS; /* the next try may be sent to another data node */
     }
     return code;
 }

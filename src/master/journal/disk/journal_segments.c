@@ -252,7 +252,7 @@ static enum alx_code empty_file(const char *folder, unsigned long long counter,
     return code;
 }
 
-enum alx_code journal_segments_check(const char *folder, bool mend, struct alx_error *err)
+enum alx_code journal_segments_check(const char *folder, bool repair, struct alx_error *err)
 {
     struct segment segments[SEGMENTS_MAX];
     const struct segment *torn = NULL;
@@ -289,8 +289,8 @@ enum alx_code journal_segments_check(const char *folder, bool mend, struct alx_e
         }
         used |= segment->state != JOURNAL_SEGMENT_UNUSED;
     }
-    if (torn != NULL && torn->offset == 0 && mend) {
+    if (torn != NULL && torn->offset == 0 && repair) {
         code = empty_file(folder, torn->counter, err);
     }
-    return code == ALX_OK && mend ? journal_files_finish_removal(folder, used, err) : code;
+    return code == ALX_OK && repair ? journal_files_finish_removal(folder, used, err) : code;
 }

@@ -14,7 +14,7 @@
  * @mend, when libraft is about to load them: a segment that a crash tore at its first write is
  * emptied, since libraft takes one without its first bytes for damaged; and closed segments that it
  * was removing go: see journal_files_finish_removal(). */
-ALX_MUST_USE enum alx_code journal_segments_check(const char *folder, bool mend,
+ALX_MUST_USE enum alx_code journal_segments_check(const char *folder, bool repair,
                                                   struct alx_error *err);
 
 /* The content of one open segment. */

@@ -40,7 +40,7 @@ static void what_the_ufs_lacks_for_a_moment_is_read(void **state)
     struct alx_error err;
 
     (void)state;
-    fixture = fixture_start(&(struct fake_options){.no_lease = true});
+    fixture = fixture_start(&(struct fake_options){.no_handle = true});
     fake_cluster_add_file(fixture.cluster, "/f", LENGTH, 1);
     assert_ok(read_lost(come_back, data, &err), err);
     assert_pattern(data, LENGTH, 0, 1);
@@ -56,7 +56,7 @@ static void what_the_ufs_has_lost_is_told_as_that(void **state)
     struct alx_error err;
 
     (void)state;
-    fixture = fixture_start(&(struct fake_options){.no_lease = true});
+    fixture = fixture_start(&(struct fake_options){.no_handle = true});
     fake_cluster_add_file(fixture.cluster, "/f", LENGTH, 1);
     assert_int_equal(read_lost(NULL, data, &err), ALX_NOT_FOUND);
     assert_int_equal(alx_error_errno(&err), ESTALE); /* the file is open */
@@ -74,7 +74,7 @@ static void what_others_have_replaced_by_a_longer_file_is_not_read_for_the_old(v
     struct alx_error err;
 
     (void)state;
-    fixture = fixture_start(&(struct fake_options){.no_lease = true});
+    fixture = fixture_start(&(struct fake_options){.no_handle = true});
     fake_cluster_add_file(fixture.cluster, "/f", LENGTH, 1);
     assert_ok(alx_file_open(fixture.fs, "/f", NULL, ALX_READ_DEFAULT, &file, &err), err);
     fake_cluster_rewrite(fixture.cluster, "/f", LENGTH + 1, 2);
@@ -98,7 +98,7 @@ static void what_was_persisted_since_is_read_from_the_ufs(void **state)
     struct alx_error err;
 
     (void)state;
-    fixture = fixture_start(&(struct fake_options){.no_lease = true});
+    fixture = fixture_start(&(struct fake_options){.no_handle = true});
     assert_ok(alx_file_create(fixture.fs, "/f", &create, &file, &err), err);
     assert_ok(alx_file_write(file, data, LENGTH, &err), err);
     assert_ok(alx_file_close(file, &err), err);

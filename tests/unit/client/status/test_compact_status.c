@@ -27,9 +27,9 @@ static uint64_t next(uint64_t *seed)
 }
 
 /* Few values of each field: so files are alike in all but one. */
-static char *one_of(uint64_t *seed, char *usual, char *rare)
+static char *one_of(uint64_t *seed, char *usual, char *opt_attrs)
 {
-    return next(seed) % 16 == 0 ? rare : usual;
+    return next(seed) % 16 == 0 ? opt_attrs : usual;
 }
 
 static int64_t number(uint64_t *seed, int64_t usual)
@@ -156,10 +156,10 @@ static void check_same(const struct alx_status *a, const struct alx_status *b)
 #define FILES 5000u
 
 /* Also when its model was displaced by others, and when it is made of what came from a brief. */
-static void a_brief_gives_back_what_it_was_made_of(void **state)
+static void a_compact_status_gives_back_what_it_was_made_of(void **state)
 {
     static struct alx_status *statuses[FILES];
-    static struct brief *kept[FILES];
+    static struct compact_status *kept[FILES];
     struct briefs *briefs = briefs_new();
     struct said said;
     uint64_t seed = 1;
@@ -168,21 +168,21 @@ static void a_brief_gives_back_what_it_was_made_of(void **state)
     for (unsigned i = 0; i < FILES; i++) {
         say(&said, &seed);
         statuses[i] = status_of(&said);
-        kept[i] = brief_new(briefs, statuses[i]);
+        kept[i] = compact_status_new(briefs, statuses[i]);
         assert_non_null(kept[i]);
     }
     for (unsigned i = 0; i < FILES; i++) {
-        struct alx_status *status = brief_status(kept[i]);
+        struct alx_status *status = compact_status_expand(kept[i]);
 
-        brief_free(kept[i]);
-        kept[i] = brief_new(briefs, status);
+        compact_status_free(kept[i]);
+        kept[i] = compact_status_new(briefs, status);
         alx_status_free(status);
     }
     briefs_free(briefs);
     for (unsigned i = 0; i < FILES; i++) {
-        struct alx_status *status = brief_status(kept[i]);
+        struct alx_status *status = compact_status_expand(kept[i]);
 
-        brief_free(kept[i]);
+        compact_status_free(kept[i]);
         check_same(status, statuses[i]);
         assert_null(status_base(status_base(status)));
         alx_status_free(status);
@@ -190,7 +190,7 @@ static void a_brief_gives_back_what_it_was_made_of(void **state)
     }
 }
 
-static void some_statuses_have_no_brief(void **state)
+static void some_statuses_have_no_compact_status(void **state)
 {
     struct briefs *briefs = briefs_new();
     struct alx_status *status;
@@ -198,7 +198,7 @@ static void some_statuses_have_no_brief(void **state)
 
     (void)state;
     for (unsigned kind = 0; kind < 6; kind++) {
-        struct brief *brief;
+        struct compact_status *compact_status;
         uint64_t seed = 1;
 
         say(&said, &seed);
@@ -211,9 +211,9 @@ static void some_statuses_have_no_brief(void **state)
             said.info.name = "long";
         }
         status = status_of(&said);
-        brief = brief_new(briefs, status);
-        assert_int_equal(brief != NULL, kind == 0);
-        brief_free(brief);
+        compact_status = compact_status_new(briefs, status);
+        assert_int_equal(compact_status != NULL, kind == 0);
+        compact_status_free(compact_status);
         alx_status_free(status);
     }
     briefs_free(briefs);
@@ -222,8 +222,8 @@ static void some_statuses_have_no_brief(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_brief_gives_back_what_it_was_made_of),
-        cmocka_unit_test(some_statuses_have_no_brief),
+        cmocka_unit_test(a_compact_status_gives_back_what_it_was_made_of),
+        cmocka_unit_test(some_statuses_have_no_compact_status),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -39,7 +39,7 @@ static void a_worker_that_stands_still_is_not_waited_for(void **state)
     struct sockaddr_un address;
     char folder[] = "/tmp/alx-lease-XXXXXX";
     int server = listen_in(folder, &address, 1), waiting[QUEUE_MAX], count = 0;
-    struct lease_client *client;
+    struct cache_handle_client *client;
     struct alx_error err;
 
     (void)state;
@@ -48,9 +48,9 @@ static void a_worker_that_stands_still_is_not_waited_for(void **state)
         waiting[count] = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     } while (connect(waiting[count++], (struct sockaddr *)&address, sizeof(address)) == 0);
     assert_int_equal(errno, EAGAIN);
-    assert_int_equal(lease_client_new(address.sun_path, &client, &err), ALX_OK);
-    assert_false(lease_client_available(client));
-    lease_client_free(client);
+    assert_int_equal(cache_handle_client_new(address.sun_path, &client, &err), ALX_OK);
+    assert_false(cache_handle_client_available(client));
+    cache_handle_client_free(client);
     while (count > 0) {
         (void)close(waiting[--count]);
     }
@@ -59,56 +59,56 @@ static void a_worker_that_stands_still_is_not_waited_for(void **state)
     assert_int_equal(rmdir(folder), 0);
 }
 
-static void answer(int fd, const struct lease_request *request)
+static void answer(int fd, const struct cache_handle_request *request)
 {
-    struct lease_reply reply = {.magic = LEASE_MAGIC, .lease_id = 7};
+    struct cache_handle_reply reply = {.magic = CACHE_HANDLE_MAGIC, .cache_handle_id = 7};
     struct alx_error err;
     int file = -1;
 
-    if (request->op == LEASE_OPEN) {
-        reply.flags = LEASE_COMPLETE;
+    if (request->op == CACHE_HANDLE_OPEN) {
+        reply.flags = CACHE_HANDLE_COMPLETE;
         reply.fd_count = 1;
         file = open("/dev/null", O_RDONLY | O_CLOEXEC);
     }
     /* Who only asked whether the worker lives may be gone. */
-    (void)!lease_send(fd, &reply, sizeof(reply), &file, reply.fd_count, &err);
+    (void)!cache_handle_send(fd, &reply, sizeof(reply), &file, reply.fd_count, &err);
     if (file >= 0) {
         (void)close(file);
     }
 }
 
-/* A worker that answers the first LEASE_CLOSE of its first connection only after an open on another one.
+/* A worker that answers the first CACHE_HANDLE_CLOSE of its first connection only after an open on another one.
  * Returns how many opens came on the first. */
 static void *serve(void *context)
 {
     struct pollfd ends[ENDS_MAX] = {{.fd = *(int *)context, .events = POLLIN}};
-    struct lease_request late = {0};
+    struct cache_handle_request late = {0};
     bool answered = false;
     intptr_t opens = 0;
 
     for (nfds_t count = 1; poll(ends, count, -1) > 0;) {
         for (nfds_t i = 1; i < count; i++) {
-            struct lease_request request;
+            struct cache_handle_request request;
             struct alx_error err;
             size_t bytes, fd_count;
-            int fds[LEASE_FDS_MAX];
+            int fds[CACHE_HANDLE_FDS_MAX];
 
             if (ends[i].revents == 0) {
                 continue;
             }
-            if (lease_recv(ends[i].fd, &request, sizeof(request), &bytes, fds, &fd_count, &err) !=
-                ALX_OK) {
+            if (cache_handle_recv(ends[i].fd, &request, sizeof(request), &bytes, fds, &fd_count,
+                                  &err) != ALX_OK) {
                 (void)close(ends[i].fd);
                 ends[i].fd = -1;
                 continue;
             }
-            opens += i == 1 && request.op == LEASE_OPEN;
-            if (i == 1 && request.op == LEASE_CLOSE && late.op == 0) {
+            opens += i == 1 && request.op == CACHE_HANDLE_OPEN;
+            if (i == 1 && request.op == CACHE_HANDLE_CLOSE && late.op == 0) {
                 late = request;
                 continue;
             }
             answer(ends[i].fd, &request);
-            if (request.op == LEASE_OPEN && late.op != 0 && !answered) {
+            if (request.op == CACHE_HANDLE_OPEN && late.op != 0 && !answered) {
                 (void)usleep(100000); /* whoever does not want to wait for it goes elsewhere */
                 answer(ends[1].fd, &late);
                 answered = true;
@@ -133,16 +133,16 @@ static void *serve(void *context)
 
 static void *open_one(void *context)
 {
-    const struct lease_file file = {.file_id = 1, .length_bytes = 1};
-    struct lease lease = {.fd = -1};
-    struct budget budget;
+    const struct cache_handle_file file = {.file_id = 1, .length_bytes = 1};
+    struct cache_handle handle = {.fd = -1};
+    struct deadline deadline;
     struct alx_error err;
     enum alx_code code;
 
-    budget_start(&budget, 60000, NULL);
-    code = lease_open(context, &budget, &file, &lease, NULL, &err);
+    deadline_start(&deadline, 60000, NULL);
+    code = cache_handle_open(context, &deadline, &file, &handle, NULL, &err);
     if (code == ALX_OK) {
-        lease_close(&lease);
+        cache_handle_close(&handle);
     }
     return (void *)(intptr_t)code;
 }
@@ -154,13 +154,13 @@ static void a_late_reply_to_a_close_holds_up_one_open_only(void **state)
     char folder[] = "/tmp/alx-lease-XXXXXX";
     int server = listen_in(folder, &address, QUEUE_MAX);
     pthread_t worker, opens[2];
-    struct lease_client *client;
+    struct cache_handle_client *client;
     struct alx_error err;
     void *result;
 
     (void)state;
     assert_int_equal(pthread_create(&worker, NULL, serve, &server), 0);
-    assert_int_equal(lease_client_new(address.sun_path, &client, &err), ALX_OK);
+    assert_int_equal(cache_handle_client_new(address.sun_path, &client, &err), ALX_OK);
     assert_int_equal((intptr_t)open_one(client), ALX_OK);
     for (size_t i = 0; i < 2; i++) {
         assert_int_equal(pthread_create(&opens[i], NULL, open_one, client), 0);
@@ -169,7 +169,7 @@ static void a_late_reply_to_a_close_holds_up_one_open_only(void **state)
         assert_int_equal(pthread_join(opens[i], &result), 0);
         assert_int_equal((intptr_t)result, ALX_OK);
     }
-    lease_client_free(client);
+    cache_handle_client_free(client);
     assert_int_equal(shutdown(server, SHUT_RDWR), 0);
     assert_int_equal(pthread_join(worker, &result), 0);
     assert_int_equal((intptr_t)result, 2);

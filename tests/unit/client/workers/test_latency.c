@@ -12,55 +12,57 @@
 
 static void patience_follows_what_answers_usually_need(void **state)
 {
-    struct pace pace = {0};
-    uint64_t unknown = pace_patience_ns(&pace, MOST), quick;
+    struct latency latency = {0};
+    uint64_t unknown = latency_patience_ns(&latency, MOST), quick;
 
     (void)state;
     assert_in_range(unknown, 1, MOST);
     for (unsigned i = 0; i < 100; i++) {
-        pace_answered(&pace, MS, i * MS);
+        latency_answered(&latency, MS, i * MS);
     }
-    quick = pace_patience_ns(&pace, MOST);
+    quick = latency_patience_ns(&latency, MOST);
     assert_in_range(quick, 10 * MS, unknown - 1); /* not as short as its answers: see latency.c */
     for (unsigned i = 0; i < 100; i++) {
-        pace_answered(&pace, (i % 2 == 0 ? 50 : 150) * MS, (100 + i) * MS);
+        latency_answered(&latency, (i % 2 == 0 ? 50 : 150) * MS, (100 + i) * MS);
     }
-    assert_in_range(pace_patience_ns(&pace, MOST), 150 * MS, MOST);
-    pace_answered(&pace, UINT64_MAX / 8, 300 * MS);
-    assert_int_equal(pace_patience_ns(&pace, MOST), MOST);
+    assert_in_range(latency_patience_ns(&latency, MOST), 150 * MS, MOST);
+    latency_answered(&latency, UINT64_MAX / 8, 300 * MS);
+    assert_int_equal(latency_patience_ns(&latency, MOST), MOST);
 }
 
 static void who_is_slow_or_busy_costs_more_until_that_is_long_ago(void **state)
 {
-    struct pace slow = {0}, quick = {0};
+    struct latency slow = {0}, quick = {0};
 
     (void)state;
-    pace_answered(&slow, 20 * MS, 1000 * MS);
-    pace_answered(&quick, 2 * MS, 1000 * MS);
-    assert_in_range(pace_cost_ns(&quick, 0, 1000 * MS), 1, pace_cost_ns(&slow, 0, 1000 * MS) / 2);
-    assert_true(pace_cost_ns(&quick, 20, 1000 * MS) > pace_cost_ns(&slow, 0, 1000 * MS));
-    assert_int_equal(pace_cost_ns(&quick, 0, 100000 * MS), pace_cost_ns(&slow, 0, 100000 * MS));
+    latency_answered(&slow, 20 * MS, 1000 * MS);
+    latency_answered(&quick, 2 * MS, 1000 * MS);
+    assert_in_range(latency_cost_ns(&quick, 0, 1000 * MS), 1,
+                    latency_cost_ns(&slow, 0, 1000 * MS) / 2);
+    assert_true(latency_cost_ns(&quick, 20, 1000 * MS) > latency_cost_ns(&slow, 0, 1000 * MS));
+    assert_int_equal(latency_cost_ns(&quick, 0, 100000 * MS),
+                     latency_cost_ns(&slow, 0, 100000 * MS));
 }
 
 static void only_a_share_of_the_questions_is_asked_twice(void **state)
 {
-    struct pace_credit credit = {0};
+    struct latency_credit credit = {0};
     unsigned twice = 0;
 
     (void)state;
-    while (pace_credit_take(&credit, 1)) {
+    while (latency_credit_take(&credit, 1)) {
         twice++;
     }
-    assert_int_equal(twice, PACE_SPARE);
+    assert_int_equal(twice, LATENCY_SPARE);
     for (unsigned i = 0; i < 1000; i++) {
-        pace_credit_earn(&credit);
-        twice += pace_credit_take(&credit, 1);
+        latency_credit_earn(&credit);
+        twice += latency_credit_take(&credit, 1);
     }
-    assert_int_equal(twice, PACE_SPARE + 1000 / PACE_SHARE);
+    assert_int_equal(twice, LATENCY_SPARE + 1000 / LATENCY_SHARE);
     /* Who waits may be the one that would have asked. */
-    assert_false(pace_credit_take(&credit, PACE_AGAIN_NS));
-    assert_true(pace_credit_take(&credit, PACE_AGAIN_NS + 1));
-    assert_false(pace_credit_take(&credit, PACE_AGAIN_NS + 1));
+    assert_false(latency_credit_take(&credit, LATENCY_AGAIN_NS));
+    assert_true(latency_credit_take(&credit, LATENCY_AGAIN_NS + 1));
+    assert_false(latency_credit_take(&credit, LATENCY_AGAIN_NS + 1));
 }
 
 int main(void)

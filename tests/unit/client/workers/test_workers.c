@@ -11,15 +11,15 @@
 #include "common/base/clock.h"
 #include "common/base/log.h"
 
-static const struct fake_options remote = {.no_lease = true};
+static const struct fake_options remote = {.no_handle = true};
 
-static enum alx_code pick(struct fixture *fixture, const struct budget *budget,
+static enum alx_code pick(struct fixture *fixture, const struct deadline *deadline,
                           const struct worker *except, struct worker **out_worker,
                           struct alx_error *err)
 {
     const struct worker_ask ask = {.except = except};
 
-    return workers_pick(fixture->fs->workers, budget, WORKER_POLICY_LOCAL_FIRST, &ask, out_worker,
+    return workers_pick(fixture->fs->workers, deadline, WORKER_POLICY_LOCAL_FIRST, &ask, out_worker,
                         err);
 }
 
@@ -33,16 +33,16 @@ static void a_worker_without_another_one_is_not_away(void **state)
     struct fake_options options = remote;
     struct fixture fixture;
     struct worker *worker, *none = NULL;
-    struct budget budget;
+    struct deadline deadline;
     struct alx_error err;
 
     (void)state;
     options.extra = extra;
     fixture = fixture_start(&options);
-    assert_ok(fs_begin(fixture.fs, &budget, &err), err);
-    assert_ok(pick(&fixture, &budget, NULL, &worker, &err), err);
+    assert_ok(fs_begin(fixture.fs, &deadline, &err), err);
+    assert_ok(pick(&fixture, &deadline, NULL, &worker, &err), err);
     workers_failed(fixture.fs->workers, worker, &full); /* it has answered, and is avoided */
-    assert_int_equal(pick(&fixture, &budget, worker, &none, &err), ALX_UNAVAILABLE);
+    assert_int_equal(pick(&fixture, &deadline, worker, &none, &err), ALX_UNAVAILABLE);
     assert_null(none);
     (void)nanosleep(&pause, NULL);
     err = refused;
@@ -54,20 +54,20 @@ static void a_full_worker_is_better_than_one_that_failed(void **state)
 {
     const struct alx_error refused = {.code = ALX_UNAVAILABLE, .posix = ECONNREFUSED};
     const struct worker_ask ask = {.need_bytes = 1};
-    struct fake_options options = {.no_lease = true, .second_worker = true};
+    struct fake_options options = {.no_handle = true, .second_worker = true};
     struct fixture fixture = fixture_start(&options);
     struct worker *full, *failed, *worker;
-    struct budget budget;
+    struct deadline deadline;
     struct alx_error err;
 
     (void)state;
-    assert_ok(fs_begin(fixture.fs, &budget, &err), err);
-    assert_ok(pick(&fixture, &budget, NULL, &full, &err), err);
-    assert_ok(pick(&fixture, &budget, full, &failed, &err), err);
+    assert_ok(fs_begin(fixture.fs, &deadline, &err), err);
+    assert_ok(pick(&fixture, &deadline, NULL, &full, &err), err);
+    assert_ok(pick(&fixture, &deadline, full, &failed, &err), err);
     assert_true(workers_full(fixture.fs->workers, full, 1));
     workers_failed(fixture.fs->workers, failed, &refused);
     for (unsigned i = 0; i < 20; i++) { /* by chance it would be the right one now and then */
-        assert_ok(workers_pick(fixture.fs->workers, &budget, WORKER_POLICY_LOCAL_FIRST, &ask,
+        assert_ok(workers_pick(fixture.fs->workers, &deadline, WORKER_POLICY_LOCAL_FIRST, &ask,
                                &worker, &err),
                   err);
         assert_ptr_equal(worker, full);
@@ -86,11 +86,11 @@ static void *wait_for_list(void *context)
 {
     struct fixture *fixture = context;
     struct worker *worker;
-    struct budget budget;
+    struct deadline deadline;
     struct alx_error err;
 
-    budget_start(&budget, 3600000, is_over);
-    assert_int_equal(pick(fixture, &budget, NULL, &worker, &err), ALX_CANCELLED);
+    deadline_start(&deadline, 3600000, is_over);
+    assert_int_equal(pick(fixture, &deadline, NULL, &worker, &err), ALX_CANCELLED);
     return NULL;
 }
 
@@ -99,19 +99,19 @@ static void who_has_little_time_does_not_wait_for_somebody_elses_question(void *
 {
     struct fixture fixture = fixture_start(&remote);
     struct worker *worker;
-    struct budget budget;
+    struct deadline deadline;
     pthread_t thread;
     struct alx_error err;
 
     (void)state;
-    assert_ok(fs_begin(fixture.fs, &budget, &err), err);
+    assert_ok(fs_begin(fixture.fs, &deadline, &err), err);
     atomic_store(&fixture.trouble->list_silent, 1000);
     assert_int_equal(pthread_create(&thread, NULL, wait_for_list, &fixture), 0);
     while (atomic_load(&fixture.trouble->list_silent) == 1000) {
         (void)sched_yield();
     }
-    budget_start(&budget, 50, NULL);
-    assert_int_equal(pick(&fixture, &budget, NULL, &worker, &err), ALX_DEADLINE_EXCEEDED);
+    deadline_start(&deadline, 50, NULL);
+    assert_int_equal(pick(&fixture, &deadline, NULL, &worker, &err), ALX_DEADLINE_EXCEEDED);
     atomic_store(&over, true);
     assert_int_equal(pthread_join(thread, NULL), 0);
     fixture_stop(&fixture);
@@ -124,7 +124,7 @@ static void a_silent_worker_is_outrun_when_no_credit_is_left(void **state)
 {
     static const char *const extra[] = {"alluxio.user.network.streaming.keepalive.time=1h",
                                         "alluxio.user.block.read.retry.max.duration=1h", NULL};
-    struct fake_options options = {.no_lease = true, .second_worker = true, .extra = extra};
+    struct fake_options options = {.no_handle = true, .second_worker = true, .extra = extra};
     struct fixture fixture = fixture_start(&options);
     struct alx_file *file;
     uint8_t data[1000];
@@ -149,7 +149,7 @@ static void a_silent_worker_is_outrun_when_no_credit_is_left(void **state)
 /* A worker that is merely slow for once had better not cost a load from the store, and room for a second copy. */
 static void the_only_copy_is_waited_for_longer(void **state)
 {
-    struct fake_options options = {.no_lease = true, .second_worker = true, .one_copy = true};
+    struct fake_options options = {.no_handle = true, .second_worker = true, .one_copy = true};
     struct fixture fixture = fixture_start(&options);
     struct alx_file *file;
     uint8_t data[1000];
@@ -189,7 +189,7 @@ static void a_slow_read_is_logged(void **state)
 {
     static const char *const extra[] = {"alluxio.user.logging.threshold=300ms",
                                         "alluxio.user.block.read.retry.max.duration=400ms", NULL};
-    struct fake_options options = {.no_lease = true, .extra = extra};
+    struct fake_options options = {.no_handle = true, .extra = extra};
     struct fixture fixture = fixture_start(&options);
     struct alx_file *file;
     char path[256];

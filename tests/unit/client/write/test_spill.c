@@ -8,7 +8,7 @@
 #define LONG (3u * MIB + 99)
 
 static const char *const extra[] = {"alluxd.user.file.private.size=2MB", NULL};
-static const struct fake_options remote = {.block_bytes = MIB, .no_lease = true, .extra = extra};
+static const struct fake_options remote = {.block_bytes = MIB, .no_handle = true, .extra = extra};
 static const enum alx_write_type types[] = {ALX_WRITE_MUST_CACHE, ALX_WRITE_CACHE_THROUGH,
                                             ALX_WRITE_THROUGH, ALX_WRITE_ASYNC_THROUGH};
 
@@ -59,7 +59,7 @@ static void they_are_read_back_and_cut(void **state)
         struct alx_file *file = create("/f", types[i]);
 
         assert_true(alx_file_fd(file) >= 0);
-        assert_false(alx_file_is_lent(file)); /* else the kernel would write without end */
+        assert_false(alx_file_has_cache_handle(file)); /* else the kernel would write without end */
         write_at(file, want + 100, MIB, 100);
         write_at(file, want, 100, 0);
         assert_ok(alx_file_pread(file, seen, 4, 98, &got, &err), err);
@@ -136,7 +136,7 @@ static void only_what_is_new_is_sent(void **state)
     struct alx_error err;
 
     (void)state;
-    fixture = fixture_start(&(struct fake_options){.no_lease = true});
+    fixture = fixture_start(&(struct fake_options){.no_handle = true});
     sent = &fixture.trouble->bytes_written;
     file = create("/f", ALX_WRITE_MUST_CACHE);
     assert_ok(alx_file_set_length(file, length, &err), err);
@@ -252,7 +252,7 @@ static void a_second_try_to_send_them_has_no_wrong_blocks(void **state)
 
     (void)state;
     fixture = fixture_start(
-        &(struct fake_options){.block_bytes = 2 * disk, .no_lease = true, .extra = more});
+        &(struct fake_options){.block_bytes = 2 * disk, .no_handle = true, .extra = more});
     file = create("/through", ALX_WRITE_CACHE_THROUGH);
     write_at(file, want, disk, 0);
     atomic_store(&fixture.trouble->ufs_writes_fail, 1);
@@ -306,7 +306,7 @@ static void some_of_the_disk_stays_free(void **state)
     struct alx_file *file;
 
     (void)state;
-    fixture = fixture_start(&(struct fake_options){.no_lease = true, .extra = all});
+    fixture = fixture_start(&(struct fake_options){.no_handle = true, .extra = all});
     file = create("/f", ALX_WRITE_MUST_CACHE);
     write_at(file, "a", 1, 0);
     assert_int_equal(alx_file_fd(file), -1);
@@ -324,7 +324,7 @@ static void without_a_disk_they_are_written_in_order(void **state)
 
     (void)state;
     for (size_t i = 0; i < 2; i++) {
-        fixture = fixture_start(&(struct fake_options){.no_lease = true, .extra = sites[i]});
+        fixture = fixture_start(&(struct fake_options){.no_handle = true, .extra = sites[i]});
         struct alx_file *file = create("/f", ALX_WRITE_ASYNC_THROUGH);
         assert_int_equal(alx_file_fd(file), -1);
         assert_int_equal(alx_file_pwrite(file, "x", 1, 5, &err), ALX_UNIMPLEMENTED);

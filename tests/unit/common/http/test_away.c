@@ -35,7 +35,7 @@ static void a_server_that_stands_still_is_told_from_a_slow_answer(void **state)
     atomic_store(&stands_still, true);
     for (int i = 0; i < 100; i++) { /* only the first waits */
         assert_int_equal(http_run(f.http, &request, &f.err), ALX_UNAVAILABLE);
-        assert_int_equal(f.err.posix, ALX_ERRNO_STORE_AWAY);
+        assert_int_equal(f.err.posix, ALX_ERRNO_UFS_UNAVAILABLE);
     }
     assert_non_null(strstr(f.err.message, "nothing has come or gone for 300 ms"));
     atomic_store(&stands_still, false);
@@ -310,7 +310,7 @@ static void a_server_that_only_fails_is_away(void **state)
             if (http_run(f.http, &request, &f.err) == ALX_OK) {
                 assert_int_equal(http_check(&request, &f.err), ALX_UNAVAILABLE);
             }
-            assert_int_equal(f.err.posix, ALX_ERRNO_STORE_AWAY);
+            assert_int_equal(f.err.posix, ALX_ERRNO_UFS_UNAVAILABLE);
             assert_true(i == 0 || request.sent <= 1); /* only the first waits */
         }
         atomic_store(&fault, FAULT_NONE);

@@ -24,20 +24,20 @@
 static void ids_travel_as_text(void **state)
 {
     static const uint64_t ids[] = {0, 1, 0x0123456789abcdef, 33554431, UINT64_MAX};
-    char digits[LEASE_ID_DIGITS + 1] = "";
+    char digits[CACHE_HANDLE_ID_DIGITS + 1] = "";
     uint64_t id;
 
     (void)state;
     for (size_t i = 0; i < sizeof(ids) / sizeof(ids[0]); i++) {
-        lease_put_id(digits, ids[i]);
-        assert_int_equal(strlen(digits), LEASE_ID_DIGITS);
-        assert_true(lease_get_id(digits, &id));
+        cache_handle_put_id(digits, ids[i]);
+        assert_int_equal(strlen(digits), CACHE_HANDLE_ID_DIGITS);
+        assert_true(cache_handle_get_id(digits, &id));
         assert_int_equal(id, ids[i]);
     }
-    digits[LEASE_ID_DIGITS - 1] = '\0';
-    assert_false(lease_get_id(digits, &id));
+    digits[CACHE_HANDLE_ID_DIGITS - 1] = '\0';
+    assert_false(cache_handle_get_id(digits, &id));
     digits[0] = 'g';
-    assert_false(lease_get_id(digits, &id));
+    assert_false(cache_handle_get_id(digits, &id));
 }
 
 static void a_range_is_there_when_every_page_of_it_is(void **state)
@@ -62,7 +62,7 @@ static void a_range_is_there_when_every_page_of_it_is(void **state)
             for (uint64_t page = offset / PAGE_BYTES; page * PAGE_BYTES < offset + length; page++) {
                 all = all && (length == 0 || (map[page / 8] >> (page % 8) & 1) != 0);
             }
-            assert_int_equal(lease_map_has_range(map, PAGE_BYTES, offset, length), all);
+            assert_int_equal(cache_handle_map_has_range(map, PAGE_BYTES, offset, length), all);
         }
     }
 }
@@ -72,11 +72,11 @@ static void range_ends_at_page_bounds_exactly(void **state)
     uint8_t map[2] = {0x0f, 0x00}; /* pages 0..3 */
 
     (void)state;
-    assert_true(lease_map_has_range(map, PAGE_BYTES, 0, 4 * PAGE_BYTES));
-    assert_false(lease_map_has_range(map, PAGE_BYTES, 0, 4 * PAGE_BYTES + 1));
-    assert_true(lease_map_has_range(map, PAGE_BYTES, 4 * PAGE_BYTES - 1, 1));
-    assert_false(lease_map_has_range(map, PAGE_BYTES, 4 * PAGE_BYTES, 1));
-    assert_true(lease_map_has_range(map, PAGE_BYTES, 9 * PAGE_BYTES, 0));
+    assert_true(cache_handle_map_has_range(map, PAGE_BYTES, 0, 4 * PAGE_BYTES));
+    assert_false(cache_handle_map_has_range(map, PAGE_BYTES, 0, 4 * PAGE_BYTES + 1));
+    assert_true(cache_handle_map_has_range(map, PAGE_BYTES, 4 * PAGE_BYTES - 1, 1));
+    assert_false(cache_handle_map_has_range(map, PAGE_BYTES, 4 * PAGE_BYTES, 1));
+    assert_true(cache_handle_map_has_range(map, PAGE_BYTES, 9 * PAGE_BYTES, 0));
 }
 
 struct pair {
@@ -138,9 +138,9 @@ static void packets_carry_bytes_and_descriptors(void **state)
     struct pair *pair = *state;
     struct alx_error err = {0};
 
-    for (size_t count = 0; count <= LEASE_FDS_MAX; count++) {
-        int sent[LEASE_FDS_MAX] = {-1, -1};
-        int got[LEASE_FDS_MAX];
+    for (size_t count = 0; count <= CACHE_HANDLE_FDS_MAX; count++) {
+        int sent[CACHE_HANDLE_FDS_MAX] = {-1, -1};
+        int got[CACHE_HANDLE_FDS_MAX];
         size_t got_count = 99;
         size_t bytes = 0;
         char packet[16];
@@ -148,9 +148,9 @@ static void packets_carry_bytes_and_descriptors(void **state)
         for (size_t i = 0; i < count; i++) {
             sent[i] = make_file();
         }
-        assert_int_equal(lease_send(pair->ends[0], "hello", 5, sent, count, &err), ALX_OK);
+        assert_int_equal(cache_handle_send(pair->ends[0], "hello", 5, sent, count, &err), ALX_OK);
         assert_int_equal(
-            lease_recv(pair->ends[1], packet, sizeof(packet), &bytes, got, &got_count, &err),
+            cache_handle_recv(pair->ends[1], packet, sizeof(packet), &bytes, got, &got_count, &err),
             ALX_OK);
         assert_int_equal(bytes, 5);
         assert_memory_equal(packet, "hello", 5);
@@ -168,15 +168,16 @@ static void the_largest_packet_goes_through(void **state)
 {
     struct pair *pair = *state;
     struct alx_error err = {0};
-    static char out[LEASE_PACKET_MAX_BYTES];
-    static char in[LEASE_PACKET_MAX_BYTES];
+    static char out[CACHE_HANDLE_PACKET_MAX_BYTES];
+    static char in[CACHE_HANDLE_PACKET_MAX_BYTES];
     size_t bytes = 0;
     size_t count = 0;
-    int fds[LEASE_FDS_MAX];
+    int fds[CACHE_HANDLE_FDS_MAX];
 
     memset(out, 'x', sizeof(out));
-    assert_int_equal(lease_send(pair->ends[0], out, sizeof(out), NULL, 0, &err), ALX_OK);
-    assert_int_equal(lease_recv(pair->ends[1], in, sizeof(in), &bytes, fds, &count, &err), ALX_OK);
+    assert_int_equal(cache_handle_send(pair->ends[0], out, sizeof(out), NULL, 0, &err), ALX_OK);
+    assert_int_equal(cache_handle_recv(pair->ends[1], in, sizeof(in), &bytes, fds, &count, &err),
+                     ALX_OK);
     assert_int_equal(bytes, sizeof(out));
     assert_memory_equal(in, out, sizeof(out));
 }
@@ -186,15 +187,16 @@ static void a_packet_over_the_capacity_is_refused_and_its_descriptors_closed(voi
     struct pair *pair = *state;
     struct alx_error err = {0};
     unsigned before = open_fds();
-    int sent[LEASE_FDS_MAX] = {make_file(), make_file()};
-    int got[LEASE_FDS_MAX];
+    int sent[CACHE_HANDLE_FDS_MAX] = {make_file(), make_file()};
+    int got[CACHE_HANDLE_FDS_MAX];
     size_t bytes;
     size_t count;
     char packet[4];
 
-    assert_int_equal(lease_send(pair->ends[0], "12345", 5, sent, 2, &err), ALX_OK);
-    assert_int_equal(lease_recv(pair->ends[1], packet, sizeof(packet), &bytes, got, &count, &err),
-                     ALX_INVALID_ARGUMENT);
+    assert_int_equal(cache_handle_send(pair->ends[0], "12345", 5, sent, 2, &err), ALX_OK);
+    assert_int_equal(
+        cache_handle_recv(pair->ends[1], packet, sizeof(packet), &bytes, got, &count, &err),
+        ALX_INVALID_ARGUMENT);
     (void)close(sent[0]);
     (void)close(sent[1]);
     assert_int_equal(open_fds(), before);
@@ -205,7 +207,7 @@ static void more_descriptors_than_allowed_are_refused_and_closed(void **state)
     struct pair *pair = *state;
     struct alx_error err = {0};
     unsigned before = open_fds();
-    int files[LEASE_FDS_MAX + 1];
+    int files[CACHE_HANDLE_FDS_MAX + 1];
     union {
         struct cmsghdr align;
         char bytes[CMSG_SPACE(sizeof(files))];
@@ -216,12 +218,12 @@ static void more_descriptors_than_allowed_are_refused_and_closed(void **state)
                              .msg_control = control.bytes,
                              .msg_controllen = sizeof(control.bytes)};
     struct cmsghdr *head = CMSG_FIRSTHDR(&message);
-    int got[LEASE_FDS_MAX];
+    int got[CACHE_HANDLE_FDS_MAX];
     size_t bytes;
     size_t count;
     char packet[16];
 
-    for (size_t i = 0; i <= LEASE_FDS_MAX; i++) {
+    for (size_t i = 0; i <= CACHE_HANDLE_FDS_MAX; i++) {
         files[i] = make_file();
     }
     head->cmsg_level = SOL_SOCKET;
@@ -229,9 +231,10 @@ static void more_descriptors_than_allowed_are_refused_and_closed(void **state)
     head->cmsg_len = CMSG_LEN(sizeof(files));
     memcpy(CMSG_DATA(head), files, sizeof(files));
     assert_int_equal(sendmsg(pair->ends[0], &message, 0), 4);
-    assert_int_equal(lease_recv(pair->ends[1], packet, sizeof(packet), &bytes, got, &count, &err),
-                     ALX_INVALID_ARGUMENT);
-    for (size_t i = 0; i <= LEASE_FDS_MAX; i++) {
+    assert_int_equal(
+        cache_handle_recv(pair->ends[1], packet, sizeof(packet), &bytes, got, &count, &err),
+        ALX_INVALID_ARGUMENT);
+    for (size_t i = 0; i <= CACHE_HANDLE_FDS_MAX; i++) {
         (void)close(files[i]);
     }
     assert_int_equal(open_fds(), before);
@@ -241,17 +244,17 @@ static void a_packet_comes_alone_where_no_more_descriptors_may_be_open(void **st
 {
     struct pair *pair = *state;
     struct alx_error err = {0};
-    int sent[LEASE_FDS_MAX] = {make_file(), make_file()}, got[LEASE_FDS_MAX];
+    int sent[CACHE_HANDLE_FDS_MAX] = {make_file(), make_file()}, got[CACHE_HANDLE_FDS_MAX];
     struct rlimit before, none;
     size_t bytes = 0, count = 1;
     char packet[16];
     enum alx_code code;
 
-    assert_int_equal(lease_send(pair->ends[0], "hello", 5, sent, 2, &err), ALX_OK);
+    assert_int_equal(cache_handle_send(pair->ends[0], "hello", 5, sent, 2, &err), ALX_OK);
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &before), 0);
     none = (struct rlimit){.rlim_cur = 0, .rlim_max = before.rlim_max};
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &none), 0);
-    code = lease_recv(pair->ends[1], packet, sizeof(packet), &bytes, got, &count, &err);
+    code = cache_handle_recv(pair->ends[1], packet, sizeof(packet), &bytes, got, &count, &err);
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &before), 0);
     assert_int_equal(code, ALX_OK);
     assert_int_equal(bytes, 5);
@@ -264,17 +267,18 @@ static void a_peer_that_is_gone_is_unavailable_with_econnreset(void **state)
 {
     struct pair *pair = *state;
     struct alx_error err = {0};
-    int fds[LEASE_FDS_MAX];
+    int fds[CACHE_HANDLE_FDS_MAX];
     size_t bytes;
     size_t count;
     char packet[16];
 
     (void)close(pair->ends[0]);
-    assert_int_equal(lease_recv(pair->ends[1], packet, sizeof(packet), &bytes, fds, &count, &err),
-                     ALX_UNAVAILABLE);
+    assert_int_equal(
+        cache_handle_recv(pair->ends[1], packet, sizeof(packet), &bytes, fds, &count, &err),
+        ALX_UNAVAILABLE);
     assert_int_equal(err.posix, ECONNRESET);
     err.posix = 0;
-    assert_int_equal(lease_send(pair->ends[1], "x", 1, NULL, 0, &err), ALX_UNAVAILABLE);
+    assert_int_equal(cache_handle_send(pair->ends[1], "x", 1, NULL, 0, &err), ALX_UNAVAILABLE);
     assert_int_equal(err.posix, ECONNRESET);
 }
 
@@ -282,20 +286,20 @@ static void a_peer_that_is_gone_is_unavailable_with_econnreset(void **state)
 static void the_number_of_a_request_replaces_nothing(void **state)
 {
     (void)state;
-    for (uint32_t op = LEASE_OPEN; op <= LEASE_KEEP; op++) {
-        struct lease_request request = {.op = op,
-                                        .lease_id = 1,
-                                        .file_id = 2,
-                                        .block_size_bytes = 3,
-                                        .offset_bytes = 4,
-                                        .length_bytes = 5,
-                                        .client_id = 6,
-                                        .continued_id = 7};
-        bool begins = op == LEASE_OPEN || op == LEASE_CREATE;
+    for (uint32_t op = CACHE_HANDLE_OPEN; op <= CACHE_HANDLE_KEEP; op++) {
+        struct cache_handle_request request = {.op = op,
+                                               .cache_handle_id = 1,
+                                               .file_id = 2,
+                                               .block_size_bytes = 3,
+                                               .offset_bytes = 4,
+                                               .length_bytes = 5,
+                                               .client_id = 6,
+                                               .continued_id = 7};
+        bool begins = op == CACHE_HANDLE_OPEN || op == CACHE_HANDLE_CREATE;
 
-        *lease_trace(&request) = 99;
-        assert_int_equal(*lease_trace(&request), 99);
-        assert_int_equal(request.lease_id, begins ? 99 : 1);
+        *cache_handle_trace(&request) = 99;
+        assert_int_equal(*cache_handle_trace(&request), 99);
+        assert_int_equal(request.cache_handle_id, begins ? 99 : 1);
         assert_int_equal(request.file_id, 2);
         assert_int_equal(request.block_size_bytes, begins ? 3 : 99);
         assert_int_equal(request.offset_bytes, 4);
@@ -309,22 +313,24 @@ static void the_last_packets_of_a_peer_that_left_replies_unread_arrive(void **st
 {
     struct pair *pair = *state;
     struct alx_error err = {0};
-    int fds[LEASE_FDS_MAX];
+    int fds[CACHE_HANDLE_FDS_MAX];
     size_t bytes, count;
     char packet[16];
 
-    assert_int_equal(lease_send(pair->ends[1], "unread", 6, NULL, 0, &err), ALX_OK);
-    assert_int_equal(lease_send(pair->ends[0], "1", 1, NULL, 0, &err), ALX_OK);
-    assert_int_equal(lease_send(pair->ends[0], "2", 1, NULL, 0, &err), ALX_OK);
+    assert_int_equal(cache_handle_send(pair->ends[1], "unread", 6, NULL, 0, &err), ALX_OK);
+    assert_int_equal(cache_handle_send(pair->ends[0], "1", 1, NULL, 0, &err), ALX_OK);
+    assert_int_equal(cache_handle_send(pair->ends[0], "2", 1, NULL, 0, &err), ALX_OK);
     (void)close(pair->ends[0]);
     for (char expected = '1'; expected <= '2'; expected++) {
         assert_int_equal(
-            lease_recv(pair->ends[1], packet, sizeof(packet), &bytes, fds, &count, &err), ALX_OK);
+            cache_handle_recv(pair->ends[1], packet, sizeof(packet), &bytes, fds, &count, &err),
+            ALX_OK);
         assert_int_equal(bytes, 1);
         assert_int_equal(packet[0], expected);
     }
-    assert_int_equal(lease_recv(pair->ends[1], packet, sizeof(packet), &bytes, fds, &count, &err),
-                     ALX_UNAVAILABLE);
+    assert_int_equal(
+        cache_handle_recv(pair->ends[1], packet, sizeof(packet), &bytes, fds, &count, &err),
+        ALX_UNAVAILABLE);
     assert_int_equal(err.posix, ECONNRESET);
 }
 
@@ -332,8 +338,8 @@ static void a_socket_that_does_not_block_says_eagain(void **state)
 {
     struct pair *pair = *state;
     struct alx_error err = {0};
-    static char packet[LEASE_PACKET_MAX_BYTES];
-    int fds[LEASE_FDS_MAX];
+    static char packet[CACHE_HANDLE_PACKET_MAX_BYTES];
+    int fds[CACHE_HANDLE_FDS_MAX];
     size_t bytes;
     size_t count;
     enum alx_code code;
@@ -341,11 +347,12 @@ static void a_socket_that_does_not_block_says_eagain(void **state)
     for (size_t i = 0; i < 2; i++) {
         assert_int_equal(fcntl(pair->ends[i], F_SETFL, O_NONBLOCK), 0);
     }
-    assert_int_equal(lease_recv(pair->ends[1], packet, sizeof(packet), &bytes, fds, &count, &err),
-                     ALX_UNAVAILABLE);
+    assert_int_equal(
+        cache_handle_recv(pair->ends[1], packet, sizeof(packet), &bytes, fds, &count, &err),
+        ALX_UNAVAILABLE);
     assert_int_equal(err.posix, EAGAIN);
     do {
-        code = lease_send(pair->ends[0], packet, sizeof(packet), NULL, 0, &err);
+        code = cache_handle_send(pair->ends[0], packet, sizeof(packet), NULL, 0, &err);
     } while (code == ALX_OK); /* until the socket's buffer is full */
     assert_int_equal(code, ALX_UNAVAILABLE);
     assert_int_equal(err.posix, EAGAIN);

@@ -15,7 +15,7 @@ struct expected {
     bool heard, tree, hidden;
 };
 
-static void hear(void *context, const struct ufs_news *news)
+static void hear(void *context, const struct ufs_event *news)
 {
     struct expected *expected = context;
 

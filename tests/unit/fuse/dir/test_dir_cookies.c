@@ -12,7 +12,7 @@
 #define COUNT 1000u
 
 /* Numbers places behind "TAG0000" and so on. */
-static uint64_t add(struct places *places, const char *tag, size_t count)
+static uint64_t add(struct dir_cookies *dir_cookies, const char *tag, size_t count)
 {
     struct alx_status *entries[COUNT];
     struct alx_status statuses[COUNT];
@@ -23,50 +23,50 @@ static uint64_t add(struct places *places, const char *tag, size_t count)
         statuses[i] = (struct alx_status){.name = names[i]};
         entries[i] = &statuses[i];
     }
-    return places_add(places, entries, count);
+    return dir_cookies_add(dir_cookies, entries, count);
 }
 
 static void a_place_is_behind_its_name(void **state)
 {
-    struct places *places = places_new(1 << 20);
+    struct dir_cookies *dir_cookies = dir_cookies_new(1 << 20);
     char name[LIMIT_NAME_BYTES + 1];
     uint64_t one, many;
 
     (void)state;
-    assert_non_null(places);
-    one = add(places, "a", 1);
-    many = add(places, "b", COUNT);
-    assert_true(one >= PLACES_FIRST && many > one);
-    assert_true(places_name(places, one, name));
+    assert_non_null(dir_cookies);
+    one = add(dir_cookies, "a", 1);
+    many = add(dir_cookies, "b", COUNT);
+    assert_true(one >= DIR_COOKIES_FIRST && many > one);
+    assert_true(dir_cookies_name(dir_cookies, one, name));
     assert_string_equal(name, "a0000");
-    assert_true(places_name(places, many, name));
+    assert_true(dir_cookies_name(dir_cookies, many, name));
     assert_string_equal(name, "b0000");
-    assert_true(places_name(places, many + COUNT - 1, name));
+    assert_true(dir_cookies_name(dir_cookies, many + COUNT - 1, name));
     assert_string_equal(name, "b0999");
     /* Numbers that nobody was given. */
-    assert_false(places_name(places, one + 1, name));
-    assert_false(places_name(places, many + COUNT, name));
-    assert_false(places_name(places, 0, name));
-    assert_false(places_name(places, UINT64_MAX, name));
-    places_free(places);
+    assert_false(dir_cookies_name(dir_cookies, one + 1, name));
+    assert_false(dir_cookies_name(dir_cookies, many + COUNT, name));
+    assert_false(dir_cookies_name(dir_cookies, 0, name));
+    assert_false(dir_cookies_name(dir_cookies, UINT64_MAX, name));
+    dir_cookies_free(dir_cookies);
 }
 
 static void the_oldest_are_forgotten_first(void **state)
 {
-    struct places *places = places_new(10000); /* some three thousand names */
+    struct dir_cookies *dir_cookies = dir_cookies_new(10000); /* some three thousand names */
     char name[LIMIT_NAME_BYTES + 1];
     uint64_t first[10];
 
     (void)state;
-    assert_non_null(places);
+    assert_non_null(dir_cookies);
     for (unsigned i = 0; i < 10; i++) {
-        first[i] = add(places, "f", COUNT);
+        first[i] = add(dir_cookies, "f", COUNT);
     }
-    assert_false(places_name(places, first[0], name));
-    assert_false(places_name(places, first[6], name));
-    assert_true(places_name(places, first[7], name));
-    assert_true(places_name(places, first[9], name));
-    places_free(places);
+    assert_false(dir_cookies_name(dir_cookies, first[0], name));
+    assert_false(dir_cookies_name(dir_cookies, first[6], name));
+    assert_true(dir_cookies_name(dir_cookies, first[7], name));
+    assert_true(dir_cookies_name(dir_cookies, first[9], name));
+    dir_cookies_free(dir_cookies);
 }
 
 int main(void)

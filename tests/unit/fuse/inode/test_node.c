@@ -433,14 +433,14 @@ static void what_others_change_is_trusted_no_more(void **state)
     (void)state;
     (void)look_up(table, d, "g", 4);
     (void)look_up(table, root, "other", 5);
-    assert_false(node_distrust(table, "/root/d/f", false, &forgetter)); /* it is on its way */
-    assert_true(node_distrust(table, "/root/d/f", false, &forgetter));
+    assert_false(node_invalidate(table, "/root/d/f", false, &forgetter)); /* it is on its way */
+    assert_true(node_invalidate(table, "/root/d/f", false, &forgetter));
     assert_int_equal(forgotten.count, 1);
     assert_int_equal(forgotten.inos[0], node_ino(table, f));
     assert_false(is_known(table, d, "f"));
     assert_true(is_known(table, d, "g"));
-    assert_true(node_distrust(table, "/root/d/new", false, &forgetter)); /* nobody knows it */
-    assert_true(node_distrust(table, "/other/d/g", false, &forgetter));
+    assert_true(node_invalidate(table, "/root/d/new", false, &forgetter)); /* nobody knows it */
+    assert_true(node_invalidate(table, "/other/d/g", false, &forgetter));
     assert_int_equal(forgotten.count, 1);
     assert_null(node_look_up(table, d, "new", status, asked_ns, &late));
     assert_true(late);
@@ -449,9 +449,9 @@ static void what_others_change_is_trusted_no_more(void **state)
     assert_ptr_equal(node, d);
     node_unhold(table, node);
     forgotten.unknown = 2; /* the directory, and g */
-    assert_false(node_distrust(table, "/root/d", true, &forgetter));
+    assert_false(node_invalidate(table, "/root/d", true, &forgetter));
     assert_int_equal(forgotten.count, 1);
-    assert_true(node_distrust(table, "/root/d", true, &forgetter));
+    assert_true(node_invalidate(table, "/root/d", true, &forgetter));
     assert_false(is_known(table, root, "d"));
     assert_false(is_known(table, d, "g"));
     assert_int_equal(forgotten.count, 3);
@@ -460,7 +460,7 @@ static void what_others_change_is_trusted_no_more(void **state)
     assert_false(is_known(table, d, "late"));
     (void)look_up(table, root, "d", 1);
     assert_true(is_known(table, root, "d"));
-    assert_true(node_distrust(table, "/", true, &forgetter)); /* the table's root among it */
+    assert_true(node_invalidate(table, "/", true, &forgetter)); /* the table's root among it */
     assert_false(is_known(table, root, "d"));
     alx_status_free(status);
     node_table_free(table);
@@ -608,12 +608,12 @@ static void the_kernel_is_told_what_it_may_keep_no_more(void **state)
 }
 
 /* How many have lapsed since the last call; the first is @node. */
-static size_t count_lapsed(struct node_table *table, const struct node *node)
+static size_t count_expired(struct node_table *table, const struct node *node)
 {
     struct buf inos = {0};
     size_t count;
 
-    node_take_lapsed(table, &inos);
+    node_take_expired(table, &inos);
     count = inos.length_bytes / sizeof(fuse_ino_t);
     if (count > 0) {
         assert_memory_equal(inos.data, &node->ino, sizeof(node->ino));
@@ -634,26 +634,26 @@ static void an_entrusted_file_lapses_when_it_changes(void **state)
     (void)state;
     assert_null(f->use); /* nobody uses it */
     node_table_keep(table, NODE_TRUSTED_LONG);
-    assert_int_equal(node_entrust(table, f, of_f), 0);
-    node_table_entrust(table, true);
-    assert_int_equal(node_entrust(table, f, of_g), 0); /* not what is known by now */
-    assert_in_range(node_entrust(table, f, of_f), 2 * TRUST_NS, NODE_KEPT_NS);
-    assert_int_equal(count_lapsed(table, f), 0);
-    node_lapse_all(table);
-    node_lapse_all(table);
-    assert_int_equal(count_lapsed(table, f), 1);
+    assert_int_equal(node_cache_long(table, f, of_f), 0);
+    node_table_cache_long(table, true);
+    assert_int_equal(node_cache_long(table, f, of_g), 0); /* not what is known by now */
+    assert_in_range(node_cache_long(table, f, of_f), 2 * TRUST_NS, NODE_KEPT_NS);
+    assert_int_equal(count_expired(table, f), 0);
+    node_expire_all(table);
+    node_expire_all(table);
+    assert_int_equal(count_expired(table, f), 1);
 
-    assert_true(node_entrust(table, f, of_f) > 0);
+    assert_true(node_cache_long(table, f, of_f) > 0);
     node_lock(table, f);
     node_changed(f, NULL);
     node_unlock(table, f);
-    assert_int_equal(count_lapsed(table, f), 1);
-    assert_int_equal(node_entrust(table, f, of_f), 0);
+    assert_int_equal(count_expired(table, f), 1);
+    assert_int_equal(node_cache_long(table, f, of_f), 0);
 
-    assert_true(node_entrust(table, g, of_g) > 0);
+    assert_true(node_cache_long(table, g, of_g) > 0);
     (void)look_up(table, root, "g", 3); /* another file has the name */
-    assert_int_equal(count_lapsed(table, g), 1);
-    assert_int_equal(node_entrust(table, g, of_g), 0);
+    assert_int_equal(count_expired(table, g), 1);
+    assert_int_equal(node_cache_long(table, g, of_g), 0);
     assert_true(node_kernel_name(table, g->ino, &directory, name));
     assert_string_equal(name, "g");
     assert_int_equal(directory, FUSE_ROOT_ID);
@@ -697,13 +697,13 @@ static void a_change_below_a_new_path_is_not_missed(void **state)
 
     (void)state;
     (void)look_up(table, d, "f", 2);
-    assert_true(node_distrust(table, "/d", false, &forgetter));
+    assert_true(node_invalidate(table, "/d", false, &forgetter));
     assert_false(node_missed_since(table, begun_ns));
-    assert_true(node_distrust(table, "/e/f", false, &forgetter));
+    assert_true(node_invalidate(table, "/e/f", false, &forgetter));
     assert_true(node_missed_since(table, begun_ns));
     assert_true(node_rename(table, root_of(table), "d", root_of(table), "e", NULL));
     assert_true(is_known(table, d, "f"));
-    assert_true(node_distrust(table, "/e", true, &forgetter));
+    assert_true(node_invalidate(table, "/e", true, &forgetter));
     assert_false(is_known(table, d, "f"));
     assert_false(node_missed_since(table, now() + 1));
     node_table_free(table);

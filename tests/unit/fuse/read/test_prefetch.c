@@ -30,7 +30,7 @@ struct reading {
     struct node_table *nodes;
     struct passthrough passthrough;
     struct open_files *opens;
-    struct ahead *ahead;
+    struct prefetch *prefetch;
 };
 
 static void begin_with(struct reading *reading, const struct fake_options *options,
@@ -47,11 +47,11 @@ static void begin_with(struct reading *reading, const struct fake_options *optio
     assert_int_equal(open_files_new(reading->fs, reading->nodes, &reading->passthrough, 10000,
                                     &reading->opens, &err),
                      ALX_OK);
-    assert_int_equal(ahead_new(&(struct ahead_options){.fs = reading->fs,
-                                                       .nodes = reading->nodes,
-                                                       .opens = reading->opens,
-                                                       .files_max = files_max},
-                               &reading->ahead, &err),
+    assert_int_equal(prefetch_new(&(struct prefetch_options){.fs = reading->fs,
+                                                             .nodes = reading->nodes,
+                                                             .opens = reading->opens,
+                                                             .files_max = files_max},
+                                  &reading->prefetch, &err),
                      ALX_OK);
 }
 
@@ -62,7 +62,7 @@ static void begin(struct reading *reading, unsigned files_max)
 
 static void end(struct reading *reading)
 {
-    ahead_free(reading->ahead);
+    prefetch_free(reading->prefetch);
     open_files_free(reading->opens);
     node_table_free(reading->nodes);
     alx_fs_close(reading->fs);
@@ -106,12 +106,12 @@ static void open_and_read(struct reading *reading, const char *path, size_t leng
     node_lock(reading->nodes, node);
     file = open_files_reuse(reading->opens, node, false, &mode);
     node_unlock(reading->nodes, node);
-    if (file != NULL && atomic_exchange(&file->ahead, false)) {
-        ahead_see_open(reading->ahead, node, true, READER);
+    if (file != NULL && atomic_exchange(&file->prefetch, false)) {
+        prefetch_see_open(reading->prefetch, node, true, READER);
     } else if (file == NULL) {
         struct alx_file *opened = NULL;
 
-        ahead_see_open(reading->ahead, node, false, READER);
+        prefetch_see_open(reading->prefetch, node, false, READER);
         assert_int_equal(alx_file_open(reading->fs, path, NULL, ALX_READ_DEFAULT, &opened, &err),
                          ALX_OK);
         file = open_files_add(reading->opens, node, opened, false, &mode);
@@ -131,8 +131,8 @@ static struct fake_counts counts(const struct reading *reading)
 /* What was begun is done then. */
 static void stop(struct reading *reading)
 {
-    ahead_free(reading->ahead);
-    reading->ahead = NULL;
+    prefetch_free(reading->prefetch);
+    reading->prefetch = NULL;
 }
 
 /* Until the worker has the file without anybody having read it. */
@@ -216,13 +216,13 @@ static void who_reads_in_order_finds_files_cached(void **state)
         read_files(&reading, "/d", i, i + 1);
     }
     stop(&reading);
-    assert_int_equal(counts(&reading).lease_misses, 4);
-    assert_int_equal(counts(&reading).ahead_files, 396); /* none twice */
-    assert_in_range(counts(&reading).ahead_requests, 1, 40);
+    assert_int_equal(counts(&reading).cache_handle_misses, 4);
+    assert_int_equal(counts(&reading).prefetch_files, 396); /* none twice */
+    assert_in_range(counts(&reading).prefetch_requests, 1, 40);
     assert_in_range(counts(&reading).many_requests, 1, 40);
     open_files_free(reading.opens);
     reading.opens = NULL;
-    for (long waited = 0; counts(&reading).leases_open > 0;
+    for (long waited = 0; counts(&reading).handles_open > 0;
          waited++) { /* the last are in no hurry */
         assert_true(waited < PATIENCE_MS);
         (void)nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
@@ -250,7 +250,7 @@ static void the_next_directories_are_fetched_too(void **state)
         (void)snprintf(path, sizeof(path), "/t/%03u", i);
         read_files(&reading, path, 0, 2);
     }
-    assert_int_equal(counts(&reading).lease_misses, 4);
+    assert_int_equal(counts(&reading).cache_handle_misses, 4);
     end(&reading);
 }
 
@@ -270,9 +270,9 @@ static void a_few_files_in_no_order_bring_no_others(void **state)
     (void)state;
     begin(&reading, 100);
     add_files(&reading, "/d", 100);
-    read_back(&reading, "/d", 50, AHEAD_SHUFFLED_MIN);
+    read_back(&reading, "/d", 50, PREFETCH_SHUFFLED_MIN);
     stop(&reading);
-    assert_int_equal(counts(&reading).ahead_requests, 0);
+    assert_int_equal(counts(&reading).prefetch_requests, 0);
     end(&reading);
 }
 
@@ -284,17 +284,18 @@ static void many_files_in_no_order_bring_their_neighbours(void **state)
     begin(&reading, 100);
     add_files(&reading, "/d", 100);
     add_files(&reading, "/c", 10);
-    read_back(&reading, "/d", 100, AHEAD_SHUFFLED_MIN);
+    read_back(&reading, "/d", 100, PREFETCH_SHUFFLED_MIN);
     read_files(&reading, "/d", 10, 11);
     wait_fetched(&reading, "/d/042");
-    assert_int_equal(counts(&reading).ahead_files, AHEAD_BATCH_FILES);
+    assert_int_equal(counts(&reading).prefetch_files, PREFETCH_BATCH_FILES);
     read_files(&reading, "/c", 5, 6); /* all of a small directory */
     wait_fetched(&reading, "/c/000");
     wait_fetched(&reading, "/c/009");
-    read_back(&reading, "/d", 43, AHEAD_BATCH_FILES);
+    read_back(&reading, "/d", 43, PREFETCH_BATCH_FILES);
     stop(&reading);
-    assert_int_equal(counts(&reading).ahead_requests, 2);
-    assert_in_range(counts(&reading).lease_misses, AHEAD_SHUFFLED_MIN + 1, AHEAD_SHUFFLED_MIN + 2);
+    assert_int_equal(counts(&reading).prefetch_requests, 2);
+    assert_in_range(counts(&reading).cache_handle_misses, PREFETCH_SHUFFLED_MIN + 1,
+                    PREFETCH_SHUFFLED_MIN + 2);
     end(&reading);
 }
 
@@ -307,7 +308,7 @@ static void several_workers_fetch_no_neighbours(void **state)
     add_files(&reading, "/d", 100);
     read_back(&reading, "/d", 50, 40);
     stop(&reading);
-    assert_int_equal(counts(&reading).ahead_requests, 0);
+    assert_int_equal(counts(&reading).prefetch_requests, 0);
     end(&reading);
 }
 
@@ -322,7 +323,7 @@ static void a_reader_of_few_files_ends_its_walk(void **state)
         read_files(&reading, "/d", i, i + 1);
     }
     stop(&reading);
-    assert_in_range(counts(&reading).ahead_files, 0, 40);
+    assert_in_range(counts(&reading).prefetch_files, 0, 40);
     end(&reading);
 }
 
@@ -337,7 +338,7 @@ static void a_full_cache_ends_a_walk(void **state)
     read_files(&reading, "/d", 0, 300);
     stop(&reading);
     /* Each try asks for some at once, and is followed by a pause twice as long. */
-    assert_in_range(counts(&reading).ahead_files, 0, 150);
+    assert_in_range(counts(&reading).prefetch_files, 0, 150);
     end(&reading);
 }
 
@@ -352,7 +353,7 @@ static void nothing_is_fetched_when_it_is_switched_off(void **state)
     add_files(&reading, "/e", 100);
     read_back(&reading, "/e", 100, 100);
     stop(&reading);
-    assert_int_equal(counts(&reading).ahead_requests, 0);
+    assert_int_equal(counts(&reading).prefetch_requests, 0);
     end(&reading);
 }
 

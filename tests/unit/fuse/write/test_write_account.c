@@ -41,7 +41,7 @@ static void one_pass_visits_every_handle(void **state)
         handle->writers = writers;
         handle->node = node_of(nodes, FUSE_ROOT_ID);
         node_hold(nodes, handle->node);
-        handle->private_fd = handle->backing_fd = -1;
+        handle->staging_fd = handle->backing_fd = -1;
         handle->references = 1;
         handle->kept = true; /* for readers that are gone: the visit retires it */
         (void)pthread_mutex_init(&handle->lock, NULL);

@@ -121,14 +121,14 @@ static void the_group_of_new_inodes_is_the_primary_one_or_the_users_name(void **
 static uint8_t *pack_acl(struct inode_view *inode, Alluxd__Journal__AclEntry **entries,
                          size_t count)
 {
-    Alluxd__Journal__Rare rare = ALLUXD__JOURNAL__RARE__INIT;
+    Alluxd__Journal__OptionalAttrs opt_attrs = ALLUXD__JOURNAL__OPTIONAL_ATTRS__INIT;
 
-    rare.n_acl = count;
-    rare.acl = entries;
-    uint8_t *packed = malloc(alluxd__journal__rare__get_packed_size(&rare));
-    inode->has_rare = true;
-    inode->rare = packed;
-    inode->rare_bytes = (uint32_t)alluxd__journal__rare__pack(&rare, packed);
+    opt_attrs.n_acl = count;
+    opt_attrs.acl = entries;
+    uint8_t *packed = malloc(alluxd__journal__optional_attrs__get_packed_size(&opt_attrs));
+    inode->has_opt_attrs = true;
+    inode->opt_attrs = packed;
+    inode->opt_attrs_bytes = (uint32_t)alluxd__journal__optional_attrs__pack(&opt_attrs, packed);
     return packed;
 }
 

@@ -752,9 +752,10 @@ static enum block_need need(struct world *world, int64_t block_id, unsigned copi
     return block_master_need(world->blocks, (uint64_t)block_id, &want, avoided, world->arena, out);
 }
 
-static enum block_need need_unsaved(struct world *world, int64_t block_id, struct block_copy *out)
+static enum block_need need_unpersisted(struct world *world, int64_t block_id,
+                                        struct block_copy *out)
 {
-    struct block_want want = {.copies = 1, .unsaved = true, .leaving = true};
+    struct block_want want = {.copies = 1, .unpersisted = true, .leaving = true};
     struct map avoided = {0};
 
     return block_master_need(world->blocks, (uint64_t)block_id, &want, &avoided, world->arena, out);
@@ -800,11 +801,11 @@ static void what_only_a_leaving_worker_has_is_copied_to_one_that_stays(void **st
 
     assert_int_equal(need(world, BLOCK_B, 1, &avoided, &copy), BLOCK_HAS_ENOUGH);
     assert_true(block_master_strands(world->blocks, one, (uint64_t)BLOCK_A));
-    assert_int_equal(need_unsaved(world, BLOCK_A, &copy), BLOCK_NEEDS_COPY);
+    assert_int_equal(need_unpersisted(world, BLOCK_A, &copy), BLOCK_NEEDS_COPY);
     assert_int_equal(copy.to_id, two);
     assert_string_equal(copy.from->host, "one");
     keep(world, two, BLOCK_A);
-    assert_int_equal(need_unsaved(world, BLOCK_A, &copy), BLOCK_HAS_ENOUGH);
+    assert_int_equal(need_unpersisted(world, BLOCK_A, &copy), BLOCK_HAS_ENOUGH);
     assert_false(block_master_strands(world->blocks, one, (uint64_t)BLOCK_A));
     assert_int_equal(need(world, BLOCK_A, 1, &avoided, &copy), BLOCK_HAS_ENOUGH);
     assert_int_equal(need(world, BLOCK_A, 2, &avoided, &copy), BLOCK_NEEDS_WORKER);
@@ -817,7 +818,7 @@ static void what_only_a_leaving_worker_has_is_copied_to_one_that_stays(void **st
 }
 
 /* As a client has them cached that reads from another host's worker. */
-static void an_evictable_copy_of_unsaved_data_does_not_let_a_worker_go(void **state)
+static void an_evictable_copy_of_unpersisted_data_does_not_let_a_worker_go(void **state)
 {
     struct world *world = *state;
     int64_t one = live_worker(world, "one", &BLOCK_A, 1),
@@ -825,10 +826,10 @@ static void an_evictable_copy_of_unsaved_data_does_not_let_a_worker_go(void **st
     int64_t three = live_worker(world, "three", NULL, 0);
     struct block_copy copy = {0};
 
-    assert_int_equal(need_unsaved(world, BLOCK_A, &copy), BLOCK_HAS_ENOUGH); /* nobody leaves */
+    assert_int_equal(need_unpersisted(world, BLOCK_A, &copy), BLOCK_HAS_ENOUGH); /* nobody leaves */
     leave(world, one, 0);
     assert_true(block_master_strands(world->blocks, one, (uint64_t)BLOCK_A));
-    assert_int_equal(need_unsaved(world, BLOCK_A, &copy), BLOCK_NEEDS_COPY);
+    assert_int_equal(need_unpersisted(world, BLOCK_A, &copy), BLOCK_NEEDS_COPY);
     assert_int_equal(copy.to_id, two); /* it only has to keep what it has */
     assert_string_equal(copy.from->host, "one");
     keep(world, two, BLOCK_A);
@@ -839,7 +840,7 @@ static void an_evictable_copy_of_unsaved_data_does_not_let_a_worker_go(void **st
     leave(world, one, 0);
     (void)beat(world, three, NULL, 0);
     assert_true(block_master_strands(world->blocks, one, (uint64_t)BLOCK_A));
-    assert_int_equal(need_unsaved(world, BLOCK_A, &copy), BLOCK_NEEDS_COPY);
+    assert_int_equal(need_unpersisted(world, BLOCK_A, &copy), BLOCK_NEEDS_COPY);
     assert_int_equal(copy.to_id, three);
     assert_string_equal(copy.from->host, "one");
 }
@@ -895,7 +896,7 @@ int main(void)
         T(whoever_holds_most_of_a_file_is_asked_and_then_each_other_one),
         T(surplus_replicas_are_removed_from_all_but_the_kept),
         T(what_only_a_leaving_worker_has_is_copied_to_one_that_stays),
-        T(an_evictable_copy_of_unsaved_data_does_not_let_a_worker_go),
+        T(an_evictable_copy_of_unpersisted_data_does_not_let_a_worker_go),
         T(a_lost_replica_is_made_by_whoever_has_room_and_answers),
         T(safe_mode_ends_with_time_or_when_all_who_came_registered),
         T(safe_mode_ends_with_time),

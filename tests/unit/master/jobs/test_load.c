@@ -798,14 +798,14 @@ static void what_may_not_be_evicted_is_no_room(void **state)
     Alluxd__Journal__SetAttributes pin = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
     uint64_t top = make_directory(ns, INODE_ROOT_ID, "t");
     uint64_t pinned = add_file(world, top, "pinned", 50 * MIB);
-    uint64_t unsaved = make_file(ns, INODE_ROOT_ID, "unsaved");
+    uint64_t unpersisted = make_file(ns, INODE_ROOT_ID, "unsaved");
     int64_t worker = add_worker(world, "a", 100 * MIB);
 
     pin.has_pinned = pin.pinned = true;
     assert_int_equal(try_set(ns, pinned, &pin), ALX_OK);
-    assert_int_equal(try_complete(ns, unsaved, 20 * MIB, INODE_NOT_PERSISTED), ALX_OK);
+    assert_int_equal(try_complete(ns, unpersisted, 20 * MIB, INODE_NOT_PERSISTED), ALX_OK);
     fill_with(world, worker, pinned);
-    fill_with(world, worker, unsaved);
+    fill_with(world, worker, unpersisted);
     (void)add_file(world, INODE_ROOT_ID, "more", 30 * MIB + 1);
     assert_refused(
         world, "/more", NULL,

@@ -23,11 +23,11 @@ static void assert_json(const ProtobufCMessage *message, const char *expected)
 static void what_is_not_set_is_left_out(void **state)
 {
     Alluxd__Journal__Command command = ALLUXD__JOURNAL__COMMAND__INIT;
-    Alluxd__Journal__Rare rare = ALLUXD__JOURNAL__RARE__INIT;
+    Alluxd__Journal__OptionalAttrs opt_attrs = ALLUXD__JOURNAL__OPTIONAL_ATTRS__INIT;
 
     (void)state;
     assert_json(&command.base, "{}");
-    assert_json(&rare.base, "{}"); /* has fields with defaults */
+    assert_json(&opt_attrs.base, "{}"); /* has fields with defaults */
 }
 
 static void every_kind_of_field_is_shown(void **state)

@@ -170,7 +170,7 @@ static int free_store(void **state)
 
 static void every_field_comes_back(void **state)
 {
-    static const uint8_t rare[] = {1, 2, 3, 0, 5};
+    static const uint8_t opt_attrs[] = {1, 2, 3, 0, 5};
     struct inode_view in = plain(id_file(77), ROOT, "name with blanks");
     struct inode_view out;
 
@@ -181,9 +181,10 @@ static void every_field_comes_back(void **state)
     in.access_ns = 999999;
     in.change_ns = 1700000000003000000;
     in.persistence = INODE_TO_BE_PERSISTED;
-    in.pinned = in.has_ttl = in.has_replication = in.has_rare = in.has_fingerprint = in.link = true;
-    in.rare = rare;
-    in.rare_bytes = sizeof(rare);
+    in.pinned = in.has_ttl = in.has_replication = in.has_opt_attrs = in.has_fingerprint = in.link =
+        true;
+    in.opt_attrs = opt_attrs;
+    in.opt_attrs_bytes = sizeof(opt_attrs);
     in.fingerprint_head = "TYPE:FILE CONTENT_HASH:";
     in.fingerprint = "xyz 12";
     in.fingerprint_bytes = 6;
@@ -206,8 +207,8 @@ static void every_field_comes_back(void **state)
     assert_int_equal(out.persistence, INODE_TO_BE_PERSISTED);
     assert_true(out.pinned && out.has_ttl && out.has_replication && out.completed && out.link);
     assert_false(out.directory || out.mount_point || out.children_loaded);
-    assert_int_equal(out.rare_bytes, sizeof(rare));
-    assert_memory_equal(out.rare, rare, sizeof(rare));
+    assert_int_equal(out.opt_attrs_bytes, sizeof(opt_attrs));
+    assert_memory_equal(out.opt_attrs, opt_attrs, sizeof(opt_attrs));
     assert_string_equal(out.fingerprint_head, in.fingerprint_head);
     assert_int_equal(out.fingerprint_bytes, 6);
     assert_memory_equal(out.fingerprint, "xyz 12", 6);
@@ -344,25 +345,25 @@ static void attributes_may_grow_shrink_and_vanish(void **state)
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
         struct inode_view out;
 
-        in.has_rare = sizes[i] > 0;
-        in.rare = data;
-        in.rare_bytes = sizes[i];
+        in.has_opt_attrs = sizes[i] > 0;
+        in.opt_attrs = data;
+        in.opt_attrs_bytes = sizes[i];
         put_view(&in);
         out = get(in.id);
-        assert_int_equal(out.has_rare, sizes[i] > 0);
+        assert_int_equal(out.has_opt_attrs, sizes[i] > 0);
         if (sizes[i] > 0) {
-            assert_int_equal(out.rare_bytes, sizes[i]);
-            assert_memory_equal(out.rare, data, sizes[i]);
+            assert_int_equal(out.opt_attrs_bytes, sizes[i]);
+            assert_memory_equal(out.opt_attrs, data, sizes[i]);
         }
         /* The attributes of a view that came from the store may be put back. */
         out.mode = 0600 + (uint32_t)i;
         put_view(&out);
         out = get(in.id);
         assert_int_equal(out.mode, 0600 + i);
-        assert_true(sizes[i] == 0 || memcmp(out.rare, data, sizes[i]) == 0);
+        assert_true(sizes[i] == 0 || memcmp(out.opt_attrs, data, sizes[i]) == 0);
     }
-    in.has_rare = true;
-    in.rare_bytes = 5000;
+    in.has_opt_attrs = true;
+    in.opt_attrs_bytes = 5000;
     put_view(&in); /* freed with the store, or a leak is reported */
     free(data);
 }

@@ -103,12 +103,12 @@ static void what_belongs_to_another_journal_is_dropped(void **state)
 /* How often something had to be brought from the disk until @look succeeded. */
 static unsigned fetches_until(struct metastore *store, bool (*look)(const struct metastore *store))
 {
-    struct metastore_far far = {0};
+    struct metastore_misses far = {0};
     bool unread = false;
     unsigned count = 0;
 
     (void)metastore_watch(&unread);
-    metastore_stay_near(&far);
+    metastore_use_memory_only(&far);
     while (!look(store)) {
         assert_true(unread);
         assert_true(far.any);
@@ -117,7 +117,7 @@ static unsigned fetches_until(struct metastore *store, bool (*look)(const struct
         metastore_fetch(store, &far);
     }
     assert_false(unread);
-    metastore_stay_near(NULL);
+    metastore_use_memory_only(NULL);
     (void)metastore_watch(NULL);
     return count;
 }
@@ -150,7 +150,7 @@ static void who_stays_near_reads_after_fetching(void **state)
     struct namespace *ns = open_namespace();
     struct metastore *store;
     struct inode_view view;
-    struct metastore_far far = {0};
+    struct metastore_misses far = {0};
 
     (void)state;
     assert_int_equal(fixture_mount_root(ns), ALX_OK);
@@ -165,9 +165,9 @@ static void who_stays_near_reads_after_fetching(void **state)
     }
     assert_int_equal(metastore_rocks_new(&options, &store, NULL), ALX_OK);
     assert_true(sees_a_child(store)); /* and who does not, reads as ever */
-    metastore_stay_near(&far);
+    metastore_use_memory_only(&far);
     assert_false(metastore_child(store, INODE_ROOT_ID, "nothing", 7, &view));
-    metastore_stay_near(NULL);
+    metastore_use_memory_only(NULL);
     metastore_free(store);
 }
 

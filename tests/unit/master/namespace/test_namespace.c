@@ -153,7 +153,7 @@ static uint64_t origin_of(uint64_t id)
 {
     struct arena *arena = arena_new(1u << 20);
     struct inode_view view = view_of(ns, id);
-    uint64_t origin_id = namespace_origin_id(&view, namespace_rare(&view, arena));
+    uint64_t origin_id = namespace_origin_id(&view, namespace_opt_attrs(&view, arena));
 
     arena_free(arena);
     return origin_id;
@@ -214,14 +214,14 @@ static void replace_content(uint64_t id, uint64_t unfinished_id, bool grows)
 static uint64_t grown_of(uint64_t id, bool grows)
 {
     struct arena *arena = arena_new(1u << 20);
-    const Alluxd__Journal__Rare *rare;
+    const Alluxd__Journal__OptionalAttrs *opt_attrs;
     struct inode_view view;
     uint64_t grown_id;
 
     replace_content(id, 0, grows);
     view = view_of(ns, id);
-    rare = namespace_rare(&view, arena);
-    grown_id = rare->has_grown_id ? rare->grown_id : id;
+    opt_attrs = namespace_opt_attrs(&view, arena);
+    grown_id = opt_attrs->has_grown_id ? opt_attrs->grown_id : id;
     arena_free(arena);
     return grown_id;
 }
@@ -242,7 +242,7 @@ static uint64_t displaced_of(const char *path)
 {
     struct arena *arena = arena_new(1u << 20);
     struct inode_view view = view_of(ns, id_of_path(ns, path));
-    uint64_t displaced_id = namespace_rare(&view, arena)->displaced_id;
+    uint64_t displaced_id = namespace_opt_attrs(&view, arena)->displaced_id;
 
     arena_free(arena);
     return displaced_id;
@@ -422,7 +422,7 @@ static void a_file_is_as_long_as_its_committed_blocks(void **state)
     assert_int_equal(try_complete(ns, id, -1, ALLUXD__JOURNAL__PERSISTENCE__TO_BE_PERSISTED),
                      ALX_OK);
     view = view_of(ns, id);
-    assert_true(view.completed && !view.has_rare);
+    assert_true(view.completed && !view.has_opt_attrs);
     assert_int_equal(view.length_bytes, 19 * FIXTURE_BLOCK_BYTES + 7);
     assert_int_equal(view.block_count, 20);
     assert_int_equal(namespace_block_length(&view, 19, arena), 7);
@@ -669,7 +669,7 @@ static void attributes_change_one_by_one(void **state)
     uint64_t id = finished_file(INODE_ROOT_ID, "f", 5, -1);
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
     struct arena *arena = arena_new(1u << 20);
-    const Alluxd__Journal__Rare *rare;
+    const Alluxd__Journal__OptionalAttrs *opt_attrs;
     struct inode_view view;
 
     (void)state;
@@ -686,12 +686,12 @@ static void attributes_change_one_by_one(void **state)
     assert_string_equal(view.owner, "bob");
     assert_string_equal(view.group, "staff");
     assert_int_equal(view.mode, 0600);
-    assert_true(view.pinned && view.has_rare && view.has_ttl && view.has_replication);
-    rare = namespace_rare(&view, arena);
-    assert_int_equal(rare->ttl_ms, 60000);
-    assert_int_equal(rare->ttl_start_ms, FIXTURE_WALL_MS);
-    assert_int_equal(rare->replication_min, 2);
-    assert_int_equal(rare->replication_max, -1);
+    assert_true(view.pinned && view.has_opt_attrs && view.has_ttl && view.has_replication);
+    opt_attrs = namespace_opt_attrs(&view, arena);
+    assert_int_equal(opt_attrs->ttl_ms, 60000);
+    assert_int_equal(opt_attrs->ttl_start_ms, FIXTURE_WALL_MS);
+    assert_int_equal(opt_attrs->replication_min, 2);
+    assert_int_equal(opt_attrs->replication_max, -1);
     assert_int_equal(namespace_set_count(ns, NAMESPACE_PINNED), 1);
     assert_int_equal(namespace_set_count(ns, NAMESPACE_TTL), 1);
     assert_int_equal(namespace_set_count(ns, NAMESPACE_REPLICATION), 1);
@@ -701,7 +701,7 @@ static void attributes_change_one_by_one(void **state)
     set.ttl_ms = -1;
     assert_int_equal(try_set(ns, id, &set), ALX_OK);
     view = view_of(ns, id);
-    assert_false(view.has_rare || view.has_ttl || view.has_replication || view.pinned);
+    assert_false(view.has_opt_attrs || view.has_ttl || view.has_replication || view.pinned);
     assert_int_equal(view.mode, 0600);
     assert_int_equal(namespace_set_count(ns, NAMESPACE_TTL), 0);
     alluxd__journal__set_attributes__init(&set);
@@ -776,15 +776,16 @@ static size_t xattrs_of(uint64_t id, char *out, size_t out_bytes)
 {
     struct arena *arena = arena_new(1u << 20);
     struct inode_view view = view_of(ns, id);
-    const Alluxd__Journal__Rare *rare = namespace_rare(&view, arena);
-    size_t count = rare->n_xattrs;
+    const Alluxd__Journal__OptionalAttrs *opt_attrs = namespace_opt_attrs(&view, arena);
+    size_t count = opt_attrs->n_xattrs;
 
     out[0] = '\0';
     for (size_t i = 0; i < count; i++) {
         size_t used = strlen(out);
 
-        (void)snprintf(out + used, out_bytes - used, "%s=%.*s ", rare->xattrs[i]->name,
-                       (int)rare->xattrs[i]->value.len, (const char *)rare->xattrs[i]->value.data);
+        (void)snprintf(out + used, out_bytes - used, "%s=%.*s ", opt_attrs->xattrs[i]->name,
+                       (int)opt_attrs->xattrs[i]->value.len,
+                       (const char *)opt_attrs->xattrs[i]->value.data);
     }
     arena_free(arena);
     return count;
@@ -830,14 +831,14 @@ static void xattrs_union_preserve_truncate_and_go(void **state)
     set.n_remove_xattrs = 1;
     set.remove_xattrs = gone;
     assert_int_equal(try_set(ns, id, &set), ALX_OK);
-    assert_false(view_of(ns, id).has_rare);
+    assert_false(view_of(ns, id).has_opt_attrs);
     /* At the limit, and one past it. */
     alluxd__journal__set_attributes__init(&set);
     set.n_set_xattrs = 1;
     set.set_xattrs = both;
     a.value = (ProtobufCBinaryData){.len = LIMIT_XATTR_BYTES, .data = big};
     assert_int_equal(try_set(ns, id, &set), ALX_OK);
-    assert_true(view_of(ns, id).rare_bytes > LIMIT_XATTR_BYTES);
+    assert_true(view_of(ns, id).opt_attrs_bytes > LIMIT_XATTR_BYTES);
     check_copy();
     a.value.len++;
     assert_int_equal(try_set(ns, id, &set), ALX_INVALID_ARGUMENT);
@@ -1398,12 +1399,12 @@ static enum alx_code try_link(uint64_t parent, const char *name, const char *tex
     Alluxd__Journal__NewInode inode;
     Alluxd__Journal__NewInode *inodes[] = {&inode};
     Alluxd__Journal__Command command = create_command(&create, inodes, 1, parent);
-    Alluxd__Journal__Rare rare = ALLUXD__JOURNAL__RARE__INIT;
+    Alluxd__Journal__OptionalAttrs opt_attrs = ALLUXD__JOURNAL__OPTIONAL_ATTRS__INIT;
 
     new_inode_init(&inode, ns, name, false);
     inode.has_completed = inode.completed = 1;
-    inode.rare = &rare;
-    rare.link = (char *)(uintptr_t)text;
+    inode.opt_attrs = &opt_attrs;
+    opt_attrs.link = (char *)(uintptr_t)text;
     return fixture_apply(ns, &command);
 }
 
@@ -1424,7 +1425,7 @@ static void a_link_keeps_its_text(void **state)
     assert_int_equal(try_set(ns, id, &set), ALX_OK);
     view = view_of(ns, id);
     assert_true(view.link && view.completed && !view.directory && view.block_count == 0);
-    assert_string_equal(namespace_rare(&view, arena)->link, "../some where");
+    assert_string_equal(namespace_opt_attrs(&view, arena)->link, "../some where");
     /* Nobody has to look after its data. */
     assert_int_equal(namespace_set_count(ns, NAMESPACE_CACHED), 0);
     assert_int_equal(namespace_set_count(ns, NAMESPACE_PINNED), 0);

@@ -95,14 +95,14 @@ static void random_create(struct namespace *ns)
     Alluxd__Journal__CreateInodes create;
     Alluxd__Journal__NewInode wire[3];
     Alluxd__Journal__NewInode *inodes[] = {&wire[0], &wire[1], &wire[2]};
-    Alluxd__Journal__Rare rare = ALLUXD__JOURNAL__RARE__INIT;
+    Alluxd__Journal__OptionalAttrs opt_attrs = ALLUXD__JOURNAL__OPTIONAL_ATTRS__INIT;
     char names[3][16];
     size_t count = 1 + random_below(3);
     struct inode_view parent = any_inode(ns, true);
     Alluxd__Journal__Command command = create_command(&create, inodes, count, parent.id);
     bool load = random_below(4) == 0;
 
-    rare.link = (char *)(uintptr_t) "../d1";
+    opt_attrs.link = (char *)(uintptr_t) "../d1";
     for (size_t i = 0; i < count; i++) {
         bool directory = i + 1 < count || random_below(4) == 0;
 
@@ -116,8 +116,8 @@ static void random_create(struct namespace *ns)
         if (load && !directory) {
             wire[i].has_completed = wire[i].completed = 1;
             wire[i].has_length_bytes = 1;
-            wire[i].rare = random_below(4) == 0 ? &rare : NULL;
-            wire[i].length_bytes = wire[i].rare == NULL ? random_below(1u << 20) : 0;
+            wire[i].opt_attrs = random_below(4) == 0 ? &opt_attrs : NULL;
+            wire[i].length_bytes = wire[i].opt_attrs == NULL ? random_below(1u << 20) : 0;
             wire[i].fingerprint =
                 (char *)(uintptr_t)(random_below(2) ? "TYPE:FILE CONTENT_HASH:abc "
                                                     : "TYPE:FILE OWNER:x CONTENT_HASH:(1,2) ");

@@ -46,7 +46,7 @@ static enum delegation_answer lend(struct fixture *fixture, uint64_t client, boo
 {
     const struct delegation_names names = {.known = knows_names, .complete = true};
 
-    return delegations_lend(fixture->delegations, DIRECTORY, client, &names);
+    return delegations_grant(fixture->delegations, DIRECTORY, client, &names);
 }
 
 static void only_the_client_that_has_a_directory_adds_to_it(void **state)
@@ -55,7 +55,7 @@ static void only_the_client_that_has_a_directory_adds_to_it(void **state)
 
     (void)state;
     begin(&fixture);
-    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_LENT);
+    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_GRANTED);
     assert_int_equal(add_name(&fixture, ANN), 0);
     assert_int_equal(lend(&fixture, BOB, false), DELEGATION_REFUSED);
     sim_clock_advance_ms(&fixture.sim, DELEGATION_HELD_MS - 1);
@@ -72,7 +72,7 @@ static void what_somebody_waited_for_is_not_lent_again_at_once(void **state)
 
     (void)state;
     begin(&fixture);
-    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_LENT);
+    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_GRANTED);
     assert_int_equal(add_name(&fixture, BOB), DELEGATION_HELD_MS);
     /* Not even kept: else the one who waits could wait for ever. */
     assert_int_equal(lend(&fixture, ANN, true), DELEGATION_REFUSED);
@@ -80,7 +80,7 @@ static void what_somebody_waited_for_is_not_lent_again_at_once(void **state)
     assert_int_equal(add_name(&fixture, BOB), 0);
     assert_int_equal(lend(&fixture, ANN, true), DELEGATION_REFUSED);
     sim_clock_advance_ms(&fixture.sim, 20000);
-    assert_int_equal(lend(&fixture, ANN, true), DELEGATION_LENT);
+    assert_int_equal(lend(&fixture, ANN, true), DELEGATION_GRANTED);
     delegations_free(fixture.delegations);
 }
 
@@ -90,14 +90,14 @@ static void names_are_told_again_after_somebody_else_added_one(void **state)
 
     (void)state;
     begin(&fixture);
-    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_LENT);
+    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_GRANTED);
     assert_int_equal(lend(&fixture, ANN, true), DELEGATION_RENEWED);
-    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_LENT); /* the answer was lost */
+    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_GRANTED); /* the answer was lost */
     sim_clock_advance_ms(&fixture.sim, 60000);
     assert_int_equal(lend(&fixture, ANN, true), DELEGATION_RENEWED); /* nobody was there */
     sim_clock_advance_ms(&fixture.sim, 60000);
     assert_int_equal(add_name(&fixture, BOB), 0);
-    assert_int_equal(lend(&fixture, ANN, true), DELEGATION_LENT);
+    assert_int_equal(lend(&fixture, ANN, true), DELEGATION_GRANTED);
     delegations_free(fixture.delegations);
 }
 
@@ -110,7 +110,7 @@ static void nothing_is_lent_while_a_name_is_being_added(void **state)
     assert_int_equal(begin_change(&fixture, BOB), 0);
     assert_int_equal(lend(&fixture, ANN, false), DELEGATION_REFUSED);
     delegations_end_change(fixture.delegations, DIRECTORY);
-    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_LENT);
+    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_GRANTED);
     delegations_take_back(fixture.delegations, DIRECTORY);
     assert_int_equal(add_name(&fixture, BOB), 0);
     delegations_free(fixture.delegations);
@@ -142,11 +142,11 @@ static void who_leads_again_does_not_trust_what_it_knew(void **state)
 
     (void)state;
     begin(&fixture);
-    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_LENT);
+    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_GRANTED);
     assert_int_equal(lend(&fixture, ANN, true), DELEGATION_RENEWED);
     delegations_lead(fixture.delegations);
     sim_clock_advance_ms(&fixture.sim, DELEGATION_HELD_MS);
-    assert_int_equal(lend(&fixture, ANN, true), DELEGATION_LENT);
+    assert_int_equal(lend(&fixture, ANN, true), DELEGATION_GRANTED);
     delegations_free(fixture.delegations);
 }
 
@@ -163,9 +163,9 @@ static void a_million_directories_are_forgotten_again(void **state)
         assert_int_equal(delegations_begin_change(fixture.delegations, &change), 0);
         delegations_end_change(fixture.delegations, id);
         if (id % 3 == 0) {
-            assert_int_equal(delegations_lend(fixture.delegations, id, ANN,
-                                              &(struct delegation_names){.complete = true}),
-                             DELEGATION_LENT);
+            assert_int_equal(delegations_grant(fixture.delegations, id, ANN,
+                                               &(struct delegation_names){.complete = true}),
+                             DELEGATION_GRANTED);
         }
         if (id % 100 == 0) {
             sim_clock_advance_ms(&fixture.sim, 1);
@@ -182,20 +182,20 @@ static void a_new_directory_stays_lent_where_the_store_may_have_more_names(void 
 
     (void)state;
     begin(&fixture);
-    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_LENT);
-    assert_int_equal(delegations_lend(fixture.delegations, DIRECTORY, ANN, &known),
+    assert_int_equal(lend(&fixture, ANN, false), DELEGATION_GRANTED);
+    assert_int_equal(delegations_grant(fixture.delegations, DIRECTORY, ANN, &known),
                      DELEGATION_REFUSED);
     delegations_note_new(fixture.delegations, DIRECTORY, true);
-    assert_int_equal(delegations_lend(fixture.delegations, DIRECTORY, BOB, &known),
+    assert_int_equal(delegations_grant(fixture.delegations, DIRECTORY, BOB, &known),
                      DELEGATION_REFUSED);
-    assert_int_equal(delegations_lend(fixture.delegations, DIRECTORY, ANN, &known),
+    assert_int_equal(delegations_grant(fixture.delegations, DIRECTORY, ANN, &known),
                      DELEGATION_RENEWED);
     sim_clock_advance_ms(&fixture.sim, DELEGATION_HELD_MS);
-    assert_int_equal(delegations_lend(fixture.delegations, DIRECTORY, ANN, &known),
+    assert_int_equal(delegations_grant(fixture.delegations, DIRECTORY, ANN, &known),
                      DELEGATION_REFUSED);
     assert_int_equal(lend(&fixture, ANN, true), DELEGATION_RENEWED);
     delegations_note_new(fixture.delegations, DIRECTORY, false);
-    assert_int_equal(delegations_lend(fixture.delegations, DIRECTORY, ANN, &known),
+    assert_int_equal(delegations_grant(fixture.delegations, DIRECTORY, ANN, &known),
                      DELEGATION_REFUSED);
     delegations_free(fixture.delegations);
 }

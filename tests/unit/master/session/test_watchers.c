@@ -11,7 +11,7 @@ struct asked {
     struct watch_question question;
     unsigned answers;
     size_t news;
-    struct watch_news last;
+    struct watch_event last;
     char path[64];
     bool keeps;
 };
@@ -47,7 +47,7 @@ static void take_answer(struct watch_question *question, const struct list_node 
     asked->answers++;
     asked->news = 0;
     list_for_each (node, news) {
-        asked->last = *container_of(node, struct watch_news, link);
+        asked->last = *container_of(node, struct watch_event, link);
         (void)snprintf(asked->path, sizeof(asked->path), "%s", asked->last.path);
         asked->news++;
     }

@@ -13,26 +13,26 @@
 
 static int make_news(void **state)
 {
-    *state = store_news_new(NAMES_MAX);
+    *state = ufs_events_new(NAMES_MAX);
     return *state == NULL ? -1 : 0;
 }
 
 static int free_news(void **state)
 {
-    store_news_free(*state);
+    ufs_events_free(*state);
     return 0;
 }
 
 static void changes_of_a_moment_come_together(void **state)
 {
-    struct store_news *news = *state;
+    struct ufs_events *news = *state;
     struct store_change *change;
 
-    assert_true(store_news_add(news, "/d", "a", false, 0));
-    assert_true(store_news_add(news, "/d", "b", false, 100));
-    assert_true(store_news_add(news, "/d", "a", false, 150));
-    assert_null(store_news_take(news, 150 + STORE_NEWS_SETTLE_MS - 1, BUSY_MAX_MS));
-    change = store_news_take(news, 150 + STORE_NEWS_SETTLE_MS, BUSY_MAX_MS);
+    assert_true(ufs_events_add(news, "/d", "a", false, 0));
+    assert_true(ufs_events_add(news, "/d", "b", false, 100));
+    assert_true(ufs_events_add(news, "/d", "a", false, 150));
+    assert_null(ufs_events_take(news, 150 + UFS_EVENTS_SETTLE_MS - 1, BUSY_MAX_MS));
+    change = ufs_events_take(news, 150 + UFS_EVENTS_SETTLE_MS, BUSY_MAX_MS);
     assert_non_null(change);
     assert_string_equal(change->path, "/d");
     assert_int_equal(change->name_count, 2);
@@ -40,19 +40,19 @@ static void changes_of_a_moment_come_together(void **state)
     assert_string_equal(change->names[1], "b");
     assert_false(change->whole || change->tree);
     store_change_free(change);
-    assert_null(store_news_take(news, 100000, BUSY_MAX_MS));
+    assert_null(ufs_events_take(news, 100000, BUSY_MAX_MS));
 }
 
 static void a_file_that_never_rests_is_looked_at_nevertheless(void **state)
 {
-    struct store_news *news = *state;
+    struct ufs_events *news = *state;
     struct store_change *change = NULL;
     uint64_t now_ms = 0;
 
     for (; change == NULL; now_ms += 50) {
-        assert_in_range(now_ms, 0, STORE_NEWS_QUIET_MS);
-        assert_true(store_news_add(news, "/d", "log", false, now_ms));
-        change = store_news_take(news, now_ms, BUSY_MAX_MS);
+        assert_in_range(now_ms, 0, UFS_EVENTS_QUIET_MS);
+        assert_true(ufs_events_add(news, "/d", "log", false, now_ms));
+        change = ufs_events_take(news, now_ms, BUSY_MAX_MS);
     }
     assert_int_equal(change->name_count, 1);
     store_change_free(change);
@@ -60,7 +60,7 @@ static void a_file_that_never_rests_is_looked_at_nevertheless(void **state)
 
 static void a_busy_directory_waits_for_quiet_but_not_for_ever(void **state)
 {
-    struct store_news *news = *state;
+    struct ufs_events *news = *state;
     struct store_change *change = NULL;
     char name[16];
     uint64_t now_ms = 0;
@@ -68,57 +68,57 @@ static void a_busy_directory_waits_for_quiet_but_not_for_ever(void **state)
     for (unsigned i = 0; change == NULL; i++, now_ms += 100) {
         assert_in_range(now_ms, 0, BUSY_MAX_MS);
         (void)snprintf(name, sizeof(name), "%u", i);
-        assert_true(store_news_add(news, "/busy", name, false, now_ms));
+        assert_true(ufs_events_add(news, "/busy", name, false, now_ms));
         /* The first few names are too few to call it busy. */
-        change = i < NAMES_MAX ? NULL : store_news_take(news, now_ms, BUSY_MAX_MS);
+        change = i < NAMES_MAX ? NULL : ufs_events_take(news, now_ms, BUSY_MAX_MS);
     }
     assert_int_equal(now_ms - 100, BUSY_MAX_MS);
     assert_true(change->whole);
     store_change_free(change);
     for (unsigned i = 0; i <= NAMES_MAX; i++) {
         (void)snprintf(name, sizeof(name), "%u", i);
-        assert_true(store_news_add(news, "/busy", name, false, now_ms));
+        assert_true(ufs_events_add(news, "/busy", name, false, now_ms));
     }
-    assert_null(store_news_take(news, now_ms + STORE_NEWS_QUIET_MS - 1, BUSY_MAX_MS));
-    change = store_news_take(news, now_ms + STORE_NEWS_QUIET_MS, BUSY_MAX_MS);
+    assert_null(ufs_events_take(news, now_ms + UFS_EVENTS_QUIET_MS - 1, BUSY_MAX_MS));
+    change = ufs_events_take(news, now_ms + UFS_EVENTS_QUIET_MS, BUSY_MAX_MS);
     assert_non_null(change);
     store_change_free(change);
 }
 
 static void what_could_not_be_looked_at_comes_again_with_what_is_new(void **state)
 {
-    struct store_news *news = *state;
+    struct ufs_events *news = *state;
     struct store_change *change;
 
-    assert_true(store_news_add(news, "/d", "a", false, 0));
-    assert_true(store_news_add(news, "/", "tree", true, 0));
-    change = store_news_take(news, 1000, BUSY_MAX_MS);
-    assert_true(store_news_add(news, "/d", "b", false, 1000));
-    assert_true(store_news_put_back(news, change, 1000));
-    change = store_news_take(news, 1000, BUSY_MAX_MS);
+    assert_true(ufs_events_add(news, "/d", "a", false, 0));
+    assert_true(ufs_events_add(news, "/", "tree", true, 0));
+    change = ufs_events_take(news, 1000, BUSY_MAX_MS);
+    assert_true(ufs_events_add(news, "/d", "b", false, 1000));
+    assert_true(ufs_events_put_back(news, change, 1000));
+    change = ufs_events_take(news, 1000, BUSY_MAX_MS);
     assert_string_equal(change->path, "/tree");
     assert_true(change->tree);
-    assert_true(store_news_put_back(news, change, 1001));
-    assert_null(store_news_take(news, 1000, BUSY_MAX_MS)); /* who took it knows an older time */
-    change = store_news_take(news, 2001, BUSY_MAX_MS);
+    assert_true(ufs_events_put_back(news, change, 1001));
+    assert_null(ufs_events_take(news, 1000, BUSY_MAX_MS)); /* who took it knows an older time */
+    change = ufs_events_take(news, 2001, BUSY_MAX_MS);
     assert_int_equal(change->name_count, 2);
     store_change_free(change);
-    change = store_news_take(news, 2001, BUSY_MAX_MS);
+    change = ufs_events_take(news, 2001, BUSY_MAX_MS);
     assert_true(change->tree);
     store_change_free(change);
 }
 
 static void too_much_is_refused_and_not_kept(void **state)
 {
-    struct store_news *news = *state;
+    struct ufs_events *news = *state;
     char path[16];
 
-    for (unsigned i = 0; i < STORE_NEWS_DIRECTORIES_MAX; i++) {
+    for (unsigned i = 0; i < UFS_EVENTS_DIRECTORIES_MAX; i++) {
         (void)snprintf(path, sizeof(path), "/%u", i);
-        assert_true(store_news_add(news, path, "a", false, 0));
+        assert_true(ufs_events_add(news, path, "a", false, 0));
     }
-    assert_true(store_news_add(news, "/0", "b", false, 0));
-    assert_false(store_news_add(news, "/one more", "a", false, 0));
+    assert_true(ufs_events_add(news, "/0", "b", false, 0));
+    assert_false(ufs_events_add(news, "/one more", "a", false, 0));
 }
 
 int main(void)

@@ -256,16 +256,16 @@ static void stand(struct pool_job *job)
 /* As Java's clients write it by short circuit: its room is needed twice for a moment. */
 static void write_block(struct fixture *fixture, uint64_t number, uint32_t sequence)
 {
-    struct private_options options = {.id = id_block(number, sequence),
+    struct staging_options options = {.id = id_block(number, sequence),
                                       .reserve_bytes = BLOCK_BYTES};
-    struct private_commit commit = {.facts = {id_file(number), 0, BLOCK_BYTES, NULL, 0},
-                                    .unsaved = true};
-    struct private_file *written;
+    struct staging_commit commit = {.facts = {id_file(number), 0, BLOCK_BYTES, NULL, 0},
+                                    .unpersisted = true};
+    struct staging_file *written;
     uint64_t length;
 
-    assert_ok(private_create(fixture->store, &options, &written, TEST_ERR));
-    assert_int_equal(truncate(private_path(written), BLOCK_BYTES), 0);
-    assert_ok(private_commit_block(written, options.id, &commit, &length, TEST_ERR));
+    assert_ok(staging_create(fixture->store, &options, &written, TEST_ERR));
+    assert_int_equal(truncate(staging_path(written), BLOCK_BYTES), 0);
+    assert_ok(staging_commit_block(written, options.id, &commit, &length, TEST_ERR));
 }
 
 static void a_copy_that_is_being_made_for_nobody_is_in_no_writers_way(void **state)
@@ -487,23 +487,23 @@ static void damage_lasts_no_longer_in_a_copy_than_in_its_block(void **state)
 static void nothing_is_copied_that_its_writer_may_still_change(void **state)
 {
     struct fixture fixture;
-    struct private_options options = {.id = id_file(1), .reserve_bytes = 2 * BLOCK_BYTES};
-    struct private_commit commit = {.facts = {id_file(1), 2 * BLOCK_BYTES, BLOCK_BYTES, NULL, 0},
+    struct staging_options options = {.id = id_file(1), .reserve_bytes = 2 * BLOCK_BYTES};
+    struct staging_commit commit = {.facts = {id_file(1), 2 * BLOCK_BYTES, BLOCK_BYTES, NULL, 0},
                                     .withhold = true};
-    struct private_file *written;
+    struct staging_file *written;
     struct cache_file *file;
     uint8_t data[PAGE_BYTES];
     int fd;
 
     (void)state;
     begin(&fixture);
-    assert_ok(private_create(fixture.store, &options, &written, TEST_ERR));
-    fd = open(private_path(written), O_WRONLY | O_CLOEXEC);
+    assert_ok(staging_create(fixture.store, &options, &written, TEST_ERR));
+    fd = open(staging_path(written), O_WRONLY | O_CLOEXEC);
     for (uint32_t page = 0; page < 2 * BLOCK_BYTES / PAGE_BYTES; page++) {
         fill_pattern(data, PAGE_BYTES, 10 + page);
         assert_int_equal(write(fd, data, PAGE_BYTES), PAGE_BYTES);
     }
-    assert_ok(private_commit_file(written, &commit, &file, TEST_ERR));
+    assert_ok(staging_commit_file(written, &commit, &file, TEST_ERR));
     assert_false(read_block(file, 1, 10));
     (void)close(fd);
     assert_true(read_block(file, 1, 10));

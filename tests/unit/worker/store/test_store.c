@@ -191,7 +191,7 @@ static void path_of(struct fixture *fixture, uint64_t number, char *out)
 
 /* --- Dormant files --- */
 
-static size_t dormant_count(struct store *store)
+static size_t compact_count(struct store *store)
 {
     size_t cursor = 0, count = 0;
     struct file_entry *entry;
@@ -199,7 +199,7 @@ static size_t dormant_count(struct store *store)
     store_run_once(store);
     store_lock(store);
     while ((entry = entry_next_locked(store, &cursor)) != NULL) {
-        count += entry->dormant;
+        count += entry->compact;
     }
     store_unlock(store);
     return count;
@@ -233,7 +233,7 @@ static bool count_first_block(void *count, uint64_t block_id, const struct tier_
     return true;
 }
 
-static void a_dormant_file_wakes_as_it_was(void **state)
+static void a_compact_file_wakes_as_it_was(void **state)
 {
     const struct record_identity identity = {true, -7, 1766700000123, UINT64_MAX - 5};
     const int64_t pinned = (int64_t)id_file(2);
@@ -254,7 +254,7 @@ static void a_dormant_file_wakes_as_it_was(void **state)
                 assert_ok(store_set_pinned(fixture.store, &pinned, 1, TEST_ERR));
             }
             copy_of(fixture.store, number, &before[number - 1]);
-            assert_int_equal(dormant_count(fixture.store),
+            assert_int_equal(compact_count(fixture.store),
                              life > 0 ? 1 + (number == 3) : number - 1);
             before[number - 1].refs--;
             before[number - 1].uses--;
@@ -263,7 +263,7 @@ static void a_dormant_file_wakes_as_it_was(void **state)
         store_for_each_block(fixture.store, count_first_block, &blocks);
         assert_int_equal(blocks, 3 * (life + 1));
         for (uint64_t number = 1; number <= 3; number++) {
-            assert_int_equal(dormant_count(fixture.store), 2);
+            assert_int_equal(compact_count(fixture.store), 2);
             copy_of(fixture.store, number, &after);
             assert_memory_equal(&after, &before[number - 1], sizeof(after));
         }
@@ -277,33 +277,33 @@ static void a_dormant_file_wakes_as_it_was(void **state)
 }
 
 /* Nobody has told the worker that there is no more of it. */
-static void a_file_that_was_written_by_blocks_goes_dormant_once_it_is_saved(void **state)
+static void a_file_that_was_written_by_blocks_goes_compact_once_it_is_saved(void **state)
 {
     const int64_t id = (int64_t)id_file(1);
-    const struct private_options options = {.id = id_block(1, 0), .reserve_bytes = 1000};
-    const struct private_commit commit = {.facts = {id_file(1), 0, 64 * MIB, NULL, 0},
-                                          .unsaved = true};
+    const struct staging_options options = {.id = id_block(1, 0), .reserve_bytes = 1000};
+    const struct staging_commit commit = {.facts = {id_file(1), 0, 64 * MIB, NULL, 0},
+                                          .unpersisted = true};
     struct fixture fixture;
-    struct private_file *written;
+    struct staging_file *written;
     struct cache_file after;
     uint64_t length;
 
     (void)state;
     begin(&fixture, "64MB");
     fixture.store->open_max = 0;
-    assert_ok(private_create(fixture.store, &options, &written, TEST_ERR));
-    assert_int_equal(truncate(private_path(written), 1000), 0);
-    assert_ok(private_commit_block(written, options.id, &commit, &length, TEST_ERR));
-    assert_int_equal(dormant_count(fixture.store), 0);
+    assert_ok(staging_create(fixture.store, &options, &written, TEST_ERR));
+    assert_int_equal(truncate(staging_path(written), 1000), 0);
+    assert_ok(staging_commit_block(written, options.id, &commit, &length, TEST_ERR));
+    assert_int_equal(compact_count(fixture.store), 0);
     store_set_saved(fixture.store, &id, 1);
-    assert_int_equal(dormant_count(fixture.store), 1);
+    assert_int_equal(compact_count(fixture.store), 1);
     copy_of(fixture.store, 1, &after);
     assert_false(after.length_exact);
     assert_int_equal(after.length_bytes, 1000);
     end(&fixture);
 }
 
-static void dormant_files_are_evicted_in_their_order(void **state)
+static void compact_files_are_evicted_in_their_order(void **state)
 {
     const char *const policies[] = {"LRUAnnotator", "LRFUAnnotator"};
     struct fixture fixture;
@@ -321,9 +321,9 @@ static void dormant_files_are_evicted_in_their_order(void **state)
         for (uint64_t number = 1; number <= 16; number++) {
             assert_true(cache_whole(fixture.store, number, MIB));
         }
-        assert_int_equal(dormant_count(fixture.store), 16);
+        assert_int_equal(compact_count(fixture.store), 16);
         assert_true(store_note_read(fixture.store, id_file(1)));
-        assert_int_equal(dormant_count(fixture.store), 16);
+        assert_int_equal(compact_count(fixture.store), 16);
         assert_false(cache_whole(fixture.store, 17, MIB));
         store_run_once(fixture.store);
         assert_true(store_has_block(fixture.store, id_block(1, 0)));
@@ -340,8 +340,9 @@ static void dormant_files_are_evicted_in_their_order(void **state)
 
 static void a_later_block_that_was_written_apart_waits_for_its_room(void **state)
 {
-    const struct private_commit commit = {
-        .facts = {id_file(20), 0, 4 * MIB, NULL, 0}, .unsaved = true, .timeout_ms = DEADLINE_MS};
+    const struct staging_commit commit = {.facts = {id_file(20), 0, 4 * MIB, NULL, 0},
+                                          .unpersisted = true,
+                                          .timeout_ms = DEADLINE_MS};
     struct fixture fixture;
 
     (void)state;
@@ -350,17 +351,17 @@ static void a_later_block_that_was_written_apart_waits_for_its_room(void **state
         assert_true(cache_whole(fixture.store, number, MIB));
     }
     for (uint32_t i = 0; i < 2; i++) {
-        const struct private_options options = {
+        const struct staging_options options = {
             .id = id_block(20, i), .reserve_bytes = 4 * MIB, .timeout_ms = DEADLINE_MS};
-        struct private_file *written;
+        struct staging_file *written;
         uint64_t length;
         int fd;
 
-        assert_ok(private_create(fixture.store, &options, &written, TEST_ERR));
-        fd = open(private_path(written), O_WRONLY | O_CLOEXEC);
+        assert_ok(staging_create(fixture.store, &options, &written, TEST_ERR));
+        fd = open(staging_path(written), O_WRONLY | O_CLOEXEC);
         assert_int_equal(posix_fallocate(fd, 0, 4 * MIB), 0);
         (void)close(fd);
-        assert_ok(private_commit_block(written, options.id, &commit, &length, TEST_ERR));
+        assert_ok(staging_commit_block(written, options.id, &commit, &length, TEST_ERR));
     }
     end(&fixture);
 }
@@ -528,18 +529,18 @@ static void eviction_makes_room_for_what_was_refused(void **state)
 static void nothing_is_evicted_for_what_cannot_fit(void **state)
 {
     struct fixture fixture;
-    struct private_options options = {.id = id_file(9)};
-    struct private_file *private = NULL;
+    struct staging_options options = {.id = id_file(9)};
+    struct staging_file *staging = NULL;
     struct alx_error err = {0};
 
     (void)state;
     begin(&fixture, "4MB");
     assert_true(cache_whole(fixture.store, 1, MIB));
-    assert_ok(private_create(fixture.store, &options, &private, TEST_ERR));
-    assert_int_equal(private_reserve(private, 5 * MIB, 0, &err), ALX_RESOURCE_EXHAUSTED);
+    assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
+    assert_int_equal(staging_reserve(staging, 5 * MIB, 0, &err), ALX_RESOURCE_EXHAUSTED);
     store_run_once(fixture.store);
     assert_true(store_has_block(fixture.store, id_block(1, 0)));
-    private_abort(private);
+    staging_abort(staging);
     end(&fixture);
 }
 
@@ -616,7 +617,7 @@ static void what_is_opened_and_not_there_is_no_hit(void **state)
     (void)state;
     begin(&fixture, "64MB");
     assert_ok(store_obtain(fixture.store, &facts, &file, TEST_ERR));
-    store_lease(file);
+    store_open_handle(file);
     assert_true(fill(file, 0, 3));
     assert_int_equal(metric_value(hits), hits_before);
     assert_int_equal(metric_value(misses), misses_before + 1);
@@ -679,7 +680,7 @@ static struct cache_file *pass(struct store *store, uint64_t number)
 
     assert_ok(store_obtain(store, &facts, &file, TEST_ERR));
     assert_true(fill(file, 0, 1));
-    assert_true(cache_file_facts(file).passing);
+    assert_true(cache_file_facts(file).transient);
     return file;
 }
 
@@ -701,7 +702,7 @@ static void what_passes_stays_while_its_room_is_not_needed(struct fixture *fixtu
     assert_int_equal(fixture->notes.added, added);
     /* An old mount keeps it open. */
     leased = pass(store, leased_number);
-    store_lease(leased);
+    store_open_handle(leased);
     assert_ok(cache_file_fd(leased, &fd, TEST_ERR));
     store_put(leased);
     /* What nobody uses goes first, then this. */
@@ -753,7 +754,7 @@ static void a_copy_makes_room_for_what_only_this_worker_reads(struct store *stor
     number = next_absent(store, copied + 1);
     assert_true(cache_whole(store, number, SMALL_BYTES));
     file = store_get(store, id_file(number));
-    assert_false(cache_file_facts(file).passing);
+    assert_false(cache_file_facts(file).transient);
     store_put(file);
     store_put(copy);
     while (store_has_block(store, id_block(copied, 0))) {
@@ -815,7 +816,7 @@ static void half_a_dataset_in_the_cache_gives_half_of_the_hits(void **state)
             store_want(file);
             assert_true(fill(file, 0, 1));
         }
-        assert_false(cache_file_facts(file).passing);
+        assert_false(cache_file_facts(file).transient);
         store_put(file);
     }
     end(&fixture);
@@ -863,7 +864,7 @@ static void a_path_gets_its_part_of_the_cache(void **state)
     end(&fixture);
 }
 
-static void leases_that_are_given_back_do_not_change_the_order(void **state)
+static void handles_that_are_given_back_do_not_change_the_order(void **state)
 {
     struct sim_clock clock;
     struct fixture fixture;
@@ -879,7 +880,7 @@ static void leases_that_are_given_back_do_not_change_the_order(void **state)
         assert_true(cache_whole(fixture.store, i, 2 * MIB));
         if (i <= 2) {
             leased[i - 1] = store_get(fixture.store, id_file(i));
-            store_lease(leased[i - 1]);
+            store_open_handle(leased[i - 1]);
             store_put(leased[i - 1]);
         }
     }
@@ -943,7 +944,7 @@ static void a_leased_file_is_unlinked_but_its_bytes_stay_and_count(void **state)
     file = store_get(fixture.store, id_file(1));
     assert_ok(cache_file_fd(file, &fd, TEST_ERR));
     store_put(file);
-    leased = store_lease_complete(fixture.store, &facts, &fd);
+    leased = store_open_complete_handle(fixture.store, &facts, &fd);
     assert_non_null(leased);
     fd = dup(fd); /* what a client gets */
     store_put(leased);
@@ -979,7 +980,7 @@ static void a_leased_file_goes_when_all_its_blocks_shall(void **state)
     assert_ok(store_obtain(fixture.store, &facts, &file, TEST_ERR));
     assert_true(fill(file, 0, 9));
     assert_ok(cache_file_fd(file, &fd, TEST_ERR));
-    leased = store_lease_complete(fixture.store, &facts, &fd);
+    leased = store_open_complete_handle(fixture.store, &facts, &fd);
     assert_non_null(leased);
     store_put(leased);
     store_put(file);
@@ -1172,7 +1173,7 @@ static void the_cache_is_warm_after_a_restart(void **state)
 static void a_lower_quota_drops_only_what_the_ufs_has(void **state)
 {
     const struct record_identity saved = {true, 1, 1000, 11};
-    const int64_t unsaved[] = {(int64_t)id_file(2), (int64_t)id_file(4), (int64_t)id_file(6)};
+    const int64_t unpersisted[] = {(int64_t)id_file(2), (int64_t)id_file(4), (int64_t)id_file(6)};
     struct fixture fixture;
 
     (void)state;
@@ -1189,7 +1190,7 @@ static void a_lower_quota_drops_only_what_the_ufs_has(void **state)
     store_close(fixture.store);
     set_quota(&fixture, "4MB");
     open_store(&fixture);
-    assert_ok(store_set_pinned(fixture.store, unsaved, 3, TEST_ERR));
+    assert_ok(store_set_pinned(fixture.store, unpersisted, 3, TEST_ERR));
     store_run_once(fixture.store);
     for (uint64_t number = 1; number <= 6; number++) {
         assert_int_equal(store_has_block(fixture.store, id_block(number, 0)), number % 2 == 0);
@@ -1198,7 +1199,7 @@ static void a_lower_quota_drops_only_what_the_ufs_has(void **state)
     assert_false(cache_whole(fixture.store, 7, MIB)); /* there is no room */
     /* They are saved now. */
     assert_ok(store_set_pinned(fixture.store, NULL, 0, TEST_ERR));
-    store_set_saved(fixture.store, unsaved, 3);
+    store_set_saved(fixture.store, unpersisted, 3);
     wait_until(cache_whole(fixture.store, 8, MIB));
     assert_true(used(fixture.store) <= 4 * MIB);
     end(&fixture);
@@ -1207,26 +1208,26 @@ static void a_lower_quota_drops_only_what_the_ufs_has(void **state)
 /* Neither for what is read, nor for what is written. */
 static void what_is_only_here_is_never_evicted(void **state)
 {
-    struct private_options options = {.id = id_file(1), .reserve_bytes = 6 * MIB};
-    struct private_commit commit = {.facts = facts_of(1, 6 * MIB), .unsaved = true};
-    struct private_file *private;
+    struct staging_options options = {.id = id_file(1), .reserve_bytes = 6 * MIB};
+    struct staging_commit commit = {.facts = facts_of(1, 6 * MIB), .unpersisted = true};
+    struct staging_file *staging;
     struct fixture fixture;
     struct alx_error err = {0};
     int64_t id;
 
     (void)state;
     begin(&fixture, "8MB");
-    assert_ok(private_create(fixture.store, &options, &private, TEST_ERR));
-    assert_int_equal(posix_fallocate(private_fd(private), 0, 6 * MIB), 0);
-    assert_ok(private_commit_file(private, &commit, NULL, TEST_ERR));
+    assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
+    assert_int_equal(posix_fallocate(staging_fd(staging), 0, 6 * MIB), 0);
+    assert_ok(staging_commit_file(staging, &commit, NULL, TEST_ERR));
     for (uint64_t number = 2; number < 10; number++) {
         wait_until(
             cache_whole(fixture.store, number, 2 * MIB)); /* these make room for each other */
     }
     assert_false(cache_whole(fixture.store, 10, 4 * MIB));
     options =
-        (struct private_options){.id = id_file(11), .reserve_bytes = 4 * MIB, .timeout_ms = 200};
-    assert_int_equal(private_create(fixture.store, &options, &private, &err),
+        (struct staging_options){.id = id_file(11), .reserve_bytes = 4 * MIB, .timeout_ms = 200};
+    assert_int_equal(staging_create(fixture.store, &options, &staging, &err),
                      ALX_RESOURCE_EXHAUSTED);
     assert_true(store_has_block(fixture.store, id_block(1, 0)));
     /* After a restart, too, until the master has said that it is saved. */
@@ -1242,21 +1243,21 @@ static void what_is_only_here_is_never_evicted(void **state)
     end(&fixture);
 }
 
-static void write_unsaved(struct store *store, uint64_t number, uint64_t length)
+static void write_unpersisted(struct store *store, uint64_t number, uint64_t length)
 {
-    struct private_options options = {.id = id_file(number), .reserve_bytes = length};
-    struct private_commit commit = {.facts = facts_of(number, length), .unsaved = true};
-    struct private_file *private;
+    struct staging_options options = {.id = id_file(number), .reserve_bytes = length};
+    struct staging_commit commit = {.facts = facts_of(number, length), .unpersisted = true};
+    struct staging_file *staging;
     uint8_t *data = malloc(MIB);
 
-    assert_ok(private_create(store, &options, &private, TEST_ERR));
+    assert_ok(staging_create(store, &options, &staging, TEST_ERR));
     for (uint64_t at = 0; at < length; at += MIB) {
         size_t bytes = length - at < MIB ? length - at : MIB;
 
         fill_pattern(data, bytes, id_file(number) + at / MIB);
-        assert_int_equal(pwrite(private_fd(private), data, bytes, (off_t)at), bytes);
+        assert_int_equal(pwrite(staging_fd(staging), data, bytes, (off_t)at), bytes);
     }
-    assert_ok(private_commit_file(private, &commit, NULL, TEST_ERR));
+    assert_ok(staging_commit_file(staging, &commit, NULL, TEST_ERR));
     free(data);
 }
 
@@ -1268,7 +1269,7 @@ static void set_policy(struct store *store, enum policy_kind kind)
 }
 
 /* The policy changes while the cache is full, and while a file is being read. */
-static void no_policy_evicts_what_is_pinned_unsaved_or_used(void **state)
+static void no_policy_evicts_what_is_pinned_unpersisted_or_used(void **state)
 {
     const int64_t pin = (int64_t)id_file(FILES + 1);
     struct cache_file *reader;
@@ -1278,7 +1279,7 @@ static void no_policy_evicts_what_is_pinned_unsaved_or_used(void **state)
     begin(&fixture, "8MB");
     assert_true(cache_whole(fixture.store, FILES + 1, SMALL_BYTES));
     assert_ok(store_set_pinned(fixture.store, &pin, 1, TEST_ERR));
-    write_unsaved(fixture.store, FILES + 2, SMALL_BYTES);
+    write_unpersisted(fixture.store, FILES + 2, SMALL_BYTES);
     assert_true(cache_whole(fixture.store, FILES + 3, SMALL_BYTES));
     reader = store_get(fixture.store, id_file(FILES + 3));
     for (unsigned turn = 0; turn < 2 * POLICY_KINDS; turn++) {
@@ -1380,7 +1381,7 @@ static void a_quota_is_changed_while_the_store_runs(void **state)
 
     (void)state;
     begin(&fixture, "4MB");
-    write_unsaved(fixture.store, 1, 3 * MIB);
+    write_unpersisted(fixture.store, 1, 3 * MIB);
     change_quota(&fixture, "16MB");
     for (uint64_t i = 2; i < 12; i++) {
         assert_true(cache_whole(fixture.store, i, MIB));
@@ -1501,7 +1502,7 @@ static void flipped_bits_are_found_in_all_that_is_cached(void **state)
     assert_true(cache_whole(fixture.store, 1, 3 * MIB + 5));
     assert_true(cache_whole(fixture.store, 2, 12000));
     assert_true(cache_whole(fixture.store, 3, 2 * MIB));
-    write_unsaved(fixture.store, 4, 2 * MIB);
+    write_unpersisted(fixture.store, 4, 2 * MIB);
     assert_int_equal(scrub(fixture.store), 0);
     path_of(&fixture, 1, path);
     flip_bit(path, 3 * MIB + 4);
@@ -1671,7 +1672,7 @@ static void what_is_only_here_outlives_the_index(void **state)
     (void)state;
     begin(&fixture, "64MB");
     log_set_level(LOG_LEVEL_OFF);
-    write_unsaved(fixture.store, 1, 2 * MIB);
+    write_unpersisted(fixture.store, 1, 2 * MIB);
     assert_true(cache_whole(fixture.store, 2, MIB));
     file = store_get(fixture.store, id_file(2));
     store_set_identity(file, &saved);
@@ -1708,7 +1709,7 @@ static void another_namespace_gets_nothing_and_deletes_nothing(void **state)
     begin(&fixture, "64MB");
     log_set_level(LOG_LEVEL_OFF);
     join(fixture.store, "one", 1000, 0);
-    write_unsaved(fixture.store, 1, 2 * MIB);
+    write_unpersisted(fixture.store, 1, 2 * MIB);
     assert_true(cache_whole(fixture.store, 2, MIB));
     file = store_get(fixture.store, id_file(2));
     store_set_identity(file, &saved);
@@ -1716,12 +1717,12 @@ static void another_namespace_gets_nothing_and_deletes_nothing(void **state)
     store_close(fixture.store);
     open_store(&fixture);
     before = store_last_version(fixture.store);
-    write_unsaved(fixture.store, 3, MIB); /* of the new one already */
+    write_unpersisted(fixture.store, 3, MIB); /* of the new one already */
     join(fixture.store, "two", 2000, before);
     assert_false(store_has_block(fixture.store, id_block(1, 0)));
     assert_false(store_has_block(fixture.store, id_block(2, 0)));
     assert_true(store_has_block(fixture.store, id_block(3, 0)));
-    write_unsaved(fixture.store, 1, MIB); /* the number is given out again */
+    write_unpersisted(fixture.store, 1, MIB); /* the number is given out again */
     store_close(fixture.store);
 
     /* As the log says. */
@@ -1746,9 +1747,9 @@ static void what_a_restored_master_forgot_is_set_aside(void **state)
     begin(&fixture, "64MB");
     log_set_level(LOG_LEVEL_OFF);
     join(fixture.store, "one", 1000, 0);
-    write_unsaved(fixture.store, 1, MIB);
+    write_unpersisted(fixture.store, 1, MIB);
     join(fixture.store, "restored", 1000, store_last_version(fixture.store));
-    write_unsaved(fixture.store, 2, MIB);
+    write_unpersisted(fixture.store, 2, MIB);
     for (uint64_t number = 1; number <= 2; number++) {
         assert_true(store_has_block(fixture.store, id_block(number, 0)));
         assert_ok(store_remove_block(fixture.store, id_block(number, 0), NULL, TEST_ERR));
@@ -1772,8 +1773,8 @@ static void what_is_only_here_is_set_aside_when_it_is_dropped(void **state)
     (void)state;
     begin(&fixture, "64MB");
     log_set_level(LOG_LEVEL_OFF);
-    write_unsaved(fixture.store, 1, 2 * MIB);
-    write_unsaved(fixture.store, 2, MIB);
+    write_unpersisted(fixture.store, 1, 2 * MIB);
+    write_unpersisted(fixture.store, 2, MIB);
     assert_ok(store_obtain(fixture.store, &other, &file, TEST_ERR));
     store_put(file);
     assert_ok(store_remove_block(fixture.store, id_block(2, 0), NULL,
@@ -1784,7 +1785,7 @@ static void what_is_only_here_is_set_aside_when_it_is_dropped(void **state)
     assert_true(find_cache_file(folder, 1, ".", path));
     assert_false(find_cache_file(folder, 2, "", path));
     assert_false(find_cache_file(folder, 2, ".", path));
-    write_unsaved(fixture.store, 5, MIB);
+    write_unpersisted(fixture.store, 5, MIB);
     path_of(&fixture, 5, path);
     store_close(fixture.store);
     fd = open(path, O_RDWR | O_CLOEXEC);
@@ -1794,7 +1795,7 @@ static void what_is_only_here_is_set_aside_when_it_is_dropped(void **state)
     assert_int_equal(scrub(fixture.store), 1);
     store_run_once(fixture.store);
     assert_true(find_cache_file(folder, 5, ".", path));
-    write_unsaved(fixture.store, 3, MIB);
+    write_unpersisted(fixture.store, 3, MIB);
     assert_true(cache_whole(fixture.store, 4, MIB));
     assert_int_equal(store_free_all(fixture.store), 1); /* by a user */
     assert_true(store_has_block(fixture.store, id_block(3, 0)));
@@ -1820,7 +1821,7 @@ static void what_a_store_has_is_no_only_copy_any_more(void **state)
     (void)state;
     begin(&fixture, "64MB");
     for (unsigned i = 0; i < 2; i++) {
-        write_unsaved(fixture.store, i + 1, MIB);
+        write_unpersisted(fixture.store, i + 1, MIB);
         path_of(&fixture, i + 1, paths[i]);
         assert_true(says_only_copy(paths[i]));
     }
@@ -1870,7 +1871,7 @@ static void an_index_with_a_bad_block_costs_only_what_that_lists(void **state)
     begin(&fixture, "64MB");
     log_set_level(LOG_LEVEL_OFF);
     for (uint64_t i = 1; i <= 500; i++) {
-        write_unsaved(fixture.store, i, 10);
+        write_unpersisted(fixture.store, i, 10);
     }
     for (int i = 0; i < 2; i++) { /* the log becomes a table at the next start */
         store_close(fixture.store);
@@ -1896,13 +1897,13 @@ static void an_index_with_a_bad_block_costs_only_what_that_lists(void **state)
 
 /* --- Writing --- */
 
-static void a_private_file_becomes_the_cache_file(void **state)
+static void a_staging_file_becomes_the_cache_file(void **state)
 {
     struct fixture fixture;
-    struct private_options options = {.id = id_file(5), .reserve_bytes = MIB};
-    struct private_commit commit = {
-        .facts = facts_of(5, 3 * MIB + 1), .sync = true, .unsaved = true};
-    struct private_file *private, *other;
+    struct staging_options options = {.id = id_file(5), .reserve_bytes = MIB};
+    struct staging_commit commit = {
+        .facts = facts_of(5, 3 * MIB + 1), .sync = true, .unpersisted = true};
+    struct staging_file *staging, *other;
     struct cache_file *file;
     struct alx_error err = {0};
     int64_t ids[2];
@@ -1910,19 +1911,19 @@ static void a_private_file_becomes_the_cache_file(void **state)
 
     (void)state;
     begin(&fixture, "4MB");
-    assert_ok(private_create(fixture.store, &options, &private, TEST_ERR));
-    assert_int_equal(private_create(fixture.store, &options, &other, &err), ALX_ALREADY_EXISTS);
-    assert_ok(private_reserve(private, 2 * MIB, 0, TEST_ERR));
-    assert_int_equal(private_reserve(private, 2 * MIB, 0, &err), ALX_RESOURCE_EXHAUSTED);
-    assert_ok(private_reserve(private, MIB, 0, TEST_ERR));
+    assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
+    assert_int_equal(staging_create(fixture.store, &options, &other, &err), ALX_ALREADY_EXISTS);
+    assert_ok(staging_reserve(staging, 2 * MIB, 0, TEST_ERR));
+    assert_int_equal(staging_reserve(staging, 2 * MIB, 0, &err), ALX_RESOURCE_EXHAUSTED);
+    assert_ok(staging_reserve(staging, MIB, 0, TEST_ERR));
     for (uint32_t page = 0; page < 4; page++) { /* random order is natural */
         uint32_t at = 3 - page;
         size_t length = at == 3 ? 1 : MIB;
 
         fill_pattern(data, length, id_file(5) + at);
-        assert_int_equal(pwrite(private_fd(private), data, length, (off_t)at * MIB), length);
+        assert_int_equal(pwrite(staging_fd(staging), data, length, (off_t)at * MIB), length);
     }
-    assert_ok(private_commit_file(private, &commit, &file, TEST_ERR));
+    assert_ok(staging_commit_file(staging, &commit, &file, TEST_ERR));
     assert_true(cache_file_facts(file).complete);
     assert_int_equal(used(fixture.store), 3 * MIB + 1);
     for (uint32_t page = 0; page < 4; page++) {
@@ -1933,10 +1934,10 @@ static void a_private_file_becomes_the_cache_file(void **state)
     assert_false(cache_whole(fixture.store, 6, 2 * MIB));
     store_run_once(fixture.store);
     assert_true(store_has_block(fixture.store, id_block(5, 0)));
-    assert_int_equal(store_list_unsaved(fixture.store, ids, 2), 1);
+    assert_int_equal(store_list_unpersisted(fixture.store, ids, 2), 1);
     assert_int_equal(ids[0], id_file(5));
     store_set_saved(fixture.store, ids, 1);
-    assert_int_equal(store_list_unsaved(fixture.store, ids, 2), 0);
+    assert_int_equal(store_list_unpersisted(fixture.store, ids, 2), 0);
     assert_false(cache_whole(fixture.store, 6, 2 * MIB));
     wait_until(cache_whole(fixture.store, 6, 2 * MIB));
     free(data);
@@ -1947,17 +1948,17 @@ static void a_private_file_becomes_the_cache_file(void **state)
 static struct cache_file *commit_open(struct store *store, uint64_t number, uint64_t length,
                                       int *out_fd)
 {
-    struct private_options options = {.id = id_file(number)};
-    struct private_commit commit = {.facts = facts_of(number, length), .withhold = true};
-    struct private_file *private;
+    struct staging_options options = {.id = id_file(number)};
+    struct staging_commit commit = {.facts = facts_of(number, length), .withhold = true};
+    struct staging_file *staging;
     struct cache_file *file;
 
-    assert_ok(private_create(store, &options, &private, TEST_ERR));
-    assert_ok(private_reserve(private, length, 0, TEST_ERR));
-    *out_fd = dup(private_fd(private));
+    assert_ok(staging_create(store, &options, &staging, TEST_ERR));
+    assert_ok(staging_reserve(staging, length, 0, TEST_ERR));
+    *out_fd = dup(staging_fd(staging));
     assert_int_equal(posix_fallocate(*out_fd, 0, (off_t)length), 0);
     assert_int_equal(pwrite(*out_fd, "first", 5, 0), 5);
-    assert_ok(private_commit_file(private, &commit, &file, TEST_ERR));
+    assert_ok(staging_commit_file(staging, &commit, &file, TEST_ERR));
     return file;
 }
 
@@ -2030,9 +2031,9 @@ static void what_a_program_writes_later_is_never_written_over(void **state)
 static void a_file_is_committed_while_a_program_goes_on_writing(void **state)
 {
     struct fixture fixture;
-    struct private_options options = {.id = id_file(5), .reserve_bytes = 20};
-    struct private_commit commit = {.facts = facts_of(5, 5), .unsaved = true, .withhold = true};
-    struct private_file *private;
+    struct staging_options options = {.id = id_file(5), .reserve_bytes = 20};
+    struct staging_commit commit = {.facts = facts_of(5, 5), .unpersisted = true, .withhold = true};
+    struct staging_file *staging;
     struct cache_file *file;
     struct stat status;
     char got[16] = {0};
@@ -2040,10 +2041,10 @@ static void a_file_is_committed_while_a_program_goes_on_writing(void **state)
 
     (void)state;
     begin(&fixture, "4MB");
-    assert_ok(private_create(fixture.store, &options, &private, TEST_ERR));
-    fd = dup(private_fd(private));
+    assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
+    fd = dup(staging_fd(staging));
     assert_int_equal(pwrite(fd, "first later", 11, 0), 11);
-    assert_ok(private_commit_file(private, &commit, &file, TEST_ERR));
+    assert_ok(staging_commit_file(staging, &commit, &file, TEST_ERR));
     assert_true(cache_file_facts(file).complete);
     assert_int_equal(cache_file_facts(file).length_bytes, 5);
     assert_int_equal(used(fixture.store), 5);
@@ -2063,10 +2064,10 @@ static void a_file_is_committed_while_a_program_goes_on_writing(void **state)
 static void holes_take_no_room(void **state)
 {
     struct fixture fixture;
-    struct private_options options = {.id = id_file(5)};
-    struct private_commit commit = {.facts = facts_of(5, 1024ull * MIB)};
+    struct staging_options options = {.id = id_file(5)};
+    struct staging_commit commit = {.facts = facts_of(5, 1024ull * MIB)};
     const int64_t id = (int64_t)id_file(5);
-    struct private_file *private;
+    struct staging_file *staging;
     struct cache_file *file;
     struct page_claim claim;
     uint8_t *data = malloc(MIB);
@@ -2074,12 +2075,12 @@ static void holes_take_no_room(void **state)
 
     (void)state;
     begin(&fixture, "4MB");
-    assert_ok(private_create(fixture.store, &options, &private, TEST_ERR));
-    assert_ok(private_reserve(private, MIB, 0, TEST_ERR));
+    assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
+    assert_ok(staging_reserve(staging, MIB, 0, TEST_ERR));
     fill_pattern(data, MIB, id_file(5) + 700);
-    assert_int_equal(pwrite(private_fd(private), data, MIB, (off_t)700 * MIB), MIB);
-    assert_int_equal(ftruncate(private_fd(private), (off_t)1024 * MIB), 0);
-    assert_ok(private_commit_file(private, &commit, &file, TEST_ERR));
+    assert_int_equal(pwrite(staging_fd(staging), data, MIB, (off_t)700 * MIB), MIB);
+    assert_int_equal(ftruncate(staging_fd(staging), (off_t)1024 * MIB), 0);
+    assert_ok(staging_commit_file(staging, &commit, &file, TEST_ERR));
     assert_true(cache_file_facts(file).complete);
     assert_in_range(used(fixture.store), MIB, MIB + 65536);
     store_put(file);
@@ -2105,38 +2106,38 @@ static void holes_take_no_room(void **state)
 }
 
 /* As one process appends: a private file with what is new behind a hole. NULL: it was refused. */
-static struct private_file *append_to(struct store *store, uint64_t number, uint64_t old_length,
+static struct staging_file *append_to(struct store *store, uint64_t number, uint64_t old_length,
                                       uint64_t next_number, uint64_t next_length)
 {
-    struct private_options options = {.id = id_file(next_number)};
+    struct staging_options options = {.id = id_file(next_number)};
     struct file_facts old = facts_of(number, old_length);
-    struct private_file *private;
+    struct staging_file *staging;
     struct alx_error err;
     uint8_t *data = malloc(MIB);
     bool fits;
 
-    assert_ok(private_create(store, &options, &private, TEST_ERR));
-    assert_ok(private_reserve(private, next_length - old_length, 0, TEST_ERR));
+    assert_ok(staging_create(store, &options, &staging, TEST_ERR));
+    assert_ok(staging_reserve(staging, next_length - old_length, 0, TEST_ERR));
     for (uint64_t at = old_length; at < next_length; at++) {
         data[at - old_length] = (uint8_t)at;
     }
-    assert_int_equal(pwrite(private_fd(private), data, next_length - old_length, (off_t)old_length),
+    assert_int_equal(pwrite(staging_fd(staging), data, next_length - old_length, (off_t)old_length),
                      next_length - old_length);
     free(data);
-    fits = private_continue(private, &old, &err) == ALX_OK;
+    fits = staging_continue(staging, &old, &err) == ALX_OK;
     if (!fits) {
         assert_int_equal(err.code, ALX_FAILED_PRECONDITION);
-        private_abort(private);
+        staging_abort(staging);
     }
-    return fits ? private : NULL;
+    return fits ? staging : NULL;
 }
 
-static struct cache_file *commit_as(struct private_file *private, uint64_t number, uint64_t length)
+static struct cache_file *commit_as(struct staging_file *staging, uint64_t number, uint64_t length)
 {
-    struct private_commit commit = {.facts = facts_of(number, length)};
+    struct staging_commit commit = {.facts = facts_of(number, length)};
     struct cache_file *file;
 
-    assert_ok(private_commit_file(private, &commit, &file, TEST_ERR));
+    assert_ok(staging_commit_file(staging, &commit, &file, TEST_ERR));
     return file;
 }
 
@@ -2172,16 +2173,16 @@ static void what_is_appended_takes_no_copy_of_the_rest(void **state)
 {
     const uint64_t old = 40 * MIB + 100, next = old + 7, last = next + MIB;
     struct fixture fixture;
-    struct private_file *private;
+    struct staging_file *staging;
     struct cache_file *file;
 
     (void)state;
     begin(&fixture, "64MB"); /* no room for two */
     assert_true(cache_whole(fixture.store, 1, old));
-    private = append_to(fixture.store, 1, old, 2, next);
-    assert_non_null(private);
+    staging = append_to(fixture.store, 1, old, 2, next);
+    assert_non_null(staging);
     assert_null(append_to(fixture.store, 1, old, 3, old + 9)); /* by somebody else, meanwhile */
-    file = commit_as(private, 2, next);
+    file = commit_as(staging, 2, next);
     assert_int_equal(used(fixture.store), next);
     check_page(file, 3);
     check_appended(file, old, next);
@@ -2216,7 +2217,7 @@ static void files_keep_their_pages_when_others_get_another_size(void **state)
 
     (void)state;
     begin(&fixture, "64MB");
-    write_unsaved(fixture.store, 1, 3 * MIB);
+    write_unpersisted(fixture.store, 1, 3 * MIB);
     assert_true(cache_whole(fixture.store, 2, old));
     store_close(fixture.store);
     place_configure(&fixture.place, "alluxio.worker.tieredstore.level0.dirs.path=%s/tier",
@@ -2249,7 +2250,7 @@ static void an_appender_that_fails_leaves_the_file_as_it_was(void **state)
     (void)state;
     begin(&fixture, "64MB");
     assert_true(cache_whole(fixture.store, 1, old));
-    private_abort(append_to(fixture.store, 1, old, 2, next));
+    staging_abort(append_to(fixture.store, 1, old, 2, next));
     file = store_get(fixture.store, id_file(1));
     check_appended(file, old, old);
     store_put(file);
@@ -2317,19 +2318,19 @@ static void versions_of_a_file_never_share_a_name(void **state)
     end(&fixture);
 }
 
-static void a_private_file_of_the_wrong_length_is_thrown_away(void **state)
+static void a_staging_file_of_the_wrong_length_is_thrown_away(void **state)
 {
     struct fixture fixture;
-    struct private_options options = {.id = id_file(5), .reserve_bytes = 1};
-    struct private_commit commit = {.facts = facts_of(5, 10)};
-    struct private_file *private;
+    struct staging_options options = {.id = id_file(5), .reserve_bytes = 1};
+    struct staging_commit commit = {.facts = facts_of(5, 10)};
+    struct staging_file *staging;
     struct alx_error err = {0};
 
     (void)state;
     begin(&fixture, "4MB");
-    assert_ok(private_create(fixture.store, &options, &private, TEST_ERR));
-    assert_int_equal(pwrite(private_fd(private), "abc", 3, 0), 3);
-    assert_int_equal(private_commit_file(private, &commit, NULL, &err), ALX_FAILED_PRECONDITION);
+    assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
+    assert_int_equal(pwrite(staging_fd(staging), "abc", 3, 0), 3);
+    assert_int_equal(staging_commit_file(staging, &commit, NULL, &err), ALX_FAILED_PRECONDITION);
     assert_int_equal(used(fixture.store), 0);
     assert_null(store_get(fixture.store, id_file(5)));
     end(&fixture);
@@ -2337,21 +2338,21 @@ static void a_private_file_of_the_wrong_length_is_thrown_away(void **state)
 
 static void write_and_leave(struct store *store, uint64_t number, const char *note)
 {
-    struct private_options options = {.id = id_file(number), .note = note};
-    struct private_file *private;
+    struct staging_options options = {.id = id_file(number), .note = note};
+    struct staging_file *staging;
 
-    assert_ok(private_create(store, &options, &private, TEST_ERR));
-    assert_int_equal(pwrite(private_fd(private), "abc", 3, 0), 3);
-    private_leave(private);
+    assert_ok(staging_create(store, &options, &staging, TEST_ERR));
+    assert_int_equal(pwrite(staging_fd(staging), "abc", 3, 0), 3);
+    staging_leave(staging);
     assert_int_equal(used(store), 0);
 }
 
 static void what_was_being_written_is_there_for_the_next_worker(void **state)
 {
     struct fixture fixture;
-    struct private_commit commit = {.facts = facts_of(5, 3)};
-    struct private_file *private;
-    char note[PRIVATE_NOTE_BYTES];
+    struct staging_commit commit = {.facts = facts_of(5, 3)};
+    struct staging_file *staging;
+    char note[STAGING_NOTE_BYTES];
     uint64_t id = 0;
     int program;
 
@@ -2364,17 +2365,17 @@ static void what_was_being_written_is_there_for_the_next_worker(void **state)
         open_store(&fixture);
         assert_in_range(used(fixture.store), 1, MIB); /* whole blocks of the disk */
     }
-    private = store_take_left(fixture.store, &id, note);
-    assert_non_null(private);
+    staging = store_take_left(fixture.store, &id, note);
+    assert_non_null(staging);
     assert_int_equal(id, id_file(5));
     assert_string_equal(note, "8.fedcba9876543210");
     assert_null(store_take_left(fixture.store, &id, note));
-    assert_ok(private_open(private, TEST_ERR));
-    program = dup(private_fd(private)); /* as it was sent to it */
-    assert_true(private_is_held(private, false));
+    assert_ok(staging_open(staging, TEST_ERR));
+    program = dup(staging_fd(staging)); /* as it was sent to it */
+    assert_true(staging_is_held(staging, false));
     assert_int_equal(close(program), 0);
-    assert_false(private_is_held(private, true));
-    assert_ok(private_commit_file(private, &commit, NULL, TEST_ERR));
+    assert_false(staging_is_held(staging, true));
+    assert_ok(staging_commit_file(staging, &commit, NULL, TEST_ERR));
     assert_int_equal(used(fixture.store), 3);
     store_close(fixture.store);
     open_store(&fixture);
@@ -2387,8 +2388,8 @@ static void what_was_being_written_is_there_for_the_next_worker(void **state)
 static void only_the_newest_that_was_left_of_a_file_counts(void **state)
 {
     struct fixture fixture;
-    struct private_file *private;
-    char note[PRIVATE_NOTE_BYTES];
+    struct staging_file *staging;
+    char note[STAGING_NOTE_BYTES];
     uint64_t id;
 
     (void)state;
@@ -2402,10 +2403,10 @@ static void only_the_newest_that_was_left_of_a_file_counts(void **state)
     store_close(fixture.store);
     open_store(&fixture);
     for (unsigned i = 0; i < 2; i++) {
-        private = store_take_left(fixture.store, &id, note);
-        assert_non_null(private);
+        staging = store_take_left(fixture.store, &id, note);
+        assert_non_null(staging);
         assert_string_equal(note, id == id_file(5) ? "8.5" : "8.6");
-        private_abort(private);
+        staging_abort(staging);
     }
     assert_null(store_take_left(fixture.store, &id, note));
     assert_int_equal(used(fixture.store), 0);
@@ -2415,8 +2416,8 @@ static void only_the_newest_that_was_left_of_a_file_counts(void **state)
 static void more_can_be_left_than_there_are_descriptors(void **state)
 {
     struct fixture fixture;
-    struct private_file *private;
-    char note[PRIVATE_NOTE_BYTES];
+    struct staging_file *staging;
+    char note[STAGING_NOTE_BYTES];
     struct rlimit files, few;
     uint64_t id, count = 0;
 
@@ -2430,9 +2431,9 @@ static void more_can_be_left_than_there_are_descriptors(void **state)
     few = (struct rlimit){.rlim_cur = 250, .rlim_max = files.rlim_max};
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &few), 0);
     open_store(&fixture);
-    while ((private = store_take_left(fixture.store, &id, note)) != NULL) {
-        assert_ok(private_open(private, TEST_ERR));
-        private_abort(private);
+    while ((staging = store_take_left(fixture.store, &id, note)) != NULL) {
+        assert_ok(staging_open(staging, TEST_ERR));
+        staging_abort(staging);
         count++;
     }
     assert_int_equal(count, 300);
@@ -2461,16 +2462,16 @@ static unsigned listed_blocks(struct store *store)
 static void withheld_blocks_are_nobodys_affair_until_they_are_told(void **state)
 {
     struct fixture fixture;
-    struct private_options options = {.id = id_file(5), .reserve_bytes = 3};
-    struct private_commit commit = {.facts = facts_of(5, 3), .withhold = true};
-    struct private_file *private;
+    struct staging_options options = {.id = id_file(5), .reserve_bytes = 3};
+    struct staging_commit commit = {.facts = facts_of(5, 3), .withhold = true};
+    struct staging_file *staging;
     struct cache_file *file;
 
     (void)state;
     begin(&fixture, "4MB");
-    assert_ok(private_create(fixture.store, &options, &private, TEST_ERR));
-    assert_int_equal(pwrite(private_fd(private), "abc", 3, 0), 3);
-    assert_ok(private_commit_file(private, &commit, &file, TEST_ERR));
+    assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
+    assert_int_equal(pwrite(staging_fd(staging), "abc", 3, 0), 3);
+    assert_ok(staging_commit_file(staging, &commit, &file, TEST_ERR));
     assert_true(cache_file_facts(file).complete);
     assert_int_equal(fixture.notes.added, 0);
     assert_int_equal(listed_blocks(fixture.store), 0);
@@ -2587,14 +2588,14 @@ static void the_presence_map_shows_pages_as_they_come(void **state)
     begin(&fixture, "64MB");
     assert_ok(store_obtain(fixture.store, &facts, &file, TEST_ERR));
     assert_true(fill(file, 0, 1));
-    store_lease(file);
-    assert_ok(store_lease_map(file, &fd, TEST_ERR));
+    store_open_handle(file);
+    assert_ok(store_handle_map(file, &fd, TEST_ERR));
     assert_int_equal(pread(fd, map, sizeof(map), 0), sizeof(map));
-    assert_true(lease_map_has_range(map, MIB, 0, MIB));
-    assert_false(lease_map_has_range(map, MIB, 0, MIB + 1));
+    assert_true(cache_handle_map_has_range(map, MIB, 0, MIB));
+    assert_false(cache_handle_map_has_range(map, MIB, 0, MIB + 1));
     assert_true(fill(file, 1, 19));
     assert_int_equal(pread(fd, map, sizeof(map), 0), sizeof(map));
-    assert_true(lease_map_has_range(map, MIB, 0, 20 * MIB));
+    assert_true(cache_handle_map_has_range(map, MIB, 0, 20 * MIB));
     assert_int_equal(pwrite(fd, "x", 1, 0), -1); /* read-only */
     store_put(file);
     store_unlease(file);
@@ -2621,9 +2622,9 @@ static void begin_with_two_tiers(struct fixture *fixture, const char *fast_quota
 static void a_slow_disk_holds_up_no_other_directory(void **state)
 {
     struct fixture fixture;
-    struct private_options options = {.id = id_file(2)};
-    struct private_commit commit = {.facts = facts_of(2, 0), .sync = true};
-    struct private_file *private;
+    struct staging_options options = {.id = id_file(2)};
+    struct staging_commit commit = {.facts = facts_of(2, 0), .sync = true};
+    struct staging_file *staging;
     struct index *slow;
 
     (void)state;
@@ -2631,8 +2632,8 @@ static void a_slow_disk_holds_up_no_other_directory(void **state)
     slow = store_tiers(fixture.store)->dirs[1]->index;
     assert_true(cache_whole(fixture.store, 1, 8 * MIB)); /* there */
     index_lock(slow);                                    /* as while it syncs */
-    assert_ok(private_create(fixture.store, &options, &private, TEST_ERR));
-    assert_ok(private_commit_file(private, &commit, NULL, TEST_ERR));
+    assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
+    assert_ok(staging_commit_file(staging, &commit, NULL, TEST_ERR));
     store_run_once(fixture.store);
     index_unlock(slow);
     store_close(fixture.store);
@@ -2743,56 +2744,56 @@ static void a_file_that_outgrows_its_tier_moves_down(void **state)
 static void a_file_is_begun_in_a_tier_that_can_hold_it(void **state)
 {
     struct fixture fixture;
-    struct private_options options = {.id = id_file(2), .expected_bytes = 30 * MIB};
-    struct private_file *private;
+    struct staging_options options = {.id = id_file(2), .expected_bytes = 30 * MIB};
+    struct staging_file *staging;
 
     (void)state;
     begin_with_two_tiers(&fixture, "4MB");
     assert_true(cache_whole(fixture.store, 1, 40 * MIB)); /* it has to go for that */
-    assert_ok(private_create(fixture.store, &options, &private, TEST_ERR));
-    assert_ok(private_reserve(private, 30 * MIB, DEADLINE_MS, TEST_ERR));
+    assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
+    assert_ok(staging_reserve(staging, 30 * MIB, DEADLINE_MS, TEST_ERR));
     assert_int_equal(used(fixture.store), 0);
-    private_abort(private);
+    staging_abort(staging);
     end(&fixture);
 }
 
-static void a_private_file_that_outgrows_its_tier_moves_down(void **state)
+static void a_staging_file_that_outgrows_its_tier_moves_down(void **state)
 {
     struct fixture fixture;
-    struct private_options options = {.id = id_file(2), .reserve_bytes = MIB, .note = "a.1"};
-    struct private_file *private;
+    struct staging_options options = {.id = id_file(2), .reserve_bytes = MIB, .note = "a.1"};
+    struct staging_file *staging;
     struct alx_error err = {0};
     struct cache_file *file;
-    char note[PRIVATE_NOTE_BYTES], byte = 0;
+    char note[STAGING_NOTE_BYTES], byte = 0;
 
     (void)state;
     begin_with_two_tiers(&fixture, "4MB");
-    assert_ok(private_create(fixture.store, &options, &private, TEST_ERR));
-    assert_int_equal(pwrite(private_fd(private), "x", 1, 7), 1);
-    assert_int_equal(private_reserve(private, 4 * MIB, UINT32_MAX, &err), ALX_RESOURCE_EXHAUSTED);
-    assert_int_equal(private_move(private, 64 * MIB, UINT32_MAX, &err), ALX_RESOURCE_EXHAUSTED);
-    assert_ok(private_move(private, 4 * MIB, 0, TEST_ERR));
+    assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
+    assert_int_equal(pwrite(staging_fd(staging), "x", 1, 7), 1);
+    assert_int_equal(staging_reserve(staging, 4 * MIB, UINT32_MAX, &err), ALX_RESOURCE_EXHAUSTED);
+    assert_int_equal(staging_move(staging, 64 * MIB, UINT32_MAX, &err), ALX_RESOURCE_EXHAUSTED);
+    assert_ok(staging_move(staging, 4 * MIB, 0, TEST_ERR));
     assert_int_equal(used(fixture.store), 0);
     assert_int_equal(store_tier_usage(fixture.store, 1).used_bytes, 5 * MIB);
-    private_leave(private);
+    staging_leave(staging);
     store_close(fixture.store);
     open_store(&fixture);
-    private = store_take_left_of(fixture.store, id_file(2), note);
+    staging = store_take_left_of(fixture.store, id_file(2), note);
     assert_string_equal(note, "a.1");
-    assert_ok(private_open(private, TEST_ERR));
-    assert_int_equal(pread(private_fd(private), &byte, 1, 7), 1);
+    assert_ok(staging_open(staging, TEST_ERR));
+    assert_int_equal(pread(staging_fd(staging), &byte, 1, 7), 1);
     assert_int_equal(byte, 'x');
-    private_abort(private);
+    staging_abort(staging);
     /* The kernel writes without asking. */
-    options = (struct private_options){.id = id_file(3)};
-    assert_ok(private_create(fixture.store, &options, &private, TEST_ERR));
+    options = (struct staging_options){.id = id_file(3)};
+    assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
     for (uint32_t page = 0; page < 6; page++) {
         static uint8_t data[MIB];
 
         fill_pattern(data, MIB, id_file(3) + page);
-        assert_int_equal(pwrite(private_fd(private), data, MIB, (off_t)page * MIB), MIB);
+        assert_int_equal(pwrite(staging_fd(staging), data, MIB, (off_t)page * MIB), MIB);
     }
-    assert_ok(private_commit_file(private, &(struct private_commit){.facts = facts_of(3, 6 * MIB)},
+    assert_ok(staging_commit_file(staging, &(struct staging_commit){.facts = facts_of(3, 6 * MIB)},
                                   &file, TEST_ERR));
     assert_int_equal(cache_file_facts(file).dir->level, 1);
     check_page(file, 5);
@@ -2892,7 +2893,7 @@ static unsigned dir_of(struct store *store, uint64_t number)
     return position;
 }
 
-static void write_unsaved_block(struct store *store, uint32_t sequence)
+static void write_unpersisted_block(struct store *store, uint32_t sequence)
 {
     struct block_writer_options options = {.facts = {id_file(1), STORE_LENGTH_UNKNOWN, MIB},
                                            .sequence = sequence};
@@ -2918,13 +2919,13 @@ static void blocks_that_are_in_one_directory_alone_are_kept(void **state)
     (void)snprintf(away, sizeof(away), "%s/away", fixture.place.root);
     assert_int_equal(mkdir(path, 0755), 0);
     open_store(&fixture);
-    write_unsaved_block(fixture.store, 0);
-    write_unsaved_block(fixture.store, 1);
+    write_unpersisted_block(fixture.store, 0);
+    write_unpersisted_block(fixture.store, 1);
     assert_int_equal(dir_of(fixture.store, 1), 0);
     store_close(fixture.store);
     assert_int_equal(rename(path, away), 0);
     open_store(&fixture);
-    write_unsaved_block(fixture.store, 2);
+    write_unpersisted_block(fixture.store, 2);
     store_close(fixture.store);
     assert_int_equal(rename(away, path), 0);
     open_store(&fixture);
@@ -2938,31 +2939,31 @@ static void blocks_that_are_in_one_directory_alone_are_kept(void **state)
 static void what_may_not_be_evicted_moves_down_for_who_waits(void **state)
 {
     struct fixture fixture;
-    struct private_options options = {.id = id_file(3), .reserve_bytes = MIB};
-    struct private_file *private;
+    struct staging_options options = {.id = id_file(3), .reserve_bytes = MIB};
+    struct staging_file *staging;
     struct cache_file *file;
 
     (void)state;
     begin_with_two_tiers(&fixture, "4MB");
-    write_unsaved(fixture.store, 1, 2 * MIB);
-    write_unsaved(fixture.store, 2, MIB);
-    assert_ok(private_create(fixture.store, &options, &private, TEST_ERR));
-    assert_ok(private_reserve(private, 2 * MIB, DEADLINE_MS, TEST_ERR));
+    write_unpersisted(fixture.store, 1, 2 * MIB);
+    write_unpersisted(fixture.store, 2, MIB);
+    assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
+    assert_ok(staging_reserve(staging, 2 * MIB, DEADLINE_MS, TEST_ERR));
     assert_int_equal(used(fixture.store), 3 * MIB);
     assert_int_equal(dir_of(fixture.store, 2), 1);
     assert_int_equal(dir_of(fixture.store, 1), 1);
     file = store_get(fixture.store, id_file(1));
     check_page(file, 1);
     store_put(file);
-    private_abort(private);
+    staging_abort(staging);
     end(&fixture);
 }
 
 static void what_may_not_be_evicted_makes_room_beside_itself(void **state)
 {
     struct fixture fixture;
-    struct private_options options = {.id = id_file(3), .reserve_bytes = MIB};
-    struct private_file *private;
+    struct staging_options options = {.id = id_file(3), .reserve_bytes = MIB};
+    struct staging_file *staging;
     char path[PATH_MAX];
 
     (void)state;
@@ -2970,16 +2971,16 @@ static void what_may_not_be_evicted_makes_room_beside_itself(void **state)
     (void)snprintf(path, sizeof(path), "%s/on", fixture.place.root);
     assert_int_equal(mkdir(path, 0755), 0);
     open_store(&fixture);
-    write_unsaved(fixture.store, 1, 3 * MIB);
-    write_unsaved(fixture.store, 2, MIB);
-    assert_ok(private_create(fixture.store, &options, &private, TEST_ERR));
-    write_unsaved(fixture.store, 4, 2 * MIB);
+    write_unpersisted(fixture.store, 1, 3 * MIB);
+    write_unpersisted(fixture.store, 2, MIB);
+    assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
+    write_unpersisted(fixture.store, 4, 2 * MIB);
     assert_int_equal(dir_of(fixture.store, 2), 0);
     assert_int_equal(dir_of(fixture.store, 4), 1);
-    assert_ok(private_reserve(private, 4 * MIB, DEADLINE_MS, TEST_ERR));
+    assert_ok(staging_reserve(staging, 4 * MIB, DEADLINE_MS, TEST_ERR));
     assert_int_equal(dir_of(fixture.store, 1), 0);
     assert_int_equal(dir_of(fixture.store, 2), 1);
-    private_abort(private);
+    staging_abort(staging);
     end(&fixture);
 }
 
@@ -3026,7 +3027,7 @@ static void what_is_only_here_does_not_move_up(void **state)
     sim_clock_advance_ms(&clock, 1);
     fixture.clock = &clock.clock;
     open_store(&fixture);
-    write_unsaved(fixture.store, 1, MIB);
+    write_unpersisted(fixture.store, 1, MIB);
     assert_true(cache_whole(fixture.store, 2, 2 * MIB));
     for (uint64_t i = 1; i <= 2; i++) {
         assert_ok(store_move(fixture.store, id_file(i), "HDD", TEST_ERR));
@@ -3073,7 +3074,7 @@ static void what_is_only_here_is_kept_until_its_copy_is_safe(void **state)
     log_set_level(LOG_LEVEL_OFF);
     slow = store_tiers(fixture.store)->dirs[1]->index;
     for (uint64_t i = 1; i <= 2; i++) {
-        write_unsaved(fixture.store, i, MIB);
+        write_unpersisted(fixture.store, i, MIB);
         file = store_get(fixture.store, id_file(i));
         name_of(file, paths[i - 1]);
         store_put(file);
@@ -3149,8 +3150,8 @@ static void what_is_only_here_leaves_a_disk_that_turned_read_only(void **state)
     assert_int_equal(mkdir(path, 0755), 0);
     open_store(&fixture);
     assert_true(cache_whole(fixture.store, 1, MIB));
-    write_unsaved(fixture.store, 2, 2 * MIB);
-    write_unsaved(fixture.store, 3, MIB);
+    write_unpersisted(fixture.store, 2, 2 * MIB);
+    write_unpersisted(fixture.store, 3, MIB);
     assert_int_equal(dir_of(fixture.store, 2), 0);
     file = store_get(fixture.store, id_file(3)); /* somebody reads it: it stays where it is */
     if (mount(path, path, NULL, MS_BIND, NULL) != 0 ||
@@ -3200,7 +3201,7 @@ static void what_leaves_a_failed_disk_goes_to_another_one(void **state)
     for (unsigned i = 0; i < 3; i++) { /* whatever is below this test */
         fixture.store->tiers.dirs[i]->memory_backed = i == 0;
     }
-    write_unsaved(fixture.store, 1, MIB);
+    write_unpersisted(fixture.store, 1, MIB);
     assert_ok(store_move(fixture.store, id_file(1), "HDD", TEST_ERR));
     assert_int_equal(dir_of(fixture.store, 1), 1);
     file = store_get(fixture.store, id_file(1));
@@ -3242,8 +3243,8 @@ static void what_cannot_be_read_any_more_is_given_up(void **state)
     (void)snprintf(path, sizeof(path), "%s/on", fixture.place.root);
     assert_int_equal(mkdir(path, 0755), 0);
     open_store(&fixture);
-    write_unsaved(fixture.store, 1, MIB);
-    write_unsaved(fixture.store, 2, MIB);
+    write_unpersisted(fixture.store, 1, MIB);
+    write_unpersisted(fixture.store, 2, MIB);
     file = store_get(fixture.store, id_file(1));
     break_descriptor(file);
     store_read_failed(file, EIO);
@@ -3553,8 +3554,8 @@ static void a_full_disk_is_noticed_for_who_writes_by_himself(void **state)
 {
     struct fixture fixture;
     struct sim_clock clock;
-    struct private_options options = {.id = id_file(2)};
-    struct private_file *private;
+    struct staging_options options = {.id = id_file(2)};
+    struct staging_file *staging;
     struct alx_error err = {0};
     char disk[PATH_MAX], path[PATH_MAX];
 
@@ -3569,12 +3570,12 @@ static void a_full_disk_is_noticed_for_who_writes_by_himself(void **state)
     assert_true(other >= 0);
     wait_until(fill_but(other, 4 * (off_t)MIB));
     assert_int_equal(close(other), 0);
-    assert_ok(private_create(fixture.store, &options, &private, TEST_ERR));
-    assert_int_equal(private_reserve(private, 8 * MIB, 0, &err), ALX_RESOURCE_EXHAUSTED);
-    wait_until((sim_clock_advance_ms(&clock, 10000), private_reserve(private, 8 * MIB, 0, &err)) ==
+    assert_ok(staging_create(fixture.store, &options, &staging, TEST_ERR));
+    assert_int_equal(staging_reserve(staging, 8 * MIB, 0, &err), ALX_RESOURCE_EXHAUSTED);
+    wait_until((sim_clock_advance_ms(&clock, 10000), staging_reserve(staging, 8 * MIB, 0, &err)) ==
                ALX_OK);
     assert_false(store_has_block(fixture.store, id_block(1, 0)));
-    private_abort(private);
+    staging_abort(staging);
     end_on_small_disk(&fixture, disk);
 }
 
@@ -3662,9 +3663,9 @@ static void wrong_directories_are_said_in_one_line(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_dormant_file_wakes_as_it_was),
-        cmocka_unit_test(a_file_that_was_written_by_blocks_goes_dormant_once_it_is_saved),
-        cmocka_unit_test(dormant_files_are_evicted_in_their_order),
+        cmocka_unit_test(a_compact_file_wakes_as_it_was),
+        cmocka_unit_test(a_file_that_was_written_by_blocks_goes_compact_once_it_is_saved),
+        cmocka_unit_test(compact_files_are_evicted_in_their_order),
         cmocka_unit_test(a_later_block_that_was_written_apart_waits_for_its_room),
         cmocka_unit_test(pages_are_absent_until_they_are_written),
         cmocka_unit_test(who_waits_for_a_page_is_told_once_and_of_errors),
@@ -3677,11 +3678,11 @@ int main(void)
         cmocka_unit_test(reads_are_counted_for_the_longest_path),
         cmocka_unit_test(half_a_dataset_in_the_cache_gives_half_of_the_hits),
         cmocka_unit_test(hits_are_expected_for_each_dataset),
-        cmocka_unit_test(no_policy_evicts_what_is_pinned_unsaved_or_used),
+        cmocka_unit_test(no_policy_evicts_what_is_pinned_unpersisted_or_used),
         cmocka_unit_test(a_file_has_the_innermost_policy_and_the_innermost_percent),
         cmocka_unit_test(little_of_a_small_cache_is_kept_free),
         cmocka_unit_test(a_path_gets_its_part_of_the_cache),
-        cmocka_unit_test(leases_that_are_given_back_do_not_change_the_order),
+        cmocka_unit_test(handles_that_are_given_back_do_not_change_the_order),
         cmocka_unit_test(nothing_is_evicted_for_a_reservation_that_has_its_space),
         cmocka_unit_test(a_leased_file_is_unlinked_but_its_bytes_stay_and_count),
         cmocka_unit_test(a_leased_file_goes_when_all_its_blocks_shall),
@@ -3704,7 +3705,7 @@ int main(void)
         cmocka_unit_test(what_is_only_here_is_set_aside_when_it_is_dropped),
         cmocka_unit_test(what_a_store_has_is_no_only_copy_any_more),
         cmocka_unit_test(an_index_with_a_bad_block_costs_only_what_that_lists),
-        cmocka_unit_test(a_private_file_becomes_the_cache_file),
+        cmocka_unit_test(a_staging_file_becomes_the_cache_file),
         cmocka_unit_test(what_a_program_has_open_to_write_is_never_punched),
         cmocka_unit_test(what_a_program_writes_later_is_never_written_over),
         cmocka_unit_test(a_file_is_committed_while_a_program_goes_on_writing),
@@ -3713,7 +3714,7 @@ int main(void)
         cmocka_unit_test(files_keep_their_pages_when_others_get_another_size),
         cmocka_unit_test(an_appender_that_fails_leaves_the_file_as_it_was),
         cmocka_unit_test(versions_of_a_file_never_share_a_name),
-        cmocka_unit_test(a_private_file_of_the_wrong_length_is_thrown_away),
+        cmocka_unit_test(a_staging_file_of_the_wrong_length_is_thrown_away),
         cmocka_unit_test(what_was_being_written_is_there_for_the_next_worker),
         cmocka_unit_test(only_the_newest_that_was_left_of_a_file_counts),
         cmocka_unit_test(more_can_be_left_than_there_are_descriptors),
@@ -3727,7 +3728,7 @@ int main(void)
         cmocka_unit_test(what_is_written_during_a_move_is_kept_and_counted),
         cmocka_unit_test(a_file_that_outgrows_its_tier_moves_down),
         cmocka_unit_test(a_file_is_begun_in_a_tier_that_can_hold_it),
-        cmocka_unit_test(a_private_file_that_outgrows_its_tier_moves_down),
+        cmocka_unit_test(a_staging_file_that_outgrows_its_tier_moves_down),
         cmocka_unit_test(a_moved_file_leaves_its_successor_alone),
         cmocka_unit_test(a_directory_that_vanishes_is_lost_and_the_others_serve),
         cmocka_unit_test(blocks_that_are_in_one_directory_alone_are_kept),

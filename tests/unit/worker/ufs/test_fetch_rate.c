@@ -12,25 +12,25 @@
 #define PIECE_BYTES 16384u
 
 struct line {
-    struct inflow inflow;
+    struct fetch_rate fetch_rate;
     uint64_t came_bytes, now_ms;
 };
 
 static struct line ask_for(uint64_t length_bytes)
 {
-    return (struct line){.inflow = {.page_bytes = MIB, .length_bytes = length_bytes}};
+    return (struct line){.fetch_rate = {.page_bytes = MIB, .length_bytes = length_bytes}};
 }
 
 /* A piece each @step_ms, up to @end_bytes. False: it was broken off. */
 static bool flow(struct line *line, uint64_t end_bytes, unsigned step_ms)
 {
-    while (line->came_bytes < end_bytes && !line->inflow.too_slow) {
+    while (line->came_bytes < end_bytes && !line->fetch_rate.too_slow) {
         line->now_ms += step_ms;
-        (void)inflow_note(&line->inflow,
-                          (struct inflow_piece){line->came_bytes, PIECE_BYTES, line->now_ms});
+        (void)fetch_rate_note(&line->fetch_rate, (struct fetch_rate_piece){
+                                                     line->came_bytes, PIECE_BYTES, line->now_ms});
         line->came_bytes += PIECE_BYTES;
     }
-    return !line->inflow.too_slow;
+    return !line->fetch_rate.too_slow;
 }
 
 static void an_answer_that_ends_soon_is_waited_for_though_it_is_slow(void **state)
@@ -39,7 +39,7 @@ static void an_answer_that_ends_soon_is_waited_for_though_it_is_slow(void **stat
 
     (void)state;
     assert_true(flow(&line, 4 * MIB, 36)); /* 450 kB/s */
-    assert_true(line.inflow.page_ms >= INFLOW_SLOW_PAGE_MS);
+    assert_true(line.fetch_rate.page_ms >= FETCH_RATE_SLOW_PAGE_MS);
 }
 
 static void breaking_off_loses_a_fifth_at_most(void **state)
@@ -62,7 +62,7 @@ static void one_pause_says_nothing_of_a_line(void **state)
     assert_true(flow(&line, MIB / 8, 1));
     line.now_ms += 5000;
     assert_true(flow(&line, MIB, 1));
-    assert_true(line.inflow.page_ms < INFLOW_SLOW_PAGE_MS);
+    assert_true(line.fetch_rate.page_ms < FETCH_RATE_SLOW_PAGE_MS);
 }
 
 static void a_line_that_begins_to_crawl_is_broken_off_unless_it_brings_one_page(void **state)

@@ -354,8 +354,9 @@ static void a_dead_data_node_is_not_asked_again(void **state)
 
 static void a_data_node_that_is_away_is_not_the_store(void **state)
 {
-    const struct http_request lost = {
-        .error = {.code = ALX_UNAVAILABLE, .posix = ALX_ERRNO_STORE_AWAY, .message = "d: refused"}};
+    const struct http_request lost = {.error = {.code = ALX_UNAVAILABLE,
+                                                .posix = ALX_ERRNO_UFS_UNAVAILABLE,
+                                                .message = "d: refused"}};
     struct store store;
     struct data_node node = {.store = &store};
 
@@ -363,7 +364,7 @@ static void a_data_node_that_is_away_is_not_the_store(void **state)
     open_store(&store, be_data_node, &node);
     assert_int_equal(hdfs_check(hdfs_of(store.ufs), &lost, "reading", "/a", &store.err),
                      ALX_UNAVAILABLE);
-    assert_int_equal(store.err.posix, ALX_ERRNO_STORE);
+    assert_int_equal(store.err.posix, ALX_ERRNO_UFS);
     assert_string_equal(store.err.message, "reading /r/a: d: refused");
     close_store(&store);
 }

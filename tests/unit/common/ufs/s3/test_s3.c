@@ -74,7 +74,7 @@ static bool refuse(void *context, struct server_request *request)
     return true;
 }
 
-static void a_refused_mount_says_what_to_mend(void **state)
+static void a_refused_mount_says_what_to_repair(void **state)
 {
     static struct refusal refusals[] = {
         {"403 Forbidden", "InvalidAccessKeyId", ALX_PERMISSION_DENIED,
@@ -738,7 +738,7 @@ static void old_uploads_are_given_up(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_refused_mount_says_what_to_mend),
+        cmocka_unit_test(a_refused_mount_says_what_to_repair),
         cmocka_unit_test(a_server_that_is_not_there_is_named),
         cmocka_unit_test(the_server_says_the_right_region),
         cmocka_unit_test(odd_keys_are_names_once_or_left_out),
