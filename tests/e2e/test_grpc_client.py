@@ -729,7 +729,7 @@ def test_a_peer_that_accepts_and_says_nothing_is_unavailable(raw, probe):
     running = probe(server.address,
                     settings=["alluxio.network.connection.health.check.timeout=2s"])
     answer = running.ask("unary /test.Test/echo 9 0 1 0")
-    assert answer.startswith("UNAVAILABLE ") and "said nothing" in answer
+    assert answer.startswith("UNAVAILABLE ") and "sent nothing" in answer
 
 
 def test_an_authentication_without_an_answer_is_unavailable(raw, probe):

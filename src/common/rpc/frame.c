@@ -1,8 +1,8 @@
-/* Message framing of gRPC over HTTP/2 and the small texts of its headers.
+/* gRPC message framing over HTTP/2, and header value encodings.
  *
- * A reader's common case is a small message that lies whole in one DATA frame: it is handed out
- * where it is. Only a message cut over frames is copied together. Everything here is fed by the
- * peer, so each length is checked before it is believed. */
+ * The common case is a small message within one DATA frame, which is returned in place. Only
+ * messages that span frames are copied. All input comes from the peer, so every length is
+ * validated. */
 #include "common/rpc/frame.h"
 
 #include <errno.h>
@@ -11,7 +11,7 @@
 
 #include "common/base/assert.h"
 
-/* A body this large is given back at once when its message is dealt with. */
+/* A larger buffer is freed as soon as its message has been handled. */
 #define BODY_KEPT_BYTES 4096u
 
 void rpc_prefix_put(uint8_t out[RPC_PREFIX_BYTES], size_t length_bytes)
@@ -73,8 +73,8 @@ bool rpc_reader_idle(const struct rpc_reader *reader)
     return reader->prefix_have == 0;
 }
 
-/* True when the prefix is whole. */
-static bool take_prefix(struct rpc_reader *reader, const uint8_t **data, size_t *bytes)
+/* Consume prefix bytes. Returns true once the prefix is complete. */
+static bool consume_prefix(struct rpc_reader *reader, const uint8_t **data, size_t *bytes)
 {
     size_t take = RPC_PREFIX_BYTES - reader->prefix_have;
 
@@ -98,7 +98,7 @@ enum alx_code rpc_reader_next(struct rpc_reader *reader, const uint8_t **data, s
     *out_ready = false;
     rpc_reader_release(reader);
     if (reader->prefix_have < RPC_PREFIX_BYTES) {
-        if (!take_prefix(reader, data, bytes)) {
+        if (!consume_prefix(reader, data, bytes)) {
             return ALX_OK;
         }
         if (rpc_prefix_get(reader->prefix, reader->max_bytes, &reader->length, err) != ALX_OK) {
@@ -139,8 +139,8 @@ static bool is_plain(unsigned char c)
     return c >= 0x20 && c <= 0x7e && c != '%';
 }
 
-/* The largest length up to @max that does not cut a UTF-8 character. */
-static size_t cut_utf8(const char *text, size_t max)
+/* Return the largest length up to @max that does not split a UTF-8 character. */
+static size_t truncate_utf8(const char *text, size_t max)
 {
     size_t length = strnlen(text, max);
 
@@ -158,7 +158,7 @@ static size_t cut_utf8(const char *text, size_t max)
 size_t rpc_percent_encode(const char *text, size_t text_max, char *out)
 {
     static const char digits[] = "0123456789ABCDEF";
-    size_t length = cut_utf8(text, text_max);
+    size_t length = truncate_utf8(text, text_max);
     size_t used = 0;
 
     for (size_t i = 0; i < length; i++) {
@@ -248,7 +248,7 @@ bool rpc_timeout_parse(const char *text, size_t bytes, uint32_t *out_ms)
     if (unit == 0) {
         return false;
     }
-    /* Below 2^27 x 3.6e12: the product fits in 64 bits for all but hours beyond the cut anyway. */
+    /* value < 2^27 and unit <= 3.6e12, so the product only overflows for values clamped here. */
     if (value > (uint64_t)UINT32_MAX * 1000000u / unit) {
         *out_ms = UINT32_MAX - 1;
         return true;
@@ -297,8 +297,8 @@ const char *rpc_code_text(enum alx_code code)
     return (unsigned)code < sizeof(texts) / sizeof(texts[0]) ? texts[code] : texts[ALX_UNKNOWN];
 }
 
-/* What a file system answers to a caller. */
-static bool errno_travels(int error)
+/* Return true for errnos that a file system may return to its caller. */
+static bool is_forwarded_errno(int error)
 {
     switch (error) {
     case EPERM:
@@ -330,7 +330,7 @@ size_t rpc_errno_print(const struct alx_error *err, char out[RPC_ERRNO_TEXT_BYTE
 {
     struct alx_error plain = {.code = err->code};
 
-    if (!errno_travels(err->posix) || err->posix == alx_error_errno(&plain)) {
+    if (!is_forwarded_errno(err->posix) || err->posix == alx_error_errno(&plain)) {
         return 0;
     }
     return (size_t)snprintf(out, RPC_ERRNO_TEXT_BYTES, "%d", err->posix);
@@ -349,7 +349,7 @@ int rpc_errno_parse(const char *text, size_t bytes)
         }
         value = value * 10 + (text[i] - '0');
     }
-    return errno_travels(value) ? value : 0;
+    return is_forwarded_errno(value) ? value : 0;
 }
 
 enum alx_code rpc_code_from_http(int status)

@@ -1,4 +1,4 @@
-/* What server and client of our gRPC (over nghttp2) share. */
+/* Types shared by our gRPC server and client, which are built on nghttp2. */
 #ifndef ALX_RPC_RPC_H
 #define ALX_RPC_RPC_H
 

@@ -49,7 +49,8 @@ void wheel_remove(struct wheel_timer *timer)
     list_remove(&timer->link);
 }
 
-static void collect(struct wheel *wheel, unsigned slot, uint64_t now_tick, struct list_node *due)
+static void collect_due(struct wheel *wheel, unsigned slot, uint64_t now_tick,
+                        struct list_node *due)
 {
     list_for_each_safe (node, &wheel->slots[slot]) {
         struct wheel_timer *timer = container_of(node, struct wheel_timer, link);
@@ -83,10 +84,10 @@ void wheel_advance(struct wheel *wheel, uint64_t now_ms)
         wheel->tick++;
         slot = slot_of(wheel->tick);
         if (wheel->used[slot / 64] & 1ull << (slot % 64)) {
-            collect(wheel, slot, now_tick, &due);
+            collect_due(wheel, slot, now_tick, &due);
         }
     }
-    /* Collected first: a callback may remove any of them, and what it adds waits for a later
+    /* Fire after collecting: a callback may remove any of them, and timers it adds wait for a later
      * tick. */
     while ((node = list_pop_front(&due)) != NULL) {
         struct wheel_timer *timer = container_of(node, struct wheel_timer, link);

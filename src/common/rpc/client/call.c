@@ -1,6 +1,7 @@
-/* The happy path of a unary call: pack on the stack, send, wait in slices when somebody may
- * interrupt, unpack the reply. Where the channel lends one of its own connections, this thread works that itself. An interrupt or the end of the budget cancels the call and still waits
- * for done(), which comes at once: the request lies on our stack. */
+/* A unary call packs its request on the stack, sends it, waits (in slices if it is interruptible)
+ * and unpacks the reply. If the channel has a caller-driven connection to spare, this thread drives
+ * it. An interrupt or the deadline cancels the call, but still waits for done(), which follows
+ * immediately, because the request is on our stack. */
 #include "common/rpc/client/call.h"
 
 #include <errno.h>
@@ -24,7 +25,7 @@ void deadline_start(struct deadline *deadline, int64_t total_ms, bool (*interrup
         total_ms = 1;
     }
     if (total_ms > INT32_MAX) {
-        total_ms = INT32_MAX; /* 24 days: as good as any longer time, and fits every timeout */
+        total_ms = INT32_MAX; /* 24 days: effectively forever, and fits every timeout type */
     }
     *deadline = (struct deadline){
         .deadline_ns = clock_mono_ns(clock_real()) + (uint64_t)total_ms * 1000000u,
@@ -80,7 +81,7 @@ enum alx_code budget_lock(const struct deadline *deadline, pthread_mutex_t *lock
 {
     for (;;) {
         uint32_t ms = deadline_remaining_ms(deadline);
-        struct timespec until; /* a clock that jumps back only delays the look below */
+        struct timespec until; /* a backward clock step only delays the check below */
         enum alx_code code;
 
         ms = ms < WAIT_SLICE_MS ? ms : WAIT_SLICE_MS;
@@ -120,7 +121,7 @@ uint32_t backoff_next_ms(struct backoff *backoff)
     if (backoff->next_ms < backoff->max_ms) {
         backoff->next_ms *= 2;
     }
-    /* Spread by the clock's low bits: good enough to part clients, and needs no state. */
+    /* Take the jitter from the clock's low bits: random enough, and stateless. */
     ms = ms - half + (uint32_t)(now_ns / 1000u % (half + 1));
     backoff->begun_ns = now_ns + ms * UINT64_C(1000000);
     return ms;
@@ -142,15 +143,15 @@ bool backoff_store_is_away(struct backoff *backoff, const struct alx_error *err,
            (int64_t)(clock_elapsed(now_ns, backoff->store_ns) / 1000000u) >= patience_ms;
 }
 
-/* What the caller wants of the reply. */
+/* Where and how to unpack the reply. */
 struct wanted {
-    const ProtobufCMessageDescriptor *type; /* NULL: nothing */
+    const ProtobufCMessageDescriptor *type; /* NULL: discard the reply */
     struct arena *arena;
     ProtobufCMessage *message;
 };
 
-static void take_reply(struct wanted *wanted, const char *path, struct rpc_bytes reply,
-                       struct alx_error *error)
+static void unpack_reply(struct wanted *wanted, const char *path, struct rpc_bytes reply,
+                         struct alx_error *error)
 {
     if (error->code != ALX_OK || wanted->type == NULL) {
         return;
@@ -164,7 +165,7 @@ static void take_reply(struct wanted *wanted, const char *path, struct rpc_bytes
 
 struct waiting_call {
     struct rpc_request request;
-    struct rpc_channel *taken; /* worked by this thread; NULL: a loop has the call */
+    struct rpc_channel *taken; /* driven by this thread; NULL: by a loop thread */
     struct wanted *wanted;
     pthread_mutex_t lock;
     pthread_cond_t wake;
@@ -175,22 +176,22 @@ static void call_done(struct rpc_request *request)
 {
     struct waiting_call *call = container_of(request, struct waiting_call, request);
 
-    take_reply(call->wanted, request->path, request->reply, &request->error);
+    unpack_reply(call->wanted, request->path, request->reply, &request->error);
     (void)pthread_mutex_lock(&call->lock);
     call->done = true;
-    /* Under the lock: the waiter may free the condition as soon as it can see done. */
+    /* Signal under the lock: the waiter may destroy the condition as soon as it sees @done. */
     (void)pthread_cond_signal(&call->wake);
     (void)pthread_mutex_unlock(&call->lock);
 }
 
-/* The last part of a budget is for asking whether the server still answers. */
+/* Return the final part of the timeout, which is reserved for a liveness probe. */
 static uint64_t probe_ns(const struct deadline *deadline)
 {
     return (uint64_t)deadline->total_ms * 1000000u / PROBE_SHARE;
 }
 
-static enum alx_code probe(const struct call_peer *peer, const struct deadline *deadline,
-                           struct alx_error *err)
+static enum alx_code run_probe(const struct call_peer *peer, const struct deadline *deadline,
+                               struct alx_error *err)
 {
     struct deadline rest = *deadline;
 
@@ -198,7 +199,7 @@ static enum alx_code probe(const struct call_peer *peer, const struct deadline *
     return peer->probe(peer->context, &rest, err);
 }
 
-/* Wait at most @ms. True: the call is over. */
+/* Wait at most @ms. Returns true if the call has completed. */
 static bool wait_done(struct waiting_call *call, uint32_t ms)
 {
     uint64_t deadline_ns = cond_deadline_ns(ms);
@@ -216,17 +217,17 @@ static bool wait_done(struct waiting_call *call, uint32_t ms)
     return done;
 }
 
-/* Returns why the wait ended early, ALX_OK when the call is over. */
-static enum alx_code wait_over(struct waiting_call *call, const struct deadline *whole,
-                               const struct call_peer *peer, struct alx_error *err)
+/* Wait for the call. Returns ALX_OK if it completed, otherwise why the wait ended. */
+static enum alx_code wait_for_call(struct waiting_call *call, const struct deadline *whole,
+                                   const struct call_peer *peer, struct alx_error *err)
 {
     struct deadline until_probe = *whole, *deadline = &until_probe;
-    bool patient = peer != NULL && peer->probe != NULL && !whole->strict;
+    bool extendable = peer != NULL && peer->probe != NULL && !whole->strict;
     bool watches = peer != NULL && peer->watch != NULL;
     uint64_t watch_at_ms = clock_mono_ms(clock_real()) + WATCH_MS;
     enum alx_code code = ALX_OK;
 
-    if (patient) {
+    if (extendable) {
         deadline->deadline_ns -= probe_ns(whole);
     }
     while (code == ALX_OK) {
@@ -244,8 +245,8 @@ static enum alx_code wait_over(struct waiting_call *call, const struct deadline 
             code = peer->watch(peer->context, deadline, err);
             watch_at_ms = clock_mono_ms(clock_real()) + WATCH_MS;
         }
-        if (code == ALX_DEADLINE_EXCEEDED && patient) {
-            code = probe(peer, whole, err);
+        if (code == ALX_DEADLINE_EXCEEDED && extendable) {
+            code = run_probe(peer, whole, err);
             deadline->deadline_ns = clock_mono_ns(clock_real()) +
                                     (uint64_t)whole->total_ms * 1000000u - probe_ns(whole);
         }
@@ -287,12 +288,12 @@ enum alx_code call_unary(struct rpc_channel *channel, const struct deadline *dea
     if (code != ALX_OK) {
         goto out;
     }
-    (void)protobuf_c_message_pack(message, packed); /* its size was asked for above */
+    (void)protobuf_c_message_pack(message, packed); /* size computed above */
     (void)pthread_mutex_init(&call.lock, NULL);
     (void)pthread_cond_init(&call.wake, NULL);
     call.taken = rpc_channel_take(channel);
     rpc_channel_call(call.taken == NULL ? channel : call.taken, &call.request);
-    code = wait_over(&call, deadline, peer, err);
+    code = wait_for_call(&call, deadline, peer, err);
     if (code != ALX_OK) {
         wait_cancelled(&call);
     } else if (call.request.error.code != ALX_OK) {
@@ -334,14 +335,14 @@ void call_log_slow(const char *path, uint64_t began_ns)
              slow = atomic_load(&slow_ns);
 
     if (slow != 0 && ns >= slow && log_some(&rate)) {
-        /* No warning: commands show those to their users, who see by themselves that it takes long. */
-        LOG_INFO("event=slow_answer call=%s ms=%llu", path, (unsigned long long)(ns / 1000000u));
+        /* Not a warning: commands print warnings, and their users can already see the delay. */
+        LOG_INFO("event=slow_reply call=%s ms=%llu", path, (unsigned long long)(ns / 1000000u));
     }
 }
 
-/* After a stream call: true when only its slice is over, and the budget is not. */
-static bool goes_on(enum alx_code *code, const struct alx_error *failed,
-                    const struct deadline *deadline, struct alx_error *err)
+/* Return true if a stream call only reached the end of its time slice, not the deadline. */
+static bool should_continue(enum alx_code *code, const struct alx_error *failed,
+                            const struct deadline *deadline, struct alx_error *err)
 {
     if (*code == ALX_OK) {
         return false;
@@ -368,7 +369,7 @@ enum alx_code call_recv(struct rpc_stream *stream, const struct deadline *deadli
         struct alx_error failed;
         enum alx_code code = rpc_stream_recv(stream, slice_ms(deadline), out_message, &failed);
 
-        if (!goes_on(&code, &failed, deadline, err)) {
+        if (!should_continue(&code, &failed, deadline, err)) {
             return code;
         }
     }
@@ -380,7 +381,7 @@ enum alx_code call_fill(struct rpc_stream *stream, const struct deadline *deadli
     uint64_t began_ns = clock_mono_ns(clock_real());
     enum alx_code code = call_fill_until(stream, deadline, UINT64_MAX, fill, err);
 
-    call_log_slow("ReadBlock", began_ns); /* the only one whose data are taken so */
+    call_log_slow("ReadBlock", began_ns); /* the only RPC that uses fills */
     return code;
 }
 
@@ -390,13 +391,13 @@ enum alx_code call_fill_until(struct rpc_stream *stream, const struct deadline *
     uint64_t began_ns = clock_mono_ns(clock_real()), now_ns = began_ns;
 
     for (;;) {
-        /* At least 1: 0 stands for no limit. */
+        /* At least 1, because 0 means no limit. */
         uint64_t rest_ms = until_ns > now_ns ? (until_ns - now_ns) / 1000000u + 1 : 1;
         uint32_t ms = slice_ms(deadline);
         struct alx_error failed;
         enum alx_code code =
             rpc_stream_fill(stream, fill, rest_ms < ms ? (uint32_t)rest_ms : ms, &failed);
-        bool over = !goes_on(&code, &failed, deadline, err);
+        bool over = !should_continue(&code, &failed, deadline, err);
 
         now_ns = clock_mono_ns(clock_real());
         if (!over && now_ns >= until_ns) {
@@ -418,7 +419,7 @@ enum alx_code call_send(struct rpc_stream *stream, const struct deadline *deadli
         struct alx_error failed;
         enum alx_code code = rpc_stream_send_parts(stream, head, tail, slice_ms(deadline), &failed);
 
-        if (!goes_on(&code, &failed, deadline, err)) {
+        if (!should_continue(&code, &failed, deadline, err)) {
             return code;
         }
     }
@@ -435,7 +436,7 @@ enum alx_code call_send_message(struct rpc_stream *stream, const struct deadline
     if (packed == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "message of %zu bytes: out of memory", bytes);
     }
-    (void)protobuf_c_message_pack(message, packed); /* its size was asked for above */
+    (void)protobuf_c_message_pack(message, packed); /* size computed above */
     code =
         call_send(stream, deadline, (struct rpc_bytes){packed, bytes}, (struct rpc_bytes){0}, err);
     if (packed != stack) {

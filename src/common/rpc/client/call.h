@@ -1,5 +1,4 @@
-/* Waiting: how long an operation may go on, who may end it early, and unary calls that keep to
- * both. Thread: any. */
+/* Deadlines, interruption, backoff, and blocking calls that honour them. Thread: any. */
 #ifndef ALX_RPC_CALL_H
 #define ALX_RPC_CALL_H
 
@@ -8,60 +7,61 @@
 #include "common/base/trace.h"
 #include "common/rpc/client/client.h"
 
-/* Waits are cut into pieces of this length, to ask whether the caller was interrupted. */
+/* Waits are split into slices of this length to check for interruption. */
 #define WAIT_SLICE_MS 50u
 
 struct deadline {
     uint64_t deadline_ns;      /* monotonic */
-    bool (*interrupted)(void); /* NULL: nobody asks */
-    int64_t total_ms;          /* for the message */
-    bool strict;               /* no sign of life of the server extends it */
-    bool elsewhere; /* another server has the same: one that stands still is soon given up */
+    bool (*interrupted)(void); /* NULL: not interruptible */
+    int64_t total_ms;          /* for error messages */
+    bool strict;               /* a successful liveness probe does not extend it */
+    bool elsewhere;            /* another server has the data, so give up early on a hung one */
 };
 
 void deadline_start(struct deadline *deadline, int64_t total_ms, bool (*interrupted)(void));
-/* At least 1, so that it can be given where 0 means "for ever"; ask deadline_check() first. */
+/* Return the time left, at least 1 because 0 often means "no limit". Call deadline_check()
+ * first. */
 uint32_t deadline_remaining_ms(const struct deadline *deadline);
-/* CANCELLED (EINTR) when interrupted, DEADLINE_EXCEEDED when the time is over. */
+/* Return CANCELLED (EINTR) if interrupted, DEADLINE_EXCEEDED if expired. */
 ALX_MUST_USE enum alx_code deadline_check(const struct deadline *deadline, struct alx_error *err);
-/* Sleep, but not longer than the budget and not through an interrupt: then as deadline_check(). */
+/* Sleep for @ms. Fails early like deadline_check() on an interrupt or expiry. */
 ALX_MUST_USE enum alx_code deadline_sleep(const struct deadline *deadline, uint32_t ms,
                                           struct alx_error *err);
 
-/* Take @lock, whose holder waits for a server, perhaps for longer than this budget. Errors as deadline_check(): then it
- * is not taken. */
+/* Acquire @lock, whose holder may wait for a server beyond our deadline. Fails like
+ * deadline_check(), without the lock. */
 ALX_MUST_USE enum alx_code budget_lock(const struct deadline *deadline, pthread_mutex_t *lock,
                                        struct alx_error *err);
 
-/* Backoff: doubles from base to max, with a jitter of half its length so that clients that lost a
- * server together do not come back together. */
+/* Exponential backoff from base to max, with 50% jitter so that clients that lost a server together
+ * do not return together. */
 struct backoff {
     uint32_t next_ms, max_ms;
     unsigned attempts; /* begun so far */
-    uint64_t begun_ns; /* the newest of them */
-    uint64_t store_ns; /* since when an under file system is to blame; 0: it is not */
+    uint64_t begun_ns; /* start of the latest attempt */
+    uint64_t store_ns; /* since when the errors come from the UFS; 0: they do not */
 };
 void backoff_init(struct backoff *backoff, int64_t base_ms, int64_t max_ms);
 uint32_t backoff_next_ms(struct backoff *backoff);
-/* After a failed attempt: an under file system is away, and has been for @patience_ms since the first attempt
- * that said so was begun. Then nobody waits any longer. */
+/* After a failed attempt, return true if retrying should stop because the UFS is unavailable. That
+ * is so once @patience_ms have passed since the start of the first attempt that reported it. */
 bool backoff_store_is_away(struct backoff *backoff, const struct alx_error *err,
                            int64_t patience_ms);
 
-/* What is known of the server while its answer does not come. */
+/* Hooks that check the server while a reply is outstanding. */
 struct call_peer {
-    /* Asked each second. An error ends the call, since waiting on is in vain. NULL: nobody is
-     * asked. */
+    /* Called every second. An error means that waiting is pointless, and ends the call. May be
+     * NULL. */
     enum alx_code (*watch)(void *context, const struct deadline *deadline, struct alx_error *err);
-    /* For an answer that may take long. When the budget is nearly over, this asks the server for a
-     * sign of life within the rest; the call goes on for as long again while one comes. NULL: it
-     * ends. */
+    /* For calls that may take long. Called shortly before the deadline to probe the server in the
+     * remaining time. Each success extends the call by another full timeout. NULL: the deadline is
+     * final. */
     enum alx_code (*probe)(void *context, const struct deadline *deadline, struct alx_error *err);
     void *context;
 };
 
-/* As rpc_channel_unary(), within @budget. @peer NULL: the call ends with the budget. @out_reply NULL:
- * the reply is not unpacked. */
+/* Like rpc_channel_unary(), bounded by @deadline. @peer NULL: the deadline is final. @out_reply
+ * NULL: the reply is not unpacked. */
 ALX_MUST_USE enum alx_code call_unary(struct rpc_channel *channel, const struct deadline *deadline,
                                       const struct call_peer *peer, const char *path,
                                       const ProtobufCMessage *message,
@@ -69,13 +69,13 @@ ALX_MUST_USE enum alx_code call_unary(struct rpc_channel *channel, const struct 
                                       struct arena *arena, ProtobufCMessage **out_reply,
                                       struct alx_error *err);
 
-/* rpc_stream_recv(), rpc_stream_fill() and rpc_stream_send_parts() within @budget. */
+/* rpc_stream_recv(), rpc_stream_fill() and rpc_stream_send_parts(), bounded by @deadline. */
 ALX_MUST_USE enum alx_code call_recv(struct rpc_stream *stream, const struct deadline *deadline,
                                      struct rpc_bytes *out_message, struct alx_error *err);
 ALX_MUST_USE enum alx_code call_fill(struct rpc_stream *stream, const struct deadline *deadline,
                                      struct rpc_fill *fill, struct alx_error *err);
-/* As call_fill(), but no longer than until @until_ns (monotonic), or a millisecond: then as rpc_stream_fill() when its
- * time passes. As a whole answer may take many of these, the caller logs a slow one: call_log_slow(). */
+/* Like call_fill(), but time out like rpc_stream_fill() at @until_ns (monotonic), after at least 1
+ * ms. One reply may take many such calls, so the caller logs slow ones with call_log_slow(). */
 ALX_MUST_USE enum alx_code call_fill_until(struct rpc_stream *stream,
                                            const struct deadline *deadline, uint64_t until_ns,
                                            struct rpc_fill *fill, struct alx_error *err);
@@ -87,15 +87,15 @@ ALX_MUST_USE enum alx_code call_send_message(struct rpc_stream *stream,
                                              const ProtobufCMessage *message,
                                              struct alx_error *err);
 
-/* A call of @path has ended that began at @began_ns: note how long its thread has waited (trace.h), and log it when
- * that was longer than call_log_slower() allows. */
+/* Record the wait for a call of @path that began at @began_ns (trace.h), and log it if it exceeds
+ * the call_log_slower() threshold. */
 void call_waited(enum trace_wait wait, const char *path, uint64_t began_ns);
-/* The second half alone, for a call whose waits were noted one by one. */
+/* Only log, for a call whose waits were recorded separately. */
 void call_log_slow(const char *path, uint64_t began_ns);
-/* In this process; 0: log none. */
+/* Set the process-wide threshold for logging slow calls; 0 disables it. */
 void call_log_slower(uint64_t ms);
 
-/* Did the call end because its caller was interrupted (and must not be retried)? */
+/* Return true if the call ended because its caller was interrupted. It must not be retried. */
 bool error_is_interrupt(const struct alx_error *err);
 
 #endif

@@ -1,9 +1,8 @@
 /* The client, its channels and asynchronous unary calls.
  *
- * A call travels as an rpc_op through the inbox of its loop, is submitted when its channel is
- * connected and authenticated, and ends in unary_end() with the server's answer or the reason why
- * there is none. What is to be sent is collected during one turn of the loop and written once at
- * its end, so a burst of calls costs one system call. */
+ * A call reaches its loop as an rpc_op in the inbox. It is submitted once its channel is connected
+ * and authenticated, and ends in unary_end() with the reply or an error. Output is collected during
+ * one loop iteration ("turn") and written at its end, so a burst of calls costs one system call. */
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,9 +18,9 @@
 #define STREAM_KEEPALIVE_MS 2000u
 #define STREAM_KEEPALIVE_TIMEOUT_MS 5000u
 #define WINDOW_MIN_BYTES 65535u        /* HTTP/2's own initial window */
-#define WINDOW_MAX_BYTES (1u << 30)    /* below 2^31 - 1 with room for what is on its way */
-#define STREAM_WINDOW_BYTES (8u << 20) /* of bulk data unless configured: 25 Gbit/s at 2.5 ms */
-#define FREE_RBUFS_MAX 32u             /* what the window of one stream holds */
+#define WINDOW_MAX_BYTES (1u << 30)    /* below 2^31 - 1, with headroom for data in flight */
+#define STREAM_WINDOW_BYTES (8u << 20) /* default for bulk data: 25 Gbit/s at 2.5 ms */
+#define FREE_RBUFS_MAX 32u             /* one stream window */
 #define CONNECTIONS_PER_ADDRESS_MAX 1024
 
 /* --- Receive buffers --- */
@@ -30,7 +29,7 @@ struct rbuf *rbuf_get(struct rbuf_pool *pool)
 {
     struct rbuf *buf;
 
-    (void)pthread_mutex_lock(&pool->lock); /* a valid mutex, not ours already */
+    (void)pthread_mutex_lock(&pool->lock); /* cannot fail */
     buf = pool->free;
     if (buf != NULL) {
         pool->free = buf->next;
@@ -102,15 +101,15 @@ uint64_t client_loop_now_ms(struct client_loop *cl)
     return uv_now(loop_uv(cl->loop));
 }
 
-static void ring(struct client_loop *cl)
+static void wake_loop(struct client_loop *cl)
 {
-    /* Who drives a loop looks into its inbox first. */
+    /* A thread that drives a loop checks the inbox first. */
     if (!cl->driven && !atomic_exchange(&cl->wake_posted, true)) {
         loop_post(cl->loop, &cl->wake);
     }
 }
 
-/* Rings once for a burst: who finds the inbox empty and the bell silent. */
+/* Only a sender that finds the inbox empty wakes the loop, so a burst costs one wakeup. */
 void client_loop_send(struct client_loop *cl, struct rpc_op *op)
 {
     struct rpc_op *newest = atomic_load_explicit(&cl->inbox, memory_order_relaxed);
@@ -120,7 +119,7 @@ void client_loop_send(struct client_loop *cl, struct rpc_op *op)
     } while (!atomic_compare_exchange_weak_explicit(&cl->inbox, &newest, op, memory_order_release,
                                                     memory_order_relaxed));
     if (newest == NULL && !(loop_is_current(cl->loop) && cl->in_turn)) {
-        ring(cl);
+        wake_loop(cl);
     }
 }
 
@@ -153,7 +152,7 @@ static void timer_fired(uv_timer_t *timer)
     wheel_advance(&cl->wheel, client_loop_now_ms(cl));
     client_loop_end_turn(cl);
     if (cl->driven) {
-        uv_stop(loop_uv(cl->loop)); /* else this turn goes on to wait for the next timer */
+        uv_stop(loop_uv(cl->loop)); /* otherwise uv_run() would wait for the next timer */
     }
 }
 
@@ -182,15 +181,15 @@ void client_loop_end_turn(struct client_loop *cl)
 {
     struct list_node *node;
 
-    drain_inbox(cl); /* calls started by callbacks of this turn leave with the same write */
+    drain_inbox(cl); /* calls started by this turn's callbacks share the write */
     while ((node = list_pop_front(&cl->dirty)) != NULL) {
         conn_flush(container_of(node, struct conn, dirty));
     }
     arm_timer(cl);
     cl->in_turn = false;
-    /* Drained once only: calls that fail at once and are started anew must not hold the loop. */
+    /* Drain only once: calls that fail immediately and are restarted must not starve the loop. */
     if (atomic_load(&cl->inbox) != NULL) {
-        ring(cl);
+        wake_loop(cl);
     }
 }
 
@@ -309,8 +308,9 @@ static void read_group(const struct conf *conf, struct group_options *group,
     group->keepalive_timeout_ms = timeout_ms <= 0 ? 30000 : (uint64_t)timeout_ms;
 }
 
-/* In Alluxio a stream waits for ever for a worker that stands still, or that the network has lost. */
-static void watch_streams(const struct conf *conf, struct group_options *group)
+/* Enable keepalive pings by default. In Alluxio a stream waits forever for a hung or unreachable
+ * worker. */
+static void default_stream_keepalive(const struct conf *conf, struct group_options *group)
 {
     if (!conf_is_set(conf, CONF_ALLUXIO_USER_NETWORK_STREAMING_KEEPALIVE_TIME)) {
         group->keepalive_ms = STREAM_KEEPALIVE_MS;
@@ -331,7 +331,7 @@ static enum alx_code read_user(const struct conf *conf, char out[USER_MAX_BYTES]
                                struct alx_error *err)
 {
     const char *user = conf_string(conf, CONF_ALLUXIO_SECURITY_LOGIN_USERNAME);
-    char memory[16384]; /* as sysconf(_SC_GETPW_R_SIZE_MAX) and more: long group lists stay out */
+    char memory[16384]; /* above _SC_GETPW_R_SIZE_MAX; group lists are not included */
     char number[16];
     struct passwd entry;
     struct passwd *found = NULL;
@@ -339,7 +339,7 @@ static enum alx_code read_user(const struct conf *conf, char out[USER_MAX_BYTES]
     if (user == NULL || user[0] == '\0') {
         (void)getpwuid_r(geteuid(), &entry, memory, sizeof(memory), &found);
         (void)snprintf(number, sizeof(number), "%u", (unsigned)geteuid());
-        user = found != NULL ? found->pw_name : number; /* as in many containers */
+        user = found != NULL ? found->pw_name : number; /* common in containers */
     }
     if (strlen(user) >= USER_MAX_BYTES) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
@@ -366,7 +366,7 @@ static enum alx_code read_conf(struct rpc_client *client, const struct conf *con
                CONF_ALLUXIO_USER_NETWORK_STREAMING_MAX_INBOUND_MESSAGE_SIZE,
                CONF_ALLUXIO_USER_NETWORK_STREAMING_KEEPALIVE_TIME,
                CONF_ALLUXIO_USER_NETWORK_STREAMING_KEEPALIVE_TIMEOUT);
-    watch_streams(conf, &client->groups[RPC_GROUP_STREAMING]);
+    default_stream_keepalive(conf, &client->groups[RPC_GROUP_STREAMING]);
     client->dial_timeout_ms =
         read_timeout(conf, CONF_ALLUXIO_NETWORK_CONNECTION_HEALTH_CHECK_TIMEOUT);
     client->auth_timeout_ms = read_timeout(conf, CONF_ALLUXIO_NETWORK_CONNECTION_AUTH_TIMEOUT);
@@ -421,7 +421,7 @@ enum alx_code rpc_client_new(const struct conf *conf, unsigned loops,
     }
     if (code == ALX_OK) {
         *out_client = client;
-        client = NULL; /* the caller's now */
+        client = NULL; /* now owned by the caller */
     }
 out:
     rpc_client_free(client);
@@ -452,7 +452,7 @@ void rpc_client_free(struct rpc_client *client)
         client->rbufs.free = buf->next;
         free(buf);
     }
-    (void)pthread_mutex_destroy(&client->rbufs.lock); /* nobody holds it any more */
+    (void)pthread_mutex_destroy(&client->rbufs.lock); /* no longer held */
     (void)pthread_mutex_destroy(&client->lock);
     free(client->loops);
     free(client);
@@ -535,7 +535,7 @@ static struct endpoint *endpoint_new(const struct rpc_channel_options *options, 
     return endpoint;
 }
 
-/* A reference; NULL: no memory. */
+/* Find or create an endpoint and take a reference. Returns NULL if out of memory. */
 static struct endpoint *endpoint_get(struct rpc_client *client,
                                      const struct rpc_channel_options *options)
 {
@@ -559,7 +559,7 @@ static struct endpoint *endpoint_get(struct rpc_client *client,
     return endpoint;
 }
 
-/* True when that was the last reference: nobody finds it any more. */
+/* Drop a reference. Returns true, with the endpoint unlinked, if it was the last. */
 static bool endpoint_put(struct rpc_client *client, struct endpoint *endpoint)
 {
     bool last;
@@ -630,7 +630,7 @@ enum alx_code rpc_channel_new(struct rpc_client *client, const struct rpc_channe
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "no memory for an RPC channel");
     }
     channel_init(channel, client, options->unauthenticated || !client->authenticate);
-    channel->lends = options->lends;
+    channel->caller_driven = options->caller_driven;
     *out_channel = channel;
     return ALX_OK;
 }
@@ -638,13 +638,13 @@ enum alx_code rpc_channel_new(struct rpc_client *client, const struct rpc_channe
 struct rpc_channel *channel_new_beside(const struct rpc_channel *channel, struct client_loop *cl,
                                        const char *host)
 {
-    const struct endpoint *beside = channel->endpoint;
+    const struct endpoint *original = channel->endpoint;
     const struct rpc_channel_options options = {
-        .address = {.host = host, .port = beside->port, .unix_path = beside->unix_path},
-        .group = beside->group};
+        .address = {.host = host, .port = original->port, .unix_path = original->unix_path},
+        .group = original->group};
     struct rpc_channel *other = calloc(1, sizeof(*other));
     struct endpoint *endpoint = endpoint_new(&options, 0);
-    char *name = strdup(beside->name);
+    char *name = strdup(original->name);
 
     if (other == NULL || endpoint == NULL || name == NULL) {
         free(other);
@@ -677,7 +677,7 @@ void channel_fail_waiting(struct rpc_channel *channel, const struct alx_error *e
     struct list_node waiting;
     struct list_node *node;
 
-    list_init(&waiting); /* what ends may start anew: not failed in the same breath */
+    list_init(&waiting); /* calls restarted by a callback must not fail in this pass */
     list_splice_back(&waiting, &channel->waiting);
     while ((node = list_pop_front(&waiting)) != NULL) {
         struct call *call = container_of(node, struct call, link);
@@ -723,7 +723,7 @@ void channel_pump(struct rpc_channel *channel)
         return;
     }
     if (session_exhausted(endpoint->conn)) {
-        conn_drain(endpoint->conn); /* comes back here, with a new connection to dial */
+        conn_drain(endpoint->conn); /* re-enters here to dial a new connection */
         return;
     }
     submit_waiting(channel, endpoint->conn);
@@ -751,7 +751,7 @@ static void call_deadline(struct wheel_timer *timer)
     struct call *call = container_of(timer, struct call, deadline);
     const struct conn *conn = call->conn;
 
-    (void)alx_fail(call->error, ALX_DEADLINE_EXCEEDED, "%s: no answer from %s within %u ms%s",
+    (void)alx_fail(call->error, ALX_DEADLINE_EXCEEDED, "%s: no reply from %s within %u ms%s",
                    call->path, call->channel->endpoint->name, call->timeout_ms,
                    conn == NULL ? ", not even connected" : "");
     call_end(call, NGHTTP2_CANCEL);
@@ -794,7 +794,7 @@ void call_end(struct call *call, uint32_t h2_error)
     }
     call->ops->end(call); /* the call's memory may be gone */
     if (revoked) {
-        /* The server forgot us, or never knew us: the next call introduces us again. */
+        /* The server does not know our channel id: the next call authenticates again. */
         auth_drop(channel, AUTH_CLOSE);
     }
     if (conn != NULL && conn->state == CONN_DRAINING) {

@@ -1,9 +1,9 @@
-/* gRPC client. An rpc_client owns loops and the connections on them, shared by all channels to the
- * same address (streams of bulk data spread over several). A channel authenticates by itself when
- * first used and again when its connection was lost.
+/* gRPC client. An rpc_client owns event loops and their connections. Channels to the same address
+ * share a connection; bulk streams are spread over several. A channel authenticates on first use
+ * and again after a lost connection.
  *
- * A call whose connection is lost, or cannot be made in time, ends with UNAVAILABLE; retrying is
- * the caller's decision (the client library's, by alluxio.user.rpc.retry.*). */
+ * A call ends with UNAVAILABLE if its connection is lost or cannot be established in time. Retrying
+ * is up to the caller (the client library uses alluxio.user.rpc.retry.*). */
 #ifndef ALX_RPC_CLIENT_H
 #define ALX_RPC_CLIENT_H
 
@@ -18,10 +18,10 @@ struct rpc_stream;
  * @loops 0: one. @conf is borrowed. */
 ALX_MUST_USE enum alx_code rpc_client_new(const struct conf *conf, unsigned loops,
                                           struct rpc_client **out_client, struct alx_error *err);
-/* Checks, without connecting, the settings that a client of the masters needs: security settings,
- * user name and masters' addresses. INVALID_ARGUMENT names the one that is wrong. */
+/* Check, without connecting, the settings that a client of the masters needs: security, user name
+ * and master addresses. INVALID_ARGUMENT names the bad one. */
 ALX_MUST_USE enum alx_code rpc_client_check_conf(const struct conf *conf, struct alx_error *err);
-/* Act as @user, whatever alluxio.security.login.username says. Call it before the first channel. */
+/* Act as @user, overriding alluxio.security.login.username. Call before creating a channel. */
 void rpc_client_set_user(struct rpc_client *client, const char *user);
 const char *rpc_client_user(const struct rpc_client *client);
 /* All channels must be closed. NULL is a no-op. */
@@ -36,7 +36,7 @@ struct rpc_channel_options {
     struct rpc_address address; /* copied */
     enum rpc_group group;
     bool unauthenticated; /* only methods that are open to all */
-    bool lends;           /* a few connections more to callers that wait: see rpc_channel_take() */
+    bool caller_driven;   /* offer caller-driven connections: see rpc_channel_take() */
 };
 
 /* Does not connect. */
@@ -59,7 +59,7 @@ struct rpc_request {
     /* Set by the caller. */
     const char *path;
     struct rpc_bytes message; /* borrowed until @done */
-    uint32_t timeout_ms;      /* sent as grpc-timeout, kept here too; RPC_NO_DEADLINE: none */
+    uint32_t timeout_ms;      /* sent as grpc-timeout and enforced locally; RPC_NO_DEADLINE: none */
     /* Exactly once, on a loop of the client, never from inside rpc_channel_call(). */
     void (*done)(struct rpc_request *request);
     /* Valid in @done. */
@@ -72,25 +72,26 @@ struct rpc_request {
     _Atomic unsigned state;
     uint64_t trace; /* trace_request() of the caller */
 };
-/* Any thread, a loop's own too (from inside a @done). */
+/* Start a call. Any thread, including a loop's own (from inside @done). */
 void rpc_channel_call(struct rpc_channel *channel, struct rpc_request *request);
-/* Asks only: @done still comes, with CANCELLED unless the answer was there before. A no-op when
- * @done runs or has run: only the struct must still be there. */
+/* Cancel asynchronously. @done is still called, with CANCELLED unless the reply came first. A no-op
+ * during or after @done, as long as the struct still exists. */
 void rpc_request_cancel(struct rpc_request *request);
 
-/* --- Channels that their callers work ---
+/* --- Caller-driven channels ---
  *
- * To wait for a call of a loop costs two changes of threads more, each as much as a near server's work. So a
- * channel in steady use that lends gets a few connections beside the loop's, for callers that wait anyway: each
- * belongs to one thread at a time, which sends and receives on it. Everything else is as on the channel itself, by
- * the same code. Each takes a handful of descriptors. Not from a loop's thread. */
+ * Waiting for a call on a loop thread costs two extra context switches, each as expensive as the
+ * work of a nearby server. A busy channel with that option therefore opens a few extra connections
+ * for blocking callers. Each belongs to one thread at a time, which sends and receives on it, using
+ * the same code as the channel itself. Each needs a few descriptors. Do not use from a loop's
+ * thread. */
 
-/* One for this thread until rpc_channel_give_back(), and for one call at a time. NULL: none is to be had, use
- * @channel. */
+/* Take a connection for this thread, for one call at a time, until rpc_channel_give_back(). Returns
+ * NULL if none is available; use @channel then. */
 struct rpc_channel *rpc_channel_take(struct rpc_channel *channel);
-/* Work until a callback has set *@done, and at most @ms. Nothing happens on the channel but here. */
+/* Drive the channel until a callback sets *@done, for at most @ms. It makes progress only here. */
 void rpc_channel_work(struct rpc_channel *taken, const bool *done, uint32_t ms);
-/* Its call is over. */
+/* Return the connection once its call has completed. */
 void rpc_channel_give_back(struct rpc_channel *taken);
 
 /* --- Unary, blocking. Not from a loop's thread. --- */
@@ -104,17 +105,17 @@ ALX_MUST_USE enum alx_code rpc_channel_unary(struct rpc_channel *channel, const 
 
 /* --- Streams, blocking; one thread at a time. ---
  *
- * Where a function takes @timeout_ms (RPC_NO_DEADLINE: wait as long as the stream lives) and the
- * time passes, it returns DEADLINE_EXCEEDED with err->posix EAGAIN; the stream goes on and the call
- * may be repeated: nothing was taken from the stream, nothing of the message was sent. Every other
- * error is the end of the stream, and each call that follows returns it again. */
+ * If @timeout_ms (RPC_NO_DEADLINE: no limit) expires, a function returns DEADLINE_EXCEEDED with
+ * err->posix EAGAIN. Nothing was consumed or sent then, the stream stays usable, and the call may
+ * be repeated. Any other error ends the stream and is returned by all later calls. */
 
-/* Does not wait: what goes wrong is told by the first send or receive. @path is copied.
+/* Open a stream without waiting; the first send or receive reports any failure. @path is copied.
  * @timeout_ms is the deadline of the whole stream. */
 ALX_MUST_USE enum alx_code rpc_stream_open(struct rpc_channel *channel, const char *path,
                                            uint32_t timeout_ms, struct rpc_stream **out_stream,
                                            struct alx_error *err);
-/* Waits while the peer's window and a queue of some MiB are full, at most @timeout_ms. */
+/* Send a message. Blocks for at most @timeout_ms while the peer's window and a queue of a few MiB
+ * are full. */
 ALX_MUST_USE enum alx_code rpc_stream_send(struct rpc_stream *stream,
                                            const ProtobufCMessage *message, uint32_t timeout_ms,
                                            struct alx_error *err);
@@ -122,31 +123,30 @@ ALX_MUST_USE enum alx_code rpc_stream_send(struct rpc_stream *stream,
 ALX_MUST_USE enum alx_code rpc_stream_send_parts(struct rpc_stream *stream, struct rpc_bytes head,
                                                  struct rpc_bytes tail, uint32_t timeout_ms,
                                                  struct alx_error *err);
-/* The next message, borrowed until the next call on this stream. At the end of the stream with OK
- * out_message->data is NULL and OK is returned; with an error status that status is returned. */
+/* Receive the next message, which is valid until the next call on this stream. At the end of the
+ * stream, returns its status; if that is OK, out_message->data is NULL. */
 ALX_MUST_USE enum alx_code rpc_stream_recv(struct rpc_stream *stream, uint32_t timeout_ms,
                                            struct rpc_bytes *out_message, struct alx_error *err);
-/* Receiving bulk data: the `bytes` field @field of the stream's messages, all messages laid end to
- * end, goes straight to @data (from the socket, without a copy between, when the peer sends large
- * frames). Other fields are skipped. */
+/* Bulk receive. The `bytes` field @field of all messages is concatenated into @data, straight from
+ * the socket if the peer sends large frames. Other fields are skipped. */
 struct rpc_fill {
     uint32_t field;        /* number of the field in the message */
-    uint32_t inner_field;  /* 0: that field is the bytes; else it is a message which holds them */
+    uint32_t inner_field;  /* 0: @field is the bytes; else their number inside the message @field */
     uint8_t *data;         /* the caller's memory */
-    size_t capacity_bytes; /* of it */
-    size_t minimum_bytes;  /* return when so many are there; 0 stands for 1 */
-    size_t length_bytes;   /* out, and in: filling goes on behind it */
-    uint64_t rest_bytes;   /* out: of the field at hand, which no longer fit */
+    size_t capacity_bytes; /* of @data */
+    size_t minimum_bytes;  /* return once this much has arrived; 0 means 1 */
+    size_t length_bytes;   /* in and out: bytes filled so far */
+    uint64_t rest_bytes;   /* out: bytes of the current field that did not fit */
 };
-/* Waits until fill->length_bytes >= minimum_bytes. At the end of the stream with OK it returns OK
- * with fewer. After DEADLINE_EXCEEDED with posix EAGAIN length_bytes tells what has come; call
- * again with the same @fill to go on. One message may be spread over several fills; do not call
- * rpc_stream_recv() in the midst of one (FAILED_PRECONDITION). */
+/* Wait until fill->length_bytes >= minimum_bytes, or return OK with less at a clean end of the
+ * stream. After DEADLINE_EXCEEDED with posix EAGAIN, length_bytes is what has arrived; call again
+ * with the same @fill to continue. A message may span several fills; rpc_stream_recv() in the
+ * middle of one fails with FAILED_PRECONDITION. */
 ALX_MUST_USE enum alx_code rpc_stream_fill(struct rpc_stream *stream, struct rpc_fill *fill,
                                            uint32_t timeout_ms, struct alx_error *err);
 /* No more messages will be sent. */
 void rpc_stream_half_close(struct rpc_stream *stream);
-/* Cancels what is not finished; frees. Does not wait. NULL is a no-op. */
+/* Cancel the stream if it is unfinished, and free it. Does not wait. NULL is a no-op. */
 void rpc_stream_close(struct rpc_stream *stream);
 
 #endif

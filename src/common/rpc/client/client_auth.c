@@ -1,11 +1,11 @@
-/* SASL PLAIN for a channel (wire contract 1.4): one stream without `channel-id` carries one message
- * up and one down, and stays open as long as the channel is known to the server.
+/* SASL PLAIN for a channel (wire contract 1.4). One stream without `channel-id` carries one message
+ * in each direction, and stays open as long as the server knows the channel.
  *
  *   NONE --auth_begin()--> RUNNING --SUCCESS--> DONE
  *     ^------- the stream ended, the connection is lost, UNAUTHENTICATED ------'
  *
- * Each authentication makes a new channel id: a server that has not noticed yet that the old
- * stream is gone would refuse the old id as a duplicate. */
+ * Each authentication uses a new channel id. A server that has not yet noticed the end of the old
+ * stream would reject the old id as a duplicate. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -30,7 +30,7 @@ static struct auth_call *auth_of(struct call *call)
     return container_of(call, struct auth_call, call);
 }
 
-static void authenticated(struct rpc_channel *channel)
+static void on_authenticated(struct rpc_channel *channel)
 {
     struct auth_call *auth = channel->auth;
 
@@ -39,8 +39,8 @@ static void authenticated(struct rpc_channel *channel)
     channel_pump(channel);
 }
 
-static enum alx_code take_reply(struct auth_call *auth, struct rpc_bytes message,
-                                struct alx_error *err)
+static enum alx_code handle_reply(struct auth_call *auth, struct rpc_bytes message,
+                                  struct alx_error *err)
 {
     struct rpc_channel *channel = auth->call.channel;
     Alluxio__Grpc__Sasl__SaslMessage *reply =
@@ -54,11 +54,10 @@ static enum alx_code take_reply(struct auth_call *auth, struct rpc_bytes message
               reply->messagetype == ALLUXIO__GRPC__SASL__SASL_MESSAGE_TYPE__SUCCESS;
     alluxio__grpc__sasl__sasl_message__free_unpacked(reply, NULL);
     if (!success) {
-        return alx_fail(err, ALX_UNAUTHENTICATED,
-                        "the server asks for more than SASL PLAIN has to say");
+        return alx_fail(err, ALX_UNAUTHENTICATED, "the server requires more than SASL PLAIN");
     }
     if (channel != NULL && channel->auth_state == AUTH_RUNNING) {
-        authenticated(channel);
+        on_authenticated(channel);
     }
     return ALX_OK;
 }
@@ -69,13 +68,13 @@ static enum alx_code auth_data(struct call *call, struct rbuf *buf, const uint8_
     struct auth_call *auth = auth_of(call);
     bool ready = true;
 
-    (void)buf; /* messages are taken at once */
+    (void)buf; /* messages are consumed immediately */
     conn_consume(call->conn, call->stream_id, bytes);
     while (bytes > 0) {
         struct rpc_bytes message;
 
         if (rpc_reader_next(&auth->reader, &data, &bytes, &message, &ready, err) != ALX_OK ||
-            (ready && take_reply(auth, message, err) != ALX_OK)) {
+            (ready && handle_reply(auth, message, err) != ALX_OK)) {
             return err->code;
         }
     }
@@ -211,8 +210,8 @@ void auth_begin(struct rpc_channel *channel)
     }
 }
 
-/* The server does not end a stream that we half-closed. */
-static void auth_lingers(struct wheel_timer *timer)
+/* Timeout: the server has not ended the stream that we half-closed. */
+static void on_linger_timeout(struct wheel_timer *timer)
 {
     struct call *call = container_of(timer, struct call, deadline);
 
@@ -240,7 +239,7 @@ void auth_drop(struct rpc_channel *channel, enum auth_end how)
         break;
     case AUTH_CLOSE:
         auth->closing = true;
-        auth->call.deadline.fire = auth_lingers;
+        auth->call.deadline.fire = on_linger_timeout;
         wheel_add(&cl->wheel, &auth->call.deadline,
                   client_loop_now_ms(cl) + channel->client->auth_timeout_ms);
         session_resume_call(&auth->call);

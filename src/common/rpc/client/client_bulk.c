@@ -1,6 +1,6 @@
-/* A push parser of gRPC prefix and protobuf's wire format, as far as needed to find one field.
- * Every byte is counted against the length of its message, so a malformed field cannot reach into
- * the next one. */
+/* Push parser for the gRPC prefix and just enough of protobuf's wire format to find one field.
+ * Every byte counts against the length of its message, so a malformed field cannot run into the
+ * next message. */
 #include "common/rpc/client/client_bulk.h"
 
 #include <string.h>
@@ -45,7 +45,7 @@ static void count_bytes(struct bulk *bulk, uint64_t bytes)
     }
 }
 
-/* The next field at this level or further out, or the next message. */
+/* Advance to the next field at this or an outer level, or to the next message. */
 static void begin_field(struct bulk *bulk)
 {
     while (bulk->level > 0 && bulk->left[bulk->level] == 0) {
@@ -95,7 +95,7 @@ static enum alx_code begin_bytes(struct bulk *bulk, uint64_t length, struct alx_
     return ALX_OK;
 }
 
-static enum alx_code take_key(struct bulk *bulk, struct alx_error *err)
+static enum alx_code parse_key(struct bulk *bulk, struct alx_error *err)
 {
     uint64_t key = bulk->varint;
 
@@ -119,7 +119,7 @@ static enum alx_code take_key(struct bulk *bulk, struct alx_error *err)
     }
 }
 
-static enum alx_code take_varint_byte(struct bulk *bulk, uint8_t byte, struct alx_error *err)
+static enum alx_code parse_varint_byte(struct bulk *bulk, uint8_t byte, struct alx_error *err)
 {
     if (bulk->varint_shift > VARINT_SHIFT_MAX) {
         return malformed(err, "varint of more than 10 bytes");
@@ -132,7 +132,7 @@ static enum alx_code take_varint_byte(struct bulk *bulk, uint8_t byte, struct al
     }
     switch (bulk->state) {
     case BULK_KEY:
-        return take_key(bulk, err);
+        return parse_key(bulk, err);
     case BULK_LENGTH:
         return begin_bytes(bulk, bulk->varint, err);
     case BULK_VALUE:
@@ -144,9 +144,9 @@ static enum alx_code take_varint_byte(struct bulk *bulk, uint8_t byte, struct al
     }
 }
 
-/* Bytes of a field, at least one; returns how many. */
-static size_t take_bytes(struct bulk *bulk, const uint8_t *data, size_t bytes,
-                         struct bulk_sink *sink)
+/* Consume bytes of the current field. Returns how many. */
+static size_t consume_field_bytes(struct bulk *bulk, const uint8_t *data, size_t bytes,
+                                  struct bulk_sink *sink)
 {
     size_t take = bulk->field_left < bytes ? (size_t)bulk->field_left : bytes;
 
@@ -188,11 +188,11 @@ enum alx_code bulk_feed(struct bulk *bulk, const uint8_t **data, size_t *bytes,
         case BULK_KEY:
         case BULK_VALUE:
         case BULK_LENGTH:
-            code = take_varint_byte(bulk, **data, err);
+            code = parse_varint_byte(bulk, **data, err);
             break;
         case BULK_SKIP:
         case BULK_BYTES:
-            take = take_bytes(bulk, *data, *bytes, sink);
+            take = consume_field_bytes(bulk, *data, *bytes, sink);
             if (take == 0) {
                 return ALX_OK; /* the sink is full */
             }

@@ -1,12 +1,12 @@
-/* An open connection: reading, writing, finding out that it is dead, closing.
+/* An open connection: reading, writing, keepalive, closing.
  *
  * Reading. The socket is read into large shared buffers, and streams keep slices of them. When a
  * reader waits in rpc_stream_fill() and the peer sends large frames, the payload is read straight
- * into the reader's memory: the frame being read is known from its header, and nghttp2 looks at no
- * byte of a DATA payload, so it may be fed from there.
+ * into the reader's memory. This works because the frame header identifies the stream, and nghttp2
+ * never inspects a DATA payload, so it can be fed from there.
  *
- * Writing. Frames are collected as pieces, copied when small and referenced when large, and leave
- * with one writev() a turn. What the socket does not take waits until it is writable. */
+ * Writing. Frames are collected as pieces, copied if small and referenced if large, and sent with
+ * one writev() per turn. The remainder waits until the socket is writable. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,10 +18,10 @@
 #include "common/base/log.h"
 #include "common/rpc/client/client_internal.h"
 
-#define READS_PER_TURN 16u             /* then other connections have their turn */
+#define READS_PER_TURN 16u             /* for fairness between connections */
 #define DIRECT_FRAME_BYTES (64u << 10) /* smaller frames are read many at a time and copied */
 #define DIRECT_BYTES (16u << 10)       /* less is not worth a readv() of its own */
-#define DIRECT_AHEAD_BYTES (16u << 10) /* read behind the payload: the next frame's head */
+#define DIRECT_AHEAD_BYTES (16u << 10) /* read past the payload: the next frame header */
 #define PAUSE_MS 20u                   /* a paused connection still sees pings and resets */
 #define COPY_MERGE_BYTES 4096u         /* referenced pieces under this are copied instead */
 
@@ -47,7 +47,7 @@ static void drop_output(struct conn *conn)
     conn->out_used = 0;
 }
 
-/* Calls that were not submitted yet end too: they would meet the same peer. */
+/* Fail the calls that are not yet submitted, which would go to the same peer. */
 static void fail_channels(struct endpoint *endpoint, const struct alx_error *err)
 {
     list_for_each_safe (node, &endpoint->channels) {
@@ -55,7 +55,8 @@ static void fail_channels(struct endpoint *endpoint, const struct alx_error *err
     }
 }
 
-/* The endpoint dials anew, perhaps another address: so do those beside it. */
+/* Detach @conn. The endpoint may redial another address, so close its caller-driven connections
+ * too. */
 static void endpoint_leave(struct endpoint *endpoint, struct conn *conn)
 {
     endpoint->conn = NULL;
@@ -67,7 +68,7 @@ static void endpoint_leave(struct endpoint *endpoint, struct conn *conn)
 
 void conn_close(struct conn *conn, const struct alx_error *err)
 {
-    struct alx_error why = *err; /* may be the conn's own */
+    struct alx_error why = *err; /* @err may point into @conn */
     struct endpoint *endpoint = conn->endpoint;
     nghttp2_session *session = conn->session;
     bool free_now;
@@ -85,7 +86,7 @@ void conn_close(struct conn *conn, const struct alx_error *err)
     wheel_remove(&conn->timer);
     wheel_remove(&conn->unpause);
     free_now = conn_dial_stop(conn);
-    conn->session = NULL; /* calls that end now reset nothing any more */
+    conn->session = NULL; /* calls that end from here on send no reset */
     while (!list_empty(&conn->calls)) {
         struct call *call = container_of(conn->calls.next, struct call, link);
 
@@ -119,7 +120,7 @@ void conn_drain(struct conn *conn)
     }
     conn->state = CONN_DRAINING;
     if (endpoint != NULL) {
-        /* What waits for an authentication on this connection begins anew on the next one. */
+        /* Calls that wait for authentication here start over on the next connection. */
         list_for_each_safe (node, &endpoint->channels) {
             struct rpc_channel *channel = container_of(node, struct rpc_channel, endpoint_node);
 
@@ -173,7 +174,7 @@ void conn_out_segment(struct conn *conn, struct segment *segment, size_t offset,
         (struct out_piece){.data = segment->data + offset, .bytes = bytes, .segment = segment};
 }
 
-/* Drop what the socket took. */
+/* Drop the bytes that were written. */
 static void output_written(struct conn *conn, size_t bytes)
 {
     conn->pending_bytes -= bytes;
@@ -223,7 +224,7 @@ static bool write_output(struct conn *conn)
             iov[i].iov_base = (void *)(uintptr_t)piece->data; /* it is only read */
             iov[i].iov_len = piece->bytes;
         }
-        /* Callers' threads come here, too: no signal for them. */
+        /* This also runs on callers' threads, which must not get SIGPIPE. */
         written =
             sendmsg(conn->fd, &(struct msghdr){.msg_iov = iov, .msg_iovlen = count}, MSG_NOSIGNAL);
         if (written >= 0) {
@@ -261,7 +262,7 @@ void conn_flush(struct conn *conn)
         (void)alx_fail(&err, ALX_CANCELLED, "the connection is not needed any more");
         session_goodbye(conn);
         if (session_fill_output(conn)) {
-            (void)write_output(conn); /* a farewell: not waited for */
+            (void)write_output(conn); /* best effort */
         }
         conn_close(conn, &err);
         return;
@@ -308,7 +309,8 @@ bool conn_frames_large(const struct conn *conn)
     return conn->frame_last_bytes >= DIRECT_FRAME_BYTES;
 }
 
-/* The rest of the frame goes to the reader's memory. 0 with errno 0: not possible now. */
+/* Read the rest of the frame into the reader's memory. Returns 0 with errno 0 if that is not
+ * possible now. */
 static ssize_t read_direct(struct conn *conn)
 {
     struct client_loop *cl = conn->loop;
@@ -335,8 +337,8 @@ static ssize_t read_direct(struct conn *conn)
     struct rbuf *ahead = cl->rbuf;
     struct iovec iov[2] = {{data, bytes}, {ahead->data, DIRECT_AHEAD_BYTES}};
 
-    /* Behind the payload comes the next frame, unless the reader's memory ends within this one:
-     * then that too is payload, and the next reader's memory is to come first. */
+    /* Also read the next frame header, unless the reader's buffer ends within this frame. In that
+     * case more payload follows, which belongs in the reader's next buffer. */
     do {
         got = readv(conn->fd, iov, bytes == conn->frame_left ? 2 : 1);
     } while (got < 0 && errno == EINTR);
@@ -368,8 +370,8 @@ void conn_resume_reading(struct conn *conn)
     }
 }
 
-/* The one call of the connection, if it is one and a stream: only then may its reader's needs rule
- * how the socket is read. */
+/* Return the connection's only call if it is a stream. Only then may its reader control how the
+ * socket is read. */
 static struct call *only_stream(struct conn *conn)
 {
     if (conn->call_count != 1) {
@@ -385,8 +387,8 @@ static struct call *only_stream(struct conn *conn)
     return NULL;
 }
 
-/* A reader by rpc_stream_fill() is behind: what is read now would be copied twice, while the
- * kernel's buffer holds it just as well. */
+/* Return true if an rpc_stream_fill() reader is behind. Data read now would be copied twice, so it
+ * is better left in the kernel's buffer. */
 static bool reader_is_behind(struct conn *conn)
 {
     struct call *call = only_stream(conn);
@@ -394,8 +396,8 @@ static bool reader_is_behind(struct conn *conn)
     return call != NULL && stream_is_behind(call);
 }
 
-/* How much to read into the shared buffer: little when the head of a large frame is expected
- * whose payload has a better place to go. */
+/* Return how much to read into the shared buffer: little if the header of a large frame is expected
+ * whose payload can be read in place. */
 static size_t read_bytes_max(struct conn *conn)
 {
     struct call *call = conn_frames_large(conn) ? only_stream(conn) : NULL;
@@ -429,11 +431,11 @@ static void conn_read(struct conn *conn)
                 return;
             }
             if (!direct && (size_t)got < bytes_max) {
-                return; /* the socket is empty; if not, poll tells */
+                return; /* probably drained; otherwise poll fires again */
             }
         } else if (got == 0) {
             (void)alx_fail_posix(&err, ALX_UNAVAILABLE, ECONNRESET, "%s closed the connection%s",
-                                 conn->name, conn->settled ? "" : " before it said anything");
+                                 conn->name, conn->settled ? "" : " before it sent anything");
             conn_lose(conn, &err);
         } else if (errno == EAGAIN) {
             return;
@@ -449,19 +451,19 @@ void conn_read_on(struct conn *conn)
 {
     if (conn->paused) {
         conn_resume_reading(conn);
-        conn_read(conn); /* as a rule there is enough, and the socket need not be watched at all */
+        conn_read(conn); /* usually there is enough data, so no poll is needed */
     }
 }
 
 void conn_io(struct conn *conn, int status, int events)
 {
     conn_mark_dirty(conn);
-    if (status < 0) { /* POLLERR: read() tells what it is; libuv has stopped watching */
+    if (status < 0) { /* POLLERR: read() reports the error; libuv has stopped polling */
         conn->poll_events = 0;
         events = UV_READABLE;
     }
     if (events & UV_WRITABLE) {
-        (void)write_output(conn); /* the flush goes on */
+        (void)write_output(conn); /* conn_flush() continues */
     }
     if (events & UV_READABLE) {
         conn_read(conn);
@@ -470,16 +472,16 @@ void conn_io(struct conn *conn, int status, int events)
 
 /* --- Keepalive --- */
 
-/* Nobody waits for what it has not taken yet. It must not be told of that later, when it wakes up or
- * the network is mended: others may have done the work by then. */
-static void abandon(struct conn *conn)
+/* Make close() discard unsent data. No caller waits for those requests any more, and the peer must
+ * not get them when it or the network recovers: another server may have done the work by then. */
+static void discard_unsent(struct conn *conn)
 {
     struct linger at_once = {.l_onoff = 1};
 
     (void)setsockopt(conn->fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once)); /* cannot fail */
 }
 
-static void keepalive(struct wheel_timer *timer)
+static void on_keepalive_timer(struct wheel_timer *timer)
 {
     struct conn *conn = container_of(timer, struct conn, timer);
     struct client_loop *cl = conn->loop;
@@ -489,7 +491,7 @@ static void keepalive(struct wheel_timer *timer)
 
     if (!conn->settled) {
         (void)alx_fail_posix(&err, ALX_UNAVAILABLE, ETIMEDOUT,
-                             "%s accepted the connection but said nothing within %u ms", conn->name,
+                             "%s accepted the connection but sent nothing within %u ms", conn->name,
                              cl->client->dial_timeout_ms);
         conn_lose(conn, &err);
         return;
@@ -499,14 +501,14 @@ static void keepalive(struct wheel_timer *timer)
             (void)alx_fail_posix(&err, ALX_UNAVAILABLE, ETIMEDOUT,
                                  "%s did not answer a keepalive ping within %llu ms", conn->name,
                                  (unsigned long long)group->keepalive_timeout_ms);
-            abandon(conn);
+            discard_unsent(conn);
             conn_lose(conn, &err);
             return;
         }
         wheel_add(&cl->wheel, timer, conn->ping_ms + group->keepalive_timeout_ms);
         return;
     }
-    if (list_empty(&conn->calls)) { /* nobody waits */
+    if (list_empty(&conn->calls)) { /* no pending calls */
         wheel_add(&cl->wheel, timer, now_ms + group->keepalive_ms);
         return;
     }
@@ -546,7 +548,7 @@ void conn_opened(struct conn *conn)
     conn->next_address = NULL;
     conn->state = CONN_OPEN;
     conn->read_ms = client_loop_now_ms(conn->loop);
-    conn->timer.fire = keepalive;
+    conn->timer.fire = on_keepalive_timer;
     conn->unpause.fire = unpause;
     if (session_open(conn, &err) != ALX_OK) {
         conn_close(conn, &err);

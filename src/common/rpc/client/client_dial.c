@@ -1,9 +1,9 @@
-/* Connecting: look the name up, try its addresses one after the other, within one time limit.
+/* Connecting: resolve the name and try its addresses in order, within one timeout.
  *
  *   RESOLVING --addresses--> CONNECTING --connected--> OPEN (client_conn.c)
- *        '---- limit passed, none answered ----> closed: the waiting calls end with UNAVAILABLE
+ *        '---- timeout, or all failed ----> closed: waiting calls end with UNAVAILABLE
  *
- * The limit covers the server's SETTINGS too: a peer that accepts and stays silent is found. */
+ * The timeout also covers the server's SETTINGS, to detect a peer that accepts but stays silent. */
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <netinet/in.h>
@@ -17,7 +17,7 @@
 #include "common/base/assert.h"
 #include "common/rpc/client/client_internal.h"
 
-#define TCP_IDLE_S 30 /* the kernel's keepalive: finds dead hosts where HTTP/2 pings are off */
+#define TCP_IDLE_S 30 /* TCP keepalive detects dead hosts when HTTP/2 pings are off */
 #define TCP_INTERVAL_S 10
 #define TCP_PROBES 3
 
@@ -27,7 +27,7 @@ static void connect_next(struct conn *conn);
 
 static void poll_ready(uv_poll_t *handle, int status, int events);
 
-/* Watch the socket; FAILED leaves it unwatched. */
+/* Create the poll handle. On failure the socket is not polled. */
 static enum alx_code poll_open(struct conn *conn, struct alx_error *err)
 {
     struct conn_poll *poll = calloc(1, sizeof(*poll));
@@ -78,14 +78,14 @@ static void close_socket(struct conn *conn)
 {
     poll_close(conn);
     if (conn->fd >= 0) {
-        (void)close(conn->fd); /* nothing unwritten can be lost in a socket we give up */
+        (void)close(conn->fd); /* the socket is abandoned anyway */
         conn->fd = -1;
     }
 }
 
 /* --- Outcome --- */
 
-/* Whatever the system's reason: another address or a later try may do. */
+/* Report every failure as UNAVAILABLE: another address or a retry may work. */
 static void dial_failed(struct conn *conn)
 {
     conn->dial_error.code = ALX_UNAVAILABLE;
@@ -111,7 +111,7 @@ static void connect_done(struct conn *conn, int status)
     if (getsockopt(conn->fd, SOL_SOCKET, SO_ERROR, &error, &bytes) != 0) {
         error = errno;
     } else if (error == 0 && status < 0) {
-        error = -status; /* libuv's EBADF for any POLLERR: only where the socket knows no better */
+        error = -status; /* libuv reports any POLLERR as EBADF, so prefer SO_ERROR */
     }
     if (error == 0) {
         conn_opened(conn);
@@ -153,7 +153,7 @@ static void set_options(int fd, int family)
     if (family == AF_UNIX) {
         return;
     }
-    /* Each only tunes: a system without one of them serves all the same. */
+    /* These only tune the socket, so ignore failures. */
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
     (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle, sizeof(idle));
@@ -161,7 +161,7 @@ static void set_options(int fd, int family)
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof(probes));
 }
 
-/* False: this address failed, dial_error says why. */
+/* Returns false, with dial_error set, if this address failed. */
 static bool connect_address(struct conn *conn, int family, const struct sockaddr *address,
                             socklen_t bytes)
 {
@@ -207,7 +207,7 @@ static void connect_next(struct conn *conn)
     dial_failed(conn);
 }
 
-static void resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *addresses)
+static void on_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *addresses)
 {
     struct conn *conn = container_of(request, struct conn, resolve);
     struct client_loop *cl = conn->loop;
@@ -241,7 +241,8 @@ static void connect_unix(struct conn *conn, const char *path)
     }
 }
 
-/* Numeric addresses need no look-up, and no thread of libuv's small pool. False: it is a name. */
+/* Connect to a numeric address without using libuv's small thread pool for a lookup. Returns false
+ * if @host is a name. */
 static bool connect_numeric(struct conn *conn, const char *host, uint16_t port)
 {
     struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = htons(port)};
@@ -270,7 +271,8 @@ static void connect_name(struct conn *conn, const char *host, uint16_t port)
     int rc;
 
     (void)snprintf(service, sizeof(service), "%u", port); /* fits */
-    rc = uv_getaddrinfo(loop_uv(conn->loop->loop), &conn->resolve, resolved, host, service, &hints);
+    rc = uv_getaddrinfo(loop_uv(conn->loop->loop), &conn->resolve, on_resolved, host, service,
+                        &hints);
     if (rc != 0) {
         (void)alx_from_uv(&conn->dial_error, rc, "looking up %s", conn->name);
         dial_failed(conn);
@@ -286,12 +288,12 @@ bool conn_dial_stop(struct conn *conn)
     conn->addresses = NULL;
     conn->next_address = NULL;
     if (conn->resolving) {
-        (void)uv_cancel((uv_req_t *)&conn->resolve); /* running already: then it ends by itself */
+        (void)uv_cancel((uv_req_t *)&conn->resolve); /* if already running, it completes normally */
     }
     return !conn->resolving;
 }
 
-/* --- Begin --- */
+/* --- Dialling --- */
 
 static struct conn *conn_new(struct endpoint *endpoint)
 {

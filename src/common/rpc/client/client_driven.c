@@ -1,12 +1,12 @@
-/* Connections that are worked by the threads that wait for an answer.
+/* Connections that are driven by the thread that waits for the reply.
  *
- *   rpc_channel_take():      an idle one is the caller's, or a new one
- *   rpc_channel_work():      turns of its loop, until the answer is there
- *   rpc_channel_give_back(): idle again, or closed
+ *   rpc_channel_take():      get an idle connection, or a new one
+ *   rpc_channel_work():      run its loop until the reply arrives
+ *   rpc_channel_give_back(): make it idle again, or close it
  *
- * Each is a channel by itself, with a loop that has no thread. So it connects, authenticates and fails as any
- * other. It exists only as long as the channel beside it is connected: whatever is wrong is found out there, and
- * nobody looks a name up here. */
+ * Each is a full channel with a threadless loop, so it connects, authenticates and fails like any
+ * other. It exists only while the parent channel is connected. The parent detects failures and
+ * resolves names. */
 #include <netdb.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,19 +16,19 @@
 #include "common/base/clock.h"
 #include "common/rpc/client/client_internal.h"
 
-#define CONNECTIONS_MAX 8u /* of one channel; more callers at once go by the loop */
-#define STEADY_CALLS 16u   /* in a second: who asks less needs no more connections */
-#define IDLE_MAX_MS 10000u /* nobody answers the server meanwhile */
+#define CONNECTIONS_MAX 8u /* per channel; further callers use the loop thread */
+#define STEADY_CALLS 16u   /* per second; below this, no connection is added */
+#define IDLE_MAX_MS 10000u /* an idle connection does not respond to the server */
 
 struct driven {
     struct client_loop cl; /* first: it is aligned */
     struct list_node link; /* of pool->idle */
     struct driven_pool *pool;
     struct rpc_channel *channel; /* the only one on @cl */
-    unsigned epoch;              /* of the pool when it was made */
+    unsigned epoch;              /* pool epoch at creation */
     uint64_t idle_since_ms;
-    struct wheel_timer limit; /* of one wait */
-    bool waited;              /* for so long */
+    struct wheel_timer limit; /* timeout of one wait */
+    bool timed_out;           /* @limit has expired */
 };
 
 static uint64_t now_ms(void)
@@ -38,8 +38,8 @@ static uint64_t now_ms(void)
 
 /* --- One connection --- */
 
-/* What was queued is done, what there is to send is sent. */
-static void settle(struct client_loop *cl)
+/* Run the queued ops and flush the output. */
+static void run_turn(struct client_loop *cl)
 {
     client_loop_begin_turn(cl);
     client_loop_end_turn(cl);
@@ -48,14 +48,14 @@ static void settle(struct client_loop *cl)
 static void driven_free(struct driven *driven)
 {
     rpc_channel_close(driven->channel);
-    settle(&driven->cl); /* the server is told */
+    run_turn(&driven->cl); /* notify the server */
     client_loop_close(&driven->cl);
     free(driven);
 }
 
 static void limit_passed(struct wheel_timer *timer)
 {
-    container_of(timer, struct driven, limit)->waited = true;
+    container_of(timer, struct driven, limit)->timed_out = true;
 }
 
 /* NULL: no memory, or no descriptors. */
@@ -90,8 +90,8 @@ static struct driven *driven_of(const struct rpc_channel *taken)
     return container_of(taken->endpoint->loop, struct driven, cl);
 }
 
-/* Connected, and no answer is missing. */
-static bool is_sound(const struct driven *driven)
+/* Return true if connected, with no call or ping outstanding. */
+static bool is_reusable(const struct driven *driven)
 {
     const struct conn *conn = driven->channel->endpoint->conn;
 
@@ -100,7 +100,7 @@ static bool is_sound(const struct driven *driven)
 
 /* --- The pool --- */
 
-static void forget(struct driven_pool *pool, struct driven *driven)
+static void discard_connection(struct driven_pool *pool, struct driven *driven)
 {
     (void)pthread_mutex_lock(&pool->lock);
     pool->count--;
@@ -108,7 +108,7 @@ static void forget(struct driven_pool *pool, struct driven *driven)
     driven_free(driven);
 }
 
-/* Those that have been idle for @ms. */
+/* Close the connections that have been idle for @ms. */
 static void close_idle(struct driven_pool *pool, uint64_t ms)
 {
     struct list_node old;
@@ -131,14 +131,14 @@ static void close_idle(struct driven_pool *pool, uint64_t ms)
     }
 }
 
-static void set_trim(struct driven_pool *pool)
+static void arm_trim_timer(struct driven_pool *pool)
 {
     struct client_loop *cl = container_of(pool, struct rpc_channel, driven)->endpoint->loop;
 
     wheel_add(&cl->wheel, &pool->trim, client_loop_now_ms(cl) + IDLE_MAX_MS / 2);
 }
 
-static void trim(struct wheel_timer *timer)
+static void on_trim_timer(struct wheel_timer *timer)
 {
     struct driven_pool *pool = container_of(timer, struct driven_pool, trim);
     bool again;
@@ -148,13 +148,13 @@ static void trim(struct wheel_timer *timer)
     again = pool->trimmed = pool->count > 0;
     (void)pthread_mutex_unlock(&pool->lock);
     if (again) {
-        set_trim(pool);
+        arm_trim_timer(pool);
     }
 }
 
 static void trim_run(struct rpc_op *op)
 {
-    set_trim(container_of(op, struct driven_pool, trim_op));
+    arm_trim_timer(container_of(op, struct driven_pool, trim_op));
 }
 
 void driven_pool_init(struct driven_pool *pool)
@@ -162,7 +162,7 @@ void driven_pool_init(struct driven_pool *pool)
     (void)pthread_mutex_init(&pool->lock, NULL); /* cannot fail with default attributes */
     list_init(&pool->idle);
     pool->process = getpid();
-    wheel_timer_init(&pool->trim, trim);
+    wheel_timer_init(&pool->trim, on_trim_timer);
     pool->trim_op.run = trim_run;
 }
 
@@ -172,7 +172,7 @@ void driven_pool_open(struct rpc_channel *channel)
     struct sockaddr_storage address = {0};
     socklen_t bytes = sizeof(address);
 
-    if (!channel->lends || atomic_load_explicit(&pool->open, memory_order_relaxed) ||
+    if (!channel->caller_driven || atomic_load_explicit(&pool->open, memory_order_relaxed) ||
         getpeername(channel->endpoint->conn->fd, (struct sockaddr *)&address, &bytes) != 0) {
         return;
     }
@@ -201,9 +201,10 @@ void driven_pool_deinit(struct driven_pool *pool)
     (void)pthread_mutex_destroy(&pool->lock);
 }
 
-/* --- Its users --- */
+/* --- Public API --- */
 
-/* Under the lock; no idle one is there. */
+/* Count a call that found no idle connection, and return true if another one is worthwhile. Caller
+ * locks. */
 static bool is_worth_another(struct driven_pool *pool)
 {
     uint64_t second = now_ms() / 1000;
@@ -215,7 +216,7 @@ static bool is_worth_another(struct driven_pool *pool)
     return ++pool->calls > STEADY_CALLS && pool->count < CONNECTIONS_MAX;
 }
 
-static struct driven *add(struct rpc_channel *channel)
+static struct driven *add_connection(struct rpc_channel *channel)
 {
     struct driven_pool *pool = &channel->driven;
     struct driven *driven;
@@ -254,15 +255,15 @@ struct rpc_channel *rpc_channel_take(struct rpc_channel *channel)
         (void)pthread_mutex_unlock(&pool->lock);
 
         if (node == NULL) {
-            driven = add(channel);
+            driven = add_connection(channel);
             break;
         }
         driven = container_of(node, struct driven, link);
         loop_drive(driven->cl.loop, false); /* the server may have closed it meanwhile */
-        if (is_sound(driven)) {
+        if (is_reusable(driven)) {
             break;
         }
-        forget(pool, driven);
+        discard_connection(pool, driven);
         driven = NULL;
     }
     return driven == NULL ? NULL : driven->channel;
@@ -273,11 +274,11 @@ void rpc_channel_work(struct rpc_channel *taken, const bool *done, uint32_t ms)
     struct driven *driven = driven_of(taken);
     struct client_loop *cl = &driven->cl;
 
-    uv_update_time(loop_uv(cl->loop)); /* the thread did something else since */
-    driven->waited = ms == 0;
+    uv_update_time(loop_uv(cl->loop)); /* the cached time is stale */
+    driven->timed_out = ms == 0;
     wheel_add(&cl->wheel, &driven->limit, client_loop_now_ms(cl) + ms);
-    settle(cl); /* sends what was begun */
-    while (!*done && !driven->waited) {
+    run_turn(cl); /* sends the request */
+    while (!*done && !driven->timed_out) {
         loop_drive(cl->loop, true);
     }
     wheel_remove(&driven->limit);
@@ -287,10 +288,10 @@ void rpc_channel_give_back(struct rpc_channel *taken)
 {
     struct driven *driven = driven_of(taken);
     struct driven_pool *pool = driven->pool;
-    bool keep = is_sound(driven);
+    bool keep = is_reusable(driven);
 
     if (driven->channel->endpoint->conn == NULL) {
-        driven_pool_close(pool); /* the next call goes by the loop, which finds out what is wrong */
+        driven_pool_close(pool); /* the next call uses the loop, which diagnoses the failure */
     }
     (void)pthread_mutex_lock(&pool->lock);
     keep = keep && atomic_load(&pool->open) && driven->epoch == pool->epoch;
@@ -300,6 +301,6 @@ void rpc_channel_give_back(struct rpc_channel *taken)
     }
     (void)pthread_mutex_unlock(&pool->lock);
     if (!keep) {
-        forget(pool, driven);
+        discard_connection(pool, driven);
     }
 }

@@ -1,6 +1,6 @@
-/* Happy path of a message: it lies whole in a buffer that was received, and is lent from there; one that
- * came in pieces is put together once all are there. Of bytes: the reader waits, and the connection
- * reads them from the socket to where they belong. */
+/* A message that is contiguous in a receive buffer is borrowed from there; a fragmented one is
+ * assembled once it is complete. For bulk bytes the reader waits while the connection reads them
+ * from the socket into its buffer. */
 #include "common/rpc/client/client_inflow.h"
 
 #include <stdlib.h>
@@ -10,12 +10,13 @@
 #include "common/rpc/client/client_internal.h"
 
 #define SLICE_COPY_BYTES 8192u    /* smaller pieces are copied: they must not pin a whole buffer */
-#define SLICE_INLINE_BYTES 16384u /* memory for such copies at a time */
-#define DIRECT_BYTES_MIN (256u << 10)   /* for less, two wake-ups cost more than a copy */
-#define SMALL_FRAMES_BYTES (256u << 10) /* so much in small frames: the peer sends no others */
+#define SLICE_INLINE_BYTES 16384u /* buffer size for such copies */
+#define DIRECT_BYTES_MIN (256u << 10) /* for less, two wake-ups cost more than a copy */
+/* after this much, assume the peer only sends small frames */
+#define SMALL_FRAMES_BYTES (256u << 10)
 #define KEPT_MESSAGE_BYTES (4u << 20)
 
-/* A piece of the stream as it came. */
+/* A received piece of the stream. */
 struct slice {
     struct list_node link;
     struct rbuf *buf; /* referenced; NULL: the bytes are in @own */
@@ -53,14 +54,14 @@ void inflow_deinit(struct inflow *in)
     while ((node = list_pop_front(&in->slices)) != NULL) {
         slice_free(slice_of(node));
     }
-    slice_free(in->lent);
+    slice_free(in->borrowed);
     rpc_reader_deinit(&in->reader);
 }
 
 /* --- The connection --- */
 
-/* False: no memory. */
-static bool keep(struct inflow *in, struct rbuf *buf, const uint8_t *data, size_t bytes)
+/* Queue received bytes as a slice. Returns false if out of memory. */
+static bool queue_slice(struct inflow *in, struct rbuf *buf, const uint8_t *data, size_t bytes)
 {
     bool copy = bytes < SLICE_COPY_BYTES;
     struct slice *slice;
@@ -102,7 +103,7 @@ enum alx_code inflow_add(struct inflow *in, struct rbuf *buf, struct rpc_bytes d
         bulk_feed(&in->bulk, &at, &left, &in->sink, err) != ALX_OK) {
         return err->code;
     }
-    if (left > 0 && !keep(in, buf, at, left)) {
+    if (left > 0 && !queue_slice(in, buf, at, left)) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "no memory for received data");
     }
     in->ready_bytes += left;
@@ -132,7 +133,7 @@ size_t inflow_direct_bytes(const struct inflow *in, uint8_t **out_data)
 
 bool inflow_is_behind(const struct inflow *in)
 {
-    /* Satisfied already counts as behind: the reader is about to leave the wait. */
+    /* A satisfied reader counts as behind: it is about to stop waiting. */
     return in->direct && (!in->waits || in->sink.length_bytes >= in->minimum_bytes);
 }
 
@@ -153,17 +154,17 @@ size_t inflow_take_credit(struct inflow *in)
 
 /* --- The reader --- */
 
-static void give_back_message(struct inflow *in)
+static void release_message(struct inflow *in)
 {
     in->message = (struct rpc_bytes){0};
-    slice_free(in->lent);
-    in->lent = NULL;
+    slice_free(in->borrowed);
+    in->borrowed = NULL;
     rpc_reader_release(&in->reader);
 }
 
 enum alx_code inflow_ask_message(struct inflow *in, struct alx_error *err)
 {
-    give_back_message(in);
+    release_message(in);
     if (in->broken.code == ALX_OK && !bulk_idle(&in->bulk)) {
         return alx_fail(err, ALX_FAILED_PRECONDITION,
                         "a message was filled in part: go on with rpc_stream_fill()");
@@ -176,7 +177,7 @@ enum alx_code inflow_ask_message(struct inflow *in, struct alx_error *err)
 
 void inflow_ask_bytes(struct inflow *in, const struct bulk_sink *sink, size_t minimum_bytes)
 {
-    give_back_message(in);
+    release_message(in);
     in->asks_message = false;
     in->sink = *sink;
     in->minimum_bytes = minimum_bytes;
@@ -186,7 +187,7 @@ void inflow_ask_bytes(struct inflow *in, const struct bulk_sink *sink, size_t mi
 void inflow_set_waiting(struct inflow *in, bool waits)
 {
     in->waits = waits;
-    /* A peer whose frames are too small to be read in place had better not wait for the next fill. */
+    /* If frames are too small to read in place, do not stall the peer between fills. */
     if (waits && !in->asks_message) {
         in->direct = in->sink.capacity_bytes - in->sink.length_bytes >= DIRECT_BYTES_MIN &&
                      in->small_bytes < SMALL_FRAMES_BYTES;
@@ -203,8 +204,8 @@ static bool is_done(const struct inflow *in)
     return in->asks_message ? in->message.data != NULL : in->sink.length_bytes >= in->minimum_bytes;
 }
 
-/* The first bytes of the slices, which hold that much. */
-static void peek(const struct inflow *in, uint8_t *out, size_t bytes)
+/* Copy the first @bytes of the slices, which must hold that many. */
+static void peek_bytes(const struct inflow *in, uint8_t *out, size_t bytes)
 {
     list_for_each (node, &in->slices) {
         const struct slice *slice = slice_of(node);
@@ -220,8 +221,8 @@ static void peek(const struct inflow *in, uint8_t *out, size_t bytes)
     ALX_ASSERT(!"peeking past the end");
 }
 
-/* A message is taken when it is whole: until then nothing is, and the reader may ask for bytes instead.
- * How long it is its prefix tells. */
+/* Set need_bytes from the message's prefix. Nothing is consumed until the message is complete, so
+ * the reader may still switch to bulk bytes. */
 static void measure_message(struct inflow *in)
 {
     uint8_t prefix[RPC_PREFIX_BYTES];
@@ -229,15 +230,15 @@ static void measure_message(struct inflow *in)
 
     if (in->asks_message && in->need_bytes == RPC_PREFIX_BYTES &&
         in->ready_bytes >= RPC_PREFIX_BYTES) {
-        peek(in, prefix, sizeof(prefix));
+        peek_bytes(in, prefix, sizeof(prefix));
         if (rpc_prefix_get(prefix, in->reader.max_bytes, &length, &in->broken) == ALX_OK) {
             in->need_bytes += length;
         }
     }
 }
 
-/* Returns how many bytes were taken off @slices. Without the lock. */
-static size_t take_slices(struct inflow *in, struct list_node *slices)
+/* Consume @slices and return the number of bytes. Called without the lock. */
+static size_t consume_slices(struct inflow *in, struct list_node *slices)
 {
     size_t taken = 0;
     bool done = false;
@@ -257,10 +258,10 @@ static size_t take_slices(struct inflow *in, struct list_node *slices)
         }
         list_remove(&slice->link);
         if (in->asks_message) {
-            slice_free(in->lent);
-            in->lent = slice; /* the message may lie in it */
+            slice_free(in->borrowed);
+            in->borrowed = slice; /* the message may point into it */
         } else {
-            slice_free(slice); /* at once: the connection may go on with its buffer */
+            slice_free(slice); /* free early, so the connection can reuse the buffer */
         }
     }
     return taken;
@@ -285,8 +286,8 @@ enum alx_code inflow_take(struct inflow *in, pthread_mutex_t *lock, bool *out_do
         }
         list_init(&slices);
         list_splice_back(&slices, &in->slices);
-        (void)pthread_mutex_unlock(lock); /* large copies; the connection only adds meanwhile */
-        taken = take_slices(in, &slices);
+        (void)pthread_mutex_unlock(lock); /* large copies; the connection only appends meanwhile */
+        taken = consume_slices(in, &slices);
         (void)pthread_mutex_lock(lock);
         list_splice_back(&slices, &in->slices);
         list_splice_back(&in->slices, &slices);

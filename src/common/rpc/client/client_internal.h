@@ -1,11 +1,11 @@
-/* What the files of the client share.
+/* Internals of the client.
  *
- *   rpc_client ── client_loop (a thread each) ── endpoint (group, address, index) ── conn (one TCP
- *   connection, replaced when lost)
- *   rpc_channel (a user's session: one channel id) ── on one endpoint ── calls ── on one conn
+ *   rpc_client -- client_loop (a thread each) -- endpoint (group, address, index)
+ *              -- conn (one TCP connection, replaced when lost)
+ *   rpc_channel (a user's session: one channel id) -- on one endpoint -- calls -- on one conn
  *
- * Everything here but the stream's locked part belongs to the loop's thread. Users reach it with
- * struct rpc_op messages through the loop's inbox. */
+ * Everything here except a stream's locked part belongs to the loop's thread. Other threads send
+ * struct rpc_op messages to the loop's inbox. */
 #ifndef ALX_RPC_CLIENT_INTERNAL_H
 #define ALX_RPC_CLIENT_INTERNAL_H
 
@@ -25,16 +25,16 @@
 #include "common/rpc/wheel.h"
 
 #define USER_MAX_BYTES 256u
-#define RBUF_BYTES (256u << 10)      /* one read of the socket at most */
-#define OUT_BYTES (128u << 10)       /* small frames and headers on their way to the socket */
+#define RBUF_BYTES (256u << 10)      /* largest socket read */
+#define OUT_BYTES (128u << 10)       /* output buffer for small frames and headers */
 #define OUT_PIECES 64u               /* iovecs of one writev() */
 #define OUT_PENDING_BYTES (4u << 20) /* taken from streams, not yet written */
 #define DRIVEN_HOST_BYTES 64u        /* of an IPv6 address with its scope */
-#define OUT_COPY_BYTES (16u << 10)   /* payload of a frame that is copied, not referenced */
+#define OUT_COPY_BYTES (16u << 10)   /* largest frame payload that is copied, not referenced */
 
 /* --- Buffers --- */
 
-/* Memory the socket is read into; slices of it wait in streams. */
+/* A receive buffer. Streams hold slices of it. */
 struct rbuf {
     _Atomic unsigned refs;
     struct rbuf_pool *pool;
@@ -42,7 +42,7 @@ struct rbuf {
     uint8_t data[RBUF_BYTES];
 };
 
-/* Unused ones, kept: fresh memory of this size costs page faults. Any thread. */
+/* Free list, since new buffers of this size cost page faults. Any thread. */
 struct rbuf_pool {
     pthread_mutex_t lock;
     struct rbuf *free;
@@ -58,11 +58,12 @@ struct segment {
     struct list_node link;
     unsigned refs;
     size_t length_bytes;
-    size_t sent_bytes; /* given to frames */
+    size_t sent_bytes; /* already put into frames */
     uint8_t data[];
 };
 
-/* For a message of @message_bytes, to be filled in behind its prefix, which is there. NULL: no memory. */
+/* Allocate a segment for a message of @message_bytes and write its prefix. Returns NULL if out of
+ * memory. */
 struct segment *segment_new(size_t message_bytes);
 void segment_unref(struct segment *segment); /* NULL is a no-op */
 
@@ -73,17 +74,18 @@ struct client_loop;
 struct conn;
 
 struct call_ops {
-    /* DATA of the answer. @buf: what @data lies in (take a reference to keep it). An error ends
-     * the call. The callee gives the stream's window back (conn_consume()). */
+    /* Receive DATA of the response. @data is in @buf; take a reference to keep it. An error ends
+     * the call. The callee credits the stream's window (conn_consume()). */
     enum alx_code (*data)(struct call *call, struct rbuf *buf, const uint8_t *data, size_t bytes,
                           struct alx_error *err);
-    /* How much may be sent now, and does the message end with it? */
+    /* Return how much can be sent now. *out_last: nothing follows it. */
     size_t (*sendable)(struct call *call, bool *out_last);
     /* Put @bytes of what sendable() counted to the connection's output. */
     void (*emit)(struct call *call, struct conn *conn, size_t bytes);
-    /* The memory of @data goes. Only for calls that data() put on conn->borrowers. */
+    /* The memory passed to data() is about to be reused. Only for calls on conn->borrowers. */
     void (*read_done)(struct call *call);
-    /* Exactly once: the call is over, call->error says how, it is on no connection any more. */
+    /* Called exactly once, when the call has ended and left its connection. The result is in
+     * call->error. */
     void (*end)(struct call *call);
 };
 
@@ -95,7 +97,7 @@ struct call {
     struct conn *conn;           /* NULL: not submitted */
     int32_t stream_id;
     unsigned auth_epoch; /* of the channel when submitted */
-    bool is_auth;        /* its conn may close although it is open */
+    bool is_auth;        /* does not keep its connection open */
     bool ended;
     struct list_node borrower; /* of conn->borrowers: wants read_done() */
     const char *path;
@@ -109,34 +111,34 @@ struct call {
 
 void call_init(struct call *call, const struct call_ops *ops, struct rpc_channel *channel,
                const char *path, uint32_t timeout_ms, struct alx_error *error);
-/* End @call with what call->error holds: from the server's answer, or filled by the one who gives
- * up. A stream that the server has not ended is reset with @h2_error. */
+/* End @call with call->error, which the response or the caller has set. If the server has not ended
+ * the stream, it is reset with @h2_error. */
 void call_end(struct call *call, uint32_t h2_error);
 
 /* --- Channels --- */
 
 enum auth_state { AUTH_NONE, AUTH_RUNNING, AUTH_DONE };
 
-/* client_driven.c: connections beside the loop's, each worked by the thread that waits for an answer on it. */
+/* client_driven.c: extra connections, each driven by the thread that waits for a reply on it. */
 struct driven_pool {
     _Atomic bool open;            /* the channel is connected and authenticated */
-    pid_t process;                /* a child that it forks must leave the connections alone */
-    pthread_mutex_t lock;         /* of what follows */
+    pid_t process;                /* a forked child must not use the connections */
+    pthread_mutex_t lock;         /* protects the fields below */
     unsigned epoch;               /* counts openings */
-    char host[DRIVEN_HOST_BYTES]; /* numeric: what the channel is connected to */
+    char host[DRIVEN_HOST_BYTES]; /* numeric address of the channel's peer */
     struct list_node idle;        /* newest first */
     unsigned count;               /* idle or in use */
-    uint64_t second;              /* the last one with a call that found no idle one */
-    unsigned calls;               /* such calls in it */
-    bool trimmed;                 /* @trim is set, or will be */
-    struct wheel_timer trim;      /* of the channel's loop: closes what stays idle */
-    struct rpc_op trim_op;        /* sets it */
+    uint64_t second;              /* last second in which a call found no idle connection */
+    unsigned calls;               /* such calls in that second */
+    bool trimmed;                 /* @trim is or will be armed */
+    struct wheel_timer trim;      /* on the channel's loop: closes idle connections */
+    struct rpc_op trim_op;        /* arms @trim */
 };
 
 void driven_pool_init(struct driven_pool *pool);
-/* Loop's thread: calls can be submitted on the channel's connection. */
+/* Open the pool once the channel's connection accepts calls. Loop's thread. */
 void driven_pool_open(struct rpc_channel *channel);
-/* Any thread. What is idle is closed now, what is in use after its call. */
+/* Close idle connections now, and busy ones after their call. Any thread. */
 void driven_pool_close(struct driven_pool *pool);
 /* Loop's thread; no call may be running. */
 void driven_pool_deinit(struct driven_pool *pool);
@@ -146,7 +148,7 @@ struct auth_call;
 struct rpc_channel {
     struct rpc_client *client;
     struct endpoint *endpoint; /* referenced */
-    bool unauthenticated, lends;
+    bool unauthenticated, caller_driven;
     struct rpc_op close_op;
     bool endpoint_unused; /* set before close_op: this was the last channel on it */
     struct driven_pool driven;
@@ -159,12 +161,13 @@ struct rpc_channel {
     char id[UUID_BYTES];
 };
 
-/* Another one to the same server, on a connection of its own and the loop @cl. @host: numeric. NULL: no memory. */
+/* Create a channel to the same server with its own connection on @cl. @host is numeric. Returns
+ * NULL if out of memory. */
 struct rpc_channel *channel_new_beside(const struct rpc_channel *channel, struct client_loop *cl,
                                        const char *host);
 /* Queue a new call: submit it, now or when connected and authenticated. */
 void channel_start(struct rpc_channel *channel, struct call *call);
-/* Submit what waits, or bring about what it waits for. */
+/* Submit the waiting calls, or start the connection or authentication that they need. */
 void channel_pump(struct rpc_channel *channel);
 void channel_fail_waiting(struct rpc_channel *channel, const struct alx_error *err);
 
@@ -174,7 +177,7 @@ void auth_begin(struct rpc_channel *channel);
 enum auth_end {
     AUTH_CLOSE,  /* half-close its stream: the server forgets the channel id */
     AUTH_CANCEL, /* reset it */
-    AUTH_LEAVE,  /* calls with the channel id still run: until its connection closes */
+    AUTH_LEAVE,  /* calls still use the channel id: keep it until the connection closes */
 };
 void auth_drop(struct rpc_channel *channel, enum auth_end how);
 
@@ -189,7 +192,7 @@ struct endpoint {
     char *host; /* NULL: unix */
     uint16_t port;
     char *unix_path;
-    char *name; /* "host:port" or the path, for sentences and :authority */
+    char *name; /* "host:port" or the path, for messages and :authority */
     /* Loop's thread. */
     struct conn *conn; /* for new calls; NULL: dial */
     struct list_node channels;
@@ -200,7 +203,7 @@ enum conn_state {
     CONN_CONNECTING,
     CONN_OPEN,
     CONN_DRAINING, /* takes no new calls: GOAWAY, or its endpoint is gone */
-    CONN_CLOSED,   /* memory waits for the look-up's callback */
+    CONN_CLOSED,   /* freed by the lookup's callback */
 };
 
 struct out_piece {
@@ -209,7 +212,7 @@ struct out_piece {
     struct segment *segment; /* referenced; NULL: lies in out_buf */
 };
 
-/* The poll handle: closing one is asynchronous, so it has its own memory. */
+/* The poll handle, allocated separately because closing it is asynchronous. */
 struct conn_poll {
     uv_poll_t handle;
     struct conn *conn; /* NULL: closing */
@@ -220,14 +223,14 @@ struct conn {
     struct list_node dirty;
     struct client_loop *loop;
     struct endpoint *endpoint; /* NULL: draining */
-    char *name;                /* of the peer, for sentences */
+    char *name;                /* of the peer, for messages */
     enum rpc_group group;
     enum conn_state state;
     /* Dialling. */
     uv_getaddrinfo_t resolve;
     bool resolving; /* the callback will come */
     struct addrinfo *addresses, *next_address;
-    struct alx_error dial_error; /* of the last address */
+    struct alx_error dial_error; /* of the last address tried */
     /* Open. */
     int fd;
     struct conn_poll *poll;
@@ -239,16 +242,16 @@ struct conn {
     struct list_node calls;
     unsigned call_count; /* authentications not counted */
     struct list_node borrowers;
-    bool settled; /* the server's SETTINGS came */
-    bool lost;    /* close when the callbacks of nghttp2 have returned; loss says why */
+    bool settled; /* the server's SETTINGS have arrived */
+    bool lost;    /* close after nghttp2's callbacks return; @loss is the reason */
     struct alx_error loss;
-    uint64_t read_ms; /* last bytes of the server */
-    uint64_t ping_ms; /* 0: none is on its way */
+    uint64_t read_ms; /* when data was last received */
+    uint64_t ping_ms; /* 0: no ping outstanding */
     /* The DATA frame being read. */
     int32_t frame_stream; /* 0: none, or padded */
     size_t frame_left;
     size_t frame_last_bytes;  /* length of the last DATA frame begun */
-    char complaint[128];      /* of nghttp2 about the server */
+    char complaint[128];      /* nghttp2's last error message */
     struct rbuf *feeding;     /* what nghttp2 is fed from; NULL: a reader's memory */
     uint32_t timeout_text_ms; /* of the last request, and its text */
     bool trace_named;         /* RPC_REQUEST_HEADER was sent before */
@@ -261,7 +264,7 @@ struct conn {
     uint8_t out_buf[OUT_BYTES];
 };
 
-/* client_dial.c. Begin to connect; what becomes of it is told to the endpoint's channels. */
+/* client_dial.c. Start connecting. The endpoint's channels are notified of the result. */
 void conn_dial(struct endpoint *endpoint);
 /* Stop dialling; false: the look-up's callback is still to come and will free @conn. */
 bool conn_dial_stop(struct conn *conn);
@@ -270,25 +273,26 @@ void conn_poll_set(struct conn *conn, int events);
 void conn_opened(struct conn *conn);
 /* Events of an open connection. */
 void conn_io(struct conn *conn, int status, int events);
-/* Something waits to be sent: flushed at the end of the turn. */
+/* Schedule a flush at the end of the turn. */
 void conn_mark_dirty(struct conn *conn);
 void conn_flush(struct conn *conn);
-/* Ends every call with @err, closes, frees. Not from a callback of nghttp2: conn_lose() there. */
+/* End every call with @err, then close and free. In nghttp2 callbacks use conn_lose() instead. */
 void conn_close(struct conn *conn, const struct alx_error *err);
 void conn_lose(struct conn *conn, const struct alx_error *err);
 /* Take no new calls; close when the running ones are over. */
 void conn_drain(struct conn *conn);
-/* The server's SETTINGS came. */
+/* Handle the server's SETTINGS. */
 void conn_settled(struct conn *conn);
-/* Give @bytes of the stream's window back. */
+/* Credit @bytes to the stream's window. */
 void conn_consume(struct conn *conn, int32_t stream_id, size_t bytes);
 /* Output of call_ops.emit: copied, or referenced until written. */
 void conn_out_copy(struct conn *conn, const void *data, size_t bytes);
 void conn_out_segment(struct conn *conn, struct segment *segment, size_t offset, size_t bytes);
 void conn_resume_reading(struct conn *conn);
-/* Was the last DATA frame large enough to be read in place? */
+/* Return true if the last DATA frame was large enough to be read in place. */
 bool conn_frames_large(const struct conn *conn);
-/* As conn_resume_reading(), and read at once what the socket holds. Not from a callback of nghttp2. */
+/* As conn_resume_reading(), and read at once what the socket holds. Not from a callback of
+ * nghttp2. */
 void conn_read_on(struct conn *conn);
 
 /* client_session.c: nghttp2. */
@@ -297,29 +301,29 @@ enum alx_code session_open(struct conn *conn, struct alx_error *err);
 void session_feed(struct conn *conn, struct rbuf *buf, const uint8_t *data, size_t bytes);
 /* Fill the connection's output; false when the session failed (conn_lose() was called). */
 bool session_fill_output(struct conn *conn);
-/* The fields of a request; NULL texts are left out. Returns how many. All texts are borrowed. */
+/* Build the request headers, omitting NULL values. Returns their number. All strings are
+ * borrowed. */
 #define REQUEST_FIELDS_MAX 10u
 size_t session_fields(const struct endpoint *endpoint, const char *path, const char *channel_id,
                       const char *timeout, nghttp2_nv out[REQUEST_FIELDS_MAX]);
 /* Sets call->stream_id and puts the call on the connection. */
 enum alx_code session_submit(struct conn *conn, struct call *call, struct alx_error *err);
-/* Stream ids are used up: time for a new connection. */
+/* Return true if stream ids are running out and a new connection is needed. */
 bool session_exhausted(const struct conn *conn);
 void session_reset_call(struct call *call, uint32_t h2_error);
 void session_resume_call(struct call *call);
 void session_ping(struct conn *conn);
 void session_goodbye(struct conn *conn);
 
-/* --- Streams (client_stream.c), as far as the connection's read path knows them --- */
+/* --- Streams (client_stream.c): the interface for the connection's read path --- */
 
-/* The stream @call belongs to wants its next bytes at *out_data, *out_bytes of them at most: locks
- * it, unlocked by stream_direct_end(). False, not locked: no. */
+/* Begin a direct read of at most *out_bytes to *out_data. On success the stream stays locked until
+ * stream_direct_end(). Returns false, unlocked, if no direct read is possible. */
 bool stream_direct_begin(struct call *call, uint8_t **out_data, size_t *out_bytes);
 void stream_direct_end(struct call *call);
-/* Does its reader wait in rpc_stream_fill() ? */
+/* Return true if the reader is waiting in rpc_stream_fill(). */
 bool stream_fill_waits(struct call *call);
-/* Has its reader, a user of rpc_stream_fill(), so much to take already that reading on would only
- * cost a copy? */
+/* Return true if the rpc_stream_fill() reader is behind, so that reading on would cost a copy. */
 bool stream_is_behind(struct call *call);
 bool call_is_stream(const struct call *call);
 
@@ -334,7 +338,7 @@ struct client_loop {
     struct list_node conns;
     struct list_node endpoints; /* under client->lock */
     struct list_node dirty;
-    struct list_node free_unary; /* calls kept for the next */
+    struct list_node free_unary; /* free list of calls */
     unsigned free_unary_count;
     struct wheel wheel;
     uv_timer_t timer;
@@ -364,7 +368,7 @@ struct rpc_client {
     bool authenticate;
     char user[USER_MAX_BYTES];
     struct rbuf_pool rbufs;
-    pthread_mutex_t lock; /* of the endpoints */
+    pthread_mutex_t lock; /* protects the endpoints */
     unsigned next_index[2];
     unsigned next_loop;
 };
@@ -372,7 +376,7 @@ struct rpc_client {
 /* @cl is zeroed. @driven: see loop_new_driven(). */
 enum alx_code client_loop_open(struct rpc_client *client, struct client_loop *cl, bool driven,
                                struct alx_error *err);
-/* Its channels are closed. */
+/* All its channels must be closed. */
 void client_loop_close(struct client_loop *cl);
 uint64_t client_loop_now_ms(struct client_loop *cl);
 /* Any thread. */

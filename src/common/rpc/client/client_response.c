@@ -1,11 +1,12 @@
-/* The happy path: :status 200, content-type application/grpc, then grpc-status in the trailers. A
- * proxy or a wrong port answers plain HTTP: no grpc-status, and the HTTP status is translated. */
+/* A normal response has :status 200, content-type application/grpc, and grpc-status in the
+ * trailers. A proxy or a wrong port responds with plain HTTP and no grpc-status; the HTTP status is
+ * translated then. */
 #include "common/rpc/client/client_response.h"
 
 #include <nghttp2/nghttp2.h>
 #include <string.h>
 
-static bool is(const uint8_t *name, size_t bytes, const char *text)
+static bool equals(const uint8_t *name, size_t bytes, const char *text)
 {
     return bytes == strlen(text) && memcmp(name, text, bytes) == 0;
 }
@@ -29,20 +30,20 @@ static int parse_http_status(const uint8_t *value, size_t bytes)
 void rpc_response_header(struct rpc_response *response, const uint8_t *name, size_t name_bytes,
                          const uint8_t *value, size_t value_bytes, struct alx_error *err)
 {
-    if (is(name, name_bytes, ":status")) {
+    if (equals(name, name_bytes, ":status")) {
         response->http_status = parse_http_status(value, value_bytes);
-    } else if (is(name, name_bytes, "content-type")) {
+    } else if (equals(name, name_bytes, "content-type")) {
         response->grpc_content = rpc_content_type_is_grpc((const char *)value, value_bytes);
-    } else if (is(name, name_bytes, "grpc-status")) {
+    } else if (equals(name, name_bytes, "grpc-status")) {
         response->have_status = true;
         err->code = rpc_code_parse((const char *)value, value_bytes);
-    } else if (is(name, name_bytes, "grpc-message")) {
+    } else if (equals(name, name_bytes, "grpc-message")) {
         (void)rpc_percent_decode((const char *)value, value_bytes, err->message,
-                                 sizeof(err->message)); /* cutting is intended */
-    } else if (is(name, name_bytes, RPC_ERRNO_TRAILER)) {
+                                 sizeof(err->message)); /* may truncate */
+    } else if (equals(name, name_bytes, RPC_ERRNO_TRAILER)) {
         err->posix = rpc_errno_parse((const char *)value, value_bytes);
-    } else if (is(name, name_bytes, "grpc-encoding")) {
-        response->encoded = !is(value, value_bytes, "identity");
+    } else if (equals(name, name_bytes, "grpc-encoding")) {
+        response->encoded = !equals(value, value_bytes, "identity");
     }
 }
 
@@ -56,19 +57,19 @@ enum alx_code rpc_response_end(const struct rpc_response *response, struct alx_e
     }
     if (response->http_status != 200) {
         return alx_fail(err, rpc_code_from_http(response->http_status),
-                        "HTTP status %d instead of a gRPC answer", response->http_status);
+                        "HTTP status %d instead of a gRPC response", response->http_status);
     }
     if (!response->grpc_content) {
-        return alx_fail(err, ALX_UNKNOWN, "the answer's content-type is not application/grpc");
+        return alx_fail(err, ALX_UNKNOWN, "the response's content-type is not application/grpc");
     }
-    return alx_fail(err, ALX_UNKNOWN, "the answer ended without a grpc-status");
+    return alx_fail(err, ALX_UNKNOWN, "the response ended without a grpc-status");
 }
 
 enum alx_code rpc_response_reset(const struct rpc_response *response, uint32_t h2_error,
                                  struct alx_error *err)
 {
-    /* A server that answered early may reset the rest of the request; but then the trailers came
-     * first and the call is over. A status without the end of the stream is no verdict. */
+    /* A server that replies early may reset the rest of the request, after its trailers. With any
+     * other reset, the status does not count. */
     if (response->have_status && h2_error == NGHTTP2_NO_ERROR) {
         return rpc_response_end(response, err);
     }

@@ -1,8 +1,8 @@
-/* HTTP/2 by nghttp2: requests out, frames in.
+/* HTTP/2 using nghttp2.
  *
- * Inside nghttp2's callbacks a call may end and new ones may be submitted, but the session must
- * live on: a connection that is found broken there is only marked (conn_lose()). A call that has
- * ended is no longer the user data of its stream; what still comes for the stream is dropped. */
+ * Inside nghttp2's callbacks, calls may end and new ones may be submitted, but the session must
+ * stay alive, so a broken connection is only marked (conn_lose()). An ended call is no longer its
+ * stream's user data, and further frames for that stream are dropped. */
 #include <stdio.h>
 #include <string.h>
 
@@ -11,15 +11,12 @@
 
 #define FRAME_MAX_BYTES (1u << 20)  /* announced, and the most that we send in one */
 #define HEADER_LIST_BYTES 8192u     /* as the Java client announces */
-#define CONNECTION_WINDOW_FACTOR 4u /* several streams may be full without stopping the others */
+#define CONNECTION_WINDOW_FACTOR 4u /* several full streams must not block the others */
 #define CONNECTION_WINDOW_MIN_BYTES (16u << 20)
 #define WINDOW_MAX_BYTES 0x7fffffffu
 #define FRAME_HEAD_BYTES 9u
-#define OUT_FRAME_BYTES                                                                            \
-    (OUT_COPY_BYTES +                                                                              \
-     4096u) /* a frame that is copied, its head, and reserve                      \
-                              */
-#define STREAM_ID_LAST 0x7ff00000u /* a million before the last: then a new connection */
+#define OUT_FRAME_BYTES (OUT_COPY_BYTES + 4096u) /* a copied frame, its header, and slack */
+#define STREAM_ID_LAST 0x7ff00000u               /* reconnect a million ids before the last */
 #define USER_AGENT "alluxd-c/" ALLUXD_VERSION
 
 static struct call *call_of(nghttp2_session *session, int32_t stream_id)
@@ -27,7 +24,7 @@ static struct call *call_of(nghttp2_session *session, int32_t stream_id)
     return nghttp2_session_get_stream_user_data(session, stream_id);
 }
 
-static void lose_for(struct conn *conn, int nghttp2_error, const char *what)
+static void lose_with_h2_error(struct conn *conn, int nghttp2_error, const char *what)
 {
     struct alx_error err = {0};
 
@@ -80,7 +77,7 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream_id, c
     if (conn->frame_left == 0) {
         conn->frame_stream = 0;
     }
-    /* The connection's window comes back at once: each stream's own window bounds what waits. */
+    /* Credit the connection window immediately: the stream windows bound buffering. */
     if (nghttp2_session_consume_connection(session, bytes) != 0) {
         return NGHTTP2_ERR_CALLBACK_FAILURE; /* no memory */
     }
@@ -88,7 +85,8 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream_id, c
         return 0;
     }
     if (call->response.http_status != 200 || !call->response.grpc_content) {
-        conn_consume(conn, stream_id, bytes); /* the body of an error page: the end tells */
+        /* body of an error page; the error is reported at the end */
+        conn_consume(conn, stream_id, bytes);
         return 0;
     }
     if (call->ops->data(call, conn->feeding, data, bytes, call->error) != ALX_OK) {
@@ -98,12 +96,12 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream_id, c
 }
 
 /* The server ended the stream. */
-static void answered(struct call *call)
+static void finish_response(struct call *call)
 {
     struct rpc_response *response = &call->response;
 
     if (response->encoded && response->have_status && call->error->code == ALX_OK) {
-        (void)alx_fail(call->error, ALX_UNIMPLEMENTED, "%s: the server compresses its answers",
+        (void)alx_fail(call->error, ALX_UNIMPLEMENTED, "%s: the server compresses its replies",
                        call->path);
     } else {
         (void)rpc_response_end(response, call->error);
@@ -122,7 +120,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
         if (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) {
             call = call_of(session, frame->hd.stream_id);
             if (call != NULL) {
-                answered(call);
+                finish_response(call);
             }
         }
         break;
@@ -142,8 +140,8 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
     return 0;
 }
 
-/* Reset by the server, or refused because of GOAWAY (requests that nghttp2 had not sent yet come
- * here too); ends that are in order came by on_frame(). */
+/* Handle a stream that the server reset or refused by GOAWAY, including requests that nghttp2 had
+ * not sent yet. on_frame() handles normal ends. */
 static int on_stream_close(nghttp2_session *session, int32_t stream_id, uint32_t h2_error,
                            void *user_data)
 {
@@ -170,7 +168,8 @@ void conn_consume(struct conn *conn, int32_t stream_id, size_t bytes)
     }
     rc = nghttp2_session_consume_stream(conn->session, stream_id, bytes);
     if (rc != 0) {
-        lose_for(conn, rc, "giving window back to"); /* no memory: the stream would stand still */
+        lose_with_h2_error(conn, rc,
+                           "giving window back to"); /* out of memory: the stream would stall */
     }
     conn_mark_dirty(conn);
 }
@@ -194,7 +193,7 @@ void session_feed(struct conn *conn, struct rbuf *buf, const uint8_t *data, size
     rc = nghttp2_session_mem_recv(conn->session, data, bytes);
     conn->feeding = NULL;
     if (rc < 0) {
-        lose_for(conn, (int)rc, "receiving from");
+        lose_with_h2_error(conn, (int)rc, "receiving from");
     }
     while (!list_empty(&conn->borrowers)) {
         struct call *call = container_of(list_pop_front(&conn->borrowers), struct call, borrower);
@@ -205,8 +204,8 @@ void session_feed(struct conn *conn, struct rbuf *buf, const uint8_t *data, size
 
 /* --- Sending --- */
 
-/* How much one more frame may need, its payload copied. */
-static bool has_room(const struct conn *conn, size_t bytes)
+/* Return true if the output has space for another frame of @bytes. */
+static bool has_output_space(const struct conn *conn, size_t bytes)
 {
     return OUT_BYTES - conn->out_used >= bytes && conn->piece_count + 4 < OUT_PIECES &&
            conn->pending_bytes < OUT_PENDING_BYTES;
@@ -238,7 +237,7 @@ static ssize_t read_source(nghttp2_session *session, int32_t stream_id, uint8_t 
     (void)source;
     (void)user_data;
     if (call == NULL) {
-        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE; /* ended; its reset is on the way */
+        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE; /* ended; its reset is queued */
     }
     bytes = call->ops->sendable(call, &last);
     if (bytes == 0 && !last) {
@@ -262,9 +261,9 @@ static int send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8
     if (call == NULL) {
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
     }
-    /* After this one, in the same nghttp2_session_mem_send(), one frame of another kind may come
-     * that must find room as well. */
-    if (!has_room(conn, 2 * OUT_FRAME_BYTES)) {
+    /* The same nghttp2_session_mem_send() may produce one more frame of another type, which must
+     * fit too. */
+    if (!has_output_space(conn, 2 * OUT_FRAME_BYTES)) {
         return NGHTTP2_ERR_WOULDBLOCK;
     }
     conn_out_copy(conn, head, FRAME_HEAD_BYTES);
@@ -280,7 +279,7 @@ static void check_alive(struct conn *conn)
         return;
     }
     if (conn->state == CONN_DRAINING && conn->complaint[0] == '\0') {
-        (void)alx_fail(&err, ALX_UNAVAILABLE, "%s went away", conn->name);
+        (void)alx_fail(&err, ALX_UNAVAILABLE, "%s sent GOAWAY", conn->name);
     } else {
         (void)alx_fail(&err, ALX_UNAVAILABLE, "%s does not speak HTTP/2 as it should%s%s",
                        conn->name, conn->complaint[0] == '\0' ? "" : ": ", conn->complaint);
@@ -290,12 +289,12 @@ static void check_alive(struct conn *conn)
 
 bool session_fill_output(struct conn *conn)
 {
-    while (has_room(conn, OUT_FRAME_BYTES)) {
+    while (has_output_space(conn, OUT_FRAME_BYTES)) {
         const uint8_t *data;
         ssize_t bytes = nghttp2_session_mem_send(conn->session, &data);
 
         if (bytes < 0) {
-            lose_for(conn, (int)bytes, "sending to");
+            lose_with_h2_error(conn, (int)bytes, "sending to");
             return false;
         }
         if (bytes == 0) {
@@ -345,8 +344,9 @@ size_t session_fields(const struct endpoint *endpoint, const char *path, const c
     return count;
 }
 
-/* The first one puts the name into the connection's table, so that those after it send a byte for it. Their values
- * stay out of there: each is another one, and would only push out what comes again. */
+/* Build the trace header. The first one indexes the name in the HPACK table, so later ones send one
+ * byte for it. Later values are not indexed: they never repeat and would only evict useful
+ * entries. */
 static nghttp2_nv trace_field(struct conn *conn, const char digits[TRACE_DIGITS])
 {
     uint8_t flags = conn->trace_named ? NGHTTP2_NV_FLAG_NO_INDEX : NGHTTP2_NV_FLAG_NONE;
@@ -370,7 +370,7 @@ enum alx_code session_submit(struct conn *conn, struct call *call, struct alx_er
         uint64_t now_ms = client_loop_now_ms(conn->loop);
         uint64_t left_ms = call->due_ms > now_ms ? call->due_ms - now_ms : 1;
 
-        /* Nearly always the same: a caller's usual limit, submitted at once. */
+        /* Cache the text: the timeout is nearly always the same. */
         if (conn->timeout_text_ms != (uint32_t)left_ms) {
             conn->timeout_text_ms = (uint32_t)left_ms;
             (void)rpc_timeout_print(conn->timeout_text_ms, conn->timeout_text);
@@ -392,7 +392,7 @@ enum alx_code session_submit(struct conn *conn, struct call *call, struct alx_er
     list_push_back(&conn->calls, &call->link);
     if (!call->is_auth) {
         conn->call_count++;
-        conn_resume_reading(conn); /* paused for one stream alone */
+        conn_resume_reading(conn); /* pausing is only for a single stream */
     }
     conn_mark_dirty(conn);
     return ALX_OK;
@@ -411,15 +411,16 @@ void session_reset_call(struct call *call, uint32_t h2_error)
     if (session == NULL || call->stream_id == 0) {
         return;
     }
-    (void)nghttp2_session_set_stream_user_data(session, call->stream_id, NULL); /* gone: fine */
+    /* the stream may be gone */
+    (void)nghttp2_session_set_stream_user_data(session, call->stream_id, NULL);
     if (h2_error != NGHTTP2_NO_ERROR) {
         rc = nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, call->stream_id, h2_error);
     } else if (nghttp2_session_get_stream_local_close(session, call->stream_id) == 0) {
-        /* Answered before all was sent: the rest is of no use. */
+        /* The reply came before the request was fully sent: drop the rest. */
         rc = nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, call->stream_id, NGHTTP2_CANCEL);
     }
     if (rc != 0) {
-        lose_for(call->conn, rc, "resetting a call to"); /* no memory */
+        lose_with_h2_error(call->conn, rc, "resetting a call to"); /* no memory */
     }
     conn_mark_dirty(call->conn);
 }
@@ -429,7 +430,7 @@ void session_resume_call(struct call *call)
     struct conn *conn = call->conn;
 
     if (conn != NULL && conn->session != NULL) {
-        /* Fails when the stream is not deferred: then it sends anyway. */
+        /* Fails harmlessly if the stream is not deferred. */
         (void)nghttp2_session_resume_data(conn->session, call->stream_id);
         conn_mark_dirty(conn);
     }
@@ -440,7 +441,7 @@ void session_ping(struct conn *conn)
     int rc = nghttp2_submit_ping(conn->session, NGHTTP2_FLAG_NONE, NULL);
 
     if (rc != 0) {
-        lose_for(conn, rc, "pinging");
+        lose_with_h2_error(conn, rc, "pinging");
     }
     conn_mark_dirty(conn);
 }
@@ -448,12 +449,12 @@ void session_ping(struct conn *conn)
 void session_goodbye(struct conn *conn)
 {
     (void)nghttp2_submit_goaway(conn->session, NGHTTP2_FLAG_NONE, 0, NGHTTP2_NO_ERROR, NULL,
-                                0); /* courtesy only */
+                                0); /* best effort */
 }
 
 /* --- Opening --- */
 
-static int announce(struct conn *conn)
+static int send_settings(struct conn *conn)
 {
     const struct group_options *group = &conn->loop->client->groups[conn->group];
     const nghttp2_settings_entry settings[] = {
@@ -506,7 +507,7 @@ enum alx_code session_open(struct conn *conn, struct alx_error *err)
         rc = nghttp2_session_client_new2(&conn->session, callbacks, conn, option);
     }
     if (rc == 0) {
-        rc = announce(conn);
+        rc = send_settings(conn);
     }
     nghttp2_option_del(option); /* NULL is a no-op, also for the callbacks */
     nghttp2_session_callbacks_del(callbacks);

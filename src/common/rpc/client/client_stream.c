@@ -1,9 +1,9 @@
-/* Blocking streams. One side is the user's thread, the other the loop's; between them a mutex over
- * what both touch: what has come (client_inflow.h), the segments to send, and a few flags.
+/* Blocking streams, shared between the user's thread and the loop's. A mutex protects the received
+ * data (client_inflow.h), the segments to send, and a few flags.
  *
- * What the user does is told to the loop by one op, "kick"; it is in the inbox at most once and
- * means "look at everything". Window is given back by it too, in steps of a quarter. Sent bytes are
- * bounded by SEND_QUEUE_BYTES; the sender waits beyond that. */
+ * The user notifies the loop with a single op, "kick", which is in the inbox at most once and means
+ * "recheck everything". It also returns flow control credit, in steps of a quarter window. The
+ * sender blocks once SEND_QUEUE_BYTES are queued. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,30 +16,30 @@
 #define SEND_QUEUE_BYTES (4u << 20)
 
 struct rpc_stream {
-    struct call call; /* the loop's, but for what is constant */
+    struct call call; /* loop only, except for constant fields */
     struct client_loop *loop;
     char *path;
     size_t window_bytes;
     struct rpc_op kick;
-    /* The loop's. */
+    /* Loop only. */
     bool started;
     bool direct_locked; /* between stream_direct_begin() and _end() */
     struct list_node sending;
     bool sending_last;
-    /* Both: under @lock. */
+    /* Shared, under @lock. */
     pthread_mutex_t lock;
     pthread_cond_t changed;
     bool kicked;             /* the op is in the inbox */
     bool closed;             /* by the user */
     bool ended;              /* @status is final */
-    struct alx_error status; /* the loop's until @ended */
+    struct alx_error status; /* loop only until @ended */
     struct inflow in;
     bool paused; /* the loop stopped reading for us */
     struct list_node outbox;
     size_t queued_bytes; /* in @outbox and @sending */
     bool half_closed;
     bool send_waits;
-    bool signal_due; /* by the loop, when it has let go of the lock */
+    bool signal_due; /* the loop signals after it unlocks */
 };
 
 static struct rpc_stream *stream_of(struct call *call)
@@ -47,24 +47,24 @@ static struct rpc_stream *stream_of(struct call *call)
     return container_of(call, struct rpc_stream, call);
 }
 
-static void lock(struct rpc_stream *stream)
+static void lock_stream(struct rpc_stream *stream)
 {
-    (void)pthread_mutex_lock(&stream->lock); /* a valid mutex, not ours already */
+    (void)pthread_mutex_lock(&stream->lock); /* cannot fail */
 }
 
-static void unlock(struct rpc_stream *stream)
+static void unlock_stream(struct rpc_stream *stream)
 {
     (void)pthread_mutex_unlock(&stream->lock);
 }
 
-/* The loop's way out: a user who were woken under the lock would go to sleep on it at once. The
- * stream is still there afterwards: the loop is the one that frees it. */
+/* Unlock on the loop, then signal: a user woken under the lock would block on it immediately. The
+ * stream stays valid because only the loop frees it. */
 static void unlock_and_signal(struct rpc_stream *stream)
 {
     bool due = stream->signal_due;
 
     stream->signal_due = false;
-    unlock(stream);
+    unlock_stream(stream);
     if (due) {
         (void)pthread_cond_signal(&stream->changed);
     }
@@ -73,7 +73,7 @@ static void unlock_and_signal(struct rpc_stream *stream)
 static void loop_lock(struct rpc_stream *stream)
 {
     if (!stream->direct_locked) {
-        lock(stream);
+        lock_stream(stream);
     }
 }
 
@@ -119,10 +119,10 @@ bool stream_direct_begin(struct call *call, uint8_t **out_data, size_t *out_byte
 {
     struct rpc_stream *stream = stream_of(call);
 
-    lock(stream);
+    lock_stream(stream);
     *out_bytes = inflow_direct_bytes(&stream->in, out_data);
     if (*out_bytes == 0) {
-        unlock(stream);
+        unlock_stream(stream);
         return false;
     }
     stream->direct_locked = true;
@@ -142,9 +142,9 @@ bool stream_fill_waits(struct call *call)
     struct rpc_stream *stream = stream_of(call);
     bool waits;
 
-    lock(stream);
+    lock_stream(stream);
     waits = inflow_waits_direct(&stream->in);
-    unlock(stream);
+    unlock_stream(stream);
     return waits;
 }
 
@@ -153,10 +153,10 @@ bool stream_is_behind(struct call *call)
     struct rpc_stream *stream = stream_of(call);
     bool behind;
 
-    lock(stream);
+    lock_stream(stream);
     behind = inflow_is_behind(&stream->in);
     stream->paused = behind;
-    unlock(stream);
+    unlock_stream(stream);
     return behind;
 }
 
@@ -239,14 +239,14 @@ bool call_is_stream(const struct call *call)
     return call->ops == &stream_ops;
 }
 
-/* --- The loop's side: what the user did --- */
+/* --- The loop's side: handling kicks --- */
 
 static void stream_free(struct rpc_stream *stream)
 {
     inflow_deinit(&stream->in);
     free_segments(&stream->outbox);
     free_segments(&stream->sending);
-    (void)pthread_cond_destroy(&stream->changed); /* nobody waits any more */
+    (void)pthread_cond_destroy(&stream->changed); /* no waiters are left */
     (void)pthread_mutex_destroy(&stream->lock);
     free(stream->path);
     free(stream);
@@ -269,14 +269,14 @@ static void kick_run(struct rpc_op *op)
     bool closed;
     bool resume;
 
-    lock(stream);
+    lock_stream(stream);
     stream->kicked = false;
     closed = stream->closed;
     resume = stream->in.waits;
     list_splice_back(&stream->sending, &stream->outbox);
     stream->sending_last = stream->half_closed;
     credit = inflow_take_credit(&stream->in);
-    unlock(stream);
+    unlock_stream(stream);
     if (closed) {
         close_run(stream);
         return;
@@ -299,13 +299,13 @@ static void kick_run(struct rpc_op *op)
 
 /* --- The user's side --- */
 
-/* The user's way out. @kick: the loop has to know what was done; the stream may be gone then. */
+/* Unlock on the user's thread. If @kick, notify the loop, which may then free the stream. */
 static void unlock_and_kick(struct rpc_stream *stream, bool kick)
 {
     bool send = kick && !stream->kicked;
 
     stream->kicked = stream->kicked || kick;
-    unlock(stream);
+    unlock_stream(stream);
     if (send) {
         client_loop_send(stream->loop, &stream->kick);
     }
@@ -360,7 +360,7 @@ enum alx_code rpc_stream_open(struct rpc_channel *channel, const char *path, uin
     return ALX_OK;
 }
 
-/* Wait for room for @bytes in the queue. */
+/* Wait until the send queue has space for @bytes. */
 static enum alx_code wait_send(struct rpc_stream *stream, size_t bytes, uint32_t timeout_ms,
                                struct alx_error *err)
 {
@@ -368,7 +368,7 @@ static enum alx_code wait_send(struct rpc_stream *stream, size_t bytes, uint32_t
     enum alx_code code = ALX_OK;
     bool waiting = true;
 
-    lock(stream);
+    lock_stream(stream);
     while (!stream->ended && waiting && stream->queued_bytes > 0 &&
            stream->queued_bytes + bytes > SEND_QUEUE_BYTES) {
         stream->send_waits = true;
@@ -382,13 +382,13 @@ static enum alx_code wait_send(struct rpc_stream *stream, size_t bytes, uint32_t
                             "%s: the server has ended the stream already", stream->path);
         }
     } else if (!waiting) {
-        code = timed_out(stream, timeout_ms, "the server took nothing", err);
+        code = timed_out(stream, timeout_ms, "the server accepted no data", err);
     }
-    unlock(stream);
+    unlock_stream(stream);
     return code;
 }
 
-/* Wait for room, and make a segment for a message of @bytes. */
+/* Wait for queue space, and allocate a segment for a message of @bytes. */
 static enum alx_code begin_message(struct rpc_stream *stream, size_t bytes, uint32_t timeout_ms,
                                    struct segment **out_segment, struct alx_error *err)
 {
@@ -404,19 +404,19 @@ static enum alx_code begin_message(struct rpc_stream *stream, size_t bytes, uint
                           stream->path, bytes);
 }
 
-/* Takes @segment. */
+/* Takes ownership of @segment. */
 static void queue_segment(struct rpc_stream *stream, struct segment *segment)
 {
     bool open;
 
-    lock(stream);
+    lock_stream(stream);
     ALX_ASSERT(!stream->half_closed);
     open = !stream->ended;
     if (open) {
         list_push_back(&stream->outbox, &segment->link);
         stream->queued_bytes += segment->length_bytes;
     } else {
-        segment_unref(segment); /* the next call tells */
+        segment_unref(segment); /* the next call reports the end */
     }
     unlock_and_kick(stream, open);
 }
@@ -429,7 +429,8 @@ enum alx_code rpc_stream_send(struct rpc_stream *stream, const ProtobufCMessage 
                                        timeout_ms, &segment, err);
 
     if (code == ALX_OK) {
-        (void)protobuf_c_message_pack(message, segment->data + RPC_PREFIX_BYTES); /* its size */
+        /* size is known */
+        (void)protobuf_c_message_pack(message, segment->data + RPC_PREFIX_BYTES);
         queue_segment(stream, segment);
     }
     return code;
@@ -459,21 +460,21 @@ enum alx_code rpc_stream_send_parts(struct rpc_stream *stream, struct rpc_bytes 
 
 void rpc_stream_half_close(struct rpc_stream *stream)
 {
-    lock(stream);
+    lock_stream(stream);
     stream->half_closed = true;
     unlock_and_kick(stream, true);
 }
 
 /* --- The user's side: receiving --- */
 
-/* Under the lock: is there enough to give back to the window that the loop should know? */
+/* Return true if enough credit has accumulated to notify the loop. Caller locks. */
 static bool credit_is_due(const struct rpc_stream *stream)
 {
     return inflow_creditable(&stream->in) >= stream->window_bytes / 4;
 }
 
-/* Wait until there is something to take, or the end. Under the lock, which is given up meanwhile.
- * False: the time is over. */
+/* Wait for enough data or the end of the stream, temporarily releasing the lock. Returns false on
+ * timeout. */
 static bool wait_received(struct rpc_stream *stream, uint64_t deadline_ns)
 {
     bool waiting = true;
@@ -484,7 +485,7 @@ static bool wait_received(struct rpc_stream *stream, uint64_t deadline_ns)
     stream->paused = false;
     if (kick) {
         unlock_and_kick(stream, true);
-        lock(stream);
+        lock_stream(stream);
     }
     while (waiting && !stream->ended && !inflow_is_enough(&stream->in)) {
         waiting = cond_wait_until(&stream->changed, &stream->lock, deadline_ns);
@@ -493,7 +494,7 @@ static bool wait_received(struct rpc_stream *stream, uint64_t deadline_ns)
     return waiting;
 }
 
-/* Take what was asked of stream->in, or less at the end of the stream. Under the lock. */
+/* Receive what was requested from stream->in, or less at the end of the stream. Caller locks. */
 static enum alx_code receive(struct rpc_stream *stream, uint32_t timeout_ms, struct alx_error *err)
 {
     uint64_t deadline_ns = deadline_of(timeout_ms);
@@ -515,7 +516,7 @@ static enum alx_code receive(struct rpc_stream *stream, uint32_t timeout_ms, str
                                   stream->path);
         }
         if (!waiting) {
-            return timed_out(stream, timeout_ms, "too little came", err);
+            return timed_out(stream, timeout_ms, "not enough data arrived", err);
         }
         waiting = wait_received(stream, deadline_ns);
     }
@@ -528,7 +529,7 @@ enum alx_code rpc_stream_recv(struct rpc_stream *stream, uint32_t timeout_ms,
     enum alx_code code;
 
     err = err == NULL ? &local : err;
-    lock(stream);
+    lock_stream(stream);
     code = inflow_ask_message(&stream->in, err);
     code = code == ALX_OK ? receive(stream, timeout_ms, err) : alx_wrap(err, "%s", stream->path);
     if (code == ALX_OK) {
@@ -551,7 +552,7 @@ enum alx_code rpc_stream_fill(struct rpc_stream *stream, struct rpc_fill *fill, 
 
     ALX_ASSERT(fill->length_bytes <= fill->capacity_bytes);
     ALX_ASSERT(fill->minimum_bytes <= fill->capacity_bytes);
-    lock(stream);
+    lock_stream(stream);
     inflow_ask_bytes(&stream->in, &sink, fill->minimum_bytes == 0 ? 1 : fill->minimum_bytes);
     code = receive(stream, timeout_ms, err == NULL ? &local : err);
     fill->length_bytes = stream->in.sink.length_bytes;
@@ -563,7 +564,7 @@ enum alx_code rpc_stream_fill(struct rpc_stream *stream, struct rpc_fill *fill, 
 void rpc_stream_close(struct rpc_stream *stream)
 {
     if (stream != NULL) {
-        lock(stream);
+        lock_stream(stream);
         stream->closed = true;
         unlock_and_kick(stream, true);
     }

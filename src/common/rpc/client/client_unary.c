@@ -1,9 +1,9 @@
-/* Unary calls. Happy path: rpc_channel_call() sends the request to its loop, start_run() makes a
- * call of it, unary_emit() writes it, unary_data() puts the answer together, and unary_end() runs
- * done(). rpc_channel_unary() does the same and waits.
+/* Unary calls. rpc_channel_call() sends the request to its loop, start_run() creates a call,
+ * unary_emit() writes it, unary_data() assembles the reply, and unary_end() runs done().
+ * rpc_channel_unary() does the same and waits.
  *
- * A cancel that is still in the inbox names the request. So whichever comes last, the end or the
- * cancel, runs done(). */
+ * A cancel op in the inbox still refers to the request, so done() is run by whichever comes last,
+ * the end or the cancel. */
 #include <semaphore.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,7 +16,8 @@
 #define REPLY_INLINE_BYTES 2048u
 #define MESSAGE_INLINE_BYTES 2048u
 
-/* Of rpc_request.state. A cancel in the inbox names the request, so @done waits for it. */
+/* Bits of rpc_request.state. A cancel op in the inbox refers to the request, so @done waits for
+ * it. */
 #define STATE_FINISHED 1u
 #define STATE_CANCEL_SENT 2u
 #define STATE_CANCEL_SEEN 4u
@@ -28,7 +29,7 @@ struct unary {
     size_t sent_bytes; /* of prefix and message */
     bool have_reply;
     struct rpc_bytes reply;
-    uint8_t *copy; /* of a reply that lay in the receive buffer */
+    uint8_t *copy; /* of a reply that was in the receive buffer */
 };
 
 static struct unary *unary_of(struct call *call)
@@ -51,7 +52,7 @@ static enum alx_code unary_data(struct call *call, struct rbuf *buf, const uint8
         bool ready;
 
         if (unary->have_reply) {
-            return alx_fail(err, ALX_INTERNAL, "%s: more than one answer to a unary call",
+            return alx_fail(err, ALX_INTERNAL, "%s: more than one reply to a unary call",
                             call->path);
         }
         if (rpc_reader_next(&unary->reader, &data, &bytes, &unary->reply, &ready, err) != ALX_OK) {
@@ -60,7 +61,7 @@ static enum alx_code unary_data(struct call *call, struct rbuf *buf, const uint8
         unary->have_reply = ready;
     }
     if (unary->have_reply && unary->reply.data >= start && unary->reply.data <= end) {
-        list_remove(&call->borrower); /* at most once on it */
+        list_remove(&call->borrower); /* avoid a double insert */
         list_push_back(&call->conn->borrowers, &call->borrower);
     }
     return ALX_OK;
@@ -70,10 +71,10 @@ static void unary_read_done(struct call *call)
 {
     struct unary *unary = unary_of(call);
 
-    unary->copy = malloc(unary->reply.length_bytes + 1); /* not 0 */
+    unary->copy = malloc(unary->reply.length_bytes + 1); /* never malloc(0) */
     if (unary->copy == NULL) {
         (void)alx_fail(call->error, ALX_RESOURCE_EXHAUSTED,
-                       "%s: no memory for an answer of %zu "
+                       "%s: no memory for a reply of %zu "
                        "bytes",
                        call->path, unary->reply.length_bytes);
         call_end(call, NGHTTP2_CANCEL);
@@ -121,7 +122,7 @@ static void request_finish(struct rpc_request *request)
         request->done(request);
         return;
     }
-    /* cancel_run() will call @done; the reply does not live so long. */
+    /* cancel_run() will call @done, and the reply does not live that long. */
     request->reply = (struct rpc_bytes){0};
     (void)alx_fail(&request->error, ALX_CANCELLED, "%s: cancelled by the caller", request->path);
 }
@@ -248,7 +249,7 @@ struct wait {
     uint8_t memory[REPLY_INLINE_BYTES];
 };
 
-/* The reply is copied, not unpacked, here: the loop serves others meanwhile. */
+/* Copy the reply and leave unpacking to the caller, to keep the loop free. */
 static void wait_done(struct rpc_request *request)
 {
     struct wait *wait = container_of(request, struct wait, request);
@@ -261,12 +262,12 @@ static void wait_done(struct rpc_request *request)
     if (wait->reply != NULL && wait->reply_bytes > 0) {
         memcpy(wait->reply, request->reply.data, wait->reply_bytes);
     }
-    (void)sem_post(&wait->done); /* @wait is gone from here on; EOVERFLOW cannot be at 1 */
+    (void)sem_post(&wait->done); /* @wait may be gone after this; cannot overflow */
 }
 
-static enum alx_code take_reply(struct wait *wait, const ProtobufCMessageDescriptor *reply_type,
-                                struct arena *arena, ProtobufCMessage **out_reply,
-                                struct alx_error *err)
+static enum alx_code unpack_reply(struct wait *wait, const ProtobufCMessageDescriptor *reply_type,
+                                  struct arena *arena, ProtobufCMessage **out_reply,
+                                  struct alx_error *err)
 {
     const char *path = wait->request.path;
     ProtobufCMessage *reply;
@@ -278,14 +279,14 @@ static enum alx_code take_reply(struct wait *wait, const ProtobufCMessageDescrip
         return wait->request.error.code;
     }
     if (wait->reply == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "%s: no memory for an answer of %zu bytes",
-                        path, wait->reply_bytes);
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "%s: no memory for a reply of %zu bytes", path,
+                        wait->reply_bytes);
     }
     reply = protobuf_c_message_unpack(reply_type, arena_protobuf(arena), wait->reply_bytes,
                                       wait->reply);
     if (reply == NULL) {
         return alx_fail(err, ALX_INTERNAL,
-                        "%s: the answer of %zu bytes is no valid %s, or is "
+                        "%s: the reply of %zu bytes is not a valid %s, or is "
                         "larger than the caller allows",
                         path, wait->reply_bytes, reply_type->name);
     }
@@ -327,9 +328,9 @@ enum alx_code rpc_channel_unary(struct rpc_channel *channel, const char *path,
     rpc_channel_call(channel, &wait.request);
     do {
         rc = sem_wait(&wait.done);
-    } while (rc != 0);             /* EINTR: the deadline is the loop's business */
+    } while (rc != 0);             /* EINTR; the loop enforces the deadline */
     (void)sem_destroy(&wait.done); /* no waiter is left */
-    code = take_reply(&wait, reply_type, arena, out_reply, err);
+    code = unpack_reply(&wait, reply_type, arena, out_reply, err);
     if (wait.reply != wait.memory) {
         free(wait.reply);
     }

@@ -11,7 +11,7 @@ static bool copy_name(char out[KNOWN_MASTER_BYTES], const char *name)
     return name != NULL && snprintf(out, KNOWN_MASTER_BYTES, "%s", name) < (int)KNOWN_MASTER_BYTES;
 }
 
-static bool take(const Alluxd__Master__GetMasterReply *wire, struct known_masters *out)
+static bool parse_members(const Alluxd__Master__GetMasterReply *wire, struct known_masters *out)
 {
     out->count = 0;
     out->members = wire->n_members;
@@ -34,7 +34,7 @@ bool known_masters_read(struct rpc_bytes reply, struct known_masters *out)
 {
     Alluxd__Master__GetMasterReply *wire =
         alluxd__master__get_master_reply__unpack(NULL, reply.length_bytes, reply.data);
-    bool good = wire != NULL && take(wire, out);
+    bool good = wire != NULL && parse_members(wire, out);
 
     if (wire != NULL) {
         protobuf_c_message_free_unpacked(&wire->base, NULL);
@@ -55,8 +55,8 @@ enum alx_code known_masters_ask(struct rpc_channel *channel, uint32_t timeout_ms
     }
     code = rpc_channel_unary(channel, KNOWN_MASTERS_PATH, &request.base, timeout_ms,
                              &alluxd__master__get_master_reply__descriptor, arena, &reply, err);
-    if (code == ALX_OK && !take((const Alluxd__Master__GetMasterReply *)reply, out)) {
-        code = alx_fail(err, ALX_INTERNAL, "GetMaster: the master does not say who it is");
+    if (code == ALX_OK && !parse_members((const Alluxd__Master__GetMasterReply *)reply, out)) {
+        code = alx_fail(err, ALX_INTERNAL, "GetMaster: the reply lacks the master's address");
     }
     arena_free(arena);
     return code;

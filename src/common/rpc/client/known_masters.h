@@ -1,5 +1,5 @@
-/* Asks a master which masters its cluster has. The configuration of the caller may lack some that were
- * added later. */
+/* Fetches the cluster's list of masters from one of them. The caller's configuration may lack
+ * masters that were added later. */
 #ifndef ALX_RPC_KNOWN_MASTERS_H
 #define ALX_RPC_KNOWN_MASTERS_H
 
@@ -11,23 +11,23 @@
 #define KNOWN_MASTER_BYTES 300u
 
 struct known_master {
-    char name[KNOWN_MASTER_BYTES]; /* host:port of its Raft endpoint: all know it by this */
+    char name[KNOWN_MASTER_BYTES]; /* Raft host:port, its cluster-wide name */
     struct conf_master at;         /* where clients reach it */
     bool leader;
 };
 struct known_masters {
-    char told_by[KNOWN_MASTER_BYTES]; /* the name of who answered */
-    size_t members;                   /* of its cluster */
-    uint64_t last_index;              /* how long its log is */
+    char told_by[KNOWN_MASTER_BYTES]; /* name of the master that replied */
+    size_t members;                   /* size of its cluster */
+    uint64_t last_index;              /* last index of its log */
     size_t count;
     struct known_master all[KNOWN_MASTERS_MAX];
 };
 
-/* Reads the answer to KNOWN_MASTERS_PATH. Masters are left out when it does not say where clients reach
- * them. False: it is malformed. */
+/* Parse the reply to KNOWN_MASTERS_PATH, omitting masters without a client address. Returns false
+ * if it is malformed. */
 ALX_MUST_USE bool known_masters_read(struct rpc_bytes reply, struct known_masters *out);
-/* Asks one master, and waits for the answer. Errors as of the call; UNIMPLEMENTED: the master is
- * Alluxio's own. */
+/* Query one master synchronously. Returns the call's error; UNIMPLEMENTED from an Alluxio
+ * master. */
 ALX_MUST_USE enum alx_code known_masters_ask(struct rpc_channel *channel, uint32_t timeout_ms,
                                              struct known_masters *out, struct alx_error *err);
 

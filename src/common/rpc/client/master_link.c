@@ -1,8 +1,10 @@
-/* One configured master is used as it is. Of several, the one that answers getServiceVersion is
- * the primary: all are asked at once, so that a dead one delays nobody. The answer is kept until a
- * call fails in a way that may mean "no longer the primary". Where none is, they are asked whom they
- * follow: it may be one that the configuration does not name. Where several say that they lead, two
- * clusters stand beside each other and do not hear it: the client keeps to one (settle()). */
+/* A single configured master is used as is. With several, the primary is the one that answers
+ * getServiceVersion. All are queried in parallel, so that a dead one causes no delay. The result is
+ * cached until a call fails in a way that may mean "no longer the primary".
+ *
+ * If none is the primary, they are asked which leader they follow, which may be missing from the
+ * configuration. If several claim to lead, there are two disjoint clusters, and the client sticks
+ * to one (choose_leader()). */
 #include "common/rpc/client/master_link.h"
 
 #include <pthread.h>
@@ -21,11 +23,11 @@
 #define PROBE_PATH "/alluxio.grpc.version.ServiceVersionClientService/getServiceVersion"
 #define NO_LEADER (-1)
 #define MASTER_NAME_BYTES (sizeof(((struct conf_master *)0)->host) + 8)
-/* While masters elect, asking again soon costs little, and a fail-over ends sooner. */
+/* During an election, frequent retries are cheap and shorten the failover. */
 #define ELECTION_SLEEP_MAX_MS 200
-#define WATCH_MS 500   /* for the question who leads, while a call waits */
-#define SILENT_MS 500u /* longer than the others no master is waited for */
-#define RIVAL_MS 50u   /* for another one that leads as well */
+#define WATCH_MS 500      /* timeout of a leader query while a call waits */
+#define STRAGGLER_MS 500u /* wait for stragglers after the first reply */
+#define RIVAL_MS 50u      /* wait for a second master that also claims to lead */
 
 struct master_end {
     struct master_link *link;
@@ -43,7 +45,7 @@ struct master_link {
     int last_leader;           /* likewise; under find_lock */
     pthread_mutex_t find_lock; /* one search at a time */
     pthread_mutex_t add_lock;
-    _Atomic size_t count; /* grows; what it counts stays */
+    _Atomic size_t count; /* only grows; existing entries never change */
     struct master_end ends[CONF_MASTERS_MAX];
 };
 
@@ -57,7 +59,7 @@ static enum alx_code add_address(struct master_link *link, const struct conf_mas
                                  struct alx_error *err)
 {
     struct master_end *end = &link->ends[atomic_load(&link->count)];
-    struct rpc_channel_options options = {.group = RPC_GROUP_RPC, .lends = true};
+    struct rpc_channel_options options = {.group = RPC_GROUP_RPC, .caller_driven = true};
     enum alx_code code;
 
     ALX_ASSERT(link->count < CONF_MASTERS_MAX);
@@ -73,7 +75,7 @@ static enum alx_code add_address(struct master_link *link, const struct conf_mas
         close_end(end);
         return code;
     }
-    atomic_fetch_add(&link->count, 1); /* from here on others see it */
+    atomic_fetch_add(&link->count, 1); /* publishes the entry */
     return ALX_OK;
 }
 
@@ -89,7 +91,7 @@ static int find_address(const struct master_link *link, const struct conf_master
 
 bool master_link_add(struct master_link *link, const struct conf_master *at)
 {
-    struct alx_error ignored; /* it goes on without, as before */
+    struct alx_error ignored; /* on failure, continue without it */
     bool added;
 
     (void)pthread_mutex_lock(&link->add_lock);
@@ -167,11 +169,11 @@ struct search {
     pthread_mutex_t lock;
     pthread_cond_t wake;
     size_t running;
-    bool answered;             /* by one at least, whatever it said */
-    int found;                 /* index of who answered as wanted first, or NO_LEADER */
-    uint64_t all;              /* a bit for each who did */
-    struct conf_master leader; /* as that one named it */
-    bool told;                 /* somebody said whom it follows, or that it is nobody */
+    bool answered;             /* at least one probe has completed */
+    int found;                 /* index of the first matching master, or NO_LEADER */
+    uint64_t all;              /* bitmap of all matching masters */
+    struct conf_master leader; /* the leader named in the reply */
+    bool leader_reported;      /* a master reported its leader, or that it has none */
     struct alx_error last;
 };
 
@@ -181,19 +183,19 @@ struct probe {
     int index;
 };
 
-/* What is asked of all masters at once. */
-struct question {
+/* A query that is sent to all masters in parallel. */
+struct query {
     const char *path;
     struct rpc_bytes message;
     uint32_t timeout_ms;
     bool authenticated;
-    uint32_t patience_ms; /* for others, when one was found */
-    /* Is it the answer that was looked for? Under the search's lock. */
-    bool (*take)(struct search *search, struct rpc_bytes reply);
+    uint32_t patience_ms; /* wait for more matches after the first */
+    /* Return true if the reply matches. Called under the search's lock. */
+    bool (*matches)(struct search *search, struct rpc_bytes reply);
 };
 
-struct questioning {
-    const struct question *question;
+struct query_round {
+    const struct query *query;
     struct search search;
     struct probe probes[CONF_MASTERS_MAX];
 };
@@ -202,10 +204,10 @@ static void probe_done(struct rpc_request *request)
 {
     struct probe *probe = container_of(request, struct probe, request);
     struct search *search = probe->search;
-    const struct question *question = container_of(search, struct questioning, search)->question;
+    const struct query *query = container_of(search, struct query_round, search)->query;
 
     (void)pthread_mutex_lock(&search->lock);
-    if (request->error.code == ALX_OK && question->take(search, request->reply)) {
+    if (request->error.code == ALX_OK && query->matches(search, request->reply)) {
         search->found = search->found == NO_LEADER ? probe->index : search->found;
         search->all |= UINT64_C(1) << probe->index;
     } else if (request->error.code != ALX_OK && request->error.code != ALX_CANCELLED) {
@@ -218,19 +220,19 @@ static void probe_done(struct rpc_request *request)
     (void)pthread_mutex_unlock(&search->lock);
 }
 
-/* Wait until one was found, all failed, or those that are left are silent; interruptible. */
-static enum alx_code wait_probes(const struct master_link *link, struct questioning *all,
+/* Wait until a master matches, all have failed, or the remaining ones time out. Interruptible. */
+static enum alx_code wait_probes(const struct master_link *link, struct query_round *all,
                                  const struct deadline *deadline, struct alx_error *err)
 {
     struct search *search = &all->search;
     enum alx_code code = ALX_OK;
-    uint32_t silent_ms = 0;
+    uint32_t waited_ms = 0;
 
     (void)pthread_mutex_lock(&search->lock);
     while (search->running > 0 && code == ALX_OK &&
-           silent_ms < (search->found == NO_LEADER ? SILENT_MS : all->question->patience_ms)) {
+           waited_ms < (search->found == NO_LEADER ? STRAGGLER_MS : all->query->patience_ms)) {
         if (!cond_wait_ms(&search->wake, &search->lock, WAIT_SLICE_MS) && search->answered) {
-            silent_ms += WAIT_SLICE_MS;
+            waited_ms += WAIT_SLICE_MS;
         }
         (void)pthread_mutex_unlock(&search->lock);
         code = check_patience(link, deadline, err);
@@ -243,7 +245,7 @@ static enum alx_code wait_probes(const struct master_link *link, struct question
     return code;
 }
 
-static void end_probes(struct questioning *all, size_t count)
+static void end_probes(struct query_round *all, size_t count)
 {
     struct search *search = &all->search;
 
@@ -251,7 +253,7 @@ static void end_probes(struct questioning *all, size_t count)
     if (search->running > 0) {
         (void)pthread_mutex_unlock(&search->lock);
         for (size_t i = 0; i < count; i++) {
-            rpc_request_cancel(&all->probes[i].request); /* of a finished one: does nothing */
+            rpc_request_cancel(&all->probes[i].request); /* a no-op if finished */
         }
         (void)pthread_mutex_lock(&search->lock);
         while (search->running > 0) {
@@ -263,15 +265,15 @@ static void end_probes(struct questioning *all, size_t count)
     (void)pthread_mutex_destroy(&search->lock);
 }
 
-/* Afterwards @all->search says what came of it. */
-static enum alx_code ask_all(struct master_link *link, const struct question *question,
-                             const struct deadline *deadline, struct questioning *all,
-                             struct alx_error *err)
+/* Query all masters. The result is in @all->search. */
+static enum alx_code query_all(struct master_link *link, const struct query *query,
+                               const struct deadline *deadline, struct query_round *all,
+                               struct alx_error *err)
 {
     size_t count = link->count;
     enum alx_code code;
 
-    all->question = question;
+    all->query = query;
     all->search = (struct search){.found = NO_LEADER, .running = count};
     (void)pthread_mutex_init(&all->search.lock, NULL);
     (void)pthread_cond_init(&all->search.wake, NULL);
@@ -279,14 +281,14 @@ static enum alx_code ask_all(struct master_link *link, const struct question *qu
         const struct master_end *end = &link->ends[i];
 
         all->probes[i] = (struct probe){
-            .request = {.path = question->path,
-                        .message = question->message,
-                        .timeout_ms = question->timeout_ms,
+            .request = {.path = query->path,
+                        .message = query->message,
+                        .timeout_ms = query->timeout_ms,
                         .done = probe_done},
             .search = &all->search,
             .index = (int)i,
         };
-        rpc_channel_call(question->authenticated ? end->channel : end->open_channel,
+        rpc_channel_call(query->authenticated ? end->channel : end->open_channel,
                          &all->probes[i].request);
     }
     code = wait_probes(link, all, deadline, err);
@@ -294,21 +296,21 @@ static enum alx_code ask_all(struct master_link *link, const struct question *qu
     return code;
 }
 
-static bool take_any(struct search *search, struct rpc_bytes reply)
+static bool match_any(struct search *search, struct rpc_bytes reply)
 {
     (void)search;
     (void)reply;
     return true;
 }
 
-static bool take_leader(struct search *search, struct rpc_bytes reply)
+static bool match_leader(struct search *search, struct rpc_bytes reply)
 {
     struct known_masters known;
 
     if (!known_masters_read(reply, &known)) {
         return false;
     }
-    search->told = true;
+    search->leader_reported = true;
     for (size_t i = 0; i < known.count; i++) {
         if (known.all[i].leader) {
             search->leader = known.all[i].at;
@@ -318,21 +320,23 @@ static bool take_leader(struct search *search, struct rpc_bytes reply)
     return false;
 }
 
-/* None of those we know leads. Is it one that the configuration lacks? Then it leads from now on, until
- * it says otherwise. Else @err says why there is none, and stays where no master answers. */
+/* No known master leads, so ask them for a leader that the configuration lacks, and use it until it
+ * steps down. Otherwise set @err to why there is no leader. @err is unchanged if no master
+ * replies. */
 static enum alx_code learn_leader(struct master_link *link, const struct deadline *deadline,
                                   struct alx_error *err)
 {
-    const struct question question = {
+    const struct query query = {
         .path = KNOWN_MASTERS_PATH,
         .timeout_ms = WATCH_MS,
         .authenticated = true,
-        .take = take_leader,
+        .matches = match_leader,
     };
-    struct questioning all;
-    struct alx_error ignored; /* @err says more */
+    struct query_round all;
+    struct alx_error ignored; /* @err is more informative */
 
-    if (ask_all(link, &question, deadline, &all, &ignored) != ALX_OK || !all.search.told) {
+    if (query_all(link, &query, deadline, &all, &ignored) != ALX_OK ||
+        !all.search.leader_reported) {
         return err->code;
     }
     if (all.search.found == NO_LEADER) {
@@ -349,16 +353,16 @@ static enum alx_code learn_leader(struct master_link *link, const struct deadlin
                     all.search.leader.host, (unsigned)all.search.leader.port);
 }
 
-/* Of several that lead: the one from before; else, as they would decide it themselves, who has more
- * masters, and then who has the longer log. */
-static int settle(const struct master_link *link, const struct search *search)
+/* Choose among several leaders: the previous one, or else, by the masters' own rule, the one with
+ * more members and then the longer log. */
+static int choose_leader(const struct master_link *link, const struct search *search)
 {
     struct known_masters best = {0}, known;
     int chosen = search->found;
-    struct alx_error ignored; /* then another one is chosen */
+    struct alx_error ignored; /* on failure, choose another */
 
     if ((search->all & (search->all - 1)) == 0) {
-        return chosen; /* there is one */
+        return chosen; /* only one */
     }
     if (link->last_leader != NO_LEADER && (search->all >> link->last_leader & 1) != 0) {
         return link->last_leader;
@@ -380,26 +384,26 @@ static enum alx_code search_leader(struct master_link *link, const struct deadli
 {
     Alluxio__Grpc__Version__GetServiceVersionPRequest message =
         ALLUXIO__GRPC__VERSION__GET_SERVICE_VERSION_PREQUEST__INIT;
-    struct question question = {
+    struct query query = {
         .path = PROBE_PATH,
         .timeout_ms = (uint32_t)conf_ms(link->conf, CONF_ALLUXIO_USER_MASTER_POLLING_TIMEOUT),
         .patience_ms = RIVAL_MS,
-        .take = take_any,
+        .matches = match_any,
     };
-    struct questioning all;
+    struct query_round all;
     uint8_t packed[16];
     enum alx_code code;
 
     message.has_servicetype = true;
     message.servicetype = ALLUXIO__GRPC__VERSION__SERVICE_TYPE__META_MASTER_CLIENT_SERVICE;
     ALX_ASSERT(protobuf_c_message_get_packed_size(&message.base) <= sizeof(packed));
-    question.message = (struct rpc_bytes){packed, protobuf_c_message_pack(&message.base, packed)};
-    code = ask_all(link, &question, deadline, &all, err);
+    query.message = (struct rpc_bytes){packed, protobuf_c_message_pack(&message.base, packed)};
+    code = query_all(link, &query, deadline, &all, err);
     if (code != ALX_OK) {
         return code;
     }
     if (all.search.found != NO_LEADER) {
-        link->last_leader = settle(link, &all.search);
+        link->last_leader = choose_leader(link, &all.search);
         atomic_store(&link->leader, link->last_leader);
         return ALX_OK;
     }
@@ -421,7 +425,8 @@ static enum alx_code find_leader(struct master_link *link, const struct deadline
                        ? code
                        : alx_fail(err, ALX_UNAVAILABLE, "no primary master was found in time");
         }
-        if (atomic_load(&link->leader) == NO_LEADER) { /* nobody found it while we waited */
+        /* no other thread found it while we waited */
+        if (atomic_load(&link->leader) == NO_LEADER) {
             code = search_leader(link, deadline, err);
         }
         (void)pthread_mutex_unlock(&link->find_lock);
@@ -430,7 +435,7 @@ static enum alx_code find_leader(struct master_link *link, const struct deadline
         }
         leader = atomic_load(&link->leader);
         if (leader == NO_LEADER) { /* found and lost again meanwhile */
-            return alx_fail(err, ALX_UNAVAILABLE, "the primary master changes at the moment");
+            return alx_fail(err, ALX_UNAVAILABLE, "the primary master is changing");
         }
     }
     ALX_ASSERT((size_t)leader < link->count);
@@ -454,7 +459,7 @@ bool master_should_retry(const struct alx_error *err)
 
 /* --- Calls --- */
 
-/* Sleep before the next attempt; the last attempt's error is told when there is none. */
+/* Sleep before the next attempt. If there is none, return the last attempt's error. */
 static enum alx_code wait_retry(struct master_link *link, const struct deadline *deadline,
                                 struct backoff *backoff, struct alx_error *err)
 {
@@ -463,9 +468,9 @@ static enum alx_code wait_retry(struct master_link *link, const struct deadline 
     if (check_patience(link, deadline, &stopped) == ALX_UNAVAILABLE) {
         return err->code;
     }
-    /* The only one that is configured may follow others by now. */
+    /* The only configured master may have become a follower. */
     if (link->count == 1 && pthread_mutex_trylock(&link->find_lock) == 0) {
-        (void)!learn_leader(link, deadline, &last); /* then @err tells of it */
+        (void)!learn_leader(link, deadline, &last); /* on failure, keep @err */
         (void)pthread_mutex_unlock(&link->find_lock);
     } else {
         master_link_lost(link);
@@ -482,9 +487,10 @@ static enum alx_code wait_retry(struct master_link *link, const struct deadline 
                     (long long)(deadline->total_ms + 999) / 1000, backoff->attempts);
 }
 
-/* After an attempt that gave @code: sleeps, and says whether to try again; else @code is the result. */
-static bool tries_again(struct master_link *link, const struct deadline *deadline,
-                        struct backoff *backoff, enum alx_code *code, struct alx_error *err)
+/* Return true, after sleeping, if an attempt that ended with *@code should be retried. Otherwise
+ * *@code is the final result. */
+static bool wait_and_retry(struct master_link *link, const struct deadline *deadline,
+                           struct backoff *backoff, enum alx_code *code, struct alx_error *err)
 {
     if (*code == ALX_OK || !master_should_retry(err) ||
         backoff_store_is_away(backoff, err,
@@ -513,7 +519,7 @@ struct attempt {
     bool unauthenticated;
 };
 
-/* Any answer is a sign of life. */
+/* Probe a master. Any reply shows that it is alive. */
 static enum alx_code probe_end(void *context, const struct deadline *deadline,
                                struct alx_error *err)
 {
@@ -531,22 +537,22 @@ static enum alx_code probe_end(void *context, const struct deadline *deadline,
     }
     if (code == ALX_DEADLINE_EXCEEDED || code == ALX_UNAVAILABLE) {
         return alx_fail(err, ALX_DEADLINE_EXCEEDED,
-                        "master %s has not answered for %lld ms, nor does it give a sign of life",
+                        "master %s has not answered for %lld ms, and does not respond to a probe",
                         end->name, (long long)deadline->total_ms);
     }
     return ALX_OK;
 }
 
-/* The primary may have lost its place without a word to us: it stands still, or the network between
- * us is cut. Then another one says that it leads, and gets the call. */
+/* Check whether the primary was replaced without our noticing, because it hangs or is partitioned
+ * from us. If another master leads now, fail the call so that it is retried there. */
 static enum alx_code watch_end(void *context, const struct deadline *deadline,
                                struct alx_error *err)
 {
     struct master_end *end = context;
     struct master_link *link = end->link;
     int index = (int)(end - link->ends), leader;
-    struct deadline brief;
-    struct alx_error ignored; /* nobody knows of another one */
+    struct deadline short_deadline;
+    struct alx_error ignored; /* no other leader is known */
 
     if (link->count == 1 || pthread_mutex_trylock(&link->find_lock) != 0) {
         return ALX_OK;
@@ -555,23 +561,22 @@ static enum alx_code watch_end(void *context, const struct deadline *deadline,
         (void)pthread_mutex_unlock(&link->find_lock);
         return err->code;
     }
-    deadline_start(&brief, WATCH_MS, deadline->interrupted);
+    deadline_start(&short_deadline, WATCH_MS, deadline->interrupted);
     leader = atomic_load(&link->leader);
     if (leader == index || leader == NO_LEADER) {
-        (void)!search_leader(link, &brief, &ignored);
+        (void)!search_leader(link, &short_deadline, &ignored);
         leader = atomic_load(&link->leader);
     }
     (void)pthread_mutex_unlock(&link->find_lock);
     return leader == index || leader == NO_LEADER
                ? ALX_OK
-               : alx_fail(err, ALX_UNAVAILABLE, "master %s does not answer, and leads no more",
-                          end->name);
+               : alx_fail(err, ALX_UNAVAILABLE,
+                          "master %s does not answer, and is no longer the leader", end->name);
 }
 
-/* These may work through a whole tree, complete or move data in a UFS, wait for the path lock
- * behind a call that does, wait for other masters, or find out why a new UFS does not answer. All
- * else is answered within the time for retries: a master that waits longer waits for a UFS that is
- * dead. */
+/* These methods may walk a whole tree, complete or move data in a UFS, wait for a path lock held by
+ * such a call, wait for other masters, or diagnose an unresponsive new UFS. All others complete
+ * within the retry time, unless the master is waiting for a dead UFS. */
 bool master_call_may_take_long(const char *path)
 {
     static const char *const methods[] = {"PlaceFile",
@@ -613,8 +618,8 @@ bool master_call_may_take_long(const char *path)
     return false;
 }
 
-/* The master holds it until there are some: however long that takes, it is not slow. */
-static bool waits_for_news(const char *path)
+/* Return true for the long poll, which is never logged as slow. */
+static bool is_long_poll(const char *path)
 {
     return strcmp(strrchr(path, '/') + 1, "WatchChanges") == 0;
 }
@@ -650,8 +655,8 @@ static enum alx_code call_primary(struct master_link *link, const struct deadlin
                 (void)alx_wrap(err, "master %s", end->name);
             }
         }
-    } while (tries_again(link, deadline, &backoff, &code, err));
-    if (!waits_for_news(attempt->path)) {
+    } while (wait_and_retry(link, deadline, &backoff, &code, err));
+    if (!is_long_poll(attempt->path)) {
         call_waited(TRACE_MASTER, attempt->path, began_ns);
     }
     return code;
@@ -691,7 +696,7 @@ enum alx_code master_stream(struct master_link *link, const struct deadline *dea
         if (code == ALX_OK) {
             code = rpc_stream_open(end->channel, path, RPC_NO_DEADLINE, out_stream, err);
         }
-    } while (tries_again(link, deadline, &backoff, &code, err));
+    } while (wait_and_retry(link, deadline, &backoff, &code, err));
     return code;
 }
 
@@ -705,7 +710,7 @@ enum alx_code master_find(struct master_link *link, const struct deadline *deadl
     start_backoff(link, &backoff);
     do {
         code = find_leader(link, deadline, &end, err);
-    } while (tries_again(link, deadline, &backoff, &code, err));
+    } while (wait_and_retry(link, deadline, &backoff, &code, err));
     if (code == ALX_OK) {
         *out_address = (struct master_address){end->at.host, end->at.port};
     }

@@ -1,12 +1,12 @@
 /* The registry of authenticated channels and the SASL service that fills it.
  *
- * Happy path: a stream opens, its one message names the channel and the user, the channel is
- * registered, SUCCESS is answered, and the stream stays open for the life of the channel. When it
- * ends, from whatever side, the channel is forgotten.
+ * A stream opens, and its only message names the channel and the user. The server registers the
+ * channel and replies SUCCESS. The stream stays open for the life of the channel, which is
+ * unregistered when either side ends it.
  *
- * A channel is counted: the registry, its stream, calls in progress and connections that remember
- * it hold it. Its @lock covers the one thing that several threads want: the stream's call, which
- * whoever takes it finishes (the peer's half-close, a purge, a newer channel of the same id). */
+ * Channels are reference counted by the registry, the stream, calls in progress, and connections
+ * that cache them. A channel's @lock protects the stream's call. The first thread to take that call
+ * finishes it: on the peer's half-close, a purge, or a newer channel with the same id. */
 #include "common/rpc/server/auth.h"
 
 #include <inttypes.h>
@@ -51,7 +51,7 @@ struct auth_channel {
     _Atomic bool registered;
     _Atomic uint64_t used_ms;
     pthread_mutex_t lock;
-    struct rpc_call *stream; /* under @lock; NULL: finished, or being so */
+    struct rpc_call *stream; /* under @lock; NULL once finishing has begun */
     struct pool_job job;
     char id[AUTH_CHANNEL_ID_BYTES];
     struct auth_plain plain; /* points into @texts */
@@ -96,7 +96,7 @@ bool auth_channel_is(const struct auth_channel *channel, const char *id)
 
 void auth_channel_touch(struct auth_channel *channel, uint64_t now_ms)
 {
-    /* Not every call writes the shared line: a second more or less of idleness is nothing. */
+    /* Avoid writing the shared cache line on every call: one second is precise enough. */
     if (clock_elapsed(now_ms, channel->used_ms) > 1000) {
         atomic_store_explicit(&channel->used_ms, now_ms, memory_order_relaxed);
     }
@@ -107,7 +107,7 @@ const char *auth_channel_user(const struct auth_channel *channel)
     return channel->plain.authzid;
 }
 
-/* Finish the channel's stream, if nobody did yet. */
+/* Finish the channel's stream unless that has already happened. */
 static void end_stream(struct auth_channel *channel, const struct alx_error *error)
 {
     pthread_mutex_lock(&channel->lock);
@@ -145,8 +145,8 @@ struct auth_channel *auth_channel_find(struct rpc_auth *auth, const char *id)
     return channel;
 }
 
-/* Harmless for one that is not registered. */
-static void forget(struct auth_channel *channel)
+/* Unregister @channel. A no-op if it is not registered. */
+static void unregister_channel(struct auth_channel *channel)
 {
     struct shard *shard = shard_of(channel->auth, channel->id);
 
@@ -158,7 +158,8 @@ static void forget(struct auth_channel *channel)
     pthread_rwlock_unlock(&shard->lock);
 }
 
-static enum alx_code put(struct shard *shard, struct auth_channel *channel, struct alx_error *err)
+static enum alx_code insert_channel(struct shard *shard, struct auth_channel *channel,
+                                    struct alx_error *err)
 {
     if (shard->channels.count >= CHANNELS_PER_SHARD_MAX) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED,
@@ -173,8 +174,8 @@ static enum alx_code put(struct shard *shard, struct auth_channel *channel, stru
     return ALX_OK;
 }
 
-/* As Alluxio's server: a second channel of one id ends the first, and does not take its place. */
-static enum alx_code enlist(struct auth_channel *channel, struct alx_error *err)
+/* Register @channel. As in Alluxio, a duplicate id ends the first channel and is rejected too. */
+static enum alx_code register_channel(struct auth_channel *channel, struct alx_error *err)
 {
     struct shard *shard = shard_of(channel->auth, channel->id);
     struct auth_channel *old;
@@ -187,20 +188,20 @@ static enum alx_code enlist(struct auth_channel *channel, struct alx_error *err)
         code = alx_fail(err, ALX_INTERNAL, "channel %.*s is registered already",
                         (int)AUTH_CHANNEL_ID_BYTES, channel->id);
     } else {
-        code = put(shard, channel, err);
+        code = insert_channel(shard, channel, err);
     }
     pthread_rwlock_unlock(&shard->lock);
     if (old != NULL) {
-        forget(old);
+        unregister_channel(old);
         end_stream(old, NULL);
         auth_channel_unref(old);
     }
     return code;
 }
 
-/* Take the idle ones of a shard out of it: at most @max, with the registry's references. */
-static size_t take_idle(struct shard *shard, uint64_t now_ms, uint64_t idle_max_ms,
-                        struct auth_channel **out, size_t max)
+/* Remove up to @max idle channels from @shard. The registry's references pass to the caller. */
+static size_t remove_idle(struct shard *shard, uint64_t now_ms, uint64_t idle_max_ms,
+                          struct auth_channel **out, size_t max)
 {
     struct map_slot slot;
     size_t cursor = 0;
@@ -235,9 +236,9 @@ void rpc_auth_purge(struct rpc_auth *auth, uint64_t now_ms)
         return;
     }
     for (unsigned i = 0; i < SHARDS; i++) {
-        /* What is over the array's size waits for the next time. */
-        size_t count =
-            take_idle(&auth->shards[i], now_ms, idle_max_ms, idle, sizeof(idle) / sizeof(idle[0]));
+        /* Any that do not fit in the array wait for the next purge. */
+        size_t count = remove_idle(&auth->shards[i], now_ms, idle_max_ms, idle,
+                                   sizeof(idle) / sizeof(idle[0]));
 
         for (size_t at = 0; at < count; at++) {
             LOG_INFO("event=channel_purged user=%s idle_ms=%" PRIu64 " action=end_stream",
@@ -251,14 +252,14 @@ void rpc_auth_purge(struct rpc_auth *auth, uint64_t now_ms)
 
 /* --- The SASL service --- */
 
-/* The call's state is its channel once the message came; the call holds a reference to the end. */
+/* Once the message has arrived, the call's state is its channel, referenced until the call ends. */
 static void on_start(void *service, struct rpc_call *call)
 {
     (void)service;
     (void)call; /* waits for the message */
 }
 
-static void welcome(struct auth_channel *channel)
+static void send_success(struct auth_channel *channel)
 {
     Alluxio__Grpc__Sasl__SaslMessage reply = ALLUXIO__GRPC__SASL__SASL_MESSAGE__INIT;
 
@@ -271,7 +272,7 @@ static void welcome(struct auth_channel *channel)
     pthread_mutex_unlock(&channel->lock);
 }
 
-static void deny(struct auth_channel *channel)
+static void deny_channel(struct auth_channel *channel)
 {
     struct alx_error err;
 
@@ -282,15 +283,15 @@ static void deny(struct auth_channel *channel)
     end_stream(channel, &err);
 }
 
-static void admit(struct auth_channel *channel)
+static void admit_channel(struct auth_channel *channel)
 {
     struct alx_error err;
 
-    if (enlist(channel, &err) != ALX_OK) {
+    if (register_channel(channel, &err) != ALX_OK) {
         end_stream(channel, &err);
         return;
     }
-    welcome(channel);
+    send_success(channel);
     /* The stream may have ended while it was being registered from a pool's thread. */
     pthread_mutex_lock(&channel->lock);
     if (channel->stream != NULL) {
@@ -298,31 +299,31 @@ static void admit(struct auth_channel *channel)
         return;
     }
     pthread_mutex_unlock(&channel->lock);
-    forget(channel);
+    unregister_channel(channel);
 }
 
-static void ask_groups(struct pool_job *job)
+static void check_groups(struct pool_job *job)
 {
     struct auth_channel *channel = container_of(job, struct auth_channel, job);
 
     if (auth_plain_groups_allow(channel->auth->conf, &channel->plain)) {
-        admit(channel);
+        admit_channel(channel);
     } else {
-        deny(channel);
+        deny_channel(channel);
     }
     auth_channel_unref(channel);
 }
 
-static void judge(struct auth_channel *channel)
+static void authorize_channel(struct auth_channel *channel)
 {
     struct alx_error err;
 
     switch (auth_plain_judge(channel->auth->conf, &channel->plain)) {
     case AUTH_ALLOWED:
-        admit(channel);
+        admit_channel(channel);
         break;
     case AUTH_ASK_GROUPS:
-        channel->job.run = ask_groups;
+        channel->job.run = check_groups;
         auth_channel_ref(channel);
         if (pool_submit(channel->auth->pool, &channel->job, &err) != ALX_OK) {
             auth_channel_unref(channel);
@@ -331,12 +332,13 @@ static void judge(struct auth_channel *channel)
         break;
     case AUTH_DENIED:
     default:
-        deny(channel);
+        deny_channel(channel);
         break;
     }
 }
 
-static enum alx_code check(const Alluxio__Grpc__Sasl__SaslMessage *wire, struct alx_error *err)
+static enum alx_code check_message(const Alluxio__Grpc__Sasl__SaslMessage *wire,
+                                   struct alx_error *err)
 {
     if (wire->clientid == NULL || !auth_channel_id_valid(wire->clientid, strlen(wire->clientid))) {
         return alx_fail(err, ALX_INTERNAL, "clientId is not a UUID");
@@ -361,14 +363,14 @@ static enum alx_code check(const Alluxio__Grpc__Sasl__SaslMessage *wire, struct 
     return ALX_OK;
 }
 
-/* Make the channel of a good message the call's state. */
+/* Validate the message, create its channel and make that the call's state. */
 static enum alx_code open_channel(struct rpc_auth *auth, struct rpc_call *call,
                                   const Alluxio__Grpc__Sasl__SaslMessage *wire,
                                   struct alx_error *err)
 {
     struct auth_channel *channel;
 
-    if (check(wire, err) != ALX_OK) {
+    if (check_message(wire, err) != ALX_OK) {
         return err->code;
     }
     channel = channel_new(auth, call, wire->message.len + 1);
@@ -396,11 +398,11 @@ static void on_message(void *service, struct rpc_call *call, struct rpc_bytes me
 
     if (channel != NULL) {
         (void)alx_fail(&err, ALX_UNAUTHENTICATED, "PLAIN needs one message only");
-        forget(channel);
+        unregister_channel(channel);
         end_stream(channel, &err);
         return;
     }
-    /* Not the call's arena: that would stay as long as the stream does, one for each client. */
+    /* Avoid the call's arena, which would live as long as each client's stream. */
     arena = arena_new(PROTOBUF_ARENA_BYTES);
     if (arena != NULL) {
         wire = alluxio__grpc__sasl__sasl_message__unpack(arena_protobuf(arena),
@@ -411,22 +413,22 @@ static void on_message(void *service, struct rpc_call *call, struct rpc_bytes me
     } else if (open_channel(auth, call, wire, &err) != ALX_OK) {
         rpc_call_fail(call, &err);
     } else {
-        judge(rpc_call_state(call));
+        authorize_channel(rpc_call_state(call));
     }
     arena_free(arena);
 }
 
-/* The stream's end from the peer's side. */
+/* The peer ended the stream. */
 static void on_end(void *service, struct rpc_call *call)
 {
     struct auth_channel *channel = rpc_call_state(call);
 
     (void)service;
     if (channel == NULL) {
-        rpc_call_finish(call); /* nothing was asked */
+        rpc_call_finish(call); /* no message was received */
         return;
     }
-    forget(channel);
+    unregister_channel(channel);
     end_stream(channel, NULL);
 }
 
@@ -452,7 +454,7 @@ bool rpc_auth_checks(const struct rpc_auth *auth)
     return auth->checks;
 }
 
-/* --- Life --- */
+/* --- Lifecycle --- */
 
 enum alx_code rpc_auth_new(const struct conf *conf, struct rpc_auth **out_auth,
                            struct alx_error *err)

@@ -14,13 +14,13 @@
  * INVALID_ARGUMENT  as of conf_check_security(): the type is CUSTOM or KERBEROS, for example */
 ALX_MUST_USE enum alx_code rpc_auth_new(const struct conf *conf, struct rpc_auth **out_auth,
                                         struct alx_error *err);
-/* After the servers that use it were freed. NULL is a no-op. */
+/* Call after freeing the servers that use it. NULL is a no-op. */
 void rpc_auth_free(struct rpc_auth *auth);
 
 /* Add SaslAuthenticationService (unless NOSASL) to a server made with this auth. */
 void rpc_auth_add_service(struct rpc_auth *auth, struct rpc_server *server);
 
-/* What ServiceVersionClientService answers. */
+/* A version that ServiceVersionClientService reports. */
 struct rpc_service_version {
     int32_t type; /* alluxio.grpc.version.ServiceType */
     int64_t version;

@@ -1,4 +1,4 @@
-/* What the server asks the registry of authenticated channels. */
+/* The server's interface to the registry of authenticated channels. */
 #ifndef ALX_RPC_AUTH_INTERNAL_H
 #define ALX_RPC_AUTH_INTERNAL_H
 
@@ -13,7 +13,7 @@
 #define AUTH_CHANNEL_ID_BYTES 36u /* UUID text */
 
 struct rpc_auth;
-struct auth_channel; /* counted; belongs to the registry, its SASL stream and calls that use it */
+struct auth_channel; /* reference counted by the registry, its SASL stream and its calls */
 
 /* False with NOSASL: calls are not checked and have no user. */
 bool rpc_auth_checks(const struct rpc_auth *auth);
@@ -22,23 +22,23 @@ bool rpc_auth_checks(const struct rpc_auth *auth);
 struct auth_channel *auth_channel_find(struct rpc_auth *auth, const char *id);
 void auth_channel_ref(struct auth_channel *channel);
 void auth_channel_unref(struct auth_channel *channel); /* NULL is a no-op */
-/* Is it @id, and still registered? */
+/* Return true if @channel has @id and is still registered. */
 bool auth_channel_is(const struct auth_channel *channel, const char *id);
-/* A call used it at @now_ms: purging counts from here. */
+/* Record a use at @now_ms, which restarts the idle time. */
 void auth_channel_touch(struct auth_channel *channel, uint64_t now_ms);
 const char *auth_channel_user(const struct auth_channel *channel);
 
 /* Forget channels idle for alluxio.security.stale.channel.purge.interval and end their streams. */
 void rpc_auth_purge(struct rpc_auth *auth, uint64_t now_ms);
 
-/* --- PLAIN (RFC 4616) and who may act for whom: auth_plain.c --- */
+/* --- PLAIN (RFC 4616) and impersonation: auth_plain.c --- */
 
 #define AUTH_USER_MAX_BYTES 255u
 #define AUTH_PLAIN_MAX_BYTES 4096u
 
 struct auth_plain {
-    const char *authzid; /* who acts; the same as authcid when it was empty */
-    const char *authcid; /* whose password it is */
+    const char *authzid; /* the effective user; authcid if empty */
+    const char *authcid; /* the authenticating user */
     const char *password;
 };
 
@@ -54,8 +54,8 @@ enum auth_verdict {
 };
 /* The rules alluxio.master.security.impersonation.<authcid>.users and .groups. */
 enum auth_verdict auth_plain_judge(const struct conf *conf, const struct auth_plain *plain);
-/* Is authzid in one of the groups that authcid may act for? Looks up the system's groups: blocks.
- */
+/* Return true if authzid is in a group that authcid may impersonate. Blocks on the system's group
+ * lookup. */
 bool auth_plain_groups_allow(const struct conf *conf, const struct auth_plain *plain);
 
 /* A UUID in text: 8-4-4-4-12 hexadecimal digits. */

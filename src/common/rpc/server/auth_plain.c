@@ -1,7 +1,7 @@
-/* SASL PLAIN: its bytes, and the rules of impersonation.
+/* SASL PLAIN parsing and impersonation rules.
  *
- * Whoever opens a channel says who acts (authzid) and whose password follows (authcid). The two
- * differ when a service acts for its users, and then the rules of the service's name decide. */
+ * The client sends the effective user (authzid) and the authenticating user (authcid). They differ
+ * when a service acts for its users, in which case the rules for the service's name apply. */
 #include <grp.h>
 #include <pwd.h>
 #include <stdio.h>
@@ -11,7 +11,7 @@
 
 #include "common/rpc/server/auth_internal.h"
 
-#define GROUPS_MAX 4096 /* of one user: NGROUPS_MAX of Linux is 65536, nobody is in that many */
+#define GROUPS_MAX 4096 /* per user; Linux allows 65536, which is unrealistic */
 #define PASSWD_BYTES 16384u
 
 #define FAILED "Plain authentication failed: "
@@ -86,7 +86,7 @@ bool auth_channel_id_valid(const char *id, size_t bytes)
 
 /* --- Impersonation --- */
 
-/* Is @name an element of the comma list, or the list "*"? */
+/* Return true if the comma-separated @list contains @name or "*". */
 static bool list_has(const char *list, const char *name)
 {
     size_t length = strlen(name);
@@ -107,9 +107,9 @@ static bool list_has(const char *list, const char *name)
     return false;
 }
 
-/* The rule's value, NULL when there is none. The name comes from outside: it may not even be
- * possible in a key. */
-static const char *rule(const struct conf *conf, const char *authcid, const char *kind)
+/* Return the rule's value, or NULL if there is none. @authcid is untrusted and may not form a valid
+ * key. */
+static const char *find_rule(const struct conf *conf, const char *authcid, const char *kind)
 {
     char key[AUTH_USER_MAX_BYTES + 64];
 
@@ -122,10 +122,10 @@ enum auth_verdict auth_plain_judge(const struct conf *conf, const struct auth_pl
     const char *groups;
 
     if (strcmp(plain->authzid, plain->authcid) == 0 ||
-        list_has(rule(conf, plain->authcid, "users"), plain->authzid)) {
+        list_has(find_rule(conf, plain->authcid, "users"), plain->authzid)) {
         return AUTH_ALLOWED;
     }
-    groups = rule(conf, plain->authcid, "groups");
+    groups = find_rule(conf, plain->authcid, "groups");
     if (groups == NULL || groups[0] == '\0') {
         return AUTH_DENIED;
     }
@@ -161,7 +161,7 @@ static bool system_groups_listed(const char *user, const char *list)
 
 bool auth_plain_groups_allow(const struct conf *conf, const struct auth_plain *plain)
 {
-    const char *list = rule(conf, plain->authcid, "groups");
+    const char *list = find_rule(conf, plain->authcid, "groups");
     const char *mapping = conf_string(conf, CONF_ALLUXIO_SECURITY_GROUP_MAPPING_CLASS);
 
     if (mapping != NULL && strstr(mapping, "IdentityUserGroupsMapping") != NULL) {

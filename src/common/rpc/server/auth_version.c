@@ -34,7 +34,7 @@ static void get_version(void *service, struct rpc_call *call, struct rpc_bytes r
         rpc_call_fail(call, &err);
         return;
     }
-    /* Clients look for the leader by this call: a standby must not answer it (wire contract 1.7). */
+    /* Clients find the leader with this call, so a standby must reject it (wire contract 1.7). */
     if (!wire->allowedonstandbymasters && rpc_call_is_exception(call)) {
         rpc_call_fail_with(call, ALX_UNAVAILABLE,
                            "GetServiceVersion is not supported on standby master");
@@ -42,7 +42,7 @@ static void get_version(void *service, struct rpc_call *call, struct rpc_bytes r
     }
     type = wire->has_servicetype ? (int32_t)wire->servicetype : 0;
     reply.has_version = 1;
-    reply.version = -1; /* what UNKNOWN_SERVICE has */
+    reply.version = -1; /* the version of UNKNOWN_SERVICE */
     for (; versions->type != 0 && versions->type != type; versions++) {
     }
     if (type != 0) {

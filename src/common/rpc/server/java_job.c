@@ -1,4 +1,5 @@
-/* One row for each class, and one function for each kind of job: classes of one kind have the same fields. */
+/* One row for each class, and one function for each kind of job: classes of one kind have the same
+ * fields. */
 #include "common/rpc/server/java_job.h"
 
 #include <string.h>
@@ -6,27 +7,28 @@
 #include "alluxio/file_system_master.pb-c.h"
 #include "common/base/java_object.h"
 
-/* No job needs more: it has a path or two, and lists of hosts. */
+/* Enough for any job, which has a path or two and lists of hosts. */
 #define BODY_BYTES_MAX (1u << 20)
 
-static enum alx_code lacks(const struct java_value *object, const char *name, struct alx_error *err)
+static enum alx_code fail_missing(const struct java_value *object, const char *name,
+                                  struct alx_error *err)
 {
     return alx_fail(err, ALX_INVALID_ARGUMENT, "%s without %s", object->class_name, name);
 }
 
-static enum alx_code take_text(const struct java_value *object, const char *name, const char **out,
-                               struct alx_error *err)
+static enum alx_code parse_string(const struct java_value *object, const char *name,
+                                  const char **out, struct alx_error *err)
 {
     const struct java_value *value = java_object_field(object, name, JAVA_STRING);
 
     if (value == NULL) {
-        return lacks(object, name, err);
+        return fail_missing(object, name, err);
     }
     *out = value->text;
     return ALX_OK;
 }
 
-static bool take_flag(const struct java_value *object, const char *name)
+static bool parse_flag(const struct java_value *object, const char *name)
 {
     const struct java_value *value = java_object_field(object, name, JAVA_NUMBER);
 
@@ -45,15 +47,17 @@ static bool has_object(const struct java_value *collection)
     return false;
 }
 
-/* A set of texts: most collections write them beside their fields. Some have them in a field
- * (Collections.singleton), or another collection there (unmodifiableSet), and only seem to be empty. */
-static enum alx_code take_texts(const struct java_value *object, const char *name,
-                                struct arena *arena, struct java_texts *out, struct alx_error *err)
+/* Parse a set of strings. Most collections write their elements as custom data. Some keep them in a
+ * field (Collections.singleton) or wrap another collection (unmodifiableSet); those only look empty
+ * and are rejected. */
+static enum alx_code parse_string_set(const struct java_value *object, const char *name,
+                                      struct arena *arena, struct java_texts *out,
+                                      struct alx_error *err)
 {
     const struct java_value *set = java_object_field(object, name, JAVA_OBJECT);
 
     if (set == NULL) {
-        return lacks(object, name, err);
+        return fail_missing(object, name, err);
     }
     if (set->items_count == 0) {
         return !has_object(set) ? ALX_OK
@@ -69,7 +73,7 @@ static enum alx_code take_texts(const struct java_value *object, const char *nam
         const struct java_value *item = set->items[out->count];
 
         if (item == NULL || item->kind != JAVA_STRING) {
-            return alx_fail(err, ALX_INVALID_ARGUMENT, "%s: %s has something else than texts",
+            return alx_fail(err, ALX_INVALID_ARGUMENT, "%s: %s has an element that is not a string",
                             object->class_name, name);
         }
         out->texts[out->count] = (char *)(uintptr_t)item->text;
@@ -79,59 +83,60 @@ static enum alx_code take_texts(const struct java_value *object, const char *nam
 
 /* --- Jobs of the job master --- */
 
-static enum alx_code take_load(const struct java_value *object, struct arena *arena,
-                               struct java_job *job, struct alx_error *err)
+static enum alx_code parse_load(const struct java_value *object, struct arena *arena,
+                                struct java_job *job, struct alx_error *err)
 {
     const struct java_value *replication = java_object_field(object, "mReplication", JAVA_NUMBER);
-    enum alx_code code = take_text(object, "mFilePath", &job->path, err);
+    enum alx_code code = parse_string(object, "mFilePath", &job->path, err);
 
     if (code == ALX_OK &&
         (replication == NULL || replication->number < 1 || replication->number > INT32_MAX)) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "a load with no number of copies above 0");
     }
     job->replication = code == ALX_OK ? (uint32_t)replication->number : 0;
-    code = code == ALX_OK ? take_texts(object, "mWorkerSet", arena, &job->hosts, err) : code;
+    code = code == ALX_OK ? parse_string_set(object, "mWorkerSet", arena, &job->hosts, err) : code;
     code = code == ALX_OK
-               ? take_texts(object, "mExcludedWorkerSet", arena, &job->excluded_hosts, err)
+               ? parse_string_set(object, "mExcludedWorkerSet", arena, &job->excluded_hosts, err)
                : code;
-    code = code == ALX_OK ? take_texts(object, "mLocalityIds", arena, &job->localities, err) : code;
-    return code == ALX_OK
-               ? take_texts(object, "mExcludedLocalityIds", arena, &job->excluded_localities, err)
-               : code;
+    code = code == ALX_OK ? parse_string_set(object, "mLocalityIds", arena, &job->localities, err)
+                          : code;
+    return code == ALX_OK ? parse_string_set(object, "mExcludedLocalityIds", arena,
+                                             &job->excluded_localities, err)
+                          : code;
 }
 
-static enum alx_code take_copy(const struct java_value *object, struct arena *arena,
-                               struct java_job *job, struct alx_error *err)
+static enum alx_code parse_copy(const struct java_value *object, struct arena *arena,
+                                struct java_job *job, struct alx_error *err)
 {
     const struct java_value *write_type = java_object_field(object, "mWriteType", JAVA_ENUM);
-    enum alx_code code = take_text(object, "mSource", &job->path, err);
+    enum alx_code code = parse_string(object, "mSource", &job->path, err);
 
     (void)arena;
-    job->overwrite = take_flag(object, "mOverwrite");
+    job->overwrite = parse_flag(object, "mOverwrite");
     job->write_type = write_type == NULL ? NULL : write_type->text;
-    return code == ALX_OK ? take_text(object, "mDestination", &job->target, err) : code;
+    return code == ALX_OK ? parse_string(object, "mDestination", &job->target, err) : code;
 }
 
 /* --- Jobs of the file system master --- */
 
-/* Their options are a protobuf message, which its class has serialised as one array. */
-static enum alx_code take_options(const struct java_value *object, struct arena *arena,
-                                  const ProtobufCMessageDescriptor *type, const void **out,
-                                  struct alx_error *err)
+/* Parse the options: a protobuf message, serialised as one byte array. */
+static enum alx_code parse_options(const struct java_value *object, struct arena *arena,
+                                   const ProtobufCMessageDescriptor *type, const void **out,
+                                   struct alx_error *err)
 {
     const struct java_value *options = java_object_field(object, "mOptions", JAVA_OBJECT);
     const struct java_value *bytes =
         options == NULL ? NULL : java_object_field(options, "asBytes", JAVA_BYTES);
 
     if (bytes == NULL) {
-        return lacks(object, "mOptions", err);
+        return fail_missing(object, "mOptions", err);
     }
     *out = protobuf_c_message_unpack(type, arena_protobuf(arena), bytes->bytes_count, bytes->bytes);
     return *out != NULL ? ALX_OK
                         : alx_fail(err, ALX_INVALID_ARGUMENT, "%s: malformed", type->short_name);
 }
 
-static enum alx_code take_bandwidth(int64_t bandwidth, struct java_job *job, struct alx_error *err)
+static enum alx_code parse_bandwidth(int64_t bandwidth, struct java_job *job, struct alx_error *err)
 {
     if (bandwidth < 0) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "a bandwidth below 0");
@@ -140,15 +145,15 @@ static enum alx_code take_bandwidth(int64_t bandwidth, struct java_job *job, str
     return ALX_OK;
 }
 
-static enum alx_code take_load_request(const struct java_value *object, struct arena *arena,
-                                       struct java_job *job, struct alx_error *err)
+static enum alx_code parse_load_request(const struct java_value *object, struct arena *arena,
+                                        struct java_job *job, struct alx_error *err)
 {
     const Alluxio__Grpc__File__LoadJobPOptions *options;
-    enum alx_code code = take_text(object, "mPath", &job->path, err);
+    enum alx_code code = parse_string(object, "mPath", &job->path, err);
 
     code = code == ALX_OK
-               ? take_options(object, arena, &alluxio__grpc__file__load_job_poptions__descriptor,
-                              (const void **)&options, err)
+               ? parse_options(object, arena, &alluxio__grpc__file__load_job_poptions__descriptor,
+                               (const void **)&options, err)
                : code;
     if (code != ALX_OK) {
         return code;
@@ -156,19 +161,19 @@ static enum alx_code take_load_request(const struct java_value *object, struct a
     job->replication = 1;
     job->verify = options->verify;
     job->partial_listing = options->partiallisting;
-    return take_bandwidth(options->bandwidth, job, err);
+    return parse_bandwidth(options->bandwidth, job, err);
 }
 
-static enum alx_code take_copy_request(const struct java_value *object, struct arena *arena,
-                                       struct java_job *job, struct alx_error *err)
+static enum alx_code parse_copy_request(const struct java_value *object, struct arena *arena,
+                                        struct java_job *job, struct alx_error *err)
 {
     const Alluxio__Grpc__File__CopyJobPOptions *options;
-    enum alx_code code = take_text(object, "mSrc", &job->path, err);
+    enum alx_code code = parse_string(object, "mSrc", &job->path, err);
 
-    code = code == ALX_OK ? take_text(object, "mDst", &job->target, err) : code;
+    code = code == ALX_OK ? parse_string(object, "mDst", &job->target, err) : code;
     code = code == ALX_OK
-               ? take_options(object, arena, &alluxio__grpc__file__copy_job_poptions__descriptor,
-                              (const void **)&options, err)
+               ? parse_options(object, arena, &alluxio__grpc__file__copy_job_poptions__descriptor,
+                               (const void **)&options, err)
                : code;
     if (code != ALX_OK) {
         return code;
@@ -176,21 +181,21 @@ static enum alx_code take_copy_request(const struct java_value *object, struct a
     job->overwrite = options->overwrite;
     job->verify = options->verify;
     job->partial_listing = options->partiallisting;
-    return take_bandwidth(options->bandwidth, job, err);
+    return parse_bandwidth(options->bandwidth, job, err);
 }
 
 static const struct {
     const char *class_name;
     enum java_job_kind kind;
-    enum alx_code (*take)(const struct java_value *object, struct arena *arena,
-                          struct java_job *job, struct alx_error *err);
+    enum alx_code (*parse)(const struct java_value *object, struct arena *arena,
+                           struct java_job *job, struct alx_error *err);
 } classes[] = {
-    {"alluxio.job.LoadJobRequest", JAVA_JOB_LOAD, take_load_request},
-    {"alluxio.job.CopyJobRequest", JAVA_JOB_COPY, take_copy_request},
-    {"alluxio.job.cmd.load.LoadCliConfig", JAVA_JOB_LOAD, take_load},
-    {"alluxio.job.cmd.migrate.MigrateCliConfig", JAVA_JOB_COPY, take_copy},
-    {"alluxio.job.plan.load.LoadConfig", JAVA_JOB_LOAD, take_load},
-    {"alluxio.job.plan.migrate.MigrateConfig", JAVA_JOB_COPY, take_copy},
+    {"alluxio.job.LoadJobRequest", JAVA_JOB_LOAD, parse_load_request},
+    {"alluxio.job.CopyJobRequest", JAVA_JOB_COPY, parse_copy_request},
+    {"alluxio.job.cmd.load.LoadCliConfig", JAVA_JOB_LOAD, parse_load},
+    {"alluxio.job.cmd.migrate.MigrateCliConfig", JAVA_JOB_COPY, parse_copy},
+    {"alluxio.job.plan.load.LoadConfig", JAVA_JOB_LOAD, parse_load},
+    {"alluxio.job.plan.migrate.MigrateConfig", JAVA_JOB_COPY, parse_copy},
 };
 
 enum alx_code java_job_read(struct rpc_bytes body, struct arena *arena, struct java_job *out_job,
@@ -207,7 +212,7 @@ enum alx_code java_job_read(struct rpc_bytes body, struct arena *arena, struct j
         if (strcmp(object->class_name, classes[i].class_name) == 0) {
             struct java_job job = {.kind = classes[i].kind};
 
-            code = classes[i].take(object, arena, &job, err);
+            code = classes[i].parse(object, arena, &job, err);
             if (code == ALX_OK) {
                 *out_job = job;
             }

@@ -1,6 +1,5 @@
-/* The jobs that Alluxio's shell and Java clients ask for: serialised Java objects in the requests of its job
- * master (Run, Submit) and of its file system master (submitJob).
- * Thread: safe from any thread. */
+/* Parses the jobs that Alluxio's shell and Java clients submit as serialised Java objects to the
+ * job master (Run, Submit) and the file system master (submitJob). Thread: any. */
 #ifndef ALX_RPC_JAVA_JOB_H
 #define ALX_RPC_JAVA_JOB_H
 
@@ -17,24 +16,24 @@ struct java_texts {
     size_t count;
 };
 
-/* All texts lie in the arena. Paths are as the client wrote them: not checked. */
+/* All strings are in the arena. Paths are not validated. */
 struct java_job {
     enum java_job_kind kind;
     const char *path;
-    /* Of a copy: */
+    /* Copy only: */
     const char *target;
-    const char *write_type; /* "CACHE_THROUGH"; NULL: the caller does not say */
+    const char *write_type; /* "CACHE_THROUGH"; NULL: unspecified */
     bool overwrite;
-    /* Of a load: */
+    /* Load only: */
     uint32_t replication; /* at least 1 */
     struct java_texts hosts, excluded_hosts, localities, excluded_localities;
-    /* Of a load or a copy by submitJob, else 0 and false: */
-    uint64_t bandwidth_bytes; /* a second; 0: no limit */
+    /* submitJob only, otherwise 0 and false: */
+    uint64_t bandwidth_bytes; /* per second; 0: no limit */
     bool verify, partial_listing;
 };
 
-/* INVALID_ARGUMENT: @body is no serialised object, or lacks something, or says what cannot be. UNIMPLEMENTED: it
- * is another job, which needs Alluxio's own job master; @err names it. */
+/* INVALID_ARGUMENT: @body is not a serialised object, or a field is missing or invalid.
+ * UNIMPLEMENTED: the job type, named in @err, needs Alluxio's own job master. */
 ALX_MUST_USE enum alx_code java_job_read(struct rpc_bytes body, struct arena *arena,
                                          struct java_job *out_job, struct alx_error *err);
 

@@ -1,9 +1,9 @@
-/* The server as a whole: its loops, its methods, what it counts, refusing and stopping.
+/* The server: its loops, methods and metrics, rejecting calls, and shutdown.
  *
- * Stopping takes three steps on every loop: GOAWAY (connections close by themselves after their
- * last call), after the grace a cut (calls are cancelled, connections closed), and when handlers
- * have finished their last call the loop ends. A handler that never finishes a call is our own bug
- * and shows as a server that does not stop. */
+ * Each loop stops in three steps. It sends GOAWAY, so that connections close after their last call.
+ * After the grace period it cancels all calls and closes the connections. It ends once the handlers
+ * have finished their calls. A handler that never finishes a call is a bug, and keeps the server
+ * from stopping. */
 #include "common/rpc/server/server.h"
 
 #include <ctype.h>
@@ -17,9 +17,9 @@
 
 #define WINDOW_DEFAULT_BYTES (2u << 20)
 #define KEEPALIVE_DEFAULT_MS 30000u
-/* Clients cancel calls for good reasons (deadlines, reads that were closed early), and starting a
- * call costs us little more than any other frame: nghttp2's 33 resets a second would end honest
- * connections. What is left is a bound on a peer that does nothing else. */
+/* Clients cancel calls for good reasons (deadlines, reads closed early), and starting a call costs
+ * little more than any other frame. nghttp2's default of 33 resets per second would close
+ * legitimate connections, so these limits only stop a peer that does nothing but reset. */
 #define RESETS_BURST 20000u
 #define RESETS_PER_SECOND 10000u
 #define METRIC_BYTES 192u
@@ -111,12 +111,12 @@ void rpc_server_add(struct rpc_server *server, const struct rpc_method *methods,
         struct server_method *method = malloc(sizeof(*method));
         bool put;
 
-        ALX_ASSERT(method != NULL); /* start-up may give up */
+        ALX_ASSERT(method != NULL); /* startup may abort */
         ALX_ASSERT((methods->on_unary == NULL) != (methods->on_start == NULL));
-        /* A server that tells servers from users has a caller class for every method. */
+        /* A server that distinguishes servers from users needs a caller class for every method. */
         ALX_ASSERT(methods->caller !=
                    (server->options.servers.check != NULL ? RPC_CALLER_UNSET : RPC_CALLER_SERVER));
-        /* Data that arrives during the caller check has been given its window back already. */
+        /* Data that arrives during the caller check has already been credited to the window. */
         ALX_ASSERT(methods->caller != RPC_CALLER_SERVER ||
                    (methods->flags & RPC_METHOD_MANUAL_WINDOW) == 0);
         *method = (struct server_method){
@@ -143,7 +143,7 @@ static void free_methods(struct rpc_server *server)
     map_deinit(&server->methods);
 }
 
-/* --- Refusing --- */
+/* --- Rejecting calls --- */
 
 void rpc_server_set_unavailable(struct rpc_server *server, const char *reason,
                                 const char *const *except)
@@ -152,7 +152,7 @@ void rpc_server_set_unavailable(struct rpc_server *server, const char *reason,
 
     pthread_mutex_lock(&server->lock);
     free(server->unavailable_reason);
-    server->unavailable_reason = copy; /* without memory: a general text */
+    server->unavailable_reason = copy; /* if out of memory, a generic message is used */
     server->unavailable_except = except;
     atomic_store(&server->unavailable, reason != NULL);
     pthread_mutex_unlock(&server->lock);
@@ -189,7 +189,7 @@ bool rpc_call_is_exception(const struct rpc_call *call)
     return atomic_load_explicit(&call->loop->server->unavailable, memory_order_acquire);
 }
 
-/* --- Making --- */
+/* --- Creation --- */
 
 static void fill_defaults(struct rpc_server_options *options)
 {
@@ -231,8 +231,8 @@ static bool open_h2(struct rpc_server *server)
     server_connection_callbacks(server->callbacks);
     nghttp2_option_set_no_auto_window_update(server->h2_options, 1);
     nghttp2_option_set_no_closed_streams(server->h2_options, 1);
-    /* Java clients on a Unix socket send its path as :authority, and nghttp2 would reset the call. Its
-     * checks of header fields can only be turned off together; server_request.c has its own. */
+    /* Java clients on a Unix socket send its path as :authority, and nghttp2 would reset the call.
+     * Its checks of header fields can only be turned off together; server_request.c has its own. */
     nghttp2_option_set_no_http_messaging(server->h2_options, 1);
     nghttp2_option_set_stream_reset_rate_limit(server->h2_options, RESETS_BURST, RESETS_PER_SECOND);
     return true;
@@ -324,7 +324,7 @@ void rpc_server_stop(struct rpc_server *server, uint32_t grace_ms)
         for (unsigned i = 0; i < server->loops_started; i++) {
             server_loop_cut(&server->loops[i]);
         }
-        (void)wait_empty(server, UINT64_MAX); /* as long as it takes */
+        (void)wait_empty(server, UINT64_MAX); /* no timeout */
     }
     for (unsigned i = 0; i < server->loops_started; i++) {
         server_loop_close(&server->loops[i]);
@@ -343,7 +343,7 @@ void rpc_server_free(struct rpc_server *server)
     free(server->loops);
     free(server->name);
     free(server->unavailable_reason);
-    (void)pthread_cond_destroy(&server->changed); /* nobody waits any more */
+    (void)pthread_cond_destroy(&server->changed); /* no waiters are left */
     (void)pthread_mutex_destroy(&server->lock);
     free(server);
 }

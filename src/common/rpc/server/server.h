@@ -1,10 +1,10 @@
-/* gRPC server: one event loop a thread, a connection lives on one loop.
+/* gRPC server with one event loop per thread. A connection stays on one loop.
  *
- * A call is owned by its handler from on_start()/on_unary() until the handler has finished it,
- * exactly once, with rpc_call_reply*(), rpc_call_finish() or rpc_call_fail(); the pointer is dead
- * after that. This holds for cancelled calls too: finishing them sends nothing and frees them.
- * Thread: callbacks of one call run on its loop, never concurrently; every rpc_call_*() function
- * may be called from any thread unless it says otherwise. */
+ * The handler owns a call from on_start()/on_unary() until it finishes the call, exactly once, with
+ * rpc_call_reply*(), rpc_call_finish() or rpc_call_fail(). The pointer is invalid after that.
+ * Cancelled calls must be finished too, which sends nothing and frees them. Thread: the callbacks
+ * of one call run on its loop, never concurrently. Every rpc_call_*() function may be called from
+ * any thread unless noted. */
 #ifndef ALX_RPC_SERVER_H
 #define ALX_RPC_SERVER_H
 
@@ -35,9 +35,9 @@ struct rpc_server_check {
     struct pool *pool; /* borrowed until rpc_server_stop() returns */
 };
 
-#define RPC_METHOD_MANUAL_WINDOW 2u /* the handler gives window back by rpc_call_consume() */
-#define RPC_METHOD_WAITS 4u         /* for news: however long that takes, it is not slow */
-#define RPC_METHOD_LOWER_CASE 8u /* its metrics begin so, as Alluxio's: "Master.blockHeartbeat" */
+#define RPC_METHOD_MANUAL_WINDOW 2u /* the handler credits the window with rpc_call_consume() */
+#define RPC_METHOD_WAITS 4u         /* long poll: never logged as slow */
+#define RPC_METHOD_LOWER_CASE 8u    /* as in Alluxio's metric "Master.blockHeartbeat" */
 
 /* One method. The table is static; unused callbacks are NULL. A unary method sets on_unary alone;
  * any streaming kind sets on_start and the others it needs. */
@@ -45,32 +45,33 @@ struct rpc_method {
     const char *path; /* "/alluxio.grpc.file.FileSystemMasterClientService/GetStatus" */
     enum rpc_caller caller;
     unsigned flags;
-    /* The whole request is there. @request lives until the call is finished. */
+    /* The request is complete. @request is valid until the call is finished. */
     void (*on_unary)(void *service, struct rpc_call *call, struct rpc_bytes request);
-    /* Streams: the headers are there. */
+    /* Streams: the headers have arrived. */
     void (*on_start)(void *service, struct rpc_call *call);
     /* One whole message; @message is borrowed for this callback. */
     void (*on_message)(void *service, struct rpc_call *call, struct rpc_bytes message);
     /* The peer sends no more. */
     void (*on_half_close)(void *service, struct rpc_call *call);
-    /* The bytes queued by rpc_call_send*() fell under the low mark: go on sending. */
+    /* The bytes queued by rpc_call_send*() fell below the low-water mark: resume sending. */
     void (*on_writable)(void *service, struct rpc_call *call);
-    /* Cancelled by the peer, its deadline passed, or its connection is lost: at most once, the
-     * last callback of the call. The handler still finishes the call (from here or later). A unary
-     * handler that does not wait long leaves it NULL. */
+    /* The peer cancelled, the deadline passed, or the connection was lost. Called at most once, as
+     * the last callback. The handler must still finish the call, here or later. Quick unary
+     * handlers leave it NULL. */
     void (*on_cancel)(void *service, struct rpc_call *call);
 };
 
 struct rpc_server_options {
-    const char *name;              /* of threads and metrics: "master" */
-    unsigned loops;                /* event loops; 0: one per core */
-    struct rpc_auth *auth;         /* borrowed; NULL: no authentication (NOSASL) */
-    size_t message_max_bytes;      /* of one request message; 0: LIMIT_MESSAGE_BYTES */
-    size_t held_max_bytes;         /* of a connection's unfinished ones; at least two of them */
+    const char *name;         /* of threads and metrics: "master" */
+    unsigned loops;           /* event loops; 0: one per core */
+    struct rpc_auth *auth;    /* borrowed; NULL: no authentication (NOSASL) */
+    size_t message_max_bytes; /* of one request message; 0: LIMIT_MESSAGE_BYTES */
+    /* Limit on a connection's incomplete messages; at least 2 x message_max_bytes. */
+    size_t held_max_bytes;
     size_t arena_max_bytes;        /* of one call; 0: 4 x message_max_bytes */
     uint32_t window_bytes;         /* HTTP/2 stream and connection window offered; 0: 2 MiB */
     uint32_t keepalive_ms;         /* ping a silent peer; 0: 30 s */
-    uint32_t keepalive_timeout_ms; /* drop it without an answer; 0: 30 s */
+    uint32_t keepalive_timeout_ms; /* drop it if the ping is not answered; 0: 30 s */
     unsigned connections_max;      /* 0: LIMIT_CONNECTIONS */
     uint32_t slow_ms;              /* calls that take longer are logged; 0: none */
     /* Required for RPC_CALLER_SERVER methods; zeroed on a server without them. */
@@ -84,57 +85,58 @@ ALX_MUST_USE enum alx_code rpc_server_new(const struct rpc_server_options *optio
  * unregistered path is answered UNIMPLEMENTED. */
 void rpc_server_add(struct rpc_server *server, const struct rpc_method *methods, void *service);
 
-/* May be called several times (TCP and a Unix socket). Port 0 picks one, reported in @out_port
- * (may be NULL). ALREADY_EXISTS: "port 19998 on 0.0.0.0 is in use". A stale Unix socket file is
- * replaced, a living one is not; the file gets mode 0777. */
+/* Listen on @address. May be called several times (TCP and a Unix socket). Port 0 picks a port,
+ * returned in @out_port (may be NULL). ALREADY_EXISTS: "port 19998 on 0.0.0.0 is in use". A stale
+ * Unix socket file is replaced, one in use is not; the file gets mode 0777. */
 ALX_MUST_USE enum alx_code rpc_server_listen(struct rpc_server *server,
                                              const struct rpc_address *address, uint16_t *out_port,
                                              struct alx_error *err);
 
 /* Refuse new calls with UNAVAILABLE "<reason>" (starting up, standby); NULL serves again. Methods
- * for RPC_CALLER_ANYONE are refused too, except the paths in @except (NULL-terminated, may be NULL).
- */
+ * for RPC_CALLER_ANYONE are refused too, except the paths in @except (NULL-terminated, may be
+ * NULL). */
 void rpc_server_set_unavailable(struct rpc_server *server, const char *reason,
                                 const char *const *except);
 
-/* Other calls are refused at the moment: this one is among the exceptions. */
+/* Return true if the server is rejecting calls, so that this one is among the exceptions. */
 bool rpc_call_is_exception(const struct rpc_call *call);
 
-/* Take no more connections and calls: peers go elsewhere. What runs goes on. */
+/* Stop accepting connections and calls, so that peers go elsewhere. Running calls continue. */
 void rpc_server_leave(struct rpc_server *server);
-/* The same, wait up to @grace_ms for running calls, then cancel them and close. */
+/* Likewise, then wait up to @grace_ms for running calls, cancel the rest, and close. */
 void rpc_server_stop(struct rpc_server *server, uint32_t grace_ms);
 /* After stop. NULL is a no-op. */
 void rpc_server_free(struct rpc_server *server);
 
 /* --- A call --- */
 
-/* For the request's unpacking and the handler's own needs; freed with the call. Not thread safe:
- * whoever works on the call at the moment uses it. */
+/* Return the arena for the unpacked request and the handler's data; it is freed with the call. Not
+ * thread safe: only the thread that is working on the call may use it. */
 struct arena *rpc_call_arena(struct rpc_call *call);
 /* Unpack the request into the call's arena: NULL and @err (INVALID_ARGUMENT "X: malformed"). */
 ProtobufCMessage *rpc_call_unpack(struct rpc_call *call, const ProtobufCMessageDescriptor *type,
                                   struct rpc_bytes request, struct alx_error *err);
 
-/* The authenticated user ("" with NOSASL), who is asked for permissions; lives as long as the call.
- */
+/* Return the authenticated user ("" with NOSASL), for permission checks. Valid as long as the
+ * call. */
 const char *rpc_call_user(const struct rpc_call *call);
 /* Peer address for the log: "127.0.0.1:4711". */
 const char *rpc_call_peer(const struct rpc_call *call);
-/* A number from 1 on that no other connection of this process gets. */
+/* Return the connection's id, which is non-zero and unique in this process. */
 uint64_t rpc_call_connection(const struct rpc_call *call);
-/* A handler in a pool asks this before and between long steps. */
+/* Handlers in a pool check this before and between long steps. */
 bool rpc_call_cancelled(const struct rpc_call *call);
-/* How long the peer waits for the answer, from the beginning of the call; 0: it does not say. */
+/* Return the peer's timeout, counted from the start of the call, or 0 if it sent none. */
 uint32_t rpc_call_timeout_ms(const struct rpc_call *call);
-/* The peer has closed its connection, though what it sent before may not all have been read yet: this
- * process stood still, or is far behind. Only on the loop. */
+/* Return true if the peer has closed its connection, even if its data has not all been read because
+ * this process was stalled or is far behind. Loop thread only. */
 bool rpc_call_abandoned(const struct rpc_call *call);
 
-/* For the log of slow calls. What the call is about, such as a path: borrowed until the call is over; NULL: nothing. */
+/* Set the call's subject, such as a path, for the slow call log. Borrowed until the call ends; may
+ * be NULL. */
 void rpc_call_set_about(struct rpc_call *call, const char *about);
-/* Before the call is given to another thread: keep what this one has waited for it (trace.h). Whoever finishes the
- * call need not say so. */
+/* Add this thread's wait times to the call (trace.h) before handing it to another thread. Finishing
+ * a call does this implicitly. */
 void rpc_call_keep_waits(struct rpc_call *call);
 /* trace_request() of the caller. */
 uint64_t rpc_call_trace(const struct rpc_call *call);
@@ -143,7 +145,7 @@ uint64_t rpc_call_trace(const struct rpc_call *call);
 void rpc_call_set_state(struct rpc_call *call, void *state);
 void *rpc_call_state(const struct rpc_call *call);
 
-/* Finish a unary call. A reply that cannot get its memory becomes RESOURCE_EXHAUSTED. */
+/* Finish a unary call. If the reply cannot be allocated, the call fails with RESOURCE_EXHAUSTED. */
 void rpc_call_reply(struct rpc_call *call, const ProtobufCMessage *reply);
 void rpc_call_reply_bytes(struct rpc_call *call, struct rpc_bytes packed);
 /* Finish any call with an error. */
@@ -151,8 +153,8 @@ void rpc_call_fail(struct rpc_call *call, const struct alx_error *error);
 void rpc_call_fail_with(struct rpc_call *call, enum alx_code code, const char *format, ...)
     ALX_PRINTF(3, 4);
 void rpc_call_fail_memory(struct rpc_call *call); /* RESOURCE_EXHAUSTED */
-/* Answer the peer with an error while the handler cannot finish the call: to the handler it is cancelled.
- * Only while the call cannot be finished at the same time. Only the first one counts. */
+/* Send an error to the peer while the handler cannot finish the call yet; the handler sees a
+ * cancellation. Must not race with finishing the call. Only the first abort counts. */
 void rpc_call_abort(struct rpc_call *call, const struct alx_error *error);
 /* Finish a stream with OK, after what was sent. */
 void rpc_call_finish(struct rpc_call *call);
@@ -184,11 +186,11 @@ struct rpc_memory_part {
 void rpc_call_send_memory(struct rpc_call *call, struct rpc_bytes head,
                           struct rpc_memory_part part);
 
-/* Bytes queued and not yet given to the socket: stop producing above some MiB and go on in
+/* Return the bytes queued but not yet written. Above a few MiB, stop producing and resume in
  * on_writable(). */
 size_t rpc_call_queued_bytes(const struct rpc_call *call);
 
-/* RPC_METHOD_MANUAL_WINDOW: @bytes of delivered messages, by their lengths, are dealt with. */
+/* RPC_METHOD_MANUAL_WINDOW: report that @bytes of delivered message payload have been processed. */
 void rpc_call_consume(struct rpc_call *call, size_t bytes);
 
 #endif

@@ -1,18 +1,18 @@
-/* A call, from the side of its loop.
+/* The loop's side of a call.
  *
- * Two parties hold a call: its HTTP/2 stream (stream_open) and its handler (owned). It is freed,
- * on its loop, when both are through and no callback of it is running (pins).
+ * Two parties hold a call: its HTTP/2 stream (stream_open) and its handler (owned). It is freed on
+ * its loop once both are done and none of its callbacks is running (pins).
  *
- *   stream:   open ──► closed           by nghttp2, or with the connection
- *   handler:  (none) ──► owned ──► (none)   on_start/on_unary ... FINISH
- *   status:   open ──► ended            by FINISH, or by the server (deadline, broken request)
+ *   stream:   open --> closed               by nghttp2, or with the connection
+ *   handler:  (none) --> owned --> (none)   on_start/on_unary ... FINISH
+ *   status:   open --> ended                by FINISH or the server (deadline, bad request)
  *
- * What a handler asks for (message, finish) is an op. On the call's loop it is done at once; from
- * another thread it goes through the call's inbox, a stack like that of the loop, and the loop is
- * woken by the op that finds it empty. Ops of one call never overtake each other.
+ * A handler's request (send, finish) is an op. On the call's loop it runs immediately. From another
+ * thread it goes through the call's inbox, a stack like the loop's, and the op that finds it empty
+ * wakes the loop. The ops of one call run in order.
  *
- * Happy path of a unary call: reply message and FINISH are queued, nghttp2 asks server_call_read()
- * for DATA, gets all of it and the trailers, and closes the stream: the call is free again. */
+ * In a normal unary call, the reply and FINISH are queued, nghttp2 gets all DATA and the trailers
+ * from server_call_read() and closes the stream, and the call is freed. */
 #include "common/rpc/server/server_internal.h"
 
 #include <stdlib.h>
@@ -22,12 +22,12 @@
 #include "common/base/clock.h"
 #include "common/base/log.h"
 
-#define FREE_CALLS_MAX 512u     /* kept by a loop for the next requests */
-#define KEPT_BUFFER_BYTES 4096u /* larger buffers are not kept with them */
+#define FREE_CALLS_MAX 512u     /* size of each loop's free list */
+#define KEPT_BUFFER_BYTES 4096u /* larger buffers are freed, not reused */
 
-/* --- Life --- */
+/* --- Lifecycle --- */
 
-static void keep_small(struct buf *buf)
+static void reset_buffer(struct buf *buf)
 {
     if (buf->capacity_bytes > KEPT_BUFFER_BYTES) {
         buf_deinit(buf);
@@ -35,7 +35,7 @@ static void keep_small(struct buf *buf)
     buf_clear(buf);
 }
 
-static void destroy(struct rpc_call *call)
+static void destroy_call(struct rpc_call *call)
 {
     arena_free(call->arena);
     buf_deinit(&call->request);
@@ -48,11 +48,11 @@ void server_call_free_all(struct server_loop *loop)
     struct list_node *node;
 
     while ((node = list_pop_front(&loop->free_calls)) != NULL) {
-        destroy(container_of(node, struct rpc_call, link));
+        destroy_call(container_of(node, struct rpc_call, link));
     }
 }
 
-static struct rpc_call *allocate(struct server_loop *loop)
+static struct rpc_call *allocate_call(struct server_loop *loop)
 {
     struct list_node *node = list_pop_front(&loop->free_calls);
     struct rpc_call *call;
@@ -78,7 +78,7 @@ static void deadline_passed(struct wheel_timer *timer);
 struct rpc_call *server_call_new(struct server_connection *connection, int32_t stream_id)
 {
     struct server_loop *loop = connection->loop;
-    struct rpc_call *call = allocate(loop);
+    struct rpc_call *call = allocate_call(loop);
     struct arena *arena;
     struct buf request, path;
 
@@ -126,12 +126,12 @@ static void free_call(struct rpc_call *call)
     free(call->status.text);
     if (loop->free_call_count < FREE_CALLS_MAX && !loop->stopping) {
         arena_reset(call->arena);
-        keep_small(&call->request);
-        keep_small(&call->path);
-        list_push_front(&loop->free_calls, &call->link); /* the warmest memory first */
+        reset_buffer(&call->request);
+        reset_buffer(&call->path);
+        list_push_front(&loop->free_calls, &call->link); /* LIFO keeps the cache warm */
         loop->free_call_count++;
     } else {
-        destroy(call);
+        destroy_call(call);
     }
     loop->call_count--;
     server_connection_unref(connection);
@@ -190,8 +190,8 @@ static const nghttp2_nv *nv_of_status(int http_status)
     }
 }
 
-/* What is fatal is want of memory: nothing sensible can be sent on such a connection. Other errors
- * say that the stream is ending already. */
+/* Close the connection on a fatal error, which means out of memory. Other errors mean that the
+ * stream is already closing. */
 static void check_submitted(struct rpc_call *call, int rc)
 {
     if (nghttp2_is_fatal(rc)) {
@@ -224,7 +224,7 @@ static void send_status(struct rpc_call *call)
                      .valuelen = strlen(code),
                      .flags = NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE};
     if (status->text != NULL && status->text[0] != '\0') {
-        /* Not indexed: a text of its own each time would only push the others out of the table. */
+        /* Not indexed: unique messages would only evict other HPACK entries. */
         nv[count++] = (nghttp2_nv){
             .name = (uint8_t *)(uintptr_t) "grpc-message",
             .namelen = sizeof("grpc-message") - 1,
@@ -254,7 +254,7 @@ static void open_response(struct rpc_call *call)
                                                   sizeof(nv) / sizeof(nv[0]), &provider));
 }
 
-static void resume(struct rpc_call *call)
+static void resume_sending(struct rpc_call *call)
 {
     if (call->deferred) {
         call->deferred = false;
@@ -273,8 +273,8 @@ static void count_status(struct rpc_call *call, enum alx_code code)
     }
 }
 
-/* Takes the text of @status. */
-static void end(struct rpc_call *call, const struct server_status *status)
+/* Set the final status and send it. Takes ownership of @status's text. */
+static void end_call(struct rpc_call *call, const struct server_status *status)
 {
     if (call->ended || !call->stream_open) {
         free(status->text);
@@ -285,7 +285,7 @@ static void end(struct rpc_call *call, const struct server_status *status)
     wheel_remove(&call->deadline);
     count_status(call, status->code);
     if (call->response_open) {
-        resume(call);
+        resume_sending(call);
     } else {
         send_status(call);
     }
@@ -294,12 +294,13 @@ static void end(struct rpc_call *call, const struct server_status *status)
 
 static void end_with(struct rpc_call *call, enum alx_code code, const char *text)
 {
-    end(call, &(struct server_status){.code = code, .text = strdup(text)}); /* no memory: no text */
+    end_call(call,
+             &(struct server_status){.code = code, .text = strdup(text)}); /* no memory: no text */
 }
 
 /* --- Cancelling --- */
 
-static void cancel(struct rpc_call *call)
+static void notify_cancel(struct rpc_call *call)
 {
     const struct server_method *method = call->method;
 
@@ -324,8 +325,8 @@ void server_call_abort(struct rpc_call *call, const struct alx_error *error)
     server_queue_drop(&call->queue);
     status.posix_bytes = rpc_errno_print(error, status.posix);
     status.text = strdup(error->message); /* no memory: no text */
-    end(call, &status);
-    cancel(call);
+    end_call(call, &status);
+    notify_cancel(call);
     server_call_unpin(call);
 }
 
@@ -352,13 +353,14 @@ void server_call_stream_closed(struct rpc_call *call)
     if (!call->ended && call->started) {
         count_status(call, ALX_CANCELLED);
     }
-    cancel(call);
+    notify_cancel(call);
     server_call_unpin(call);
 }
 
 /* --- Sending --- */
 
-/* Within nghttp2's sending no handler may be called: that waits for the loop's turn of events. */
+/* Defer a handler callback to the loop's event pass: handlers must not run while nghttp2 is
+ * sending. */
 static void add_event(struct rpc_call *call)
 {
     if (list_empty(&call->event)) {
@@ -366,16 +368,15 @@ static void add_event(struct rpc_call *call)
     }
 }
 
-/* The file of the next message is shorter than promised. */
-static void lose_data(struct rpc_call *call)
+/* Fail the call because the file of its next message is too short. */
+static void fail_short_file(struct rpc_call *call)
 {
     server_queue_drop(&call->queue);
     if (call->ended && call->status.code != ALX_OK) {
-        return; /* there is a reason already */
+        return; /* keep the existing error */
     }
-    call->ended = false; /* finished, but that was not sent yet */
-    end_with(call, ALX_DATA_LOSS,
-             "the cached file is shorter than what was promised: read it again");
+    call->ended = false; /* finished, but the status was not sent yet */
+    end_with(call, ALX_DATA_LOSS, "the cached file is shorter than expected: read it again");
     call->cancel_due = true;
     add_event(call);
 }
@@ -392,7 +393,7 @@ ssize_t server_call_read(nghttp2_session *session, int32_t stream_id, uint8_t *b
     (void)buf;
     (void)user_data;
     if (!server_queue_plan(&call->queue, &call->loop->wire, length, &total, &all)) {
-        lose_data(call);
+        fail_short_file(call);
     }
     if (total == 0 && !all) {
         call->connection->wire_full = true;
@@ -439,7 +440,7 @@ void server_call_run_events(struct rpc_call *call)
     server_call_pin(call);
     if (call->cancel_due) {
         call->cancel_due = false;
-        cancel(call);
+        notify_cancel(call);
     }
     if (call->writable_due) {
         call->writable_due = false;
@@ -452,7 +453,7 @@ void server_call_run_events(struct rpc_call *call)
 
 /* --- Ops --- */
 
-static void take_message(struct rpc_call *call, struct server_message *message)
+static void run_message_op(struct rpc_call *call, struct server_message *message)
 {
     if (call->ended || !call->stream_open) {
         atomic_fetch_sub_explicit(&call->queue.bytes, server_message_left(message),
@@ -465,14 +466,15 @@ static void take_message(struct rpc_call *call, struct server_message *message)
         call->above_mark = true;
     }
     if (call->response_open) {
-        resume(call);
+        resume_sending(call);
     } else {
         open_response(call);
     }
     server_connection_dirty(call->connection);
 }
 
-/* A stream takes as long as its reader likes: there what it has waited for counts. */
+/* Return true if the call was slow. A stream lasts as long as its reader likes, so only its
+ * recorded waits count. */
 static bool is_slow(const struct rpc_call *call, uint64_t took_ns)
 {
     const struct rpc_method *method = call->method->method;
@@ -501,7 +503,7 @@ static void log_slow(const struct rpc_call *call, uint64_t took_ns)
     (void)trace_set_request(before);
 }
 
-static void take_finish(struct rpc_call *call)
+static void run_finish_op(struct rpc_call *call)
 {
     uint64_t took_ns = clock_elapsed(clock_mono_ns(clock_real()), call->start_ns);
 
@@ -511,7 +513,7 @@ static void take_finish(struct rpc_call *call)
         log_slow(call, took_ns);
     }
     metric_record_ns(metric_timer_of_user(call->method->time, rpc_call_user(call)), took_ns);
-    end(call, &call->finish);
+    end_call(call, &call->finish);
     call->finish.text = NULL;
     call->owned = false;
     server_call_unpin(call);
@@ -536,15 +538,16 @@ void server_call_credit(struct rpc_call *call)
     }
 }
 
-static void take_consumed(struct rpc_call *call)
+static void run_consume_op(struct rpc_call *call)
 {
-    atomic_store(&call->consume_posted, false); /* before the amount is taken: none is missed */
+    /* clear before reading the amount, so none is missed */
+    atomic_store(&call->consume_posted, false);
     call->handled_bytes += atomic_exchange(&call->consumed_bytes, 0);
     ALX_ASSERT(call->handled_bytes <= call->delivered_bytes);
     server_call_credit(call);
 }
 
-static void take_abort(struct rpc_call *call)
+static void run_abort_op(struct rpc_call *call)
 {
     struct alx_error *error = call->abort_error, memory;
 
@@ -558,16 +561,16 @@ static void run_op(struct rpc_call *call, struct server_op *op)
 {
     switch (op->kind) {
     case SERVER_OP_MESSAGE:
-        take_message(call, container_of(op, struct server_message, op));
+        run_message_op(call, container_of(op, struct server_message, op));
         break;
     case SERVER_OP_FINISH:
-        take_finish(call);
+        run_finish_op(call);
         break;
     case SERVER_OP_ABORT:
-        take_abort(call);
+        run_abort_op(call);
         break;
     case SERVER_OP_CONSUME:
-        take_consumed(call);
+        run_consume_op(call);
         break;
     default:
         ALX_ASSERT(!"an op of unknown kind");
@@ -610,8 +613,8 @@ void server_call_post(struct rpc_call *call, struct server_op *op)
         op->next = newest;
     } while (!atomic_compare_exchange_weak_explicit(&call->inbox, &newest, op, memory_order_acq_rel,
                                                     memory_order_relaxed));
-    /* Acquired with the NULL: the loop is through with inbox_task, which it is given again. */
+    /* Acquiring NULL means that the loop is done with inbox_task, so it can be posted again. */
     if (newest == NULL) {
-        loop_post(loop, &call->inbox_task); /* alive: only this task empties the inbox */
+        loop_post(loop, &call->inbox_task); /* still valid: only this task empties the inbox */
     }
 }

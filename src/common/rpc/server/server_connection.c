@@ -1,15 +1,13 @@
-/* One connection: a non-blocking socket polled by libuv and an nghttp2 session.
+/* One connection: a non-blocking socket polled by libuv, and an nghttp2 session.
  *
- * Reading: one read(2) into the loop's buffer, all of it given to nghttp2, whose callbacks start
- * calls and hand on messages. Writing: at the end of the loop's turn everything nghttp2 has is
- * gathered on the loop's wire and written at once; what a full socket refuses waits in @pending
- * until the socket is writable. So a connection that does nothing owns its session and nothing
- * else.
+ * Reading: one read(2) into the loop's buffer, all of which is fed to nghttp2, whose callbacks
+ * start calls and deliver messages. Writing: at the end of the loop's turn, all of nghttp2's output
+ * is gathered on the loop's wire and written at once. What does not fit in the socket waits in
+ * @pending. An idle connection therefore owns only its session.
  *
- * Ways to end: the peer closes or breaks the protocol (nghttp2 then wants neither to read nor to
- * write), a ping is not answered, memory is short, the server stops. All lead to
- * server_connection_close(); the struct lives on until the last of its calls was finished by its
- * handler. */
+ * A connection ends when the peer closes it or violates the protocol (nghttp2 then wants neither to
+ * read nor to write), a ping times out, memory runs out, or the server stops. All of these lead to
+ * server_connection_close(). The struct lives until the handlers have finished all its calls. */
 #include "common/rpc/server/server_internal.h"
 
 #include <arpa/inet.h>
@@ -25,11 +23,11 @@
 #include "common/base/clock.h"
 #include "common/base/log.h"
 
-#define GREETING_MS 20000u         /* for preface and SETTINGS of a new peer */
-#define READS_PER_TURN 4u          /* then other connections have their turn */
+#define HANDSHAKE_MS 20000u        /* for preface and SETTINGS of a new peer */
+#define READS_PER_TURN 4u          /* for fairness between connections */
 #define WRITES_PER_TURN 4u         /* of SERVER_WIRE_TOTAL_BYTES */
-#define BURST_CALLS 64u            /* then answers go out before more requests are looked at */
-#define FRAME_DEFAULT_BYTES 16384u /* RFC 9113: every peer takes it */
+#define BURST_CALLS 64u            /* requests handled before replies are flushed */
+#define FRAME_DEFAULT_BYTES 16384u /* RFC 9113: every peer accepts it */
 #define CALLS_UNREAD_MAX 1000u     /* replies that may wait for a peer that does not read */
 
 /* --- Callbacks of nghttp2 --- */
@@ -40,10 +38,10 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     struct rpc_call *call = NULL;
 
     if (frame->hd.type != NGHTTP2_HEADERS || frame->headers.cat != NGHTTP2_HCAT_REQUEST) {
-        connection->headers_call = NULL; /* trailers of the request: not looked at */
+        connection->headers_call = NULL; /* request trailers are ignored */
         return 0;
     }
-    /* More than nghttp2 counts: calls whose stream was reset but whose handler still works. */
+    /* Unlike nghttp2, also count calls whose stream was reset while the handler still runs. */
     if (connection->call_count < LIMIT_CALLS_PER_CONNECTION) {
         call = server_call_new(connection, frame->hd.stream_id);
     }
@@ -119,11 +117,11 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream_id, c
     if (nghttp2_is_fatal(rc)) {
         return NGHTTP2_ERR_CALLBACK_FAILURE;
     }
-    return connection->burst_calls >= BURST_CALLS ? NGHTTP2_ERR_PAUSE : 0; /* see feed() */
+    return connection->burst_calls >= BURST_CALLS ? NGHTTP2_ERR_PAUSE : 0; /* see feed_session() */
 }
 
-/* RFC 9113, section 8.1: the answer is complete, the rest of the request is not wanted. Only now:
- * a reset submitted together with the trailers would overtake them. */
+/* RFC 9113, section 8.1: the response is complete, so reset the rest of the request. Do it only
+ * now, because a reset submitted with the trailers would overtake them. */
 static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, void *user_data)
 {
     struct rpc_call *call;
@@ -156,7 +154,7 @@ static int on_stream_close(nghttp2_session *session, int32_t stream_id, uint32_t
     return 0;
 }
 
-/* nghttp2 makes its frame buffer as large as what is answered here: no more than is queued. */
+/* nghttp2 grows its frame buffer to the returned length, so return no more than is queued. */
 static ssize_t data_length(nghttp2_session *session, uint8_t type, int32_t stream_id,
                            int32_t session_window, int32_t stream_window, uint32_t frame_max,
                            void *user_data)
@@ -217,7 +215,7 @@ static void on_handle_closed(uv_handle_t *handle)
     free_if_unused(connection);
 }
 
-/* A handler's on_cancel() may free calls: no pointer is kept over it. */
+/* Close all calls. on_cancel() may free calls, so no pointer is kept across it. */
 static void close_calls(struct server_connection *connection)
 {
     struct list_node left, *node;
@@ -253,7 +251,7 @@ void server_connection_close(struct server_connection *connection)
     list_remove(&connection->link);
     list_remove(&connection->dirty);
     close_calls(connection);
-    list_remove(&connection->dirty); /* calls may have asked to be sent */
+    list_remove(&connection->dirty); /* closing the calls may have marked it dirty again */
     nghttp2_session_del(connection->session);
     connection->session = NULL;
     drop_pending(connection);
@@ -294,10 +292,10 @@ void server_connection_go_away(struct server_connection *connection)
 
 /* --- Writing --- */
 
-static void poll_for(struct server_connection *connection);
+static void update_poll(struct server_connection *connection);
 
 /* Gather frames until the wire is full or nghttp2 has no more. False: the connection is broken. */
-static bool fill(struct server_connection *connection, struct server_wire *wire)
+static bool fill_wire(struct server_connection *connection, struct server_wire *wire)
 {
     bool ok = true;
 
@@ -321,7 +319,7 @@ static bool fill(struct server_connection *connection, struct server_wire *wire)
     return ok;
 }
 
-/* True: go on. False: blocked or closed. */
+/* Write @wire. Returns false if the socket is full or the connection has failed. */
 static bool write_wire(struct server_connection *connection, struct server_wire *wire)
 {
     size_t before = wire->total_bytes;
@@ -341,7 +339,7 @@ static bool write_wire(struct server_connection *connection, struct server_wire 
         }
         break;
     case SERVER_WIRE_CUT:
-        LOG_ERROR("event=cache_file_cut peer=%s action=close_connection", connection->peer);
+        LOG_ERROR("event=cache_file_truncated peer=%s action=close_connection", connection->peer);
         break;
     case SERVER_WIRE_LOST:
     default:
@@ -363,7 +361,7 @@ static bool write_pending(struct server_connection *connection)
     return true;
 }
 
-/* True: more could be sent. */
+/* Returns true if more frames are ready to send. */
 static bool write_frames(struct server_connection *connection)
 {
     struct server_wire *wire = &connection->loop->wire;
@@ -371,7 +369,7 @@ static bool write_frames(struct server_connection *connection)
     for (unsigned i = 0; i < WRITES_PER_TURN; i++) {
         bool more;
 
-        if (!fill(connection, wire)) {
+        if (!fill_wire(connection, wire)) {
             connection->doomed = true;
             return false;
         }
@@ -407,16 +405,18 @@ bool server_connection_flush(struct server_connection *connection)
         server_connection_close(connection);
         return false;
     }
-    poll_for(connection);
+    update_poll(connection);
     return more;
 }
 
 /* --- Reading --- */
 
-/* Give nghttp2 what was read. A peer with many calls in flight sends them in bursts. Answered all
- * at once, it would be idle while we work, and we while it does; so on_data() pauses after
- * BURST_CALLS and what is answered goes out first. False: the connection is broken. */
-static bool feed(struct server_connection *connection, const uint8_t *data, size_t bytes)
+/* Feed received data to nghttp2. Returns false if the connection is broken.
+ *
+ * A peer with many calls in flight sends them in bursts. If we replied to a whole burst at once,
+ * the two sides would alternate between working and idling. So on_data() pauses after BURST_CALLS,
+ * and the replies so far are sent first. */
+static bool feed_session(struct server_connection *connection, const uint8_t *data, size_t bytes)
 {
     bool paused;
 
@@ -434,17 +434,17 @@ static bool feed(struct server_connection *connection, const uint8_t *data, size
         }
         data += taken;
         bytes -= (size_t)taken;
-        /* Also with nothing left: the frame in which it paused is finished by the next call. */
+        /* Loop even if no input is left: the next call completes the paused frame. */
         paused = connection->burst_calls >= BURST_CALLS;
         if (paused) {
-            (void)server_connection_flush(connection); /* what is left goes at the turn's end */
+            (void)server_connection_flush(connection); /* the rest goes at the end of the turn */
         }
     } while (paused && !connection->closed);
     return true;
 }
 
-/* False: nothing more is to be read. */
-static bool receive(struct server_connection *connection)
+/* Read once. Returns false if there is nothing more to read. */
+static bool read_once(struct server_connection *connection)
 {
     struct server_loop *loop = connection->loop;
     ssize_t bytes = read(connection->fd, loop->read_buffer, SERVER_READ_BYTES);
@@ -458,11 +458,11 @@ static bool receive(struct server_connection *connection)
     loop->received_bytes += (uint64_t)bytes;
     connection->heard_ms = loop->now_ns / 1000000u;
     connection->ping_open = false;
-    if (!feed(connection, loop->read_buffer, (size_t)bytes)) {
+    if (!feed_session(connection, loop->read_buffer, (size_t)bytes)) {
         server_connection_doom(connection);
         return false;
     }
-    /* Also when nghttp2 has nothing to send: it may want to read no more. */
+    /* Even without output: nghttp2 may have stopped reading, which the flush detects. */
     server_connection_dirty(connection);
     return (size_t)bytes == SERVER_READ_BYTES && !connection->doomed && !connection->closed;
 }
@@ -477,7 +477,7 @@ static void on_poll(uv_poll_t *handle, int status, int events)
         return;
     }
     if ((events & UV_READABLE) != 0) {
-        for (unsigned i = 0; i < READS_PER_TURN && receive(connection); i++) {
+        for (unsigned i = 0; i < READS_PER_TURN && read_once(connection); i++) {
         }
     }
     if ((events & UV_WRITABLE) != 0) {
@@ -485,9 +485,10 @@ static void on_poll(uv_poll_t *handle, int status, int events)
     }
 }
 
-/* A peer that asks without reading the answers is not read from until it does. A few calls are
- * always let through: a peer that writes a large request before it reads must not be held up. */
-static void poll_for(struct server_connection *connection)
+/* Update the poll events. For backpressure, stop reading from a peer that does not read its
+ * replies. Some calls are always allowed, so that a peer that writes a large request before reading
+ * does not block. */
+static void update_poll(struct server_connection *connection)
 {
     int events = 0;
 
@@ -521,7 +522,7 @@ static void describe_peer(struct server_connection *connection)
     size_t capacity = sizeof(connection->peer);
 
     if (getpeername(connection->fd, &address.any, &length) != 0) {
-        address.any.sa_family = AF_UNSPEC; /* gone already: found out when reading */
+        address.any.sa_family = AF_UNSPEC; /* already gone; the next read detects it */
     }
     switch (address.any.sa_family) {
     case AF_INET:
@@ -546,7 +547,7 @@ static void describe_peer(struct server_connection *connection)
     }
 }
 
-static int greet(struct server_connection *connection)
+static int send_settings(struct server_connection *connection)
 {
     const struct rpc_server_options *options = &connection->loop->server->options;
     const nghttp2_settings_entry settings[] = {
@@ -580,7 +581,8 @@ static struct server_connection *new_connection(struct server_loop *loop, int fd
         free(connection);
         return NULL;
     }
-    if (greet(connection) != 0 || uv_poll_init(loop_uv(loop->loop), &connection->poll, fd) != 0) {
+    if (send_settings(connection) != 0 ||
+        uv_poll_init(loop_uv(loop->loop), &connection->poll, fd) != 0) {
         nghttp2_session_del(connection->session);
         free(connection);
         return NULL;
@@ -613,10 +615,10 @@ void server_connection_open(struct server_loop *loop, int fd)
     connection->number = ++opened;
     connection->opened_ms = connection->heard_ms = clock_mono_ms(clock_real());
     describe_peer(connection);
-    /* Not for Unix sockets, where it fails: there is nothing to delay. */
+    /* Fails harmlessly on Unix sockets. */
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
     metric_add(loop->server->metrics.connections, 1);
-    poll_for(connection);
+    update_poll(connection);
     server_connection_dirty(connection);
 }
 
@@ -626,7 +628,7 @@ void server_connection_sweep(struct server_connection *connection, uint64_t now_
 {
     const struct rpc_server_options *options = &connection->loop->server->options;
 
-    if (!connection->greeted && now_ms - connection->opened_ms >= GREETING_MS) {
+    if (!connection->greeted && now_ms - connection->opened_ms >= HANDSHAKE_MS) {
         server_connection_doom(connection);
     } else if (connection->ping_open) {
         if (now_ms - connection->ping_ms >= options->keepalive_timeout_ms) {

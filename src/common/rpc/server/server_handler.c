@@ -1,5 +1,5 @@
-/* A call, from the side of its handler: the functions of server.h on it, most of them for any thread.
- * They build messages in the handler's own time and leave the rest to the call's loop, by ops. */
+/* The handler's side of a call: the rpc_call_*() functions of server.h, most of them for any
+ * thread. They build messages on the handler's thread and post ops to the call's loop. */
 #include "common/rpc/server/server_internal.h"
 
 #include <poll.h>
@@ -12,8 +12,9 @@
 
 /* --- Messages --- */
 
-/* With its prefix filled in. NULL: no memory. */
-static struct server_message *allocate(struct rpc_call *call, size_t head_bytes, size_t part_bytes)
+/* Allocate a message and write its prefix. Returns NULL if out of memory. */
+static struct server_message *allocate_message(struct rpc_call *call, size_t head_bytes,
+                                               size_t part_bytes)
 {
     size_t bytes = RPC_PREFIX_BYTES + head_bytes;
     struct server_message *message = &call->inline_message;
@@ -40,16 +41,16 @@ static struct server_message *allocate(struct rpc_call *call, size_t head_bytes,
     return message;
 }
 
-/* A message of @bytes to be filled in, or NULL and the reason. */
+/* Allocate a message of @bytes, or return NULL and set *out_reason. */
 static struct server_message *begin_message(struct rpc_call *call, size_t bytes, size_t part_bytes,
                                             const char **out_reason)
 {
     if (bytes > LIMIT_MESSAGE_BYTES || part_bytes > LIMIT_MESSAGE_BYTES - bytes) {
-        *out_reason = "the answer is larger than the limit of one message (100 MiB): ask for less";
+        *out_reason = "the reply is larger than the limit of one message (100 MiB): ask for less";
         return NULL;
     }
-    *out_reason = "no memory for the answer: try again later";
-    return allocate(call, bytes, part_bytes);
+    *out_reason = "no memory for the reply: try again later";
+    return allocate_message(call, bytes, part_bytes);
 }
 
 static void copy_payload(struct server_message *message, struct rpc_bytes bytes)
@@ -66,7 +67,7 @@ static void post_message(struct rpc_call *call, struct server_message *message)
     server_call_post(call, &message->op);
 }
 
-/* Queue a message. Returns NULL, or why there is none. */
+/* Queue a message. Returns NULL, or the reason for failure. */
 static const char *send_bytes(struct rpc_call *call, struct rpc_bytes packed)
 {
     const char *reason;
@@ -89,18 +90,18 @@ static const char *send_message(struct rpc_call *call, const ProtobufCMessage *m
     if (queued == NULL) {
         return reason;
     }
-    (void)protobuf_c_message_pack(message, queued->head + RPC_PREFIX_BYTES); /* its packed size */
+    (void)protobuf_c_message_pack(message, queued->head + RPC_PREFIX_BYTES); /* size is known */
     post_message(call, queued);
     return NULL;
 }
 
 /* --- Finishing --- */
 
-static void fail(struct rpc_call *call, enum alx_code code, const char *text)
+static void finish_with_error(struct rpc_call *call, enum alx_code code, const char *text)
 {
     rpc_call_keep_waits(call);
     call->finish.code = code;
-    call->finish.text = strdup(text); /* without memory: without text */
+    call->finish.text = strdup(text); /* if out of memory, send no text */
     server_call_post(call, &call->finish_op);
 }
 
@@ -108,7 +109,7 @@ void rpc_call_fail(struct rpc_call *call, const struct alx_error *error)
 {
     ALX_ASSERT(error->code > ALX_OK && error->code <= ALX_UNAUTHENTICATED);
     call->finish.posix_bytes = rpc_errno_print(error, call->finish.posix);
-    fail(call, error->code, error->message);
+    finish_with_error(call, error->code, error->message);
 }
 
 void rpc_call_fail_with(struct rpc_call *call, enum alx_code code, const char *format, ...)
@@ -138,7 +139,7 @@ static void finish_reply(struct rpc_call *call, const char *reason)
     if (reason == NULL) {
         rpc_call_finish(call);
     } else {
-        fail(call, ALX_RESOURCE_EXHAUSTED, reason);
+        finish_with_error(call, ALX_RESOURCE_EXHAUSTED, reason);
     }
 }
 
@@ -165,7 +166,7 @@ void rpc_call_abort(struct rpc_call *call, const struct alx_error *error)
     }
 }
 
-/* A message that is missing ends the stream. @reason: NULL: none is missing. */
+/* Abort the stream if a message could not be queued. @reason is NULL on success. */
 static void check_sent(struct rpc_call *call, const char *reason)
 {
     struct alx_error err;
@@ -199,7 +200,7 @@ static void run_release(struct loop_task *task)
     release->release(release->context);
 }
 
-/* The part of a message that got no memory: released on the loop like every other. */
+/* Release the part of a message that could not be allocated. As usual, this happens on the loop. */
 static void release_unsent(struct rpc_call *call, void (*release)(void *context), void *context)
 {
     struct release_task task = {.task.run = run_release, .release = release, .context = context};
@@ -267,7 +268,7 @@ void rpc_call_consume(struct rpc_call *call, size_t bytes)
     }
 }
 
-/* --- Asking --- */
+/* --- Accessors --- */
 
 struct arena *rpc_call_arena(struct rpc_call *call)
 {

@@ -1,16 +1,16 @@
-/* What the files of the server share.
+/* Internals of the server.
  *
- *   server.c             server, method table, metrics, refusing, stopping
- *   server_listen.c      listening sockets, handing connections to loops
- *   server_loop.c        what a loop does besides its connections: flushing, sweeping, deadlines
+ *   server.c             server, method table, metrics, rejecting calls, shutdown
+ *   server_listen.c      listening sockets, assigning connections to loops
+ *   server_loop.c        per-loop work: flushing, keepalive sweeps, deadlines
  *   server_connection.c  one connection: socket, nghttp2 session, its callbacks
- *   server_request.c     headers and DATA of a request up to its handler
- *   server_call.c        struct rpc_call on its loop: life, response, end
- *   server_handler.c     the functions of server.h on a call, from any thread
- *   server_wire.c        bytes, memory and file ranges on their way out
+ *   server_request.c     a request's headers and DATA, up to its handler
+ *   server_call.c        struct rpc_call on its loop: lifecycle and response
+ *   server_handler.c     the rpc_call_*() functions, from any thread
+ *   server_wire.c        output queue of bytes, memory and file ranges
  *
- * A loop's connections and calls are touched by its thread alone. What other threads ask of a call
- * comes as struct server_op through the call's inbox. */
+ * Only a loop's own thread touches its connections and calls. Other threads send a struct server_op
+ * to the call's inbox. */
 #ifndef ALX_RPC_SERVER_INTERNAL_H
 #define ALX_RPC_SERVER_INTERNAL_H
 
@@ -32,7 +32,7 @@
 #include "common/rpc/server/server_wire.h"
 #include "common/rpc/wheel.h"
 
-#define SERVER_READ_BYTES (256u << 10)    /* one read of a socket at most */
+#define SERVER_READ_BYTES (256u << 10)    /* largest socket read */
 #define SERVER_FRAME_IN_BYTES (1u << 20)  /* SETTINGS_MAX_FRAME_SIZE: DATA is never gathered */
 #define SERVER_FRAME_OUT_BYTES (1u << 20) /* largest DATA frame sent, if the peer allows it */
 #define SERVER_LOW_MARK_BYTES (1u << 20)  /* on_writable() when the queue falls under it */
@@ -44,7 +44,7 @@ struct server_method {
     const struct rpc_method *method;
     void *service;
     struct metric *time; /* part of server_metrics.time */
-    /* Made by the first call that fails. */
+    /* Created on the first failure. */
     struct metric *_Atomic failures;
 };
 
@@ -77,8 +77,8 @@ struct server_loop {
     struct wheel wheel;
     uint64_t armed_ms; /* when deadline_timer fires; UINT64_MAX: never */
     bool stopping;     /* no new calls; ends when connections and calls are gone */
-    bool cut;          /* the grace is over */
-    bool done;         /* told the server */
+    bool cut;          /* the grace period is over */
+    bool done;         /* server_loop_empty() was called */
     uv_prepare_t prepare;
     uv_check_t check;
     uv_timer_t sweep_timer;
@@ -95,7 +95,8 @@ enum alx_code server_loop_start(struct rpc_server *server, struct server_loop *l
 void server_loop_begin_stop(struct server_loop *loop);
 void server_loop_cut(struct server_loop *loop);
 void server_loop_close(struct server_loop *loop); /* waits, joins, frees */
-/* A connection or a call went: tells the server when the loop is stopping and empty. */
+/* Call after freeing a connection or call. Notifies the server if the loop is stopping and
+ * empty. */
 void server_loop_gone(struct server_loop *loop);
 /* Abort @call when its deadline_ms comes. */
 void server_loop_add_deadline(struct server_loop *loop, struct rpc_call *call);
@@ -116,7 +117,7 @@ struct rpc_server {
     struct server_listener *listeners;
     _Atomic unsigned connection_count;
     bool leaving, stopped;
-    /* rpc_server_set_unavailable(): the flag is what serving looks at, the rest is locked. */
+    /* rpc_server_set_unavailable(): the fast path reads only the flag; the rest is under @lock. */
     _Atomic bool unavailable;
     pthread_mutex_t lock;
     pthread_cond_t changed; /* loops_done */
@@ -128,7 +129,7 @@ struct rpc_server {
 struct server_method *server_find(const struct rpc_server *server, const char *path, size_t bytes);
 void server_count_failure(const struct rpc_server *server, struct server_method *method,
                           const char *user);
-/* Any loop: it stops, and its connections and calls are gone. */
+/* Report that a stopping loop has no connections or calls left. */
 void server_loop_empty(struct rpc_server *server);
 /* UNAVAILABLE when new calls of @path are refused now. */
 ALX_MUST_USE enum alx_code server_check_available(struct rpc_server *server, const char *path,
@@ -146,23 +147,23 @@ struct server_connection {
     struct list_node link;    /* loop->connections */
     struct list_node dirty;   /* loop->dirty */
     struct list_node calls;
-    unsigned call_count; /* the memory lives as long as there are some */
+    unsigned call_count; /* the struct lives while this is non-zero */
     int fd;
     bool handle_open;
-    bool in_session; /* within nghttp2: closing waits */
+    bool in_session; /* inside nghttp2: closing is deferred */
     bool doomed;     /* close when out of nghttp2 */
     bool closed;
-    bool greeted;   /* its SETTINGS came */
-    bool ping_open; /* waiting for the answer */
-    bool wire_full; /* DATA was held back for want of room on the wire */
+    bool greeted;   /* its SETTINGS have arrived */
+    bool ping_open; /* a ping is outstanding */
+    bool wire_full; /* DATA was held back because the wire was full */
     uint8_t poll_events;
     uint64_t number; /* rpc_call_connection() */
     uint64_t opened_ms;
-    uint64_t heard_ms; /* bytes came */
+    uint64_t heard_ms; /* when data was last received */
     uint64_t ping_ms;
     size_t held_bytes;             /* in unfinished messages of its calls */
-    unsigned burst_calls;          /* requests since answers were last sent; see feed() */
-    struct server_wire *pending;   /* what the full socket did not take */
+    unsigned burst_calls;          /* requests since the last flush; see feed_session() */
+    struct server_wire *pending;   /* output that did not fit in the socket */
     struct rpc_call *headers_call; /* whose header block is being read */
     struct auth_channel *channel;  /* the last one seen: most connections have one */
     uv_poll_t poll;
@@ -171,9 +172,9 @@ struct server_connection {
 
 /* Takes @fd, also on failure. */
 void server_connection_open(struct server_loop *loop, int fd);
-/* Something is to be sent: flushed at the end of the loop's turn. */
+/* Schedule a flush at the end of the loop's turn. */
 void server_connection_dirty(struct server_connection *connection);
-/* Send what nghttp2 has, as far as the socket takes it. True: more is left that could go. */
+/* Send nghttp2's output until the socket is full. Returns true if more could be sent now. */
 bool server_connection_flush(struct server_connection *connection);
 /* Every call is cancelled; the socket is closed. */
 void server_connection_close(struct server_connection *connection);
@@ -203,13 +204,13 @@ struct rpc_call {
     struct list_node event;       /* loop->events */
     struct wheel_timer deadline;
     int32_t stream_id;
-    unsigned pins; /* callbacks running: not freed under them */
+    unsigned pins; /* running callbacks, which keep the call alive */
 
-    /* Set while the request comes. */
+    /* Set while the request is received. */
     bool stream_open;   /* nghttp2 knows the stream */
     bool remote_closed; /* the peer half-closed */
-    bool started;       /* the header block was dealt with */
-    bool have_message;  /* unary: the request is whole */
+    bool started;       /* the header block was processed */
+    bool have_message;  /* unary: the request is complete */
     bool post, grpc;    /* :method, content-type */
     bool bad_timeout;
     bool compressed; /* grpc-encoding is not identity */
@@ -222,22 +223,22 @@ struct rpc_call {
     size_t held_bytes;        /* counted in connection->held_bytes */
     struct rpc_bytes message; /* unary: the request, in the reader or in @request */
     struct buf request;
-    /* RPC_METHOD_MANUAL_WINDOW: what came, what the handler was given and has dealt with of it, and what
-     * was given back to the peer's window. */
+    /* RPC_METHOD_MANUAL_WINDOW: bytes received, delivered to the handler, processed by it, and
+     * credited to the peer's window. */
     uint64_t data_bytes, delivered_bytes, handled_bytes, credited_bytes;
     struct buf path;              /* only of a path that is not registered */
-    struct auth_channel *channel; /* referenced; NULL: nobody */
+    struct auth_channel *channel; /* referenced; NULL: unauthenticated */
     char channel_id[AUTH_CHANNEL_ID_BYTES];
     bool has_channel_id;
     struct caller_check *check; /* owned by the pool job; NULL unless the caller is being checked */
 
-    /* The handler's. */
+    /* Handler state. */
     bool owned; /* not yet finished by the handler */
     _Atomic bool cancelled;
     struct arena *arena;
     void *state;
 
-    /* For whom, and what it has waited for: trace.h. */
+    /* Request id and wait times: trace.h. */
     uint64_t trace;
     struct trace_waits waits;
     const char *about; /* rpc_call_set_about() */
@@ -246,7 +247,7 @@ struct rpc_call {
     bool response_open; /* HEADERS with a data source were submitted */
     bool deferred;      /* the data source has nothing to send */
     bool ended;         /* the status is decided; nothing more is queued */
-    bool above_mark;    /* on_writable() is owed */
+    bool above_mark;    /* on_writable() must be called once the queue drains */
     bool writable_due, cancel_due;
     int http_status; /* 200, or 405, 415 */
     struct server_status status;
@@ -267,35 +268,35 @@ struct rpc_call {
 /* NULL: no memory. */
 struct rpc_call *server_call_new(struct server_connection *connection, int32_t stream_id);
 void server_call_pin(struct rpc_call *call);
-/* Frees the call when nobody needs it any more. */
+/* Unpin the call, and free it if it is no longer in use. */
 void server_call_unpin(struct rpc_call *call);
-/* The stream is gone (closed, or its connection is): what is not finished is cancelled. */
+/* Handle the end of the stream or its connection. An unfinished call is cancelled. */
 void server_call_stream_closed(struct rpc_call *call);
-/* End the call with @error whatever its handler is doing, who is told by on_cancel(). */
+/* End the call with @error, whatever its handler is doing. The handler gets on_cancel(). */
 void server_call_abort(struct rpc_call *call, const struct alx_error *error);
 void server_call_run_events(struct rpc_call *call);
-/* Run @op on the call's loop, after those posted before; at once when this is the loop's thread. Any
- * thread, but only for the call's handler: the call may be gone when this returns. */
+/* Run @op on the call's loop, after those posted before; at once when this is the loop's thread.
+ * Any thread, but only for the call's handler: the call may be gone when this returns. */
 void server_call_post(struct rpc_call *call, struct server_op *op);
-/* Does the handler give window back? */
+/* Return true if the handler credits the window itself. */
 bool server_call_has_manual_window(const struct rpc_call *call);
-/* Give back the window of all bytes but those of messages that the handler has and did not deal with
- * yet. Bytes around the messages, and those of a message that is not whole, are given back here: the
- * handler never gives them back, and the peer could not send the rest. */
+/* Credit the window for all bytes except messages that the handler has not yet processed. That
+ * includes framing and incomplete messages, which the handler never credits; otherwise the peer
+ * could not send the rest. */
 void server_call_credit(struct rpc_call *call);
 ssize_t server_call_read(nghttp2_session *session, int32_t stream_id, uint8_t *buf, size_t length,
                          uint32_t *data_flags, nghttp2_data_source *source, void *user_data);
 int server_call_send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t *header,
                           size_t length, nghttp2_data_source *source, void *user_data);
-/* Who calls; takes the reference, which ends with the call. On the loop. */
+/* Set the caller's channel, taking over the reference. Loop thread only. */
 void server_call_set_channel(struct rpc_call *call, struct auth_channel *channel);
-/* For the pool of calls of a loop that ends. */
+/* Free the call free list of a loop that is ending. */
 void server_call_free_all(struct server_loop *loop);
 
 /* --- Requests --- */
 
 void server_request_header(struct rpc_call *call, struct rpc_bytes name, struct rpc_bytes value);
-/* The header block is whole. */
+/* Handle a complete header block. */
 void server_request_start(struct rpc_call *call);
 void server_request_data(struct rpc_call *call, const uint8_t *data, size_t bytes);
 void server_request_half_close(struct rpc_call *call);

@@ -1,9 +1,9 @@
-/* Listening sockets. One loop accepts and hands each connection to the loop that has the fewest:
- * with a listener a loop (SO_REUSEPORT) the kernel spreads a few busy connections by their hash,
- * often all on one core, and a second server on the same port would not be noticed.
+/* Listening sockets. One loop accepts, and hands each connection to the loop with the fewest. With
+ * one listener per loop (SO_REUSEPORT), the kernel's hashing would often put a few busy connections
+ * on one core, and a second server on the same port would go unnoticed.
  *
- * Out of descriptors, accept(2) fails again and again without taking anything off the backlog: the
- * listener then rests for a moment instead of spinning. */
+ * When descriptors run out, accept(2) keeps failing without draining the backlog, so the listener
+ * pauses briefly instead of spinning. */
 #include "common/rpc/server/server_internal.h"
 
 #include <errno.h>
@@ -21,7 +21,7 @@
 #include "common/base/log.h"
 
 #define ACCEPTS_PER_TURN 64u
-#define REST_MS 100u
+#define PAUSE_MS 100u
 
 struct server_listener {
     struct server_listener *next;
@@ -51,7 +51,7 @@ static void run_handover(struct loop_task *task)
     free(handover);
 }
 
-static void refuse(struct rpc_server *server, int fd)
+static void refuse_connection(struct rpc_server *server, int fd)
 {
     static _Atomic long long last_ms;
 
@@ -70,7 +70,7 @@ void server_adopt(struct rpc_server *server, int fd)
 
     if (atomic_fetch_add(&server->connection_count, 1) >= server->options.connections_max) {
         atomic_fetch_sub(&server->connection_count, 1);
-        refuse(server, fd);
+        refuse_connection(server, fd);
         return;
     }
     for (unsigned i = 1; i < server->options.loops; i++) {
@@ -82,7 +82,7 @@ void server_adopt(struct rpc_server *server, int fd)
     handover = malloc(sizeof(*handover));
     if (handover == NULL) {
         atomic_fetch_sub(&server->connection_count, 1);
-        refuse(server, fd);
+        refuse_connection(server, fd);
         return;
     }
     atomic_fetch_add(&best->connection_count, 1);
@@ -94,30 +94,30 @@ void server_adopt(struct rpc_server *server, int fd)
 
 static void on_acceptable(uv_poll_t *poll, int status, int events);
 
-static void on_rested(uv_timer_t *timer)
+static void resume_accepting(uv_timer_t *timer)
 {
     struct server_listener *listener = container_of(timer, struct server_listener, rest);
 
     (void)uv_poll_start(&listener->poll, UV_READABLE, on_acceptable); /* it worked before */
 }
 
-static void rest(struct server_listener *listener, int error)
+static void pause_accepting(struct server_listener *listener, int error)
 {
     static _Atomic long long last_ms;
 
     if (log_every(&last_ms, 10000)) {
         LOG_ERROR("event=accept_failed server=%s error=\"%s\" action=retry delay_ms=%u",
-                  listener->loop->server->name, strerror(error), REST_MS);
+                  listener->loop->server->name, strerror(error), PAUSE_MS);
     }
     (void)uv_poll_stop(&listener->poll);
-    (void)uv_timer_start(&listener->rest, on_rested, REST_MS, 0); /* never fails here */
+    (void)uv_timer_start(&listener->rest, resume_accepting, PAUSE_MS, 0); /* never fails here */
 }
 
 static void on_acceptable(uv_poll_t *poll, int status, int events)
 {
     struct server_listener *listener = container_of(poll, struct server_listener, poll);
 
-    (void)status; /* accept4() tells */
+    (void)status; /* accept4() reports errors */
     (void)events;
     for (unsigned i = 0; i < ACCEPTS_PER_TURN; i++) {
         int fd = accept4(listener->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
@@ -126,9 +126,9 @@ static void on_acceptable(uv_poll_t *poll, int status, int events)
             server_adopt(listener->loop->server, fd);
             continue;
         }
-        /* accept(2): errors of the new connection itself are passed on, too. */
+        /* accept(2) also returns errors of the new connection; skip those. */
         if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
-            rest(listener, errno);
+            pause_accepting(listener, errno);
             return;
         }
         if (errno == EAGAIN) {
@@ -170,7 +170,7 @@ static void run_close(struct loop_task *task)
     struct server_listener *listener = container_of(task, struct server_listener, close_task);
 
     if (listener->unix_path != NULL) {
-        (void)unlink(listener->unix_path); /* gone already is as good */
+        (void)unlink(listener->unix_path); /* it may already be gone */
     }
     listener->poll.data = listener;
     listener->rest.data = listener;
@@ -189,7 +189,7 @@ void server_close_listeners(struct rpc_server *server)
     }
 }
 
-/* Takes @fd. */
+/* Takes ownership of @fd. */
 static enum alx_code add_listener(struct rpc_server *server, int fd, const char *unix_path,
                                   struct alx_error *err)
 {
@@ -291,18 +291,18 @@ static enum alx_code listen_tcp(struct rpc_server *server, const struct rpc_addr
     return ALX_OK;
 }
 
-/* Remove the file of a server that is gone. */
+/* Remove a stale socket file. */
 static enum alx_code remove_stale(const struct sockaddr_un *address, struct alx_error *err)
 {
     struct stat stat;
     int probe, rc, error;
 
     if (lstat(address->sun_path, &stat) != 0) {
-        return ALX_OK; /* nothing there; bind() tells what else is wrong */
+        return ALX_OK; /* no file; bind() reports other problems */
     }
     if (!S_ISSOCK(stat.st_mode)) {
         return alx_fail(err, ALX_ALREADY_EXISTS,
-                        "%s exists and is no socket: remove it or choose another path",
+                        "%s exists and is not a socket: remove it or choose another path",
                         address->sun_path);
     }
     probe = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -312,11 +312,11 @@ static enum alx_code remove_stale(const struct sockaddr_un *address, struct alx_
     rc = connect(probe, (const struct sockaddr *)address, sizeof(*address));
     error = errno;
     (void)close(probe);
-    if (rc == 0 || error != ECONNREFUSED) { /* EAGAIN: its backlog is full, so it lives */
+    if (rc == 0 || error != ECONNREFUSED) { /* EAGAIN: alive, with a full backlog */
         return alx_fail_posix(err, ALX_ALREADY_EXISTS, EADDRINUSE,
                               "socket %s is in use by a running process", address->sun_path);
     }
-    (void)unlink(address->sun_path); /* bind() tells */
+    (void)unlink(address->sun_path); /* bind() reports a failure */
     return ALX_OK;
 }
 

@@ -1,9 +1,9 @@
-/* What a server's loop does besides its connections.
+/* Per-loop work of the server.
  *
- * A turn of the loop: sockets and inboxes fill nghttp2's queues, then the turn's end (uv_check, and
- * uv_prepare for what timers did) sends what they brought, a write for each connection. Handlers
- * that were waiting for room (on_writable) then queue more, which is sent in the same turn, for a
- * bounded number of rounds: what is left comes after the sockets had their chance. */
+ * In each turn, sockets and inboxes fill nghttp2's queues. The end of the turn (uv_check, and
+ * uv_prepare for timers' output) flushes them with one write per connection. Handlers that waited
+ * for queue space (on_writable) then queue more, which is sent in the same turn for a bounded
+ * number of rounds. The rest waits until the sockets have been polled again. */
 #include "common/rpc/server/server_internal.h"
 
 #include <stdio.h>
@@ -42,8 +42,8 @@ static void run_events(struct server_loop *loop)
     }
 }
 
-/* Counters are shared by all loops: added to once a turn. */
-static void count(struct server_loop *loop)
+/* Update the counters once per turn, because all loops share them. */
+static void flush_counters(struct server_loop *loop)
 {
     const struct server_metrics *metrics = &loop->server->metrics;
 
@@ -74,12 +74,12 @@ static void end_turn(struct server_loop *loop)
         loop->flush_posted = true;
         loop_post(loop->loop, &loop->flush_task);
     }
-    count(loop);
+    flush_counters(loop);
 }
 
 static void flush_again(struct loop_task *task)
 {
-    /* Its coming keeps the loop from sleeping; the turn's end does the work. */
+    /* This task only keeps the loop from sleeping; end_turn() does the work. */
     container_of(task, struct server_loop, flush_task)->flush_posted = false;
 }
 
@@ -110,12 +110,12 @@ static void on_sweep(uv_timer_t *timer)
 
 static void on_deadline(uv_timer_t *timer);
 
-static void arm(struct server_loop *loop, uint64_t at_ms)
+static void arm_deadline_timer(struct server_loop *loop, uint64_t at_ms)
 {
     uint64_t now_ms = clock_mono_ms(clock_real());
 
     loop->armed_ms = at_ms;
-    uv_update_time(loop_uv(loop->loop)); /* timers count from the loop's idea of now */
+    uv_update_time(loop_uv(loop->loop)); /* timers are relative to the cached time */
     (void)uv_timer_start(&loop->deadline_timer, on_deadline, at_ms > now_ms ? at_ms - now_ms : 0,
                          0); /* fails on a closed handle only */
 }
@@ -129,19 +129,19 @@ static void on_deadline(uv_timer_t *timer)
     wheel_advance(&loop->wheel, clock_mono_ms(clock_real()));
     next_ms = wheel_next_ms(&loop->wheel);
     if (next_ms != UINT64_MAX && next_ms < loop->armed_ms) {
-        arm(loop, next_ms);
+        arm_deadline_timer(loop, next_ms);
     }
 }
 
 void server_loop_add_deadline(struct server_loop *loop, struct rpc_call *call)
 {
-    /* An empty wheel may have stood still: what is added now is counted from now. */
+    /* An empty wheel is not advanced, so catch up before adding to it. */
     if (loop->armed_ms == UINT64_MAX) {
         wheel_advance(&loop->wheel, clock_mono_ms(clock_real()));
     }
     wheel_add(&loop->wheel, &call->deadline, call->deadline_ms);
     if (call->deadline_ms < loop->armed_ms) {
-        arm(loop, call->deadline_ms);
+        arm_deadline_timer(loop, call->deadline_ms);
     }
 }
 

@@ -1,6 +1,6 @@
-/* A request on its way to its handler: the header block is collected, checked in one place, and the
- * messages put together are handed on. What is wrong with a request ends it with a status; the
- * connection and its other calls go on. */
+/* A request's path to its handler: headers are collected and validated in one place, then messages
+ * are assembled and delivered. A bad request ends with a status; the connection and its other calls
+ * continue. */
 #include "common/rpc/server/server_internal.h"
 
 #include <stdlib.h>
@@ -19,18 +19,18 @@ static bool is_name(struct rpc_bytes name, const char *text)
     return name.length_bytes == strlen(text) && memcmp(name.data, text, name.length_bytes) == 0;
 }
 
-static void take_path(struct rpc_call *call, struct rpc_bytes value)
+static void parse_path(struct rpc_call *call, struct rpc_bytes value)
 {
     call->method = server_find(call->loop->server, (const char *)value.data, value.length_bytes);
     if (call->method == NULL && (!buf_append(&call->path, value.data, value.length_bytes) ||
                                  !buf_append(&call->path, "", 1))) {
-        call->headers_large = true; /* answered as any other lack of memory */
+        call->headers_large = true; /* reported as RESOURCE_EXHAUSTED */
     }
 }
 
-static void take_channel_id(struct rpc_call *call, struct rpc_bytes value)
+static void parse_channel_id(struct rpc_call *call, struct rpc_bytes value)
 {
-    /* A text of another length is no registered id; the answer is that of a missing one. */
+    /* An id of another length cannot be registered; treat it as missing. */
     if (value.length_bytes == AUTH_CHANNEL_ID_BYTES) {
         memcpy(call->channel_id, value.data, AUTH_CHANNEL_ID_BYTES);
         call->has_channel_id = true;
@@ -46,11 +46,11 @@ void server_request_header(struct rpc_call *call, struct rpc_bytes name, struct 
     if (call->header_bytes > LIMIT_HEADER_LIST_BYTES) {
         call->headers_large = true;
     } else if (is_name(name, ":path")) {
-        take_path(call, value);
+        parse_path(call, value);
     } else if (is_name(name, ":method")) {
         call->post = value.length_bytes == 4 && memcmp(text, "POST", 4) == 0;
     } else if (is_name(name, "channel-id")) {
-        take_channel_id(call, value);
+        parse_channel_id(call, value);
     } else if (is_name(name, "content-type")) {
         call->grpc = rpc_content_type_is_grpc(text, value.length_bytes);
     } else if (is_name(name, "grpc-timeout")) {
@@ -80,8 +80,7 @@ static const char *name_of(const struct rpc_call *call)
     return path[0] == '/' ? path + 1 : path;
 }
 
-/* Find the user. The connection remembers the channel it saw last, so that the common call takes no
- * lock of the registry. */
+/* Find the user. The connection caches its last channel, so most calls take no registry lock. */
 static enum alx_code authenticate(struct rpc_call *call, struct alx_error *err)
 {
     struct server_connection *connection = call->connection;
@@ -112,7 +111,7 @@ static enum alx_code authenticate(struct rpc_call *call, struct alx_error *err)
     return ALX_OK;
 }
 
-static enum alx_code check(struct rpc_call *call, struct alx_error *err)
+static enum alx_code check_request(struct rpc_call *call, struct alx_error *err)
 {
     if (call->headers_large) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED,
@@ -146,26 +145,26 @@ static enum alx_code check(struct rpc_call *call, struct alx_error *err)
     return authenticate(call, err);
 }
 
-/* Streams of one connection take turns frame by frame. nghttp2's own choice without a signal of
- * the client is to finish one response before the next begins (RFC 9218, section 4.2), which is
- * right for unary calls and would let one long read starve the others. */
-static void take_turns(struct rpc_call *call)
+/* Interleave this stream with others frame by frame. By default nghttp2 finishes one response
+ * before the next (RFC 9218, section 4.2), which suits unary calls but lets one long read starve
+ * the others. */
+static void interleave_stream(struct rpc_call *call)
 {
     nghttp2_extpri priority = {.urgency = NGHTTP2_EXTPRI_DEFAULT_URGENCY, .inc = 1};
 
-    /* Fails when the client asked for the older scheme, which takes turns anyway. */
+    /* Fails if the client uses the older priority scheme, which interleaves anyway. */
     (void)nghttp2_session_change_extpri_stream_priority(call->connection->session, call->stream_id,
                                                         &priority, 1);
 }
 
-/* Around each callback that does the work of the call. */
-static void enter(const struct rpc_call *call)
+/* Set the trace context around each handler callback. */
+static void enter_trace(const struct rpc_call *call)
 {
     (void)trace_set_request(call->trace);
     trace_take_waits(NULL);
 }
 
-static void leave(void)
+static void leave_trace(void)
 {
     (void)trace_set_request(0);
 }
@@ -176,12 +175,12 @@ static void start_handler(struct rpc_call *call)
     const struct rpc_method *method = call->method->method;
 
     if (method->on_unary == NULL) {
-        take_turns(call);
+        interleave_stream(call);
         call->owned = true;
         server_call_pin(call);
-        enter(call);
+        enter_trace(call);
         method->on_start(call->method->service, call);
-        leave();
+        leave_trace();
         server_call_unpin(call);
     }
 }
@@ -276,7 +275,7 @@ void server_request_start(struct rpc_call *call)
 
     call->started = true;
     call->loop->calls_counted++;
-    if (check(call, &err) != ALX_OK) {
+    if (check_request(call, &err) != ALX_OK) {
         server_call_abort(call, &err);
         return;
     }
@@ -294,8 +293,8 @@ void server_request_start(struct rpc_call *call)
 
 /* --- Messages --- */
 
-/* May the handler still be given something? */
-static bool wanted(const struct rpc_call *call)
+/* Return true if input may still be delivered to the handler. */
+static bool accepts_input(const struct rpc_call *call)
 {
     return call->started && !call->ended && call->stream_open &&
            (call->owned || call->method->method->on_unary != NULL);
@@ -309,8 +308,7 @@ static void abort_with(struct rpc_call *call, enum alx_code code, const char *te
     server_call_abort(call, &err);
 }
 
-/* What lies in the bytes just read from the socket must be copied: the handler may keep it until
- * the call is finished. */
+/* Keep the request until the call is finished, copying it if it is in the socket read buffer. */
 static void keep_request(struct rpc_call *call, struct rpc_bytes message)
 {
     if (call->have_message) {
@@ -329,7 +327,7 @@ static void keep_request(struct rpc_call *call, struct rpc_bytes message)
     call->message = (struct rpc_bytes){call->request.data, message.length_bytes};
 }
 
-static void deliver(struct rpc_call *call, struct rpc_bytes message)
+static void deliver_message(struct rpc_call *call, struct rpc_bytes message)
 {
     const struct rpc_method *method = call->method->method;
 
@@ -337,13 +335,13 @@ static void deliver(struct rpc_call *call, struct rpc_bytes message)
         keep_request(call, message);
     } else if (method->on_message != NULL) {
         call->delivered_bytes += message.length_bytes;
-        enter(call);
+        enter_trace(call);
         method->on_message(call->method->service, call, message);
-        leave();
+        leave_trace();
     }
 }
 
-/* Messages that many calls never finish would add up to any size. */
+/* Limit the total size of a connection's incomplete messages. */
 static enum alx_code count_held(struct rpc_call *call, struct alx_error *err)
 {
     const struct rpc_server_options *options = &call->loop->server->options;
@@ -384,7 +382,7 @@ void server_request_data(struct rpc_call *call, const uint8_t *data, size_t byte
     }
     server_call_pin(call);
     call->data_bytes += server_call_has_manual_window(call) ? bytes : 0;
-    while (bytes > 0 && wanted(call)) {
+    while (bytes > 0 && accepts_input(call)) {
         if (call->have_message) {
             abort_with(call, ALX_INTERNAL, "more than one message for a unary call");
             break;
@@ -395,10 +393,10 @@ void server_request_data(struct rpc_call *call, const uint8_t *data, size_t byte
             break;
         }
         if (ready) {
-            deliver(call, message);
+            deliver_message(call, message);
         }
         if (ready && call->method->method->on_unary == NULL && call->stream_open) {
-            rpc_reader_release(&call->reader); /* the stream may rest for long */
+            rpc_reader_release(&call->reader); /* the stream may stay idle for long */
             note_held(call);
         }
     }
@@ -413,7 +411,7 @@ void server_request_half_close(struct rpc_call *call)
     const struct rpc_method *method;
 
     call->remote_closed = true;
-    if (call->check != NULL || !wanted(call)) {
+    if (call->check != NULL || !accepts_input(call)) {
         return;
     }
     method = call->method->method;
@@ -428,9 +426,9 @@ void server_request_half_close(struct rpc_call *call)
         abort_with(call, ALX_INTERNAL, "the request has no message");
     } else {
         call->owned = true;
-        enter(call);
+        enter_trace(call);
         method->on_unary(call->method->service, call, call->message);
-        leave();
+        leave_trace();
     }
     server_call_unpin(call);
 }

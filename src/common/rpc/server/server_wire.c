@@ -1,9 +1,9 @@
-/* Happy path: frames of one loop iteration gather in the loop's wire, one sendmsg(2) writes them,
- * the wire is empty again and the connection owns no buffer. A file range is written by sendfile(2)
- * straight from the page cache; MSG_MORE keeps its frame header from leaving in a segment of its
- * own. When the socket is full, the short rest moves to a wire of the connection's own.
+/* The frames of one loop iteration are gathered in the loop's wire and written with one sendmsg(2),
+ * so normally a connection owns no buffer. A file range is written by sendfile(2) from the page
+ * cache; MSG_MORE keeps its frame header in the same segment. If the socket is full, the remainder
+ * moves to a per-connection wire.
  *
- * A frame header on the wire is a promise: its bytes must follow, whatever becomes of the call. */
+ * Once a frame header is on the wire, its payload must follow, whatever happens to the call. */
 #include "common/rpc/server/server_wire.h"
 
 #include <errno.h>
@@ -52,7 +52,7 @@ void server_message_unref(struct server_message *message)
 
 /* --- Wire --- */
 
-static bool init(struct server_wire *wire, size_t bytes, unsigned pieces)
+static bool init_wire(struct server_wire *wire, size_t bytes, unsigned pieces)
 {
     *wire = (struct server_wire){.capacity_bytes = bytes, .capacity = pieces};
     wire->bytes = malloc(bytes + 1); /* never malloc(0) */
@@ -68,7 +68,7 @@ static bool init(struct server_wire *wire, size_t bytes, unsigned pieces)
 
 bool server_wire_init(struct server_wire *wire)
 {
-    return init(wire, SERVER_WIRE_BYTES, SERVER_WIRE_PIECES);
+    return init_wire(wire, SERVER_WIRE_BYTES, SERVER_WIRE_PIECES);
 }
 
 bool server_wire_empty(const struct server_wire *wire)
@@ -76,7 +76,7 @@ bool server_wire_empty(const struct server_wire *wire)
     return wire->first == wire->count;
 }
 
-static void reset(struct server_wire *wire)
+static void reset_wire(struct server_wire *wire)
 {
     wire->used_bytes = 0;
     wire->first = wire->count = 0;
@@ -98,7 +98,7 @@ void server_wire_clear(struct server_wire *wire)
     while (!server_wire_empty(wire)) {
         drop_piece(wire);
     }
-    reset(wire);
+    reset_wire(wire);
 }
 
 void server_wire_deinit(struct server_wire *wire)
@@ -131,7 +131,7 @@ void server_wire_append(struct server_wire *wire, const void *data, size_t bytes
     ALX_ASSERT(bytes <= wire->capacity_bytes - wire->used_bytes);
     memcpy(at, data, bytes);
     wire->used_bytes += bytes;
-    if (last != NULL && last->message == NULL) { /* its bytes end where ours begin */
+    if (last != NULL && last->message == NULL) { /* contiguous with the new bytes */
         last->length_bytes += bytes;
         wire->total_bytes += bytes;
     } else {
@@ -139,43 +139,43 @@ void server_wire_append(struct server_wire *wire, const void *data, size_t bytes
     }
 }
 
-/* Is the next byte of the message one that is copied? */
-static bool copies(const struct server_message *message)
+/* Return true if the message's next byte is copied rather than referenced. */
+static bool is_copied(const struct server_message *message)
 {
     return message->sent_bytes < message->head_bytes &&
            message->head_bytes <= SERVER_WIRE_COPY_BYTES;
 }
 
-/* Bytes from the next one that lie together in one place. */
+/* Return the length of the contiguous run that starts at the next byte. */
 static size_t run_bytes(const struct server_message *message)
 {
     return message->sent_bytes < message->head_bytes ? message->head_bytes - message->sent_bytes
                                                      : server_message_left(message);
 }
 
-/* A frame may carry pieces of several messages, and its length is fixed before the first of them is
- * put on the wire: planning goes ahead over what the wire will have left. */
+/* Wire capacity left while planning a frame. A frame may carry parts of several messages, and its
+ * length must be fixed before any of them is put on the wire. */
 struct plan {
-    size_t room_bytes;
+    size_t free_bytes;
     unsigned pieces;
 };
 
-/* The wire with a frame header on it. */
+/* Return the capacity left after a frame header. */
 static struct plan plan_frame(const struct server_wire *wire)
 {
-    size_t room = wire->capacity_bytes - wire->used_bytes;
+    size_t capacity_left = wire->capacity_bytes - wire->used_bytes;
     size_t kept = FRAME_HEADER_BYTES + SERVER_WIRE_FRAME_BYTES; /* for a frame after this one */
     unsigned pieces = wire->capacity - wire->count;
 
     if (wire->total_bytes >= SERVER_WIRE_TOTAL_BYTES) {
         return (struct plan){0};
     }
-    return (struct plan){.room_bytes = room > kept ? room - kept : 0,
+    return (struct plan){.free_bytes = capacity_left > kept ? capacity_left - kept : 0,
                          .pieces = pieces > 2 ? pieces - 2 : 0};
 }
 
-/* How many bytes of @message, at most @length_max, will fit after what was planned before. Fewer than
- * asked: the wire is full then. */
+/* Return how many bytes of @message, at most @length_max, fit in the remaining capacity. A short
+ * count means that the wire is full. */
 static size_t plan_message(struct plan *plan, const struct server_message *message,
                            size_t length_max)
 {
@@ -183,10 +183,10 @@ static size_t plan_message(struct plan *plan, const struct server_message *messa
     size_t copied = 0;
 
     left = left < length_max ? left : length_max;
-    if (copies(message)) {
+    if (is_copied(message)) {
         copied = run_bytes(message) < left ? run_bytes(message) : left;
-        copied = copied < plan->room_bytes ? copied : plan->room_bytes;
-        plan->room_bytes -= copied;
+        copied = copied < plan->free_bytes ? copied : plan->free_bytes;
+        plan->free_bytes -= copied;
         if (copied < run_bytes(message)) {
             return copied;
         }
@@ -210,7 +210,7 @@ static void send_message(struct server_wire *wire, struct server_message *messag
 
         run = run < bytes ? run : bytes;
         piece.length_bytes = run;
-        if (copies(message)) {
+        if (is_copied(message)) {
             server_wire_append(wire, message->head + message->sent_bytes, run);
         } else {
             if (message->sent_bytes < message->head_bytes) {
@@ -262,8 +262,8 @@ void server_queue_drop(struct server_queue *queue)
     }
 }
 
-/* A frame may not begin with bytes of a file that is too short: the peer would get the frame
- * filled with something else. Looked at once a message, when its part begins. */
+/* Check, once per message, that the file is long enough. A frame must not start with a file that is
+ * too short, or the peer would get it filled with other data. */
 static bool file_long_enough(struct server_message *message)
 {
     struct stat stat;
@@ -283,19 +283,19 @@ static bool file_long_enough(struct server_message *message)
 bool server_queue_plan(const struct server_queue *queue, const struct server_wire *wire,
                        size_t length_max, size_t *out_bytes, bool *out_all)
 {
-    struct plan room = plan_frame(wire);
+    struct plan capacity_left = plan_frame(wire);
     size_t total = 0;
     bool all = true;
 
     for (struct server_message *message = queue->first; all && message != NULL;
          message = message->next) {
         if (file_long_enough(message)) {
-            size_t planned = plan_message(&room, message, length_max - total);
+            size_t planned = plan_message(&capacity_left, message, length_max - total);
 
             total += planned;
             all = planned == server_message_left(message);
         } else if (total > 0) {
-            all = false; /* what is before it goes out first */
+            all = false; /* send the preceding messages first */
         } else {
             return false;
         }
@@ -324,7 +324,7 @@ size_t server_queue_send(struct server_queue *queue, struct server_wire *wire, s
 
 /* --- Writing --- */
 
-static void advance(struct server_wire *wire, size_t bytes)
+static void advance_wire(struct server_wire *wire, size_t bytes)
 {
     while (bytes > 0) {
         struct server_piece *piece = &wire->pieces[wire->first];
@@ -381,18 +381,18 @@ enum server_wire_result server_wire_write(struct server_wire *wire, int socket)
         ssize_t sent = file ? write_file(wire, socket) : write_memory(wire, socket);
 
         if (sent > 0) {
-            advance(wire, (size_t)sent);
+            advance_wire(wire, (size_t)sent);
         } else if (sent == 0) {
             return SERVER_WIRE_CUT;
         } else if (errno == EAGAIN) {
             return SERVER_WIRE_BLOCKED;
         } else if (errno != EINTR) {
-            /* EIO of the disk under sendfile ends like a file that was cut. */
+            /* Treat a disk error in sendfile() like a truncated file. */
             return file && errno != EPIPE && errno != ECONNRESET ? SERVER_WIRE_CUT
                                                                  : SERVER_WIRE_LOST;
         }
     }
-    reset(wire);
+    reset_wire(wire);
     return SERVER_WIRE_DONE;
 }
 
@@ -406,7 +406,7 @@ struct server_wire *server_wire_save(struct server_wire *from)
             own_bytes += from->pieces[i].length_bytes;
         }
     }
-    if (to == NULL || !init(to, own_bytes, from->count - from->first)) {
+    if (to == NULL || !init_wire(to, own_bytes, from->count - from->first)) {
         free(to);
         return NULL;
     }
@@ -420,6 +420,6 @@ struct server_wire *server_wire_save(struct server_wire *from)
         }
         add_piece(to, piece); /* with its reference */
     }
-    reset(from);
+    reset_wire(from);
     return to;
 }

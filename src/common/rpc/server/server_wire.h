@@ -1,6 +1,6 @@
-/* What goes out on a connection: messages queued by calls, and the wire, a short queue of bytes,
- * borrowed memory and file ranges in the order of the HTTP/2 frames. Thread: the connection's loop,
- * except server_message_new(). */
+/* A connection's output: the messages queued by calls, and the wire, a short queue of bytes,
+ * borrowed memory and file ranges in HTTP/2 frame order. Thread: the connection's loop, except for
+ * server_message_new(). */
 #ifndef ALX_RPC_SERVER_WIRE_H
 #define ALX_RPC_SERVER_WIRE_H
 
@@ -11,26 +11,26 @@
 
 #include "common/base/status.h"
 
-/* What a call is asked to do, in order; see server_call.c. */
+/* Operations on a call, run in order; see server_call.c. */
 enum server_op_kind { SERVER_OP_MESSAGE, SERVER_OP_FINISH, SERVER_OP_ABORT, SERVER_OP_CONSUME };
 struct server_op {
     struct server_op *next;
     enum server_op_kind kind;
 };
 
-/* One gRPC message: prefix and copied bytes (head), then perhaps borrowed memory or a file range
- * (part). Counted: its queue holds one reference, each piece of the wire another. */
+/* One gRPC message: the prefix and copied bytes (head), optionally followed by borrowed memory or a
+ * file range (part). Its queue and each piece of the wire hold a reference. */
 struct server_message {
     struct server_op op;
     struct server_message *next; /* in the call's queue */
     unsigned refs;
     bool embedded;       /* in its call, which outlives it */
-    _Atomic bool in_use; /* of an embedded one */
+    _Atomic bool in_use; /* only for an embedded message */
     bool file_checked;   /* the file was long enough when the part was begun */
     uint8_t *head;
     size_t head_bytes;
     size_t part_bytes;
-    size_t sent_bytes; /* of head and part together: put on the wire */
+    size_t sent_bytes; /* bytes of head and part already on the wire */
     const uint8_t *memory;
     int fd; /* used when memory is NULL */
     uint64_t offset_bytes;
@@ -38,7 +38,7 @@ struct server_message {
     void *context;
 };
 
-/* Room for @head_bytes; NULL when memory runs out. Any thread. */
+/* Allocate a message with @head_bytes. Returns NULL if out of memory. Any thread. */
 struct server_message *server_message_new(size_t head_bytes);
 /* Runs release() with the last reference. */
 void server_message_unref(struct server_message *message);
@@ -49,7 +49,7 @@ static inline size_t server_message_left(const struct server_message *message)
 
 #define SERVER_WIRE_BYTES (64u << 10)
 #define SERVER_WIRE_PIECES 64u
-#define SERVER_WIRE_TOTAL_BYTES (1u << 20) /* then it is written, whatever more there is */
+#define SERVER_WIRE_TOTAL_BYTES (1u << 20) /* flush threshold */
 /* The longest frame that nghttp2 builds in its own buffer: 16 KiB, header and padding byte. */
 #define SERVER_WIRE_FRAME_BYTES (16384u + 16u)
 /* Heads up to this long are copied next to their frame header: cheaper than an iovec each. */
@@ -78,23 +78,23 @@ ALX_MUST_USE bool server_wire_init(struct server_wire *wire);
 void server_wire_deinit(struct server_wire *wire);
 void server_wire_clear(struct server_wire *wire); /* drops it and keeps the memory */
 bool server_wire_empty(const struct server_wire *wire);
-/* Room for one more frame of any kind but DATA, whose payload may be planned shorter? */
+/* Return true if any non-DATA frame fits. A DATA frame is shortened to fit. */
 bool server_wire_ready(const struct server_wire *wire);
-/* @bytes: at most SERVER_WIRE_FRAME_BYTES when it was ready before the frame was asked for. */
+/* Append at most SERVER_WIRE_FRAME_BYTES, after server_wire_ready() returned true. */
 void server_wire_append(struct server_wire *wire, const void *data, size_t bytes);
 
 /* The messages of one call on their way to the wire, in order. */
 struct server_queue {
     struct server_message *first, *last;
-    _Atomic size_t bytes; /* left to send; counted by whoever makes a message, from any thread */
+    _Atomic size_t bytes; /* left to send; added by the producer, on any thread */
 };
 
-/* Takes @message, whose bytes are counted. */
+/* Append @message and take ownership. Its bytes are already counted. */
 void server_queue_add(struct server_queue *queue, struct server_message *message);
 void server_queue_drop(struct server_queue *queue);
-/* How much of @queue goes into a frame of at most @length_max on @wire, its header included. *out_all:
- * nothing is left then. 0 bytes, and not all: the wire is full. False: the next bytes are those of a
- * file that is shorter than its message promised. */
+/* Compute how much of @queue fits on @wire in a frame of at most @length_max, allowing for its
+ * header. *out_all: that empties the queue. 0 bytes without *out_all means that the wire is full.
+ * Returns false if the next bytes come from a file that is too short. */
 ALX_MUST_USE bool server_queue_plan(const struct server_queue *queue,
                                     const struct server_wire *wire, size_t length_max,
                                     size_t *out_bytes, bool *out_all);
@@ -105,7 +105,7 @@ enum server_wire_result {
     SERVER_WIRE_DONE,    /* empty again */
     SERVER_WIRE_BLOCKED, /* the socket is full */
     SERVER_WIRE_LOST,    /* the peer is gone */
-    SERVER_WIRE_CUT,     /* a file became shorter under the frame that promised it */
+    SERVER_WIRE_CUT,     /* a file was truncated while its frame was being sent */
 };
 /* Write as much as the socket takes. @socket is non-blocking. */
 enum server_wire_result server_wire_write(struct server_wire *wire, int socket);

@@ -203,7 +203,7 @@ static void a_slow_read_is_logged(void **state)
     fake_cluster_add_file(fixture.cluster, "/f", sizeof(data), 3);
     assert_ok(alx_file_open(fixture.fs, "/f", NULL, ALX_READ_NO_CACHE, &file, &err), err);
     atomic_store(&fixture.trouble->reads_silent, 1000);
-    for (unsigned i = 0; !log_has(path, "event=slow_answer call=ReadBlock"); i++) {
+    for (unsigned i = 0; !log_has(path, "event=slow_reply call=ReadBlock"); i++) {
         assert_in_range(i, 0, 100); /* a busy machine may take the time for something else */
         assert_int_equal(alx_file_pread(file, data, sizeof(data), 0, &got, &err),
                          ALX_DEADLINE_EXCEEDED);

@@ -221,7 +221,7 @@ static struct rpc_channel *new_channel(struct fixture *fixture, enum rpc_group g
 {
     struct rpc_channel_options options = {.address = {.host = "127.0.0.1", .port = fixture->port},
                                           .group = group,
-                                          .lends = group == RPC_GROUP_RPC};
+                                          .caller_driven = group == RPC_GROUP_RPC};
     struct rpc_channel *channel = NULL;
     struct alx_error err = {0};
 
