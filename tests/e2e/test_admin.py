@@ -382,7 +382,7 @@ def test_properties_change_while_all_runs_and_stay_so(make_node):
         change_everything_under_load(node, mount.point, update)
     code, said = update("alluxio.user.file.writetype.default=NO", "alluxio.user.file.wrong=1")
     assert code == 255
-    assert said.startswith("Failed to update the following keys: ") and "none of MUST_CACHE" in said
+    assert said.startswith("Failed to update the following keys: ") and "not one of MUST_CACHE" in said
     node.master.kill()
     node.start_master()
     assert "MUST_CACHE" in node.alluxio("getConf", "--master", "alluxio.user.file.writetype.default").stdout
@@ -391,7 +391,7 @@ def test_properties_change_while_all_runs_and_stay_so(make_node):
     for wrong, reason in (("alluxio.master.network.max.inbound.message.size=10", "at least 2097152 bytes"),
                           ("alluxio.worker.network.flowcontrol.window=4GB", "at most 2147483647 bytes"),
                           ("alluxio.user.block.size.bytes.default=0", "at least 1024 bytes"),
-                          ("alluxio.user.file.writetype.default=NONE", "kept nowhere"),
+                          ("alluxio.user.file.writetype.default=NONE", "not be stored anywhere"),
                           ("alluxio.user.block.size.bytes.default=1PB", "at most 1099511627776 bytes"),
                           ("alluxio.user.file.replication.min=-5", "at least 0"),
                           ("alluxio.worker.tieredstore.level0.dirs.quota=1GB,bogus", "a size of at least 1MB"),
@@ -400,7 +400,7 @@ def test_properties_change_while_all_runs_and_stay_so(make_node):
                           ("alluxio.master.worker.timeout=0", "at least 1000 ms"),
                           ("alluxio.master.worker.register.lease.count=0", "at least 1"),
                           ("alluxio.master.daily.backup.time=25:99", "from 00:00 to 23:59"),
-                          ("alluxio.master.backup.directory=${nope}", "${nope} stands for nothing")):
+                          ("alluxio.master.backup.directory=${nope}", "${nope} is not defined")):
         checked = node.alluxio("validateConf", f"-D{wrong}", check=False)
         for code, said in (update(wrong), (checked.returncode, checked.stdout)):
             assert code == 255 and f"{wrong}: " in said and reason in said
@@ -408,7 +408,7 @@ def test_properties_change_while_all_runs_and_stay_so(make_node):
     for done in (node.alluxio("fsadmin", "pathConf", "add", "--property", none, "/", check=False),
                  node.alluxio("fs", f"-D{none}", "touch", "/nowhere", check=False),
                  node.run("alluxio-fuse", f"-D{none}", "mount", "-n", str(mount.point), "/", check=False)):
-        assert done.returncode != 0 and "kept nowhere" in done.stdout + done.stderr
+        assert done.returncode != 0 and "not be stored anywhere" in done.stdout + done.stderr
     for fixed in "alluxio.conf.dynamic.update.enabled=false", "alluxio.fuse.web.bind.host=no.such.host":
         assert "put it into the site file" in update(fixed)[1]
 

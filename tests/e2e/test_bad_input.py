@@ -75,7 +75,7 @@ class TestEveryProgram:
             site.write("alluxio.worker.rpc.port\n")
         line = refused(node, program, *ORDINARY[program])
         assert "alluxio-site.properties:" in line
-        assert 'alluxio.worker.rpc.port: "" is no whole number' in line
+        assert 'alluxio.worker.rpc.port: "" is not an integer' in line
 
     def test_override_without_a_value(self, make_node, program):
         assert "write -Dkey=value" in refused(make_node(), program, "-Dalluxio.x", *ORDINARY[program])

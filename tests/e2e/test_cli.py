@@ -492,7 +492,7 @@ def test_mounts(node, fs, tmp_path):
     assert fs("updateMount", "--option", "alluxio.underfs.s3.endpont=x", "/nested", code=FAILED) == (
         "there is no property alluxio.underfs.s3.endpont, did you mean alluxio.underfs.s3.endpoint?\n")
     assert node.alluxio("fs", "updateMount", "--option", "alluxio.worker.rpc.port=5", "/nested").stderr == (
-        "Warning: alluxio.worker.rpc.port has no effect: it is for no store\n")
+        "Warning: alluxio.worker.rpc.port has no effect: it is not a UFS option\n")
     assert fs("updateMount", "/nested") == "Updated mount point options at /nested\n"
     assert fs("touch", "/nested/new") == "/nested/new has been created\n"
     assert fs("unmount", "/nested") == "Unmounted /nested\n"

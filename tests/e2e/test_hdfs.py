@@ -57,7 +57,7 @@ def test_it_does_what_every_store_does(hdfs, kind):
                                f"{kind}://{address}/suite/{kind}"], stderr=subprocess.PIPE, text=True, check=False)
         print(done.stderr)
         # A loaded machine may give the JVM no time for 15 s: then the store counts as away, as it should.
-        if "nothing has come or gone" not in done.stderr:
+        if "no data transferred" not in done.stderr:
             break
     assert done.returncode == 0
 

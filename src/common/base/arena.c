@@ -18,9 +18,9 @@ struct arena_block {
 struct arena {
     ProtobufCAllocator protobuf;
     size_t max_bytes;
-    size_t total_bytes;         /* handed out so far */
+    size_t total_bytes;         /* allocated so far */
     struct arena_block *blocks; /* newest first; the last is the one kept by a reset */
-    size_t block_used_bytes;    /* of the newest */
+    size_t block_used_bytes;    /* in the newest block */
 };
 
 static void *protobuf_alloc(void *data, size_t bytes)
@@ -109,7 +109,7 @@ void *arena_alloc(struct arena *arena, size_t bytes)
     arena->block_used_bytes += bytes;
     arena->total_bytes += bytes;
     if (arena->total_bytes > arena->max_bytes) {
-        arena->total_bytes = arena->max_bytes; /* the rounding of the last piece */
+        arena->total_bytes = arena->max_bytes; /* alignment rounded past the limit */
     }
     return result;
 }

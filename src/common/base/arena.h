@@ -10,7 +10,7 @@
 
 struct arena;
 
-/* At most @max_bytes are ever handed out. NULL when memory runs out. */
+/* Create an arena that allocates at most @max_bytes. Returns NULL if out of memory. */
 struct arena *arena_new(size_t max_bytes);
 void arena_free(struct arena *arena); /* NULL is a no-op */
 /* Forget all allocations, keep the first block of memory for the next use. */
@@ -23,7 +23,8 @@ char *arena_strdup(struct arena *arena, const char *text);
 char *arena_strndup(struct arena *arena, const char *text, size_t length);
 char *arena_printf(struct arena *arena, const char *format, ...) ALX_PRINTF(2, 3);
 
-/* For x__unpack(): frees nothing, lives as long as the arena. Never call x__free_unpacked(). */
+/* Return an allocator for x__unpack(). Its memory lives as long as the arena; never call
+ * x__free_unpacked(). */
 ProtobufCAllocator *arena_protobuf(struct arena *arena);
 
 #endif

@@ -1,12 +1,12 @@
-/* Names of files that are made beside others. */
+/* Names of temporary sibling files. */
 #ifndef ALX_BASE_ASIDE_H
 #define ALX_BASE_ASIDE_H
 
 #include <stdbool.h>
 #include <string.h>
 
-/* The new content of a file that a mount writes anew: ".PID-...alluxio-fuse". It takes the old one's place when it is
- * complete. */
+/* A mount that rewrites a file writes the new version to ".PID-...alluxio-fuse", which replaces the
+ * original once it is complete. */
 #define ASIDE_REWRITTEN_SUFFIX ".alluxio-fuse"
 
 static inline bool aside_is_rewritten(const char *name)

@@ -1,5 +1,6 @@
-/* ALX_ASSERT states what only our own bug can break; it stays on in release builds, since
- * stopping beats corrupting metadata. What a peer, a disk or a user can cause is an error. */
+/* ALX_ASSERT checks conditions that only a bug of ours can break. It stays on in release builds:
+ * aborting is better than corrupting metadata. Failures that a peer, a disk or a user can cause are
+ * errors, not assertions. */
 #ifndef ALX_BASE_ASSERT_H
 #define ALX_BASE_ASSERT_H
 

@@ -1,6 +1,6 @@
-/* When keys last changed. An answer to a question that was asked before the change may be out of date.
- * Memory is fixed: keys share slots, so a key may count as changed because another one did. A change is
- * never missed. Thread: the owner locks. */
+/* Last-change times of keys, to detect stale replies: a reply may be stale if its request was sent
+ * before the change. The table has a fixed size and keys share slots, so false positives are
+ * possible, but a change is never missed. Thread: the owner locks. */
 #ifndef ALX_BASE_CHANGES_H
 #define ALX_BASE_CHANGES_H
 
@@ -13,7 +13,7 @@ struct changes { /* all zero: nothing has changed */
     uint64_t at_ns[CHANGES_SLOTS];
 };
 
-/* @hash is the key's. @now_ns: of the clock that the questions are timed with. */
+/* Record a change of the key with @hash. @now_ns must use the same clock as the requests. */
 static inline void changes_note(struct changes *changes, uint64_t hash, uint64_t now_ns)
 {
     changes->at_ns[hash % CHANGES_SLOTS] = now_ns;

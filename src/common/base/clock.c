@@ -18,7 +18,8 @@ static int64_t real_wall_ms(const struct clock *clock)
     struct timespec now;
 
     (void)clock;
-    /* As the kernel stamps files, so that the two can be compared: some ms behind CLOCK_REALTIME. */
+    /* The kernel stamps files with this clock, so the times are comparable. It lags CLOCK_REALTIME
+     * by a few ms. */
     (void)clock_gettime(CLOCK_REALTIME_COARSE, &now);
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }

@@ -1,5 +1,5 @@
-/* Time as a parameter: monotonic for intervals, wall clock for stamps only. Constructors take a
- * clock, so that tests drive days in a millisecond. Thread: reading is safe from any thread. */
+/* Injectable clock: monotonic time for intervals, wall time for timestamps only. Constructors take
+ * a clock so that tests can simulate time. Thread: reading is safe from any thread. */
 #ifndef ALX_BASE_CLOCK_H
 #define ALX_BASE_CLOCK_H
 
@@ -11,12 +11,12 @@ struct clock {
     int64_t (*wall_ms)(const struct clock *clock); /* since 1970-01-01 UTC */
 };
 
-/* The machine's own clocks. */
+/* Return the system clock. */
 const struct clock *clock_real(void);
 
-/* A clock that stands still until it is told to move. */
+/* A simulated clock that only advances when asked to. */
 struct sim_clock {
-    struct clock clock; /* give &sim.clock to what is tested */
+    struct clock clock; /* pass &sim.clock to the code under test */
     _Atomic uint64_t mono_ns;
     _Atomic int64_t wall_ms;
 };
@@ -37,8 +37,8 @@ static inline int64_t clock_wall_ms(const struct clock *clock)
     return clock->wall_ms(clock);
 }
 
-/* The time from @since to @now, both monotonic and in one unit. 0 when @since is the later one:
- * another thread may set it between the reading of @now and this call. */
+/* Return @now - @since (both monotonic, same unit), or 0 if @since is later: another thread may
+ * have set it after @now was read. */
 static inline uint64_t clock_elapsed(uint64_t now, uint64_t since)
 {
     return now > since ? now - since : 0;

@@ -11,7 +11,7 @@ uint64_t cond_deadline_ns(uint64_t ms)
 {
     uint64_t now_ns = clock_mono_ns(clock_real());
 
-    /* What is too far away for the count is as good as never. */
+    /* Saturate on overflow: such a deadline never expires. */
     return ms <= (UINT64_MAX - now_ns) / NS_PER_MS ? now_ns + ms * NS_PER_MS : UINT64_MAX;
 }
 

@@ -1,5 +1,6 @@
 /* Three streams hide the three-cycle latency of the crc32 instruction; their results are joined by
- * shifting a CRC over a run of zeros, which is linear and so a table of 4 x 256 entries per length. */
+ * shifting a CRC over a run of zeros, which is linear and so a table of 4 x 256 entries per
+ * length. */
 #include "common/base/crc32c.h"
 
 #include <pthread.h>
@@ -38,7 +39,7 @@ static void init_tables(void)
             byte_table[k][n] = byte_table[0][before & 0xff] ^ (before >> 8);
         }
     }
-    /* Each bit alone; all others are made of these, since shifting is linear. */
+    /* Compute single bits only. Shifting is linear, so the other entries are XORs of those. */
     for (int k = 0; k < 4; k++) {
         for (uint32_t n = 1; n < 256; n++) {
             uint32_t lowest = n & -n;

@@ -30,13 +30,13 @@ void daemon_init(const char *name)
     sigset_t set = handled_signals();
     struct rlimit files;
 
-    (void)prctl(PR_SET_NAME, name); /* only for the eyes of a human */
+    (void)prctl(PR_SET_NAME, name); /* cosmetic */
     (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
     (void)signal(SIGPIPE, SIG_IGN);
-    (void)signal(SIGIO, SIG_IGN); /* of io_can_be_written() */
+    (void)signal(SIGIO, SIG_IGN); /* see io_can_be_written() */
     if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
         files.rlim_cur = files.rlim_max;
-        (void)setrlimit(RLIMIT_NOFILE, &files); /* on failure the soft limit stands */
+        (void)setrlimit(RLIMIT_NOFILE, &files); /* on failure, keep the soft limit */
     }
 }
 

@@ -16,7 +16,7 @@
 
 struct departures {
     _Atomic uint32_t *counters;
-    int fd; /* for reading; -1: another process has it */
+    int fd; /* read-only; -1 if another process owns the counters */
 };
 
 static enum alx_code map_memory(struct departures *departures, int fd, int protection,
@@ -26,11 +26,11 @@ static enum alx_code map_memory(struct departures *departures, int fd, int prote
     void *map = MAP_FAILED;
 
     errno = EINVAL;
-    if (fstat(fd, &status) == 0 && (uint64_t)status.st_size >= BYTES) { /* else SIGBUS */
+    if (fstat(fd, &status) == 0 && (uint64_t)status.st_size >= BYTES) { /* avoid SIGBUS */
         map = mmap(NULL, BYTES, protection, MAP_SHARED, fd, 0);
     }
     if (map == MAP_FAILED) {
-        return alx_from_errno(err, errno, "mapping what left the cache");
+        return alx_from_errno(err, errno, "mapping the eviction counters");
     }
     departures->counters = map;
     return ALX_OK;
@@ -41,7 +41,7 @@ static struct departures *new_departures(struct alx_error *err)
     struct departures *departures = calloc(1, sizeof(*departures));
 
     if (departures == NULL) {
-        (void)alx_fail(err, ALX_RESOURCE_EXHAUSTED, "what left the cache: out of memory");
+        (void)alx_fail(err, ALX_RESOURCE_EXHAUSTED, "the eviction counters: out of memory");
         return NULL;
     }
     departures->fd = -1;
@@ -60,17 +60,17 @@ enum alx_code departures_new(struct departures **out_departures, struct alx_erro
     }
     fd = memfd_create("alluxio-departures", MFD_CLOEXEC);
     if (fd < 0 || ftruncate(fd, BYTES) != 0) {
-        code = alx_from_errno(err, errno, "making room for what left the cache");
+        code = alx_from_errno(err, errno, "allocating the eviction counters");
     }
     if (code == ALX_OK) {
         code = map_memory(departures, fd, PROT_READ | PROT_WRITE, err);
     }
     if (code == ALX_OK) {
-        /* Opened again, for reading only: what others get they cannot write. */
+        /* Reopen read-only, so that processes that receive the descriptor cannot write. */
         (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
         departures->fd = open(path, O_RDONLY | O_CLOEXEC);
         if (departures->fd < 0) {
-            code = alx_from_errno(err, errno, "opening what left the cache");
+            code = alx_from_errno(err, errno, "opening the eviction counters");
         }
     }
     if (fd >= 0) {
@@ -121,7 +121,7 @@ int departures_fd(const struct departures *departures)
 static _Atomic uint32_t *counter_of(const struct departures *departures, uint64_t file_id)
 {
     return &departures
-                ->counters[id_container(file_id) % COUNTERS]; /* they are given out in order */
+                ->counters[id_container(file_id) % COUNTERS]; /* container ids are sequential */
 }
 
 void departures_note(struct departures *departures, uint64_t file_id)

@@ -1,5 +1,6 @@
-/* Which files have left a cache, for processes that remember what they read from it: some counters in memory that they
- * share with it. A file's counter has grown when the file left or is about to, and now and then for another one. */
+/* Shared-memory counters that let client processes detect which files have left a cache. A file's
+ * counter is incremented when the file leaves or is about to. Files share counters, so false
+ * positives are possible. */
 #ifndef ALX_BASE_DEPARTURES_H
 #define ALX_BASE_DEPARTURES_H
 
@@ -9,14 +10,14 @@
 
 struct departures;
 
-/* Thread: any, after this. */
+/* Create the counters. Afterwards any thread may use them. */
 ALX_MUST_USE enum alx_code departures_new(struct departures **out_departures,
                                           struct alx_error *err);
 /* NULL is a no-op. */
 void departures_free(struct departures *departures);
-/* For another process, which can only read. It stays the owner's. */
+/* Return a read-only descriptor to pass to another process. The caller must not close it. */
 int departures_fd(const struct departures *departures);
-/* The other process: takes nothing, @fd can be closed. */
+/* Map the counters in the other process. Does not take @fd, which may be closed afterwards. */
 ALX_MUST_USE enum alx_code departures_map(int fd, struct departures **out_departures,
                                           struct alx_error *err);
 

@@ -22,12 +22,12 @@ void disk_reserve_keep(const char *folder)
     int fd = path_of(folder, path) ? open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600) : -1;
 
     if (fd < 0) {
-        return; /* a disk that does not even take that: the next start may fail, and says why */
+        return; /* no reserve: the next start may fail, and will report why */
     }
     for (off_t bytes = DISK_RESERVE_BYTES; fstat(fd, &status) == 0 && status.st_size < bytes;
          bytes -= STEP_BYTES) {
         if (posix_fallocate(fd, 0, bytes) != 0 && ftruncate(fd, status.st_size) != 0) {
-            break; /* a part may have been taken, and stays so */
+            break; /* keep whatever was allocated */
         }
     }
     (void)close(fd); /* nothing was written */

@@ -1,5 +1,5 @@
-/* Keeps some space of a disk, in a file "reserve", for the day when others have filled the disk:
- * opening a journal or a metastore writes a few files, even if only to read what is there. */
+/* Reserves disk space in a file named "reserve", in case other programs fill the disk. Opening a
+ * journal or a metastore writes a few files, even if it is only read. */
 #ifndef ALX_BASE_DISK_RESERVE_H
 #define ALX_BASE_DISK_RESERVE_H
 
@@ -7,9 +7,9 @@
 
 #define DISK_RESERVE_BYTES (2 << 20)
 
-/* Keep as much as there is; nothing when it is kept already. */
+/* Reserve as much as is available, up to the limit. A no-op if already reserved. */
 void disk_reserve_keep(const char *folder);
-/* Give it back, since something found no room. False: nothing was kept. */
+/* Release the reserve after running out of space. Returns false if there was none. */
 bool disk_reserve_use(const char *folder);
 
 #endif

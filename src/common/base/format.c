@@ -20,7 +20,7 @@ const char *format_size(int64_t bytes, char out[32])
     return out;
 }
 
-/* The letters of java.text.SimpleDateFormat that dates are made of. */
+/* Format one date or time field of a java.text.SimpleDateFormat pattern. */
 static size_t format_field(char letter, size_t width, const struct tm *tm, int ms, char *out,
                            size_t capacity)
 {

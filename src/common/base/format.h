@@ -1,12 +1,11 @@
-/* Values as Alluxio shows them to people, on the command line and on its pages. Each function returns
- * @out. */
+/* Formats values as Alluxio's command line and web UI do. Each function returns @out. */
 #ifndef ALX_BASE_FORMAT_H
 #define ALX_BASE_FORMAT_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* "1024B", "64.00MB": the next unit is taken above 5 x 1024 of the present one. */
+/* "1024B", "64.00MB". Switches to the next unit above 5 x 1024. */
 const char *format_size(int64_t bytes, char out[32]);
 /* Local time, by a pattern of java.text.SimpleDateFormat such as "MM-dd-yyyy HH:mm:ss:SSS". */
 const char *format_date(const char *pattern, int64_t wall_ms, char out[64]);

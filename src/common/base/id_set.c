@@ -1,5 +1,6 @@
-/* Open addressing with linear probes, as map.c. To compare an id costs a read of its struct, which is seldom in the
- * processor's cache. So the lowest bits of a slot, which are 0 in any address of an id, have the highest of the hash. */
+/* Open addressing with linear probing, as in map.c. Comparing an id reads its struct, which usually
+ * misses the CPU cache. To avoid that, the low bits of a slot (always 0 in an id's address) hold
+ * the top bits of the hash. */
 #include "common/base/id_set.h"
 
 #include <stdlib.h>
@@ -8,7 +9,7 @@
 #include "common/base/map.h"
 
 #define CAPACITY_MIN 16u
-#define AHEAD 32u /* slots whose members are fetched while the set grows */
+#define PREFETCH_SLOTS 32u /* prefetch distance while rehashing, in slots */
 #define MARK_BITS ((uintptr_t) _Alignof(uint64_t) - 1)
 
 static uint64_t *member_of(uintptr_t slot)
@@ -21,8 +22,8 @@ static uintptr_t mark_of(uint64_t hash)
     return (uintptr_t)(hash >> 56) & MARK_BITS;
 }
 
-/* The slot that has it, or else the free one that it would get. */
-static uintptr_t *find(const struct id_set *set, uint64_t id)
+/* Return the slot that holds @id, or the free slot where it would go. */
+static uintptr_t *find_slot(const struct id_set *set, uint64_t id)
 {
     uint64_t hash = hash_u64(id);
     size_t mask = set->capacity - 1, at = hash & mask;
@@ -34,9 +35,9 @@ static uintptr_t *find(const struct id_set *set, uint64_t id)
     return &set->slots[at];
 }
 
-static void put(struct id_set *set, uint64_t *member)
+static void put_member(struct id_set *set, uint64_t *member)
 {
-    *find(set, *member) = (uintptr_t)member | mark_of(hash_u64(*member));
+    *find_slot(set, *member) = (uintptr_t)member | mark_of(hash_u64(*member));
 }
 
 void id_set_deinit(struct id_set *set)
@@ -47,41 +48,41 @@ void id_set_deinit(struct id_set *set)
 
 uint64_t *id_set_get(const struct id_set *set, uint64_t id)
 {
-    return set->capacity == 0 ? NULL : member_of(*find(set, id));
+    return set->capacity == 0 ? NULL : member_of(*find_slot(set, id));
 }
 
-/* At most three quarters full, so that probes stay short. */
-static bool make_room(struct id_set *set)
+/* Grow the table to keep it at most 3/4 full, so that probes stay short. */
+static bool grow_if_full(struct id_set *set)
 {
-    struct id_set made = {.capacity = set->capacity == 0 ? CAPACITY_MIN : 2 * set->capacity,
-                          .count = set->count};
+    struct id_set grown = {.capacity = set->capacity == 0 ? CAPACITY_MIN : 2 * set->capacity,
+                           .count = set->count};
 
     if ((set->count + 1) * 4 <= set->capacity * 3) {
         return true;
     }
-    made.slots = calloc(made.capacity, sizeof(*made.slots));
-    if (made.slots == NULL) {
+    grown.slots = calloc(grown.capacity, sizeof(*grown.slots));
+    if (grown.slots == NULL) {
         return false;
     }
     for (size_t i = 0; i < set->capacity; i++) {
-        if (i + AHEAD < set->capacity) {
-            __builtin_prefetch(member_of(set->slots[i + AHEAD])); /* of NULL, too */
+        if (i + PREFETCH_SLOTS < set->capacity) {
+            __builtin_prefetch(member_of(set->slots[i + PREFETCH_SLOTS])); /* NULL is harmless */
         }
         if (set->slots[i] != 0) {
-            put(&made, member_of(set->slots[i]));
+            put_member(&grown, member_of(set->slots[i]));
         }
     }
     free(set->slots);
-    *set = made;
+    *set = grown;
     return true;
 }
 
 bool id_set_add(struct id_set *set, uint64_t *member)
 {
-    if (!make_room(set)) {
+    if (!grow_if_full(set)) {
         return false;
     }
-    put(set, member);
+    put_member(set, member);
     set->count++;
     return true;
 }
@@ -89,10 +90,10 @@ bool id_set_add(struct id_set *set, uint64_t *member)
 void id_set_replace(struct id_set *set, uint64_t *member)
 {
     ALX_ASSERT(id_set_get(set, *member) != NULL);
-    put(set, member);
+    put_member(set, member);
 }
 
-/* Backward shift: no tombstones. */
+/* Backward-shift deletion: no tombstones. */
 void id_set_remove(struct id_set *set, uint64_t id)
 {
     size_t mask = set->capacity - 1, hole;
@@ -100,7 +101,7 @@ void id_set_remove(struct id_set *set, uint64_t id)
     if (id_set_get(set, id) == NULL) {
         return;
     }
-    hole = (size_t)(find(set, id) - set->slots);
+    hole = (size_t)(find_slot(set, id) - set->slots);
     for (size_t at = (hole + 1) & mask; set->slots[at] != 0; at = (at + 1) & mask) {
         size_t home = hash_u64(*member_of(set->slots[at])) & mask;
 

@@ -1,6 +1,7 @@
-/* Millions of structs, found by a 64-bit id that each has in itself. It takes half the memory of a map (map.h): a slot
- * has only the address of the id, and some bits of its hash. container_of() gives the struct.
- * Members are borrowed, and their ids stay as they are. Thread: one at a time; the owner locks. */
+/* Intrusive hash set for millions of structs, keyed by an embedded 64-bit id. It needs half the
+ * memory of a map (map.h): a slot holds only the id's address and a few hash bits. Use
+ * container_of() to get the struct. Members are borrowed, and their ids must not change. Thread:
+ * one at a time; the owner locks. */
 #ifndef ALX_BASE_ID_SET_H
 #define ALX_BASE_ID_SET_H
 
@@ -21,14 +22,16 @@ void id_set_deinit(struct id_set *set);
 
 /* NULL when absent. */
 uint64_t *id_set_get(const struct id_set *set, uint64_t id);
-/* No member has its id. False when memory runs out: the set is unchanged then. */
+/* Add @member, whose id must not be in the set. Returns false, with the set unchanged, if out of
+ * memory. */
 ALX_MUST_USE bool id_set_add(struct id_set *set, uint64_t *member);
-/* Takes the place of the member that has its id. */
+/* Replace the member that has the same id. */
 void id_set_replace(struct id_set *set, uint64_t *member);
 /* A no-op when absent. */
 void id_set_remove(struct id_set *set, uint64_t id);
 
-/* Start with *cursor = 0; NULL at the end. Meanwhile members may only be replaced. */
+/* Iterate, starting with *cursor = 0. Returns NULL at the end. Only id_set_replace() may modify the
+ * set during iteration. */
 uint64_t *id_set_next(const struct id_set *set, size_t *cursor);
 
 #endif

@@ -10,12 +10,13 @@
 
 #define ID_SEQUENCE_BITS 24
 #define ID_SEQUENCE_MASK 0xFFFFFFu
-/* Which file a worker has written through, as text: WriteResponse.contentHash, which a writer hands on
- * as CompleteFilePOptions.contentHash. For printf() and sscanf(). */
+/* printf()/sscanf() format that identifies the file a worker wrote through. It is sent in
+ * WriteResponse.contentHash, and the writer forwards it as CompleteFilePOptions.contentHash. */
 #define ID_WRITTEN "file:%" PRIu64
-/* No file has a block of this number. A worker that says it has it is where the file is being written. */
+/* Reserved sequence number. A worker reports this block to indicate that the file is being written
+ * there. */
 #define ID_SEQUENCE_WRITER 0xFFFFFEu
-/* How the hosts of simulated workers end. No real one does: RFC 6761, 6.4. */
+/* Host name suffix of simulated workers. No real host has it (RFC 6761, 6.4). */
 #define ID_SIMULATED_DOMAIN ".invalid"
 #define ID_CONTAINER_MAX ((1ull << 39) - 1) /* ids stay positive as int64 */
 

@@ -8,10 +8,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define COPY_BYTES 65536u     /* through memory */
-#define DATA_BYTES (1u << 20) /* between two looks for a hole */
-#define COPY_STEP_BYTES                                                                            \
-    (1ull << 30) /* by the kernel, which refuses what would pass the last offset */
+#define COPY_BYTES 65536u            /* buffer of a user-space copy */
+#define DATA_BYTES (1u << 20)        /* copied between checks for a hole */
+#define COPY_STEP_BYTES (1ull << 30) /* per kernel copy, which rejects offset overflow */
 
 ssize_t io_read(int fd, void *data, size_t bytes, uint64_t offset_bytes)
 {
@@ -93,7 +92,7 @@ uint64_t io_skip_hole(int fd, uint64_t offset_bytes, uint64_t end_bytes)
 {
     off_t data = lseek(fd, (off_t)offset_bytes, SEEK_DATA);
 
-    if (data < 0 && errno != ENXIO) { /* this file system does not tell: all is data */
+    if (data < 0 && errno != ENXIO) { /* SEEK_DATA is unsupported: assume no holes */
         return offset_bytes;
     }
     return data < 0 || (uint64_t)data > end_bytes ? end_bytes : (uint64_t)data;
@@ -119,7 +118,7 @@ bool io_can_be_written(int fd, bool unknown)
     if (fcntl(fd, F_SETLEASE, F_RDLCK) != 0) {
         return errno == EAGAIN || unknown;
     }
-    (void)fcntl(fd, F_SETLEASE, F_UNLCK); /* our own */
+    (void)fcntl(fd, F_SETLEASE, F_UNLCK); /* release the lease just taken */
     return false;
 }
 

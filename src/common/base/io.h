@@ -1,5 +1,5 @@
-/* What read(2), write(2) and mkdir(2) leave to their callers: to go on after a signal and after a part.
- * Errors are -1 or false, with errno. */
+/* Wrappers for read(2), write(2) and mkdir(2) that handle EINTR and partial results. On error they
+ * return -1 or false and set errno. */
 #ifndef ALX_BASE_IO_H
 #define ALX_BASE_IO_H
 
@@ -11,12 +11,12 @@
 
 #include "common/base/status.h"
 
-/* An offset: where the descriptor stands. Pipes and sockets have no other. */
+/* As an offset: use the current file position. Required for pipes and sockets. */
 #define IO_NEXT UINT64_MAX
 
-/* Returns fewer than @bytes only where the file ends. */
+/* Returns fewer than @bytes only at EOF. */
 ALX_MUST_USE ssize_t io_read(int fd, void *data, size_t bytes, uint64_t offset_bytes);
-/* Exactly @bytes. @name: of the file, for the error. DATA_LOSS: it ends before. */
+/* Read exactly @bytes. @name is the file name for error messages. DATA_LOSS: premature EOF. */
 ALX_MUST_USE enum alx_code io_read_all(int fd, void *data, size_t bytes, uint64_t offset_bytes,
                                        const char *name, struct alx_error *err);
 /* @bytes: 1 or more. */
@@ -24,22 +24,21 @@ static inline bool io_is_zeros(const char *data, size_t bytes)
 {
     return data[0] == 0 && memcmp(data, data + 1, bytes - 1) == 0;
 }
-/* All of it, or false. */
+/* Write all @bytes, or return false. */
 ALX_MUST_USE bool io_write(int fd, const void *data, size_t bytes, uint64_t offset_bytes);
-/* From one file into another, by the file system itself where it can. Returns fewer than @bytes only
- * where @from ends. */
+/* Copy between files, in the kernel if possible. Returns fewer than @bytes only at EOF of @from. */
 ALX_MUST_USE ssize_t io_copy(int from, uint64_t from_offset_bytes, int to, uint64_t to_offset_bytes,
                              size_t bytes);
-/* Where the next data in [@offset_bytes, @end_bytes) begin; @end_bytes when all of it is a hole. Where
- * they end is not asked: on a tmpfs that takes as long as they are. Moves the place where the descriptor
- * stands. */
+/* Return the start of the next data in [@offset_bytes, @end_bytes), or @end_bytes if the range is a
+ * hole. Does not look for the end of the data, which takes linear time on tmpfs. Changes the file
+ * position. */
 uint64_t io_skip_hole(int fd, uint64_t offset_bytes, uint64_t end_bytes);
-/* As io_copy(), between the same offsets of both files, but holes of some MiB stay holes where @to has
- * none of these bytes yet. False, with errno: it failed. */
+/* Like io_copy() with the same offset in both files, but preserve holes of a few MiB or more if @to
+ * has no data there yet. Returns false and sets errno on failure. */
 ALX_MUST_USE bool io_copy_data(int from, int to, uint64_t offset_bytes, uint64_t end_bytes);
-/* Can anybody write to the file, through a descriptor or a mapping? @fd: opened for reading alone. The
- * caller's process ignores SIGIO (daemon_init()). @unknown: the answer where the file system cannot
- * tell. */
+/* Return true if the file is open for writing anywhere, by descriptor or mapping. Returns @unknown
+ * if the file system cannot determine that. @fd must be read-only, and the process must ignore
+ * SIGIO (daemon_init()). */
 bool io_can_be_written(int fd, bool unknown);
 
 /* Make @path and the directories above it that are missing, with mode 0755 (less the umask).

@@ -1,9 +1,8 @@
-/* Memory for bytes that are read from files and sockets or written to them.
+/* Buffers for file and socket I/O.
  *
- * It begins at a page, as the pages of files do. The kernel copies with one instruction, and many
- * processors (AMD's Zen 3 and 4) run that at a fifth of its speed when the destination lies a few
- * bytes further into its page than the source does into its own: 16 bytes, as everything large that
- * malloc() gives out. */
+ * They are page-aligned, like the page cache. The kernel copies with a single instruction, which
+ * many CPUs (AMD Zen 3 and 4) run at a fifth of its speed if the destination's page offset is a few
+ * bytes above the source's. Large malloc() blocks have an offset of 16 bytes. */
 #ifndef ALX_IO_MEMORY_H
 #define ALX_IO_MEMORY_H
 
@@ -15,7 +14,7 @@
 #define IO_MEMORY_ALIGN 4096u
 #define IO_MEMORY_HUGE_BYTES (2u << 20)
 
-/* NULL: no memory. Given back with free(). */
+/* Returns NULL if out of memory. Release with free(). */
 static inline void *io_memory_new(size_t bytes)
 {
     if (bytes > SIZE_MAX - IO_MEMORY_ALIGN) {
@@ -25,14 +24,15 @@ static inline void *io_memory_new(size_t bytes)
     return aligned_alloc(IO_MEMORY_ALIGN, bytes == 0 ? IO_MEMORY_ALIGN : bytes);
 }
 
-/* The same for what is kept, and often read or written by O_DIRECT: in huge pages, where the kernel gives them. It
- * pins each page of such a call, and names each to the disk. @bytes: a multiple of IO_MEMORY_HUGE_BYTES. */
+/* Allocate a long-lived buffer for O_DIRECT, in huge pages if available: the kernel pins each page
+ * of such a call and passes it to the disk separately. @bytes must be a multiple of
+ * IO_MEMORY_HUGE_BYTES. */
 static inline void *io_memory_new_huge(size_t bytes)
 {
     void *memory = aligned_alloc(IO_MEMORY_HUGE_BYTES, bytes);
 
     if (memory != NULL) {
-        (void)madvise(memory, bytes, MADV_HUGEPAGE); /* without them it is only slower */
+        (void)madvise(memory, bytes, MADV_HUGEPAGE); /* best effort */
     }
     return memory;
 }

@@ -1,12 +1,12 @@
-/* One function for each rule of the grammar. Each takes what it needs from the rest of the stream, or fails.
- * Counts are never believed: what they announce has to be there before there is memory for it. */
+/* Recursive-descent parser with one function per grammar rule. Counts are untrusted: memory is
+ * allocated only if the input is long enough to hold that many items. */
 #include "common/base/java_object.h"
 
 #include <string.h>
 
 #define MAGIC 0xaced0005u /* and version 5 */
 #define FIRST_HANDLE 0x7e0000u
-#define DEPTH_MAX 32 /* objects in objects, and classes above classes */
+#define DEPTH_MAX 32 /* of nested objects and of superclasses */
 
 enum { /* TC_... */
        NULL_REFERENCE = 0x70,
@@ -39,10 +39,10 @@ struct class_description {
     uint8_t flags;
     struct field_description *fields;
     size_t fields_count;
-    const struct class_description *above;
+    const struct class_description *superclass;
 };
 
-/* What later parts of the stream refer to: a class description or a value. */
+/* Target of a back reference: a class description or a value. */
 struct handle {
     const struct class_description *description;
     const struct java_value *value;
@@ -66,7 +66,7 @@ static enum alx_code malformed(struct reader *reader, const char *what)
     return alx_fail(reader->err, ALX_INVALID_ARGUMENT, "a serialised Java object: %s", what);
 }
 
-static enum alx_code no_room(struct reader *reader)
+static enum alx_code fail_too_large(struct reader *reader)
 {
     return alx_fail(reader->err, ALX_RESOURCE_EXHAUSTED, "a serialised Java object is too large");
 }
@@ -74,7 +74,7 @@ static enum alx_code no_room(struct reader *reader)
 static enum alx_code read_bytes(struct reader *reader, uint64_t count, const uint8_t **out)
 {
     if (count > (uint64_t)(reader->end - reader->at)) {
-        return malformed(reader, "it is cut off");
+        return malformed(reader, "it is truncated");
     }
     *out = reader->at;
     reader->at += count;
@@ -94,8 +94,8 @@ static enum alx_code read_number(struct reader *reader, unsigned bytes, uint64_t
     return code;
 }
 
-/* One character of Java's modified UTF-8: a UTF-16 unit. Returns its length, 0 if it is none. */
-static size_t take_unit(const uint8_t *at, size_t left, uint32_t *out_unit)
+/* Decode one UTF-16 unit from Java's modified UTF-8. Returns its length, or 0 if invalid. */
+static size_t decode_unit(const uint8_t *at, size_t left, uint32_t *out_unit)
 {
     if (at[0] < 0x80) {
         *out_unit = at[0];
@@ -103,7 +103,7 @@ static size_t take_unit(const uint8_t *at, size_t left, uint32_t *out_unit)
     }
     if ((at[0] & 0xe0) == 0xc0 && left >= 2 && (at[1] & 0xc0) == 0x80) {
         *out_unit = (at[0] & 0x1fu) << 6 | (at[1] & 0x3fu);
-        return *out_unit < 0x80 ? 0 : 2; /* C0 80 is a NUL: no text of ours has one */
+        return *out_unit < 0x80 ? 0 : 2; /* reject C0 80, the encoding of NUL */
     }
     if ((at[0] & 0xf0) == 0xe0 && left >= 3 && (at[1] & 0xc0) == 0x80 && (at[2] & 0xc0) == 0x80) {
         *out_unit = (at[0] & 0x0fu) << 12 | (at[1] & 0x3fu) << 6 | (at[2] & 0x3fu);
@@ -112,7 +112,7 @@ static size_t take_unit(const uint8_t *at, size_t left, uint32_t *out_unit)
     return 0;
 }
 
-/* Only pairs of surrogates are written otherwise than in UTF-8: six bytes instead of four. */
+/* Convert to UTF-8. Only surrogate pairs differ: they take six bytes instead of four. */
 static enum alx_code read_text(struct reader *reader, uint64_t length, const char **out)
 {
     const uint8_t *from = NULL;
@@ -120,15 +120,15 @@ static enum alx_code read_text(struct reader *reader, uint64_t length, const cha
     char *text = code == ALX_OK ? arena_alloc(reader->arena, length + 1) : NULL, *to = text;
 
     if (text == NULL) {
-        return code == ALX_OK ? no_room(reader) : code;
+        return code == ALX_OK ? fail_too_large(reader) : code;
     }
     for (size_t done = 0; done < length;) {
         uint32_t unit, low = 0;
-        size_t bytes = take_unit(from + done, length - done, &unit);
+        size_t bytes = decode_unit(from + done, length - done, &unit);
         size_t more = 0;
 
         if (bytes == 3 && unit >= 0xd800 && unit < 0xdc00 && done + 3 < length) {
-            more = take_unit(from + done + 3, length - done - 3, &low);
+            more = decode_unit(from + done + 3, length - done - 3, &low);
         }
         if (more == 3 && low >= 0xdc00 && low < 0xe000) {
             unit = 0x10000 + ((unit - 0xd800) << 10) + (low - 0xdc00);
@@ -138,7 +138,7 @@ static enum alx_code read_text(struct reader *reader, uint64_t length, const cha
             *to++ = (char)(0x80 | (unit & 0x3f));
             done += 6;
         } else if (bytes == 0 || (unit >= 0xd800 && unit < 0xe000)) {
-            return malformed(reader, "a text is not one");
+            return malformed(reader, "invalid string encoding");
         } else {
             memcpy(to, from + done, bytes);
             to += bytes;
@@ -160,7 +160,7 @@ static enum alx_code read_short_text(struct reader *reader, const char **out)
 
 /* --- Handles --- */
 
-/* The next thing that can be referred to. Each took three bytes at least, so there is room. */
+/* Assign the next handle. Each takes at least three input bytes, so the table is large enough. */
 static enum alx_code add_handle(struct reader *reader, struct handle handle)
 {
     if (reader->handles_count == reader->handles_max) {
@@ -177,7 +177,7 @@ static enum alx_code read_handle(struct reader *reader, struct handle *out)
 
     if (code == ALX_OK &&
         (number < FIRST_HANDLE || number - FIRST_HANDLE >= reader->handles_count)) {
-        return malformed(reader, "it refers to what was not there yet");
+        return malformed(reader, "invalid back reference");
     }
     if (code == ALX_OK) {
         *out = reader->handles[number - FIRST_HANDLE];
@@ -185,12 +185,12 @@ static enum alx_code read_handle(struct reader *reader, struct handle *out)
     return code;
 }
 
-/* @fields, items and the like stay as they are: zeros. */
+/* Allocate a zeroed value of @kind. */
 static enum alx_code new_value(struct reader *reader, enum java_kind kind, struct java_value **out)
 {
     *out = arena_zalloc(reader->arena, sizeof(**out));
     if (*out == NULL) {
-        return no_room(reader);
+        return fail_too_large(reader);
     }
     (*out)->kind = kind;
     return ALX_OK;
@@ -241,14 +241,14 @@ static enum alx_code read_fields_description(struct reader *reader,
     enum alx_code code = read_number(reader, 2, &count);
 
     if (code == ALX_OK && count > (uint64_t)(reader->end - reader->at) / 3) {
-        return malformed(reader, "it is cut off");
+        return malformed(reader, "it is truncated");
     }
     if (code != ALX_OK) {
         return code;
     }
     description->fields = arena_alloc(reader->arena, count * sizeof(*description->fields));
     if (description->fields == NULL) {
-        return no_room(reader);
+        return fail_too_large(reader);
     }
     while (code == ALX_OK && description->fields_count < count) {
         code = read_field_description(reader, &description->fields[description->fields_count++]);
@@ -264,7 +264,7 @@ static enum alx_code read_new_description(struct reader *reader,
     enum alx_code code;
 
     if (description == NULL) {
-        return no_room(reader);
+        return fail_too_large(reader);
     }
     *out_description = description;
     code = read_short_text(reader, &description->name);
@@ -280,10 +280,10 @@ static enum alx_code read_new_description(struct reader *reader,
     if (code == ALX_OK && end != END_BLOCK_DATA) {
         return malformed(reader, "a class with annotations");
     }
-    return code == ALX_OK ? read_description(reader, &description->above) : code;
+    return code == ALX_OK ? read_description(reader, &description->superclass) : code;
 }
 
-/* NULL: there is no class above. */
+/* Yields NULL if there is no superclass. */
 static enum alx_code read_description(struct reader *reader,
                                       const struct class_description **out_description)
 {
@@ -353,10 +353,10 @@ static enum alx_code read_field(struct reader *reader, uint8_t type, const struc
     return ALX_OK;
 }
 
-/* What a class wrote by itself, up to the end that it marks: bytes, which only it understands, and objects. */
-static enum alx_code read_written(struct reader *reader, struct java_value *object)
+/* Read a class's custom data up to its end marker: opaque bytes and objects. */
+static enum alx_code read_custom_data(struct reader *reader, struct java_value *object)
 {
-    size_t room = object->items_count;
+    size_t capacity = object->items_count;
     enum alx_code code = ALX_OK;
 
     while (code == ALX_OK) {
@@ -374,13 +374,13 @@ static enum alx_code read_written(struct reader *reader, struct java_value *obje
             code = code == ALX_OK ? read_bytes(reader, length, &bytes) : code;
             continue;
         }
-        if (object->items_count == room) {
+        if (object->items_count == capacity) {
             const struct java_value **items;
 
-            room = room == 0 ? 4 : 2 * room;
-            items = arena_alloc(reader->arena, room * sizeof(*items));
+            capacity = capacity == 0 ? 4 : 2 * capacity;
+            items = arena_alloc(reader->arena, capacity * sizeof(*items));
             if (items == NULL) {
-                return no_room(reader);
+                return fail_too_large(reader);
             }
             if (object->items_count > 0) {
                 memcpy(items, object->items, object->items_count * sizeof(*items));
@@ -393,7 +393,7 @@ static enum alx_code read_written(struct reader *reader, struct java_value *obje
     return code;
 }
 
-/* The classes of an object, the highest first: so its data lie. */
+/* Read the object's data in stream order, topmost superclass first. */
 static enum alx_code read_object_data(struct reader *reader,
                                       const struct class_description *description,
                                       struct java_value *object)
@@ -402,7 +402,7 @@ static enum alx_code read_object_data(struct reader *reader,
     size_t classes_count = 0, fields_count = 0;
     enum alx_code code = ALX_OK;
 
-    for (; description != NULL; description = description->above) {
+    for (; description != NULL; description = description->superclass) {
         if (classes_count == DEPTH_MAX) {
             return malformed(reader, "it is nested too deeply");
         }
@@ -413,11 +413,11 @@ static enum alx_code read_object_data(struct reader *reader,
         fields_count += description->fields_count;
     }
     if (fields_count > (size_t)(reader->end - reader->at)) {
-        return malformed(reader, "it is cut off");
+        return malformed(reader, "it is truncated");
     }
     object->fields = arena_alloc(reader->arena, fields_count * sizeof(*object->fields));
     if (object->fields == NULL) {
-        return no_room(reader);
+        return fail_too_large(reader);
     }
     while (code == ALX_OK && classes_count-- > 0) {
         const struct class_description *own = classes[classes_count];
@@ -432,7 +432,7 @@ static enum alx_code read_object_data(struct reader *reader,
             }
         }
         if (code == ALX_OK && (own->flags & HAS_WRITTEN) != 0) {
-            code = read_written(reader, object);
+            code = read_custom_data(reader, object);
         }
     }
     return code;
@@ -491,7 +491,7 @@ static enum alx_code read_array(struct reader *reader, const struct java_value *
     enum alx_code code = read_class(reader, &description);
 
     if (code == ALX_OK && strcmp(description->name, "[B") != 0) {
-        return malformed(reader, "an array of something else than bytes");
+        return malformed(reader, "an array that is not a byte array");
     }
     code = code == ALX_OK ? new_object(reader, JAVA_BYTES, NULL, &value) : code;
     code = code == ALX_OK ? read_number(reader, 4, &count) : code;
@@ -579,11 +579,11 @@ enum alx_code java_object_read(const uint8_t *data, size_t length, struct arena 
     enum alx_code code = read_number(&reader, 4, &magic);
 
     if (code == ALX_OK && magic != MAGIC) {
-        return malformed(&reader, "these bytes are none");
+        return malformed(&reader, "bad magic number");
     }
     reader.handles = arena_alloc(arena, reader.handles_max * sizeof(*reader.handles));
     if (reader.handles == NULL) {
-        return no_room(&reader);
+        return fail_too_large(&reader);
     }
     code = code == ALX_OK ? read_value(&reader, out_object) : code;
     if (code == ALX_OK &&

@@ -1,7 +1,6 @@
-/* Reads what a Java program has serialised (Java Object Serialization Specification, chapter 6). Nothing of
- * it is run: a class is only a name with fields. What no message to us contains is refused: objects that write
- * themselves (Externalizable), proxies, and arrays of anything but bytes.
- * Thread: safe from any thread. */
+/* Parser for serialised Java objects (Java Object Serialization Specification, chapter 6). No code
+ * is run: a class is only a name with fields. Features that no message to us uses are rejected:
+ * Externalizable objects, proxies, and arrays other than byte arrays. Thread: any. */
 #ifndef ALX_BASE_JAVA_OBJECT_H
 #define ALX_BASE_JAVA_OBJECT_H
 
@@ -20,8 +19,8 @@ enum java_kind {
     JAVA_OBJECT,
 };
 
-/* One value of the stream; the same one where the stream refers back to it. So an object may contain itself:
- * follow only what you know. */
+/* A value in the stream. Back references share the value, so the graph may have cycles: follow only
+ * known fields. */
 struct java_value {
     enum java_kind kind;
     const char
@@ -30,8 +29,8 @@ struct java_value {
     const char *text; /* JAVA_STRING and JAVA_ENUM: UTF-8 */
     const uint8_t *bytes; /* JAVA_BYTES */
     size_t bytes_count;
-    /* JAVA_OBJECT: the fields of all its classes, and what its classes wrote beside them, in order; of a
-     * collection these are its elements. NULL stands for null. */
+    /* JAVA_OBJECT: the fields of all its classes, and the objects in their custom data, in order
+     * (for a collection, its elements). NULL represents null. */
     struct java_field *fields;
     size_t fields_count;
     const struct java_value **items;
@@ -43,16 +42,16 @@ struct java_field {
     const struct java_value *value; /* NULL: null */
 };
 
-/* The only object of the stream of @length bytes at @data. It lives as long as @arena, whose limit is also that of
- * its memory: some hundred times @length, where somebody tries to make it large.
+/* Parse a stream that holds exactly one object. The result lives in @arena, whose limit bounds
+ * memory use: hostile input can need several hundred times @length.
  *
- * INVALID_ARGUMENT    these are not serialised objects, or of a kind that is refused
+ * INVALID_ARGUMENT    malformed or unsupported input
  * RESOURCE_EXHAUSTED  @arena is full */
 ALX_MUST_USE enum alx_code java_object_read(const uint8_t *data, size_t length, struct arena *arena,
                                             const struct java_value **out_object,
                                             struct alx_error *err);
 
-/* A field of an object, or NULL: it has none of that name and kind, or it is null. */
+/* Return the field with @name and @kind, or NULL if it is missing or null. */
 const struct java_value *java_object_field(const struct java_value *object, const char *name,
                                            enum java_kind kind);
 

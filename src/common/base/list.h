@@ -49,7 +49,7 @@ static inline void list_remove(struct list_node *node)
     list_init(node);
 }
 
-/* The first node, taken off the list; NULL when it is empty. */
+/* Remove and return the first node, or NULL if the list is empty. */
 static inline struct list_node *list_pop_front(struct list_node *head)
 {
     struct list_node *node = head->next;

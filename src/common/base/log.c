@@ -24,7 +24,7 @@
 #define REQUEST_BYTES 32 /* " request=" and 16 digits */
 #define TEXT_BYTES 512
 #define TEXT_BUFFERS 4
-#define LOOK_MS 200 /* for the log's file */
+#define ROTATION_CHECK_MS 200 /* interval between checks for external rotation */
 
 static _Atomic int log_fd = STDERR_FILENO;
 static _Atomic int log_level = LOG_LEVEL_INFO;
@@ -56,7 +56,7 @@ enum alx_code log_open(const char *path, enum log_level level, struct alx_error 
     return ALX_OK;
 }
 
-/* Standard output and error, where they are the log's old file: what programs say there goes with the log. */
+/* Redirect stdout and stderr to @to if they refer to the old log file. */
 static void move_output(int to)
 {
     struct stat old, output;
@@ -66,7 +66,7 @@ static void move_output(int to)
     }
     for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO; fd++) {
         if (fstat(fd, &output) == 0 && output.st_dev == old.st_dev && output.st_ino == old.st_ino) {
-            (void)dup2(to, fd); /* on failure it stays with the old file */
+            (void)dup2(to, fd); /* on failure, keep the old file */
         }
     }
 }
@@ -80,13 +80,13 @@ void log_reopen(void)
 
     if (fd >= 0) {
         move_output(fd);
-        /* dup3 keeps the number: a thread in the middle of a write never meets a closed one. */
-        (void)dup3(fd, atomic_load(&log_fd), O_CLOEXEC); /* on failure the old file goes on */
-        (void)close(fd);                                 /* a second name of an open file */
+        /* dup3() keeps the descriptor number, so a concurrent write never sees a closed one. */
+        (void)dup3(fd, atomic_load(&log_fd), O_CLOEXEC); /* on failure, keep the old file */
+        (void)close(fd);                                 /* only a duplicate */
     }
 }
 
-/* --- Its file --- */
+/* --- Rotation --- */
 
 static struct {
     _Atomic uint64_t limit_bytes, written_bytes;
@@ -104,7 +104,7 @@ bool log_file_is_at(const char *path, int fd)
 
 void log_file_adopt(const char *path)
 {
-    struct alx_error ignored; /* what cannot be opened stays as it is */
+    struct alx_error ignored; /* on failure, keep logging to stderr */
 
     if (log_file_is_at(path, STDERR_FILENO)) {
         (void)!log_open(path, log_get_level(), &ignored);
@@ -121,7 +121,7 @@ static uint64_t size_of_log(void)
 void log_file_limit(uint64_t file_bytes, unsigned old_files)
 {
     if (log_path[0] == '\0') {
-        return; /* whoever gave us standard error looks after it */
+        return; /* the parent process manages stderr */
     }
     log_size.old_files = old_files;
     atomic_store(&log_size.written_bytes, size_of_log());
@@ -144,14 +144,15 @@ bool log_file_put_aside(const char *path, unsigned old_files)
     return good;
 }
 
-/* Another mount of this host that writes to the file, too, may have put it aside, or logrotate(8). Who goes on there
- * writes what nobody sees, and in the end what is deleted. */
-static void follow_file(void)
+/* Reopen the log if it was rotated by logrotate(8) or by another mount on this host that shares the
+ * file. Otherwise we would keep writing to a renamed, and eventually deleted, file. */
+static void reopen_if_rotated(void)
 {
-    static _Atomic long long looked_ms;
+    static _Atomic long long checked_ms;
 
     if (atomic_load_explicit(&log_size.limit_bytes, memory_order_relaxed) == 0 ||
-        !log_every(&looked_ms, LOOK_MS) || log_file_is_at(log_path, atomic_load(&log_fd)) ||
+        !log_every(&checked_ms, ROTATION_CHECK_MS) ||
+        log_file_is_at(log_path, atomic_load(&log_fd)) ||
         atomic_flag_test_and_set(&log_size.busy)) {
         return;
     }
@@ -160,9 +161,10 @@ static void follow_file(void)
     atomic_flag_clear(&log_size.busy);
 }
 
-/* Several mounts of a host write to one file. Who has its lock puts it aside, unless another one has done it. Nobody
- * waits for the lock: any reader of the file could hold it. False: try again later. */
-static bool put_log_aside(void)
+/* Rotate the log unless another process already has. Mounts on one host share the file, so take its
+ * lock, but without blocking: any reader of the file could hold it. Returns false if the caller
+ * should retry later. */
+static bool rotate_log(void)
 {
     int fd = atomic_load(&log_fd);
     bool good;
@@ -171,7 +173,7 @@ static bool put_log_aside(void)
         return false;
     }
     good = !log_file_is_at(log_path, fd) || log_file_put_aside(log_path, log_size.old_files);
-    (void)flock(fd, LOCK_UN); /* a child may have the descriptor, too, and would keep the lock */
+    (void)flock(fd, LOCK_UN); /* a child may share the descriptor and would keep the lock */
     return good;
 }
 
@@ -183,11 +185,11 @@ static void note_written(size_t bytes)
         atomic_flag_test_and_set(&log_size.busy)) {
         return;
     }
-    if (atomic_load(&log_size.written_bytes) >= limit) { /* else another thread was faster */
-        bool good = put_log_aside();
+    if (atomic_load(&log_size.written_bytes) >= limit) { /* unless another thread just rotated */
+        bool good = rotate_log();
 
         log_reopen();
-        /* On failure it goes on to grow, and is tried again after as much: not with each line. */
+        /* On failure, retry after another @limit bytes rather than on every line. */
         atomic_store(&log_size.written_bytes, good ? size_of_log() : 0);
     }
     atomic_flag_clear(&log_size.busy);
@@ -205,7 +207,7 @@ enum log_level log_get_level(void)
 
 bool log_level_parse(const char *text, enum log_level *out_level)
 {
-    /* The further levels of log4j. */
+    /* Map log4j's additional levels. */
     if (strcasecmp(text, "TRACE") == 0 || strcasecmp(text, "ALL") == 0) {
         text = "DEBUG";
     } else if (strcasecmp(text, "FATAL") == 0) {
@@ -252,8 +254,8 @@ void log_write(enum log_level level, const char *file, int line, const char *for
     }
     text[used++] = '\n';
     log_kept_add(text, (size_t)used);
-    follow_file();
-    /* A log that cannot be written must not stop the server: the line is lost. */
+    reopen_if_rotated();
+    /* A write error must not stop the server: drop the line. */
     if (write(atomic_load(&log_fd), text, (size_t)used) > 0) {
         note_written((size_t)used);
     }
@@ -281,7 +283,7 @@ bool log_some(struct log_rate *rate)
     }
     left_out = atomic_exchange(&rate->left_out, 0);
     if (left_out > 0) {
-        LOG_WARN("event=lines_left_out count=%u action=see_next_line", left_out);
+        LOG_WARN("event=lines_suppressed count=%u action=see_next_line", left_out);
     }
     return true;
 }
@@ -289,8 +291,8 @@ bool log_some(struct log_rate *rate)
 const char *log_text(const char *text)
 {
     static _Thread_local char buffers[TEXT_BUFFERS][TEXT_BYTES];
-    static _Thread_local unsigned turn;
-    char *out = buffers[turn++ % TEXT_BUFFERS];
+    static _Thread_local unsigned next_buffer;
+    char *out = buffers[next_buffer++ % TEXT_BUFFERS];
     size_t used = 0;
 
     if (text == NULL) {

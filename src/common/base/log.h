@@ -1,8 +1,8 @@
-/* Levelled, structured log: one line an event, `event=load_failed block=.. code=.. action=retry`.
- * The layer that decides what happens next logs an error, once. ERROR asks for a human, WARN was
- * handled, INFO is a change of state; what happens per request is a counter.
- * A line that is written for a request ends with its number, `request=..` (trace.h).
- * Thread: any. A line is written with one write(2), so lines never mix. */
+/* Levelled, structured log, one line per event: `event=load_failed block=.. code=.. action=retry`.
+ * The layer that decides what happens next logs an error, once. ERROR needs an operator, WARN was
+ * handled, INFO is a change of state; per-request events are counters. A line written on behalf of
+ * a request ends with its id, `request=..` (trace.h). Thread: any. Each line is one write(2), so
+ * lines never interleave. */
 #ifndef ALX_BASE_LOG_H
 #define ALX_BASE_LOG_H
 
@@ -25,12 +25,12 @@ const char *log_level_name(enum log_level level);
 void log_write(enum log_level level, const char *file, int line, const char *format, ...)
     ALX_PRINTF(4, 5);
 
-/* True at most once per @interval_ms, to limit repeated lines. @last_ms: a static of the call site that
- * begins as 0. */
+/* Rate limit: return true at most once per @interval_ms. @last_ms is a zero-initialised static at
+ * the call site. */
 bool log_every(_Atomic long long *last_ms, long long interval_ms);
 
-/* For lines of which there may be thousands a second: true for the first LOG_RATE_LINES in a minute. How many were not
- * written is written later. @rate: a static of the call site that begins as zeros. */
+/* Rate limit for bursts: return true for the first LOG_RATE_LINES lines of each minute. The number
+ * of suppressed lines is logged later. @rate is a zero-initialised static at the call site. */
 #define LOG_RATE_LINES 30u
 struct log_rate {
     _Atomic long long since_ms;
@@ -38,8 +38,8 @@ struct log_rate {
 };
 bool log_some(struct log_rate *rate);
 
-/* Text made by a peer or found on a disk, with control characters and quotes escaped and the end
- * cut, in a buffer of the calling thread (four in rotation). */
+/* Escape control characters and quotes in untrusted text, and truncate it. Returns one of four
+ * rotating thread-local buffers. */
 const char *log_text(const char *text);
 
 #define LOG_AT(level, ...)                                                                         \

@@ -1,20 +1,20 @@
-/* The files of logs: where they are, and how large they grow. Thread: any. */
+/* Log file rotation. Thread: any. */
 #ifndef ALX_BASE_LOG_FILE_H
 #define ALX_BASE_LOG_FILE_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A daemon is mostly started with standard error in a file. If that is the one at @path, the log is a file from now on,
- * as after log_open(): it can be opened again and put aside, and standard output and error go with it. */
+/* Adopt stderr as the log file if it is redirected to @path, as is usual for daemons. As after
+ * log_open(), the log can then be reopened and rotated; stdout and stderr follow it. */
 void log_file_adopt(const char *path);
-/* Once the log's file has @file_bytes, it becomes PATH.1, that PATH.2 ... The oldest of @old_files goes; with
- * none of them, what was written. @file_bytes 0: it grows. */
+/* Rotate the log when it reaches @file_bytes (0: never): PATH becomes PATH.1, PATH.1 becomes
+ * PATH.2, and so on. At most @old_files are kept; with 0 the log is discarded. */
 void log_file_limit(uint64_t file_bytes, unsigned old_files);
 
-/* The same at once, of any file. False: a file could not be renamed (errno). */
+/* Rotate any file now. Returns false and sets errno if a rename fails. */
 bool log_file_put_aside(const char *path, unsigned old_files);
-/* Is @fd the file that is at @path now? Somebody may have put it aside, such as logrotate(8). */
+/* Return true if @fd is still the file at @path, which logrotate(8) may have renamed. */
 bool log_file_is_at(const char *path, int fd);
 
 #endif

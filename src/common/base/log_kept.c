@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The newest lines, in a ring. The lock is free in a child that was forked, whoever held it. */
+/* Ring buffer of recent lines. A forked child always finds the lock released. */
 static struct {
     pthread_mutex_t lock;
     char *data; /* NULL: nothing is kept */
@@ -40,7 +40,7 @@ enum alx_code log_keep(size_t bytes, struct alx_error *err)
 void log_kept_add(const char *line, size_t bytes)
 {
     if (kept.data == NULL) {
-        return; /* as from the start on */
+        return; /* disabled; fixed at startup */
     }
     lock_kept();
     for (size_t done = 0; done < bytes;) {
@@ -72,7 +72,7 @@ bool log_kept(struct buf *out, uint64_t *out_dropped_bytes)
         whole = buf_append(out, kept.data, kept.written_bytes);
     }
     unlock_kept();
-    /* The first line is cut. */
+    /* Drop the first line, which is partly overwritten. */
     for (; whole && *out_dropped_bytes > 0 && begin + skipped < out->length_bytes; skipped++) {
         if (out->data[begin + skipped] == '\n') {
             skipped++;

@@ -41,7 +41,7 @@ struct map_text {
     size_t bytes;
 };
 
-#define NOWHERE SIZE_MAX
+#define NO_SLOT SIZE_MAX
 
 void map_deinit(struct map *map)
 {
@@ -80,14 +80,14 @@ static bool same_text(struct map_slot slot, struct map_slot wanted)
            (wanted.text == NULL || memcmp(slot.text, wanted.text, wanted.text_bytes) == 0);
 }
 
-static size_t find(const struct map *map, struct map_slot wanted)
+static size_t find_slot(const struct map *map, struct map_slot wanted)
 {
     if (map->capacity == 0) {
-        return NOWHERE;
+        return NO_SLOT;
     }
     for (size_t i = home_of(map, wanted);; i = (i + 1) & (map->capacity - 1)) {
         if (map->pairs[i].value == NULL) {
-            return NOWHERE;
+            return NO_SLOT;
         }
         if (map->pairs[i].key == wanted.key && same_text(slot_at(map, i), wanted)) {
             return i;
@@ -95,11 +95,11 @@ static size_t find(const struct map *map, struct map_slot wanted)
     }
 }
 
-static void *get(const struct map *map, struct map_slot wanted)
+static void *get_value(const struct map *map, struct map_slot wanted)
 {
-    size_t at = find(map, wanted);
+    size_t at = find_slot(map, wanted);
 
-    return at != NOWHERE ? map->pairs[at].value : NULL;
+    return at != NO_SLOT ? map->pairs[at].value : NULL;
 }
 
 static void insert(struct map *map, struct map_slot entry)
@@ -113,53 +113,53 @@ static void insert(struct map *map, struct map_slot entry)
     map->count++;
 }
 
-/* At most three quarters full, so that linear probes stay short. */
-static bool make_room(struct map *map, bool for_text)
+/* Grow the table to keep it at most 3/4 full, so that linear probes stay short. */
+static bool reserve_slot(struct map *map, bool for_text)
 {
     bool full = (map->count + 1) * 4 > map->capacity * 3, texts = for_text || map->texts != NULL;
-    struct map made = {.capacity = map->capacity == 0 ? CAPACITY_MIN : map->capacity << full};
+    struct map grown = {.capacity = map->capacity == 0 ? CAPACITY_MIN : map->capacity << full};
 
     if (!full && texts == (map->texts != NULL)) {
         return true;
     }
-    made.pairs = calloc(made.capacity, sizeof(*made.pairs));
-    made.texts = texts ? calloc(made.capacity, sizeof(*made.texts)) : NULL;
-    if (made.pairs == NULL || (texts && made.texts == NULL)) {
-        map_deinit(&made);
+    grown.pairs = calloc(grown.capacity, sizeof(*grown.pairs));
+    grown.texts = texts ? calloc(grown.capacity, sizeof(*grown.texts)) : NULL;
+    if (grown.pairs == NULL || (texts && grown.texts == NULL)) {
+        map_deinit(&grown);
         return false;
     }
     for (size_t i = 0; i < map->capacity; i++) {
         if (map->pairs[i].value != NULL) {
-            insert(&made, slot_at(map, i));
+            insert(&grown, slot_at(map, i));
         }
     }
     map_deinit(map);
-    *map = made;
+    *map = grown;
     return true;
 }
 
-static bool put(struct map *map, struct map_slot entry)
+static bool put_entry(struct map *map, struct map_slot entry)
 {
-    size_t at = find(map, entry);
+    size_t at = find_slot(map, entry);
 
-    if (at != NOWHERE) {
+    if (at != NO_SLOT) {
         set_slot(map, at, entry);
         return true;
     }
-    if (!make_room(map, entry.text != NULL)) {
+    if (!reserve_slot(map, entry.text != NULL)) {
         return false;
     }
     insert(map, entry);
     return true;
 }
 
-/* Backward shift: no tombstones, so a map that lives for years does not slow down. */
-static void *take(struct map *map, struct map_slot wanted)
+/* Backward-shift deletion leaves no tombstones, so a long-lived map does not slow down. */
+static void *remove_entry(struct map *map, struct map_slot wanted)
 {
-    size_t mask = map->capacity - 1, hole = find(map, wanted);
+    size_t mask = map->capacity - 1, hole = find_slot(map, wanted);
     void *value;
 
-    if (hole == NOWHERE) {
+    if (hole == NO_SLOT) {
         return NULL;
     }
     value = map->pairs[hole].value;
@@ -176,39 +176,39 @@ static void *take(struct map *map, struct map_slot wanted)
     return value;
 }
 
-static struct map_slot of_text(const char *text, size_t bytes, void *value)
+static struct map_slot text_slot(const char *text, size_t bytes, void *value)
 {
     return (struct map_slot){hash_bytes(text, bytes), text, bytes, value};
 }
 
 void *map_get(const struct map *map, uint64_t key)
 {
-    return get(map, (struct map_slot){.key = key});
+    return get_value(map, (struct map_slot){.key = key});
 }
 
 bool map_put(struct map *map, uint64_t key, void *value)
 {
-    return put(map, (struct map_slot){.key = key, .value = value});
+    return put_entry(map, (struct map_slot){.key = key, .value = value});
 }
 
 void *map_remove(struct map *map, uint64_t key)
 {
-    return take(map, (struct map_slot){.key = key});
+    return remove_entry(map, (struct map_slot){.key = key});
 }
 
 void *map_get_text(const struct map *map, const char *text, size_t bytes)
 {
-    return get(map, of_text(text, bytes, NULL));
+    return get_value(map, text_slot(text, bytes, NULL));
 }
 
 bool map_put_text(struct map *map, const char *text, size_t bytes, void *value)
 {
-    return put(map, of_text(text, bytes, value));
+    return put_entry(map, text_slot(text, bytes, value));
 }
 
 void *map_remove_text(struct map *map, const char *text, size_t bytes)
 {
-    return take(map, of_text(text, bytes, NULL));
+    return remove_entry(map, text_slot(text, bytes, NULL));
 }
 
 bool map_next(const struct map *map, size_t *cursor, struct map_slot *out_slot)

@@ -1,7 +1,6 @@
-/* Hash maps from a 64-bit number or a text to a pointer (open addressing).
- * Values are borrowed, never freed; keys of a text map are borrowed too and must live as long as
- * their entry (usually they lie inside the value). A value is never NULL.
- * Thread: one at a time; the owner locks. */
+/* Open-addressing hash map from a 64-bit number or a string to a non-NULL pointer. Values are
+ * borrowed and never freed. String keys are borrowed too and must outlive their entry (usually they
+ * are part of the value). Thread: one at a time; the owner locks. */
 #ifndef ALX_BASE_MAP_H
 #define ALX_BASE_MAP_H
 
@@ -20,7 +19,7 @@ struct map_slot {
 
 struct map {
     struct map_pair *pairs; /* private */
-    struct map_text *texts; /* private: beside them; NULL while all keys are numbers */
+    struct map_text *texts; /* private: parallel to @pairs; NULL while all keys are numbers */
     size_t capacity;        /* power of two, or 0 */
     size_t count;
 };
@@ -30,9 +29,9 @@ void map_deinit(struct map *map);
 
 /* NULL when absent. */
 void *map_get(const struct map *map, uint64_t key);
-/* Replaces an old value. False when memory runs out: the map is unchanged then. */
+/* Insert or replace. Returns false, with the map unchanged, if out of memory. */
 ALX_MUST_USE bool map_put(struct map *map, uint64_t key, void *value);
-/* The value that was there, or NULL. */
+/* Return the removed value, or NULL. */
 void *map_remove(struct map *map, uint64_t key);
 
 void *map_get_text(const struct map *map, const char *text, size_t bytes);

@@ -22,7 +22,7 @@ static inline void *message_new(struct arena *arena, const ProtobufCMessageDescr
     return message;
 }
 
-/* @value of an optional string: "" when absent. */
+/* Return an optional string field, or "" if it is absent. */
 static inline const char *text_or_empty(const char *value)
 {
     return value == NULL ? "" : value;

@@ -3,8 +3,8 @@
 #include <stddef.h>
 #include <string.h>
 
-/* How many letters are wrong, too many, missing, or changed places with the next; or something above @limit as soon as it
- * must be. */
+/* Return the edit distance (substitutions, insertions, deletions, adjacent transpositions). Returns
+ * early with a value above @limit once the distance must exceed it. */
 static unsigned distance(const char *a, const char *b, unsigned limit)
 {
     unsigned rows[3][NEAREST_BYTES_MAX + 1], *row = rows[0], *last = rows[1], *before = rows[2];

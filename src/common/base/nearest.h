@@ -1,12 +1,12 @@
-/* Which of some names somebody may have meant who mistyped one. */
+/* Finds the closest match for a mistyped name ("did you mean"). */
 #ifndef ALX_BASE_NEAREST_H
 #define ALX_BASE_NEAREST_H
 
-#define NEAREST_BYTES_MAX 255u /* longer names are near to none */
+#define NEAREST_BYTES_MAX 255u /* longer names never match */
 
 struct nearest {
-    const char *
-        found; /* NULL: in each of those tried more than one letter is wrong, and more than a fifth */
+    /* NULL if every candidate differs in more than one letter and by more than a fifth */
+    const char *found;
     /* Private to nearest.c. */
     const char *wanted;
     unsigned distance;

@@ -1,4 +1,4 @@
-/* Numbers as bytes: little-endian ones, and protobuf's where a message is written by hand. */
+/* Number encodings: little-endian, and varints for hand-encoded protobuf messages. */
 #ifndef ALX_BASE_NUMBERS_H
 #define ALX_BASE_NUMBERS_H
 
@@ -26,7 +26,8 @@ LE_FUNCTIONS(32)
 LE_FUNCTIONS(64)
 #undef LE_FUNCTIONS
 
-/* A user or group that is named by its number. False: @name is a name. UINT32_MAX is nobody's. */
+/* Parse a numeric user or group name. Returns false if @name is not a valid id; UINT32_MAX is
+ * not. */
 static inline bool user_number(const char *name, uint32_t *out_id)
 {
     uint64_t id = 0;
@@ -47,7 +48,7 @@ static inline bool user_number(const char *name, uint32_t *out_id)
 #define VARINT_BYTES_MAX 10u
 #define DATA_HEAD_BYTES_MAX (2 + 2 * VARINT_BYTES_MAX)
 
-/* Seven bits a byte, the lowest first. Returns how many bytes. */
+/* Encode a varint: seven bits per byte, lowest first. Returns its length. */
 static inline size_t varint_put(uint8_t *out, uint64_t value)
 {
     size_t bytes = 0;
@@ -59,7 +60,8 @@ static inline size_t varint_put(uint8_t *out, uint64_t value)
     return bytes;
 }
 
-/* The start of a message { @tag { 1 data } }: @data_bytes of data follow it. Returns its length. */
+/* Encode the header of a message { @tag { 1 data } } with @data_bytes of data. Returns its
+ * length. */
 static inline size_t varint_put_data_head(uint8_t out[DATA_HEAD_BYTES_MAX], uint8_t tag,
                                           size_t data_bytes)
 {

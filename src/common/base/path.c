@@ -5,7 +5,7 @@
 
 static const char alluxio_scheme[] = "alluxio:";
 
-/* What follows scheme and authority, or NULL when the text is no path of ours. */
+/* Return what follows the "alluxio:" scheme and authority, or @text if it has no such scheme. */
 static const char *skip_scheme(const char *text)
 {
     if (strncmp(text, alluxio_scheme, sizeof(alluxio_scheme) - 1) != 0) {

@@ -24,10 +24,11 @@ void path_parent(const char *path, char *out);
 ALX_MUST_USE bool path_join(const char *dir, const char *name, char *out);
 /* True when @path is @prefix or lies below it. */
 bool path_has_prefix(const char *path, const char *prefix);
-/* As strcmp(), in the order in which a walk through a tree meets paths: a directory before what lies in it, and
- * names in the order of their bytes. */
+/* Compare like strcmp(), in pre-order: a directory sorts before its contents, and siblings sort
+ * bytewise. */
 int path_compare_walk(const char *left, const char *right);
-/* The next component of *cursor (which starts as the path): length in *out_bytes, NULL at the end. */
+/* The next component of *cursor (which starts as the path): length in *out_bytes, NULL at the
+ * end. */
 const char *path_next(const char **cursor, size_t *out_bytes);
 /* Number of components: 0 for "/". */
 unsigned path_depth(const char *path);

@@ -15,7 +15,7 @@ struct pool {
     size_t queued, queue_max;
     unsigned idle, started, threads_max;
     bool closing;
-    void *watched; /* what pool_watch.open() gave; NULL: nobody watches */
+    void *watched; /* result of pool_watch.open(); NULL if unmonitored */
     char name[16];
     pthread_t threads[];
 };
@@ -45,7 +45,7 @@ static void *run_thread(void *arg)
 {
     struct pool *pool = arg;
 
-    (void)pthread_setname_np(pthread_self(), pool->name); /* only for the eyes of a human */
+    (void)pthread_setname_np(pthread_self(), pool->name); /* cosmetic */
     (void)pthread_mutex_lock(&pool->lock);
     for (;;) {
         struct list_node *node = list_pop_front(&pool->queue);
@@ -102,7 +102,7 @@ enum alx_code pool_submit(struct pool *pool, struct pool_job *job, struct alx_er
         if (pthread_create(&pool->threads[pool->started], NULL, run_thread, pool) == 0) {
             pool->started++;
         } else if (pool->started == 0) {
-            accepted = false; /* nobody would ever run it */
+            accepted = false; /* no thread would ever run it */
         }
     }
     if (accepted) {

@@ -6,7 +6,8 @@
 
 #define UUID_BYTES 37 /* with the NUL */
 
-/* At most 256 bytes, which the system gives in one piece. Waits for its first randomness after boot. */
+/* Fill at most 256 bytes, which the kernel returns in one call. Blocks after boot until entropy is
+ * available. */
 void random_fill(void *out, size_t bytes);
 /* Version 4. */
 void uuid_new(char out[UUID_BYTES]);

@@ -12,7 +12,7 @@ enum alx_code alx_from_rocksdb(struct alx_error *err, char *text, const char *fo
     va_list args;
 
     va_start(args, format);
-    (void)vsnprintf(what, sizeof(what), format, args); /* cut where it is too long */
+    (void)vsnprintf(what, sizeof(what), format, args); /* may truncate */
     va_end(args);
     if (strstr(text, "Corruption") != NULL) {
         code = ALX_DATA_LOSS;
@@ -23,6 +23,6 @@ enum alx_code alx_from_rocksdb(struct alx_error *err, char *text, const char *fo
         code = ALX_UNAVAILABLE;
     }
     code = alx_fail_posix(err, code, posix, "%s: %s", what, text);
-    free(text); /* what rocksdb_free() does; this library is not linked with it */
+    free(text); /* same as rocksdb_free(), which this library does not link */
     return code;
 }

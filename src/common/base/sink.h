@@ -1,4 +1,4 @@
-/* Takes bytes as they come, so that they need no memory between. */
+/* Consumer of a byte stream; avoids an intermediate buffer. */
 #ifndef ALX_BASE_SINK_H
 #define ALX_BASE_SINK_H
 
@@ -6,10 +6,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Embedded in the taker's own struct. */
+/* Embedded in the consumer's struct. */
 struct sink {
-    /* @at: how many bytes came before; 0 again when the sender begins anew. False: it takes no more. Must
-     * not block. */
+    /* Consume @bytes at stream offset @at, which returns to 0 if the sender restarts. Returns false
+     * to stop the stream. Must not block. */
     bool (*take)(struct sink *sink, uint64_t at, const void *data, size_t bytes);
 };
 

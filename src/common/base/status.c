@@ -19,7 +19,7 @@ const char *alx_code_name(int code)
     return code >= 0 && code < CODE_COUNT ? codes[code].name : "UNKNOWN";
 }
 
-static bool is_store_errno(int posix)
+static bool is_ufs_errno(int posix)
 {
     return posix == ALX_ERRNO_UFS || posix == ALX_ERRNO_UFS_UNAVAILABLE ||
            posix == ALX_ERRNO_STORE_REFUSED;
@@ -28,7 +28,7 @@ static bool is_store_errno(int posix)
 int alx_error_errno(const struct alx_error *err)
 {
     if (err->posix != 0) {
-        return is_store_errno(err->posix) ? EIO : err->posix;
+        return is_ufs_errno(err->posix) ? EIO : err->posix;
     }
     return (int)err->code >= 0 && (int)err->code < CODE_COUNT ? codes[err->code].posix : EIO;
 }
@@ -36,7 +36,7 @@ int alx_error_errno(const struct alx_error *err)
 enum alx_code alx_blame_ufs(enum alx_code code, struct alx_error *err)
 {
     if (err != NULL && (code == ALX_UNAVAILABLE || code == ALX_DEADLINE_EXCEEDED) &&
-        !is_store_errno(err->posix)) {
+        !is_ufs_errno(err->posix)) {
         err->posix = ALX_ERRNO_UFS;
     }
     return code;
@@ -44,16 +44,16 @@ enum alx_code alx_blame_ufs(enum alx_code code, struct alx_error *err)
 
 bool alx_error_is_ufs(const struct alx_error *err)
 {
-    return is_store_errno(err->posix) &&
+    return is_ufs_errno(err->posix) &&
            (err->code == ALX_UNAVAILABLE || err->code == ALX_DEADLINE_EXCEEDED);
 }
 
-static void fill(struct alx_error *err, enum alx_code code, int posix, const char *format,
-                 va_list args)
+static void fill_error(struct alx_error *err, enum alx_code code, int posix, const char *format,
+                       va_list args)
 {
     err->code = code;
     err->posix = posix;
-    (void)vsnprintf(err->message, sizeof(err->message), format, args); /* cutting is intended */
+    (void)vsnprintf(err->message, sizeof(err->message), format, args); /* may truncate */
 }
 
 enum alx_code alx_fail(struct alx_error *err, enum alx_code code, const char *format, ...)
@@ -62,7 +62,7 @@ enum alx_code alx_fail(struct alx_error *err, enum alx_code code, const char *fo
 
     if (err != NULL) {
         va_start(args, format);
-        fill(err, code, 0, format, args);
+        fill_error(err, code, 0, format, args);
         va_end(args);
     }
     return code;
@@ -75,7 +75,7 @@ enum alx_code alx_fail_posix(struct alx_error *err, enum alx_code code, int posi
 
     if (err != NULL) {
         va_start(args, format);
-        fill(err, code, posix, format, args);
+        fill_error(err, code, posix, format, args);
         va_end(args);
     }
     return code;
@@ -92,7 +92,7 @@ enum alx_code alx_wrap(struct alx_error *err, const char *format, ...)
     }
     memcpy(old, err->message, sizeof(old));
     va_start(args, format);
-    fill(err, err->code, err->posix, format, args);
+    fill_error(err, err->code, err->posix, format, args);
     va_end(args);
     used = strlen(err->message);
     (void)snprintf(err->message + used, sizeof(err->message) - used, ": %s", old);
@@ -164,7 +164,7 @@ enum alx_code alx_from_errno(struct alx_error *err, int error, const char *forma
         return code;
     }
     va_start(args, format);
-    fill(err, code, error, format, args);
+    fill_error(err, code, error, format, args);
     va_end(args);
     used = strlen(err->message);
     (void)snprintf(err->message + used, sizeof(err->message) - used, ": %s",

@@ -1,5 +1,5 @@
-/* Why a call failed: a gRPC code, the errno a POSIX caller should see, and a sentence.
- * Thread: everything here is safe from any thread; nothing allocates. */
+/* Errors: a gRPC code, the errno that a POSIX caller should see, and a message. Thread: any;
+ * nothing allocates. */
 #ifndef ALX_BASE_STATUS_H
 #define ALX_BASE_STATUS_H
 
@@ -29,15 +29,16 @@ enum alx_code alx_from_errno(struct alx_error *err, int error, const char *forma
 
 void alx_error_clear(struct alx_error *err);
 
-/* The errno of an UNAVAILABLE or DEADLINE_EXCEEDED that speaks of an under file system, not of the server
- * that tells. Callers see EIO. */
+/* Marks an UNAVAILABLE or DEADLINE_EXCEEDED as caused by the UFS, not by the server that reports
+ * it. Callers see EIO. */
 #define ALX_ERRNO_UFS EREMOTEIO
-/* The same, and others have waited for it in vain already: nobody need try again. */
+/* Likewise, but other requests have already timed out on this UFS: do not retry. */
 #define ALX_ERRNO_UFS_UNAVAILABLE EHOSTDOWN
 /* The UFS is up and refused a worker's read. Another worker may succeed; waiting will not help. */
 #define ALX_ERRNO_STORE_REFUSED EKEYREJECTED
 
-/* Say so of what an under file system answered; other errors stay as they are. Returns @code. */
+/* Mark an UNAVAILABLE or DEADLINE_EXCEEDED as caused by the UFS. Other errors are unchanged.
+ * Returns @code. */
 enum alx_code alx_blame_ufs(enum alx_code code, struct alx_error *err);
 bool alx_error_is_ufs(const struct alx_error *err);
 

@@ -1,6 +1,6 @@
-/* Points in time as inodes have them: ns since 1970, negative before, from the year 1677 to 2262;
- * what a UFS or a user says beyond that is cut. Alluxio's contract knows whole ms. So messages carry
- * those, and beside them the ns that are left over (times_rest_ns()). */
+/* Inode timestamps: signed ns since 1970, covering the years 1677 to 2262. Values outside that
+ * range are clamped. Alluxio's protocol uses whole ms, so messages carry ms plus the remaining ns
+ * (times_rest_ns()). */
 #ifndef ALX_BASE_TIMES_H
 #define ALX_BASE_TIMES_H
 
@@ -22,7 +22,7 @@ static inline int64_t times_from_ms(int64_t ms, uint32_t rest_ns)
                : ns;
 }
 
-/* 0..999,999, also before 1970. */
+/* Return the sub-millisecond part: 0..999,999, also before 1970. */
 static inline uint32_t times_rest_ns(int64_t ns)
 {
     int64_t rest = ns % TIMES_MS_NS;
@@ -30,7 +30,7 @@ static inline uint32_t times_rest_ns(int64_t ns)
     return (uint32_t)(rest < 0 ? rest + TIMES_MS_NS : rest);
 }
 
-/* @ns cut to whole ms. */
+/* Round @ns down to a whole number of ms. */
 static inline int64_t times_whole_ms(int64_t ns)
 {
     return ns - times_rest_ns(ns);

@@ -1,10 +1,11 @@
-/* For whom a thread works, and what that had to wait for.
+/* Request tracing: which request a thread serves, and what that request waited for.
  *
- * A mount numbers the requests of the kernel. The number goes with each call to master and worker
- * (common/rpc, common/net/cache_handle.h) and from thread to thread (common/base/pool.h), and log.c adds it to each line:
- * `request=..` finds what all servers said about one request.
+ * A mount assigns an id to each kernel request. The id is propagated with every call to a master or
+ * worker (common/rpc, common/net/cache_handle.h) and between threads (common/base/pool.h). log.c
+ * appends it to each line, so `request=..` finds one request in the logs of all servers.
  *
- * Who waits for something says so here. Whoever answers a slow request logs the sum. Thread: each has its own. */
+ * Code that waits records the time here. The code that completes a slow request logs the totals.
+ * Thread: all state is thread-local. */
 #ifndef ALX_BASE_TRACE_H
 #define ALX_BASE_TRACE_H
 
@@ -13,12 +14,12 @@
 
 /* X(enum suffix, name in the log) */
 #define TRACE_WAIT_MAP(X)                                                                          \
-    X(LOCK, "lock")       /* others use the namespace */                                           \
+    X(LOCK, "lock")       /* for a namespace lock */                                               \
     X(QUEUE, "queue")     /* for a thread */                                                       \
-    X(JOURNAL, "journal") /* until a change is safe */                                             \
-    X(STORE, "store")     /* an under file system */                                               \
-    X(MASTER, "master")   /* its answer */                                                         \
-    X(WORKER, "worker")   /* likewise */
+    X(JOURNAL, "journal") /* until a change is durable */                                          \
+    X(STORE, "store")     /* for the UFS */                                                        \
+    X(MASTER, "master")   /* for a master's reply */                                               \
+    X(WORKER, "worker")   /* for a worker's reply */
 
 enum trace_wait {
 #define TRACE_WAIT_ENUM(name, text) TRACE_##name,
@@ -31,25 +32,25 @@ struct trace_waits {
     uint64_t ns[TRACE_WAITS];
 };
 
-/* The request this thread works for; 0: none. */
+/* Return this thread's current request id, or 0. */
 uint64_t trace_request(void);
-/* From now on. Returns the one before. */
+/* Set this thread's request id. Returns the previous one. */
 uint64_t trace_set_request(uint64_t request);
-/* A number that no other process is likely to give. Never 0. */
+/* Generate a non-zero id that is very likely unique across processes. */
 uint64_t trace_new_request(void);
 
-/* As text, for headers: TRACE_DIGITS digits, without a NUL. 0 for what is no number. */
+/* Convert an id to or from header text: TRACE_DIGITS digits, no NUL. Invalid text yields 0. */
 #define TRACE_DIGITS 16u
 void trace_put_request(char out[TRACE_DIGITS], uint64_t request);
 uint64_t trace_get_request(const char *digits, size_t bytes);
 
 void trace_waited(enum trace_wait wait, uint64_t ns);
-/* Add what this thread has waited since the last call to @waits, or forget it (NULL). */
+/* Add this thread's wait times to @waits (NULL: discard them) and reset them. */
 void trace_take_waits(struct trace_waits *waits);
 
 uint64_t trace_sum_waits(const struct trace_waits *waits);
 
-/* " store_ms=120 lock_ms=3", of what took a millisecond or more; "" when nothing did. */
+/* Format the waits of 1 ms or more, such as " store_ms=120 lock_ms=3"; "" if there are none. */
 #define TRACE_TEXT_BYTES 192u
 void trace_print_waits(const struct trace_waits *waits, char out[TRACE_TEXT_BYTES]);
 

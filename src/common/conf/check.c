@@ -1,4 +1,4 @@
-/* Values that are of their property's type, and still no cluster works with them. */
+/* Rejects values that have the right type but would break a cluster. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -6,15 +6,15 @@
 #include "common/base/limits.h"
 #include "common/conf/conf_internal.h"
 
-#define QUOTA_BYTES_MIN (1 << 20) /* less is a size whose unit was forgotten */
+#define QUOTA_BYTES_MIN (1 << 20) /* anything less probably lacks its unit */
 
-/* By the end of the name, so that masters', workers' and clients' keys of a kind have one row. In bytes,
- * milliseconds or pieces. */
+/* Valid ranges in bytes, milliseconds or items. Matched by suffix, so that one row covers the
+ * master, worker and client variants of a key. */
 static const struct range {
     const char *ending;
     int64_t lowest, highest;
 } ranges[] = {
-    {".max.inbound.message.size", 2 << 20, INT32_MAX}, /* a chunk of data, and what is around it */
+    {".max.inbound.message.size", 2 << 20, INT32_MAX}, /* a data chunk plus overhead */
     {".flowcontrol.window", 65535, INT32_MAX},         /* RFC 9113, 6.9.1 and 6.9.2 */
     {".block.size.bytes.default", 1 << 10, LIMIT_BLOCK_BYTES},
     {".file.reserved.bytes", 0, LIMIT_BLOCK_BYTES},
@@ -97,12 +97,12 @@ static enum alx_code check_text(const struct conf_property *row, const char *tex
     int end = 0;
 
     if (open != NULL && strchr(open, '}') != NULL) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "%.*s stands for nothing",
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "%.*s is not defined",
                         (int)strcspn(open, "}") + 1, open);
     }
     if (strcmp(row->name, CONF_ALLUXIO_USER_FILE_WRITETYPE_DEFAULT) == 0 &&
         strcmp(text, "NONE") == 0) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "what is written would be kept nowhere");
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "written data would not be stored anywhere");
     }
     if (strcmp(row->name, CONF_ALLUXIO_MASTER_DAILY_BACKUP_TIME) == 0 &&
         (sscanf(text, "%2u:%2u%n", &hour, &minute, &end) != 2 || text[end] != '\0' || hour > 23 ||

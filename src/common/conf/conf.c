@@ -1,5 +1,5 @@
-/* Each key has one entry: what every source said (raw), and the value that follows from it. Values
- * are worked out when something is set, so that reading is a hash look-up and one atomic load. */
+/* Each key has one entry, which holds the raw text from every source and the resolved value. Values
+ * are resolved on write, so a read is a hash lookup and one atomic load. */
 #include "common/conf/conf.h"
 
 #include <inttypes.h>
@@ -53,7 +53,7 @@ static enum alx_code add_extra(struct conf *conf, const char *key, const struct 
     return ALX_OK;
 }
 
-/* The entry of a key, made when there is none. */
+/* Find or create the entry for @key. */
 enum alx_code conf_need_entry(struct conf *conf, const char *key, struct conf_entry **out_entry,
                               struct alx_error *err)
 {
@@ -68,7 +68,7 @@ enum alx_code conf_need_entry(struct conf *conf, const char *key, struct conf_en
                               : add_extra(conf, key, conf_property_find(key), out_entry, err);
 }
 
-/* @value without blanks around it, in the arena. */
+/* Copy @value into the arena without surrounding whitespace. */
 static const char *copy_trimmed(struct arena *arena, const char *value)
 {
     size_t bytes;
@@ -124,8 +124,9 @@ void conf_free(struct conf *conf)
 
 /* ---- changing ---- */
 
-/* Everything that may follow from @changed: itself and all that refer to something. Values that
- * stay as they are are not replaced, so that a change made each minute costs memory only once. */
+/* Resolve @entry again if it may depend on @changed: it is @changed, or it contains a reference. An
+ * unchanged value is not replaced, so that a periodically repeated change costs memory only
+ * once. */
 static enum alx_code resolve_changed(struct conf *conf, struct conf_entry *entry,
                                      const struct conf_entry *changed, struct alx_error *err)
 {
@@ -178,7 +179,7 @@ enum alx_code conf_set_locked(struct conf *conf, const char *key, const char *va
     enum alx_code code = conf_need_entry(conf, key, &entry, err);
 
     if (code != ALX_OK || conf_same_text(entry->raw[source].text, value)) {
-        /* A new name without a value still needs one to be read. */
+        /* A new entry needs a resolved value even if it is unset. */
         return code == ALX_OK && atomic_load(&entry->value) == NULL
                    ? conf_resolve_entry(conf, entry, err)
                    : code;
@@ -189,8 +190,8 @@ enum alx_code conf_set_locked(struct conf *conf, const char *key, const char *va
         code = apply_change(conf, entry, err);
     }
     if (code != ALX_OK) {
-        /* What was valid before is valid again: resolving it can only lack memory, and then the
-         * values that are published already stay. */
+        /* Roll back. The old text was valid, so resolving can only run out of memory, which leaves
+         * the published values in place. */
         entry->raw[source] = old;
         (void)apply_change(conf, entry, &ignored);
     }
@@ -211,12 +212,12 @@ enum alx_code conf_set(struct conf *conf, const char *key, const char *value,
 
 /* ---- reading ---- */
 
-/* NULL: not in the table and not set by name. */
+/* Return NULL if @key is neither in the table nor set. */
 static const struct conf_value *find_value(const struct conf *conf, const char *key,
                                            const struct conf_property **out_row)
 {
     const struct conf_property *row = table_find_exact(key);
-    pthread_rwlock_t *lock = (pthread_rwlock_t *)(uintptr_t)&conf->lock; /* not part of its value */
+    pthread_rwlock_t *lock = (pthread_rwlock_t *)(uintptr_t)&conf->lock; /* the lock is mutable */
     const struct conf_value *value = NULL;
 
     if (row == NULL) {
@@ -326,7 +327,7 @@ const char *conf_source_text(const struct conf *conf, const char *key)
     return value != NULL ? value->source_text : "DEFAULT";
 }
 
-/* ---- all of them ---- */
+/* ---- iteration ---- */
 
 static int by_name(const void *a, const void *b)
 {
@@ -334,7 +335,8 @@ static int by_name(const void *a, const void *b)
                   (*(const struct conf_entry *const *)b)->name);
 }
 
-/* All entries but templates, ordered by name, to be freed; an empty list when memory runs out. */
+/* Return all entries except templates, sorted by name. The caller frees the list, which is empty if
+ * out of memory. */
 static const struct conf_entry **list_entries(const struct conf *conf, size_t *out_count)
 {
     pthread_rwlock_t *lock = (pthread_rwlock_t *)(uintptr_t)&conf->lock;
@@ -380,8 +382,8 @@ void conf_for_each(const struct conf *conf, bool mask, conf_visit_fn visit, void
     free(list);
 }
 
-/* @condition: KEY=VALUE, where a class goes without its package, KEY>NUMBER, or "KEY is set". */
-static bool is_so(const struct conf *conf, const char *condition)
+/* Evaluate @condition: KEY=VALUE (classes without their package), KEY>NUMBER, or "KEY is set". */
+static bool condition_holds(const struct conf *conf, const char *condition)
 {
     size_t key_bytes = strcspn(condition, "=> ");
     const char *wanted = condition + key_bytes + 1, *value, *dot;
@@ -411,7 +413,7 @@ const char *conf_no_effect(const struct conf *conf, const char *key)
     if (row == NULL || row->no_effect == NULL ||
         (row->type == CONF_TYPE_CLASS && conf_known_class(row, conf_string(conf, key)) != NULL) ||
         (row->type != CONF_TYPE_CLASS && strncmp(row->no_effect, unless, strlen(unless)) == 0 &&
-         is_so(conf, row->no_effect + strlen(unless)))) {
+         condition_holds(conf, row->no_effect + strlen(unless)))) {
         return NULL;
     }
     return row->no_effect;

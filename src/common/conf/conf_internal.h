@@ -1,4 +1,4 @@
-/* What the files of this module share: the generated table and the readers of its sources. */
+/* Internals of the conf module: the generated table and the source readers. */
 #ifndef ALX_CONF_CONF_INTERNAL_H
 #define ALX_CONF_CONF_INTERNAL_H
 
@@ -27,16 +27,16 @@ extern const struct conf_sum conf_sums[]; /* same index as conf_table */
 
 /* A row by its name or an alias, no templates. */
 const struct conf_property *table_find_exact(const char *key);
-/* Does the name begin as those of the table do? */
+/* Return true if @key starts with "alluxio." or "alluxd.". */
 bool table_is_ours(const char *key);
-/* Do processes of this scope (one of CONF_SCOPE_*) read @key, whose row it is? */
+/* Return true if processes of @scope (one of CONF_SCOPE_*) read @key. @row is the key's row. */
 bool table_is_for(const struct conf_property *row, const char *key, unsigned scope);
-/* The option's own name within @key, of the root or another mount; NULL: @row is for no option. */
+/* Return the option name within @key, or NULL if @row is not a mount option. */
 const char *table_mount_option(const struct conf_property *row, const char *key);
 
-/* What one source said about a key. Texts lie in the conf's arena. */
+/* The raw value of a key from one source. The strings are in the conf's arena. */
 struct conf_raw {
-    const char *text;   /* NULL: nothing */
+    const char *text;   /* NULL: unset */
     const char *origin; /* file, variable or NULL */
     unsigned line;      /* in the file, 0: none */
     bool by_alias;
@@ -61,46 +61,46 @@ struct conf_value {
 struct conf_entry {
     const char *name;
     const struct conf_property *row;        /* NULL: not in the table, a string */
-    struct conf_raw raw[CONF_SOURCE_COUNT]; /* raw[CONF_SOURCE_DEFAULT]: the default, worked out */
+    struct conf_raw raw[CONF_SOURCE_COUNT]; /* [CONF_SOURCE_DEFAULT] is the computed default */
     struct conf_value *_Atomic value;
 };
 
 struct conf {
-    pthread_rwlock_t lock;      /* written by whoever changes; readers of @extras read-lock it */
+    pthread_rwlock_t lock;      /* write-locked for changes; read-locked to read @extras */
     struct arena *arena;        /* all texts and values, also replaced ones */
-    struct conf_entry *entries; /* one a row of the table */
+    struct conf_entry *entries; /* one per table row */
     struct map extras;          /* name -> struct conf_entry: set by name, not a row */
     const char *site_file;      /* in @arena; NULL: none was found */
-    char *updates_path;         /* conf_keep_updates(); NULL: nowhere */
-    char *updates_kept;         /* the text that is there */
+    char *updates_path;         /* see conf_keep_updates(); NULL: not saved */
+    char *updates_kept;         /* contents of that file */
 };
 
 enum alx_code conf_out_of_memory(struct alx_error *err);
-/* The entry that holds a key's value; NULL when it is no row and nobody set it. Caller locks. */
+/* Return the entry for @key, or NULL if it is neither in the table nor set. Caller locks. */
 struct conf_entry *conf_find_entry(const struct conf *conf, const char *key);
-/* The name that @row has for the class @text; NULL: it does not have it. */
+/* Return @row's name for the class @text, or NULL if it is not listed. */
 const char *conf_known_class(const struct conf_property *row, const char *text);
 const struct conf_raw *conf_effective_raw(const struct conf_entry *entry,
                                           enum conf_source *out_source);
-/* The entry of a key, made when there is none. Caller write-locks. INVALID_ARGUMENT: no name of 1
- * to CONF_KEY_BYTES_MAX bytes. */
+/* Find or create the entry for @key. Caller write-locks. INVALID_ARGUMENT: the key is empty or
+ * longer than CONF_KEY_BYTES_MAX. */
 ALX_MUST_USE enum alx_code conf_need_entry(struct conf *conf, const char *key,
                                            struct conf_entry **out_entry, struct alx_error *err);
-/* Store what a source says, trimmed and copied; raw.origin must lie in the arena or be static.
- * Caller write-locks. INVALID_ARGUMENT: too long. */
+/* Store a trimmed copy of a source's value. raw.origin must be static or in the arena. Caller
+ * write-locks. INVALID_ARGUMENT: too long. */
 ALX_MUST_USE enum alx_code conf_set_raw(struct conf *conf, struct conf_entry *entry,
                                         enum conf_source source, struct conf_raw raw,
                                         struct alx_error *err);
 /* conf_set() for a caller that write-locks. */
 ALX_MUST_USE enum alx_code conf_set_locked(struct conf *conf, const char *key, const char *value,
                                            enum conf_source source, struct alx_error *err);
-/* NULL is only the same as NULL. */
+/* Compare strings for equality. NULL equals only NULL. */
 bool conf_same_text(const char *a, const char *b);
 /* conf_resolve() and publish the value. Caller write-locks. */
 ALX_MUST_USE enum alx_code conf_resolve_entry(struct conf *conf, struct conf_entry *entry,
                                               struct alx_error *err);
-/* Substitute and parse what @entry has now. Caller write-locks. INVALID_ARGUMENT: the value is
- * not of the row's type, or refers to itself; says where it was written. */
+/* Substitute and parse the current text of @entry. Caller write-locks. INVALID_ARGUMENT, with the
+ * value's origin: it has the wrong type or refers to itself. */
 ALX_MUST_USE enum alx_code conf_resolve(struct conf *conf, const struct conf_entry *entry,
                                         struct conf_value **out_value, struct alx_error *err);
 

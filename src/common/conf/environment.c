@@ -5,7 +5,7 @@
 #include "common/base/buf.h"
 #include "common/conf/conf_internal.h"
 
-/* Later rows win: the newer name of two stands last. */
+/* Later rows win, so the newer of two names comes last. */
 static const struct {
     const char *variable, *key;
 } variables[] = {
@@ -24,7 +24,7 @@ static const struct {
     {"ALLUXIO_LOGSERVER_LOGS_DIR", CONF_ALLUXIO_LOGSERVER_LOGS_DIR},
 };
 
-/* Options of one role count after those of all: the more special one wins. */
+/* Role-specific options come after the general ones and override them. */
 static const struct {
     const char *program, *variable;
 } options[] = {
@@ -38,7 +38,7 @@ static const struct {
     {"alluxio", "ALLUXIO_USER_JAVA_OPTS"},
 };
 
-/* The next word as a shell would split it, without expansions. False at the end. */
+/* Read the next word as a shell would, without expansions. Returns false at the end. */
 static bool next_word(const char **cursor, struct buf *word)
 {
     const char *at = *cursor + strspn(*cursor, " \t\n");
@@ -66,7 +66,7 @@ static bool next_word(const char **cursor, struct buf *word)
     return buf_text(word) != NULL;
 }
 
-/* -Dkey=value among other options of a Java machine, which mean nothing to us. */
+/* Extract -Dkey=value from JVM options, and ignore the rest. */
 static enum alx_code read_options(const char *variable, environment_set_fn set, void *context,
                                   struct alx_error *err)
 {

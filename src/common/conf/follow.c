@@ -1,5 +1,5 @@
-/* What was changed in the cluster's configuration while it runs (CONF_SOURCE_CLUSTER_UPDATE), and the file from which
- * a server that starts knows it before it hears of a master. */
+/* Run-time updates of the cluster configuration (CONF_SOURCE_CLUSTER_UPDATE), and the file that
+ * provides them at startup, before a master is reached. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -14,10 +14,11 @@
 #include "common/conf/conf_internal.h"
 #include "common/conf/secret.h"
 
-/* One after the other, as the file is written; who reads the configuration does not wait for the disk. */
-static pthread_mutex_t following = PTHREAD_MUTEX_INITIALIZER;
+/* Serialises updates and their file writes, so that readers of the configuration never wait for the
+ * disk. */
+static pthread_mutex_t update_lock = PTHREAD_MUTEX_INITIALIZER;
 
-/* --- The file: lines as alluxio-site.properties has them --- */
+/* --- The file, in alluxio-site.properties format --- */
 
 static bool append_escaped(struct buf *out, const char *text)
 {
@@ -63,7 +64,7 @@ static char *updates_text(const struct conf *conf)
     return copy;
 }
 
-/* Whole or not at all, also when the power fails. */
+/* Replace the file atomically, even across a power failure. */
 static bool write_file(const char *path, const char *text)
 {
     char folder[PATH_MAX], new_path[PATH_MAX + 8];
@@ -72,7 +73,7 @@ static bool write_file(const char *path, const char *text)
     int fd;
 
     (void)snprintf(folder, sizeof(folder), "%.*s", (int)(strrchr(path, '/') - path), path);
-    (void)!io_make_directories(folder, &err); /* then open(2) fails, and says it */
+    (void)!io_make_directories(folder, &err); /* on failure, open(2) reports the error */
     (void)snprintf(new_path, sizeof(new_path), "%s.new", path);
     fd = open(new_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0) {
@@ -82,8 +83,8 @@ static bool write_file(const char *path, const char *text)
     return close(fd) == 0 && written && rename(new_path, path) == 0;
 }
 
-/* Takes @text. */
-static void keep(struct conf *conf, char *text)
+/* Save @text if it has changed. Takes ownership of @text. */
+static void save_updates(struct conf *conf, char *text)
 {
     if (text == NULL || conf->updates_path == NULL ||
         strcmp(text, conf->updates_kept != NULL ? conf->updates_kept : "") == 0) {
@@ -91,26 +92,26 @@ static void keep(struct conf *conf, char *text)
         return;
     }
     if (!write_file(conf->updates_path, text)) {
-        LOG_WARN("event=conf_updates_not_kept path=%s error=\"%s\" "
-                 "action=have_them_told_after_the_next_start",
+        LOG_WARN("event=conf_updates_not_saved path=%s error=\"%s\" "
+                 "action=fetch_from_master_after_restart",
                  conf->updates_path, strerror(errno));
     }
     free(conf->updates_kept);
     conf->updates_kept = text;
 }
 
-/* --- Following --- */
+/* --- Applying updates --- */
 
-/* What is not in the table, or may not be changed, is another version's. */
-static bool is_followed(const char *key)
+/* Return false for unknown and non-dynamic keys, which come from another version. */
+static bool is_updatable(const char *key)
 {
     const struct conf_property *row = conf_property_find(key);
 
     return row != NULL && row->dynamic != CONF_DYNAMIC_NO;
 }
 
-/* NULL takes back what was said before. */
-static void follow_entry(struct conf *conf, const struct conf_entry *entry, const char *value)
+/* Apply one update. @value NULL reverts it. */
+static void apply_update(struct conf *conf, const struct conf_entry *entry, const char *value)
 {
     struct alx_error err;
 
@@ -127,17 +128,17 @@ static void follow_entry(struct conf *conf, const struct conf_entry *entry, cons
                  starting != NULL ? " needs_restart_of=\"" : "", starting != NULL ? starting : "",
                  starting != NULL ? "\"" : "");
     } else {
-        LOG_WARN("event=conf_update_left_out key=%s error=\"%s\"", log_text(entry->name),
+        LOG_WARN("event=conf_update_skipped key=%s error=\"%s\"", log_text(entry->name),
                  log_text(err.message));
     }
 }
 
-static void take_back(struct conf *conf, const struct conf_entry *entry,
-                      const struct conf_update *updates, size_t count)
+static void revert_if_absent(struct conf *conf, const struct conf_entry *entry,
+                             const struct conf_update *updates, size_t count)
 {
     for (size_t i = 0; entry->raw[CONF_SOURCE_CLUSTER_UPDATE].text != NULL; i++) {
         if (i == count) {
-            follow_entry(conf, entry, NULL);
+            apply_update(conf, entry, NULL);
             return;
         }
         if (conf_find_entry(conf, updates[i].key) == entry) {
@@ -153,35 +154,35 @@ void conf_follow(struct conf *conf, const struct conf_update *updates, size_t co
     struct alx_error err;
     char *text;
 
-    (void)pthread_mutex_lock(&following);
+    (void)pthread_mutex_lock(&update_lock);
     (void)pthread_rwlock_wrlock(&conf->lock);
     for (size_t i = 0; i < count; i++) {
-        if (is_followed(updates[i].key) &&
+        if (is_updatable(updates[i].key) &&
             conf_need_entry(conf, updates[i].key, &entry, &err) == ALX_OK) {
-            follow_entry(conf, entry, updates[i].value);
+            apply_update(conf, entry, updates[i].value);
         }
     }
     for (size_t i = 0; i < conf_table_count; i++) {
-        take_back(conf, &conf->entries[i], updates, count);
+        revert_if_absent(conf, &conf->entries[i], updates, count);
     }
     for (size_t cursor = 0; map_next(&conf->extras, &cursor, &slot);) {
-        take_back(conf, slot.value, updates, count);
+        revert_if_absent(conf, slot.value, updates, count);
     }
     text = updates_text(conf);
     (void)pthread_rwlock_unlock(&conf->lock);
-    keep(conf, text);
-    (void)pthread_mutex_unlock(&following);
+    save_updates(conf, text);
+    (void)pthread_mutex_unlock(&update_lock);
 }
 
-static enum alx_code take_kept(void *context, const char *key, const char *value, unsigned line,
-                               struct alx_error *err)
+static enum alx_code load_saved_update(void *context, const char *key, const char *value,
+                                       unsigned line, struct alx_error *err)
 {
     struct conf *conf = context;
 
     (void)line;
-    if (is_followed(key) &&
+    if (is_updatable(key) &&
         conf_set_locked(conf, key, value, CONF_SOURCE_CLUSTER_UPDATE, err) != ALX_OK) {
-        LOG_WARN("event=conf_update_left_out key=%s error=\"%s\"", log_text(key),
+        LOG_WARN("event=conf_update_skipped key=%s error=\"%s\"", log_text(key),
                  log_text(err->message));
     }
     return ALX_OK;
@@ -193,12 +194,12 @@ void conf_keep_updates(struct conf *conf, const char *path)
     enum alx_code code;
 
     (void)pthread_rwlock_wrlock(&conf->lock);
-    code = properties_read_file(path, take_kept, conf, &err);
+    code = properties_read_file(path, load_saved_update, conf, &err);
     if (code != ALX_OK && code != ALX_NOT_FOUND) {
         LOG_WARN("event=conf_updates_not_read error=\"%s\" action=wait_for_the_master",
                  log_text(err.message));
     }
-    conf->updates_path = strdup(path); /* without memory nothing is kept */
+    conf->updates_path = strdup(path); /* if out of memory, nothing is saved */
     conf->updates_kept = updates_text(conf);
     (void)pthread_rwlock_unlock(&conf->lock);
 }

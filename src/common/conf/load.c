@@ -1,5 +1,5 @@
-/* Loading: the environment, -D and the site file each fill their own layer of an entry; then all
- * values are worked out, since what one refers to may have been read later. */
+/* Loading. The environment, -D and the site file each fill their own layer of an entry. Values are
+ * resolved afterwards, because they may contain forward references. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,7 +12,7 @@
 #include "common/conf/conf_internal.h"
 
 #define ARENA_BYTES_MAX (256u << 20)
-#define NEAREST_MAX 64u /* look-ups of a near name in one load: each compares with every row */
+#define NEAREST_MAX 64u /* "did you mean" lookups per load; each scans the table */
 #define SITE_FILE "alluxio-site.properties"
 
 struct loading {
@@ -84,7 +84,7 @@ static void warn_unknown(struct loading *loading, const char *key, const char *o
     }
 }
 
-/* One key of any source while loading: nothing is parsed yet, what it refers to may come later. */
+/* Store one key from any source. It is not parsed yet, since it may refer to a later key. */
 static enum alx_code load_one(struct loading *loading, const char *key, enum conf_source source,
                               struct conf_raw raw, struct alx_error *err)
 {
@@ -106,7 +106,7 @@ static enum alx_code load_one(struct loading *loading, const char *key, enum con
     }
     raw.by_alias = strcmp(key, entry->name) != 0;
     if (raw.by_alias && entry->raw[source].text != NULL && !entry->raw[source].by_alias) {
-        return ALX_OK; /* the new name wins over the old one, wherever they stand */
+        return ALX_OK; /* the current name overrides its alias, in any order */
     }
     return conf_set_raw(conf, entry, source, raw, err);
 }
@@ -136,7 +136,7 @@ static enum alx_code load_overrides(struct loading *loading, const struct conf_a
         const char *equals = strchr(args->overrides[i], '=');
         char key[CONF_KEY_BYTES_MAX + 1];
 
-        ALX_ASSERT(equals != NULL); /* conf_parse_args() saw to it */
+        ALX_ASSERT(equals != NULL); /* checked by conf_parse_args() */
         if ((size_t)(equals - args->overrides[i]) > CONF_KEY_BYTES_MAX) {
             return alx_fail(err, ALX_INVALID_ARGUMENT, "-D: the key is longer than %u bytes",
                             CONF_KEY_BYTES_MAX);
@@ -240,12 +240,12 @@ static enum alx_code check_conf_dir(const char *dir, struct alx_error *err)
                         "be used: %s",
                         dir, strerror(errno));
     }
-    return S_ISDIR(about.st_mode)
-               ? ALX_OK
-               : alx_fail(err, ALX_NOT_FOUND, "%s (-C or ALLUXIO_CONF_DIR) is no directory", dir);
+    return S_ISDIR(about.st_mode) ? ALX_OK
+                                  : alx_fail(err, ALX_NOT_FOUND,
+                                             "%s (-C or ALLUXIO_CONF_DIR) is not a directory", dir);
 }
 
-/* A directory that was named is the only place; otherwise the table's search path counts. */
+/* Load the site file from the named directory if there is one, otherwise from the search path. */
 static enum alx_code load_site(struct loading *loading, struct alx_error *err)
 {
     struct conf *conf = loading->conf;
@@ -322,7 +322,7 @@ const char *conf_site_file(const struct conf *conf)
     return conf->site_file;
 }
 
-/* The texts stay in @base, which keeps them. */
+/* The strings are not copied; @base owns them. */
 static enum alx_code copy_raw(struct conf *conf, const struct conf *base, struct alx_error *err)
 {
     struct map_slot slot;
@@ -353,7 +353,7 @@ enum alx_code conf_derive(const struct conf *base, struct conf **out_conf, struc
         return ALX_RESOURCE_EXHAUSTED;
     }
     if (base != NULL) {
-        pthread_rwlock_t *lock = (pthread_rwlock_t *)(uintptr_t)&base->lock; /* as if not const */
+        pthread_rwlock_t *lock = (pthread_rwlock_t *)(uintptr_t)&base->lock; /* mutable */
 
         (void)pthread_rwlock_rdlock(lock);
         code = copy_raw(conf, base, err);

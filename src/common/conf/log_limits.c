@@ -12,15 +12,15 @@
 
 #define FILE_BYTES (INT64_C(10) << 20)
 #define OLD_FILES 100
-#define OLD_FILES_MAX 1000 /* each is renamed whenever a new one begins */
+#define OLD_FILES_MAX 1000 /* every rotation renames all of them */
 
 struct reading {
     char prefix[64]; /* "log4j.appender.MASTER_LOGGER." */
     int64_t file_bytes, old_files;
 };
 
-static enum alx_code take(void *context, const char *key, const char *value, unsigned line,
-                          struct alx_error *err)
+static enum alx_code parse_limit(void *context, const char *key, const char *value, unsigned line,
+                                 struct alx_error *err)
 {
     struct reading *reading = context;
     size_t length = strlen(reading->prefix);
@@ -40,7 +40,7 @@ static enum alx_code take(void *context, const char *key, const char *value, uns
         reading->old_files = good ? number : reading->old_files;
     }
     return good ? ALX_OK
-                : alx_fail(err, ALX_INVALID_ARGUMENT, "line %u: %s=%.100s is no limit of a log",
+                : alx_fail(err, ALX_INVALID_ARGUMENT, "line %u: %s=%.100s is not a valid log limit",
                            line, key, value);
 }
 
@@ -54,7 +54,7 @@ struct log_limits conf_log_limits(const struct conf *conf, const char *appender)
 
     (void)snprintf(reading.prefix, sizeof(reading.prefix), "log4j.appender.%s.", appender);
     (void)snprintf(path, sizeof(path), "%s/log4j.properties", folder != NULL ? folder : ".");
-    code = properties_read_file(path, take, &reading, &err);
+    code = properties_read_file(path, parse_limit, &reading, &err);
     if (code != ALX_OK && code != ALX_NOT_FOUND) {
         LOG_WARN("event=log_limits_not_read path=%s error=\"%s\"", path, log_text(err.message));
     }

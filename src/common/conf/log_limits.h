@@ -1,4 +1,4 @@
-/* How large logs grow, as a site says it to Alluxio: in log4j.properties beside its site file.
+/* Log size limits, configured as in Alluxio: in log4j.properties next to the site file.
  *
  *     log4j.appender.MASTER_LOGGER.MaxFileSize=10MB
  *     log4j.appender.MASTER_LOGGER.MaxBackupIndex=100 */
@@ -12,11 +12,12 @@ struct log_limits {
     unsigned old_files;
 };
 
-/* @appender: "MASTER_LOGGER". What the file does not say, or says wrongly (a WARN line), is as above. */
+/* Read the limits of @appender, such as "MASTER_LOGGER". Missing values default to those above; so
+ * do invalid ones, with a WARN. */
 struct log_limits conf_log_limits(const struct conf *conf, const char *appender);
 
-/* The log of the daemon @role, "master" or "worker", whose appender is named like it: where alluxio-start.sh has put it,
- * it keeps to its limits. */
+/* Enable rotation for the log that alluxio-start.sh set up for @role ("master" or "worker"), using
+ * the limits of the matching appender. */
 void conf_limit_log(const struct conf *conf, const char *role);
 
 #endif

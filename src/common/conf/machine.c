@@ -1,6 +1,6 @@
-/* Defaults that depend on the machine. In a container the control group's limits count, not the
- * host's: a cache sized by the host's memory would be killed. Host names are not looked up in DNS:
- * a name server that does not answer must not hold up every command. */
+/* Machine-dependent defaults. In a container the cgroup's limits apply, not the host's: a cache
+ * sized by host memory would be OOM-killed. Host names are not resolved, so that an unresponsive
+ * DNS server cannot delay every command. */
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <ifaddrs.h>
@@ -20,7 +20,7 @@
 
 #define HOME_FALLBACK "/opt/alluxio"
 
-/* The first numbers of a control group's file; false without such a file or with "max". */
+/* Read the first numbers of a cgroup file. Returns false if it is missing or contains "max". */
 static bool read_limits(const char *path, long long *first, long long *second)
 {
     char text[128];
@@ -100,7 +100,7 @@ static const char *user_name(char *out, size_t out_bytes)
     if (found != NULL) {
         (void)snprintf(out, out_bytes, "%s", found->pw_name);
     } else {
-        /* A container that runs under a number: whoami(1) fails there, the number still tells. */
+        /* A container may run under a uid without a name: use the number. */
         (void)snprintf(out, out_bytes, "%u", (unsigned)geteuid());
     }
     return out;
@@ -153,7 +153,7 @@ static const char *host_address(char *out, size_t out_bytes)
     return out;
 }
 
-/* The directory above bin/ when it is an installation of its own (a tarball unpacked anywhere). */
+/* Return the parent of bin/ if it is a self-contained installation (an unpacked tarball). */
 static const char *home_dir(char *out, size_t out_bytes)
 {
     char exe[PATH_MAX], site[PATH_MAX + 64];

@@ -25,8 +25,8 @@ enum alx_code conf_parse_master(const char *key, const char *text, struct conf_m
     return ALX_OK;
 }
 
-static enum alx_code the_one(const struct conf *conf, struct conf_master *out,
-                             struct alx_error *err)
+static enum alx_code get_single_master(const struct conf *conf, struct conf_master *out,
+                                       struct alx_error *err)
 {
     const char *host = conf_string(conf, CONF_ALLUXIO_MASTER_HOSTNAME);
 
@@ -61,7 +61,7 @@ enum alx_code conf_masters(const struct conf *conf, struct conf_master out[CONF_
         out[i].port = own_ports ? out[i].port : rpc_port;
     }
     if (count == 0) {
-        code = the_one(conf, &out[0], err);
+        code = get_single_master(conf, &out[0], err);
         out[0].port = rpc_port;
         count = 1;
     }

@@ -1,6 +1,6 @@
-/* Where the masters are reached, by clients, workers and each other: alluxio.master.rpc.addresses,
- * else the hosts of alluxio.master.embedded.journal.addresses with the RPC port, else the one
- * master. */
+/* Master addresses, as used by clients, workers and other masters. In order of preference:
+ * alluxio.master.rpc.addresses, the hosts of alluxio.master.embedded.journal.addresses with the RPC
+ * port, the single master. */
 #ifndef ALX_CONF_MASTERS_H
 #define ALX_CONF_MASTERS_H
 
@@ -12,7 +12,7 @@ struct conf_master {
     char host[256];
     uint16_t port;
 };
-/* "host:port" or "[v6]:port". INVALID_ARGUMENT, with @key: it is neither. */
+/* Parse "host:port" or "[v6]:port". Otherwise fails with INVALID_ARGUMENT, naming @key. */
 ALX_MUST_USE enum alx_code conf_parse_master(const char *key, const char *text,
                                              struct conf_master *out, struct alx_error *err);
 /* At least one. INVALID_ARGUMENT: none is configured, there are too many, or one is not host:port.

@@ -160,7 +160,7 @@ static enum alx_code read_text(struct reader *reader, bool key, size_t bytes_max
         }
         reader->at++;
         if (c == '\0') {
-            return fail(reader, line, "a NUL byte: this is no text file");
+            return fail(reader, line, "a NUL byte: this is not a text file");
         }
         if (c == '\\') {
             code = read_escape(reader, out);
@@ -198,7 +198,7 @@ static enum alx_code read_entry(struct reader *reader, properties_entry_fn entry
     }
     if (memchr(key, '\0', reader->key.length_bytes) != NULL ||
         memchr(value, '\0', reader->value.length_bytes) != NULL) {
-        return fail(reader, line, "a NUL byte: this is no text file"); /* came as an escape */
+        return fail(reader, line, "a NUL byte: this is not a text file"); /* came as an escape */
     }
     code = entry(context, key, value, line, reader->err);
     return code == ALX_OK ? ALX_OK : alx_wrap(reader->err, "line %u", line);

@@ -1,4 +1,4 @@
-/* From what was written to a value: ${x} replaced, then parsed by the row's type. */
+/* Resolves raw text to a value: substitutes ${x}, then parses by the row's type. */
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -11,8 +11,8 @@
 #include "common/base/buf.h"
 #include "common/conf/conf_internal.h"
 
-/* Chains of real files have three links. The count of replacements bounds texts such as
- * a=${b}${b}, b=${c}${c}, ... that double at each link. */
+/* Real files nest references three deep. The replacement limit stops exponential expansion such as
+ * a=${b}${b}, b=${c}${c}, ... */
 #define DEPTH_MAX 32
 #define REPLACEMENTS_MAX 4096
 
@@ -43,7 +43,7 @@ static const char *effective_text(const struct conf *conf, const char *key)
     return entry != NULL ? conf_effective_raw(entry, &source)->text : NULL;
 }
 
-/* What stands for ${name}: a property, else a fact of the machine; NULL leaves the text alone. */
+/* Return the value of ${name}: a property, else a machine fact. NULL leaves the text as is. */
 static const char *lookup(const struct conf *conf, const char *name, char *out, size_t out_bytes)
 {
     const char *text = effective_text(conf, name);
@@ -101,8 +101,8 @@ static enum alx_code substitute(struct substitution *sub, const char *text)
     return code;
 }
 
-static enum alx_code parse_whole(const struct conf_property *row, const char *text, int64_t *out,
-                                 struct alx_error *err)
+static enum alx_code parse_integer(const struct conf_property *row, const char *text, int64_t *out,
+                                   struct alx_error *err)
 {
     size_t name_bytes = strlen(row->name);
     int64_t lowest = INT64_MIN, highest = INT64_MAX;
@@ -119,7 +119,7 @@ static enum alx_code parse_whole(const struct conf_property *row, const char *te
 
     if (errno != 0 || end == text || *end != '\0' || value < lowest || value > highest) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
-                        "\"%s\" is no whole number from %" PRId64 " to %" PRId64, text, lowest,
+                        "\"%s\" is not an integer from %" PRId64 " to %" PRId64, text, lowest,
                         highest);
     }
     *out = value;
@@ -132,7 +132,7 @@ static enum alx_code parse_double(const char *text, double *out, struct alx_erro
     double value = strtod(text, &end);
 
     if (end == text || *end != '\0' || !isfinite(value)) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "\"%s\" is no number", text);
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "\"%s\" is not a number", text);
     }
     *out = value;
     return ALX_OK;
@@ -165,7 +165,7 @@ static enum alx_code parse_enum(const struct conf_property *row, const char **te
                                      used > 0 ? ", " : "", *value);
         }
     }
-    return alx_fail(err, ALX_INVALID_ARGUMENT, "\"%s\" is none of %s", *text, allowed);
+    return alx_fail(err, ALX_INVALID_ARGUMENT, "\"%s\" is not one of %s", *text, allowed);
 }
 
 /* Elements are trimmed, empty ones left out. */
@@ -200,8 +200,8 @@ static enum alx_code parse_list(struct arena *arena, const char *text, struct co
     return ALX_OK;
 }
 
-static enum alx_code parse(struct arena *arena, const struct conf_property *row,
-                           struct conf_value *value, struct alx_error *err)
+static enum alx_code parse_value(struct arena *arena, const struct conf_property *row,
+                                 struct conf_value *value, struct alx_error *err)
 {
     const char *text = value->text;
 
@@ -217,7 +217,7 @@ static enum alx_code parse(struct arena *arena, const struct conf_property *row,
                    : alx_fail(err, ALX_INVALID_ARGUMENT, "\"%s\" is neither true nor false", text);
     case CONF_TYPE_INT:
     case CONF_TYPE_LONG:
-        return parse_whole(row, text, &value->number, err);
+        return parse_integer(row, text, &value->number, err);
     case CONF_TYPE_DOUBLE:
         return parse_double(text, &value->real, err);
     case CONF_TYPE_BYTES:
@@ -227,7 +227,8 @@ static enum alx_code parse(struct arena *arena, const struct conf_property *row,
     case CONF_TYPE_ENUM:
         return parse_enum(row, &value->text, err);
     case CONF_TYPE_CLASS:
-        /* With a package that is not Alluxio's it is a site's own; else somebody has mistyped one of ours. */
+        /* A package other than Alluxio's means a site's custom class. Any other unknown name is a
+         * typo. */
         return text[0] == '\0' || conf_known_class(row, text) != NULL ||
                        (strchr(text, '.') != NULL && strncmp(text, "alluxio.", 8) != 0)
                    ? ALX_OK
@@ -251,8 +252,8 @@ static const char *source_text(struct arena *arena, const char *key, enum conf_s
                                : arena_printf(arena, "%s (%s)", names[source], raw->origin);
 }
 
-static enum alx_code describe(struct alx_error *err, const struct conf_entry *entry,
-                              const struct conf_raw *raw)
+static enum alx_code wrap_with_origin(struct alx_error *err, const struct conf_entry *entry,
+                                      const struct conf_raw *raw)
 {
     if (raw->line > 0) {
         return alx_wrap(err, "%s:%u: %s", raw->origin, raw->line, entry->name);
@@ -261,7 +262,7 @@ static enum alx_code describe(struct alx_error *err, const struct conf_entry *en
                                : alx_wrap(err, "%s", entry->name);
 }
 
-/* A key without a value: numbers are -1, which nobody takes for a size or a time. */
+/* Fill in an unset value. Numbers are -1, which is neither a valid size nor a valid time. */
 static void fill_unset(const struct conf_property *row, struct conf_value *value)
 {
     static const char *const empty[] = {NULL};
@@ -302,13 +303,13 @@ enum alx_code conf_resolve(struct conf *conf, const struct conf_entry *entry,
     }
     if (code == ALX_OK && value->source == CONF_SOURCE_DEFAULT && value->text != NULL &&
         strstr(value->text, "${") != NULL) {
-        value->text = NULL; /* a default taken from a property that has no value: none either */
+        value->text = NULL; /* the default refers to an unset property, so it is unset too */
     }
     if (code == ALX_OK && value->text != NULL && entry->row != NULL) {
-        code = parse(conf->arena, entry->row, value, err);
+        code = parse_value(conf->arena, entry->row, value, err);
     }
     if (code != ALX_OK) {
-        (void)describe(err, entry, raw);
+        (void)wrap_with_origin(err, entry, raw);
         return code;
     }
     *out_value = value;

@@ -4,7 +4,8 @@
 
 #include "common/conf/conf.h"
 
-/* A password may have any sign, also a slash. So a URL with a port, and an @ in its path, is taken for one, too. */
+/* Return true if @value may contain a password. Passwords may contain any character, even a slash,
+ * so a URL with a port and an @ in its path also matches. */
 static bool has_password(const char *value)
 {
     const char *at = strrchr(value, '@');

@@ -79,7 +79,7 @@ enum alx_code conf_check_security(const struct conf *conf, struct alx_error *err
 {
     struct checking checking = {.code = ALX_OK, .err = err};
 
-    /* These directly, because conf_for_each() visits nothing when it is out of memory. */
+    /* Check these directly: conf_for_each() visits nothing if out of memory. */
     for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
         check_setting(&checking, settings[i].key, conf_string(conf, settings[i].key), NULL);
     }

@@ -1,8 +1,8 @@
-/* Names of the table: exact rows and aliases by a hash map that is built once, templates by trying
- * each (there are about fifty, and only a name that is nowhere else gets there).
+/* Property lookup. Exact names and aliases use a hash map that is built once. Other names are
+ * matched against each of the roughly fifty templates.
  *
- * Most keys are constants of keys.h. The linker keeps one copy of equal constants, so these are mostly found by
- * their address: nobody reads their text, which the processor's cache would seldom have. */
+ * Most keys are constants from keys.h. The linker merges equal constants, so they are usually found
+ * by address, which avoids a likely cache miss on their text. */
 #include <ctype.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -15,8 +15,8 @@
 #include "common/conf/conf_internal.h"
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;
-static struct map names;     /* name or alias -> row; lives for ever */
-static struct map addresses; /* of the rows' own names, which never change -> row */
+static struct map names;     /* name or alias -> row; never freed */
+static struct map addresses; /* address of a row's name -> row */
 static const struct conf_property *templates[128];
 static size_t template_count;
 
@@ -39,14 +39,14 @@ static void build_names(void)
         }
         add_name(row->name, row);
         (void)!map_put(&addresses, (uintptr_t)row->name,
-                       (void *)(uintptr_t)row); /* else by its text */
+                       (void *)(uintptr_t)row); /* on failure, lookup falls back to the text */
         for (const char *const *alias = row->aliases; alias != NULL && *alias != NULL; alias++) {
             add_name(*alias, row);
         }
     }
 }
 
-/* %d takes digits, %s any text but nothing, with dots too. */
+/* Match a template: %d matches digits, %s any non-empty text, including dots. */
 static bool matches(const char *pattern, const char *name)
 {
     for (; *pattern != '\0'; pattern++, name++) {
@@ -89,8 +89,9 @@ const char *table_mount_option(const struct conf_property *row, const char *key)
                : NULL;
 }
 
-/* An option of ours must itself be a property; those of others' stores are theirs. */
-static bool names_nothing(const struct conf_property *row, const char *key)
+/* Return true for a mount option that has our prefix but is not a property. Other UFS options are
+ * not checked. */
+static bool is_unknown_option(const struct conf_property *row, const char *key)
 {
     const char *option = table_mount_option(row, key);
 
@@ -106,7 +107,7 @@ const struct conf_property *conf_property_find(const char *key)
     }
     for (size_t i = 0; i < template_count; i++) {
         if (matches(templates[i]->name, key)) {
-            return names_nothing(templates[i], key) ? NULL : templates[i];
+            return is_unknown_option(templates[i], key) ? NULL : templates[i];
         }
     }
     return NULL;
@@ -124,7 +125,7 @@ const char *conf_option_no_effect(const char *key)
     if (row != NULL && row->no_effect != NULL && strncmp(row->no_effect, "unless ", 7) != 0) {
         return row->no_effect;
     }
-    return table_is_ours(key) && strstr(key, ".underfs.") == NULL ? "it is for no store" : NULL;
+    return table_is_ours(key) && strstr(key, ".underfs.") == NULL ? "it is not a UFS option" : NULL;
 }
 
 bool conf_key_is_credential(const char *key)
@@ -137,7 +138,7 @@ bool conf_key_is_credential(const char *key)
     if (row != NULL && strchr(row->name, '%') == NULL) {
         return (row->flags & CONF_FLAG_CREDENTIAL) != 0;
     }
-    /* A mount option, or a key that is not ours: its name tells. */
+    /* For a mount option or a foreign key, decide by name. */
     for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
         if (strcasestr(key, words[i]) != NULL) {
             return true;
@@ -148,7 +149,7 @@ bool conf_key_is_credential(const char *key)
 
 bool table_is_for(const struct conf_property *row, const char *key, unsigned scope)
 {
-    /* Alluxio has "all" processes for many keys that one kind reads: there the name says which. */
+    /* Alluxio gives many keys the scope "all" although only one role reads them. Decide by name. */
     static const struct {
         const char *part;
         unsigned scope;

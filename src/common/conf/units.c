@@ -85,7 +85,7 @@ enum alx_code conf_parse_bytes(const char *text, int64_t *out, struct alx_error 
 {
     if (!parse_quantity(text, byte_units, out)) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
-                        "\"%s\" is no size: write a number and B, KB, MB, GB, TB or PB", text);
+                        "\"%s\" is not a size: write a number and B, KB, MB, GB, TB or PB", text);
     }
     return ALX_OK;
 }
@@ -94,7 +94,7 @@ enum alx_code conf_parse_ms(const char *text, int64_t *out, struct alx_error *er
 {
     if (!parse_quantity(text, time_units, out)) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
-                        "\"%s\" is no duration: write a number and ms, s, min, h or d", text);
+                        "\"%s\" is not a duration: write a number and ms, s, min, h or d", text);
     }
     return ALX_OK;
 }

@@ -18,7 +18,7 @@ static struct http_failing_note *kind_of(struct http_failing *failing,
     uint64_t hash = hash_with_method(request, host, (size_t)bytes);
     struct http_failing_note *note = &failing->kinds[hash % HTTP_FAILING_KINDS];
 
-    /* A few places further, since the kinds that are in use must not push each other out. */
+    /* Probe a few slots, so that active kinds do not evict each other. */
     for (unsigned i = 0; i < HTTP_FAILING_KINDS / 8; i++) {
         struct http_failing_note *at = &failing->kinds[(hash + i) % HTTP_FAILING_KINDS];
 

@@ -50,7 +50,7 @@ bool http_headers_add(struct http_headers *headers, const char *name, const char
     if (length < 0 || !reserve_one(headers)) {
         return false;
     }
-    memory = malloc(name_bytes + (size_t)length + 1); /* the name, and the value behind it */
+    memory = malloc(name_bytes + (size_t)length + 1); /* name, then value */
     if (memory == NULL) {
         return false;
     }

@@ -1,4 +1,4 @@
-/* Headers of an HTTP request or answer, in their order. Owner: whoever embeds them. Thread: one at a
+/* Ordered headers of an HTTP request or response. Owner: the embedding struct. Thread: one at a
  * time. */
 #ifndef ALX_HTTP_HEADERS_H
 #define ALX_HTTP_HEADERS_H
@@ -21,10 +21,10 @@ struct http_headers {
 void http_headers_deinit(struct http_headers *headers);
 void http_headers_clear(struct http_headers *headers);
 
-/* Appends one, also where the name is there already. False when memory runs out. */
+/* Append a header, even if the name is already present. Returns false if out of memory. */
 ALX_MUST_USE bool http_headers_add(struct http_headers *headers, const char *name,
                                    const char *format, ...) ALX_PRINTF(3, 4);
-/* The value of the first that is called @name, in upper or lower case; NULL: there is none. */
+/* Return the value of the first header named @name, ignoring case, or NULL. */
 const char *http_headers_get(const struct http_headers *headers, const char *name);
 
 #endif

@@ -1,10 +1,10 @@
-/* http_start() puts a request into the inbox of a loop, a thread that drives libcurl: epoll says which
- * connections have something to do, libcurl when it wants to be called without. The loop begins as many
- * requests as there may be connections, and keeps the others in a queue: so they come in turn, and
- * their time limits begin when they do. A try that failed waits in @delayed for its next one.
+/* http_start() puts a request into the inbox of a loop, a thread that drives libcurl with epoll and
+ * libcurl's timer. The loop starts as many requests as it may have connections and queues the rest
+ * in FIFO order. Timeouts begin when a request starts. After a failed attempt a request waits in
+ * @delayed.
  *
- * Of a request that waits for its answer nobody can tell whether the server works on it or stands still. So
- * then the loop asks the server something small. One that answers neither is away (silence.h). */
+ * While a request waits for its response, a busy server looks the same as a hung one. The loop
+ * therefore sends a small probe. A server that responds to neither is unavailable (silence.h). */
 #include "common/http/http.h"
 
 #include <errno.h>
@@ -27,8 +27,8 @@
 
 #define CONNECT_MS 10000u
 #define IDLE_MS 50000u
-#define SILENT_MS 15000u   /* without an answer to anybody */
-#define RECONNECT_MS 1000u /* at least so often is a host asked that gives no answer */
+#define SILENT_MS 15000u   /* without a response to any request */
+#define RECONNECT_MS 1000u /* maximum retry interval for an unresponsive host */
 #define CONNECTIONS_MAX 64u
 #define EVENTS_MAX 64
 #define NS_PER_MS UINT64_C(1000000)
@@ -40,20 +40,20 @@ struct http_loop {
     pthread_t thread;
     bool started;
     CURLM *multi;
-    int epoll, bell;
-    /* Of the thread alone. */
-    uint64_t curl_ns;         /* when libcurl wants to be called; UINT64_MAX: not */
+    int epoll, wake_fd;
+    /* Loop thread only. */
+    uint64_t curl_ns;         /* libcurl's timer; UINT64_MAX: not set */
     struct list_node queued;  /* requests without a connection */
     struct list_node running; /* with a transfer */
-    struct list_node delayed; /* until their next try */
-    struct list_node probes;  /* also in one of the three */
+    struct list_node delayed; /* waiting to be retried */
+    struct list_node probes;  /* their requests are also on one of the lists above */
     unsigned running_count;
-    uint64_t look_ns;    /* when to look for what is idle or delayed no more */
-    uint64_t renewed_ns; /* connections from before may be cut off: a host was silent */
+    uint64_t timer_ns;   /* next check for idle transfers and due retries */
+    uint64_t renewed_ns; /* older connections may be dead: a host was unresponsive */
     struct http_transfer *spare;
     struct http_silence silence;
     struct http_failing failing;
-    /* Of all, under @lock. */
+    /* Shared, under @lock. */
     pthread_mutex_t lock;
     struct list_node inbox, signals;
     bool closing;
@@ -61,18 +61,18 @@ struct http_loop {
 
 struct http {
     struct list_node link;       /* in @all */
-    struct http_options options; /* its texts owned */
+    struct http_options options; /* owns its strings */
     unsigned loop_connections_max;
     atomic_uint next;
     struct http_loop loops[];
 };
 
-/* Of the process, for http_stop_all(). */
+/* All clients of the process, for http_stop_all(). */
 static pthread_mutex_t all_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct list_node all = {&all, &all};
 static bool all_stopped;
 
-/* --- Libcurl's wishes --- */
+/* --- libcurl callbacks --- */
 
 static int watch_socket(CURL *easy, curl_socket_t socket, int what, void *context, void *unused)
 {
@@ -118,22 +118,22 @@ static uint64_t silent_ns(const struct http_loop *loop)
            NS_PER_MS;
 }
 
-static void look_at(struct http_loop *loop, uint64_t when_ns)
+static void arm_timer(struct http_loop *loop, uint64_t when_ns)
 {
-    loop->look_ns = when_ns < loop->look_ns ? when_ns : loop->look_ns;
+    loop->timer_ns = when_ns < loop->timer_ns ? when_ns : loop->timer_ns;
 }
 
-static void finish(struct http_loop *loop, struct http_request *request)
+static void finish_request(struct http_loop *loop, struct http_request *request)
 {
     list_remove(&request->link);
     (void)pthread_mutex_lock(&loop->lock);
-    request->finished = true; /* who signals now is ignored */
+    request->finished = true; /* ignore further signals */
     list_remove(&request->signal);
     (void)pthread_mutex_unlock(&loop->lock);
     request->done(request);
 }
 
-static void take_transfer(struct http_loop *loop, struct http_request *request)
+static void release_transfer(struct http_loop *loop, struct http_request *request)
 {
     struct http_transfer *transfer = request->transfer;
 
@@ -144,13 +144,13 @@ static void take_transfer(struct http_loop *loop, struct http_request *request)
     loop->running_count--;
 }
 
-static bool can_repeat(const struct http_request *request)
+static bool can_retry(const struct http_request *request)
 {
     return request->prepare != NULL || request->send == NULL;
 }
 
-/* True: there will be another try, within @most_ms unless the server says when. */
-static bool delay(struct http_loop *loop, struct http_request *request, uint64_t most_ms)
+/* Schedule a retry within @most_ms, or as Retry-After says. Returns false if there is no retry. */
+static bool schedule_retry(struct http_loop *loop, struct http_request *request, uint64_t most_ms)
 {
     uint64_t now_ns = clock_mono_ns(clock_real()), wait_ms = 0;
     struct http_retry_state state = {
@@ -161,7 +161,7 @@ static bool delay(struct http_loop *loop, struct http_request *request, uint64_t
     };
 
     random_fill(&state.random, sizeof(state.random));
-    if (request->retry == NULL || !can_repeat(request) ||
+    if (request->retry == NULL || !can_retry(request) ||
         !http_retry_next(request->retry, &state, &wait_ms)) {
         return false;
     }
@@ -174,12 +174,13 @@ static bool delay(struct http_loop *loop, struct http_request *request, uint64_t
     request->due_ns = now_ns + wait_ms * NS_PER_MS;
     list_remove(&request->link);
     list_push_back(&loop->delayed, &request->link);
-    look_at(loop, request->due_ns);
+    arm_timer(loop, request->due_ns);
     return true;
 }
 
-/* After a try that may succeed later. True: there will be another one. Who gets no answer at all is left to silence.h. */
-static bool repeat(struct http_loop *loop, struct http_request *request)
+/* Handle a transient failure. Returns true if the request will be retried. Attempts without any
+ * response are left to silence.h. */
+static bool retry_if_worthwhile(struct http_loop *loop, struct http_request *request)
 {
     struct http_failure failure = {.request = request,
                                    .now_ms = clock_mono_ms(clock_real()),
@@ -187,12 +188,12 @@ static bool repeat(struct http_loop *loop, struct http_request *request)
     uint64_t left_ms;
 
     if (request->status == 0) {
-        return delay(loop, request, UINT64_MAX);
+        return schedule_retry(loop, request, UINT64_MAX);
     }
     request->failed_ms = request->failed_ms != 0 ? request->failed_ms : failure.now_ms;
     failure.first_ms = request->failed_ms;
     left_ms = request->keeps_trying ? UINT64_MAX : http_failing_left_ms(&loop->failing, &failure);
-    if (left_ms > 0 && delay(loop, request, left_ms)) {
+    if (left_ms > 0 && schedule_retry(loop, request, left_ms)) {
         return true;
     }
     request->in_vain = http_failing_end(&loop->failing, &failure) || left_ms == 0;
@@ -210,7 +211,7 @@ static void host_of(const struct http_request *request, char out[256])
     (void)snprintf(out, 256, "%.*s", bytes, text);
 }
 
-/* After a try without an answer, or with one. True: it is not to be repeated. */
+/* Record whether the attempt got a response. Returns true if it must not be retried. */
 static bool note_silence(struct http_loop *loop, const struct http_request *request,
                          uint64_t begun_ns, bool silent)
 {
@@ -226,8 +227,8 @@ static bool note_silence(struct http_loop *loop, const struct http_request *requ
                                &request->error);
 }
 
-/* Take no connection from before the last silence. Libcurl counts whole seconds. */
-static void leave_old_connections(const struct http_loop *loop, struct http_transfer *transfer)
+/* Avoid connections opened before a host was last unresponsive. libcurl counts whole seconds. */
+static void avoid_old_connections(const struct http_loop *loop, struct http_transfer *transfer)
 {
     uint64_t ttl_ms = loop->http->options.connection_ttl_ms;
     uint64_t age_ms = clock_elapsed(transfer->begun_ns, loop->renewed_ns) / NS_PER_MS + 1000;
@@ -237,7 +238,7 @@ static void leave_old_connections(const struct http_loop *loop, struct http_tran
     }
 }
 
-static enum alx_code begin_try(struct http_loop *loop, struct http_request *request)
+static enum alx_code begin_attempt(struct http_loop *loop, struct http_request *request)
 {
     struct http_transfer *transfer = loop->spare;
     struct alx_error *err = &request->error;
@@ -265,16 +266,16 @@ static enum alx_code begin_try(struct http_loop *loop, struct http_request *requ
         http_transfer_free(transfer);
         return code;
     }
-    leave_old_connections(loop, transfer);
+    avoid_old_connections(loop, transfer);
     request->tries++;
     request->transfer = transfer;
     loop->running_count++;
     list_push_back(&loop->running, &request->link);
-    look_at(loop, clock_mono_ns(clock_real()) + silent_ns(loop) / 8);
+    arm_timer(loop, clock_mono_ns(clock_real()) + silent_ns(loop) / 8);
     return ALX_OK;
 }
 
-/* --- Is a host there? --- */
+/* --- Liveness probes --- */
 
 struct probe {
     struct http_request request;
@@ -310,16 +311,17 @@ static bool is_never_transient(const struct http_request *request)
     return false;
 }
 
-/* Goes on until the host answers, whatever that is; one for each host. It takes no turn: all connections
- * may wait for that host. Nor does it take a kept connection: those may be what is broken. */
-static void probe_host(struct http_loop *loop, const struct http_request *asking)
+/* Probe a host until it sends any response; at most one probe per host. The probe bypasses the
+ * queue, because all connections may be waiting for that host. It uses a new connection, because
+ * the pooled ones may be broken. */
+static void probe_host(struct http_loop *loop, const struct http_request *origin)
 {
     static const struct http_retry always = {.first_ms = RECONNECT_MS, .most_ms = RECONNECT_MS};
     struct probe *probe = NULL;
-    const char *host = strstr(asking->url, "://");
+    const char *host = strstr(origin->url, "://");
     char name[256];
 
-    host_of(asking, name);
+    host_of(origin, name);
     if (host != NULL && !is_probed(loop, name)) {
         probe = calloc(1, sizeof(*probe));
     }
@@ -328,7 +330,7 @@ static void probe_host(struct http_loop *loop, const struct http_request *asking
     }
     memcpy(probe->host, name, sizeof(name));
     (void)snprintf(probe->url, sizeof(probe->url), "%.*s/",
-                   (int)(host + 3 - asking->url + (ptrdiff_t)strcspn(host + 3, "/?")), asking->url);
+                   (int)(host + 3 - origin->url + (ptrdiff_t)strcspn(host + 3, "/?")), origin->url);
     probe->loop = loop;
     probe->request = (struct http_request){.method = "HEAD",
                                            .url = probe->url,
@@ -341,12 +343,12 @@ static void probe_host(struct http_loop *loop, const struct http_request *asking
     list_push_back(&loop->probes, &probe->link);
     list_init(&probe->request.link);
     list_init(&probe->request.signal);
-    if (begin_try(loop, &probe->request) != ALX_OK) {
+    if (begin_attempt(loop, &probe->request) != ALX_OK) {
         end_probe(&probe->request);
     }
 }
 
-/* False: the host is away. */
+/* Return false if the host is unavailable. */
 static bool may_begin(struct http_loop *loop, struct http_request *request)
 {
     char host[256];
@@ -355,43 +357,45 @@ static bool may_begin(struct http_loop *loop, struct http_request *request)
     return request->tries > 0 || http_silence_may_ask(&loop->silence, host, &request->error);
 }
 
-/* While this thread stands still, as the whole machine may, nothing can move: that time does not count. */
+/* Return how late this thread is. While it or the whole machine is stalled no transfer can
+ * progress, so that time does not count as idle. */
 static uint64_t late_ns(const struct http_loop *loop, uint64_t now_ns)
 {
-    return clock_elapsed(now_ns, loop->look_ns);
+    return clock_elapsed(now_ns, loop->timer_ns);
 }
 
-static void end_try(struct http_loop *loop, struct http_request *request, CURLcode result)
+static void end_attempt(struct http_loop *loop, struct http_request *request, CURLcode result)
 {
     bool late = late_ns(loop, clock_mono_ns(clock_real())) > silent_ns(loop) / 8;
     bool silent = request->transfer->silent || (result == CURLE_OPERATION_TIMEDOUT && !late);
     bool stale = http_transfer_is_stale(request->transfer, result);
-    bool later = http_transfer_end(request->transfer, result, &loop->http->options);
+    bool transient = http_transfer_end(request->transfer, result, &loop->http->options);
 
-    if ((later || request->status != 0) &&
+    if ((transient || request->status != 0) &&
         note_silence(loop, request, request->transfer->begun_ns, silent)) {
         request->error.posix = ALX_ERRNO_UFS_UNAVAILABLE;
-        later = later && request->keeps_trying;
+        transient = transient && request->keeps_trying;
         probe_host(loop, request);
     }
 
-    if (!later && request->status != 0 && request->error.code == ALX_OK) {
+    if (!transient && request->status != 0 && request->error.code == ALX_OK) {
         http_failing_served(&loop->failing, request, clock_mono_ms(clock_real()));
     }
-    take_transfer(loop, request);
-    request->fresh = request->fresh || stale || silent; /* other kept connections may be as dead */
-    if (stale && can_repeat(request)) {
+    release_transfer(loop, request);
+    /* other pooled connections may be dead too */
+    request->fresh = request->fresh || stale || silent;
+    if (stale && can_retry(request)) {
         list_remove(&request->link);
         list_push_front(&loop->queued, &request->link);
         return;
     }
-    if (later && repeat(loop, request)) {
+    if (transient && retry_if_worthwhile(loop, request)) {
         return;
     }
     if (request->error.code != ALX_OK && request->tries > 1) {
         (void)alx_wrap(&request->error, "tried %u times", request->tries);
     }
-    finish(loop, request);
+    finish_request(loop, request);
 }
 
 /* --- The thread --- */
@@ -406,41 +410,42 @@ static void begin_queued(struct http_loop *loop)
             return;
         }
         request = container_of(node, struct http_request, link);
-        if (!may_begin(loop, request) || begin_try(loop, request) != ALX_OK) {
-            finish(loop, request);
+        if (!may_begin(loop, request) || begin_attempt(loop, request) != ALX_OK) {
+            finish_request(loop, request);
         }
     }
 }
 
-static void cancel(struct http_loop *loop, struct http_request *request, enum alx_code code)
+static void cancel_request(struct http_loop *loop, struct http_request *request, enum alx_code code)
 {
     if (request->transfer != NULL) {
-        take_transfer(loop, request);
+        release_transfer(loop, request);
     }
     (void)alx_fail(&request->error, code, "the request was cancelled");
-    finish(loop, request);
+    finish_request(loop, request);
 }
 
 static void cancel_all(struct http_loop *loop, struct list_node *requests)
 {
     while (!list_empty(requests)) {
-        /* Who still waits for the answer may ask elsewhere. */
-        cancel(loop, container_of(requests->next, struct http_request, link), ALX_UNAVAILABLE);
+        /* UNAVAILABLE lets the caller retry elsewhere. */
+        cancel_request(loop, container_of(requests->next, struct http_request, link),
+                       ALX_UNAVAILABLE);
     }
 }
 
-static void obey_signal(struct http_loop *loop, struct http_request *request, unsigned signals)
+static void handle_signal(struct http_loop *loop, struct http_request *request, unsigned signals)
 {
     if ((signals & SIGNAL_CANCEL) != 0) {
-        cancel(loop, request, ALX_CANCELLED);
+        cancel_request(loop, request, ALX_CANCELLED);
     } else if (request->transfer != NULL && request->transfer->waiting) {
         request->transfer->waiting = false;
         (void)curl_easy_pause(request->transfer->easy, CURLPAUSE_CONT);
     }
 }
 
-/* False: the loop ends. */
-static bool take_messages(struct http_loop *loop)
+/* Process the inbox and the signals. Returns false if the loop must exit. */
+static bool process_inbox(struct http_loop *loop)
 {
     bool closing;
 
@@ -450,7 +455,7 @@ static bool take_messages(struct http_loop *loop)
         struct list_node *node;
         unsigned signals;
 
-        list_splice_back(&loop->queued, &loop->inbox); /* first: who is signalled may be new */
+        list_splice_back(&loop->queued, &loop->inbox); /* first: a signalled request may be new */
         node = list_pop_front(&loop->signals);
         if (node == NULL) {
             break;
@@ -459,7 +464,7 @@ static bool take_messages(struct http_loop *loop)
         signals = request->signals;
         request->signals = 0;
         (void)pthread_mutex_unlock(&loop->lock);
-        obey_signal(loop, request, signals);
+        handle_signal(loop, request, signals);
         (void)pthread_mutex_lock(&loop->lock);
     }
     closing = loop->closing;
@@ -472,7 +477,7 @@ static bool take_messages(struct http_loop *loop)
     return !closing;
 }
 
-/* Ends a request that has waited for too long. Before that, its host is asked whether it is there. */
+/* Time out a request that has been idle for too long. Probe its host before that. */
 static void check_idle(struct http_loop *loop, struct http_request *request, uint64_t now_ns)
 {
     uint64_t most_ns = loop->http->options.idle_ms * NS_PER_MS;
@@ -502,22 +507,22 @@ static void check_idle(struct http_loop *loop, struct http_request *request, uin
         most_ns = silent_ns(loop);
     }
     if (idle_ns >= most_ns) {
-        (void)snprintf(request->transfer->message, CURL_ERROR_SIZE,
-                       "nothing has come or gone for %u ms", (unsigned)(most_ns / NS_PER_MS));
+        (void)snprintf(request->transfer->message, CURL_ERROR_SIZE, "no data transferred for %u ms",
+                       (unsigned)(most_ns / NS_PER_MS));
         request->transfer->silent = true;
-        end_try(loop, request, CURLE_RECV_ERROR);
+        end_attempt(loop, request, CURLE_RECV_ERROR);
     }
 }
 
-/* Ends what has moved nothing for too long, and queues what is to be tried again. */
-static void look(struct http_loop *loop, uint64_t now_ns)
+/* Time out idle transfers, and queue the retries that are due. */
+static void run_timers(struct http_loop *loop, uint64_t now_ns)
 {
     uint64_t late = late_ns(loop, now_ns);
 
-    if (now_ns < loop->look_ns) {
+    if (now_ns < loop->timer_ns) {
         return;
     }
-    loop->look_ns = list_empty(&loop->running) ? UINT64_MAX : now_ns + silent_ns(loop) / 8;
+    loop->timer_ns = list_empty(&loop->running) ? UINT64_MAX : now_ns + silent_ns(loop) / 8;
     list_for_each_safe (node, &loop->delayed) {
         struct http_request *request = container_of(node, struct http_request, link);
 
@@ -525,7 +530,7 @@ static void look(struct http_loop *loop, uint64_t now_ns)
             list_remove(node);
             list_push_back(&loop->queued, node);
         } else {
-            look_at(loop, request->due_ns);
+            arm_timer(loop, request->due_ns);
         }
     }
     list_for_each_safe (node, &loop->running) {
@@ -548,7 +553,7 @@ static void end_finished(struct http_loop *loop)
             CURLcode result = message->data.result;
 
             (void)curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &transfer);
-            end_try(loop, transfer->request, result);
+            end_attempt(loop, transfer->request, result);
         }
     }
 }
@@ -556,7 +561,7 @@ static void end_finished(struct http_loop *loop)
 static int wait_ms(const struct http_loop *loop)
 {
     uint64_t now_ns = clock_mono_ns(clock_real());
-    uint64_t until_ns = loop->curl_ns < loop->look_ns ? loop->curl_ns : loop->look_ns;
+    uint64_t until_ns = loop->curl_ns < loop->timer_ns ? loop->curl_ns : loop->timer_ns;
     uint64_t ms;
 
     if (until_ns == UINT64_MAX) {
@@ -575,8 +580,8 @@ static void wait_for_events(struct http_loop *loop)
     for (int i = 0; i < count; i++) {
         unsigned what = events[i].events;
 
-        if (events[i].data.fd == loop->bell) {
-            (void)eventfd_read(loop->bell, &rung);
+        if (events[i].data.fd == loop->wake_fd) {
+            (void)eventfd_read(loop->wake_fd, &rung);
             continue;
         }
         (void)curl_multi_socket_action(
@@ -587,7 +592,7 @@ static void wait_for_events(struct http_loop *loop)
             &running);
     }
     if (clock_mono_ns(clock_real()) >= loop->curl_ns) {
-        loop->curl_ns = UINT64_MAX; /* libcurl sets it anew */
+        loop->curl_ns = UINT64_MAX; /* libcurl sets it again */
         (void)curl_multi_socket_action(loop->multi, CURL_SOCKET_TIMEOUT, 0, &running);
     }
 }
@@ -599,9 +604,9 @@ static void *run_loop(void *arg)
     char short_name[16];
 
     (void)snprintf(short_name, sizeof(short_name), "%s", name);
-    (void)pthread_setname_np(pthread_self(), short_name); /* only for the eyes of a human */
-    while (take_messages(loop)) {
-        look(loop, clock_mono_ns(clock_real()));
+    (void)pthread_setname_np(pthread_self(), short_name); /* cosmetic */
+    while (process_inbox(loop)) {
+        run_timers(loop, clock_mono_ns(clock_real()));
         begin_queued(loop);
         wait_for_events(loop);
         end_finished(loop);
@@ -618,7 +623,8 @@ static void free_options(struct http_options *options)
     free((char *)(uintptr_t)options->proxy);
 }
 
-/* Copy the texts that are borrowed. Whatever happens, those of @options are then its own. */
+/* Replace the borrowed strings with copies. Even on failure, @options owns all its strings
+ * afterwards. */
 static enum alx_code copy_texts(struct http_options *options, struct alx_error *err)
 {
     const char **texts[] = {&options->name, &options->ca_file, &options->proxy};
@@ -645,11 +651,11 @@ static enum alx_code start_loop(struct http *http, struct http_loop *loop, struc
     list_init(&loop->probes);
     list_init(&loop->inbox);
     list_init(&loop->signals);
-    loop->curl_ns = loop->look_ns = UINT64_MAX;
+    loop->curl_ns = loop->timer_ns = UINT64_MAX;
     loop->multi = curl_multi_init();
     loop->epoll = epoll_create1(EPOLL_CLOEXEC);
-    loop->bell = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (loop->multi == NULL || loop->epoll < 0 || loop->bell < 0) {
+    loop->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (loop->multi == NULL || loop->epoll < 0 || loop->wake_fd < 0) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "HTTP client: out of memory or descriptors");
     }
     (void)curl_multi_setopt(loop->multi, CURLMOPT_SOCKETFUNCTION, watch_socket);
@@ -657,8 +663,8 @@ static enum alx_code start_loop(struct http *http, struct http_loop *loop, struc
     (void)curl_multi_setopt(loop->multi, CURLMOPT_TIMERFUNCTION, set_timer);
     (void)curl_multi_setopt(loop->multi, CURLMOPT_TIMERDATA, loop);
     (void)curl_multi_setopt(loop->multi, CURLMOPT_MAXCONNECTS, (long)http->loop_connections_max);
-    event.data.fd = loop->bell;
-    if (epoll_ctl(loop->epoll, EPOLL_CTL_ADD, loop->bell, &event) != 0 ||
+    event.data.fd = loop->wake_fd;
+    if (epoll_ctl(loop->epoll, EPOLL_CTL_ADD, loop->wake_fd, &event) != 0 ||
         pthread_create(&loop->thread, NULL, run_loop, loop) != 0) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "HTTP client: no thread");
     }
@@ -672,7 +678,7 @@ static void stop_loop(struct http_loop *loop)
         (void)pthread_mutex_lock(&loop->lock);
         loop->closing = true;
         (void)pthread_mutex_unlock(&loop->lock);
-        (void)eventfd_write(loop->bell, 1);
+        (void)eventfd_write(loop->wake_fd, 1);
         (void)pthread_join(loop->thread, NULL);
         loop->started = false;
     }
@@ -692,18 +698,18 @@ static void free_loop(struct http_loop *loop)
     if (loop->epoll >= 0) {
         (void)close(loop->epoll);
     }
-    if (loop->bell >= 0) {
-        (void)close(loop->bell);
+    if (loop->wake_fd >= 0) {
+        (void)close(loop->wake_fd);
     }
     (void)pthread_mutex_destroy(&loop->lock);
 }
 
 static void init_curl(void)
 {
-    (void)curl_global_init(CURL_GLOBAL_ALL); /* what it lacks then, curl_multi_init() reports */
+    (void)curl_global_init(CURL_GLOBAL_ALL); /* curl_multi_init() reports a failure */
 }
 
-static void stop(struct http *http)
+static void stop_loops(struct http *http)
 {
     for (unsigned i = 0; i < http->options.threads; i++) {
         stop_loop(&http->loops[i]);
@@ -726,7 +732,7 @@ enum alx_code http_open(const struct http_options *options, struct http **out_ht
     list_init(&http->link);
     own = &http->options;
     *own = *options;
-    own->threads = 0; /* those that free_loop() has to be called for */
+    own->threads = 0; /* counts the loops that need free_loop() */
     own->name = options->name != NULL ? options->name : "http";
     own->connections_max = own->connections_max != 0 ? own->connections_max : CONNECTIONS_MAX;
     own->connect_ms = own->connect_ms != 0 ? own->connect_ms : CONNECT_MS;
@@ -744,7 +750,7 @@ enum alx_code http_open(const struct http_options *options, struct http **out_ht
     (void)pthread_mutex_lock(&all_lock);
     list_push_back(&all, &http->link);
     if (all_stopped) {
-        stop(http);
+        stop_loops(http);
     }
     (void)pthread_mutex_unlock(&all_lock);
     *out_http = http;
@@ -756,7 +762,7 @@ void http_stop_all(void)
     (void)pthread_mutex_lock(&all_lock);
     all_stopped = true;
     list_for_each (node, &all) {
-        stop(container_of(node, struct http, link));
+        stop_loops(container_of(node, struct http, link));
     }
     (void)pthread_mutex_unlock(&all_lock);
 }
@@ -769,7 +775,7 @@ void http_close(struct http *http)
     (void)pthread_mutex_lock(&all_lock);
     list_remove(&http->link);
     (void)pthread_mutex_unlock(&all_lock);
-    stop(http);
+    stop_loops(http);
     for (unsigned i = 0; i < http->options.threads; i++) {
         free_loop(&http->loops[i]);
     }
@@ -779,9 +785,9 @@ void http_close(struct http *http)
 
 /* --- Requests --- */
 
-static void ring(struct http_loop *loop)
+static void wake_loop(struct http_loop *loop)
 {
-    (void)eventfd_write(loop->bell, 1);
+    (void)eventfd_write(loop->wake_fd, 1);
 }
 
 enum alx_code http_start(struct http *http, struct http_request *request, struct alx_error *err)
@@ -814,7 +820,7 @@ enum alx_code http_start(struct http *http, struct http_request *request, struct
         return alx_fail(err, ALX_UNAVAILABLE, "the HTTP client is closing");
     }
     if (first) {
-        ring(loop);
+        wake_loop(loop);
     }
     return ALX_OK;
 }
@@ -830,7 +836,7 @@ static void signal_request(struct http_request *request, unsigned what)
         list_push_back(&loop->signals, &request->signal);
     }
     (void)pthread_mutex_unlock(&loop->lock);
-    ring(loop);
+    wake_loop(loop);
 }
 
 void http_wake(struct http_request *request)

@@ -4,7 +4,7 @@
 
 #include "common/http/text.h"
 
-/* Half to all of a time that doubles with each try. */
+/* Return an exponential backoff, jittered between half and all of its value. */
 static uint64_t back_off_ms(const struct http_retry *retry, unsigned tries, uint32_t random)
 {
     uint64_t most = retry->first_ms;
@@ -16,8 +16,8 @@ static uint64_t back_off_ms(const struct http_retry *retry, unsigned tries, uint
     return most - random % (most / 2 + 1);
 }
 
-/* RFC 9110, 10.2.3: seconds, or a date. 0: it says nothing. */
-static uint64_t asked_for_ms(const struct http_retry_state *state)
+/* Parse Retry-After (RFC 9110, 10.2.3): seconds or a date. Returns 0 if absent or invalid. */
+static uint64_t retry_after_ms(const struct http_retry_state *state)
 {
     int64_t s = 0;
     char *end;
@@ -35,7 +35,7 @@ static uint64_t asked_for_ms(const struct http_retry_state *state)
 bool http_retry_next(const struct http_retry *retry, const struct http_retry_state *state,
                      uint64_t *out_wait_ms)
 {
-    uint64_t wait = back_off_ms(retry, state->tries, state->random), asked = asked_for_ms(state);
+    uint64_t wait = back_off_ms(retry, state->tries, state->random), asked = retry_after_ms(state);
 
     if (retry->tries_max != 0 && state->tries >= retry->tries_max) {
         return false;

@@ -1,4 +1,4 @@
-/* Whether and when a request is tried again: the decision alone, without clock and network. */
+/* Decides whether and when to retry a request. Pure logic, without clock or network. */
 #ifndef ALX_HTTP_RETRY_H
 #define ALX_HTTP_RETRY_H
 
@@ -8,14 +8,14 @@
 #include "common/http/http.h"
 
 struct http_retry_state {
-    unsigned tries;          /* that were made, 1 or more */
+    unsigned tries;          /* attempts so far, at least 1 */
     uint64_t passed_ms;      /* since the first began */
     const char *retry_after; /* the header's value, or NULL */
-    int64_t wall_s;          /* what time it is, for a Retry-After that is a date */
-    uint32_t random;         /* anything */
+    int64_t wall_s;          /* current time, for a Retry-After date */
+    uint32_t random;         /* for jitter */
 };
 
-/* False: this was the last try. */
+/* Compute the wait before the next attempt. Returns false if there is none. */
 bool http_retry_next(const struct http_retry *retry, const struct http_retry_state *state,
                      uint64_t *out_wait_ms);
 

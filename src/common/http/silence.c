@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static struct http_host *find(struct http_silence *silence, const char *host)
+static struct http_host *find_host(struct http_silence *silence, const char *host)
 {
     for (unsigned i = 0; i < HTTP_HOSTS_MAX && silence->hosts[i].name[0] != '\0'; i++) {
         if (strcmp(silence->hosts[i].name, host) == 0) {
@@ -18,11 +18,12 @@ static bool is_less_needed(const struct http_host *host, const struct http_host 
     return host->away != other->away ? other->away : host->heard_ms < other->heard_ms;
 }
 
-/* In the place of the one that was heard of longest ago, if it is new. Hosts that are away stay: each request
- * to one that is forgotten waits for it again. */
-static struct http_host *remember(struct http_silence *silence, const char *host, uint64_t now_ms)
+/* Find or add @host, replacing the least recently seen one. Unavailable hosts are kept in
+ * preference: once one is forgotten, requests wait for it again. */
+static struct http_host *remember_host(struct http_silence *silence, const char *host,
+                                       uint64_t now_ms)
 {
-    struct http_host *found = find(silence, host);
+    struct http_host *found = find_host(silence, host);
 
     if (found == NULL) {
         found = &silence->hosts[0];
@@ -40,7 +41,7 @@ static struct http_host *remember(struct http_silence *silence, const char *host
 
 void http_silence_answered(struct http_silence *silence, const char *host, uint64_t now_ms)
 {
-    struct http_host *found = remember(silence, host, now_ms);
+    struct http_host *found = remember_host(silence, host, now_ms);
 
     found->answered_ms = now_ms;
     found->why.code = ALX_OK;
@@ -49,7 +50,7 @@ void http_silence_answered(struct http_silence *silence, const char *host, uint6
 
 bool http_silence_heard_since(struct http_silence *silence, const char *host, uint64_t since_ms)
 {
-    const struct http_host *found = find(silence, host);
+    const struct http_host *found = find_host(silence, host);
 
     return found != NULL && found->answered_ms > since_ms;
 }
@@ -57,13 +58,13 @@ bool http_silence_heard_since(struct http_silence *silence, const char *host, ui
 bool http_silence_failed(struct http_silence *silence, const char *host, uint64_t begun_ms,
                          uint64_t now_ms, bool silent, const struct alx_error *why)
 {
-    struct http_host *found = remember(silence, host, now_ms);
+    struct http_host *found = remember_host(silence, host, now_ms);
 
-    if (found->answered_ms > begun_ms) { /* only that request was too much for it */
+    if (found->answered_ms > begun_ms) { /* the host responded to other requests */
         return false;
     }
     if (found->why.code == ALX_OK) {
-        found->failing_ms = now_ms; /* before that it may have been at work on this request */
+        found->failing_ms = now_ms; /* until now it may have been working on this request */
     }
     found->why = *why;
     found->away = found->away || silent || now_ms - found->failing_ms >= HTTP_AWAY_MS;
@@ -72,13 +73,13 @@ bool http_silence_failed(struct http_silence *silence, const char *host, uint64_
 
 bool http_silence_may_ask(struct http_silence *silence, const char *host, struct alx_error *err)
 {
-    const struct http_host *found = find(silence, host);
+    const struct http_host *found = find_host(silence, host);
 
     if (found == NULL || !found->away) {
         return true;
     }
     *err = found->why;
     err->posix = ALX_ERRNO_UFS_UNAVAILABLE;
-    (void)alx_wrap(err, "asked a moment ago");
+    (void)alx_wrap(err, "failed a moment ago");
     return false;
 }

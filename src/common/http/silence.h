@@ -1,6 +1,6 @@
-/* Hosts that answer nobody. Who asks such a host need not wait for it as long as the first one: his request
- * fails at once, with the cause, and whether the host is back is found out beside it, by a question of our
- * own. Decides alone, without clock and network. Thread: one. */
+/* Tracks unresponsive hosts. Once a request has timed out on a host, later requests fail fast with
+ * the same cause, while a background probe detects recovery. Pure logic, without clock or network.
+ * Thread: one. */
 #ifndef ALX_HTTP_SILENCE_H
 #define ALX_HTTP_SILENCE_H
 
@@ -9,14 +9,14 @@
 
 #include "common/base/status.h"
 
-#define HTTP_AWAY_MS 5000u  /* that connections are refused or broken: then nobody tries again */
-#define HTTP_HOSTS_MAX 256u /* remembered: those that are away, and that were heard of last */
+#define HTTP_AWAY_MS 5000u  /* stop retrying after connections fail for this long */
+#define HTTP_HOSTS_MAX 256u /* unavailable and most recently seen hosts */
 
 struct http_host {
     char name[256]; /* with its port */
     uint64_t answered_ms, heard_ms, failing_ms;
     bool away;
-    struct alx_error why; /* ALX_OK: the last request was answered */
+    struct alx_error why; /* ALX_OK if the last request got a response */
 };
 
 /* Zeroed before the first use. */
@@ -25,13 +25,14 @@ struct http_silence {
 };
 
 void http_silence_answered(struct http_silence *silence, const char *host, uint64_t now_ms);
-/* Has the host answered anybody since? */
+/* Return true if @host has responded to any request since @since_ms. */
 bool http_silence_heard_since(struct http_silence *silence, const char *host, uint64_t since_ms);
-/* There was no answer to a try that began at @begun_ms. @silent: it was waited for as long as there may be
- * nothing. True: the host is away, and this is not to be repeated. */
+/* Record that an attempt begun at @begun_ms got no response. @silent: it hit the idle timeout.
+ * Returns true if the host is unavailable and the request must not be retried. */
 bool http_silence_failed(struct http_silence *silence, const char *host, uint64_t begun_ms,
                          uint64_t now_ms, bool silent, const struct alx_error *why);
-/* Before a new request. False, with @err (ALX_ERRNO_UFS_UNAVAILABLE): the host is away. */
+/* Check @host before a new request. If it is unavailable, return false and set @err
+ * (ALX_ERRNO_UFS_UNAVAILABLE). */
 bool http_silence_may_ask(struct http_silence *silence, const char *host, struct alx_error *err);
 
 #endif

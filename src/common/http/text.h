@@ -1,4 +1,4 @@
-/* Texts that HTTP has in its URLs and headers. Thread: any. */
+/* Encoding and parsing of URLs and header values. Thread: any. */
 #ifndef ALX_HTTP_TEXT_H
 #define ALX_HTTP_TEXT_H
 
@@ -7,18 +7,19 @@
 
 #include "common/base/buf.h"
 
-/* Append @text with every byte as %XX but A-Z a-z 0-9 - _ . ~ and those in @kept: "/" for a path, ""
- * for a name or a value of the query. This is also S3's canonical form. False when memory runs out. */
+/* Append @text with every byte as %XX but A-Z a-z 0-9 - _ . ~ and those in @kept: "/" for a path,
+ * "" for a name or a value of the query. This is also S3's canonical form. False when memory runs
+ * out. */
 ALX_MUST_USE bool http_escape(struct buf *out, const char *text, const char *kept);
-/* The reverse, in place; a % without two digits stays. False: there is a %00 in it. */
+/* Unescape in place; a % without two digits is kept. Returns false if @text contains %00. */
 ALX_MUST_USE bool http_unescape(char *text);
 
-/* Append the URL that a link or a Location header @reference means on the page @base. False: it is none, or
- * memory runs out. */
+/* Resolve @reference (a link or Location header) against @base and append the URL. Returns false if
+ * it is invalid or memory runs out. */
 ALX_MUST_USE bool http_resolve(struct buf *out, const char *base, const char *reference);
 
-/* "Sun, 06 Nov 1994 08:49:37 GMT", and the other forms of RFC 9110, 5.6.7, as seconds since 1970. False:
- * it is none. */
+/* Parse "Sun, 06 Nov 1994 08:49:37 GMT" or another form of RFC 9110, 5.6.7 into seconds since 1970.
+ * Returns false if invalid. */
 ALX_MUST_USE bool http_parse_date(const char *text, int64_t *out_s);
 
 #endif

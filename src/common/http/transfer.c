@@ -1,6 +1,6 @@
-/* A transfer sets up libcurl's easy handle, hands it the body, and sorts what comes back: headers,
- * content that is wanted, bodies that explain an error. What the callbacks find wrong ends the
- * transfer, and request->error says why; the rest is libcurl's to find. */
+/* A transfer sets up libcurl's easy handle, feeds it the request body, and routes the response:
+ * headers, requested data and error bodies. A callback that detects an error ends the transfer and
+ * sets request->error. libcurl detects all other errors. */
 #include <ctype.h>
 #include <inttypes.h>
 #include <netinet/in.h>
@@ -14,11 +14,11 @@
 #include "common/base/clock.h"
 #include "common/http/http_internal.h"
 
-#define HEADER_BYTES_MAX (64u << 10) /* of one answer, together */
+#define HEADER_BYTES_MAX (64u << 10) /* total per response */
 #define ERROR_BODY_BYTES_MAX (64u << 10)
 #define BUFFER_BYTES (256L << 10)
 
-/* "host:port" of a URL, without the user and password that may stand before it. */
+/* Find "host:port" in @url, without any user and password. */
 int http_authority_of(const char *url, const char **out_text)
 {
     const char *begin = strstr(url, "://"), *at;
@@ -35,7 +35,7 @@ int http_authority_of(const char *url, const char **out_text)
     return length < 200 ? (int)length : 200;
 }
 
-/* --- The answer --- */
+/* --- Response --- */
 
 static bool is_success(const struct http_request *request)
 {
@@ -63,16 +63,15 @@ static bool parse_content_range(const char *text, uint64_t *out_first, uint64_t 
     return used > 0 && first <= last;
 }
 
-/* The piece must be the one that was asked for, up to its end or the end of the content. */
-static enum alx_code check_piece(struct http_transfer *transfer, const char *range)
+/* Check that the returned range is the requested one, or ends with the resource. */
+static enum alx_code check_range(struct http_transfer *transfer, const char *range)
 {
     struct http_request *request = transfer->request;
     const char *length = http_headers_get(&request->answer_headers, "Content-Length");
     uint64_t first, last, whole, end = request->offset_bytes + request->data_bytes;
 
     if (range == NULL || !parse_content_range(range, &first, &last, &whole)) {
-        return alx_fail(&request->error, ALX_UNAVAILABLE,
-                        "it sent a piece, and does not say which");
+        return alx_fail(&request->error, ALX_UNAVAILABLE, "partial response without a valid range");
     }
     request->whole_bytes = whole;
     end = whole < end ? whole : end;
@@ -90,8 +89,8 @@ static enum alx_code check_piece(struct http_transfer *transfer, const char *ran
     return ALX_OK;
 }
 
-/* Some servers send a piece with status 200. */
-static bool is_piece(long status, const char *range)
+/* Return true for a partial response. Some servers send one with status 200. */
+static bool is_partial(long status, const char *range)
 {
     uint64_t first, last, whole;
 
@@ -112,8 +111,8 @@ static bool end_headers(struct http_transfer *transfer)
     (void)curl_easy_getinfo(transfer->easy, CURLINFO_RESPONSE_CODE, &status);
     request->status = (int)status;
     transfer->headers_end = true;
-    if (request->ranged && is_piece(status, range)) {
-        return check_piece(transfer, range) == ALX_OK;
+    if (request->ranged && is_partial(status, range)) {
+        return check_range(transfer, range) == ALX_OK;
     }
     if (status == 416 && range != NULL) {
         (void)parse_content_range(range, &first, &last, &request->whole_bytes);
@@ -124,7 +123,7 @@ static bool end_headers(struct http_transfer *transfer)
     return true;
 }
 
-static size_t take_header(char *line, size_t size, size_t count, void *context)
+static size_t on_header(char *line, size_t size, size_t count, void *context)
 {
     struct http_transfer *transfer = context;
     struct http_request *request = transfer->request;
@@ -164,17 +163,17 @@ static size_t take_header(char *line, size_t size, size_t count, void *context)
 }
 
 /* False ends the transfer. */
-static bool take_answer(struct http_request *request, const char *data, size_t bytes)
+static bool buffer_response(struct http_request *request, const char *data, size_t bytes)
 {
     size_t most = is_success(request) ? HTTP_ANSWER_BYTES_MAX : ERROR_BODY_BYTES_MAX;
-    size_t room = most - request->answer.length_bytes;
+    size_t free_bytes = most - request->answer.length_bytes;
 
-    if (bytes > room && is_success(request)) {
-        (void)alx_fail(&request->error, ALX_RESOURCE_EXHAUSTED, "an answer of more than %u MiB",
+    if (bytes > free_bytes && is_success(request)) {
+        (void)alx_fail(&request->error, ALX_RESOURCE_EXHAUSTED, "a response of more than %u MiB",
                        HTTP_ANSWER_BYTES_MAX >> 20);
         return false;
     }
-    if (!buf_append(&request->answer, data, bytes < room ? bytes : room)) {
+    if (!buf_append(&request->answer, data, bytes < free_bytes ? bytes : free_bytes)) {
         (void)alx_fail(&request->error, ALX_RESOURCE_EXHAUSTED, "out of memory");
         return false;
     }
@@ -182,26 +181,27 @@ static bool take_answer(struct http_request *request, const char *data, size_t b
 }
 
 /* False ends the transfer. */
-static bool take_content(struct http_transfer *transfer, const char *data, size_t bytes)
+static bool deliver_content(struct http_transfer *transfer, const char *data, size_t bytes)
 {
     struct http_request *request = transfer->request;
-    uint64_t room = request->data_bytes - request->received_bytes;
+    uint64_t free_bytes = request->data_bytes - request->received_bytes;
 
     if (transfer->piece_bytes != HTTP_LENGTH_UNKNOWN &&
         bytes > transfer->piece_bytes - request->received_bytes) {
         (void)alx_fail(&request->error, ALX_UNAVAILABLE,
-                       "more came than the %" PRIu64 " bytes of its piece", transfer->piece_bytes);
+                       "received more than the %" PRIu64 " bytes of the range",
+                       transfer->piece_bytes);
         return false;
     }
-    if (request->ranged && bytes > room) {
+    if (request->ranged && bytes > free_bytes) {
         transfer->enough = true;
-        bytes = room;
+        bytes = free_bytes;
     }
     if (request->data == NULL && request->sink == NULL) {
         request->received_bytes += bytes;
-        return take_answer(request, data, bytes);
+        return buffer_response(request, data, bytes);
     }
-    if (bytes > room && (request->data != NULL || request->data_bytes > 0)) {
+    if (bytes > free_bytes && (request->data != NULL || request->data_bytes > 0)) {
         (void)alx_fail(&request->error, ALX_OUT_OF_RANGE,
                        "more than the %zu bytes that were expected", request->data_bytes);
         return false;
@@ -217,23 +217,24 @@ static bool take_content(struct http_transfer *transfer, const char *data, size_
     return true;
 }
 
-static size_t take_body(char *data, size_t size, size_t count, void *context)
+static size_t on_body(char *data, size_t size, size_t count, void *context)
 {
     struct http_transfer *transfer = context;
     struct http_request *request = transfer->request;
-    size_t bytes = size * count, passed;
+    size_t bytes = size * count, skipped;
 
     if (!is_success(request)) {
-        return take_answer(request, data, bytes) ? bytes : 0;
+        return buffer_response(request, data, bytes) ? bytes : 0;
     }
-    passed = bytes < transfer->unasked_bytes ? bytes : (size_t)transfer->unasked_bytes;
-    transfer->unasked_bytes -= passed;
-    return take_content(transfer, data + passed, bytes - passed) && !transfer->enough ? bytes : 0;
+    skipped = bytes < transfer->unasked_bytes ? bytes : (size_t)transfer->unasked_bytes;
+    transfer->unasked_bytes -= skipped;
+    return deliver_content(transfer, data + skipped, bytes - skipped) && !transfer->enough ? bytes
+                                                                                           : 0;
 }
 
-/* --- The body that is sent --- */
+/* --- Request body --- */
 
-static size_t give_body(char *data, size_t size, size_t count, void *context)
+static size_t read_request_body(char *data, size_t size, size_t count, void *context)
 {
     struct http_transfer *transfer = context;
     struct http_request *request = transfer->request;
@@ -263,7 +264,7 @@ static int count_sending(void *context, char *to, char *from, int to_port, int f
     return CURL_PREREQFUNC_OK;
 }
 
-/* A kept connection turned out to be closed: libcurl sends the request again on another one. */
+/* Rewind the body. libcurl resends the request if a pooled connection turns out to be closed. */
 static int seek_body(void *context, curl_off_t offset, int origin)
 {
     struct http_transfer *transfer = context;
@@ -323,7 +324,7 @@ static bool add_headers(struct http_transfer *transfer, const struct http_reques
              buf_text(&line) != NULL && add_line(transfer, buf_text(&line));
     }
     buf_deinit(&line);
-    /* Else libcurl waits up to a second for a "100 Continue" that many servers do not send. */
+    /* Otherwise libcurl waits up to a second for a "100 Continue" that many servers do not send. */
     return ok &&
            (http_headers_get(&request->headers, "Expect") != NULL || add_line(transfer, "Expect:"));
 }
@@ -353,7 +354,7 @@ static CURLcode set_request(struct http_transfer *transfer, const struct http_re
         result = curl_easy_setopt(easy, CURLOPT_CUSTOMREQUEST, request->method);
     }
     if (result == CURLE_OK && request->password != NULL) {
-        result = curl_easy_setopt(easy, CURLOPT_USERNAME, "alluxd"); /* else none is sent */
+        result = curl_easy_setopt(easy, CURLOPT_USERNAME, "alluxd"); /* Basic auth needs one */
     }
     if (result == CURLE_OK && request->password != NULL) {
         result = curl_easy_setopt(easy, CURLOPT_PASSWORD, request->password);
@@ -366,7 +367,7 @@ static CURLcode set_request(struct http_transfer *transfer, const struct http_re
     return result;
 }
 
-/* Only those that copy a text can fail. */
+/* Only options that copy a string can fail. */
 static CURLcode set_options(CURL *easy, const struct http_options *options)
 {
     CURLcode result = CURLE_OK;
@@ -377,7 +378,7 @@ static CURLcode set_options(CURL *easy, const struct http_options *options)
     (void)curl_easy_setopt(easy, CURLOPT_PROTOCOLS_STR, "http,https");
     (void)curl_easy_setopt(easy, CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L);
     (void)curl_easy_setopt(easy, CURLOPT_TCP_KEEPALIVE, 1L);
-    (void)curl_easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L); /* waits for no look-up of a name */
+    (void)curl_easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L); /* do not wait for DNS lookups */
     (void)curl_easy_setopt(easy, CURLOPT_BUFFERSIZE, BUFFER_BYTES);
     (void)curl_easy_setopt(easy, CURLOPT_UPLOAD_BUFFERSIZE, BUFFER_BYTES);
     (void)curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, (long)options->connect_ms);
@@ -403,11 +404,11 @@ static void set_callbacks(struct http_transfer *transfer)
     (void)curl_easy_setopt(easy, CURLOPT_PRIVATE, transfer);
     (void)curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, transfer->message);
     (void)curl_easy_setopt(easy, CURLOPT_HTTPHEADER, transfer->headers);
-    (void)curl_easy_setopt(easy, CURLOPT_HEADERFUNCTION, take_header);
+    (void)curl_easy_setopt(easy, CURLOPT_HEADERFUNCTION, on_header);
     (void)curl_easy_setopt(easy, CURLOPT_HEADERDATA, transfer);
-    (void)curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, take_body);
+    (void)curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, on_body);
     (void)curl_easy_setopt(easy, CURLOPT_WRITEDATA, transfer);
-    (void)curl_easy_setopt(easy, CURLOPT_READFUNCTION, give_body);
+    (void)curl_easy_setopt(easy, CURLOPT_READFUNCTION, read_request_body);
     (void)curl_easy_setopt(easy, CURLOPT_READDATA, transfer);
     (void)curl_easy_setopt(easy, CURLOPT_SEEKFUNCTION, seek_body);
     (void)curl_easy_setopt(easy, CURLOPT_SEEKDATA, transfer);
@@ -415,7 +416,7 @@ static void set_callbacks(struct http_transfer *transfer)
     (void)curl_easy_setopt(easy, CURLOPT_PREREQDATA, transfer);
 }
 
-static void forget_answer(struct http_request *request)
+static void clear_response(struct http_request *request)
 {
     alx_error_clear(&request->error);
     request->status = 0;
@@ -430,7 +431,7 @@ enum alx_code http_transfer_begin(struct http_transfer *transfer, struct http_re
 {
     uint64_t now_ns = clock_mono_ns(clock_real());
 
-    curl_slist_free_all(transfer->headers); /* of the last request, however that ended */
+    curl_slist_free_all(transfer->headers); /* left from the previous request */
     *transfer = (struct http_transfer){
         .easy = transfer->easy,
         .request = request,
@@ -438,7 +439,7 @@ enum alx_code http_transfer_begin(struct http_transfer *transfer, struct http_re
         .begun_ns = now_ns,
         .moved_ns = now_ns,
     };
-    forget_answer(request);
+    clear_response(request);
     if (strncmp(request->url, "http://", 7) != 0 && strncmp(request->url, "https://", 8) != 0) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "a URL without http:// or https://");
     }
@@ -452,9 +453,9 @@ enum alx_code http_transfer_begin(struct http_transfer *transfer, struct http_re
     return ALX_OK;
 }
 
-/* Translate what libcurl says. True: it may be over later. */
-static bool explain(const struct http_transfer *transfer, CURLcode result,
-                    const struct http_options *options, struct alx_error *err)
+/* Translate a libcurl error. Returns true if it is transient. */
+static bool translate_error(const struct http_transfer *transfer, CURLcode result,
+                            const struct http_options *options, struct alx_error *err)
 {
     const char *detail =
         transfer->message[0] != '\0' ? transfer->message : curl_easy_strerror(result);
@@ -507,24 +508,24 @@ bool http_transfer_end(struct http_transfer *transfer, CURLcode result,
     struct alx_error *err = &request->error;
     const char *host;
     int host_bytes = http_authority_of(request->url, &host);
-    bool later = true;
+    bool transient = true;
 
-    if (err->code != ALX_OK) { /* of a callback */
-        later = err->code == ALX_UNAVAILABLE;
+    if (err->code != ALX_OK) { /* set by a callback */
+        transient = err->code == ALX_UNAVAILABLE;
     } else if (result != CURLE_OK && !transfer->enough) {
-        later = explain(transfer, result, options, err);
+        transient = translate_error(transfer, result, options, err);
     } else if (!transfer->headers_end) {
-        (void)alx_fail(err, ALX_UNAVAILABLE, "the headers of its answer are cut off");
+        (void)alx_fail(err, ALX_UNAVAILABLE, "the response headers are truncated");
     } else if (transfer->piece_bytes != HTTP_LENGTH_UNKNOWN &&
                request->received_bytes != transfer->piece_bytes) {
-        (void)alx_fail(err, ALX_UNAVAILABLE, "only %" PRIu64 " bytes came of %" PRIu64,
+        (void)alx_fail(err, ALX_UNAVAILABLE, "received only %" PRIu64 " bytes of %" PRIu64,
                        request->received_bytes, transfer->piece_bytes);
     } else {
         return request->is_transient != NULL ? request->is_transient(request)
                                              : http_is_transient(request);
     }
     (void)alx_wrap(err, "%.*s", host_bytes, host);
-    return later;
+    return transient;
 }
 
 bool http_transfer_is_cut_off(const struct http_transfer *transfer)
@@ -553,7 +554,7 @@ uint64_t http_transfer_idle_ns(struct http_transfer *transfer, uint64_t now_ns)
     return clock_elapsed(now_ns, transfer->moved_ns + transfer->late_ns);
 }
 
-/* --- What an answer means --- */
+/* --- Status codes --- */
 
 bool http_is_transient(const struct http_request *request)
 {

@@ -1,8 +1,8 @@
-/* The first call with a name makes the metric, later ones find it. It is never removed, so callers
- * keep the pointer and update the value without a lock.
+/* The first call with a name creates the metric, and later calls find it. Metrics are never
+ * removed, so callers keep the pointer and update the value without a lock.
  *
- * To show all metrics, metrics_list() copies their descriptions under the lock. The values are read afterwards,
- * without it. metrics_text.c writes them down. */
+ * metrics_list() copies the descriptions under the lock. The values are read afterwards, without
+ * it. metrics_text.c renders them. */
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,10 +13,10 @@
 #include "common/base/map.h"
 #include "common/metrics/metrics_internal.h"
 
-/* A counter is spread over cells of a cache line each: event loops on different cores that count
- * the same thing would otherwise fight for one line. */
+/* A counter is sharded into cells of one cache line each, so that event loops on different cores do
+ * not contend for one line. */
 #define CELLS 8u
-/* Of one timer. What comes later counts for the timer alone. */
+/* Per timer. Beyond this, events are recorded in the timer itself. */
 #define PARTS_MAX 4096u
 
 struct cell {
@@ -24,7 +24,7 @@ struct cell {
 };
 
 static struct {
-    pthread_mutex_t lock; /* of the map, of read/context and of new parts; values need none */
+    pthread_mutex_t lock; /* protects the map, read/context and new parts, not values */
     struct map metrics;
     char *worker_host; /* NULL: not a worker */
     uint64_t since_ns; /* for mean rates: the start or the last clear */
@@ -34,7 +34,7 @@ static struct {
 
 static void *must_alloc(void *memory)
 {
-    ALX_ASSERT(memory != NULL); /* metrics are made at start-up, which may give up */
+    ALX_ASSERT(memory != NULL); /* metrics are created at startup, which may abort */
     return memory;
 }
 
@@ -92,7 +92,7 @@ static struct metric *make_metric(const char *name, const char *series, const ch
 }
 
 /* Caller locks. */
-static struct metric *need_metric(const char *name, const char *help, enum metric_kind kind)
+static struct metric *get_or_add_metric(const char *name, const char *help, enum metric_kind kind)
 {
     struct metric *metric = map_get_text(&registry.metrics, name, strlen(name));
 
@@ -106,19 +106,19 @@ static struct metric *need_metric(const char *name, const char *help, enum metri
     return metric;
 }
 
-static struct metric *need_metric_locking(const char *name, const char *help, enum metric_kind kind)
+static struct metric *register_metric(const char *name, const char *help, enum metric_kind kind)
 {
     struct metric *metric;
 
     (void)pthread_mutex_lock(&registry.lock);
-    metric = need_metric(name, help, kind);
+    metric = get_or_add_metric(name, help, kind);
     (void)pthread_mutex_unlock(&registry.lock);
     return metric;
 }
 
 struct metric *metric_counter(const char *name, const char *help)
 {
-    return need_metric_locking(name, help, METRIC_COUNTER);
+    return register_metric(name, help, METRIC_COUNTER);
 }
 
 struct metric *metric_counter_once(const char *name, const char *help)
@@ -126,7 +126,7 @@ struct metric *metric_counter_once(const char *name, const char *help)
     struct metric *metric;
 
     (void)pthread_mutex_lock(&registry.lock);
-    metric = need_metric(name, help, METRIC_COUNTER);
+    metric = get_or_add_metric(name, help, METRIC_COUNTER);
     metric->is_told_once = true;
     (void)pthread_mutex_unlock(&registry.lock);
     return metric;
@@ -155,7 +155,7 @@ static struct metric *tagged_metric(enum metric_kind kind, const char *name, con
     (void)pthread_mutex_lock(&registry.lock);
     if (whole != NULL && (registry.metrics.count < METRICS_MAX ||
                           map_get_text(&registry.metrics, whole, strlen(whole)) != NULL)) {
-        metric = need_metric(whole, help, kind);
+        metric = get_or_add_metric(whole, help, kind);
     }
     (void)pthread_mutex_unlock(&registry.lock);
     buf_deinit(&text);
@@ -175,12 +175,12 @@ struct metric *metric_gauge_of(const char *name, const char *tag, const char *of
 
 struct metric *metric_gauge(const char *name, const char *help)
 {
-    return need_metric_locking(name, help, METRIC_GAUGE);
+    return register_metric(name, help, METRIC_GAUGE);
 }
 
 struct metric *metric_timer(const char *name, const char *help)
 {
-    return need_metric_locking(name, help, METRIC_TIMER);
+    return register_metric(name, help, METRIC_TIMER);
 }
 
 struct metric *metric_timer_part(struct metric *whole, const char *name,
@@ -205,7 +205,7 @@ struct metric *metric_timer_part(struct metric *whole, const char *name,
         part = make_metric(name, series, whole->help, METRIC_TIMER);
         part->is_part = true;
         part->next_part = atomic_load(&whole->parts);
-        atomic_store(&whole->parts, part); /* those who add up need no lock */
+        atomic_store(&whole->parts, part); /* readers need no lock */
         whole->part_count++;
     }
     (void)pthread_mutex_unlock(&registry.lock);
@@ -213,7 +213,7 @@ struct metric *metric_timer_part(struct metric *whole, const char *name,
     return part != NULL ? part : whole;
 }
 
-/* NULL: it is to be made. */
+/* Return the metric for @user, or NULL if it has to be created. */
 static struct metric *find_share(struct metric *whole, const char *user)
 {
     unsigned count = 0;
@@ -242,13 +242,13 @@ static struct metric *make_share(struct metric *whole, const char *user)
         share->user = must_alloc(strdup(user));
         share->is_told_once = true;
         share->next_user = atomic_load(&whole->users);
-        atomic_store(&whole->users, share); /* those who look for one need no lock */
+        atomic_store(&whole->users, share); /* readers need no lock */
     }
     buf_deinit(&text);
     return share;
 }
 
-static struct metric *need_share(struct metric *whole, const char *user)
+static struct metric *get_or_add_share(struct metric *whole, const char *user)
 {
     struct metric *share = find_share(whole, user);
 
@@ -263,7 +263,7 @@ static struct metric *need_share(struct metric *whole, const char *user)
 
 struct metric *metric_timer_of_user(struct metric *timer, const char *user)
 {
-    return need_share(timer, user);
+    return get_or_add_share(timer, user);
 }
 
 void metric_gauge_fn(const char *name, const char *help, int64_t (*read)(void *context),
@@ -272,7 +272,7 @@ void metric_gauge_fn(const char *name, const char *help, int64_t (*read)(void *c
     struct metric *metric;
 
     (void)pthread_mutex_lock(&registry.lock);
-    metric = need_metric(name, help, METRIC_GAUGE);
+    metric = get_or_add_metric(name, help, METRIC_GAUGE);
     metric->read = read;
     metric->context = context;
     (void)pthread_mutex_unlock(&registry.lock);
@@ -284,7 +284,7 @@ void metric_real_fn(const char *name, const char *help, double (*read)(void *con
     struct metric *metric;
 
     (void)pthread_mutex_lock(&registry.lock);
-    metric = need_metric(name, help, METRIC_GAUGE);
+    metric = get_or_add_metric(name, help, METRIC_GAUGE);
     metric->read_real = read;
     metric->context = context;
     (void)pthread_mutex_unlock(&registry.lock);
@@ -292,7 +292,7 @@ void metric_real_fn(const char *name, const char *help, double (*read)(void *con
 
 /* ---- updating ---- */
 
-/* Threads take the cells in turn. */
+/* Return this thread's cell. Cells are assigned round-robin. */
 static struct cell *own_cell(const struct metric *metric)
 {
     static _Atomic unsigned next;
@@ -315,7 +315,7 @@ void metric_add(struct metric *metric, int64_t delta)
 
 void metric_add_of_user(struct metric *counter, const char *user, int64_t delta)
 {
-    struct metric *share = need_share(counter, user);
+    struct metric *share = get_or_add_share(counter, user);
 
     metric_add(counter, delta);
     if (share != counter) {
@@ -382,9 +382,9 @@ int64_t metric_value(const struct metric *metric)
     return value;
 }
 
-/* ---- all of them ---- */
+/* ---- iteration ---- */
 
-/* Hundreds of parts may stand ready for what never happens here. */
+/* Hide parts without events: hundreds may be registered and never used. */
 static bool is_shown(const struct metric *metric)
 {
     return !metric->is_part || atomic_load(&metric->users) != NULL ||
@@ -429,13 +429,13 @@ void metrics_clear(void)
     (void)pthread_mutex_unlock(&registry.lock);
 }
 
-static void visit_all(bool with_asked, metric_visit_fn visit, void *context)
+static void visit_all(bool with_callbacks, metric_visit_fn visit, void *context)
 {
     size_t count;
     struct metric *list = metrics_list(&count);
 
     for (size_t i = 0; i < count; i++) {
-        if (with_asked || (list[i].read == NULL && list[i].read_real == NULL)) {
+        if (with_callbacks || (list[i].read == NULL && list[i].read_real == NULL)) {
             visit(context, list[i].name, list[i].kind,
                   list[i].read_real != NULL ? list[i].read_real(list[i].context)
                                             : (double)metric_value(&list[i]));

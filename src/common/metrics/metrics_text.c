@@ -1,9 +1,9 @@
-/* The metrics as text.
+/* Renders the metrics as text.
  *
- * For Prometheus each has Alluxio's name. Where that ends in the host of a worker, or in tags, the same value
- * stands there once more, without the host and with the tags as labels: so one expression asks all workers, and
- * adds up what it likes. A timer is a summary under Alluxio's name, and a histogram "NAME_seconds": quantiles of
- * several servers cannot be put together, their histograms can. */
+ * For Prometheus, each metric has Alluxio's name. If that ends in a worker's host or in tags, the
+ * value is exported a second time, without the host and with the tags as labels, so that one query
+ * can aggregate over all workers. A timer is a summary under Alluxio's name and a histogram
+ * "NAME_seconds", because histograms can be merged across servers and quantiles cannot. */
 #include <ctype.h>
 #include <inttypes.h>
 #include <jansson.h>
@@ -14,7 +14,7 @@
 
 /* ---- names ---- */
 
-/* Letters, digits, ':' and '_', none of the digits first. */
+/* Append a Prometheus name: letters, digits, ':' and '_', not starting with a digit. */
 static bool add_name(struct buf *out, const char *name, size_t bytes)
 {
     bool ok = bytes == 0 || !isdigit((unsigned char)*name) || buf_append(out, "_", 1);
@@ -32,7 +32,7 @@ static int hex_digit(char c)
     return c >= '0' && c <= '9' ? c - '0' : c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
 }
 
-/* Back from the escapes of a tag. */
+/* Append a tag value, unescaped. */
 static bool add_plain(struct buf *out, const char *value, size_t bytes)
 {
     bool ok = true;
@@ -50,7 +50,7 @@ static bool add_plain(struct buf *out, const char *value, size_t bytes)
     return ok;
 }
 
-/* The value of a label. One that is no UTF-8 would spoil the whole page: it stays escaped, in ASCII. */
+/* Append a label value. Invalid UTF-8 would break the whole page, so it stays escaped. */
 static bool add_value(struct buf *out, const char *value, size_t bytes)
 {
     struct buf plain = {0};
@@ -159,7 +159,7 @@ static size_t add_samples(const struct metric *metric, struct sample *out)
         return count;
     }
     if (metric->kind == METRIC_TIMER) {
-        /* What its parts have counted stands there with theirs. */
+        /* Events of the parts are exported with the parts. */
         if (metric->part_count == 0 || histogram_has_any(metric->histogram)) {
             out[count++] = (struct sample){metric, metric->family, metric->labels, true};
         }
@@ -247,7 +247,7 @@ static bool write_sample(struct buf *out, const struct sample *sample)
                                      : buf_printf(out, "%" PRId64 "\n", metric_value(metric));
 }
 
-static _Atomic metric_wanted_fn is_wanted; /* NULL: all are */
+static _Atomic metric_wanted_fn is_wanted; /* NULL: export all */
 
 void metrics_choose_for_prometheus(metric_wanted_fn wanted)
 {
@@ -275,7 +275,7 @@ bool metrics_render_prometheus(struct buf *out)
         bool begins = before == NULL || strcmp(samples[i].family, before->family) != 0;
 
         if (!begins && strcmp(samples[i].labels, before->labels) == 0) {
-            continue; /* a.b and a_b: a name that stands twice would spoil the whole page */
+            continue; /* a.b and a_b collide, and a duplicate would break the whole page */
         }
         ok = (!begins || write_help(out, &samples[i])) && write_sample(out, &samples[i]);
     }

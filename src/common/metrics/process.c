@@ -1,4 +1,4 @@
-/* What the kernel knows about this process, under the names Prometheus' own clients use. */
+/* Process metrics from the kernel, named as in Prometheus' client libraries. */
 #include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -61,8 +61,8 @@ struct pool_metrics {
     struct metric *time, *length;
 };
 
-/* Pools of one name have the same metrics. Those of the mounts, "ufs" and a number, count as one: what a single store
- * does Server.UfsTime says, and numbers are never given again. */
+/* Pools with the same name share metrics. The per-mount pools ("ufs" plus a number) count as one,
+ * because numbers are never reused and Server.UfsTime already covers each UFS. */
 static void *open_pool(const char *pool)
 {
     const char *kind = strncmp(pool, "ufs", 3) == 0 ? "ufs" : pool;

@@ -1,6 +1,6 @@
-/* What both ends of the lease socket share: the presence map's bits, and packets with descriptors.
- * SOCK_SEQPACKET keeps packets apart; one that does not fit is cut by the kernel, which says so by
- * MSG_TRUNC, and is refused. Descriptors that arrive with a refused packet are closed. */
+/* Code shared by both ends of the cache handle socket: the presence map, and packets with
+ * descriptors. SOCK_SEQPACKET preserves packet boundaries. An oversized packet (MSG_TRUNC) is
+ * rejected. Descriptors that arrive with a rejected packet are closed. */
 #include "common/net/cache_handle.h"
 
 #include <errno.h>
@@ -13,13 +13,13 @@
 
 /* --- Presence map --- */
 
-/* Acquire pairs with the worker's release: who sees the bit sees the data. */
+/* Acquire pairs with the worker's release: a reader that sees the bit sees the data. */
 static uint8_t map_byte(const uint8_t *map, uint64_t index)
 {
     return __atomic_load_n(map + index, __ATOMIC_ACQUIRE);
 }
 
-/* All of the pages first..last? */
+/* Return true if pages first..last are all present. */
 static bool has_pages(const uint8_t *map, uint64_t first, uint64_t last)
 {
     uint64_t first_byte = first / 8;
@@ -62,7 +62,7 @@ uint64_t *cache_handle_trace(struct cache_handle_request *request)
 {
     return request->op == CACHE_HANDLE_OPEN || request->op == CACHE_HANDLE_CREATE
                ? &request->cache_handle_id
-               : &request->block_size_bytes; /* of those two alone */
+               : &request->block_size_bytes; /* otherwise used by OPEN and CREATE only */
 }
 
 void cache_handle_put_id(char out_digits[CACHE_HANDLE_ID_DIGITS], uint64_t id)
@@ -116,7 +116,7 @@ bool cache_handle_get_file(char **text, struct cache_handle_prefetch_file *out_f
     char *at = *text;
 
     for (unsigned i = 0; i < FILE_NUMBERS; i++, at += CACHE_HANDLE_ID_DIGITS) {
-        if (!cache_handle_get_id(at, &numbers[i])) { /* a NUL is no digit */
+        if (!cache_handle_get_id(at, &numbers[i])) { /* stops at a NUL */
             return false;
         }
     }
@@ -185,15 +185,15 @@ enum alx_code cache_handle_send(int fd, const void *packet, size_t bytes, const 
 static void close_fds(const int *fds, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        (void)close(fds[i]); /* of no use without the others, or their packet */
+        (void)close(fds[i]); /* useless without the others or their packet */
     }
 }
 
-/* The descriptors of a received message: all, or none where this process has no room for them. False:
- * more than there may be; all are closed. */
-static bool take_fds(struct msghdr *message, int *out_fds, size_t *out_count)
+/* Extract the descriptors of a message: all of them, or none if this process is at its descriptor
+ * limit. If there are too many, close them all and return false. */
+static bool extract_fds(struct msghdr *message, int *out_fds, size_t *out_count)
 {
-    bool cut = (message->msg_flags & MSG_CTRUNC) != 0, good = true;
+    bool truncated = (message->msg_flags & MSG_CTRUNC) != 0, good = true;
     size_t count = 0;
 
     for (struct cmsghdr *head = CMSG_FIRSTHDR(message); head != NULL;
@@ -211,13 +211,13 @@ static bool take_fds(struct msghdr *message, int *out_fds, size_t *out_count)
             if (count < CACHE_HANDLE_FDS_MAX) {
                 out_fds[count++] = fd;
             } else {
-                (void)close(fd); /* of no use to anybody */
+                (void)close(fd); /* over the limit */
                 good = false;
             }
         }
     }
-    good &= !cut || count < CACHE_HANDLE_FDS_MAX;
-    if (cut || !good) {
+    good &= !truncated || count < CACHE_HANDLE_FDS_MAX;
+    if (truncated || !good) {
         close_fds(out_fds, count);
         count = 0;
     }
@@ -225,7 +225,7 @@ static bool take_fds(struct msghdr *message, int *out_fds, size_t *out_count)
     return good;
 }
 
-static ssize_t receive(int fd, struct msghdr *message)
+static ssize_t receive_message(int fd, struct msghdr *message)
 {
     ssize_t got;
 
@@ -248,15 +248,16 @@ enum alx_code cache_handle_recv(int fd, void *packet, size_t capacity_bytes, siz
     size_t fd_count;
     ssize_t got;
 
-    got = receive(fd, &message);
+    got = receive_message(fd, &message);
     if (got < 0 && errno == ECONNRESET) {
-        /* The peer left without reading all it was sent. Linux says so once, ahead of the peer's last packets. */
-        got = receive(fd, &message);
+        /* The peer closed with unread data. Linux reports that once, before the peer's last
+         * packets. */
+        got = receive_message(fd, &message);
     }
     if (got < 0) {
         return socket_error(err, errno, "receiving from");
     }
-    if (!take_fds(&message, fds, &fd_count)) {
+    if (!extract_fds(&message, fds, &fd_count)) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
                         "a packet on the lease socket carries more than %u descriptors",
                         CACHE_HANDLE_FDS_MAX);
@@ -266,7 +267,7 @@ enum alx_code cache_handle_recv(int fd, void *packet, size_t capacity_bytes, siz
         return alx_fail(err, ALX_INVALID_ARGUMENT,
                         "a packet on the lease socket is longer than %zu bytes", capacity_bytes);
     }
-    if (got == 0) { /* no packet is empty: the end of the connection */
+    if (got == 0) { /* packets are never empty, so this is EOF */
         close_fds(fds, fd_count);
         return socket_error(err, ECONNRESET, "receiving from");
     }

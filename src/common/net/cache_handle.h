@@ -1,11 +1,11 @@
-/* The lease protocol: how a program on the worker's host gets descriptors of cache files.
+/* The cache handle protocol: how a process on the worker's host gets descriptors of cache files.
  *
- * A SOCK_SEQPACKET Unix socket (CONF_ALLUXD_WORKER_LEASE_SOCKET). One request, one reply, in order;
- * descriptors travel by SCM_RIGHTS with the reply. Numbers are in the machine's byte order: both
- * ends are one host. A lease lives until CACHE_HANDLE_CLOSE or until its connection ends, whatever comes
- * first; while it lives its cache file is never punched, only unlinked.
+ * It uses a SOCK_SEQPACKET Unix socket (CONF_ALLUXD_WORKER_LEASE_SOCKET). Each request gets one
+ * reply, in order, and descriptors are passed with the reply by SCM_RIGHTS. Numbers are in host
+ * byte order. A handle lives until CACHE_HANDLE_CLOSE or the end of its connection. Until then its
+ * cache file may be unlinked, but no holes are punched in it.
  *
- * This file is the contract of both ends and the few functions they share. */
+ * This file defines the protocol and the few functions that both ends share. */
 #ifndef ALX_NET_CACHE_HANDLE_H
 #define ALX_NET_CACHE_HANDLE_H
 
@@ -22,97 +22,108 @@
 #define CACHE_HANDLE_TEXT_MAX_BYTES 1024u /* of a reply */
 
 enum cache_handle_op {
-    /* Read a complete file. Reply: descriptor 0 = the cache file, read-only; descriptor 1 = the
-     * presence map, read-only (absent when CACHE_HANDLE_COMPLETE: then every byte is there and its
-     * checksum was verified in this life of the worker); with CACHE_HANDLE_HOLD maybe descriptor 2.
-     * NOT_FOUND: nothing of it is cached and it has no UFS copy, or caching it is not possible
-     * now (no space, read type NO_CACHE): read by gRPC instead. */
+    /* Open a complete file for reading. Reply: descriptor 0 is the cache file and descriptor 1 the
+     * presence map, both read-only. The map is absent with CACHE_HANDLE_COMPLETE: every byte is
+     * present and its checksum was verified since the worker started. CACHE_HANDLE_HOLD may add
+     * descriptor 2.
+     *
+     * NOT_FOUND: the file is neither cached nor in the UFS, or cannot be cached now (no space, read
+     * type NO_CACHE); read it by gRPC instead. */
     CACHE_HANDLE_OPEN = 1,
-    /* Bring [offset, offset+length) into the cache file of an opened lease; the reply comes when
-     * the pages are there, or those of @needed_bytes.
-     * RESOURCE_EXHAUSTED: no room, read by gRPC instead. NOT_FOUND: the UFS
-     * file is gone. ABORTED: the UFS file is no longer what the lease was opened for. Reply flags
-     * gain CACHE_HANDLE_COMPLETE when the whole file is present. */
+    /* Load [offset, offset+length) into the cache file of an open handle. The reply is sent once
+     * those pages, or those of @needed_bytes, are present. It has CACHE_HANDLE_COMPLETE once the
+     * whole file is.
+     *
+     * RESOURCE_EXHAUSTED: no space; read by gRPC instead. NOT_FOUND: the UFS file is gone. ABORTED:
+     * the UFS file has changed since the handle was opened. */
     CACHE_HANDLE_FETCH = 2,
-    /* A private new cache file for writing file @file_id: descriptor 0, read-write, empty. With CACHE_HANDLE_RECOVERABLE the
-     * path is that in the namespace. @length: how long it will be; 0: not known.
-     * RESOURCE_EXHAUSTED: no room. ALREADY_EXISTS: that file is cached or being written. */
+    /* Create a staging file for writing @file_id. Reply: descriptor 0, read-write and empty. With
+     * CACHE_HANDLE_RECOVERABLE the path is the namespace path. @length is the expected size, or 0
+     * if unknown. RESOURCE_EXHAUSTED: no space. ALREADY_EXISTS: the file is cached or being
+     * written. */
     CACHE_HANDLE_CREATE = 3,
-    /* The file written through lease @cache_handle_id is complete, @length bytes: the worker checks its
-     * size, computes checksums, indexes it, with CACHE_HANDLE_SYNC also fdatasync()s it. The lease stays,
-     * as one of reading; the master is not told of the blocks before it is given back, since it
-     * may not know the file yet.
-     * With @continued_id the file begins with all @offset bytes of that cached file, and the private
-     * file has a hole there. The worker takes them as they lie. The lease's descriptor is no longer of
-     * the file then. FAILED_PRECONDITION: it cannot, and the lease is as before: fill the hole. */
+    /* Commit the staging file of @cache_handle_id with @length bytes. The worker checks its size,
+     * computes checksums and indexes it; with CACHE_HANDLE_SYNC it also calls fdatasync(). The
+     * handle becomes a read handle. The blocks are not reported to the master until it is closed,
+     * because the master may not know the file yet.
+     *
+     * With @continued_id, the file starts with all @offset bytes of that cached file, and the
+     * staging file has a hole there. The worker reuses those bytes in place, and the handle's
+     * descriptor no longer refers to the file. FAILED_PRECONDITION: that is not possible and the
+     * handle is unchanged; fill the hole. */
     CACHE_HANDLE_COMMIT = 4,
-    /* Give a lease back. A lease of CACHE_HANDLE_CREATE that was not committed is thrown away. In place of the path there may be
-     * the ids of further ones, as of cache_handle_put_id(), if the worker knows OPEN_MANY. */
+    /* Close a handle. An uncommitted staging file is discarded. If the worker supports OPEN_MANY,
+     * the path may be replaced by the ids of more handles (cache_handle_put_id()). */
     CACHE_HANDLE_CLOSE = 5,
-    /* Reserve @length more bytes for a lease of CACHE_HANDLE_CREATE before writing them.
-     * RESOURCE_EXHAUSTED: no room. */
+    /* Reserve @length more bytes for a staging file before writing them. RESOURCE_EXHAUSTED: no
+     * space. */
     CACHE_HANDLE_RESERVE = 6,
-    /* Files that the client has open were read again, without a request: the worker keeps what is read.
-     * In place of the path there are their ids, as of cache_handle_put_id(). FAILED_PRECONDITION: an older worker, which
-     * does not know this request. */
+    /* Report that open files were read again without a request, so that the worker keeps them
+     * cached. The path is replaced by their ids (cache_handle_put_id()). FAILED_PRECONDITION: an
+     * older worker that does not support this request. */
     CACHE_HANDLE_READ_AGAIN = 7,
-    /* A lease of CREATE has a new content for file @file_id, which lies at the path. When the client's process dies, it
-     * takes the place of that with what has been written. @continued_id and @offset are as in COMMIT. Replied when that
-     * is on the disk. */
+    /* Declare that a staging file holds a new version of @file_id, the file at the path. If the
+     * client process dies, the data written so far replaces that file. @continued_id and @offset
+     * are as in COMMIT. The reply is sent once this is recorded on disk. */
     CACHE_HANDLE_KEEP = 8,
-    /* What leaves the cache from now on: descriptor 0 is for departures_map(). FAILED_PRECONDITION as of READ_AGAIN. */
+    /* Get the eviction counters: descriptor 0 is for departures_map(). FAILED_PRECONDITION as for
+     * READ_AGAIN. */
     CACHE_HANDLE_DEPARTURES = 9,
-    /* Bring whole files of the store @mount_id for a reader who is still to come, and lease none. In place of the path
-     * there are up to CACHE_HANDLE_PREFETCH_MAX, as of cache_handle_put_file(). The reply comes when they are there. A file that is gone,
-     * changed or closed to the worker is left out. Nothing is evicted for them: RESOURCE_EXHAUSTED, there is no room to
-     * spare. FAILED_PRECONDITION as of READ_AGAIN. */
+    /* Prefetch whole files from the UFS @mount_id without opening handles. The path is replaced by
+     * up to CACHE_HANDLE_PREFETCH_MAX files (cache_handle_put_file()). The reply is sent once they
+     * are cached. Files that are missing, changed or inaccessible to the worker are skipped.
+     * Nothing is evicted: RESOURCE_EXHAUSTED if there is no free space. FAILED_PRECONDITION as for
+     * READ_AGAIN. */
     CACHE_HANDLE_PREFETCH = 10,
-    /* OPEN those of up to CACHE_HANDLE_MANY_MAX files, given as in AHEAD, that are all in the cache. No store is asked. The reply's
-     * text has two ids for each file: its lease (0: none) and the flags. The descriptors are those of the leases, in
-     * order. FAILED_PRECONDITION as of READ_AGAIN. */
+    /* OPEN the fully cached ones of up to CACHE_HANDLE_MANY_MAX files, given as in PREFETCH. The
+     * UFS is not accessed. The reply's text has two ids per file: its handle (0: none) and the
+     * flags. The descriptors belong to the handles, in order. FAILED_PRECONDITION as for
+     * READ_AGAIN. */
     CACHE_HANDLE_OPEN_MANY = 11,
 };
-#define CACHE_HANDLE_OPS (CACHE_HANDLE_OPEN_MANY + 1) /* the length of a table of them */
+#define CACHE_HANDLE_OPS (CACHE_HANDLE_OPEN_MANY + 1) /* size of a table indexed by op */
 
 #define CACHE_HANDLE_COMPLETE 1u /* reply of OPEN and FETCH */
-/* Reply of OPEN: the file is not worth its room in the cache, and goes when that is needed. So give this one back as
- * soon as nobody reads. */
+/* Reply of OPEN: the file was not admitted to the cache and is evicted when its space is needed.
+ * Close the handle as soon as it has no readers. */
 #define CACHE_HANDLE_TRANSIENT 64u
 #define CACHE_HANDLE_NO_CACHE 2u /* request OPEN: do not begin caching what is not cached */
 /* 16 is taken: older clients set it in OPEN. */
-/* Request OPEN: of a file that is being written through a lease of CREATE, or was until just now.
- * Reply: descriptor 0 has what there is so far, and grows. NOT_FOUND: nobody writes it here. */
+/* Request OPEN: open a file that is being written through a CREATE handle, or just was. Reply:
+ * descriptor 0 has the data so far, and grows. NOT_FOUND: it is not being written here. */
 #define CACHE_HANDLE_INCOMPLETE 32u
-/* Request OPEN: another worker has the file, so it is not brought from its UFS. NOT_FOUND: it is not here; read it by
- * gRPC from there, and have it copied. */
+/* Request OPEN: another worker has the file, so do not load it from the UFS. NOT_FOUND: it is not
+ * here; read it from that worker by gRPC, and have it copied. */
 #define CACHE_HANDLE_ELSEWHERE 128u
-/* Reply of READ_AGAIN: a storage directory has failed, and some of these files were in it. Open them anew: their
- * descriptors may be of no use. */
+/* Reply of READ_AGAIN: a storage directory that held some of these files has failed. Reopen them,
+ * since their descriptors may be unusable. */
 #define CACHE_HANDLE_BROKEN 256u
-#define CACHE_HANDLE_SYNC 4u /* request COMMIT */
-#define CACHE_HANDLE_UNPERSISTED                                                                   \
-    8u /* request CREATE: the UFS will not have the file when it is committed */
+#define CACHE_HANDLE_SYNC 4u        /* request COMMIT */
+#define CACHE_HANDLE_UNPERSISTED 8u /* request CREATE: the file will not be in the UFS at commit */
 
-#define CACHE_HANDLE_CACHED_ONLY 256u /* request CREATE: nor is it to get there later */
-/* Request CREATE: when the client's process dies, the file is completed with what has been written. */
+#define CACHE_HANDLE_CACHED_ONLY 256u /* request CREATE: nor will it be persisted later */
+/* Request CREATE: if the client process dies, complete the file with the data written so far. */
 #define CACHE_HANDLE_RECOVERABLE 512u
-/* Request CREATE: an earlier connection, or an earlier worker, has lent the private file of @file_id to this client,
- * which has its descriptor. So the reply has none. NOT_FOUND: the worker has it no more. */
+/* Request CREATE: reclaim the staging file of @file_id, which the client got from an earlier
+ * connection or worker process. The client still has the descriptor, so the reply has none.
+ * NOT_FOUND: the worker no longer has the file. */
 #define CACHE_HANDLE_RECLAIM 1024u
 
-/* Request OPEN: the client wants to go on reading when the file is removed or replaced. Reply: unless it is all in the
- * cache, descriptor 2 = the file in its UFS, read-only, where that is a local one and has what the client means. */
+/* Request OPEN: the client wants to keep reading if the file is removed or replaced. Reply: unless
+ * the file is fully cached, descriptor 2 is the UFS file, read-only, provided that the UFS is local
+ * and has the requested version. */
 #define CACHE_HANDLE_HOLD 2048u
 
-/* Request RESERVE: the client alone has the private file open to write. Where that outgrows its storage directory, it is
- * copied to another one. Reply: descriptor 0, if there is one, is the private file from now on. */
+/* Request RESERVE: only this client has the staging file open for writing, so the worker may copy
+ * it to another storage directory if it outgrows its own. Reply: descriptor 0, if present, is the
+ * new staging file. */
 #define CACHE_HANDLE_MAY_MOVE 4096u
 
 #define CACHE_HANDLE_PREFETCH_MAX 64u
 #define CACHE_HANDLE_READ_AGAIN_MAX 500u
 
-/* A request packet: this struct, then @path_bytes of the path: in its UFS (OPEN of a persisted file), or in the
- * namespace (CREATE, KEEP). */
+/* A request packet: this struct, then @path_bytes of the path: in its UFS (OPEN of a persisted
+ * file), or in the namespace (CREATE, KEEP). */
 struct cache_handle_request {
     uint32_t magic;
     uint32_t op;              /* enum cache_handle_op */
@@ -125,16 +136,15 @@ struct cache_handle_request {
     };
     uint64_t length_bytes; /* OPEN, CREATE: of the file; FETCH: of the range; COMMIT, RESERVE */
     union {
-        int64_t mount_id;  /* OPEN with a UFS path, AHEAD, OPEN_MANY */
-        int64_t client_id; /* CREATE, KEEP: as the master knows it; 0: it does not */
+        int64_t mount_id;  /* OPEN with a UFS path, PREFETCH, OPEN_MANY */
+        int64_t client_id; /* CREATE, KEEP: the id known to the master, or 0 */
     };
     union {
         uint64_t continued_id; /* COMMIT, KEEP; 0: none */
-        uint64_t
-            needed_bytes; /* FETCH: it may be answered when so many of the range are there; 0: all */
+        uint64_t needed_bytes; /* FETCH: reply once this much of the range is present; 0: all */
     };
     uint32_t flags;
-    uint32_t path_bytes; /* behind this struct */
+    uint32_t path_bytes; /* follow this struct */
 };
 
 struct cache_handle_reply {
@@ -147,39 +157,40 @@ struct cache_handle_reply {
     uint32_t message_bytes; /* text after this struct */
 };
 
-/* Where a request has trace_request() of the client: in a field that its kind does not need. */
+/* Return the field that carries the client's trace_request(): one that this op does not use. */
 uint64_t *cache_handle_trace(struct cache_handle_request *request);
 
 /* The presence map is a shared memory file: bit n (of byte n / 8, lowest first) set = page n of
  * the file is in the cache file, whole, verified. Bits are set by the worker with release order
  * after the data; within a lease they are never cleared. */
-/* All pages of [offset, offset + length) present? */
+/* Return true if all pages of [offset, offset + length) are present. */
 bool cache_handle_map_has_range(const uint8_t *map, uint32_t page_bytes, uint64_t offset_bytes,
                                 uint64_t length_bytes);
 
-/* An id as text: workers hang up on a packet with a NUL behind the request. */
+/* Encode an id as text: workers disconnect if a NUL follows the request struct. */
 #define CACHE_HANDLE_ID_DIGITS 16u
 void cache_handle_put_id(char out_digits[CACHE_HANDLE_ID_DIGITS], uint64_t id);
-/* False: that is no id. */
+/* Decode an id. Returns false if it is malformed. */
 ALX_MUST_USE bool cache_handle_get_id(const char digits[CACHE_HANDLE_ID_DIGITS], uint64_t *out_id);
 
-/* A file of AHEAD or OPEN_MANY as text: its four numbers and the length of its path as ids, then the path and a line feed. */
+/* A file in PREFETCH or OPEN_MANY. Encoded as its four numbers and the path length, each like an
+ * id, then the path and a newline. */
 struct cache_handle_prefetch_file {
     uint64_t file_id, length_bytes, block_size_bytes;
     uint64_t content_hash; /* as in OPEN */
     const char *ufs_path;
 };
-/* Behind the *@used_bytes of @text, which grow. False: it does not fit. */
+/* Append @file to @text and advance *@used_bytes. Returns false if it does not fit. */
 ALX_MUST_USE bool cache_handle_put_file(char *text, size_t capacity_bytes, size_t *used_bytes,
                                         const struct cache_handle_prefetch_file *file);
-/* From *@text, which ends with a NUL, and is moved on. The path stays there: its line feed becomes a NUL. False: that is
- * no file. */
+/* Parse a file from the NUL-terminated *@text and advance it. The path points into the text, where
+ * its newline becomes a NUL. Returns false if malformed. */
 ALX_MUST_USE bool cache_handle_get_file(char **text, struct cache_handle_prefetch_file *out_file);
 
-/* One packet with descriptors, either direction; blocking sockets wait, non-blocking ones give
- * UNAVAILABLE (posix EAGAIN). Received descriptors are CLOEXEC and owned by the caller. When this
- * process may have no more of them, the packet comes without them.
- * UNAVAILABLE posix ECONNRESET: the peer is gone. */
+/* Send or receive one packet with descriptors. A non-blocking socket that is not ready fails with
+ * UNAVAILABLE (posix EAGAIN). Received descriptors are CLOEXEC and owned by the caller. If the
+ * process is at its descriptor limit, the packet arrives without them. UNAVAILABLE with posix
+ * ECONNRESET: the peer is gone. */
 ALX_MUST_USE enum alx_code cache_handle_send(int fd, const void *packet, size_t bytes,
                                              const int *fds, size_t fd_count,
                                              struct alx_error *err);

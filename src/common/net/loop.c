@@ -1,12 +1,12 @@
-/* An event loop on a thread of its own, or on those that drive it.
+/* An event loop that runs on its own thread or is driven by its callers.
  *
- * The inbox is a stack that senders push on with one compare-and-swap; the loop takes the whole
- * stack at once and turns it round, which restores the order of each sender. Only the sender that
- * finds the stack empty rings the doorbell (uv_async_send), so a burst costs one wake-up.
+ * The inbox is a lock-free stack. The loop takes the whole stack at once and reverses it, which
+ * restores each sender's order. Only a sender that finds the stack empty rings the doorbell
+ * (uv_async_send), so a burst costs one wakeup.
  *
- * Stopping: the doorbell's handle is unreferenced, so uv_run() returns when the users' handles are
- * closed. A sender may still be between its push and its ring: @senders counts those, and the
- * memory is given back only when there are none. */
+ * To stop, the doorbell handle is unreferenced, so uv_run() returns once the users' handles are
+ * closed. A sender may still be between its push and its ring. @senders counts those, and the loop
+ * is freed only when it is zero. */
 #include "common/net/loop.h"
 
 #include <pthread.h>
@@ -35,7 +35,7 @@ struct loop {
 
 static _Thread_local const struct loop *current;
 
-/* True when there was a task. */
+/* Run all queued tasks. Returns true if there were any. */
 static bool drain(struct loop *loop)
 {
     struct loop_task *newest = atomic_exchange_explicit(&loop->inbox, NULL, memory_order_acquire);
@@ -72,9 +72,9 @@ static void stop_run(struct loop_task *task)
     uv_unref((uv_handle_t *)&loop->doorbell);
 }
 
-/* Signals are for the threads of the program; a library's loop must not take them. SIGPIPE comes
- * with every sendfile(2) to a lost peer, which has no MSG_NOSIGNAL; the errno tells the same.
- * Faults stay unblocked: sanitizers and core dumps want them where they happen. */
+/* Block signals, which belong to the application's threads. That includes SIGPIPE from sendfile(2),
+ * which has no MSG_NOSIGNAL; errno reports the same. Faults stay unblocked for sanitizers and core
+ * dumps. */
 static void block_signals(void)
 {
     static const int faults[] = {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT, SIGTRAP, SIGPROF};
@@ -107,7 +107,7 @@ static void *loop_main(void *argument)
     struct loop *loop = argument;
 
     block_signals();
-    (void)pthread_setname_np(pthread_self(), loop->name); /* a name is only for people */
+    (void)pthread_setname_np(pthread_self(), loop->name); /* cosmetic */
     run_until_stopped(loop);
     return NULL;
 }
@@ -118,13 +118,13 @@ enum alx_code alx_from_uv(struct alx_error *err, int uv_error, const char *forma
     va_list args;
 
     va_start(args, format);
-    (void)vsnprintf(what, sizeof(what), format, args); /* cutting is intended */
+    (void)vsnprintf(what, sizeof(what), format, args); /* may truncate */
     va_end(args);
     switch (uv_error) {
     case UV_EADDRINUSE:
         return alx_fail_posix(err, ALX_ALREADY_EXISTS, EADDRINUSE, "%s: %s", what,
                               uv_strerror(uv_error));
-    case UV_ETIMEDOUT: /* of a connection: nothing was asked of the peer yet, another may do */
+    case UV_ETIMEDOUT: /* connect timeout: nothing was sent, so another peer may be tried */
         return alx_fail_posix(err, ALX_UNAVAILABLE, ETIMEDOUT, "%s: %s", what,
                               uv_strerror(uv_error));
     case UV_EOF:
@@ -168,7 +168,7 @@ static enum alx_code loop_new(const char *name, bool driven, struct loop **out_l
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "no memory for event loop %s", name);
     }
     memset(loop, 0, sizeof(*loop));
-    (void)snprintf(loop->name, sizeof(loop->name), "%s", name); /* cutting is intended */
+    (void)snprintf(loop->name, sizeof(loop->name), "%s", name); /* may truncate */
     loop->driven = driven;
     loop->stop.run = stop_run;
     code = open_loop(loop, err);

@@ -17,19 +17,20 @@ struct loop_task {
     struct loop_task *next;              /* private */
 };
 
-/* Start the thread. @name is cut at 15 bytes. */
+/* Start a loop on a new thread. @name is truncated to 15 bytes. */
 ALX_MUST_USE enum alx_code loop_start(const char *name, struct loop **out_loop,
                                       struct alx_error *err);
 
-/* The same without a thread: it runs only while somebody calls loop_drive(), or loop_stop(). */
+/* Create a loop without a thread. It runs only inside loop_drive() and loop_stop(). */
 ALX_MUST_USE enum alx_code loop_new_driven(struct loop **out_loop, struct alx_error *err);
 
-/* One turn of such a loop, on the calling thread; one thread at a time. @wait: for something to do. */
+/* Run one iteration of such a loop, on one thread at a time. @wait: block until there is an
+ * event. */
 void loop_drive(struct loop *loop, bool wait);
 
-/* Any thread; lock-free; never fails: the task brings its own memory. Tasks of one sender run in
- * order. A loop that is busy is woken once however many tasks come. After loop_stop() has begun
- * tasks still run, until the loop is empty of them. */
+/* Queue @task from any thread. Lock-free, and cannot fail because it does not allocate. Tasks of
+ * one sender run in order. A busy loop is woken only once for many tasks. Tasks still run after
+ * loop_stop() has begun, until none is left. */
 void loop_post(struct loop *loop, struct loop_task *task);
 
 uv_loop_t *loop_uv(struct loop *loop); /* for use on the loop's thread */
@@ -38,8 +39,8 @@ bool loop_is_current(const struct loop *loop);
 /* Run @task on the loop and wait for it (not from the loop's own thread). */
 void loop_run_sync(struct loop *loop, struct loop_task *task);
 
-/* Ends when every handle that users opened on it is closed and no task is left; joins, frees.
- * Not from the loop's own thread. NULL is a no-op. */
+/* Wait until all user handles are closed and no task is left, then join and free the loop. Do not
+ * call from the loop's thread. NULL is a no-op. */
 void loop_stop(struct loop *loop);
 
 /* Translate a libuv error where it enters: "<what>: <uv_strerror>". */

@@ -37,9 +37,9 @@ enum alx_code password_read(const char *path, struct password *out_password, str
 bool password_matches(const struct password *password, const char *given)
 {
     struct password padded = {0};
-    volatile unsigned char different = 0; /* so that no compiler ends the loop early */
+    volatile unsigned char different = 0; /* keeps the compiler from exiting the loop early */
 
-    /* One that is too long fills the last byte, too, and differs there. */
+    /* An overlong password also fills the last byte, and differs there. */
     memcpy(padded.text, given, strnlen(given, sizeof(padded.text)));
     for (size_t i = 0; i < sizeof(padded.text); i++) {
         different |= (unsigned char)(password->text[i] ^ padded.text[i]);

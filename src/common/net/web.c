@@ -1,6 +1,6 @@
-/* libmicrohttpd reads the requests and decodes them; here is what it is to refuse, and what every
- * daemon answers. A request is a struct of our own from its headers on (handle) until it is answered or
- * its connection ends (request_end). */
+/* libmicrohttpd reads and decodes requests. This file adds limits and the routes common to all
+ * daemons. A struct web_request lives from the headers (handle_request) until the response is sent
+ * or the connection ends (request_end). */
 #include "common/net/web.h"
 
 #include <errno.h>
@@ -27,7 +27,7 @@
 #define UPLOAD_BYTES_MAX 65536u /* bodies of POST are read and dropped */
 #define LISTEN_BACKLOG 64
 #define ROUTES_MAX 256u
-#define COMPLAIN_MS 10000
+#define LOG_INTERVAL_MS 10000
 
 struct web_server {
     struct MHD_Daemon *daemon;
@@ -44,7 +44,7 @@ struct web_request {
 
 static const char *_Atomic password_file; /* NULL: none */
 
-/* ---- what handlers ask ---- */
+/* ---- handler API ---- */
 
 const char *web_path(const struct web_request *request)
 {
@@ -97,7 +97,7 @@ void web_set_password_file(const char *path)
 
 int web_admit(const struct web_request *request, struct web_answer *answer)
 {
-    static _Atomic long long complained_ms;
+    static _Atomic long long logged_ms;
     const char *path = atomic_load(&password_file);
     struct password password;
     struct alx_error err;
@@ -108,16 +108,15 @@ int web_admit(const struct web_request *request, struct web_answer *answer)
         return MHD_HTTP_OK;
     }
     if (password_read(path, &password, &err) != ALX_OK) {
-        if (log_every(&complained_ms, COMPLAIN_MS)) {
-            LOG_ERROR("event=no_web_password error=\"%s\" action=admit_nobody",
-                      log_text(err.message));
+        if (log_every(&logged_ms, LOG_INTERVAL_MS)) {
+            LOG_ERROR("event=no_web_password error=\"%s\" action=deny_all", log_text(err.message));
         }
         return web_refuse(answer, MHD_HTTP_FORBIDDEN,
-                          "nobody can sign in: the server cannot read alluxd.web.password.file");
+                          "sign-in is disabled: the server cannot read alluxd.web.password.file");
     }
     user = MHD_basic_auth_get_username_password(request->connection, &given);
     right = given != NULL && password_matches(&password, given);
-    if (given != NULL && !right && log_every(&complained_ms, COMPLAIN_MS)) {
+    if (given != NULL && !right && log_every(&logged_ms, LOG_INTERVAL_MS)) {
         LOG_WARN("event=wrong_web_password path=%s", log_text(request->path));
     }
     MHD_free(user);
@@ -130,7 +129,7 @@ int web_admit(const struct web_request *request, struct web_answer *answer)
 
 /* ---- routes of every server ---- */
 
-static int written(bool whole)
+static int status_of_write(bool whole)
 {
     return whole ? MHD_HTTP_OK : MHD_HTTP_INTERNAL_SERVER_ERROR;
 }
@@ -141,25 +140,25 @@ static int serve_prometheus(void *context, const struct web_request *request,
     (void)context;
     (void)request;
     answer->content_type = "text/plain; version=0.0.4; charset=utf-8";
-    return written(metrics_render_prometheus(&answer->body));
+    return status_of_write(metrics_render_prometheus(&answer->body));
 }
 
 static int serve_json(void *context, const struct web_request *request, struct web_answer *answer)
 {
     (void)context;
     (void)request;
-    return written(metrics_render_json(&answer->body));
+    return status_of_write(metrics_render_json(&answer->body));
 }
 
 static int serve_health(void *context, const struct web_request *request, struct web_answer *answer)
 {
     (void)context;
     (void)request;
-    return written(buf_append_text(&answer->body, "{\"status\":\"ok\"}\n"));
+    return status_of_write(buf_append_text(&answer->body, "{\"status\":\"ok\"}\n"));
 }
 
-/* Alluxio's loggers have the names of its classes. Ours have one level for the whole process, which
- * goes by "alluxio" and every name below. */
+/* Accept "alluxio" and every name below it. Alluxio names loggers after classes, but we have one
+ * level for the whole process. */
 static bool is_our_logger(const char *name)
 {
     size_t bytes =
@@ -197,10 +196,10 @@ static int serve_log_level(void *context, const struct web_request *request,
         log_set_level(level);
         LOG_INFO("event=log_level_set level=%s", log_level_name(level));
     }
-    return written(buf_printf(&answer->body,
-                              "{\"level\":\"%s\",\"logName\":\"%s\","
-                              "\"message\":\"the level of the whole process\"}\n",
-                              log_level_name(log_get_level()), name));
+    return status_of_write(buf_printf(&answer->body,
+                                      "{\"level\":\"%s\",\"logName\":\"%s\","
+                                      "\"message\":\"the level of the whole process\"}\n",
+                                      log_level_name(log_get_level()), name));
 }
 
 static const struct web_route own_routes[] = {
@@ -233,17 +232,17 @@ static const struct web_route *find_route(const struct web_server *server, const
     return NULL;
 }
 
-/* Takes @answer's body. */
-static enum MHD_Result send_answer(struct MHD_Connection *connection, int status,
-                                   struct web_answer *answer)
+/* Takes ownership of @answer's body. */
+static enum MHD_Result send_response(struct MHD_Connection *connection, int status,
+                                     struct web_answer *answer)
 {
     static const struct {
         const char *name, *value;
     } headers[] = {
         {MHD_HTTP_HEADER_CACHE_CONTROL, "no-store"},
         {"X-Content-Type-Options", "nosniff"},
-        /* What a page shows was named by anybody: should it ever get into the page as more than text,
-         * then nothing of it runs, and nothing is loaded from elsewhere. */
+        /* Pages show user-supplied names. Even if one is injected as markup, it must not run or
+         * load anything from elsewhere. */
         {"Content-Security-Policy", "default-src 'self'; img-src 'self' data:; "
                                     "frame-ancestors 'none'; form-action 'self'; base-uri 'none'"},
     };
@@ -254,7 +253,7 @@ static enum MHD_Result send_answer(struct MHD_Connection *connection, int status
                                                MHD_RESPMEM_MUST_FREE);
     if (response == NULL) {
         buf_deinit(&answer->body);
-        return MHD_NO; /* closes the connection: there is no memory for an answer */
+        return MHD_NO; /* out of memory: close the connection */
     }
     answer->body = (struct buf){0};
     result = MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, answer->content_type);
@@ -276,10 +275,11 @@ static enum MHD_Result send_text(struct MHD_Connection *connection, int status, 
 {
     struct web_answer answer = {.content_type = "text/plain; charset=utf-8"};
 
-    return buf_append_text(&answer.body, text) ? send_answer(connection, status, &answer) : MHD_NO;
+    return buf_append_text(&answer.body, text) ? send_response(connection, status, &answer)
+                                               : MHD_NO;
 }
 
-/* A NUL would end the text that a handler sees early. */
+/* Reject embedded NULs, which would truncate the string that a handler sees. */
 static enum MHD_Result check_argument(void *cls, enum MHD_ValueKind kind, const char *key,
                                       size_t key_size, const char *value, size_t value_size)
 {
@@ -290,8 +290,9 @@ static enum MHD_Result check_argument(void *cls, enum MHD_ValueKind kind, const 
     return *whole ? MHD_YES : MHD_NO;
 }
 
-/* Browsers say whose page sends a POST. That of another site must not change anything here. */
-static bool is_from_elsewhere(struct MHD_Connection *connection)
+/* Return true for a cross-origin request. A POST from another site's page must not change anything
+ * (CSRF). */
+static bool is_cross_origin(struct MHD_Connection *connection)
 {
     const char *origin =
         MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_ORIGIN);
@@ -319,22 +320,24 @@ static enum MHD_Result dispatch(const struct web_server *server, const struct we
         return send_text(request->connection, MHD_HTTP_BAD_REQUEST,
                          "An argument has a zero byte in it.\n");
     }
-    if (web_may_change(request) && is_from_elsewhere(request->connection)) {
+    if (web_may_change(request) && is_cross_origin(request->connection)) {
         return send_text(request->connection, MHD_HTTP_FORBIDDEN,
-                         "Pages of other sites change nothing here.\n");
+                         "Cross-origin changes are not allowed.\n");
     }
     status = route->handler(route->context, request, &answer);
     if (status >= MHD_HTTP_INTERNAL_SERVER_ERROR && answer.body.length_bytes == 0) {
         buf_deinit(&answer.body);
         return send_text(request->connection, status, "The page could not be made.\n");
     }
-    return send_answer(request->connection, status, &answer);
+    return send_response(request->connection, status, &answer);
 }
 
-/* libmicrohttpd calls once with the headers, then for each piece of a body, then to be answered. */
-static enum MHD_Result handle(void *cls, struct MHD_Connection *connection, const char *url,
-                              const char *method, const char *version, const char *upload_data,
-                              size_t *upload_data_size, void **con_cls)
+/* libmicrohttpd calls this once for the headers, once per piece of the body, and once for the
+ * response. */
+static enum MHD_Result handle_request(void *cls, struct MHD_Connection *connection, const char *url,
+                                      const char *method, const char *version,
+                                      const char *upload_data, size_t *upload_data_size,
+                                      void **con_cls)
 {
     struct web_request *request = *con_cls;
 
@@ -375,11 +378,11 @@ static void log_library(void *cls, const char *format, va_list args)
     char text[256];
 
     (void)cls;
-    (void)vsnprintf(text, sizeof(text), format, args); /* cutting is intended */
+    (void)vsnprintf(text, sizeof(text), format, args); /* may truncate */
     LOG_DEBUG("event=web_library message=\"%s\"", log_text(text));
 }
 
-/* ---- life ---- */
+/* ---- start and stop ---- */
 
 static enum alx_code listen_on(const char *host, const struct addrinfo *address, int *out_fd,
                                struct alx_error *err)
@@ -390,7 +393,7 @@ static enum alx_code listen_on(const char *host, const struct addrinfo *address,
     if (fd < 0) {
         return alx_from_errno(err, errno, "web server: a socket for %s", host);
     }
-    /* A daemon that restarts must not wait for the connections of the one before. */
+    /* Let a restarted daemon bind while connections of its predecessor linger. */
     (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
     if (bind(fd, address->ai_addr, address->ai_addrlen) == 0 && listen(fd, LISTEN_BACKLOG) == 0) {
         *out_fd = fd;
@@ -484,14 +487,14 @@ enum alx_code web_server_start(const char *bind_host, uint16_t port, const struc
     server->daemon = MHD_start_daemon(
         MHD_USE_AUTO | MHD_USE_INTERNAL_POLLING_THREAD | MHD_USE_THREAD_PER_CONNECTION |
             MHD_USE_ITC | MHD_USE_ERROR_LOG,
-        0, NULL, NULL, handle, server, MHD_OPTION_EXTERNAL_LOGGER, log_library, NULL,
+        0, NULL, NULL, handle_request, server, MHD_OPTION_EXTERNAL_LOGGER, log_library, NULL,
         MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_MAX,
         MHD_OPTION_PER_IP_CONNECTION_LIMIT, CONNECTIONS_OF_CLIENT_MAX,
         MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONNECTION_MEMORY_BYTES,
         MHD_OPTION_THREAD_STACK_SIZE, (size_t)THREAD_STACK_BYTES, MHD_OPTION_CONNECTION_TIMEOUT,
         IDLE_TIMEOUT_S, MHD_OPTION_NOTIFY_COMPLETED, request_end, NULL, MHD_OPTION_END);
     if (server->daemon == NULL) {
-        (void)close(fd); /* not taken over */
+        (void)close(fd); /* libmicrohttpd did not take it */
         free(server);
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED,
                         "web server: its thread or its descriptors could not be made: raise the "

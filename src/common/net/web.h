@@ -1,12 +1,13 @@
-/* The web port of a daemon (libmicrohttpd): pages, and JSON for dashboards and scripts. Each connection
- * has a thread of its own, so that an answer which waits for a store or a worker holds up nobody else;
- * how many there are is bounded, for each client as well.
+/* The web port of a daemon (libmicrohttpd): pages, and JSON for dashboards and scripts. Each
+ * connection has its own thread, so a handler that waits for a UFS or a worker delays no other.
+ * Connections are limited in total and per client.
  *
- * Routes present in every server: /metrics/prometheus/ and /metrics/json/ (also without the last
- * slash), /api/v1/health, and /logLevel, also below /api/v1/master, worker, job_master and job_worker,
- * where Alluxio's logLevel command goes: GET tells the level, POST with level=L sets it.
+ * Every server has these routes: /metrics/prometheus/ and /metrics/json/ (trailing slash optional),
+ * /api/v1/health, and /logLevel. The last is also below /api/v1/master, worker, job_master and
+ * job_worker, for Alluxio's logLevel command. GET returns the level, and POST with level=L sets it.
  *
- * Signing in is HTTP's Basic authentication (RFC 7617), with any user name. A handler asks for it by web_admit(). */
+ * Authentication is HTTP Basic (RFC 7617) with any user name. A handler requires it by calling
+ * web_admit(). */
 #ifndef ALX_NET_WEB_H
 #define ALX_NET_WEB_H
 
@@ -16,32 +17,36 @@
 
 struct web_server;
 
-/* Valid while its handler runs, and all that it gives, too. */
+/* The request and all strings obtained from it are valid while its handler runs. */
 struct web_request;
 const char *web_path(const struct web_request *request);
-/* A POST, which may change something. One that another site's page has a browser send was refused. */
+/* Return true for a POST, which may change state. Cross-origin POSTs never reach a handler. */
 bool web_may_change(const struct web_request *request);
-/* The decoded value of the argument @name in the query: bytes without a NUL, which need not be UTF-8. ""
- * when it has none, NULL when it is not there. */
+/* Return the decoded query argument @name: "" if it has no value, NULL if absent. It contains no
+ * NUL but need not be UTF-8. */
 const char *web_argument(const struct web_request *request, const char *name);
-/* The same as a number. Absent or "": @otherwise. -1: it is no number from 0 on. */
+/* Return the argument as a number: @otherwise if absent or "", -1 if it is not a non-negative
+ * integer. */
 int64_t web_count(const struct web_request *request, const char *name, int64_t otherwise);
 
 struct web_answer {
-    struct buf body;          /* empty with a status from 500 on: a sentence is made */
+    struct buf body;          /* if empty with status >= 500, a default message is sent */
     const char *content_type; /* a constant; application/json unless it is set */
 };
-/* Runs on the connection's thread, beside others: fill @answer, return the HTTP status. */
+/* Fill @answer and return the HTTP status. Runs on the connection's thread, concurrently with other
+ * handlers. */
 typedef int (*web_handler_fn)(void *context, const struct web_request *request,
                               struct web_answer *answer);
-/* Why the request is not answered, as {"message":...}. @message has neither quotes nor backslashes.
- * Returns @status. */
+/* Set the body to {"message":...} and return @status. @message must not contain quotes or
+ * backslashes. */
 int web_refuse(struct web_answer *answer, int status, const char *message);
-/* For all web ports of this process, before they start. @path is borrowed until they have stopped; NULL: all are admitted.
- * The file is read for each who signs in, so it may change. While it cannot be read nobody is admitted. */
+/* Set the password file for all web ports of this process, before they start. @path is borrowed
+ * until they stop; NULL disables authentication. The file is read on every check, so it may change.
+ * While it is unreadable, every check fails. */
 void web_set_password_file(const char *path);
-/* For what is not for everybody. 200: the request has the password, or there is none. Any other status is
- * the handler's, and @answer is filled: with 401 a browser asks its user for the password. */
+/* Authenticate a request. Returns 200 if it has the password or none is configured. Otherwise
+ * @answer is filled and the handler must return the status; 401 makes a browser prompt for the
+ * password. */
 int web_admit(const struct web_request *request, struct web_answer *answer);
 
 struct web_route {
@@ -56,7 +61,7 @@ ALX_MUST_USE enum alx_code web_server_start(const char *bind_host, uint16_t port
                                             const struct web_route *routes,
                                             struct web_server **out_server, struct alx_error *err);
 uint16_t web_server_port(const struct web_server *server);
-/* Waits for the handlers that run. NULL is a no-op. */
+/* Stop the server and wait for running handlers. NULL is a no-op. */
 void web_server_stop(struct web_server *server);
 
 #endif

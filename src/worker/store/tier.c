@@ -376,7 +376,7 @@ static void take_back_if_wrong(struct conf *conf, unsigned level, const char *ke
 
     if (conf_source(conf, key) == CONF_SOURCE_CLUSTER_UPDATE &&
         tier_read_quotas(conf, level, quotas, &err) != ALX_OK) {
-        LOG_WARN("event=conf_update_left_out key=%s error=\"%s\"", key, log_text(err.message));
+        LOG_WARN("event=conf_update_skipped key=%s error=\"%s\"", key, log_text(err.message));
         (void)!conf_set(conf, key, NULL, CONF_SOURCE_CLUSTER_UPDATE,
                         &err); /* else it is said again */
     }

@@ -245,7 +245,7 @@ static void a_flood_of_lines_is_cut_and_counted(void **state)
     rate.since_ms = 0; /* a minute has passed */
     assert_true(log_some(&rate));
     text = content(path);
-    assert_non_null(strstr(text, "event=lines_left_out count=7 "));
+    assert_non_null(strstr(text, "event=lines_suppressed count=7 "));
     free(text);
 }
 

@@ -661,7 +661,7 @@ static void a_mount_option_is_a_property_of_stores(void **state)
     assert_null(conf_option_no_effect("alluxio.underfs.s3.endpoint"));
     assert_null(conf_option_no_effect("s3a.accessKeyId"));
     assert_null(conf_option_no_effect("my.own"));
-    assert_string_equal(conf_option_no_effect("alluxio.worker.rpc.port"), "it is for no store");
+    assert_string_equal(conf_option_no_effect("alluxio.worker.rpc.port"), "it is not a UFS option");
     assert_non_null(conf_option_no_effect("alluxio.underfs.s3.inherit.acl"));
     (void)snprintf(key, sizeof(key), "%salluxio.underfs.s3.endpoint", root);
     assert_true(conf_key_known(key));

@@ -37,7 +37,7 @@ static void a_server_that_stands_still_is_told_from_a_slow_answer(void **state)
         assert_int_equal(http_run(f.http, &request, &f.err), ALX_UNAVAILABLE);
         assert_int_equal(f.err.posix, ALX_ERRNO_UFS_UNAVAILABLE);
     }
-    assert_non_null(strstr(f.err.message, "nothing has come or gone for 300 ms"));
+    assert_non_null(strstr(f.err.message, "no data transferred for 300 ms"));
     atomic_store(&stands_still, false);
     while (http_run(f.http, &request, &f.err) !=
            ALX_OK) { /* that is noticed, though nobody waits */

@@ -368,7 +368,7 @@ static void whatever_a_server_does_wrong_is_an_error_that_names_it(void **state)
     /* Who asks a silent server next need not wait. */
     asked = f.server->requests;
     assert_int_equal(http_run(f.http, &request, &f.err), ALX_UNAVAILABLE);
-    assert_non_null(strstr(f.err.message, "nothing has come or gone for 100 ms"));
+    assert_non_null(strstr(f.err.message, "no data transferred for 100 ms"));
     assert_int_equal(f.server->requests, asked);
     http_request_deinit(&request);
     close_fixture(&f);

@@ -25,7 +25,7 @@ static void a_silent_host_is_left_alone_until_it_answers(void **state)
     assert_false(http_silence_may_ask(&silence, "h", &err));
     assert_int_equal(err.code, ALX_UNAVAILABLE);
     assert_int_equal(err.posix, ALX_ERRNO_UFS_UNAVAILABLE);
-    assert_string_equal(err.message, "asked a moment ago: h: nothing came");
+    assert_string_equal(err.message, "failed a moment ago: h: nothing came");
     assert_true(http_silence_may_ask(&silence, "other", &err));
     http_silence_answered(&silence, "h", now + 2);
     assert_true(http_silence_may_ask(&silence, "h", &err));

@@ -230,7 +230,7 @@ static void with_a_password_only_who_knows_it_changes_the_level(void **state)
     (void)state;
     assert_int_equal(close(mkstemp(path)), 0);
     web_set_password_file(path);
-    try_level(BASIC("YTo="), 403, "nobody can sign in"); /* a: */
+    try_level(BASIC("YTo="), 403, "sign-in is disabled"); /* a: */
     put(path, "se:same\r\nsecond line\n");
     try_level("", 401, "WWW-Authenticate: Basic ");
     try_level(BASIC("YTo="), 401, "needs the password");
@@ -244,7 +244,7 @@ static void with_a_password_only_who_knows_it_changes_the_level(void **state)
     put(path, "another");
     try_level(BASIC("YTpzZTpzYW1l"), 401, "");
     assert_int_equal(unlink(path), 0);
-    try_level(BASIC("YTpzZTpzYW1l"), 403, "nobody can sign in");
+    try_level(BASIC("YTpzZTpzYW1l"), 403, "sign-in is disabled");
     web_set_password_file(NULL);
     log_set_level(before);
 }
@@ -271,10 +271,10 @@ static void pages_of_other_sites_change_nothing(void **state)
 {
     (void)state;
     more_headers = "Origin: http://evil.example\r\n";
-    expect("POST", "/echo", 403, "other sites");
+    expect("POST", "/echo", 403, "Cross-origin");
     expect("GET", "/echo", 200, "path=/echo");
     more_headers = "Origin: null\r\n";
-    expect("POST", "/echo", 403, "other sites");
+    expect("POST", "/echo", 403, "Cross-origin");
     more_headers = "Origin: http://x\r\n";
     expect("POST", "/echo", 200, "path=/echo");
     more_headers = "";
