@@ -39,29 +39,30 @@
 
 static const char usage_text[] =
     "Usage: alluxio-fuse mount [-n] [-o option[,option...]]... <mount point> [<Alluxio path>]\n"
-    "       alluxio-fuse mount                       show the mounts\n"
+    "       alluxio-fuse mount                       list the mounts\n"
     "       alluxio-fuse umount|unmount [-f] [-w seconds] <mount point>\n"
-    "       alluxio-fuse stat                        show process, mount point and path of each\n"
-    "       alluxio-fuse --validate-conf             check the settings of mounts\n"
-    "       alluxio-fuse <Alluxio path> <mount point> [-o options]     as /etc/fstab has it:\n"
+    "       alluxio-fuse stat                        list each mount's PID, mount point and path\n"
+    "       alluxio-fuse --validate-conf             check the mount settings\n"
+    "       alluxio-fuse <Alluxio path> <mount point> [-o options]     as in /etc/fstab:\n"
     "         /data  /mnt/data  fuse.alluxio-fuse  conf_dir=/etc/alluxio,allow_other,_netdev  0 0\n"
     "  -n  stay in the foreground\n"
     "  -f  kill the process and unmount even while files are open\n"
-    "  -w  wait so long for the process to end (120)\n"
+    "  -w  seconds to wait for the process to exit (default 120)\n"
     "  -o  attr_timeout=S entry_timeout=S negative_timeout=S (seconds), allow_other, allow_root,\n"
     "      default_permissions, ro, direct_io, kernel_cache, max_readahead=BYTES, max_read=BYTES,\n"
     "      max_idle_threads=N, fsname=NAME, conf_dir=DIR, no_passthrough,\n"
-    "      nonempty (hide what the mount point contains), no_protect (do not make the bare mount\n"
+    "      nonempty (hide the mount point's contents), no_protect (do not make the bare mount\n"
     "      point immutable; by default it stays so until `alluxio-fuse umount`)\n"
-    "  -C DIR  directory of alluxio-site.properties;  -Dkey=value  a property\n";
+    "  -C DIR  directory that contains alluxio-site.properties\n"
+    "  -Dkey=value  set a property\n";
 
-static int say_error(const struct alx_error *err)
+static int print_error(const struct alx_error *err)
 {
     (void)fprintf(stderr, "alluxio-fuse: %s\n", err->message);
     return 1;
 }
 
-static int say_usage(void)
+static int print_usage(void)
 {
     (void)fputs(usage_text, stderr);
     return 1;
@@ -105,10 +106,10 @@ static void unprotect_point(const char *point)
     }
 }
 
-/* --- Signals before the mount stands --- */
+/* --- Signals before the mount is ready --- */
 
-/* A master that is away is asked for minutes, and a daemon blocks signals until it serves: without
- * this nothing but SIGKILL would end the waiting. */
+/* Startup retries an unavailable master for minutes, and a daemon blocks signals until it serves.
+ * Without this thread only SIGKILL could end that wait. */
 struct early_signals {
     pthread_t thread;
     const char *point;
@@ -134,14 +135,14 @@ static void *watch_early_signals(void *arg)
     struct alx_error err;
     int number;
 
-    (void)sigaddset(&set, SIGUSR1); /* early_signals_stop() wakes with it */
+    (void)sigaddset(&set, SIGUSR1); /* sent by early_signals_stop() */
     while (sigwait(&set, &number) != 0 || number == SIGUSR1) {
         if (atomic_load(&early->over)) {
             return NULL;
         }
     }
     LOG_INFO("event=ended_before_mounted signal=%d", number);
-    /* Nobody was told of the mount yet. */
+    /* The mount has not been reported as ready yet. */
     if (mounts_is_mounted(early->point) && mounts_unmount(early->point, true, &err) != ALX_OK) {
         LOG_ERROR("event=unmount_failed point=%s error=%s", early->point, err.message);
     }
@@ -151,15 +152,15 @@ static void *watch_early_signals(void *arg)
     (void)signal(number, SIG_DFL);
     (void)kill(getpid(), number);
     set = ending_signals();
-    (void)pthread_sigmask(SIG_UNBLOCK, &set, NULL); /* and here it ends, as killed by it */
+    (void)pthread_sigmask(SIG_UNBLOCK, &set, NULL); /* the signal kills the process here */
     return NULL;
 }
 
-/* After daemon_init(): the signals are blocked. */
+/* Call after daemon_init(), which blocks the signals. */
 static void early_signals_start(struct early_signals *early, const char *point)
 {
     early->point = point;
-    /* Without the thread signals wait until the mount stands. */
+    /* Without the thread, signals stay pending until the mount is ready. */
     early->running = pthread_create(&early->thread, NULL, watch_early_signals, early) == 0;
 }
 
@@ -183,7 +184,7 @@ struct mount_command {
     const char *point_text, *path_text; /* NULL: from the properties */
     char point[PATH_MAX];
     char path[PATH_BUFFER_BYTES];
-    int ready_fd; /* the parent waits at its other end; -1: none */
+    int ready_fd; /* pipe to the waiting parent; -1: none */
     struct early_signals early;
 };
 
@@ -195,24 +196,24 @@ static bool show_mount(void *context, const struct kernel_mount *mount)
     return true;
 }
 
-static void say_mounted(const struct mount_command *command)
+static void print_mounted(const struct mount_command *command)
 {
     (void)printf("Successfully mounted Alluxio path \"%s\" to %s.\n", command->path,
                  command->point);
     (void)fflush(stdout);
 }
 
-/* In the child: the parent says it. */
-static void tell_ready(void *context)
+/* Report that the mount is ready. In the background, the parent prints the message. */
+static void report_ready(void *context)
 {
     struct mount_command *command = context;
 
     early_signals_stop(&command->early);
     if (command->ready_fd >= 0) {
-        (void)!write(command->ready_fd, "", 1); /* a parent that is gone need not know */
+        (void)!write(command->ready_fd, "", 1); /* fails if the parent has exited */
         (void)close(command->ready_fd);
     } else {
-        say_mounted(command);
+        print_mounted(command);
     }
     daemon_notify("READY=1");
 }
@@ -225,7 +226,7 @@ static enum alx_code resolve_point(struct mount_command *command, const struct c
                            : conf_string(conf, CONF_ALLUXIO_FUSE_MOUNT_POINT);
     enum alx_code code;
 
-    /* realpath(3) would fail on a mount that a dead process left: look at it first. */
+    /* Clean up a dead process's mount first: realpath(3) would fail on it. */
     if (text[0] == '/') {
         code = mounts_prepare(text, nonempty, err);
         if (code != ALX_OK) {
@@ -241,8 +242,8 @@ static enum alx_code resolve_point(struct mount_command *command, const struct c
     return mounts_prepare(command->point, nonempty, err);
 }
 
-/* What is written beside the log (an assertion, a sanitizer) goes to its file; and whoever reads
- * the output of `alluxio-fuse mount` through a pipe sees its end when the command ends. */
+/* Redirect stdout and stderr (assertions, sanitizers) to the log file. This also lets a pipe from
+ * `alluxio-fuse mount` reach EOF when the command exits. */
 static enum alx_code redirect_output(const char *path, struct alx_error *err)
 {
     int fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0644);
@@ -254,7 +255,7 @@ static enum alx_code redirect_output(const char *path, struct alx_error *err)
         }
         return err->code;
     }
-    (void)close(fd); /* its copies stay */
+    (void)close(fd); /* the duplicates stay open */
     return ALX_OK;
 }
 
@@ -299,8 +300,8 @@ static enum alx_code serve(struct mount_command *command, struct conf *conf,
         conf_warn_no_effect(conf, CONF_SCOPE_CLIENT);
         command->early.unprotect = protect_point(command->point, options);
         early_signals_start(&command->early, command->point);
-        code = serve_mount(&request, tell_ready, command, err);
-        early_signals_stop(&command->early); /* when it never got ready */
+        code = serve_mount(&request, report_ready, command, err);
+        early_signals_stop(&command->early); /* in case the mount never became ready */
         if (code != ALX_OK && command->early.unprotect) {
             unprotect_point(command->point);
         }
@@ -317,23 +318,23 @@ static void pass_to_child(int number)
     (void)kill(serving_child, number);
 }
 
-/* The child serves; the parent returns when the mount can be used. Over the pipe comes one zero
- * byte, or the text of an error. */
+/* Fork a child that serves the mount, and return when the mount is ready. The child sends one zero
+ * byte over the pipe, or an error message. */
 static int serve_in_background(struct mount_command *command, struct conf *conf,
                                const struct mount_options *options, struct alx_error *err)
 {
     int ends[2];
-    char answer[ALX_ERROR_MESSAGE_MAX];
+    char reply[ALX_ERROR_MESSAGE_MAX];
     struct sigaction pass = {.sa_handler = pass_to_child};
     sigset_t ending = ending_signals();
     size_t used = 0;
     pid_t child;
 
-    (void)fflush(stdout); /* else the child would say it again */
+    (void)fflush(stdout); /* or the child would print the buffer again */
     (void)pthread_sigmask(SIG_BLOCK, &ending, NULL);
     if (pipe(ends) != 0 || (child = fork()) < 0) {
-        (void)alx_from_errno(err, errno, "starting the process of the mount");
-        return say_error(err);
+        (void)alx_from_errno(err, errno, "starting the mount process");
+        return print_error(err);
     }
     if (child == 0) {
         (void)close(ends[0]);
@@ -352,8 +353,8 @@ static int serve_in_background(struct mount_command *command, struct conf *conf,
     (void)sigaction(SIGTERM, &pass, NULL);
     (void)pthread_sigmask(SIG_UNBLOCK, &ending, NULL);
     (void)close(ends[1]);
-    while (used < sizeof(answer)) {
-        ssize_t got = read(ends[0], answer + used, sizeof(answer) - used);
+    while (used < sizeof(reply)) {
+        ssize_t got = read(ends[0], reply + used, sizeof(reply) - used);
 
         if (got < 0 && errno == EINTR) {
             continue;
@@ -362,7 +363,7 @@ static int serve_in_background(struct mount_command *command, struct conf *conf,
             break;
         }
         used += (size_t)got;
-        if (answer[0] == '\0') {
+        if (reply[0] == '\0') {
             break;
         }
     }
@@ -370,16 +371,16 @@ static int serve_in_background(struct mount_command *command, struct conf *conf,
         while (waitpid(child, NULL, 0) < 0 && errno == EINTR) {
         }
         (void)alx_fail(err, ALX_CANCELLED, "interrupted: nothing is mounted");
-        return say_error(err);
+        return print_error(err);
     }
-    if (used > 0 && answer[0] == '\0') {
-        say_mounted(command);
+    if (used > 0 && reply[0] == '\0') {
+        print_mounted(command);
         (void)printf("See the log: %s/fuse.log\n", conf_string(conf, CONF_ALLUXIO_LOGS_DIR));
         return 0;
     }
     (void)alx_fail(err, ALX_UNKNOWN, "%.*s", (int)used,
-                   used > 0 ? answer : "the process of the mount ended without a word");
-    return say_error(err);
+                   used > 0 ? reply : "the mount process exited without an error message");
+    return print_error(err);
 }
 
 /* Reads the mount options and the Alluxio path, from the command line or else from @conf. */
@@ -409,7 +410,7 @@ static int validate_main(struct mount_command *command)
             read_settings(command, conf, &options, &err) == ALX_OK &&
             serve_check_conf(conf, &err) == ALX_OK;
     conf_free(conf);
-    return valid ? 0 : say_error(&err);
+    return valid ? 0 : print_error(&err);
 }
 
 static int run_mount(struct mount_command *command)
@@ -434,9 +435,9 @@ static int run_mount(struct mount_command *command)
     }
     command->ready_fd = -1;
     if (code != ALX_OK) {
-        result = say_error(&err);
+        result = print_error(&err);
     } else if (command->foreground) {
-        result = serve(command, conf, &options, &err) == ALX_OK ? 0 : say_error(&err);
+        result = serve(command, conf, &options, &err) == ALX_OK ? 0 : print_error(&err);
     } else {
         result = serve_in_background(command, conf, &options, &err);
     }
@@ -459,18 +460,18 @@ static int mount_main(struct mount_command *command, int argc, char **argv)
         } else if (option == 'o' && command->option_count < OPTIONS_MAX) {
             command->options[command->option_count++] = optarg;
         } else {
-            return say_usage();
+            return print_usage();
         }
     }
     if (argc - optind > 2) {
-        return say_usage();
+        return print_usage();
     }
     command->point_text = argc > optind ? argv[optind] : NULL;
     command->path_text = argc > optind + 1 ? argv[optind + 1] : NULL;
     return run_mount(command);
 }
 
-/* As mount(8) calls its helpers: source, mount point, then options of its own. */
+/* Handle the arguments that mount(8) passes to a helper: source, mount point, options. */
 static int fstab_main(struct mount_command *command, int argc, char **argv)
 {
     int option;
@@ -481,11 +482,11 @@ static int fstab_main(struct mount_command *command, int argc, char **argv)
         } else if (option == 'r' && command->option_count < OPTIONS_MAX) {
             command->options[command->option_count++] = "ro";
         } else if (option == '?' || option == 'o') {
-            return say_usage();
+            return print_usage();
         }
     }
     if (argc - optind != 2) {
-        return say_usage();
+        return print_usage();
     }
     command->path_text = argv[optind];
     command->point_text = argv[optind + 1];
@@ -494,7 +495,7 @@ static int fstab_main(struct mount_command *command, int argc, char **argv)
 
 /* --- umount, stat --- */
 
-/* A pidfd is readable once the process has ended, also while its parent has not waited for it. */
+/* Signal @pid and wait for it to exit. A pidfd also becomes readable for a zombie. */
 static bool end_process(pid_t pid, int number, int seconds)
 {
     struct pollfd ended = {.fd = (int)syscall(SYS_pidfd_open, pid, 0), .events = POLLIN};
@@ -509,18 +510,18 @@ static bool end_process(pid_t pid, int number, int seconds)
     return gone;
 }
 
-/* For a mount that a signal or umount(8) has ended. */
+/* Clear the immutable attribute after a signal or umount(8) has ended the mount. */
 static int release_bare_point(const char *point)
 {
     struct alx_error err;
     bool changed = false;
 
     if (mounts_set_immutable(point, false, &changed, &err) == ALX_PERMISSION_DENIED) {
-        return say_error(&err);
+        return print_error(&err);
     }
     if (!changed) {
         (void)alx_fail(&err, ALX_NOT_FOUND, "%s is not a mount of alluxio-fuse", point);
-        return say_error(&err);
+        return print_error(&err);
     }
     (void)printf("%s was not mounted. It is no longer immutable.\n", point);
     return 0;
@@ -534,13 +535,13 @@ static int unmount(const char *text, bool force, int wait_s)
     enum alx_code code;
     bool changed;
 
-    /* Not realpath(3): a mount whose process hangs or died must be reached, too. */
+    /* Avoid realpath(3): it does not work on a mount whose process hangs or has died. */
     (void)snprintf(point, sizeof(point), "%s", text);
     for (size_t bytes = strlen(point); bytes > 1 && point[bytes - 1] == '/'; bytes--) {
         point[bytes - 1] = '\0';
     }
     if (point[0] != '/') {
-        (void)!realpath(text, point); /* as it is when that fails: the message shows it */
+        (void)!realpath(text, point); /* on failure, keep the path as given */
     }
     if (!mounts_is_mounted(point)) {
         return release_bare_point(point);
@@ -553,19 +554,19 @@ static int unmount(const char *text, bool force, int wait_s)
     }
     code = mounts_unmount(point, force, &err);
     if (code != ALX_OK) {
-        return say_error(&err);
+        return print_error(&err);
     }
     if (mounts_set_immutable(point, false, &changed, &err) != ALX_OK) {
         (void)fprintf(stderr, "alluxio-fuse: the mount point may still be immutable: %s\n",
                       err.message);
     }
-    /* It would end by itself, but not while a container has a copy of the mount. */
+    /* The process does not exit by itself while a container has a copy of the mount. */
     if (record.pid > 0 && !force && !end_process(record.pid, SIGTERM, wait_s)) {
         (void)alx_fail(
             &err, ALX_DEADLINE_EXCEEDED,
             "%s is unmounted, but process %d has not ended within %d s (kill -9 ends it)", point,
             (int)record.pid, wait_s);
-        return say_error(&err);
+        return print_error(&err);
     }
     if (force) {
         mount_record_remove(point);
@@ -589,14 +590,14 @@ static int unmount_main(int argc, char **argv)
             long seconds = strtol(optarg, &end, 10);
 
             if (*end != '\0' || seconds < 0 || seconds > 86400) {
-                return say_usage();
+                return print_usage();
             }
             wait_s = (int)seconds;
         } else {
-            return say_usage();
+            return print_usage();
         }
     }
-    return argc - optind == 1 ? unmount(argv[optind], force, wait_s) : say_usage();
+    return argc - optind == 1 ? unmount(argv[optind], force, wait_s) : print_usage();
 }
 
 static void show_record(const struct mount_record *record)
@@ -611,7 +612,7 @@ static int stat_main(void)
     return 0;
 }
 
-static bool asks_help(int argc, char **argv)
+static bool wants_help(int argc, char **argv)
 {
     for (int i = 1; i < argc; i++) {
         if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0) {
@@ -636,13 +637,13 @@ int main(int argc, char **argv)
         return fstab_main(&command, argc, argv);
     }
     if (conf_parse_args(&argc, argv, &command.conf_args, &err) != ALX_OK) {
-        return say_error(&err);
+        return print_error(&err);
     }
-    if (asks_help(argc, argv)) {
+    if (wants_help(argc, argv)) {
         (void)fputs(usage_text, stdout);
         result = 0;
     } else if (argc < 2) {
-        result = say_usage();
+        result = print_usage();
     } else if (strcmp(argv[1], "mount") == 0) {
         result = mount_main(&command, argc - 1, argv + 1);
     } else if (strcmp(argv[1], "umount") == 0 || strcmp(argv[1], "unmount") == 0) {
@@ -655,7 +656,7 @@ int main(int argc, char **argv)
         result = fstab_main(&command, argc, argv);
     } else {
         (void)fprintf(stderr, "alluxio-fuse: %s is unknown\n", argv[1]);
-        result = say_usage();
+        result = print_usage();
     }
     free(command.conf_args.overrides);
     return result;

@@ -18,7 +18,7 @@
 
 #define RECORD_BYTES (2 * PATH_BUFFER_BYTES + 64)
 
-/* --- The kernel's table --- */
+/* --- The kernel's mount table --- */
 
 void mounts_for_each(bool (*visit)(void *context, const struct kernel_mount *mount), void *context)
 {
@@ -82,8 +82,8 @@ static bool records_directory(char *out, size_t bytes)
     return mkdir(out, 0755) == 0 || errno == EEXIST;
 }
 
-/* /mnt/a -> mnt-a: distinct mount points may share a record's name ("-" against "/"), so the
- * record says its own. */
+/* Build the record's path: /mnt/a becomes mnt-a. Different mount points can map to one name ("-"
+ * and "/"), so the record also stores its mount point. */
 static bool record_path(const char *point, char *out, size_t bytes)
 {
     char directory[PATH_BUFFER_BYTES];
@@ -133,7 +133,7 @@ static bool read_line(FILE *file, char *out, size_t bytes)
     return true;
 }
 
-/* Its number may be another process's by now. */
+/* Return true if @pid is an alluxio-fuse process. The PID may have been reused. */
 static bool is_ours(pid_t pid)
 {
     char path[64], name[32] = "";
@@ -142,7 +142,7 @@ static bool is_ours(pid_t pid)
     (void)snprintf(path, sizeof(path), "/proc/%d/comm", (int)pid);
     file = fopen(path, "re");
     if (file != NULL) {
-        (void)!read_line(file, name, sizeof(name)); /* ended: no name */
+        (void)!read_line(file, name, sizeof(name)); /* empty if the process has exited */
         (void)fclose(file);
     }
     return strcmp(name, "alluxio-fuse") == 0;
@@ -218,12 +218,12 @@ enum alx_code mounts_unmount(const char *point, bool lazy, struct alx_error *err
         return ALX_OK;
     }
     error = errno;
-    if (error == EPERM && run_fusermount(point, lazy)) { /* the setuid helper of ordinary users */
+    if (error == EPERM && run_fusermount(point, lazy)) { /* the setuid helper, for non-root users */
         return ALX_OK;
     }
     if (error == EBUSY) {
         return alx_fail_posix(err, ALX_FAILED_PRECONDITION, EBUSY,
-                              "%s is in use: end what works in it (fuser -m %s names it), or "
+                              "%s is in use: stop the processes that use it (see fuser -m %s), or "
                               "unmount with -f",
                               point, point);
     }
@@ -294,11 +294,11 @@ enum alx_code mounts_prepare(const char *point, bool nonempty, struct alx_error 
     struct statfs space;
     int error = stat(point, &status) == 0 ? 0 : errno;
 
-    /* Attributes may come from the kernel's memory; this asks the process. */
+    /* The kernel may serve stat(2) from its cache; statfs(2) always reaches the process. */
     if (error == 0 && mounts_is_mounted(point) && statfs(point, &space) != 0) {
         error = errno;
     }
-    /* The second: just now, while the kernel gives up what the process was asked for. */
+    /* ECONNABORTED: the process has just died, and the kernel is aborting its requests. */
     if (error == ENOTCONN || error == ECONNABORTED) {
         enum alx_code code = mounts_unmount(point, true, err);
 

@@ -1,5 +1,5 @@
-/* The mounts of this program on this host: what the kernel says, and a record of each that its
- * process leaves (pid, mount point, path). Thread: one. */
+/* The alluxio-fuse mounts on this host: the kernel's mount table, and a record that each mount
+ * process writes (PID, mount point, path). Thread: one. */
 #ifndef ALX_FUSE_MOUNT_LIST_H
 #define ALX_FUSE_MOUNT_LIST_H
 
@@ -25,16 +25,16 @@ struct mount_record {
     char point[PATH_BUFFER_BYTES];
     char path[PATH_BUFFER_BYTES];
 };
-/* Best effort: without a record `stat` and `umount` know less. */
+/* Best effort: without a record, `stat` omits the mount and `umount` does not know its PID. */
 void mount_record_write(const struct mount_record *record);
 void mount_record_remove(const char *point);
-/* False: no record, or its process is gone. */
+/* Return false if there is no record, or if its process has exited. */
 bool mount_record_read(const char *point, struct mount_record *out);
 void mount_records_for_each(void (*visit)(const struct mount_record *record));
 
-/* Is @point fit to be mounted on? One that a dead process left is unmounted, with a message on
- * standard output. NOT_FOUND, FAILED_PRECONDITION, ALREADY_EXISTS, each with a sentence.
- * @nonempty: accept a directory that has entries. */
+/* Check that @point can be mounted on. A mount left by a dead process is unmounted, with a message
+ * on standard output. @nonempty: accept a directory that has entries. Errors: NOT_FOUND,
+ * FAILED_PRECONDITION, ALREADY_EXISTS. */
 ALX_MUST_USE enum alx_code mounts_prepare(const char *point, bool nonempty, struct alx_error *err);
 /* FAILED_PRECONDITION: the directory @point has entries. */
 ALX_MUST_USE enum alx_code mounts_check_empty(const char *point, struct alx_error *err);
@@ -47,7 +47,7 @@ ALX_MUST_USE enum alx_code mounts_check_empty(const char *point, struct alx_erro
  * FAILED_PRECONDITION  the file system has no such attribute */
 ALX_MUST_USE enum alx_code mounts_set_immutable(const char *point, bool immutable,
                                                 bool *out_changed, struct alx_error *err);
-/* Take it off the tree; @lazy: even while it is in use. */
+/* Unmount @point. With @lazy, detach it even while it is in use. */
 ALX_MUST_USE enum alx_code mounts_unmount(const char *point, bool lazy, struct alx_error *err);
 
 #endif

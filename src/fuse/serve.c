@@ -1,5 +1,5 @@
-/* Order of starting: client, check of the path, session, mount, threads. Stopping goes the other
- * way: the kernel's connection ends first, so that nothing new comes while files are completed. */
+/* Startup order: client, path check, session, mount, threads. Shutdown is the reverse: the kernel
+ * connection ends first, so that no new request arrives while files are being completed. */
 #include "fuse/serve.h"
 
 #include <errno.h>
@@ -27,55 +27,56 @@
 #include "fuse/read/prefetch.h"
 
 #define KEPT_FILES_MAX 20000u
-#define READ_FILES_MAX 1024u /* where the kernel opens files: those being read, or opened ahead */
+#define READ_FILES_MAX 1024u /* with kernel_opens: files being read or prefetched */
 #define SPARE_DESCRIPTORS 2048u
 #define READAHEAD_BYTES (1u << 20)
 #define LISTER_THREADS 4u
-#define DIR_COOKIES_BYTES (32u << 20) /* names of a million entries and more */
-#define WEB_PORTS 100                 /* tried from the configured one on */
+#define DIR_COOKIES_BYTES (32u << 20) /* over a million entry names */
+#define WEB_PORTS 100                 /* ports to try, from the configured one */
 #define LISTER_QUEUE 256u
-#define START_PATIENCE "10s"
+#define START_RETRY_DURATION "10s"
 
-/* Each kept file holds a descriptor, or two: local_reader.c. */
+/* Return how many idle files may stay open. Each holds one or two descriptors (local_reader.c). */
 static unsigned kept_files_max(const struct mount_options *options)
 {
-    unsigned most = options->kernel_opens ? READ_FILES_MAX : KEPT_FILES_MAX;
+    unsigned limit = options->kernel_opens ? READ_FILES_MAX : KEPT_FILES_MAX;
     struct rlimit files;
 
     if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_cur <= 2 * SPARE_DESCRIPTORS) {
         return 64;
     }
     files.rlim_cur = (files.rlim_cur - SPARE_DESCRIPTORS) / 2;
-    return files.rlim_cur < most ? (unsigned)files.rlim_cur : most;
+    return files.rlim_cur < limit ? (unsigned)files.rlim_cur : limit;
 }
 
-/* They are kept open, too, and must not push each other out. */
+/* Return the prefetch window limit. Prefetched files are kept open and must not evict each
+ * other. */
 static unsigned prefetch_files_max(const struct mount *mount)
 {
     int64_t wanted = conf_int(mount->conf, CONF_ALLUXD_FUSE_AHEAD_FILES_MAX);
-    unsigned most = kept_files_max(&mount->options) / 2;
+    unsigned limit = kept_files_max(&mount->options) / 2;
 
-    return wanted <= 0 ? 0 : wanted < most ? (unsigned)wanted : most;
+    return wanted <= 0 ? 0 : wanted < limit ? (unsigned)wanted : limit;
 }
 
-/* The master must be there and the path a directory; not for as long as a call may otherwise take:
- * somebody waits for the command. */
+/* Check that the master is reachable and that @path is a directory. Use a short retry limit by
+ * default, since a user is waiting for the command. */
 static enum alx_code check_path(struct mount *mount, const char *path, struct alx_error *err)
 {
     const char *key = CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION;
-    bool impatient = !conf_is_set(mount->conf, key);
+    bool short_retry = !conf_is_set(mount->conf, key);
     struct alx_status *status = NULL;
     enum alx_code code;
 
-    if (impatient) {
-        code = conf_set(mount->conf, key, START_PATIENCE, CONF_SOURCE_RUNTIME, err);
+    if (short_retry) {
+        code = conf_set(mount->conf, key, START_RETRY_DURATION, CONF_SOURCE_RUNTIME, err);
         if (code != ALX_OK) {
             return code;
         }
     }
     code = alx_fs_get_status(mount->fs, path, ALX_SYNC_DEFAULT, &status, err);
-    if (impatient) {
-        struct alx_error ignored; /* taking the own value back cannot fail */
+    if (short_retry) {
+        struct alx_error ignored; /* removing the override cannot fail */
 
         (void)!conf_set(mount->conf, key, NULL, CONF_SOURCE_RUNTIME, &ignored);
     }
@@ -115,7 +116,7 @@ static enum alx_code start_web(struct mount *mount, struct web_server **out_web,
     enum alx_code code;
 
     web_set_password_file(conf_string(conf, CONF_ALLUXD_WEB_PASSWORD_FILE));
-    /* Each mount of a host has a web port, and they share one configuration. */
+    /* The mounts of a host share one configuration, but each needs its own web port. */
     do {
         code = web_server_start(host, (uint16_t)port, NULL, out_web, err);
     } while (code == ALX_ALREADY_EXISTS && ++port < first + WEB_PORTS && port <= UINT16_MAX);
@@ -125,8 +126,8 @@ static enum alx_code start_web(struct mount *mount, struct web_server **out_web,
     return code;
 }
 
-/* The kernel reads 128 KiB ahead of a sequential reader; what comes through this process gains from
- * more. Best effort: it needs root. */
+/* Raise the kernel's readahead from 128 KiB, which speeds up sequential reads through this process.
+ * Best effort: needs root. */
 static void set_readahead(const struct mount *mount, const char *point)
 {
     uint32_t bytes = mount->options.max_readahead_bytes != 0 ? mount->options.max_readahead_bytes
@@ -135,8 +136,8 @@ static void set_readahead(const struct mount *mount, const char *point)
     char path[64];
     FILE *file;
 
-    /* Not stat(2), which asks this process: if it were killed meanwhile, it would wait for itself for
-     * ever. */
+    /* Avoid stat(2), which sends a request to this process: if the process were killed meanwhile,
+     * it would wait for itself forever. */
     if (statx(AT_FDCWD, point, AT_STATX_DONT_SYNC, 0, &status) != 0) {
         return;
     }
@@ -149,8 +150,8 @@ static void set_readahead(const struct mount *mount, const char *point)
     }
 }
 
-/* daemon_wait() is where the end is waited for. To that thread alone: until the mount stands another one
- * takes the signals that come from outside, and ends the process by them. */
+/* Wake the thread in daemon_wait(). Signal only that thread: until the mount is ready, another
+ * thread takes process-directed signals and kills the process. */
 static void session_ended(void *context)
 {
     const struct mount *mount = context;
@@ -200,7 +201,7 @@ static enum alx_code start_session(struct mount *mount, const struct serve_reque
     return code;
 }
 
-/* Let running work end for as long as alluxio.fuse.umount.timeout says, then take the mount away. */
+/* Wait up to alluxio.fuse.umount.timeout for the mount to become idle, then unmount it. */
 static void unmount(struct mount *mount, const char *point)
 {
     int64_t left_ms = conf_ms(mount->conf, CONF_ALLUXIO_FUSE_UMOUNT_TIMEOUT);
@@ -219,8 +220,8 @@ static void unmount(struct mount *mount, const char *point)
     }
 }
 
-/* The mount was taken away before, but lived on in another mount namespace (a container), and with it
- * this process: what is at its place by now belongs to another one. */
+/* Return true if another process now owns @point. This happens if our mount was unmounted but lived
+ * on, with this process, in another mount namespace (a container). */
 static bool has_successor(const char *point)
 {
     struct mount_record record;
@@ -228,7 +229,7 @@ static bool has_successor(const char *point)
     return mount_record_read(point, &record) && record.pid != getpid();
 }
 
-static void stop(struct mount *mount, const char *point)
+static void stop_mount(struct mount *mount, const char *point)
 {
     if (point != NULL && !has_successor(point)) {
         unmount(mount, point);
@@ -236,7 +237,7 @@ static void stop(struct mount *mount, const char *point)
     }
     session_go_down();
     invalidator_stop(
-        mount->invalidator); /* it may wait for the kernel, and that for an operation */
+        mount->invalidator); /* it may wait for the kernel, which waits for an operation */
     session_drain(mount->session);
     prefetch_free(mount->prefetch); /* while waits are interrupted */
     pool_free(mount->lister);
@@ -340,8 +341,8 @@ enum alx_code serve_mount(const struct serve_request *request, void (*ready)(voi
     daemon_notify("STOPPING=1");
     LOG_INFO("event=unmounting point=%s", request->point);
 out:
-    web_server_stop(web); /* it reads what is freed now */
-    stop(&mount, mounted);
+    web_server_stop(web); /* its handlers read what stop_mount() frees */
+    stop_mount(&mount, mounted);
     alx_conf_free(client_conf);
     return code;
 }

@@ -1,4 +1,4 @@
-/* Running one mount, from the connection to the master until it is unmounted. */
+/* Runs one mount, from connecting to the master until the unmount. */
 #ifndef ALX_FUSE_SERVE_H
 #define ALX_FUSE_SERVE_H
 
@@ -9,16 +9,16 @@ struct serve_request {
     struct conf *conf; /* borrowed */
     struct mount_options options;
     const char *program;
-    const char *point; /* absolute, without links */
-    const char *path;  /* in the namespace, normal */
+    const char *point; /* absolute, without symlinks */
+    const char *path;  /* normalized namespace path */
 };
 
-/* The checks that serve_mount() makes of the mount's own settings, once it has the cluster's
- * defaults. INVALID_ARGUMENT names the property. */
+/* Validate the mount's settings, as serve_mount() does once it has the cluster defaults. An
+ * INVALID_ARGUMENT error names the property. */
 ALX_MUST_USE enum alx_code serve_check_conf(const struct conf *conf, struct alx_error *err);
 
-/* @ready runs once, when the mount can be used. Returns when it was unmounted, or SIGTERM or SIGINT
- * asked for the end, with ALX_OK; an error is one of starting. After daemon_init(). */
+/* Mount and serve until the unmount, SIGTERM or SIGINT, then return ALX_OK. Errors come from
+ * startup only. @ready runs once, when the mount is usable. Call after daemon_init(). */
 ALX_MUST_USE enum alx_code serve_mount(const struct serve_request *request,
                                        void (*ready)(void *context), void *context,
                                        struct alx_error *err);

@@ -8,22 +8,23 @@
 #include "common/base/list.h"
 #include "common/base/map.h"
 
-#define BLOCK DIR_COOKIES_FIRST /* numbers for one call of dir_cookies_add() */
+#define BLOCK DIR_COOKIES_FIRST /* cookies reserved per dir_cookies_add() */
 
-/* Of one call. Their numbers begin at @block * BLOCK. */
+/* The names of one call. Their cookies start at @block * BLOCK. */
 struct names {
-    struct list_node link; /* in places->all */
+    struct list_node link; /* in dir_cookies->all */
     uint64_t block;
     size_t bytes;
-    /* One after the other. A byte says how much each begins as the one before; its rest follows, and a 0. */
+    /* Front-coded names: one byte for the length of the prefix shared with the previous name, then
+     * the NUL-terminated rest. */
     char text[];
 };
 
 struct dir_cookies {
     pthread_mutex_t lock;
-    struct list_node all; /* the front is the newest */
+    struct list_node all; /* newest first */
     struct map by_block;
-    uint64_t blocks; /* numbered so far */
+    uint64_t blocks; /* allocated so far */
     size_t bytes, bytes_max;
 };
 
@@ -39,8 +40,8 @@ struct dir_cookies *dir_cookies_new(size_t bytes_max)
     return dir_cookies;
 }
 
-/* Under the lock, as the next. */
-static void forget(struct dir_cookies *dir_cookies, struct names *names)
+/* The caller holds the lock, as for add_names(). */
+static void remove_names(struct dir_cookies *dir_cookies, struct names *names)
 {
     list_remove(&names->link);
     (void)map_remove(&dir_cookies->by_block, names->block);
@@ -48,8 +49,8 @@ static void forget(struct dir_cookies *dir_cookies, struct names *names)
     free(names);
 }
 
-/* The first number; 0: out of memory. */
-static uint64_t keep(struct dir_cookies *dir_cookies, struct names *names)
+/* Return the first cookie, or 0 if out of memory. */
+static uint64_t add_names(struct dir_cookies *dir_cookies, struct names *names)
 {
     names->block = dir_cookies->blocks + 1;
     if (!map_put(&dir_cookies->by_block, names->block, names)) {
@@ -59,7 +60,7 @@ static uint64_t keep(struct dir_cookies *dir_cookies, struct names *names)
     dir_cookies->bytes += names->bytes;
     list_push_front(&dir_cookies->all, &names->link);
     while (dir_cookies->bytes > dir_cookies->bytes_max && dir_cookies->all.prev != &names->link) {
-        forget(dir_cookies, container_of(dir_cookies->all.prev, struct names, link));
+        remove_names(dir_cookies, container_of(dir_cookies->all.prev, struct names, link));
     }
     return names->block * BLOCK;
 }
@@ -70,7 +71,7 @@ void dir_cookies_free(struct dir_cookies *dir_cookies)
         return;
     }
     while (!list_empty(&dir_cookies->all)) {
-        forget(dir_cookies, container_of(dir_cookies->all.next, struct names, link));
+        remove_names(dir_cookies, container_of(dir_cookies->all.next, struct names, link));
     }
     map_deinit(&dir_cookies->by_block);
     (void)pthread_mutex_destroy(&dir_cookies->lock);
@@ -113,7 +114,7 @@ uint64_t dir_cookies_add(struct dir_cookies *dir_cookies, struct alx_status *con
         at = stpcpy(at, entries[i]->name + shared) + 1;
     }
     (void)pthread_mutex_lock(&dir_cookies->lock);
-    first = keep(dir_cookies, names);
+    first = add_names(dir_cookies, names);
     (void)pthread_mutex_unlock(&dir_cookies->lock);
     if (first == 0) {
         free(names);
@@ -121,7 +122,7 @@ uint64_t dir_cookies_add(struct dir_cookies *dir_cookies, struct alx_status *con
     return first;
 }
 
-/* False: there are fewer. */
+/* Return false if @index is out of range. */
 static bool find_name(const struct names *names, uint64_t index, char *out)
 {
     const char *at = names->text, *end = (const char *)names + names->bytes;
@@ -139,14 +140,14 @@ static bool find_name(const struct names *names, uint64_t index, char *out)
     return false;
 }
 
-bool dir_cookies_name(struct dir_cookies *dir_cookies, uint64_t place, char *out)
+bool dir_cookies_name(struct dir_cookies *dir_cookies, uint64_t cookie, char *out)
 {
     const struct names *names;
     bool found;
 
     (void)pthread_mutex_lock(&dir_cookies->lock);
-    names = map_get(&dir_cookies->by_block, place / BLOCK);
-    found = names != NULL && find_name(names, place % BLOCK, out);
+    names = map_get(&dir_cookies->by_block, cookie / BLOCK);
+    found = names != NULL && find_name(names, cookie % BLOCK, out);
     (void)pthread_mutex_unlock(&dir_cookies->lock);
     return found;
 }

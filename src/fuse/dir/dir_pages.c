@@ -9,16 +9,16 @@
 #include "common/base/path.h"
 
 #define PAGE_ENTRIES 1000u
-#define FIRST_PAGE_ENTRIES 200u /* its reader waits for it; the others come while he reads */
+#define FIRST_PAGE_ENTRIES 200u /* the reader waits for it; later pages are prefetched */
 
 struct page {
     struct alx_status *entries[PAGE_ENTRIES];
     size_t count, count_max;
     uint64_t asked_ns;
-    uint64_t before;                  /* the place before entries[0] */
-    uint64_t first;                   /* the place behind entries[0]; the others' follow */
-    bool at_end;                      /* nothing comes after this page */
-    char after[LIMIT_NAME_BYTES + 1]; /* it begins behind this name; "": at the beginning */
+    uint64_t before;                  /* the cookie before entries[0] */
+    uint64_t first;                   /* the cookie after entries[0]; the rest are consecutive */
+    bool at_end;                      /* this is the last page */
+    char after[LIMIT_NAME_BYTES + 1]; /* the page starts after this name; "": first page */
 };
 
 struct dir_pages {
@@ -27,13 +27,13 @@ struct dir_pages {
     struct dir_cookies *dir_cookies;
     const struct alx_status *directory;
     struct page *current, *prefetch;
-    bool begun;                   /* else `current` says nothing */
-    char path[PATH_BUFFER_BYTES]; /* that `ahead` is fetched from */
+    bool begun;                   /* @current is valid */
+    char path[PATH_BUFFER_BYTES]; /* path that @prefetch is fetched from */
     struct pool_job job;
-    pthread_mutex_t lock; /* of the two below, while the job runs */
+    pthread_mutex_t lock; /* protects the two flags below while the job runs */
     pthread_cond_t done;
     bool running;
-    bool ready; /* `ahead` holds the page that follows */
+    bool ready; /* @prefetch holds the next page */
 };
 
 struct dir_pages *dir_pages_new(struct alx_fs *fs, struct pool *pool,
@@ -52,7 +52,7 @@ struct dir_pages *dir_pages_new(struct alx_fs *fs, struct pool *pool,
     return pages;
 }
 
-static void clear(struct page *page)
+static void clear_page(struct page *page)
 {
     for (size_t i = 0; i < page->count; i++) {
         alx_status_free(page->entries[i]);
@@ -73,11 +73,11 @@ void dir_pages_free(struct dir_pages *pages)
 {
     wait_prefetch(pages);
     if (pages->current != NULL) {
-        clear(pages->current);
+        clear_page(pages->current);
         free(pages->current);
     }
     if (pages->prefetch != NULL) {
-        clear(pages->prefetch);
+        clear_page(pages->prefetch);
         free(pages->prefetch);
     }
     (void)pthread_cond_destroy(&pages->done);
@@ -87,7 +87,7 @@ void dir_pages_free(struct dir_pages *pages)
 
 /* --- One page --- */
 
-static bool take_entry(void *context, const struct alx_status *status)
+static bool append_entry(void *context, const struct alx_status *status)
 {
     struct page *page = context;
 
@@ -96,10 +96,10 @@ static bool take_entry(void *context, const struct alx_status *status)
 }
 
 /* Fill @page, whose `before` and `after` are set. Empty on an error. */
-static enum alx_code fetch(const struct dir_pages *pages, const char *path, struct page *page,
-                           struct alx_error *err)
+static enum alx_code fetch_page(const struct dir_pages *pages, const char *path, struct page *page,
+                                struct alx_error *err)
 {
-    /* For the first page the master has just compared all of the directory with its store, if that was due. */
+    /* The first page has just synced the whole directory with the UFS, if that was due. */
     bool second = page == pages->prefetch && pages->current->before == DIR_PAGES_START;
     struct alx_list_options options = {
         .sync_interval_ms = second ? ALX_SYNC_NEVER : ALX_SYNC_DEFAULT,
@@ -109,10 +109,10 @@ static enum alx_code fetch(const struct dir_pages *pages, const char *path, stru
     };
     enum alx_code code;
 
-    clear(page);
+    clear_page(page);
     page->count_max = options.count_max;
     page->asked_ns = clock_mono_ns(clock_real());
-    code = alx_fs_list(pages->fs, path, &options, take_entry, page, err);
+    code = alx_fs_list(pages->fs, path, &options, append_entry, page, err);
     if (code == ALX_OK && page->count > 0) {
         page->first = dir_cookies_add(pages->dir_cookies, page->entries, page->count);
         if (page->first == 0) {
@@ -120,15 +120,15 @@ static enum alx_code fetch(const struct dir_pages *pages, const char *path, stru
         }
     }
     if (code != ALX_OK) {
-        clear(page);
+        clear_page(page);
     }
-    /* What could not be had is no end: who asks again meets the error, and no shorter listing. */
+    /* An error is not the end: a retry must get the error again, not a truncated listing. */
     page->at_end = code == ALX_OK && page->count < page->count_max;
     return code;
 }
 
-/* @page may be @before. */
-static void follow(struct page *page, const struct page *before)
+/* Position @page after @before. They may be the same page. */
+static void position_after(struct page *page, const struct page *before)
 {
     if (before->count > 0) {
         page->before = before->first + before->count - 1;
@@ -140,13 +140,13 @@ static void follow(struct page *page, const struct page *before)
     }
 }
 
-/* --- Ahead --- */
+/* --- Prefetch --- */
 
-static void fetch_readahead(struct pool_job *job)
+static void run_prefetch(struct pool_job *job)
 {
     struct dir_pages *pages = container_of(job, struct dir_pages, job);
-    struct alx_error ignored; /* it is met again by who needs the page */
-    bool ready = fetch(pages, pages->path, pages->prefetch, &ignored) == ALX_OK;
+    struct alx_error ignored; /* the reader retries when it needs the page */
+    bool ready = fetch_page(pages, pages->path, pages->prefetch, &ignored) == ALX_OK;
 
     (void)pthread_mutex_lock(&pages->lock);
     pages->ready = ready;
@@ -167,9 +167,9 @@ static void start_prefetch(struct dir_pages *pages, const char *path)
         (pages->prefetch = calloc(1, sizeof(*pages->prefetch))) == NULL) {
         return;
     }
-    follow(pages->prefetch, pages->current);
+    position_after(pages->prefetch, pages->current);
     (void)snprintf(pages->path, sizeof(pages->path), "%s", path);
-    pages->job.run = fetch_readahead;
+    pages->job.run = run_prefetch;
     pages->ready = false;
     pages->running = true;
     if (pool_submit(pages->pool, &pages->job, &ignored) != ALX_OK) {
@@ -177,15 +177,15 @@ static void start_prefetch(struct dir_pages *pages, const char *path)
     }
 }
 
-/* --- Going through --- */
+/* --- Iteration --- */
 
 void dir_pages_rewind(struct dir_pages *pages)
 {
     pages->begun = false;
 }
 
-static enum alx_code begin(struct dir_pages *pages, const char *path, uint64_t place,
-                           struct alx_error *err)
+static enum alx_code start_listing(struct dir_pages *pages, const char *path, uint64_t place,
+                                   struct alx_error *err)
 {
     enum alx_code code;
 
@@ -200,18 +200,18 @@ static enum alx_code begin(struct dir_pages *pages, const char *path, uint64_t p
     if (place != DIR_PAGES_START &&
         !dir_cookies_name(pages->dir_cookies, place, pages->current->after)) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
-                        "listing %s: the place to go on at is forgotten, begin again", path);
+                        "listing %s: the directory cookie has expired; restart the listing", path);
     }
-    code = fetch(pages, path, pages->current, err);
+    code = fetch_page(pages, path, pages->current, err);
     pages->begun = code == ALX_OK;
-    /* Who goes on at a place may be an NFS server, which reads a part of the page and comes back. */
+    /* Do not prefetch on a resume: an NFS server reads part of a page and then comes back. */
     if (code == ALX_OK && place == DIR_PAGES_START) {
         start_prefetch(pages, path);
     }
     return code;
 }
 
-static enum alx_code go_on(struct dir_pages *pages, const char *path, struct alx_error *err)
+static enum alx_code advance_page(struct dir_pages *pages, const char *path, struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
 
@@ -222,8 +222,8 @@ static enum alx_code go_on(struct dir_pages *pages, const char *path, struct alx
         pages->current = pages->prefetch;
         pages->prefetch = read;
     } else {
-        follow(pages->current, pages->current);
-        code = fetch(pages, path, pages->current, err);
+        position_after(pages->current, pages->current);
+        code = fetch_page(pages, path, pages->current, err);
     }
     pages->ready = false;
     if (code == ALX_OK) {
@@ -232,7 +232,7 @@ static enum alx_code go_on(struct dir_pages *pages, const char *path, struct alx
     return code;
 }
 
-/* The entry of @page behind @place: its index, or @count when it is on the next page. -1: not here. */
+/* Return the index of the entry after @place, @count if it is on the next page, or else -1. */
 static int64_t index_of(const struct page *page, uint64_t place)
 {
     if (place == page->before) {
@@ -251,14 +251,14 @@ enum alx_code dir_pages_entry(struct dir_pages *pages, const char *path, uint64_
 
     *out_entry = (struct dir_entry){.status = NULL};
     if (index < 0) {
-        code = begin(pages, path, place, err);
+        code = start_listing(pages, path, place, err);
         index = 0;
     }
     while (code == ALX_OK && (size_t)index == pages->current->count) {
         if (pages->current->at_end) {
             return ALX_OK;
         }
-        code = go_on(pages, path, err);
+        code = advance_page(pages, path, err);
         index = 0;
     }
     if (code == ALX_OK) {

@@ -9,7 +9,7 @@
 #include "common/base/map.h"
 
 #define SHARDS 64u
-#define SPARE (UINT64_C(1) << 62) /* of the second node of a file: one that was left behind */
+#define SPARE (UINT64_C(1) << 62) /* marks a node whose file's own number is taken */
 #define REWRITTEN_MAX (1u << 20)
 
 struct shard {
@@ -20,7 +20,7 @@ struct shard {
 struct numbers {
     struct shard shards[SHARDS];
     _Atomic uint64_t spares;
-    /* Of files that were written anew and have no node. The values are numbers, not pointers. */
+    /* Rewritten files that have no node. The values are integers, not pointers. */
     pthread_mutex_t lock;
     struct map file_of, number_of;
     _Atomic size_t rewritten;
@@ -54,7 +54,7 @@ void numbers_free(struct numbers *numbers)
     free(numbers);
 }
 
-/* --- Numbers and ids: twice the container, one more for a file. 0: an id that has none. --- */
+/* --- Number = 2 * container id, plus 1 for a file. 0: the id has no number. --- */
 
 static uint64_t own_number(int64_t file_id)
 {
@@ -76,16 +76,16 @@ static int64_t own_file(uint64_t number)
     return (int64_t)((number & 1) != 0 ? id_file(container) : id_directory(container));
 }
 
-/* --- With a node --- */
+/* --- Numbers that have a node --- */
 
-/* By another hash than that of its place there. */
+/* Use a different hash than the shard's set does. */
 static struct shard *shard_of(struct numbers *numbers, uint64_t number)
 {
     return &numbers->shards[hash_u64(~number) % SHARDS];
 }
 
-/* False: another node has it, or no memory. */
-static bool put(struct numbers *numbers, uint64_t number, struct node *node)
+/* Return false if another node has the number, or if out of memory. */
+static bool insert_node(struct numbers *numbers, uint64_t number, struct node *node)
 {
     struct shard *shard = shard_of(numbers, number);
     bool done;
@@ -108,16 +108,16 @@ struct node *numbers_node(struct numbers *numbers, uint64_t number)
     return node;
 }
 
-/* --- Written anew --- */
+/* --- Rewritten files --- */
 
-static void remember(struct numbers *numbers, uint64_t number, int64_t file_id)
+static void record_rewritten(struct numbers *numbers, uint64_t number, int64_t file_id)
 {
     (void)pthread_mutex_lock(&numbers->lock);
     if (numbers->number_of.count >= REWRITTEN_MAX) {
         map_deinit(&numbers->file_of);
         map_deinit(&numbers->number_of);
     }
-    /* Without memory its handles are stale. */
+    /* If out of memory, the file's handles become stale. */
     if (map_put(&numbers->file_of, number, (void *)(uintptr_t)file_id)) {
         (void)!map_put(&numbers->number_of, (uint64_t)file_id, (void *)(uintptr_t)number);
     }
@@ -125,8 +125,8 @@ static void remember(struct numbers *numbers, uint64_t number, int64_t file_id)
     (void)pthread_mutex_unlock(&numbers->lock);
 }
 
-/* 0: nothing. */
-static uint64_t recall(struct numbers *numbers, const struct map *map, uint64_t key)
+/* Return 0 if not found. */
+static uint64_t find_rewritten(struct numbers *numbers, const struct map *map, uint64_t key)
 {
     uint64_t value;
 
@@ -139,11 +139,11 @@ static uint64_t recall(struct numbers *numbers, const struct map *map, uint64_t 
     return value;
 }
 
-/* --- Taking and giving back --- */
+/* --- Allocation and release --- */
 
 uint64_t numbers_number(struct numbers *numbers, int64_t file_id)
 {
-    uint64_t number = recall(numbers, &numbers->number_of, (uint64_t)file_id);
+    uint64_t number = find_rewritten(numbers, &numbers->number_of, (uint64_t)file_id);
 
     return number != 0 ? number : own_number(file_id);
 }
@@ -152,8 +152,8 @@ bool numbers_take(struct numbers *numbers, struct node *node, int64_t file_id)
 {
     uint64_t number = numbers_number(numbers, file_id);
 
-    return (number != 0 && put(numbers, number, node)) ||
-           put(numbers, SPARE | atomic_fetch_add(&numbers->spares, 1), node);
+    return (number != 0 && insert_node(numbers, number, node)) ||
+           insert_node(numbers, SPARE | atomic_fetch_add(&numbers->spares, 1), node);
 }
 
 void numbers_give_back(struct numbers *numbers, uint64_t number, int64_t file_id)
@@ -161,7 +161,7 @@ void numbers_give_back(struct numbers *numbers, uint64_t number, int64_t file_id
     struct shard *shard = shard_of(numbers, number);
 
     if (file_id != 0 && number < SPARE && own_number(file_id) != number) {
-        remember(numbers, number, file_id);
+        record_rewritten(numbers, number, file_id);
     }
     (void)pthread_mutex_lock(&shard->lock);
     id_set_remove(&shard->nodes, number);
@@ -170,7 +170,7 @@ void numbers_give_back(struct numbers *numbers, uint64_t number, int64_t file_id
 
 int64_t numbers_file(struct numbers *numbers, uint64_t number)
 {
-    int64_t file_id = (int64_t)recall(numbers, &numbers->file_of, number);
+    int64_t file_id = (int64_t)find_rewritten(numbers, &numbers->file_of, number);
 
     return file_id != 0 ? file_id : own_file(number);
 }

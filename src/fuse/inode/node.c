@@ -1,8 +1,8 @@
-/* Happy path: the kernel looks a name up, and node_look_up() finds its node in the hash or makes
- * one. node_forget() takes the look-ups back; collect_dead() frees a node that nobody needs, and
- * the parents that lived through it alone.
+/* On a LOOKUP, node_look_up() finds the node in the hash table or creates it. node_forget() drops
+ * lookup references. collect_dead() collects an unreferenced node, and the ancestors that only it
+ * kept alive.
  *
- * Order of locks: table->lock (the tree and the hash), then node_lock() (one node's attributes). */
+ * Lock order: table->lock (tree and hash table), then node_lock() (one node's attributes). */
 #include "fuse/inode/node_internal.h"
 
 #include <assert.h>
@@ -18,7 +18,7 @@
 #define BUCKETS_MIN 1024u
 
 static_assert(sizeof(void *) != 8 || sizeof(struct node) == 128, "the kernel may know millions");
-static_assert(offsetof(struct node, ino) == 0, "as numbers.h wants it");
+static_assert(offsetof(struct node, ino) == 0, "required by ino.h");
 
 struct node_table *node_table_new(const char *path, uint64_t trust_ns)
 {
@@ -87,7 +87,7 @@ struct node *node_of(struct node_table *table, fuse_ino_t ino)
 {
     struct node *node = ino == FUSE_ROOT_ID ? &table->root : numbers_node(table->numbers, ino);
 
-    ALX_ASSERT(node != NULL); /* it lives as long as the kernel knows it */
+    ALX_ASSERT(node != NULL); /* a node lives while the kernel references it */
     return node;
 }
 
@@ -96,7 +96,7 @@ fuse_ino_t node_ino(struct node_table *table, const struct node *node)
     return node == &table->root ? FUSE_ROOT_ID : node->ino;
 }
 
-/* --- The hash: under table->lock --- */
+/* --- Hash table; the caller holds table->lock --- */
 
 uint64_t node_name_hash(const struct node *parent, const char *name)
 {
@@ -133,8 +133,8 @@ struct node *node_next_known(const struct node_table *table, const struct node *
     return node;
 }
 
-/* Twice the buckets; without memory the chains grow longer instead. */
-static void grow(struct node_table *table)
+/* Double the bucket count. If out of memory, the chains just get longer. */
+static void grow_buckets(struct node_table *table)
 {
     size_t old_count = table->bucket_count;
     struct node **old = table->buckets;
@@ -158,12 +158,12 @@ static void grow(struct node_table *table)
     free(old);
 }
 
-static void insert(struct node_table *table, struct node *node)
+static void hash_insert(struct node_table *table, struct node *node)
 {
     struct node **bucket;
 
     if (table->count >= table->bucket_count) {
-        grow(table);
+        grow_buckets(table);
     }
     bucket = bucket_of(table, node->parent, node->name);
     node->hash_next = *bucket;
@@ -171,7 +171,7 @@ static void insert(struct node_table *table, struct node *node)
     table->count++;
 }
 
-static void take_out(struct node_table *table, struct node *node)
+static void hash_remove(struct node_table *table, struct node *node)
 {
     struct node **at = bucket_of(table, node->parent, node->name);
 
@@ -185,7 +185,8 @@ static void take_out(struct node_table *table, struct node *node)
 
 /* --- Lifetime --- */
 
-/* Under table->lock: collect @node, and the parents that lived through it alone, on a list. */
+/* Remove @node if it is unreferenced, and the ancestors that only it kept alive. Return them as a
+ * list. The caller holds table->lock. */
 static struct node *collect_dead(struct node_table *table, struct node *node)
 {
     struct node *dead = NULL;
@@ -193,7 +194,7 @@ static struct node *collect_dead(struct node_table *table, struct node *node)
     while (node != NULL && node != &table->root && node->lookups == 0 && node->holds == 0) {
         struct node *parent = node->parent;
 
-        take_out(table, node);
+        hash_remove(table, node);
         numbers_give_back(table->numbers, node->ino, node->unlinked ? 0 : node->file_id);
         node->hash_next = dead;
         dead = node;
@@ -214,8 +215,8 @@ static void free_dead(struct node *dead)
     }
 }
 
-/* Under table->lock: it is no longer only foreseen. The dead, as above. */
-static struct node *stop_foreseeing(struct node_table *table, struct node *node)
+/* Drop the reference from node_foresee(). Locking and result as for collect_dead(). */
+static struct node *drop_listing_hold(struct node_table *table, struct node *node)
 {
     if (node == NULL || !node->foreseen) {
         return NULL;
@@ -304,32 +305,34 @@ void node_directory_changed(struct node_table *table, struct node *node)
     }
 }
 
-/* Under table->lock: does the node still mean @status? Else its name does not lead to it any more.
- * @made: this mount made that one just now. */
-static bool stays(struct node_table *table, struct node *node, const struct alx_status *status,
-                  bool made)
+/* Return true if @node still represents @status; otherwise detach it from its name. @made: this
+ * mount has just created that file. The caller holds table->lock. */
+static bool revalidate_node(struct node_table *table, struct node *node,
+                            const struct alx_status *status, bool made)
 {
     bool same;
 
     node_lock(table, node);
-    /* A file this mount is writing becomes another one in the namespace when it is completed, of the same origin. */
+    /* A file that this mount is writing gets a new id on completion, but keeps its origin. */
     same = node->file_id == status->file_id ||
            (node->writer != NULL && !made &&
             (node_status(node) == NULL || node_status(node)->origin_id == status->origin_id)) ||
            (!made && node_grows(node, status));
     same = same && node->is_directory == status->folder;
     if (!same) {
-        node->gone = true; /* it lives as long as it is held */
-        /* The name was free: another client has removed the file, or moved it. Who writes it has to find out which. */
+        node->gone = true; /* it lives on while it is referenced */
+        /* The name was free, so another client removed or moved the file. A writer has to find out
+         * which. */
         node->unlinked = node->unlinked || (made && node->writer == NULL);
     }
     node_unlock(table, node);
     return same;
 }
 
-/* Under table->lock: did this mount change what the name means, or its file, since @asked_ns? */
-static bool is_late(struct node_table *table, struct node *parent, const char *name,
-                    uint64_t asked_ns)
+/* Return true if this mount changed the name or its file after @asked_ns. The caller holds
+ * table->lock. */
+static bool changed_since(struct node_table *table, struct node *parent, const char *name,
+                          uint64_t asked_ns)
 {
     struct node *node = node_find_name(table, parent, name);
     bool late = changes_since(&table->names, node_name_hash(parent, name), asked_ns);
@@ -342,27 +345,29 @@ static bool is_late(struct node_table *table, struct node *parent, const char *n
     return late;
 }
 
-/* Under table->lock: to the new place, whose name is free. Takes @new_name. */
-static struct node *put_at(struct node_table *table, struct node *node, struct node *new_parent,
-                           char *new_name)
+/* Move @node to a free name. Takes ownership of @new_name. The caller holds table->lock. */
+static struct node *move_node(struct node_table *table, struct node *node, struct node *new_parent,
+                              char *new_name)
 {
     struct node *parent = node->parent;
 
-    take_out(table, node);
+    hash_remove(table, node);
     free(node->name);
     node->name = new_name;
     new_parent->holds++;
     node->parent = new_parent;
-    insert(table, node);
+    hash_insert(table, node);
     ALX_ASSERT(parent->holds > 0);
     parent->holds--;
     return collect_dead(table, parent);
 }
 
-/* Under table->lock: the node of a directory that has another place by now, with one more lookup. It is
- * the same for who has it open, or is in it. NULL: there is none, or it cannot be there. */
-static struct node *take_moved(struct node_table *table, struct node *parent, const char *name,
-                               const struct alx_status *status, struct node **out_left)
+/* Move the existing node of a renamed directory to its new name, and add a lookup reference. Open
+ * handles and working directories stay valid. Return NULL if there is no such node or it cannot be
+ * moved there. The caller holds table->lock. */
+static struct node *reuse_moved_directory(struct node_table *table, struct node *parent,
+                                          const char *name, const struct alx_status *status,
+                                          struct node **out_left)
 {
     struct node *node =
         !status->folder
@@ -379,7 +384,7 @@ static struct node *take_moved(struct node_table *table, struct node *parent, co
         return NULL;
     }
     count_lookup(node);
-    *out_left = put_at(table, node, parent, copy);
+    *out_left = move_node(table, node, parent, copy);
     node_lock(table, node);
     node->gone = false;
     node_unlock(table, node);
@@ -394,7 +399,7 @@ struct node *node_look_up(struct node_table *table, struct node *parent, const c
     bool made = out_late == NULL, late;
 
     (void)pthread_mutex_lock(&table->lock);
-    late = is_late(table, parent, name, asked_ns);
+    late = changed_since(table, parent, name, asked_ns);
     if (!made) {
         *out_late = late;
     }
@@ -404,26 +409,27 @@ struct node *node_look_up(struct node_table *table, struct node *parent, const c
     }
     asked_ns = late ? 0 : asked_ns; /* another client may have removed it by now */
     old = node_find_name(table, parent, name);
-    if (old != NULL && stays(table, old, status, made)) {
+    if (old != NULL && revalidate_node(table, old, status, made)) {
         node = old;
         count_lookup(node);
-        (void)stop_foreseeing(table, node); /* it lives by the lookup */
+        (void)drop_listing_hold(table, node); /* the lookup keeps it alive */
         node_lock(table, node);
         if (node->writer == NULL) {
             (void)node_update(table, node, status, asked_ns);
         }
         node_unlock(table, node);
-    } else if (!made && (node = take_moved(table, parent, name, status, &left)) != NULL) {
-        dead = stop_foreseeing(table, old);
-        (void)stop_foreseeing(table, node); /* it lives by the lookup */
+    } else if (!made &&
+               (node = reuse_moved_directory(table, parent, name, status, &left)) != NULL) {
+        dead = drop_listing_hold(table, old);
+        (void)drop_listing_hold(table, node); /* the lookup keeps it alive */
         node_lock(table, node);
         (void)node_update(table, node, status, asked_ns);
         node_unlock(table, node);
     } else if ((node = new_node(table, parent, name, status, asked_ns)) != NULL) {
         node->lookups = 1;
         parent->holds++;
-        insert(table, node);
-        dead = stop_foreseeing(table, old);
+        hash_insert(table, node);
+        dead = drop_listing_hold(table, old);
     }
     (void)pthread_mutex_unlock(&table->lock);
     free_dead(left);
@@ -448,9 +454,9 @@ void node_foresee(struct node_table *table, struct node *parent, const char *nam
                (node = new_node(table, parent, name, status, asked_ns)) != NULL) {
         node->holds = 1;
         parent->holds++;
-        insert(table, node);
-        dead = stop_foreseeing(table,
-                               numbers_node(table->numbers, table->foreseen[table->foreseen_next]));
+        hash_insert(table, node);
+        dead = drop_listing_hold(
+            table, numbers_node(table->numbers, table->foreseen[table->foreseen_next]));
         node->foreseen = true;
         table->foreseen[table->foreseen_next] = node->ino;
         table->foreseen_next = (table->foreseen_next + 1) % NODE_FORESEEN_MAX;
@@ -463,11 +469,11 @@ struct node *node_look_up_again(struct node_table *table, fuse_ino_t ino)
 {
     struct node *node;
 
-    (void)pthread_mutex_lock(&table->lock); /* under which nodes die */
+    (void)pthread_mutex_lock(&table->lock); /* nodes are removed under this lock */
     node = ino == FUSE_ROOT_ID ? &table->root : numbers_node(table->numbers, ino);
     if (node != NULL) {
         count_lookup(node);
-        (void)stop_foreseeing(table, node); /* it lives by the lookup */
+        (void)drop_listing_hold(table, node); /* the lookup keeps it alive */
     }
     (void)pthread_mutex_unlock(&table->lock);
     return node;
@@ -501,7 +507,7 @@ struct node *node_look_up_known(struct node_table *table, struct node *parent, c
     }
     if (known) {
         count_lookup(node);
-        (void)stop_foreseeing(table, node); /* it lives by the lookup */
+        (void)drop_listing_hold(table, node); /* the lookup keeps it alive */
     }
     (void)pthread_mutex_unlock(&table->lock);
     return known ? node : NULL;
@@ -534,9 +540,9 @@ struct node *node_parent(struct node_table *table, struct node *node, char *out_
     return parent;
 }
 
-/* --- Paths: under table->lock --- */
+/* --- Paths; built under table->lock --- */
 
-/* Builds from the end: components are found from the leaf up. */
+/* Build the path backwards, from the leaf to the root. */
 static bool build_path(const struct node_table *table, const struct node *node, const char *leaf,
                        char *out)
 {
@@ -609,7 +615,7 @@ bool node_child_path(struct node_table *table, struct node *parent, const char *
     return built;
 }
 
-/* Under table->lock: its name means nothing now, or another file. */
+/* Mark @node as deleted or replaced. The caller holds table->lock. */
 static void unlink_node(struct node_table *table, struct node *node)
 {
     node_lock(table, node);
@@ -627,7 +633,7 @@ void node_unlink(struct node_table *table, struct node *parent, const char *name
     node = node_find_name(table, parent, name);
     if (node != NULL) {
         unlink_node(table, node);
-        dead = stop_foreseeing(table, node);
+        dead = drop_listing_hold(table, node);
     }
     (void)pthread_mutex_unlock(&table->lock);
     free_dead(dead);
@@ -639,7 +645,7 @@ void node_part(struct node_table *table, struct node *node)
     node_lock(table, node);
     node->gone = node->gone || node->writer == NULL;
     node_unlock(table, node);
-    (void)stop_foreseeing(table, node); /* the caller keeps it */
+    (void)drop_listing_hold(table, node); /* the caller holds a reference */
     (void)pthread_mutex_unlock(&table->lock);
 }
 
@@ -658,7 +664,8 @@ bool node_rejoin(struct node_table *table, struct node *node)
     return joined;
 }
 
-/* Under table->lock: what has the name loses it to @node (may be NULL). */
+/* Detach the node that has this name, unless it is @node (may be NULL). The caller holds
+ * table->lock. */
 static struct node *clear_name(struct node_table *table, struct node *parent, const char *name,
                                const struct node *node)
 {
@@ -669,14 +676,15 @@ static struct node *clear_name(struct node_table *table, struct node *parent, co
     }
     node_lock(table, replaced);
     replaced->gone = true;
-    /* What others have taken from this name was not replaced: it may be elsewhere. */
+    /* A file that another client displaced from this name was not replaced: it may exist
+     * elsewhere. */
     replaced->unlinked = replaced->unlinked || replaced->writer == NULL || !replaced->displaced;
     node_unlock(table, replaced);
-    return stop_foreseeing(table, replaced);
+    return drop_listing_hold(table, replaced);
 }
 
-/* Under table->lock: the kernel moves what it has by this name, also a file that lost the name to another one. False:
- * there is no such file. */
+/* Mark the detached nodes of this name as misnamed, since the kernel renames whichever inode it has
+ * cached for it. Return true if the kernel knows one of them. The caller holds table->lock. */
 static bool mark_misnamed(struct node_table *table, const struct node *parent, const char *name)
 {
     bool known = false;
@@ -722,7 +730,7 @@ bool node_rename(struct node_table *table, struct node *parent, const char *name
     dead = clear_name(table, new_parent, new_name, node);
     misnamed = mark_misnamed(table, parent, name);
     if (node != NULL) {
-        left = put_at(table, node, new_parent, copy);
+        left = move_node(table, node, new_parent, copy);
         copy = NULL;
     }
     (void)pthread_mutex_unlock(&table->lock);
@@ -751,7 +759,7 @@ bool node_move(struct node_table *table, struct node *node, struct node *new_par
         other->displaced = true;
     }
     dead = clear_name(table, new_parent, new_name, node);
-    left = put_at(table, node, new_parent, copy);
+    left = move_node(table, node, new_parent, copy);
     node_lock(table, node);
     node->gone = false;
     node_unlock(table, node);

@@ -1,12 +1,13 @@
-/* The inodes the kernel knows of: a tree of names below the mounted path, with what the master said
- * of each. The kernel knows a node by a number (numbers.h; the root is FUSE_ROOT_ID).
+/* The inode cache: a tree of the nodes below the mounted path, each with its last status from the
+ * master. The kernel identifies a node by its number (ino.h; the root is FUSE_ROOT_ID).
  *
- * What the master says comes with the time when it was asked (@asked_ns, of clock_real()): it is
- * trusted for a while from then, unless this mount changed the name or the file since, or was told that
- * somebody else did. All trust ends when the master has not been heard for a while (invalidate.h).
+ * Each status comes with the time at which it was requested (@asked_ns, from clock_real()). It is
+ * trusted, that is, valid, for a period from then, unless this mount changes the name or the file
+ * or receives an invalidation. All entries expire when the master has been silent for a while
+ * (invalidate.h).
  *
- * Lifetime: a node lives while the kernel has looked it up (node_forget() takes that back), has
- * children that live, or is held (node_hold()). Thread: any; attributes under node_lock(). */
+ * Lifetime: a node lives while it has kernel lookup references (dropped by node_forget()),
+ * children, or holds (node_hold()). Thread: any; attributes need node_lock(). */
 #ifndef ALX_FUSE_NODE_H
 #define ALX_FUSE_NODE_H
 
@@ -18,9 +19,9 @@
 #include "common/base/list.h"
 #include "common/base/path.h"
 
-#define NODE_FORESEEN_MAX 50000u      /* some 15 MB */
-#define NODE_KEPT_NS 3600000000000ull /* so long the kernel may remember what is known of a node */
-/* The longest file of which it is noted whether the kernel's page cache has all. */
+#define NODE_FORESEEN_MAX 50000u      /* about 15 MB */
+#define NODE_KEPT_NS 3600000000000ull /* the long cache timeout */
+/* Largest file for which the node tracks which pages the kernel has cached. */
 #define NODE_PAGED_BYTES_MAX (32u * NODE_PAGE_BYTES)
 #define NODE_PAGE_BYTES 4096u
 #define NODE_UNSETTLED_NS 3000000000ll
@@ -31,266 +32,274 @@ struct node_table;
 struct open_file;
 struct writer_handle; /* write_file.h */
 
-/* What a node has only while somebody uses it: the kernel may know millions, and few are open. */
+/* State of a node that is in use. It is separate because few of millions of nodes are open. */
 struct node_use {
     struct alx_status *whole;  /* private: node_status() */
     struct open_file *current; /* for the next open (open_file.h) */
-    const void *passthrough;   /* whose backing file the kernel has open: an open_file, a writer */
-    struct open_file *reader;  /* the last that was opened, while it is open */
+    const void *passthrough;   /* owner of the backing file: an open_file or a writer */
+    struct open_file *reader;  /* the last one opened, while it is open */
     unsigned passthrough_opens, plain_opens;
-    struct writer_handle *left; /* the last writer, while others have the node open */
-    /* The inode number while somebody has it open, and its content has changed since: the file gets another id with
-     * each new one, but to that program it must be the same (SQLite and tail -F do look). 0: the file's id. */
+    struct writer_handle *left; /* the last writer, while the node is still open */
+    /* The st_ino to report if the file got a new version, and so a new id, while open. It must not
+     * change for the program (SQLite and tail -F check it). 0: use the file id. */
     int64_t number;
-    /* The length with which this mount last completed the file; -1: ask the master. For programs
-     * that have it open when its name is gone. */
+    /* Length with which this mount last completed the file; -1: use the master's. Needed for files
+     * that stay open after their name is gone. */
     int64_t last_bytes;
-    uint64_t pages_turn; /* another one after each node_disown_pages(); not kept for itself */
-    /* truncate_wait.h: operations that make the file shorter now; when the last one answered (0: the kernel has taken that),
-     * and whom. */
+    uint64_t pages_turn; /* changed by node_disown_pages(); does not keep this struct alive */
+    /* See truncate_wait.h: the number of running truncations, and the thread and reply time of the
+     * last one (0: the kernel has applied it). */
     unsigned cuts;
     pid_t cutter;
     uint64_t cut_ns;
 };
 
-/* It has 128 bytes, and the next size that memory comes in is 160. */
+/* Keep this at 128 bytes: the allocator's next size class is 160. */
 struct node {
     /* Private to node.c, under the table's lock. */
-    fuse_ino_t ino; /* first: numbers.h */
+    fuse_ino_t ino; /* must be first (ino.h) */
     struct node *hash_next;
     struct node *parent; /* held; NULL: the root */
     char *name;
-    uint32_t lookups; /* stays at UINT32_MAX once it is there */
+    uint32_t lookups; /* saturates at UINT32_MAX */
     unsigned holds;
-    bool foreseen : 1; /* which holds it */
-    bool untold : 1;   /* the kernel shall forget its attributes, but did not know it yet */
+    bool foreseen : 1; /* held by node_foresee() */
+    bool untold : 1;   /* retry the invalidation: the kernel did not know the inode yet */
     bool : 0;
-    /* The kernel still has it by some name, though it is gone: this mount renamed that. Changed as @gone is. */
+    /* The node is detached, but the kernel still has a name for it, which this mount renamed.
+     * Locked like @gone. */
     bool misnamed;
-    bool gone; /* its name means something else now, or nothing; changed under node_lock(), too */
-    bool is_directory; /* for its life, and for everybody */
+    bool gone;         /* detached from its name; changing it also needs node_lock() */
+    bool is_directory; /* constant; needs no lock */
 
     /* Without a lock. */
     _Atomic bool unlinked;
-    _Atomic bool
-        displaced; /* others have removed, moved or replaced the file while this mount wrote it */
-    /* The kernel has only heard of a greater length; or of a smaller one, which is of another content. */
+    /* another client removed, moved or replaced the file while this mount wrote it */
+    _Atomic bool displaced;
+    /* The kernel's length is too large, or is a smaller one from another version. */
     _Atomic bool resized;
-    _Atomic bool name_kept;      /* the kernel may remember the name for a while */
-    _Atomic uint64_t told_bytes; /* the length that the kernel heard last */
-    _Atomic uint32_t told_time;  /* and the time, as node_time_mark() */
+    _Atomic bool name_kept;      /* the kernel may have cached the dentry */
+    _Atomic uint64_t told_bytes; /* the length last reported to the kernel */
+    _Atomic uint32_t told_time;  /* the mtime last reported, as node_time_mark() */
 
     /* Under node_lock(). */
-    bool owns_pages : 1;  /* the kernel's page cache has only pages of @file_id (open_file.h) */
-    bool has_pages : 1;   /* it has read any since it was told to drop them */
-    bool stale_pages : 1; /* mount.kernel_opens: @page_version has changed since then */
-    bool grown : 1;       /* others have appended to it, so that it has another file id by now */
-    bool
-        fetched : 1; /* for a reader who is still to come (prefetch.h); the status names no worker yet */
-    bool lengthened : 1; /* by others, and the kernel may not have taken that: op_tell_length() */
-    bool granted : 1;    /* it was opened for reading since its owner, mode or ACL changed */
-    bool
-        cached_long : 1; /* the kernel may remember its name and attributes for long: node_cache_long() */
-    bool outdated : 1;     /* ... and those are not the newest */
-    uint32_t page_version; /* of the content that the kernel's page cache may hold */
-    uint32_t pages;        /* which of the first 32 (NODE_PAGE_BYTES) it has read, of @file_id */
-    uint64_t presence;     /* of the content that was opened, alx_file_eviction_stamp() */
+    bool owns_pages : 1;   /* the kernel's page cache has only pages of @file_id (open_file.h) */
+    bool has_pages : 1;    /* the kernel has read pages since the last invalidation */
+    bool stale_pages : 1;  /* mount.kernel_opens: @page_version has changed since then */
+    bool grown : 1;        /* another client appended, so the file has a new id */
+    bool fetched : 1;      /* prefetched (prefetch.h); the status lists no worker yet */
+    bool lengthened : 1;   /* by another client; op_tell_length() is pending */
+    bool granted : 1;      /* it was opened for reading since its owner, mode or ACL changed */
+    bool cached_long : 1;  /* the kernel may cache it with the long timeout: node_cache_long() */
+    bool outdated : 1;     /* ... and its copy is stale */
+    uint32_t page_version; /* version that the kernel's page cache may hold */
+    uint32_t pages;        /* bitmap of the first 32 pages of @file_id that the kernel has read */
+    uint64_t presence;     /* alx_file_eviction_stamp() of the opened version */
     struct compact_status *compact_status; /* private: node_status() */
-    struct node_use *use; /* never NULL under the lock, and not to be touched without it */
+    struct node_use *use;                  /* use only under node_lock(), where it is never NULL */
 
     /* Changed under node_lock(), and also read without it. */
-    _Atomic int64_t file_id;     /* node_set_file() */
-    _Atomic uint64_t asked_ns;   /* when the master was asked for it; 0: it is not to be trusted */
-    _Atomic uint64_t changed_ns; /* when this mount last changed it, or heard of a change */
-    _Atomic(struct writer_handle *) writer; /* writing it, on this mount */
+    _Atomic int64_t file_id;                /* node_set_file() */
+    _Atomic uint64_t asked_ns;              /* when the status was requested; 0: invalid */
+    _Atomic uint64_t changed_ns;            /* time of the last local change or invalidation */
+    _Atomic(struct writer_handle *) writer; /* this mount's writer */
 };
 
-/* The root is at @path. What the master says is trusted for @trust_ns, once node_table_trust() was
- * called. NULL when memory runs out. */
+/* Create a table whose root is @path. Statuses are valid for @trust_ns, once node_table_trust() has
+ * been called. Return NULL if out of memory. */
 struct node_table *node_table_new(const char *path, uint64_t trust_ns);
-/* All nodes are gone with it, whatever the kernel said; nobody uses one any more. */
+/* Free the table and all nodes, regardless of lookup references. No node may be in use. */
 void node_table_free(struct node_table *table);
 
-/* --- Trust --- */
+/* --- Cache validity --- */
 
-/* The master tells of others' changes, which it will go on to do until @until_ns. */
+/* Record that the master guarantees invalidations until @until_ns. */
 void node_table_trust(struct node_table *table, uint64_t until_ns);
-/* How long what is known is trusted while that lasts. */
+/* How long cached statuses are valid while that guarantee lasts. */
 enum node_memory {
     NODE_TRUSTED_BRIEFLY, /* for the table's @trust_ns */
     NODE_TRUSTED_LONG,    /* for NODE_KEPT_NS */
-    NODE_KERNEL_TRUSTS, /* ... and the kernel may remember it for as long: when trust ends early, it is told to forget
-                           * (node_invalidate(), node_next_kept()) */
+    /* The same, and the kernel may cache them as long. If they expire early, the kernel must be
+     * notified (node_invalidate(), node_next_kept()). */
+    NODE_KERNEL_TRUSTS,
 };
 void node_table_keep(struct node_table *table, enum node_memory memory);
-/* The master may refuse by now what it told before: that is trusted no longer than briefly. */
+/* Limit existing entries to the short timeout, because access to them may have been revoked. */
 void node_table_closed(struct node_table *table);
-/* Has no directory been moved by others since @since_ns, and were all their changes told? Then a node has heard of it if
- * its file was moved. */
+/* Return true if, since @since_ns, no other client has moved a directory and no invalidation was
+ * missed. Any move of a file has then invalidated its node. */
 bool node_table_knows_paths(const struct node_table *table, uint64_t since_ns);
-/* Does the kernel remember for long? */
+/* Return true if the kernel caches with the long timeout (NODE_KERNEL_TRUSTS). */
 bool node_table_keeps(const struct node_table *table);
-/* Is the node's status to be trusted at @now_ns? */
+/* Return true if the node's status is valid at @now_ns. */
 bool node_is_fresh(const struct node_table *table, const struct node *node, uint64_t now_ns);
-/* Under node_lock(): is what the master said of it at @asked_ns still true? */
+/* Return true if a status requested at @asked_ns is still valid. Needs node_lock(). */
 bool node_holds_since(const struct node_table *table, const struct node *node, uint64_t asked_ns);
-/* How much longer the kernel may remember it, which does so for @timeout_ns from the question on. What
- * this mount is writing it knows without one. */
+/* Return the remaining kernel cache timeout, given @timeout_ns from the time of the request. For a
+ * file that this mount is writing, the timeout starts now. */
 uint64_t node_trust_left_ns(const struct node_table *table, const struct node *node,
                             uint64_t timeout_ns);
 
-/* Under NODE_TRUSTED_LONG the kernel may remember files that stay as they are for as long, while this is on. */
+/* Under NODE_TRUSTED_LONG, let the kernel cache unchanging files with the long timeout too. */
 void node_table_cache_long(struct node_table *table, bool on);
-/* The kernel is about to hear of @status. How long it may remember that and the name; 0: node_trust_left_ns() says.
- * Such a node lapses when it changes in any way, or is not trusted any more. */
+/* Return the long timeout for a reply with @status, or 0 if node_trust_left_ns() applies. A node
+ * with the long timeout expires on any change, or when it is no longer valid. */
 uint64_t node_cache_long(struct node_table *table, struct node *node,
                          const struct alx_status *status);
-/* All that were entrusted lapse. */
+/* Expire all nodes that have the long timeout. */
 void node_expire_all(struct node_table *table);
-/* Exchanges @inos, which is empty, for the numbers (fuse_ino_t) of the nodes that have lapsed since the last call. */
+/* Fill the empty @inos with the numbers (fuse_ino_t) of the nodes expired since the last call. */
 void node_take_expired(struct node_table *table, struct buf *inos);
-/* The name by which the kernel may know @ino. False: none. */
+/* Get the name under which the kernel may know @ino. Return false if there is none. */
 bool node_kernel_name(struct node_table *table, fuse_ino_t ino, fuse_ino_t *out_directory,
                       char out_name[LIMIT_NAME_BYTES + 1]);
 
-/* Has the kernel forget the attributes of an inode. False: it does not know the inode. Without the table's
- * lock: the kernel may wait for operations on the file. */
+/* Callback that invalidates an inode's attributes in the kernel, and returns false if the kernel
+ * does not know the inode. It runs without the table lock, as it may wait for operations on the
+ * file. */
 struct node_forgetter {
     bool (*forget)(void *context, fuse_ino_t ino);
     void *context;
 };
-/* Somebody else changed what is at @path in the namespace, and with @below all that lies there. What is
- * known of it, or on its way, is not trusted any more. False: the kernel may be about to take in what it
- * was told just before; call it again after a moment. */
+/* Invalidate @path, and with @below its subtree, after another client changed it. This includes
+ * statuses in flight. Return false if the kernel may be about to apply an earlier reply: the caller
+ * should retry shortly. */
 bool node_invalidate(struct node_table *table, const char *path, bool below,
                      const struct node_forgetter *forgetter);
-/* Was node_invalidate() called since for a path that led to no node? */
+/* Return true if node_invalidate() was called after @since_ns for a path without a node. */
 bool node_missed_since(const struct node_table *table, uint64_t since_ns);
-/* The directory and the last name of @path, if the kernel has looked that up, whatever it meant then. */
+/* Get the directory and last component of @path, if the kernel has looked up that name for any
+ * file. */
 bool node_known_name(struct node_table *table, const char *path, fuse_ino_t *out_directory,
                      char out_name[LIMIT_NAME_BYTES + 1]);
-/* An open file that the kernel may still find by @path, though that means another one by now, or nothing; held. Each once.
- * NULL: there is none (more). */
+/* Return, with a hold, an open but detached node that the kernel may still find by @path. Each node
+ * is returned once. Return NULL if there are no more. */
 struct node *node_lost(struct node_table *table, const char *path, fuse_ino_t *out_directory,
                        char out_name[LIMIT_NAME_BYTES + 1]);
-/* The next name that the kernel may remember, once, in its directory; *@at begins with 0. */
+/* Iterate over the dentries that the kernel may have cached, each once. Start with *@at = 0. */
 bool node_next_kept(struct node_table *table, size_t *at, fuse_ino_t *out_directory,
                     char out_name[LIMIT_NAME_BYTES + 1]);
-/* Does the root lie at or below @path in the namespace? */
+/* Return true if the root is at or below the namespace path @path. */
 bool node_root_is_at(const struct node_table *table, const char *path);
-/* The node at @path in the namespace, held; NULL: there is none. */
+/* Return the node at the namespace path @path with a hold, or NULL. */
 struct node *node_at(struct node_table *table, const char *path);
-/* Has the kernel looked it up? */
+/* Return true if the kernel has a lookup reference. */
 bool node_is_known(struct node_table *table, struct node *node);
 
-/* The node that the kernel has looked up as @ino. */
+/* Return the node that the kernel has looked up as @ino. */
 struct node *node_of(struct node_table *table, fuse_ino_t ino);
 fuse_ino_t node_ino(struct node_table *table, const struct node *node);
-/* The same where the kernel may have forgotten it, with one more lookup. NULL: there is none. */
+/* Like node_of(), but the kernel may have forgotten @ino. Add a lookup reference, or return
+ * NULL. */
 struct node *node_look_up_again(struct node_table *table, fuse_ino_t ino);
-/* The file that such a node was, when somebody has a handle of it. 0: not known. */
+/* Return the file that had number @ino, to resolve a file handle. 0: unknown. */
 int64_t node_file_of(struct node_table *table, fuse_ino_t ino);
-/* The number that a node of this file has. 0: it has none of its own. */
+/* Return the node number for @file_id, or 0 if it has none of its own. */
 fuse_ino_t node_ino_of(struct node_table *table, int64_t file_id);
 
-/* The node of @status under @parent, with one more lookup. A name that means another file than
- * before gets a new node, so that open files of the old one stay what they are. @status is
- * referenced. NULL when memory runs out, or *out_late: it was changed since the master was asked.
- * @out_late is NULL for what this mount has made since @asked_ns: the kernel keeps all others from the
- * name, which was free. */
+/* Return the node for @status under @parent, and add a lookup reference. If the name now refers to
+ * another file, create a new node, so that opens of the old file are unaffected. @status is
+ * referenced.
+ *
+ * Return NULL if out of memory, or with *out_late set if the name changed after @asked_ns. Pass
+ * NULL for @out_late if this mount created the file after @asked_ns: the name was free, and the
+ * kernel keeps it locked. */
 struct node *node_look_up(struct node_table *table, struct node *parent, const char *name,
                           const struct alx_status *status, uint64_t asked_ns, bool *out_late);
-/* Remember an entry of a listing, to answer the look-up that may follow, until
- * NODE_FORESEEN_MAX more were. */
+/* Cache a listing entry for the lookup that may follow. The last NODE_FORESEEN_MAX are kept. */
 void node_foresee(struct node_table *table, struct node *parent, const char *name,
                   const struct alx_status *status, uint64_t asked_ns);
-/* The node if it is known and its status can be trusted at @now_ns, with one more lookup and a
- * reference to the status; or NULL. */
+/* Return the node if its status is cached and valid at @now_ns, else NULL. Add a lookup reference
+ * and a status reference. */
 struct node *node_look_up_known(struct node_table *table, struct node *parent, const char *name,
                                 uint64_t now_ns, struct alx_status **out_status);
-/* The node if the kernel knows it, held; or NULL. */
+/* Return the cached node with a hold, or NULL. */
 struct node *node_find(struct node_table *table, struct node *parent, const char *name);
-/* The directory it is in, held, and its name there (LIMIT_NAME_BYTES + 1). NULL: it is the root, or no
- * longer in the tree. */
+/* Return the parent with a hold, and copy the node's name to @out_name (LIMIT_NAME_BYTES + 1).
+ * Return NULL for the root or a detached node. */
 struct node *node_parent(struct node_table *table, struct node *node, char *out_name);
 void node_hold(struct node_table *table, struct node *node);
 void node_unhold(struct node_table *table, struct node *node);
 void node_forget(struct node_table *table, struct node *node, uint64_t lookups);
 
-/* Full path in the namespace, into PATH_BUFFER_BYTES. False: too long, or no longer in the tree. */
+/* Write the namespace path to @out (PATH_BUFFER_BYTES). Return false if it is too long or the node
+ * is detached. */
 ALX_MUST_USE bool node_path(struct node_table *table, struct node *node, char *out);
-/* Of the directory it is in, or of the nearest above that is still there. */
+/* Likewise for the nearest ancestor that is still attached. */
 ALX_MUST_USE bool node_directory_path(struct node_table *table, struct node *node, char *out);
-/* Of a child that may not exist yet. */
+/* Likewise for a child, which need not exist. */
 ALX_MUST_USE bool node_child_path(struct node_table *table, struct node *parent, const char *name,
                                   char *out);
-/* The name is gone: the node stays for those who hold it. */
+/* Remove the name. The node lives on while it is referenced. */
 void node_unlink(struct node_table *table, struct node *parent, const char *name);
-/* The next look-up of its name gives another node; this one stays for those who have it open. Not
- * while this mount writes it. */
+/* Detach @node from its name: the next lookup gets a new node, and existing opens keep this one.
+ * No-op while this mount writes the file. */
 void node_part(struct node_table *table, struct node *node);
-/* Takes that back, if no other node has the name by now, and nobody has this one open. */
+/* Undo node_part(), unless another node has the name or this one is open. */
 ALX_MUST_USE bool node_rejoin(struct node_table *table, struct node *node);
-/* False when memory runs out. What was at the new place is unlinked. *out_misnamed (may be NULL): the kernel has to
- * forget the new name, since it takes a file for it that had lost the old one. */
+/* Rename, and unlink any node at the target. Return false if out of memory. *out_misnamed (may be
+ * NULL) is set if the caller must invalidate the new name, because the kernel has moved a detached
+ * inode to it. */
 ALX_MUST_USE bool node_rename(struct node_table *table, struct node *parent, const char *name,
                               struct node *new_parent, const char *new_name, bool *out_misnamed);
-/* The kernel could not be told to forget the name of a node that is gone. */
+/* Record that the dentry of a detached node could not be invalidated. */
 void node_misname(struct node_table *table, struct node *node);
-/* The same when another client did it, and the node may have lost its name: it gets one again. */
+/* Apply another client's rename. A detached node is attached again. */
 ALX_MUST_USE bool node_move(struct node_table *table, struct node *node, struct node *new_parent,
                             const char *new_name);
-/* Was anything renamed here yet? */
+/* Return true if any node has been renamed. */
 bool node_table_renamed(const struct node_table *table);
-/* Is @node @ancestor or below it, or was when it lost its name? */
+/* Return true if @node is at or below @ancestor, or was when it was detached. */
 bool node_is_below(struct node_table *table, struct node *node, struct node *ancestor);
 
-/* One of a fixed set of locks: never held while something waits, never two at a time. */
+/* Lock the node. The locks are striped: never hold two, and never block while holding one. */
 void node_lock(struct node_table *table, struct node *node);
 void node_unlock(struct node_table *table, struct node *node);
 
-/* Under node_lock(): does a program have it open? */
+/* Return true if a program has the node open. Needs node_lock(). */
 static inline bool node_is_open(const struct node *node)
 {
     return node->use->plain_opens + node->use->passthrough_opens > 0;
 }
-/* Equal for equal times, and for hardly any others. */
+/* Hash a timestamp to 32 bits, for equality tests. */
 static inline uint32_t node_time_mark(int64_t time_ns)
 {
     return (uint32_t)((uint64_t)time_ns ^ (uint64_t)time_ns >> 32);
 }
-/* Under node_lock(): it is this file from now on. */
+/* Set the node's file id. Needs node_lock(). */
 void node_set_file(struct node *node, int64_t file_id);
-/* Under node_lock(): the content is another one from now on. */
+/* Record that the file has a new version. Needs node_lock(). */
 void node_renew_content(struct node *node);
-/* Under node_lock(): what the master said of it last, until node_unlock(). NULL: nothing, or memory ran out. */
+/* Return the last status from the master, or NULL if there is none or if out of memory. Needs
+ * node_lock(); the result is valid until node_unlock(). */
 const struct alx_status *node_status(const struct node *node);
-/* Under node_lock(): the same file with other attributes, which only this mount knows. Takes @status. */
+/* Replace the status locally, for the same file. Takes ownership of @status. Needs node_lock(). */
 void node_set_attributes(struct node *node, struct alx_status *status);
-/* Under node_lock(): take what the master said (referenced), unless it is out of date. True: the
- * content has changed. */
+/* Store a reference to @status, unless it is outdated. Return true if the content has changed.
+ * Needs node_lock(). */
 bool node_update(const struct node_table *table, struct node *node, const struct alx_status *status,
                  uint64_t asked_ns);
-/* Under node_lock(): has the kernel all of the newest content, and may it be opened with that? Only a small file
- * that nobody writes here. */
+/* Return true if the page cache has all of the newest version, and an open may rely on that.
+ * Applies only to small files without a local writer. Needs node_lock(). */
 bool node_is_paged(const struct node *node);
-/* Under node_lock(): is the file being written here, or was it changed within NODE_UNSETTLED_NS? Then the kernel may have
- * another length of it, or get one soon. */
+/* Return true if this mount is writing the file, or it changed within NODE_UNSETTLED_NS. The
+ * kernel's length may then be wrong or about to change. Needs node_lock(). */
 bool node_is_unsettled(const struct node *node);
-/* Under node_lock(): was it appended to within NODE_LOG_NS? */
+/* Return true if the file was appended to within NODE_LOG_NS. Needs node_lock(). */
 bool node_is_log(const struct node *node);
-/* Under node_lock(): from now on the kernel may get other pages than those of node->file_id. */
+/* Record that the page cache may get pages that are not from node->file_id. Needs node_lock(). */
 void node_disown_pages(struct node *node);
-/* Under node_lock(): the kernel has got this range of @file_id. */
+/* Record that the kernel has read this range of @file_id. Needs node_lock(). */
 void node_note_pages(struct node *node, int64_t file_id, uint64_t offset_bytes, size_t bytes);
-/* Under node_lock(): is @status of the same file, to which others have appended since? Then who has it open reads on
- * there, and the kernel may keep the inode: the pages that it has are right, but for the last, and it drops all when it
- * hears of another length. Not where it reads the old content by itself (passthrough). */
+/* Return true if @status is the same file after an append by another client. Open readers then
+ * continue with it, and the kernel can keep the inode: all its pages but the last are correct, and
+ * it drops them when it sees the new length. False while the file is open in passthrough. Needs
+ * node_lock(). */
 bool node_grows(const struct node *node, const struct alx_status *status);
-/* Under node_lock(): this mount changed the node, to @status where that is known (else NULL). The
- * status is trusted again once the master was asked. */
+/* Record a local change, with the new @status if known (else NULL). The status is invalid until it
+ * is fetched from the master again. Needs node_lock(). */
 void node_changed(struct node *node, const struct alx_status *status);
-/* Without a lock: so was the directory it is in. */
+/* Call node_changed() on the parent. The caller holds no lock. */
 void node_directory_changed(struct node_table *table, struct node *node);
 
 size_t node_count(struct node_table *table);

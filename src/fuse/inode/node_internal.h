@@ -12,34 +12,35 @@
 
 struct node_lock {
     pthread_mutex_t mutex;
-    /* For a node that has none while it is locked. Where it keeps that, the next one is made. */
+    /* Assigned to an unused node while it is locked. Reallocated if the node keeps it. */
     struct node_use *spare;
 };
 
 struct node_table {
     struct numbers *numbers;
     struct briefs *briefs;
-    pthread_mutex_t lock; /* of the tree and the hash */
+    pthread_mutex_t lock; /* protects the tree and the hash table */
     struct node **buckets;
     size_t bucket_count; /* a power of two */
     size_t count;
-    fuse_ino_t foreseen[NODE_FORESEEN_MAX]; /* a ring of the last ones; 0: none */
+    fuse_ino_t foreseen[NODE_FORESEEN_MAX]; /* ring buffer for node_foresee(); 0: empty */
     size_t foreseen_next;
     struct node root;
     uint64_t trust_ns;
-    _Atomic uint64_t trusted_from_ns; /* what was asked for before, and comes later, is not */
+    _Atomic uint64_t trusted_from_ns; /* replies to earlier requests are invalid */
     _Atomic uint64_t trusted_until_ns;
-    _Atomic uint64_t missed_ns; /* when others last changed what has no node at its path */
+    _Atomic uint64_t missed_ns; /* last invalidation of a path without a node */
     _Atomic enum node_memory memory;
     _Atomic uint64_t closed_ns; /* node_table_closed() */
-    _Atomic uint64_t brief_ns; /* it was NODE_TRUSTED_BRIEFLY: so stays what was asked for before */
-    _Atomic bool kept;         /* was it ever more than that? */
+    /* last NODE_TRUSTED_BRIEFLY; earlier statuses keep the short timeout */
+    _Atomic uint64_t brief_ns;
+    _Atomic bool kept; /* the long timeout has been in use */
     _Atomic bool entrusts;
-    pthread_mutex_t expired_lock; /* the innermost of all */
+    pthread_mutex_t expired_lock; /* innermost lock */
     struct buf expired;           /* node_take_expired() */
     char root_path[PATH_BUFFER_BYTES];
     atomic_bool renamed;
-    struct changes names; /* that this mount took away or gave to another file */
+    struct changes names; /* names that this mount removed or replaced */
     struct node_lock locks[NODE_LOCKS];
 };
 
@@ -47,14 +48,14 @@ struct node_table {
 uint64_t node_name_hash(const struct node *parent, const char *name);
 struct node *node_find_name(const struct node_table *table, const struct node *parent,
                             const char *name);
-/* What is known of @node was asked for then. */
+/* Record that the status of @node was requested at @asked_ns. */
 void node_trust_from(const struct node_table *table, struct node *node, uint64_t asked_ns);
-/* Of a node that is freed. */
+/* Release the status of a node that is being freed. */
 void node_free_status(struct node *node);
-/* Under node_lock(): it was entrusted, and is no longer. */
+/* Queue a node with the long timeout for invalidation. Needs node_lock(). */
 void node_expire(struct node_table *table, struct node *node);
-/* The next node, after @last (NULL: the first), that the kernel has looked up by this name, also when that means something
- * else now. */
+/* Return the next node after @last (NULL: the first) that the kernel has looked up by this name,
+ * including detached ones. */
 struct node *node_next_known(const struct node_table *table, const struct node *parent,
                              const char *name, const struct node *last);
 

@@ -1,7 +1,8 @@
-/* What one node knows of its file, and of the kernel's pages of it. All under node_lock().
+/* A node's cached status and page cache state. All functions need node_lock().
  *
- * A node that nobody uses has no struct node_use, and its status as a brief. node_lock() lends it the one, and
- * node_status() makes the other whole. node_unlock() takes both back, unless the node is in use by then. */
+ * An unused node has no struct node_use, and keeps a compact status. node_lock() attaches a struct
+ * node_use, and node_status() expands the status. node_unlock() reverts both, unless the node is in
+ * use by then. */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -21,7 +22,7 @@ static struct node_lock *lock_of(struct node_table *table, const struct node *no
     return &table->locks[hash_u64((uintptr_t)node) % NODE_LOCKS];
 }
 
-/* Nobody could go on without it, so it is waited for when memory runs out. */
+/* Allocate a struct node_use. node_lock() cannot fail, so wait if out of memory. */
 static struct node_use *new_use(void)
 {
     struct node_use *use;
@@ -44,7 +45,7 @@ void node_lock(struct node_table *table, struct node *node)
     }
 }
 
-/* Unless somebody needs its status all the time, or that cannot be one. */
+/* Compact the status, unless the node is in use or the status has no compact form. */
 static void make_compact_status(const struct node_table *table, struct node *node)
 {
     struct node_use *use = node->use;
@@ -70,7 +71,7 @@ static bool is_used(const struct node *node)
            use->cuts > 0 || use->cut_ns != 0;
 }
 
-/* Whoever changes a node comes by here. */
+/* Every change to a node ends here, so this is where the long timeout expires. */
 void node_unlock(struct node_table *table, struct node *node)
 {
     struct node_lock *lock = lock_of(table, node);
@@ -127,11 +128,11 @@ void node_renew_content(struct node *node)
 
 void node_disown_pages(struct node *node)
 {
-    static _Atomic uint64_t turns;
+    static _Atomic uint64_t generation;
 
     node->owns_pages = false;
     node->pages = 0;
-    node->use->pages_turn = ++turns;
+    node->use->pages_turn = ++generation;
 }
 
 bool node_grows(const struct node *node, const struct alx_status *status)
@@ -143,7 +144,8 @@ bool node_grows(const struct node *node, const struct alx_status *status)
            status->grown_id == old->grown_id && status->length_bytes >= old->length_bytes;
 }
 
-/* Not together with other rights: the kernel has to take those from the very next answer. */
+/* Return true if another client extended the file. False if the permissions changed too: the kernel
+ * must take those from the very next reply. */
 static bool is_lengthened(const struct node *node, const struct alx_status *status)
 {
     const struct alx_status *old = node_status(node);
@@ -157,7 +159,7 @@ static bool is_lengthened(const struct node *node, const struct alx_status *stat
            strcmp(status->group, old->group) == 0;
 }
 
-static bool take_status(struct node *node, const struct alx_status *status)
+static bool store_status(struct node *node, const struct alx_status *status)
 {
     const struct alx_status *old = node_status(node);
 
@@ -176,7 +178,7 @@ static bool take_status(struct node *node, const struct alx_status *status)
     }
     node->lengthened = is_lengthened(node, status);
     if (old != NULL && status->length_bytes != old->length_bytes) {
-        node_disown_pages(node); /* the same file while others write it: its end was elsewhere */
+        node_disown_pages(node); /* same id while another client writes, but the end has moved */
     }
     node_set_file(node, status->file_id);
     node->use->last_bytes = -1;
@@ -192,7 +194,7 @@ static bool take_status(struct node *node, const struct alx_status *status)
     return changed;
 }
 
-/* The pages that begin before this byte. */
+/* Return the bitmap of the pages that start before offset @bytes. */
 static uint32_t pages_before(uint64_t bytes)
 {
     uint64_t within = bytes < NODE_PAGED_BYTES_MAX ? bytes : NODE_PAGED_BYTES_MAX;
@@ -217,7 +219,7 @@ bool node_is_paged(const struct node *node)
            node->owns_pages && (pages_before(status->length_bytes) & ~node->pages) == 0;
 }
 
-/* @time_ns is by another host's clock, which may be ahead of ours. */
+/* @time_ns comes from another host's clock, which may be ahead of ours. */
 static bool is_within(int64_t time_ns, int64_t ns)
 {
     int64_t now_ns = times_from_ms(clock_wall_ms(clock_real()), 0);
@@ -247,7 +249,7 @@ bool node_update(const struct node_table *table, struct node *node, const struct
         return false;
     }
     node_trust_from(table, node, asked_ns);
-    return take_status(node, status);
+    return store_status(node, status);
 }
 
 void node_changed(struct node *node, const struct alx_status *status)
@@ -255,6 +257,6 @@ void node_changed(struct node *node, const struct alx_status *status)
     node->changed_ns = clock_mono_ns(clock_real());
     node->asked_ns = 0;
     if (status != NULL) {
-        (void)take_status(node, status);
+        (void)store_status(node, status);
     }
 }

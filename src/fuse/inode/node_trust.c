@@ -1,10 +1,10 @@
-/* Which of what the master said is trusted, and until when. */
+/* Validity and invalidation of cached statuses. */
 #include <string.h>
 
 #include "common/base/clock.h"
 #include "fuse/inode/node_internal.h"
 
-#define BUCKETS_AT_ONCE 1024u /* looked at under one lock */
+#define BUCKETS_AT_ONCE 1024u /* buckets scanned per lock acquisition */
 #define SETTLED_NS 2000000000ull
 
 void node_table_trust(struct node_table *table, uint64_t until_ns)
@@ -38,7 +38,8 @@ bool node_table_keeps(const struct node_table *table)
     return atomic_load(&table->memory) == NODE_KERNEL_TRUSTS;
 }
 
-/* node_invalidate() notes the time first, and looks for what is known then: it finds this, or this finds the time. */
+/* Store first, then check. node_invalidate() sets the time first, then scans the nodes, so one of
+ * the two sees the other. */
 void node_trust_from(const struct node_table *table, struct node *node, uint64_t asked_ns)
 {
     atomic_store(&node->asked_ns, asked_ns);
@@ -47,20 +48,23 @@ void node_trust_from(const struct node_table *table, struct node *node, uint64_t
     }
 }
 
-/* Nobody tells us of what this mount does, and some of that comes to the master a moment later: a new file, which
- * changes the time of its directory (client/meta/delegation.h). So what was asked for soon after a change is not trusted for
- * long. Nor is what was asked for while, or before, somebody had to ask so that files were compared with their store. */
+/* Return true if a status requested at @asked_ns may get the long timeout.
+ *
+ * It may not soon after a change. This mount gets no invalidations for its own changes, and some
+ * reach the master late: a delegated create changes the directory's mtime
+ * (client/meta/delegation.h). Nor may it if it was requested during or before a period in which
+ * requests had to trigger metadata sync. */
 static bool is_settled(const struct node_table *table, const struct node *node, uint64_t asked_ns)
 {
     enum node_memory memory = atomic_load(&table->memory);
 
     return asked_ns > atomic_load(&table->brief_ns) &&
-           (memory == NODE_KERNEL_TRUSTS /* nothing is changed there */ ||
+           (memory == NODE_KERNEL_TRUSTS /* a read-only mount */ ||
             (memory == NODE_TRUSTED_LONG && asked_ns >= node->changed_ns + SETTLED_NS &&
              asked_ns > atomic_load(&table->closed_ns)));
 }
 
-/* When trust in what was asked for at @asked_ns ends, if it is trusted for @trust_ns. */
+/* Return when a status requested at @asked_ns expires, given the timeout @trust_ns. */
 static uint64_t trusted_until(const struct node_table *table, const struct node *node,
                               uint64_t asked_ns, uint64_t trust_ns)
 {
@@ -77,7 +81,7 @@ static uint64_t trusted_until(const struct node_table *table, const struct node 
 
 bool node_is_fresh(const struct node_table *table, const struct node *node, uint64_t now_ns)
 {
-    /* Nobody tells of a file that is being written: it changes all the time. */
+    /* An incomplete file changes all the time, without invalidations. */
     return node_status(node) != NULL &&
            (node_status(node)->folder || node_status(node)->completed || node->writer != NULL) &&
            now_ns < trusted_until(table, node, node->asked_ns, table->trust_ns);
@@ -98,7 +102,7 @@ uint64_t node_trust_left_ns(const struct node_table *table, const struct node *n
     uint64_t left_ns = clock_elapsed(until_ns, now_ns);
 
     switch (atomic_load(&table->memory)) {
-    case NODE_KERNEL_TRUSTS: /* trust goes on, or the kernel is told */
+    case NODE_KERNEL_TRUSTS: /* the guarantee is renewed, or the kernel is notified */
         return left_ns > 0 && is_settled(table, node, asked_ns)
                    ? clock_elapsed(asked_ns + NODE_KEPT_NS, now_ns)
                    : left_ns;
@@ -109,25 +113,27 @@ uint64_t node_trust_left_ns(const struct node_table *table, const struct node *n
     }
 }
 
-/* --- Files that the kernel remembers for long, though they may be changed here --- */
+/* --- Long kernel timeouts on writable mounts --- */
 
 void node_table_cache_long(struct node_table *table, bool on)
 {
     atomic_store(&table->entrusts, on);
 }
 
-/* To the kernel. @known may be NULL. */
-static bool looks_the_same(const struct alx_status *told, const struct alx_status *known)
+/* Compare the attributes that the kernel sees. @known may be NULL. */
+static bool same_attributes(const struct alx_status *reported, const struct alx_status *known)
 {
-    return known != NULL && told->file_id == known->file_id && told->mode == known->mode &&
-           told->completed == known->completed && told->length_bytes == known->length_bytes &&
-           told->modification_time_ns == known->modification_time_ns &&
-           told->access_time_ns == known->access_time_ns &&
-           told->change_time_ns == known->change_time_ns &&
-           strcmp(told->owner, known->owner) == 0 && strcmp(told->group, known->group) == 0;
+    return known != NULL && reported->file_id == known->file_id && reported->mode == known->mode &&
+           reported->completed == known->completed &&
+           reported->length_bytes == known->length_bytes &&
+           reported->modification_time_ns == known->modification_time_ns &&
+           reported->access_time_ns == known->access_time_ns &&
+           reported->change_time_ns == known->change_time_ns &&
+           strcmp(reported->owner, known->owner) == 0 && strcmp(reported->group, known->group) == 0;
 }
 
-/* node_expire_all() comes after what it is called for, and takes the lock: it finds this, or this finds that. */
+/* node_expire_all() runs after the event that requires it, and takes the node lock. So either it
+ * sees this node's flag, or this function sees the event. */
 uint64_t node_cache_long(struct node_table *table, struct node *node,
                          const struct alx_status *status)
 {
@@ -138,9 +144,9 @@ uint64_t node_cache_long(struct node_table *table, struct node *node,
     }
     now_ns = clock_mono_ns(clock_real());
     node_lock(table, node);
-    if (atomic_load(&table->entrusts) && looks_the_same(status, node_status(node)) && !node->gone &&
-        node_is_fresh(table, node, now_ns) && is_settled(table, node, node->asked_ns) &&
-        !node_is_unsettled(node)) {
+    if (atomic_load(&table->entrusts) && same_attributes(status, node_status(node)) &&
+        !node->gone && node_is_fresh(table, node, now_ns) &&
+        is_settled(table, node, node->asked_ns) && !node_is_unsettled(node)) {
         node->cached_long = true;
         node->outdated = false;
         left_ns = clock_elapsed(node->asked_ns + NODE_KEPT_NS, now_ns);
@@ -149,7 +155,7 @@ uint64_t node_cache_long(struct node_table *table, struct node *node,
     return left_ns;
 }
 
-/* Where memory runs out, the next node_unlock() tries again. */
+/* If out of memory, the next node_unlock() retries. */
 void node_expire(struct node_table *table, struct node *node)
 {
     (void)pthread_mutex_lock(&table->expired_lock);
@@ -159,7 +165,7 @@ void node_expire(struct node_table *table, struct node *node)
 
 void node_expire_all(struct node_table *table)
 {
-    /* A table that grows meanwhile moves its nodes only to buckets further behind. */
+    /* If the table grows meanwhile, nodes only move to later buckets. */
     for (size_t at = 0, count = 1; at < count;) {
         (void)pthread_mutex_lock(&table->lock);
         count = table->bucket_count;
@@ -201,10 +207,9 @@ bool node_kernel_name(struct node_table *table, fuse_ino_t ino, fuse_ino_t *out_
     return known;
 }
 
-/* --- What others have changed --- */
+/* --- Changes by other clients --- */
 
-/* Under table->lock. The rest of @path below the table's root, without its first '/'; NULL: it does not
- * lie there. */
+/* Return @path relative to the table's root, or NULL if it is outside. Needs table->lock. */
 static const char *below_root(const struct node_table *table, const char *path)
 {
     size_t bytes = table->root_path[1] == '\0' ? 0 : strlen(table->root_path);
@@ -215,7 +220,8 @@ static const char *below_root(const struct node_table *table, const char *path)
     return path[bytes] == '/' ? path + bytes + 1 : path + bytes;
 }
 
-/* Under table->lock: the node at @path. What is on its way for the last name is late. */
+/* Return the node at @path, and invalidate lookups in flight for its last component. Needs
+ * table->lock. */
 static struct node *find_path(struct node_table *table, const char *path)
 {
     const char *rest = below_root(table, path);
@@ -267,7 +273,8 @@ bool node_is_known(struct node_table *table, struct node *node)
     return known;
 }
 
-/* Under table->lock. The first node that the kernel has looked up by the last name of @path, and is @wanted. */
+/* Return the first node that the kernel has looked up as @path and that satisfies @wanted. Needs
+ * table->lock. */
 static struct node *find_known(struct node_table *table, const char *path,
                                bool (*wanted)(struct node_table *table, struct node *node),
                                fuse_ino_t *out_directory, char out_name[LIMIT_NAME_BYTES + 1])
@@ -333,8 +340,8 @@ struct node *node_lost(struct node_table *table, const char *path, fuse_ino_t *o
     return node;
 }
 
-/* Under table->lock. The inode whose attributes the kernel has to forget; 0: it has none. */
-static fuse_ino_t invalidate(struct node_table *table, struct node *node)
+/* Invalidate @node. Return the inode to invalidate in the kernel, or 0. Needs table->lock. */
+static fuse_ino_t invalidate_node(struct node_table *table, struct node *node)
 {
     node_lock(table, node);
     node_changed(node, NULL);
@@ -351,20 +358,20 @@ static bool is_below(const struct node *node, const struct node *ancestor)
     return node != NULL;
 }
 
-/* Under table->lock. The table's root when that lies at or below @path. */
+/* Return the node at @path, or the root if that is at or below @path. Needs table->lock. */
 static struct node *find_top(struct node_table *table, const char *path)
 {
     return node_root_is_at(table, path) ? &table->root : find_path(table, path);
 }
 
-/* Is there anything to forget? */
+/* Return true if the node has anything to invalidate. */
 static bool is_trusted(const struct node *node, uint64_t now_ns, uint64_t trust_ns)
 {
     return node->untold || (node->asked_ns != 0 && now_ns < node->asked_ns + trust_ns);
 }
 
-/* Under table->lock. The next inodes whose attributes the kernel has to forget, from bucket *@at on. A bucket
- * that has more of them is looked at again. */
+/* Invalidate a batch of nodes from bucket *@at on, and return the inodes to invalidate in the
+ * kernel. A bucket that overflows @inos is scanned again. Needs table->lock. */
 static size_t invalidate_some(struct node_table *table, const struct node *top, size_t *at,
                               fuse_ino_t inos[BUCKETS_AT_ONCE])
 {
@@ -378,7 +385,7 @@ static size_t invalidate_some(struct node_table *table, const struct node *top, 
                 return count;
             }
             if (is_trusted(node, now_ns, trust_ns) && is_below(node, top)) {
-                inos[count] = invalidate(table, node);
+                inos[count] = invalidate_node(table, node);
                 count += inos[count] != 0;
             }
         }
@@ -386,8 +393,8 @@ static size_t invalidate_some(struct node_table *table, const struct node *top, 
     return count;
 }
 
-/* The kernel does not know it yet, though it was looked up. */
-static void tell_again(struct node_table *table, fuse_ino_t ino)
+/* Schedule a retry: the node was looked up, but the kernel does not know it yet. */
+static void mark_for_retry(struct node_table *table, fuse_ino_t ino)
 {
     struct node *node;
 
@@ -405,7 +412,7 @@ static bool invalidate_below(struct node_table *table, const char *path,
     fuse_ino_t inos[BUCKETS_AT_ONCE];
     bool all = true, more = true;
 
-    /* A table that grows meanwhile moves its nodes only to buckets further behind. */
+    /* If the table grows meanwhile, nodes only move to later buckets. */
     for (size_t at = 0; more;) {
         const struct node *top;
         size_t count;
@@ -417,7 +424,7 @@ static bool invalidate_below(struct node_table *table, const char *path,
         (void)pthread_mutex_unlock(&table->lock);
         for (size_t i = 0; i < count; i++) {
             if (!forgetter->forget(forgetter->context, inos[i])) {
-                tell_again(table, inos[i]);
+                mark_for_retry(table, inos[i]);
                 all = false;
             }
         }
@@ -440,7 +447,7 @@ bool node_invalidate(struct node_table *table, const char *path, bool below,
     if (node == NULL) {
         atomic_store(&table->missed_ns, clock_mono_ns(clock_real()));
     }
-    ino = node == NULL ? 0 : invalidate(table, node);
+    ino = node == NULL ? 0 : invalidate_node(table, node);
     (void)pthread_mutex_unlock(&table->lock);
     all = ino == 0 || forgetter->forget(forgetter->context, ino);
     return below ? invalidate_below(table, path, forgetter) && all : all;
@@ -451,7 +458,7 @@ bool node_missed_since(const struct node_table *table, uint64_t since_ns)
     return atomic_load(&table->missed_ns) >= since_ns;
 }
 
-/* Under table->lock. */
+/* Needs table->lock. */
 static struct node *find_kept(const struct node_table *table, size_t *at)
 {
     for (; *at < table->bucket_count; (*at)++) {

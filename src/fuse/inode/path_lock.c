@@ -8,14 +8,14 @@
 #include "common/base/cond.h"
 #include "fuse/kernel/session.h"
 
-#define WAIT_SLICE_MS 50u /* how soon an interruption is seen */
+#define WAIT_SLICE_MS 50u /* interval of checking for interrupts */
 
 struct path_lock {
     struct node_table *nodes;
     pthread_mutex_t lock;
     pthread_cond_t released;
-    struct list_node uses;    /* in the order in which they came; also those that still wait */
-    _Atomic unsigned changes; /* of them, those that change */
+    struct list_node uses;    /* holders and waiters, in arrival order */
+    _Atomic unsigned changes; /* how many of them change a path */
     unsigned waiting;
 };
 
@@ -41,7 +41,7 @@ void path_lock_free(struct path_lock *paths)
     }
 }
 
-/* Is it at or below what the other changes? */
+/* Return true if @node is at or below a node that @by changes. */
 static bool is_changed(struct path_lock *paths, struct node *node, const struct path_use *by)
 {
     bool changed = false;
@@ -52,7 +52,8 @@ static bool is_changed(struct path_lock *paths, struct node *node, const struct 
     return changed;
 }
 
-static bool concerns(struct path_lock *paths, const struct path_use *by, const struct path_use *use)
+static bool blocks_use(struct path_lock *paths, const struct path_use *by,
+                       const struct path_use *use)
 {
     return is_changed(paths, use->kept, by) || is_changed(paths, use->changed[0], by) ||
            is_changed(paths, use->changed[1], by);
@@ -63,7 +64,7 @@ static bool changes(const struct path_use *use)
     return use->changed[0] != NULL || use->changed[1] != NULL;
 }
 
-/* Under the lock: must it wait for one that came before? */
+/* Return true if @use conflicts with an earlier entry. The caller holds the lock. */
 static bool must_wait(struct path_lock *paths, const struct path_use *use)
 {
     if (atomic_load(&paths->changes) == 0) {
@@ -75,35 +76,35 @@ static bool must_wait(struct path_lock *paths, const struct path_use *use)
         if (before == use) {
             return false;
         }
-        if (concerns(paths, before, use) || concerns(paths, use, before)) {
+        if (blocks_use(paths, before, use) || blocks_use(paths, use, before)) {
             return true;
         }
     }
     return false;
 }
 
-static void hold(struct path_lock *paths, struct node *node)
+static void hold_node(struct path_lock *paths, struct node *node)
 {
     if (node != NULL) {
         node_hold(paths->nodes, node);
     }
 }
 
-static void give_back(struct path_lock *paths, struct node *node)
+static void release_node(struct path_lock *paths, struct node *node)
 {
     if (node != NULL) {
         node_unhold(paths->nodes, node);
     }
 }
 
-static enum alx_code enter(struct path_lock *paths, fuse_req_t request, struct path_use *use,
-                           struct alx_error *err)
+static enum alx_code acquire_lock(struct path_lock *paths, fuse_req_t request, struct path_use *use,
+                                  struct alx_error *err)
 {
     bool interrupted = false;
 
-    hold(paths, use->kept);
-    hold(paths, use->changed[0]);
-    hold(paths, use->changed[1]);
+    hold_node(paths, use->kept);
+    hold_node(paths, use->changed[0]);
+    hold_node(paths, use->changed[1]);
     (void)pthread_mutex_lock(&paths->lock);
     list_push_back(&paths->uses, &use->link);
     atomic_fetch_add(&paths->changes, changes(use));
@@ -127,7 +128,7 @@ enum alx_code path_lock_keep(struct path_lock *paths, fuse_req_t request, struct
                              struct path_use *use, struct alx_error *err)
 {
     *use = (struct path_use){.kept = node};
-    return enter(paths, request, use, err);
+    return acquire_lock(paths, request, use, err);
 }
 
 enum alx_code path_lock_change(struct path_lock *paths, fuse_req_t request, struct node *node,
@@ -135,7 +136,7 @@ enum alx_code path_lock_change(struct path_lock *paths, fuse_req_t request, stru
                                struct alx_error *err)
 {
     *use = (struct path_use){.kept = directory, .changed = {node, target}};
-    return enter(paths, request, use, err);
+    return acquire_lock(paths, request, use, err);
 }
 
 void path_lock_release(struct path_lock *paths, struct path_use *use)
@@ -147,9 +148,9 @@ void path_lock_release(struct path_lock *paths, struct path_use *use)
         (void)pthread_cond_broadcast(&paths->released);
     }
     (void)pthread_mutex_unlock(&paths->lock);
-    give_back(paths, use->kept);
-    give_back(paths, use->changed[0]);
-    give_back(paths, use->changed[1]);
+    release_node(paths, use->kept);
+    release_node(paths, use->changed[0]);
+    release_node(paths, use->changed[1]);
 }
 
 bool path_lock_changing(struct path_lock *paths, struct node *node)
@@ -162,7 +163,7 @@ bool path_lock_changing(struct path_lock *paths, struct node *node)
     }
     (void)pthread_mutex_lock(&paths->lock);
     list_for_each (at, &paths->uses) {
-        changing = changing || concerns(paths, container_of(at, struct path_use, link), &asked);
+        changing = changing || blocks_use(paths, container_of(at, struct path_use, link), &asked);
     }
     (void)pthread_mutex_unlock(&paths->lock);
     return changing;

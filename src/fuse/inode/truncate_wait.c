@@ -10,7 +10,7 @@
 
 void truncate_wait_begin(struct node_table *nodes, struct node *node)
 {
-    node_hold(nodes, node); /* an interrupted caller is answered before the end */
+    node_hold(nodes, node); /* an interrupted caller gets its reply early */
     node_lock(nodes, node);
     node->use->cuts++;
     node_unlock(nodes, node);
@@ -53,7 +53,7 @@ enum alx_code truncate_wait_wait(struct node_table *nodes, struct node *node, pi
     const struct timespec pause = {.tv_nsec = PAUSE_NS};
     uint64_t begun_ns = clock_mono_ns(clock_real()), now_ns = begun_ns;
 
-    if (thread != 0) { /* else it may be any reader */
+    if (thread != 0) { /* 0 does not identify a thread */
         truncate_wait_see_thread(nodes, node, thread);
     }
     while (is_unknown_to_kernel(nodes, node, now_ns)) {

@@ -1,12 +1,14 @@
-/* Files that are being made shorter while somebody reads them through the kernel's page cache.
+/* Handles the race between truncation and reads through the page cache.
  *
- * The kernel learns the new length from the answer to truncate(2), or to an open(2) with O_TRUNC. A READ that is answered
- * short before that is filled up with zeros, which its reader gets as the file's content
- * (findings/fuse-reads-zeros-while-it-truncates.sh). So such an answer waits until the kernel has the length.
+ * The kernel learns the new length from the reply to truncate(2), or to open(2) with O_TRUNC. Until
+ * then it pads a short READ reply with zeros, which the reader sees as file data
+ * (findings/fuse-reads-zeros-while-it-truncates.sh). So short replies wait until the kernel has
+ * applied the length.
  *
- * The kernel does not say when that is. The next request of the thread that has cut the file proves it. But that thread
- * may itself wait for the reader's page, or ask nothing more. Then TRUNCATE_WAIT_TAKEN_NS after its answer count as proof: it
- * needs some microseconds of a processor. Thread: any, in an operation on the node. */
+ * The kernel does not report when it has. The next request from the truncating thread proves it,
+ * but that thread may be waiting for the reader's page, or send no more requests. So the wait also
+ * ends TRUNCATE_WAIT_TAKEN_NS after the reply; the thread needs only microseconds of CPU time.
+ * Thread: any, within an operation on the node. */
 #ifndef ALX_FUSE_TRUNCATE_WAIT_H
 #define ALX_FUSE_TRUNCATE_WAIT_H
 
@@ -15,15 +17,16 @@
 #define TRUNCATE_WAIT_TAKEN_NS 50000000u
 #define TRUNCATE_WAIT_WAIT_NS 1000000000u
 
-/* An operation that may make the file shorter calls the first before it changes anything, and the second before it
- * answers, whatever the answer is. @thread made the request (0: it is in another PID namespace). */
+/* Bracket an operation that may shorten the file: begin before any change, and end before any
+ * reply. @thread sent the request (0: it is in another PID namespace). */
 void truncate_wait_begin(struct node_table *nodes, struct node *node);
 void truncate_wait_end(struct node_table *nodes, struct node *node, pid_t thread);
-/* @thread writes to the file, or closes it. */
+/* Record that @thread is writing or closing the file. */
 void truncate_wait_see_thread(struct node_table *nodes, struct node *node, pid_t thread);
 
-/* Before @thread gets a short answer for the page cache. ABORTED (ESTALE): the file is still being cut after
- * TRUNCATE_WAIT_WAIT_NS. That operation may wait for the reader's page; the kernel asks for it once more. */
+/* Wait before sending @thread a short reply for the page cache. ABORTED (ESTALE): the truncation
+ * still runs after TRUNCATE_WAIT_WAIT_NS. It may be waiting for the reader's page; the kernel
+ * retries the read once. */
 ALX_MUST_USE enum alx_code truncate_wait_wait(struct node_table *nodes, struct node *node,
                                               pid_t thread, struct alx_error *err);
 

@@ -5,9 +5,9 @@
 
 #define OPCODE_INIT 26u
 #define INIT_MAX_PAGES (1u << 22)
-#define INIT_EXT (1u << 30) /* of flags: flags2 counts */
+#define INIT_EXT (1u << 30) /* in flags: flags2 is valid */
 #define MINOR_PASSTHROUGH 40u
-#define STACK_DEPTH 1u /* our backing files lie on file systems that are not stacked themselves */
+#define STACK_DEPTH 1u /* backing files are on non-stacked file systems */
 #define PAGES_DEFAULT 32u
 #define PAYLOAD_MIN_BYTES 8192u
 
@@ -49,7 +49,7 @@ void handshake_see_request(struct handshake *handshake, const void *request, siz
     if (head.opcode != OPCODE_INIT) {
         return;
     }
-    if (bytes >= sizeof(head) + sizeof(init)) { /* of an old kernel it is shorter */
+    if (bytes >= sizeof(head) + sizeof(init)) { /* old kernels send a shorter request */
         memcpy(&init, (const char *)request + sizeof(head), sizeof(init));
     }
     handshake->offered = (init.flags & INIT_EXT) != 0 ? init.flags2 : 0;

@@ -1,4 +1,4 @@
-/* A small direct-mapped cache per direction: a mount sees few owners, and sees them all the time. */
+/* One small direct-mapped cache per direction: a mount looks up a few owners very often. */
 #include "fuse/kernel/identity.h"
 
 #include <grp.h>

@@ -1,5 +1,5 @@
-/* Users and groups by name and by number, remembered for a while. Who has no name on this host is
- * named by his number, as in a container. Thread: any. */
+/* Cached translation between user or group names and numeric ids. An id without a name on this host
+ * is named by its number, as in a container. Thread: any. */
 #ifndef ALX_FUSE_IDENTITY_H
 #define ALX_FUSE_IDENTITY_H
 
@@ -7,7 +7,7 @@
 
 #define IDENTITY_NAME_BYTES 256u
 
-/* A text of digits is a number. 65534 (nobody) for a name that this host does not know. */
+/* Return the id for @name. A string of digits is the id itself. Unknown names map to 65534. */
 uid_t identity_uid(const char *name);
 gid_t identity_gid(const char *name);
 void identity_user_name(uid_t uid, char out[IDENTITY_NAME_BYTES]);

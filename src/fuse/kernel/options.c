@@ -7,11 +7,11 @@
 #define SECOND_NS 1000000000ull
 #define TIMEOUT_MAX_S 31536000.0 /* a year */
 
-/* For /etc/fstab and systemd, or of an older libfuse: nothing to do for us. */
+/* Options meant for /etc/fstab, systemd or an older libfuse. */
 static const char *const ignored[] = {
     "defaults", "auto",       "noauto", "user",       "nouser", "users", "nofail", "_netdev",
     "rw",       "big_writes", "async",  "auto_cache", "exec",   "suid",  "dev",    "atime"};
-/* Passed on to the kernel as they are. */
+/* Options passed to the kernel unchanged. */
 static const char *const kernel_flags[] = {"allow_other", "allow_root", "default_permissions",
                                            "noexec",      "nosuid",     "nodev",
                                            "noatime",     "sync",       "dirsync"};
@@ -67,7 +67,7 @@ static enum alx_code parse_number(const char *option, const char *value, uint32_
     return ALX_OK;
 }
 
-/* What the options say so far of things that get a default at the end. */
+/* The options given so far. The others get defaults after parsing. */
 struct seen {
     bool attr, entry, negative, name, passthrough;
     bool mount_option; /* any other than nonempty and no_protect */
@@ -106,10 +106,10 @@ static enum alx_code parse_value(struct mount_options *out, struct seen *seen, c
         return strcmp(name, "fsname") == 0 ? add_kernel(out, option, err) : ALX_OK;
     }
     if (strcmp(name, "conf_dir") == 0) {
-        return ALX_OK; /* taken before the configuration was read */
+        return ALX_OK; /* handled before the configuration was read */
     }
     if (strncmp(name, "x-", 2) == 0 || strcmp(name, "comment") == 0) {
-        return ALX_OK; /* of fstab's readers */
+        return ALX_OK; /* meant for other readers of fstab */
     }
     return alx_fail(err, ALX_INVALID_ARGUMENT, "mount option %s is not known", option);
 }
@@ -206,8 +206,8 @@ enum alx_code mount_options_parse(const struct conf *conf, const char *const *te
     for (size_t i = 0; i < count && code == ALX_OK; i++) {
         code = parse_list(&parsed, &seen, texts[i], err);
     }
-    /* The property's own default (600 s) is for sites that chose it: changes made elsewhere would
-     * stay unseen for that long. */
+    /* Use the property only if it is set. Its default (600 s) would hide other clients' changes for
+     * that long. */
     if (!seen.mount_option && conf_is_set(conf, CONF_ALLUXIO_FUSE_MOUNT_OPTIONS)) {
         code = parse_list(&parsed, &seen, conf_string(conf, CONF_ALLUXIO_FUSE_MOUNT_OPTIONS), err);
     }

@@ -8,8 +8,8 @@
 
 #include "common/base/log.h"
 
-/* What programs write at most before writers_account() has had the worker make room for it. */
-#define ROOM_BYTES (1ull << 30)
+/* The most that programs can write before writers_account() has the worker reserve space for it. */
+#define FREE_BYTES_MIN (1ull << 30)
 
 struct backing_map { /* fuse_backing_map */
     int32_t fd;
@@ -31,7 +31,7 @@ int32_t passthrough_open(struct passthrough *passthrough, int fd)
     if (id > 0) {
         return id;
     }
-    /* Not allowed at all, or not for this file (its file system is stacked: ELOOP; out of memory). */
+    /* EPERM applies to all files, other errors to this one (ELOOP: stacked file system; ENOMEM). */
     if (errno == EPERM && atomic_exchange(&passthrough->active, false)) {
         LOG_WARN("event=passthrough_off reason=\"CAP_SYS_ADMIN in the initial user namespace is "
                  "missing\" action=read_through_daemon");
@@ -51,8 +51,8 @@ int32_t passthrough_open_to_write(struct passthrough *passthrough, int fd)
     struct statfs disk;
 
     if (!atomic_load_explicit(&passthrough->active, memory_order_relaxed) ||
-        (fstatfs(fd, &disk) == 0 && disk.f_blocks > 0 /* ramfs does not know its size */ &&
-         (uint64_t)disk.f_bavail * (uint64_t)disk.f_frsize < ROOM_BYTES)) {
+        (fstatfs(fd, &disk) == 0 && disk.f_blocks > 0 /* ramfs reports no size */ &&
+         (uint64_t)disk.f_bavail * (uint64_t)disk.f_frsize < FREE_BYTES_MIN)) {
         return 0;
     }
     return passthrough_open(passthrough, fd);
@@ -63,7 +63,7 @@ void passthrough_close(struct passthrough *passthrough, int32_t backing_id)
     uint32_t id = (uint32_t)backing_id;
 
     if (backing_id > 0) {
-        /* Fails only for an id that is not registered, or with a connection that is gone. */
+        /* Fails only if the id is not registered or the connection is closed. */
         (void)ioctl(passthrough->session_fd, BACKING_CLOSE, &id);
     }
 }

@@ -1,27 +1,26 @@
-/* Kernel passthrough (Linux 6.9 and later): reads and writes of an open file served straight from
- * another one, under a libfuse that does not know of it yet (3.14). The facts are the kernel's own
- * interface, <linux/fuse.h>. Thread: any. */
+/* FUSE passthrough (Linux 6.9 and later): the kernel serves reads and writes of an open file
+ * directly from a backing file. libfuse 3.14 does not support it. Source: <linux/fuse.h>. Thread:
+ * any. */
 #ifndef ALX_FUSE_PASSTHROUGH_H
 #define ALX_FUSE_PASSTHROUGH_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Newer than the header of the oldest system we build on. */
+/* Missing from the kernel headers of the oldest supported system. */
 #define PASSTHROUGH_OPEN_FLAG (1u << 7)    /* FOPEN_PASSTHROUGH */
 #define PASSTHROUGH_NOFLUSH_FLAG (1u << 5) /* FOPEN_NOFLUSH */
 
 struct passthrough {
-    int session_fd; /* borrowed */
-    _Atomic bool
-        active; /* agreed on with the kernel (HANDSHAKE_PASSTHROUGH), and not refused since */
+    int session_fd;      /* borrowed */
+    _Atomic bool active; /* negotiated (HANDSHAKE_PASSTHROUGH) and not refused since */
 };
 
-/* A backing id for @fd, which may be closed afterwards; 0: not possible (active is cleared when it
- * never will be, with one line in the log). */
+/* Register @fd as a backing file and return its id, or 0 on failure. @fd may be closed afterwards.
+ * A permanent failure clears @active and is logged once. */
 int32_t passthrough_open(struct passthrough *passthrough, int fd);
-/* The same for a file to be written. 0 also where its disk is nearly full: the kernel asks nobody for room before it
- * writes, so the program would hear ENOSPC while there is something to evict. */
+/* Like passthrough_open(), for writing. Also return 0 if the disk is nearly full: the kernel
+ * reserves no space, so the program would get ENOSPC although blocks could be evicted. */
 int32_t passthrough_open_to_write(struct passthrough *passthrough, int fd);
 void passthrough_close(struct passthrough *passthrough, int32_t backing_id);
 

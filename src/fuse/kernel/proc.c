@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The number in the line that begins with @name. */
+/* Return the number in the status line that starts with @name. */
 static unsigned long long status_number(pid_t pid, const char *name, int base)
 {
     char path[32], line[128];
@@ -39,6 +39,6 @@ bool proc_is_dumping(pid_t process)
 
 bool proc_is_killed(pid_t thread)
 {
-    /* The kernel turns any signal that ends a process without a core into a SIGKILL for each thread. */
+    /* The kernel turns any fatal signal without a core dump into a SIGKILL for each thread. */
     return (status_number(thread, "SigPnd:", 16) & (1ull << (SIGKILL - 1))) != 0;
 }

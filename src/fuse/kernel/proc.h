@@ -1,5 +1,5 @@
-/* What /proc/PID/status says of a thread or process (proc(5)). One that has ended, or that lives where this process
- * cannot see it, has 0 and false. Thread: any. */
+/* Fields of /proc/PID/status; see proc(5). The result is 0 or false for a process that has exited
+ * or is not visible from here. Thread: any. */
 #ifndef ALX_FUSE_PROC_H
 #define ALX_FUSE_PROC_H
 
@@ -7,9 +7,10 @@
 #include <sys/types.h>
 
 pid_t proc_process_of(pid_t thread);
-/* Has it crashed? Then its threads wait for each other, whether a core is written or not, and none has died. */
+/* Return true if @process has crashed. Its threads then wait for each other, whether or not a core
+ * is written, and none has exited yet. */
 bool proc_is_dumping(pid_t process);
-/* Will it die as soon as it leaves the kernel? */
+/* Return true if @thread will die as soon as it leaves the kernel. */
 bool proc_is_killed(pid_t thread);
 
 #endif

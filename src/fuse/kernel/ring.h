@@ -1,13 +1,13 @@
-/* Requests over io_uring: Linux 6.14 and later, where the kernel's parameter fuse.enable_uring is on.
- * The facts are the kernel's own interface, <linux/fuse.h> and its fuse-io-uring.rst.
+/* FUSE over io_uring: Linux 6.14 and later, with the kernel parameter fuse.enable_uring. Sources:
+ * <linux/fuse.h> and the kernel's fuse-io-uring.rst.
  *
- * The kernel has a queue for each processor. A thread that is bound to the processor waits there, so
- * a request costs two switches on one processor and wakes no other. Each thread has one place in its
- * queue, where the request and then the answer lies, and a ring of its own: an operation that waits
- * for something holds up nobody, since a thread is added when all others of the processor may wait,
- * too. They stay: a place cannot be given back.
+ * The kernel has one queue per processor, served by threads bound to that processor. A request
+ * therefore costs two context switches on one processor and wakes no other. Each thread has its own
+ * ring, and one queue slot that holds the request and then the reply. A thread is added when all
+ * threads of a processor may block, so a slow operation delays no other. Threads stay until the
+ * unmount, because a slot cannot be unregistered.
  *
- * Forgets, interrupts and the first request of a mount still come through /dev/fuse. */
+ * FORGET, INTERRUPT and INIT still arrive through /dev/fuse. */
 #ifndef ALX_FUSE_RING_H
 #define ALX_FUSE_RING_H
 
@@ -21,36 +21,37 @@
 struct ring;
 
 struct ring_options {
-    size_t payload_bytes; /* the largest there will be, either way: agreed on with the kernel */
-    unsigned threads_max; /* each processor has one in any case */
-    int stop_fd;          /* borrowed; readable once the threads shall end */
-    /* On a thread of the ring: run the operation, which answers before it returns. */
+    size_t payload_bytes; /* negotiated maximum for requests and replies */
+    unsigned threads_max; /* each processor gets one regardless */
+    int stop_fd;          /* borrowed; becomes readable when the threads must exit */
+    /* Run the operation on a ring thread. It must reply before it returns. */
     void (*serve)(void *context, const struct fuse_buf *request);
-    /* The kernel closed the connection, or it broke: on each thread. */
+    /* Called on each thread when the connection is closed or fails. */
     void (*ended)(void *context);
     void *context;
 };
 
-/* Make a thread for each processor, before the kernel is told that there will be any: then it sends
- * nothing until it has a place for each. Any error: this system does not let us. */
+/* Create one thread per processor. Call it before accepting io_uring in the INIT reply: after that,
+ * the kernel sends nothing until each queue has a slot. Any error means that io_uring cannot be
+ * used on this system. */
 ALX_MUST_USE enum alx_code ring_new(const struct ring_options *options, struct ring **out_ring,
                                     struct alx_error *err);
-/* The kernel was told. @fuse_fd: borrowed. */
+/* Register the slots, after the INIT reply was sent. @fuse_fd is borrowed. */
 void ring_start(struct ring *ring, int fuse_fd);
-/* Wait for the threads; @stop_fd is readable. Nothing comes from the kernel after that. */
+/* Join the threads. @stop_fd must be readable. No request arrives afterwards. */
 void ring_stop(struct ring *ring);
-/* After that. NULL is a no-op, as it is for ring_stop(). */
+/* Call after ring_stop(). Both accept NULL. */
 void ring_free(struct ring *ring);
 
-/* --- On a thread of the ring; on others these do nothing --- */
+/* --- For ring threads; no-ops on other threads --- */
 
-/* Is this one? */
+/* Return true on a ring thread. */
 bool ring_serves_here(void);
-/* The operation may wait for somebody. */
+/* Announce that the current operation may block. */
 void ring_may_wait(void);
-/* Take the answer to this thread's request. 0: it is none. */
+/* Store the reply to this thread's request and return its size. Return 0 for any other message. */
 size_t ring_answer(const struct iovec *iov, int count);
-/* Where an answer of @bytes can be made without being copied once more; NULL: nowhere. */
+/* Return a buffer in which a reply of @bytes can be built without a further copy, or NULL. */
 void *ring_answer_place(size_t bytes);
 
 #endif

@@ -1,10 +1,11 @@
-/* Happy path: session_mount() mounts, session_start() starts run_thread(). One thread at a time reads a
- * request (read_request()). serve() calls its operation by way of libfuse, and write_reply() answers the
- * kernel. An operation that may wait has another thread read on meanwhile (pass_on()).
+/* session_mount() mounts, and session_start() starts run_thread(). One thread at a time, the
+ * reader, reads a request (read_request()). serve() dispatches it through libfuse, and
+ * write_reply() sends the reply. If an operation may block, another thread becomes the reader
+ * (hand_over_reading()).
  *
- * libfuse parses requests and builds replies; the loop, and what goes over the descriptor, are
- * ours (fuse_session_custom_io). The descriptor is non-blocking: the reader tries, polls a while
- * when requests come thick, then sleeps in poll(2). */
+ * libfuse parses requests and builds replies; the loop and the descriptor I/O are ours
+ * (fuse_session_custom_io). The descriptor is non-blocking: under load the reader spins briefly
+ * before it sleeps in poll(2). */
 #include "fuse/kernel/session.h"
 
 #include <errno.h>
@@ -34,23 +35,23 @@
 #define IDLE_THREADS_MAX 10u
 #define IDLE_MS 10000u
 #define STACK_BYTES (512u << 10)
-#define SPIN_NS 60000u /* longest wait without sleeping */
+#define SPIN_NS 60000u /* longest spin before sleeping */
 #define HOT_MAX 16u
-#define BRIEF_NS 1000000 /* an operation that waits longer does not hold the reading */
-/* Several callers are at work when a request is there so soon after an answer, and not of him who was answered. He can
- * have come back by then only where his waking has put us off the processor. */
+#define HANDOVER_NS 1000000 /* an operation that blocks longer loses the reader role */
+/* Several callers are active if a request from another thread arrives this soon after a reply. The
+ * same thread can be back that soon only if its wakeup preempted us. */
 #define OTHERS_NS 4000u
-#define OTHERS_KEEP_NS 5000000u /* how long we count on them */
+#define OTHERS_KEEP_NS 5000000u /* how long to assume that they stay active */
 #define WATCH_QUIET 100u
-/* Any signal that a program handles interrupts its request, which no local file system lets it feel.
- * So an interrupt counts when the operation still goes on after this time. */
-#define PATIENCE_NS 1000000000u
-/* What must be finished gives up all the same, and loses what was written: on the ring, whose callers
- * cannot be answered before the end, and when the mount goes down. */
-#define LAST_PATIENCE_NS 10000000000u
-#define GOING_DOWN_NS 300000000000u
-#define FORGETTERS 2u
-#define FORGETTING_MAX 10000u
+/* Any handled signal interrupts a FUSE request, which never happens on a local file system. So an
+ * interrupt takes effect only if the operation still runs after this delay. */
+#define INTERRUPT_DELAY_NS 1000000000u
+/* Limits after which even a must-finish operation gives up and loses written data: on the ring,
+ * which cannot reply early, and during shutdown. */
+#define RING_FINISH_MAX_NS 10000000000u
+#define SHUTDOWN_FINISH_MAX_NS 300000000000u
+#define INVALIDATE_THREADS 2u
+#define INVALIDATE_QUEUE_MAX 10000u
 #define NOTIFY_INVAL_ENTRY 3 /* <linux/fuse.h> */
 #define EXPIRE_ONLY 1u
 
@@ -58,51 +59,51 @@ struct session {
     struct fuse_session *fuse;
     struct handshake handshake;
     struct passthrough passthrough;
-    struct ring *ring;      /* NULL: all requests are read from the descriptor */
-    struct pool *forgetter; /* of it: has the kernel drop pages */
-    bool for_others;        /* allow_other or allow_root */
+    struct ring *ring;            /* NULL: all requests are read from the descriptor */
+    struct pool *invalidate_pool; /* with the ring: invalidates the kernel's pages */
+    bool for_others;              /* allow_other or allow_root */
     bool may_pass_through, may_use_ring;
     bool may_spin;
     _Atomic bool maps_direct; /* session_maps_direct() */
     void (*served)(void *context, const struct session_served *served);
-    int stop_fd; /* an eventfd: readable once the session shall end */
-    /* Of the reader alone. */
-    unsigned hot;             /* how sure we are that the next request comes soon */
-    uint64_t answered_ns;     /* when it last answered somebody who waited */
-    pid_t answered;           /* and whom; 0: he cannot be seen from here */
-    uint64_t others_until_ns; /* several callers are at work */
+    int stop_fd; /* eventfd; becomes readable when the session must end */
+    /* Used by the reader only. */
+    unsigned hot;             /* confidence that the next request comes soon */
+    uint64_t replied_ns;      /* time of the last reply to a waiting caller */
+    pid_t replied_to;         /* that caller; 0: in another PID namespace */
+    uint64_t others_until_ns; /* several callers are active until then */
     pthread_mutex_t lock;
-    pthread_cond_t wake;     /* reading is free, or the session ends */
-    pthread_cond_t gone;     /* a thread ended */
-    pthread_cond_t agreed;   /* as it says next, or the session ended */
-    bool has_agreed;         /* the kernel has taken the answer to its first request */
-    bool reading;            /* some thread is the reader */
-    _Atomic uint64_t turn;   /* of reading: a thread is the reader while it is its turn */
-    uint64_t waits_since_ns; /* the reader is in an operation that may wait; 0: it is not */
-    pthread_cond_t watch;    /* the watcher sleeps */
-    bool watching;           /* it does not */
+    pthread_cond_t wake;         /* the reader role is free, or the session ends */
+    pthread_cond_t gone;         /* a thread ended */
+    pthread_cond_t agreed;       /* has_agreed was set, or the session ended */
+    bool has_agreed;             /* the INIT reply was sent */
+    bool reading;                /* some thread is the reader */
+    _Atomic uint64_t generation; /* a thread is the reader while my_generation equals it */
+    uint64_t waits_since_ns;     /* since when the reader may be blocked; 0: it is not */
+    pthread_cond_t watch;        /* the watcher sleeps on it */
+    bool watching;               /* the watcher is not sleeping indefinitely */
     pthread_t watcher;
     bool watched; /* the watcher was started */
     bool ended;
     unsigned threads, idle, threads_max, idle_max;
-    /* Each thread that ends joins the one that ended before it, session_drain() the last. libfuse
-     * keeps something of each thread, which must be gone before the session is. */
+    /* Each exiting thread joins the previous one, and session_drain() joins the last. libfuse has
+     * thread-local state that must be destroyed before the session. */
     pthread_t last_gone;
     bool has_gone;
     void (*on_end)(void *context);
     void *context;
 };
 
-static _Thread_local uint64_t my_turn; /* 0: never the reader */
+static _Thread_local uint64_t my_generation; /* 0: never the reader */
 static _Thread_local fuse_req_t current_request;
-static _Thread_local uint64_t interrupted_ns; /* since when we know of it; 0: it was not */
-static _Thread_local pid_t ring_caller;       /* who waits for this thread of the ring; 0: nobody */
-static _Thread_local uint64_t caller_seen_ns; /* when he was last taken to be alive; 0: not yet */
+static _Thread_local uint64_t interrupted_ns; /* when the interrupt was seen; 0: none */
+static _Thread_local pid_t ring_caller;       /* thread waiting for this ring thread; 0: none */
+static _Thread_local uint64_t caller_seen_ns; /* last liveness check of ring_caller; 0: none yet */
 static _Thread_local uint64_t give_up_ns;     /* session_give_up_after(); 0: never */
-static _Thread_local unsigned must_finish;    /* how often it was said */
+static _Thread_local unsigned must_finish;    /* nesting depth of session_must_finish() */
 static _Thread_local int64_t written_bytes;
-static _Thread_local bool was_answered;
-static _Atomic uint64_t going_down_ns; /* since when; 0: it is not */
+static _Thread_local bool has_replied;
+static _Atomic uint64_t shutdown_ns; /* start of the shutdown; 0: running */
 
 static uint64_t now_ns(void)
 {
@@ -129,7 +130,7 @@ void session_set_request(fuse_req_t request)
     if (request != current_request || request == NULL) {
         current_request = request;
         interrupted_ns = 0;
-        was_answered = false;
+        has_replied = false;
     }
 }
 
@@ -147,21 +148,21 @@ void session_may_give_up(void)
 
 bool session_was_answered(void)
 {
-    return was_answered;
+    return has_replied;
 }
 
-static void answer_early(void)
+static void reply_early(void)
 {
     if (written_bytes >= 0) {
         (void)fuse_reply_write(current_request, (size_t)written_bytes);
     } else {
         (void)fuse_reply_err(current_request, EINTR);
     }
-    was_answered = true;
+    has_replied = true;
 }
 
-/* An interrupt that overtakes a request on its way to the ring is lost, and the kernel sends no second one. So an
- * operation that takes long looks by itself whether its caller was killed. */
+/* Return true if the caller was killed. An interrupt that overtakes its request on the way to the
+ * ring is lost and not resent, so long operations must check for themselves. */
 static bool is_caller_killed(void)
 {
     if (ring_caller == 0) {
@@ -170,58 +171,58 @@ static bool is_caller_killed(void)
     if (caller_seen_ns == 0) {
         caller_seen_ns = now_ns();
     }
-    if (now_ns() - caller_seen_ns < PATIENCE_NS) {
+    if (now_ns() - caller_seen_ns < INTERRUPT_DELAY_NS) {
         return false;
     }
     caller_seen_ns = now_ns();
     return proc_is_killed(ring_caller);
 }
 
-static bool is_interrupted_for(uint64_t patience_ns)
+static bool is_interrupted_for(uint64_t timeout_ns)
 {
-    if (interrupted_ns == 0 && current_request != NULL && !was_answered &&
+    if (interrupted_ns == 0 && current_request != NULL && !has_replied &&
         (fuse_req_interrupted(current_request) != 0 || is_caller_killed())) {
         interrupted_ns = now_ns();
     }
-    return interrupted_ns != 0 && now_ns() - interrupted_ns >= patience_ns;
+    return interrupted_ns != 0 && now_ns() - interrupted_ns >= timeout_ns;
 }
 
-void session_give_up_after(uint64_t patience_ns)
+void session_give_up_after(uint64_t timeout_ns)
 {
-    give_up_ns = patience_ns == 0 ? 0 : now_ns() + patience_ns;
+    give_up_ns = timeout_ns == 0 ? 0 : now_ns() + timeout_ns;
 }
 
 bool session_interrupted(void)
 {
-    uint64_t down_ns = atomic_load(&going_down_ns);
+    uint64_t down_ns = atomic_load(&shutdown_ns);
 
-    if (down_ns != 0 && (must_finish == 0 || now_ns() - down_ns >= GOING_DOWN_NS)) {
+    if (down_ns != 0 && (must_finish == 0 || now_ns() - down_ns >= SHUTDOWN_FINISH_MAX_NS)) {
         return true;
     }
     if (give_up_ns != 0 && now_ns() >= give_up_ns) {
         return true;
     }
-    if (!is_interrupted_for(PATIENCE_NS)) {
+    if (!is_interrupted_for(INTERRUPT_DELAY_NS)) {
         return false;
     }
     if (must_finish == 0) {
         return true;
     }
     if (ring_serves_here()) {
-        return is_interrupted_for(LAST_PATIENCE_NS);
+        return is_interrupted_for(RING_FINISH_MAX_NS);
     }
-    if (!was_answered) {
-        answer_early();
+    if (!has_replied) {
+        reply_early();
     }
     return false;
 }
 
 static void end_session(void *context);
-static void serve_from_ring(void *context, const struct fuse_buf *request);
+static void serve_ring_request(void *context, const struct fuse_buf *request);
 
 /* --- The descriptor --- */
 
-/* Learns from each wait whether polling would have been worth it. */
+/* Record whether spinning would have paid off for this wait. */
 static void note_wait(struct session *session, uint64_t waited_ns)
 {
     if (waited_ns > SPIN_NS) {
@@ -248,8 +249,8 @@ static ssize_t read_request(int fd, void *buffer, size_t bytes, void *userdata)
             return got;
         }
         if (errno != EAGAIN) {
-            /* An unmount while requests were under way aborts the connection: libfuse's word for
-             * both ends is ENODEV. */
+            /* An unmount with requests in flight aborts the connection. libfuse expects ENODEV for
+             * that too. */
             errno = errno == ECONNABORTED ? ENODEV : errno;
             return -1;
         }
@@ -263,16 +264,16 @@ static ssize_t read_request(int fd, void *buffer, size_t bytes, void *userdata)
         struct pollfd ready[] = {{.fd = fd, .events = POLLIN},
                                  {.fd = session->stop_fd, .events = POLLIN}};
 
-        (void)poll(ready, 2, -1); /* on EINTR and hang-up the read(2) tells */
+        (void)poll(ready, 2, -1); /* the next read(2) handles EINTR and hang-up */
         if (ready[1].revents != 0) {
-            errno = ENODEV; /* as if it were unmounted */
+            errno = ENODEV; /* as if unmounted */
             return -1;
         }
     }
 }
 
-/* What we take of what the kernel offers. */
-static uint32_t choose(struct session *session, const struct handshake_terms *terms)
+/* Return the offered features that we accept. */
+static uint32_t choose_features(struct session *session, const struct handshake_terms *terms)
 {
     uint32_t accepted = terms->offered & HANDSHAKE_DIRECT_MMAP;
 
@@ -286,13 +287,13 @@ static uint32_t choose(struct session *session, const struct handshake_terms *te
         struct ring_options options = {.payload_bytes = terms->payload_bytes,
                                        .threads_max = session->threads_max,
                                        .stop_fd = session->stop_fd,
-                                       .serve = serve_from_ring,
+                                       .serve = serve_ring_request,
                                        .ended = end_session,
                                        .context = session};
         struct alx_error err;
 
-        if (pool_new("fuse-forget", FORGETTERS, FORGETTING_MAX, &session->forgetter, &err) ==
-                ALX_OK &&
+        if (pool_new("fuse-forget", INVALIDATE_THREADS, INVALIDATE_QUEUE_MAX,
+                     &session->invalidate_pool, &err) == ALX_OK &&
             ring_new(&options, &session->ring, &err) == ALX_OK) {
             accepted |= HANDSHAKE_RING;
         } else {
@@ -317,7 +318,7 @@ static ssize_t write_reply(int fd, struct iovec *iov, int count, void *userdata)
     if (!handshake_is_answer(&session->handshake, iov, count, &terms)) {
         return writev(fd, iov, count);
     }
-    accepted = choose(session, &terms);
+    accepted = choose_features(session, &terms);
     handshake_accept(iov, accepted, body);
     atomic_store(&session->passthrough.active, (accepted & HANDSHAKE_PASSTHROUGH) != 0);
     atomic_store(&session->maps_direct, (accepted & HANDSHAKE_DIRECT_MMAP) != 0);
@@ -354,44 +355,45 @@ void session_lengthen(struct session *session, fuse_ino_t ino, uint64_t length_b
     struct fuse_bufvec data = FUSE_BUFVEC_INIT(1);
 
     data.buf[0].mem = &last;
-    /* It may not know the inode any more. */
+    /* The kernel may have forgotten the inode. */
     (void)fuse_lowlevel_notify_store(session->fuse, ino, (off_t)length_bytes - 1, &data,
                                      FUSE_BUF_NO_SPLICE);
 }
 
-struct forgetting {
+struct invalidation {
     struct pool_job job;
     struct session *session;
     fuse_ino_t ino;
 };
 
-static void forget_pages(struct pool_job *job)
+static void run_invalidation(struct pool_job *job)
 {
-    struct forgetting *forgetting = container_of(job, struct forgetting, job);
+    struct invalidation *invalidation = container_of(job, struct invalidation, job);
 
-    session_forget_pages(forgetting->session, forgetting->ino);
-    free(forgetting);
+    session_forget_pages(invalidation->session, invalidation->ino);
+    free(invalidation);
 }
 
 void session_forget_answered_pages(struct session *session, fuse_ino_t ino)
 {
-    struct forgetting *forgetting;
+    struct invalidation *invalidation;
     struct alx_error err;
 
     if (!ring_serves_here()) {
         session_forget_pages(session, ino);
         return;
     }
-    /* Here the answer leaves only when the operation returns. Until then the kernel would wait for the pages,
-     * and we for the kernel. */
-    forgetting = malloc(sizeof(*forgetting));
-    if (forgetting == NULL) {
+    /* On the ring, the reply is sent only when the operation returns. Invalidating here would
+     * deadlock on the pages that the request has locked. */
+    invalidation = malloc(sizeof(*invalidation));
+    if (invalidation == NULL) {
         LOG_WARN("event=pages_kept ino=%llu error=\"out of memory\"", (unsigned long long)ino);
         return;
     }
-    *forgetting = (struct forgetting){.job.run = forget_pages, .session = session, .ino = ino};
-    if (pool_submit(session->forgetter, &forgetting->job, &err) != ALX_OK) {
-        free(forgetting);
+    *invalidation =
+        (struct invalidation){.job.run = run_invalidation, .session = session, .ino = ino};
+    if (pool_submit(session->invalidate_pool, &invalidation->job, &err) != ALX_OK) {
+        free(invalidation);
         LOG_WARN("event=pages_kept ino=%llu error=\"%s\"", (unsigned long long)ino, err.message);
     }
 }
@@ -403,7 +405,7 @@ void session_forget_name(struct session *session, fuse_ino_t directory, const ch
 
 void session_expire_name(struct session *session, fuse_ino_t directory, const char *name)
 {
-    /* fuse_out_header, fuse_notify_inval_entry_out. Before Linux 6.2 the flag means nothing. */
+    /* fuse_out_header, fuse_notify_inval_entry_out. Linux before 6.2 ignores the flag. */
     struct {
         uint32_t length;
         int32_t code;
@@ -417,14 +419,14 @@ void session_expire_name(struct session *session, fuse_ino_t directory, const ch
                                 {(char *)(uintptr_t)name, head.name_bytes + 1}};
 
     head.length = (uint32_t)(iov[0].iov_len + iov[1].iov_len);
-    (void)!writev(fuse_session_fd(session->fuse), iov, 2); /* it may not know the name any more */
+    (void)!writev(fuse_session_fd(session->fuse), iov, 2); /* the name may no longer be cached */
 }
 
 /* --- Threads --- */
 
 static void *run_thread(void *arg);
 
-/* Under the lock. */
+/* The caller holds the lock. */
 static bool add_thread(struct session *session)
 {
     pthread_attr_t attributes;
@@ -441,26 +443,27 @@ static bool add_thread(struct session *session)
 
 static bool is_reader(const struct session *session)
 {
-    return my_turn != 0 && my_turn == atomic_load_explicit(&session->turn, memory_order_relaxed);
+    return my_generation != 0 &&
+           my_generation == atomic_load_explicit(&session->generation, memory_order_relaxed);
 }
 
-/* Under the lock: another thread shall read from now on. */
-static void pass_on(struct session *session, uint64_t at_ns)
+/* Pass the reader role to another thread. The caller holds the lock. */
+static void hand_over_reading(struct session *session, uint64_t at_ns)
 {
     if (session->idle == 0 && (session->threads >= session->threads_max || !add_thread(session))) {
-        /* All threads wait for something: requests queue in the kernel until one is done, which
-         * every operation is within its time limit. The watcher tries again. */
+        /* All threads are blocked. Requests queue in the kernel until an operation finishes; each
+         * has a time limit. The watcher retries. */
         session->waits_since_ns = at_ns;
         return;
     }
     session->waits_since_ns = 0;
     session->reading = false;
-    atomic_fetch_add(&session->turn, 1);
+    atomic_fetch_add(&session->generation, 1);
     (void)pthread_cond_signal(&session->wake);
 }
 
-/* The reader keeps the reading while others are not at work; the watcher takes it when this takes
- * long. */
+/* Hand over the reader role at once only if other callers are active. Otherwise the watcher does so
+ * if the wait gets long. */
 static void may_wait(struct session *session, bool briefly)
 {
     ring_may_wait();
@@ -472,7 +475,7 @@ static void may_wait(struct session *session, bool briefly)
         uint64_t at_ns = now_ns();
 
         if (!briefly && at_ns < session->others_until_ns) {
-            pass_on(session, at_ns);
+            hand_over_reading(session, at_ns);
         } else {
             session->waits_since_ns = at_ns;
         }
@@ -493,8 +496,8 @@ void session_may_wait_briefly(struct session *session)
     may_wait(session, true);
 }
 
-/* Takes the reading from a thread whose operation waits too long. Sleeps for good when nothing was
- * begun for a while. */
+/* Take the reader role from a thread that blocks too long. Sleep indefinitely after a quiet
+ * period. */
 static void *watch(void *arg)
 {
     struct session *session = arg;
@@ -511,19 +514,19 @@ static void *watch(void *arg)
             session->watching = true;
             quiet = 0;
         }
-        (void)cond_wait_until(&session->watch, &session->lock, now_ns() + BRIEF_NS);
+        (void)cond_wait_until(&session->watch, &session->lock, now_ns() + HANDOVER_NS);
         since_ns = session->waits_since_ns;
         quiet = since_ns == 0 ? quiet + 1 : 0;
-        if (since_ns != 0 && now_ns() - since_ns > BRIEF_NS && session->reading) {
-            pass_on(session, since_ns);
+        if (since_ns != 0 && now_ns() - since_ns > HANDOVER_NS && session->reading) {
+            hand_over_reading(session, since_ns);
         }
     }
     (void)pthread_mutex_unlock(&session->lock);
     return NULL;
 }
 
-/* Become the reader. False: this thread is not needed any more, or the session ended. */
-static bool take_reading(struct session *session)
+/* Become the reader. Return false if this thread is surplus or the session has ended. */
+static bool become_reader(struct session *session)
 {
     bool taken = false;
 
@@ -540,7 +543,7 @@ static bool take_reading(struct session *session)
     if (!session->reading && !session->ended) {
         session->reading = true;
         session->waits_since_ns = 0;
-        my_turn = atomic_fetch_add(&session->turn, 1) + 1;
+        my_generation = atomic_fetch_add(&session->generation, 1) + 1;
         taken = true;
     }
     (void)pthread_mutex_unlock(&session->lock);
@@ -613,14 +616,14 @@ enum {
     OPCODE_BATCH_FORGET = 42,
 };
 
-/* Nobody waits for the answer. */
+/* Return true if no caller waits for the reply. */
 static bool is_one_way(uint32_t opcode)
 {
     return opcode == OPCODE_FORGET || opcode == OPCODE_RELEASE || opcode == OPCODE_RELEASEDIR ||
            opcode == OPCODE_INTERRUPT || opcode == OPCODE_BATCH_FORGET;
 }
 
-/* Operations that say by themselves when they may wait; the others may from the start. */
+/* Return true if the operation itself announces when it may block. Others may from the start. */
 static bool is_cheap(uint32_t opcode)
 {
     return is_one_way(opcode) || opcode == OPCODE_LOOKUP || opcode == OPCODE_GETATTR ||
@@ -629,10 +632,10 @@ static bool is_cheap(uint32_t opcode)
            opcode == OPCODE_SETATTR || opcode == OPCODE_IOCTL;
 }
 
-/* From now on this thread works for the request, also where it asks servers. */
-static void process(struct session *session, const struct fuse_buf *buffer)
+/* Run the operation under a new trace request id, which also tags its RPCs. */
+static void process_request(struct session *session, const struct fuse_buf *buffer)
 {
-    /* Taken now: on the ring the answer comes to where the request is. */
+    /* Copy these first: on the ring, the reply overwrites the request. */
     struct session_served served = {.opcode = opcode_of(buffer), .ino = ino_of(buffer)};
     uint64_t began_ns = now_ns();
 
@@ -646,21 +649,21 @@ static void process(struct session *session, const struct fuse_buf *buffer)
     (void)trace_set_request(0);
 }
 
-static void serve_from_ring(void *context, const struct fuse_buf *request)
+static void serve_ring_request(void *context, const struct fuse_buf *request)
 {
     uint32_t opcode = opcode_of(request);
 
     if (!is_cheap(opcode)) {
         ring_may_wait();
     }
-    /* What the kernel writes back of a mapping is not its caller's alone. */
+    /* The writeback of a mapping concerns more than its caller. */
     ring_caller = is_one_way(opcode) || opcode == OPCODE_WRITE ? 0 : caller_of(request);
     caller_seen_ns = 0;
-    process(context, request);
+    process_request(context, request);
     session_set_request(NULL);
 }
 
-/* One request, read just now by this thread as the reader. */
+/* Serve one request that this thread has just read as the reader. */
 static void serve(struct session *session, const struct fuse_buf *buffer)
 {
     uint32_t opcode = opcode_of(buffer);
@@ -668,20 +671,20 @@ static void serve(struct session *session, const struct fuse_buf *buffer)
     pid_t caller = caller_of(buffer);
     uint64_t at_ns = now_ns();
 
-    if (!one_way && at_ns - session->answered_ns < OTHERS_NS &&
-        (caller == 0 || caller != session->answered)) {
+    if (!one_way && at_ns - session->replied_ns < OTHERS_NS &&
+        (caller == 0 || caller != session->replied_to)) {
         session->others_until_ns = at_ns + OTHERS_KEEP_NS;
     }
     if (!is_cheap(opcode)) {
         session_may_wait(session);
     }
-    process(session, buffer);
+    process_request(session, buffer);
     session_set_request(NULL);
     (void)pthread_mutex_lock(&session->lock);
-    if (is_reader(session)) { /* still */
+    if (is_reader(session)) { /* the role was not handed over */
         session->waits_since_ns = 0;
-        session->answered_ns = one_way ? session->answered_ns : now_ns();
-        session->answered = one_way ? session->answered : caller;
+        session->replied_ns = one_way ? session->replied_ns : now_ns();
+        session->replied_to = one_way ? session->replied_to : caller;
     }
     (void)pthread_mutex_unlock(&session->lock);
 }
@@ -694,7 +697,7 @@ static void *run_thread(void *arg)
     bool has_before;
 
     (void)pthread_setname_np(pthread_self(), "fuse");
-    while (take_reading(session)) {
+    while (become_reader(session)) {
         while (is_reader(session)) {
             int got = fuse_session_receive_buf(session->fuse, &buffer);
 
@@ -705,7 +708,7 @@ static void *run_thread(void *arg)
                 if (got < 0 && got != -ENODEV) {
                     LOG_ERROR("event=fuse_read_failed error=\"%s\" action=unmount", strerror(-got));
                 }
-                my_turn = 0;
+                my_generation = 0;
                 end_session(session);
                 break;
             }
@@ -727,7 +730,7 @@ static void *run_thread(void *arg)
     return NULL;
 }
 
-/* --- Life --- */
+/* --- Lifecycle --- */
 
 enum alx_code session_new(const struct session_options *options,
                           const struct fuse_lowlevel_ops *ops, void *context,
@@ -769,7 +772,7 @@ enum alx_code session_new(const struct session_options *options,
         return alx_fail(err, ALX_INVALID_ARGUMENT, "mount options \"%s\" are not understood",
                         options->mount_options);
     }
-    atomic_store(&going_down_ns, 0);
+    atomic_store(&shutdown_ns, 0);
     *out_session = session;
     return ALX_OK;
 }
@@ -798,7 +801,7 @@ enum alx_code session_mount(struct session *session, const char *mount_point, st
     if (fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) | O_NONBLOCK) != 0 ||
         fuse_session_custom_io(session->fuse, &io, fd) != 0) {
         fuse_session_unmount(session->fuse);
-        return alx_fail(err, ALX_INTERNAL, "libfuse does not take our reader of requests");
+        return alx_fail(err, ALX_INTERNAL, "libfuse rejected the custom I/O callbacks");
     }
     return ALX_OK;
 }
@@ -824,7 +827,7 @@ void session_go_down(void)
 {
     uint64_t not_yet = 0;
 
-    (void)atomic_compare_exchange_strong(&going_down_ns, &not_yet, now_ns());
+    (void)atomic_compare_exchange_strong(&shutdown_ns, &not_yet, now_ns());
 }
 
 void session_drain(struct session *session)
@@ -833,7 +836,7 @@ void session_drain(struct session *session)
         return;
     }
     session_go_down();
-    pool_close(session->forgetter); /* it waits for operations */
+    pool_close(session->invalidate_pool); /* its jobs wait for running operations */
     (void)eventfd_write(session->stop_fd, 1);
     (void)pthread_mutex_lock(&session->lock);
     session->ended = true;
@@ -859,10 +862,10 @@ void session_free(struct session *session)
     if (session == NULL) {
         return;
     }
-    /* Not fuse_session_unmount(): it would take away whatever is at the mount point by now. */
+    /* Skip fuse_session_unmount(): it would unmount whatever is at the mount point by now. */
     fuse_session_destroy(session->fuse);
     ring_free(session->ring);
-    pool_free(session->forgetter);
+    pool_free(session->invalidate_pool);
     (void)close(session->stop_fd);
     (void)pthread_cond_destroy(&session->watch);
     (void)pthread_cond_destroy(&session->gone);

@@ -19,22 +19,23 @@
 #include "fuse/kernel/proc.h"
 
 #define CONNECTIONS "/sys/fs/fuse/connections"
-#define STUCK_MS 1000 /* the threads of a killed process end within some ms */
-#define LOOK_MS 5000  /* for a crash, of which nobody tells */
+#define STUCK_MS 1000      /* the threads of a killed process exit within milliseconds */
+#define CRASH_POLL_MS 5000 /* interval of polling for a crash, which raises no event */
 
 void watchdog_start(const char *point)
 {
     char connection[16], served[16];
     struct statx status;
 
-    /* The device's number is the connection's. The process does not answer yet, so nothing may ask it. */
+    /* The minor device number is the connection number. Send no request: nothing serves them
+     * yet. */
     if (statx(AT_FDCWD, point, AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, 0, &status) != 0) {
-        LOG_WARN("event=no_rescuer point=%s error=\"%s\"", point, strerror(errno));
+        LOG_WARN("event=watchdog_unavailable point=%s error=\"%s\"", point, strerror(errno));
         return;
     }
     (void)snprintf(connection, sizeof(connection), "%u", status.stx_dev_minor);
     (void)snprintf(served, sizeof(served), "%d", (int)getpid());
-    /* Other threads run, so the child can do little but become another program. */
+    /* The process is multithreaded, so the child can do little but exec. */
     if (fork() == 0) {
         (void)execl("/proc/self/exe", WATCHDOG_NAME, connection, served, (char *)NULL);
         _exit(127);
@@ -50,11 +51,11 @@ static bool write_abort(const char *connection)
     (void)snprintf(path, sizeof(path), CONNECTIONS "/%s/abort", connection);
     fd = open(path, O_WRONLY | O_CLOEXEC);
     done = fd >= 0 && write(fd, "1", 1) == 1;
-    (void)close(fd); /* nothing is kept back */
+    (void)close(fd); /* the write was unbuffered */
     return done;
 }
 
-/* Where nobody has mounted fusectl, root does, seen by this process alone. */
+/* If fusectl is not mounted, root mounts it in a private mount namespace. */
 static bool abort_connection(const char *connection)
 {
     return write_abort(connection) ||
@@ -69,8 +70,8 @@ int watchdog_main(const char *connection, const char *served_pid)
     sigset_t all;
 
     (void)prctl(PR_SET_NAME, "fuse-rescuer");
-    closefrom(STDERR_FILENO + 1); /* the mount's device must not stay open here */
-    (void)sigfillset(&all);       /* it ends with the mount's process, not before */
+    closefrom(STDERR_FILENO + 1); /* /dev/fuse must not stay open here */
+    (void)sigfillset(&all);       /* do not exit before the mount process */
     (void)sigprocmask(SIG_BLOCK, &all, NULL);
     (void)sigemptyset(&all);
     (void)sigaddset(&all, SIGUSR1);
@@ -80,16 +81,16 @@ int watchdog_main(const char *connection, const char *served_pid)
         return 1;
     }
     if (getppid() != served) {
-        return 0; /* it has ended already, and its number may be another one's */
+        return 0; /* it has already exited, and its PID may be reused */
     }
-    /* The signal comes when the thread dies that began this process, the other event when all have. */
-    while (poll(events, 2, LOOK_MS) <= 0 && !proc_is_dumping(served)) {
+    /* The signal arrives when the parent thread dies, the pidfd event when all threads have. */
+    while (poll(events, 2, CRASH_POLL_MS) <= 0 && !proc_is_dumping(served)) {
     }
     if (poll(events, 1, STUCK_MS) == 0) {
         bool done = abort_connection(connection);
 
         LOG_WARN(
-            "event=mount_was_killed pid=%d connection=%s reason=\"it waits for who waits for it\" "
+            "event=mount_was_killed pid=%d connection=%s reason=\"deadlock with a waiting caller\" "
             "action=%s",
             (int)served, connection, done ? "abort" : "none: umount -f ends it");
     }

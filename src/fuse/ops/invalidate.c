@@ -10,12 +10,12 @@
 #define TRIES_MAX 50u
 #define PAUSE_NS 1000000
 #define SECOND_NS 1000000000u
-/* The kernel is told so long before trust ends, and longer for each name it may have to forget. With the most,
- * an answer of the master may still be half a second late. */
-#define AHEAD_NS 100000000u
-#define AHEAD_NAME_NS 5000u
-#define AHEAD_MAX_NS 500000000u
-#define RECALL_NS 400000000u /* twice that is less than the kernel remembers other files */
+/* Invalidate the kernel's caches this long before the master's guarantee ends, plus a margin per
+ * name. Even at the maximum, the master's reply may still be half a second late. */
+#define MARGIN_NS 100000000u
+#define MARGIN_NAME_NS 5000u
+#define MARGIN_MAX_NS 500000000u
+#define EXPIRE_ROUND_NS 400000000u /* under half the kernel's timeout for other files */
 
 struct invalidator {
     struct mount *mount;
@@ -24,13 +24,14 @@ struct invalidator {
     pthread_mutex_t lock;
     pthread_cond_t wake;
     bool stopping;
-    bool keeps;    /* the kernel remembers things for long */
-    bool entrusts; /* it does so for files that stay as they are: node_cache_long() */
-    bool recalls;  /* it has to forget those */
+    bool keeps;             /* the kernel caches everything with the long timeout */
+    bool caches_files_long; /* it does so for unchanging files: node_cache_long() */
+    bool must_expire_all;   /* those files must be invalidated */
     uint64_t until_ns;
 };
 
-/* Who asks for longer timeouts than we wait for wants to see changes late. */
+/* Return true if the timeouts exceed the time that a change waits for us. The user then accepts
+ * stale data. */
 static bool trusts_always(const struct mount *mount)
 {
     return mount->options.attr_timeout_ns > SECOND_NS ||
@@ -47,7 +48,7 @@ static bool kernel_keeps(const struct mount *mount)
     return mount->options.keeps && mount->kernel_opens;
 }
 
-static bool forget(void *context, fuse_ino_t ino)
+static bool invalidate_inode(void *context, fuse_ino_t ino)
 {
     const struct mount *mount = context;
 
@@ -55,11 +56,11 @@ static bool forget(void *context, fuse_ino_t ino)
            session_forget_attributes(mount->session, ino);
 }
 
-/* The kernel's answer that it does not know an inode has two reasons: it is dropping it, or it is about to
- * take in our answer to a look-up, which may be out of date. Either takes a moment. */
-static void invalidate(struct mount *mount, const char *path, bool below)
+/* Invalidate @path, retrying while the kernel does not know an inode. It is then either dropping
+ * the inode, or about to apply a lookup reply that may be stale. Both take only a moment. */
+static void invalidate_path(struct mount *mount, const char *path, bool below)
 {
-    const struct node_forgetter forgetter = {.forget = forget, .context = mount};
+    const struct node_forgetter forgetter = {.forget = invalidate_inode, .context = mount};
     const struct timespec pause = {.tv_nsec = PAUSE_NS};
 
     for (unsigned i = 0; !node_invalidate(mount->nodes, path, below, &forgetter) && i < TRIES_MAX;
@@ -71,16 +72,17 @@ static void invalidate(struct mount *mount, const char *path, bool below)
 void invalidator_follow_rename(struct mount *mount, const char *path, uint64_t since_ns)
 {
     if (node_missed_since(mount->nodes, since_ns)) {
-        invalidate(mount, path, true);
+        invalidate_path(mount, path, true);
     }
 }
 
-/* Who has the file open keeps it, and the next look-up gives another node. While it may be open here, or is
- * a directory that somebody may be in, calls by its old name could not be told from theirs: so the
- * kernel has to forget the name, too. That may wait for an operation in the directory above, and that
- * one for another mount which waits for us, until the trust of one of us is over: so it is only done
- * then. */
-static void part(struct mount *mount, struct node *node, const struct watch_change *change)
+/* Detach @node from its name. Existing opens keep it, and the next lookup gets a new node.
+ *
+ * If the file may be open here, or is a directory that may be in use, requests by the old name look
+ * like requests on the open inode. So the dentry is invalidated too, but only in that case. The
+ * invalidation may wait for an operation in the parent directory, which may wait for another mount
+ * that waits for us, until one mount's guarantee expires. */
+static void detach_node(struct mount *mount, struct node *node, const struct watch_change *change)
 {
     char name[LIMIT_NAME_BYTES + 1];
     struct node *directory;
@@ -111,9 +113,9 @@ static void part(struct mount *mount, struct node *node, const struct watch_chan
     node_unhold(mount->nodes, directory);
 }
 
-/* Where the kernel opens files by itself, it goes by the name as long as it remembers that. A read may have
- * parted the node from it before. */
-static void forget_kept_name(struct mount *mount, const char *path)
+/* With kernel_opens, the kernel uses a name for as long as it caches the dentry. Invalidate it by
+ * path, since a read may already have detached the node. */
+static void invalidate_cached_name(struct mount *mount, const char *path)
 {
     char name[LIMIT_NAME_BYTES + 1];
     fuse_ino_t directory;
@@ -123,9 +125,9 @@ static void forget_kept_name(struct mount *mount, const char *path)
     }
 }
 
-/* An fstat(2) or a read(2) here may have found out before the news came. Who opens the name now would join those who have the
- * old file open: open_replaced(). */
-static void forget_lost_name(struct mount *mount, const char *path)
+/* Invalidate the dentry of a node that an fstat(2) or read(2) detached before the invalidation
+ * arrived. Otherwise a new open would share the old file: see open_replaced(). */
+static void invalidate_detached_name(struct mount *mount, const char *path)
 {
     char name[LIMIT_NAME_BYTES + 1];
     fuse_ino_t directory;
@@ -139,25 +141,25 @@ static void forget_lost_name(struct mount *mount, const char *path)
     }
 }
 
-/* The kernel has to ask again for everything. */
-static void forget_all(struct mount *mount)
+/* Invalidate everything that the kernel has cached. */
+static void invalidate_all(struct mount *mount)
 {
     char name[LIMIT_NAME_BYTES + 1];
     fuse_ino_t directory;
     size_t at = 0;
 
-    invalidate(mount, "/", true);
+    invalidate_path(mount, "/", true);
     while (kernel_keeps(mount) && node_next_kept(mount->nodes, &at, &directory, name)) {
         session_expire_name(mount->session, directory, name);
     }
 }
 
-/* The master may refuse by now what it told before. */
-static void closed(struct invalidator *invalidator)
+/* Handle a change that may have revoked access to cached entries. */
+static void handle_revoked_access(struct invalidator *invalidator)
 {
     node_table_closed(invalidator->mount->nodes);
     (void)pthread_mutex_lock(&invalidator->lock);
-    invalidator->recalls = true;
+    invalidator->must_expire_all = true;
     (void)pthread_mutex_unlock(&invalidator->lock);
 }
 
@@ -167,39 +169,39 @@ static void changed(void *context, const struct watch_change *change)
     struct node *node = NULL;
 
     if (change == NULL) {
-        forget_all(mount);
+        invalidate_all(mount);
         return;
     }
-    /* The root has no name that the kernel could forget, and with it all below. */
+    /* The root has no dentry whose invalidation would drop the whole tree. */
     if (change->renamed && node_root_is_at(mount->nodes, change->path)) {
         open_files_hold(mount->opens, NULL);
-        forget_all(mount);
+        invalidate_all(mount);
         return;
     }
     if (change->renamed) {
         node = node_at(mount->nodes, change->path);
     }
-    invalidate(mount, change->path, change->below && change->renamed);
+    invalidate_path(mount, change->path, change->below && change->renamed);
     if (change->below && !change->renamed) {
-        closed(context);
+        handle_revoked_access(context);
     } else if (change->below) {
         open_files_hold(mount->opens, NULL);
     } else if (node != NULL) {
         open_files_hold(mount->opens, node);
     }
     if (node != NULL) {
-        part(mount, node, change);
+        detach_node(mount, node, change);
         node_unhold(mount->nodes, node);
     }
     if (change->renamed && mount->kernel_opens) {
-        forget_kept_name(mount, change->path);
+        invalidate_cached_name(mount, change->path);
     } else if (change->renamed) {
-        forget_lost_name(mount, change->path);
+        invalidate_detached_name(mount, change->path);
     }
 }
 
-/* Under the lock. */
-static void keep(struct invalidator *invalidator, bool keeps)
+/* The caller holds the lock. */
+static void set_long_timeout(struct invalidator *invalidator, bool keeps)
 {
     invalidator->keeps = keeps && kernel_keeps(invalidator->mount);
     node_table_keep(invalidator->mount->nodes, invalidator->keeps ? NODE_KERNEL_TRUSTS
@@ -207,12 +209,13 @@ static void keep(struct invalidator *invalidator, bool keeps)
                                                                   : NODE_TRUSTED_BRIEFLY);
 }
 
-/* Under the lock. */
-static void entrust(struct invalidator *invalidator, bool entrusts)
+/* The caller holds the lock. */
+static void set_long_file_timeout(struct invalidator *invalidator, bool caches_files_long)
 {
-    invalidator->recalls = invalidator->recalls || (invalidator->entrusts && !entrusts);
-    invalidator->entrusts = entrusts;
-    node_table_cache_long(invalidator->mount->nodes, entrusts);
+    invalidator->must_expire_all =
+        invalidator->must_expire_all || (invalidator->caches_files_long && !caches_files_long);
+    invalidator->caches_files_long = caches_files_long;
+    node_table_cache_long(invalidator->mount->nodes, caches_files_long);
 }
 
 static void trusted(void *context, uint64_t until_ns, bool may_keep)
@@ -221,13 +224,13 @@ static void trusted(void *context, uint64_t until_ns, bool may_keep)
     struct mount *mount = invalidator->mount;
     bool kept;
 
-    /* Where files are compared with their store when somebody asks, somebody has to. */
+    /* Metadata sync is triggered by requests, so the long timeout would suppress it. */
     may_keep = may_keep && conf_ms(mount->conf, CONF_ALLUXIO_USER_FILE_METADATA_SYNC_INTERVAL) < 0;
     (void)pthread_mutex_lock(&invalidator->lock);
     kept = invalidator->keeps;
-    keep(invalidator, mount->options.keeps && may_keep);
-    entrust(invalidator,
-            mount->options.keeps && may_keep && !mount->kernel_opens && mount->names_expire);
+    set_long_timeout(invalidator, mount->options.keeps && may_keep);
+    set_long_file_timeout(invalidator, mount->options.keeps && may_keep && !mount->kernel_opens &&
+                                           mount->names_expire);
     invalidator->until_ns = until_ns;
     node_table_trust(mount->nodes, trusts_always(mount) ? UINT64_MAX : until_ns);
     if (invalidator->keeps != kept) {
@@ -235,19 +238,20 @@ static void trusted(void *context, uint64_t until_ns, bool may_keep)
     }
     (void)pthread_mutex_unlock(&invalidator->lock);
     if (kept && !may_keep) {
-        forget_all(mount);
+        invalidate_all(mount);
     }
 }
 
-static uint64_t ahead_ns(const struct mount *mount)
+static uint64_t margin_ns(const struct mount *mount)
 {
-    uint64_t ns = AHEAD_NS + node_count(mount->nodes) * AHEAD_NAME_NS;
+    uint64_t ns = MARGIN_NS + node_count(mount->nodes) * MARGIN_NAME_NS;
 
-    return ns < AHEAD_MAX_NS ? ns : AHEAD_MAX_NS;
+    return ns < MARGIN_MAX_NS ? ns : MARGIN_MAX_NS;
 }
 
-/* Empties @inos. Attributes come first, since a name may wait for an operation in its directory. */
-static void recall(struct mount *mount, struct buf *inos)
+/* Invalidate @inos in the kernel and empty the buffer. Attributes come first, since a dentry may
+ * wait for an operation in its directory. */
+static void invalidate_expired(struct mount *mount, struct buf *inos)
 {
     const fuse_ino_t *first = (const void *)inos->data;
     size_t count = inos->length_bytes / sizeof(*first);
@@ -265,11 +269,12 @@ static void recall(struct mount *mount, struct buf *inos)
     buf_deinit(inos);
 }
 
-/* The kernel keeps what it was told for an hour, so it has to be told when trust ends. The thread of the watch
- * cannot do that: it waits for the master then, or for the kernel.
+/* Invalidate the kernel's one-hour caches when the master's guarantee ends. The watch thread cannot
+ * do that, because it is then blocked on the master or the kernel.
  *
- * What has lapsed is recalled one round later, when no answer about it is on its way to the kernel any more. Who has
- * changed it does not wait for that: he has told the kernel as much as it has to know at once. */
+ * Expired nodes are invalidated one round later, when no reply about them is in flight. The
+ * operation that changed a node does not wait for this: it has already given the kernel what it
+ * needs at once. */
 static void *guard(void *arg)
 {
     struct invalidator *invalidator = arg;
@@ -282,32 +287,32 @@ static void *guard(void *arg)
     (void)pthread_mutex_lock(&invalidator->lock);
     while (!invalidator->stopping) {
         uint64_t now_ns = clock_mono_ns(clock_real());
-        uint64_t end_ns = invalidator->keeps || invalidator->entrusts
-                              ? clock_elapsed(invalidator->until_ns, ahead_ns(mount))
+        uint64_t end_ns = invalidator->keeps || invalidator->caches_files_long
+                              ? clock_elapsed(invalidator->until_ns, margin_ns(mount))
                               : UINT64_MAX;
 
         if (now_ns >= end_ns && invalidator->keeps) {
-            keep(invalidator, false);
+            set_long_timeout(invalidator, false);
             node_table_trust(mount->nodes, 0);
             (void)pthread_mutex_unlock(&invalidator->lock);
-            (void)nanosleep(&pause, NULL); /* for answers that are on their way to the kernel */
-            forget_all(mount);
+            (void)nanosleep(&pause, NULL); /* let replies in flight reach the kernel */
+            invalidate_all(mount);
             (void)pthread_mutex_lock(&invalidator->lock);
         } else if (now_ns >= end_ns) {
-            entrust(invalidator, false);
-        } else if (invalidator->recalls) {
-            invalidator->recalls = false;
+            set_long_file_timeout(invalidator, false);
+        } else if (invalidator->must_expire_all) {
+            invalidator->must_expire_all = false;
             (void)pthread_mutex_unlock(&invalidator->lock);
             node_expire_all(mount->nodes);
             (void)nanosleep(&pause, NULL);
             node_take_expired(mount->nodes, &all);
-            recall(mount, &all);
+            invalidate_expired(mount, &all);
             (void)pthread_mutex_lock(&invalidator->lock);
         } else if (now_ns >= round_ns) {
             (void)pthread_mutex_unlock(&invalidator->lock);
-            recall(mount, &expired);
+            invalidate_expired(mount, &expired);
             node_take_expired(mount->nodes, &expired);
-            round_ns = clock_mono_ns(clock_real()) + RECALL_NS;
+            round_ns = clock_mono_ns(clock_real()) + EXPIRE_ROUND_NS;
             (void)pthread_mutex_lock(&invalidator->lock);
         } else {
             (void)cond_wait_until(&invalidator->wake, &invalidator->lock,
@@ -324,7 +329,8 @@ enum alx_code invalidator_start(struct mount *mount, struct alx_error *err)
     struct watch_listener listener = {.changed = changed, .trusted = trusted};
     struct invalidator *invalidator;
 
-    /* Without operation ids the master would tell us of our own changes, and have them wait for us. */
+    /* Without operation ids, the master would notify us of our own changes and make them wait for
+     * us. */
     if (!conf_bool(mount->conf, CONF_ALLUXIO_USER_FILE_INCLUDE_OPERATION_ID)) {
         return ALX_OK;
     }

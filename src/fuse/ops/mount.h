@@ -1,4 +1,4 @@
-/* One mount: what its operations share. */
+/* State shared by the operations of one mount. */
 #ifndef ALX_FUSE_MOUNT_H
 #define ALX_FUSE_MOUNT_H
 
@@ -22,27 +22,28 @@ struct mount {
     struct path_lock *paths;
     struct open_files *opens;
     struct writers *writers;
-    struct pool *lister; /* fetches listings ahead */
+    struct pool *lister; /* prefetches listings */
     struct dir_cookies *dir_cookies;
     struct prefetch *prefetch;
     struct invalidator *invalidator;
     struct outages outages;
     pthread_mutex_t directories_lock;
-    struct list_node directories; /* open ones */
+    struct list_node directories; /* open directories */
     struct mount_options options;
-    /* Files are open in the kernel alone: no open(2) and close(2) comes here, each read(2) finds its file
-     * itself, and nobody knows who has it open. Known from the first request on. */
+    /* The kernel opens files without OPEN and RELEASE requests. Each READ finds its file itself,
+     * and this process does not know which files are open. Set by INIT. */
     bool kernel_opens;
-    bool names_expire; /* session_expire_name() does as it says; known as early */
-    /* The kernel has let somebody into the root. It begins with a mode of 000 there, and throws an answer away that news
-     * overtake: then it refuses the caller. So until then it gets no news of the root, and may not remember its attributes. */
+    bool names_expire; /* the kernel supports session_expire_name(); set by INIT */
+    /* The kernel has let a caller into the root. It starts with mode 000 there, and discards a
+     * reply that an invalidation overtakes, which would deny that caller access. So until then the
+     * root is not invalidated, and its attributes are not cached. */
     _Atomic bool root_entered;
-    bool translate_owners; /* show a file's own owner */
-    pthread_t waiter;      /* the thread that ends the mount: a signal to it asks for that */
+    bool translate_owners; /* report each file's real owner */
+    pthread_t waiter;      /* signal this thread to end the mount */
     uid_t uid;             /* of the user that mounted */
     gid_t gid;
     pthread_mutex_t space_lock;
-    struct alx_space space; /* the newest answer for statfs */
+    struct alx_space space; /* cached statfs result */
     uint64_t space_until_ns;
 };
 

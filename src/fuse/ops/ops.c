@@ -1,4 +1,4 @@
-/* The table of operations, the agreement with the kernel, and what all operations share. */
+/* The operation table, INIT, and helpers shared by all operations. */
 #include "fuse/ops/ops.h"
 
 #include <errno.h>
@@ -73,7 +73,7 @@ static const char *opcode_name(uint32_t opcode)
 
 static void register_times(void)
 {
-    struct metric *all = metric_timer("Fuse.TotalCalls", "Requests of the kernel");
+    struct metric *all = metric_timer("Fuse.TotalCalls", "FUSE requests from the kernel");
 
     for (uint32_t opcode = 0; opcode < OPCODES; opcode++) {
         const struct metric_tag tags[] = {{"Operation", opcode_name(opcode)}, {NULL, NULL}};
@@ -84,7 +84,7 @@ static void register_times(void)
     }
 }
 
-/* Empty where it is gone. The request is answered, so the kernel may have forgotten its node. */
+/* Get the path of @ino, or "". The reply was already sent, so the node may be gone. */
 static void find_path(const struct mount *mount, fuse_ino_t ino, char out[PATH_BUFFER_BYTES])
 {
     struct node *node = ino != 0 ? node_look_up_again(mount->nodes, ino) : NULL;
@@ -123,27 +123,27 @@ void fuse_metrics_register(struct mount *mount)
     register_times();
 #define OPS_REGISTER(function, name)                                                               \
     fuse_metrics.errors[OP_##function] =                                                           \
-        metric_counter("Fuse." name "Failures", name " requests answered with an error");
+        metric_counter("Fuse." name "Failures", name " requests that failed");
     OPS_MAP(OPS_REGISTER)
 #undef OPS_REGISTER
     fuse_metrics.passthrough_opens =
-        metric_counter("Fuse.PassthroughOpens", "Opens whose data the kernel reads by itself");
+        metric_counter("Fuse.PassthroughOpens", "Opens in kernel passthrough");
     fuse_metrics.plain_opens =
         metric_counter("Fuse.PlainOpens", "Opens whose data go through this process");
     fuse_metrics.reused_opens =
-        metric_counter("Fuse.ReusedOpens", "Opens for which nobody was asked");
+        metric_counter("Fuse.ReusedOpens", "Opens served without contacting a server");
     fuse_metrics.bytes_read = metric_counter("Fuse.BytesRead", "Bytes read through this process");
     fuse_metrics.bytes_written =
         metric_counter("Fuse.BytesWritten", "Bytes written through this process");
     metric_gauge_fn("Fuse.KeptFiles", "Files kept open for the next open", read_kept, mount);
-    metric_gauge_fn("Fuse.CachedInodes", "Inodes the kernel knows of", read_nodes, mount);
+    metric_gauge_fn("Fuse.CachedInodes", "Inodes cached by the mount", read_nodes, mount);
     metric_gauge_fn("Fuse.PassthroughActive", "1 while kernel passthrough is in use",
                     read_passthrough, mount);
 }
 
-/* --- The agreement with the kernel --- */
+/* --- INIT --- */
 
-static void want(struct fuse_conn_info *connection, unsigned capability)
+static void request_capability(struct fuse_conn_info *connection, unsigned capability)
 {
     connection->want |= connection->capable & capability;
 }
@@ -152,23 +152,27 @@ static void op_init(void *userdata, struct fuse_conn_info *connection)
 {
     struct mount *mount = session_context(userdata);
 
-    want(connection, FUSE_CAP_ASYNC_READ | FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_PARALLEL_DIROPS |
-                         FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO | FUSE_CAP_SPLICE_WRITE |
-                         FUSE_CAP_SPLICE_MOVE | FUSE_CAP_EXPORT_SUPPORT);
-    /* Locks stay the kernel's own, on this host; writes are told to us as they happen. Direct reads
-     * are not split over asynchronous requests: the kernel waits for those deaf to every signal. It
-     * takes the set-id bits away itself when somebody writes. Each open says whether the kernel's pages
-     * are still right. If it dropped them whenever the time of a file moved, who reads meanwhile could
-     * fill them again without a write(2) that is on its way. Where a link leads it asks each time: it
-     * would not forget that with the attributes. */
+    request_capability(connection, FUSE_CAP_ASYNC_READ | FUSE_CAP_ATOMIC_O_TRUNC |
+                                       FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_READDIRPLUS |
+                                       FUSE_CAP_READDIRPLUS_AUTO | FUSE_CAP_SPLICE_WRITE |
+                                       FUSE_CAP_SPLICE_MOVE | FUSE_CAP_EXPORT_SUPPORT);
+    /* Disable these capabilities:
+     * - Locks stay in the kernel, local to this host.
+     * - No writeback cache: writes must reach us as they happen.
+     * - No asynchronous direct I/O: the kernel's wait for it ignores all signals.
+     * - The kernel clears set-id bits on write itself.
+     * - No automatic page invalidation: each open says whether the pages are valid. If they were
+     *   dropped on each mtime change, a concurrent read could refill them without a write(2) that
+     *   is in flight.
+     * - No symlink caching: invalidating the attributes would not drop the target. */
     connection->want &=
         ~(unsigned)(FUSE_CAP_CACHE_SYMLINKS | FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_POSIX_LOCKS |
                     FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_SPLICE_READ | FUSE_CAP_AUTO_INVAL_DATA |
                     FUSE_CAP_ASYNC_DIO | FUSE_CAP_HANDLE_KILLPRIV);
     mount->kernel_opens =
         mount->options.kernel_opens && (connection->capable & FUSE_CAP_NO_OPEN_SUPPORT) != 0;
-    if (mount->kernel_opens) { /* nobody writes, and no open says anything */
-        want(connection, FUSE_CAP_AUTO_INVAL_DATA);
+    if (mount->kernel_opens) { /* read-only, and no opens that could revalidate pages */
+        request_capability(connection, FUSE_CAP_AUTO_INVAL_DATA);
     }
     mount->names_expire = connection->proto_minor >= EXPIRE_PROTOCOL_MINOR;
     connection->max_write = WRITE_BYTES_MAX;
@@ -257,14 +261,14 @@ enum alx_code op_path(struct mount *mount, struct node *node, const char *name, 
         return alx_fail_posix(err, ALX_INVALID_ARGUMENT, ENAMETOOLONG,
                               "a name is longer than %u bytes", LIMIT_NAME_BYTES);
     }
-    /* The root is whatever directory lies at the mounted path. */
+    /* The root is whichever directory is at the mounted path. */
     if (name != NULL && node != node_of(mount->nodes, FUSE_ROOT_ID) &&
         node_path(mount->nodes, node, out)) {
         alx_fs_expect_directory(out, node->file_id);
     }
     built = name == NULL ? node_path(mount->nodes, node, out)
                          : node_child_path(mount->nodes, node, name, out);
-    /* The directory has a path, so the child's is only too long. */
+    /* The directory has a path, so the child's must be too long. */
     if (!built && name != NULL && node_path(mount->nodes, node, out)) {
         return alx_fail_posix(err, ALX_INVALID_ARGUMENT, ENAMETOOLONG,
                               "the path is longer than %u bytes", LIMIT_PATH_BYTES);
@@ -298,7 +302,7 @@ struct alx_status *op_last_known(struct mount *mount, struct node *node)
     struct alx_status *status = NULL;
 
     node_lock(mount->nodes, node);
-    /* Where the kernel opens files by itself it was told to forget the name: who asks has it open. */
+    /* With kernel_opens the dentry was invalidated, so the caller must have the file open. */
     if (node_status(node) != NULL && (node_is_open(node) || (mount->kernel_opens && node->gone))) {
         status = alx_status_ref(node_status(node));
     }
@@ -313,12 +317,12 @@ enum alx_code op_take_status(struct mount *mount, struct node *node,
     bool another, parted, own, unseen, grows;
 
     node_lock(mount->nodes, node);
-    own = node->writer != NULL || node->unlinked; /* it knows more than the master */
+    own = node->writer != NULL || node->unlinked; /* the local state is newer than the master's */
     another = !own && status->file_id != node->file_id;
     grows = another && node_grows(node, status);
-    /* Who has it open without us has read nothing yet, nor begun to: he gets the new one. */
+    /* No open has read anything or started to, so all can switch to the new version. */
     unseen = another && mount->kernel_opens && !node->has_pages && node->use->plain_opens == 0;
-    /* Somebody has the old one open, or may have, or another client's change was told to us meanwhile. */
+    /* The old version is or may be open, or an invalidation arrived meanwhile. */
     parted =
         another && !unseen && !grows &&
         (node_is_open(node) || node->gone || node->changed_ns > asked_ns || mount->kernel_opens);
@@ -332,10 +336,10 @@ enum alx_code op_take_status(struct mount *mount, struct node *node,
     node_unlock(mount->nodes, node);
     if (parted) {
         node_part(mount->nodes, node);
-        return alx_fail_posix(err, ALX_NOT_FOUND, ESTALE, "%s is another file by now",
+        return alx_fail_posix(err, ALX_NOT_FOUND, ESTALE, "%s was replaced by another file",
                               status->path);
     }
-    /* The kernel has the length of the old one, and maybe pages. */
+    /* The kernel has the old version's length, and maybe its pages. */
     if (another && mount->kernel_opens) {
         (void)session_forget_attributes(mount->session, node_ino(mount->nodes, node));
     } else if (another && !grows) {
@@ -349,7 +353,7 @@ void op_forget_old_pages(struct mount *mount, struct node *node, const struct al
     bool old;
 
     if (!mount->kernel_opens) {
-        return; /* each open(2) sees to that */
+        return; /* open(2) revalidates the pages */
     }
     node_lock(mount->nodes, node);
     old = node->stale_pages;
@@ -357,12 +361,12 @@ void op_forget_old_pages(struct mount *mount, struct node *node, const struct al
     node_unlock(mount->nodes, node);
     if (old && status->length_bytes == node->told_bytes &&
         node_time_mark(status->modification_time_ns) == node->told_time) {
-        session_may_wait(mount->session); /* for reads that other threads have to answer */
+        session_may_wait(mount->session); /* other threads must serve pending reads */
         session_forget_pages(mount->session, node_ino(mount->nodes, node));
     }
 }
 
-static bool is_of(struct mount *mount, struct node *node, const struct alx_status *status)
+static bool is_same_file(struct mount *mount, struct node *node, const struct alx_status *status)
 {
     bool same;
 
@@ -372,10 +376,10 @@ static bool is_of(struct mount *mount, struct node *node, const struct alx_statu
     return same;
 }
 
-/* Ask the master. *out_late: the file was changed meanwhile. */
-static enum alx_code ask_status(struct mount *mount, struct node *node,
-                                struct alx_status **out_status, bool *out_late,
-                                struct alx_error *err)
+/* Fetch the status from the master. *out_late: the file changed meanwhile. */
+static enum alx_code fetch_status(struct mount *mount, struct node *node,
+                                  struct alx_status **out_status, bool *out_late,
+                                  struct alx_error *err)
 {
     uint64_t now_ns = clock_mono_ns(clock_real());
     struct alx_status *status = NULL, *known;
@@ -386,7 +390,7 @@ static enum alx_code ask_status(struct mount *mount, struct node *node,
     if (code == ALX_OK) {
         code = alx_fs_get_status(mount->fs, path, ALX_SYNC_DEFAULT, &status, err);
     }
-    if ((code == ALX_NOT_FOUND || (code == ALX_OK && !is_of(mount, node, status))) &&
+    if ((code == ALX_NOT_FOUND || (code == ALX_OK && !is_same_file(mount, node, status))) &&
         path_lock_changing(mount->paths, node) && (known = op_last_known(mount, node)) != NULL) {
         alx_status_free(status);
         *out_status = known;
@@ -432,7 +436,7 @@ enum alx_code op_status(fuse_req_t request, struct node *node, bool fresh,
     for (unsigned attempt = 0; late && attempt < OP_ATTEMPTS_MAX; attempt++) {
         alx_status_free(status);
         status = NULL;
-        code = ask_status(mount, node, &status, &late, err);
+        code = fetch_status(mount, node, &status, &late, err);
         if (code != ALX_OK) {
             return code;
         }

@@ -1,4 +1,4 @@
-/* The operations by kind, and what they share. Private to src/fuse/ops*.c. */
+/* The FUSE operations and their shared helpers. Private to src/fuse. */
 #ifndef ALX_FUSE_OPS_H
 #define ALX_FUSE_OPS_H
 
@@ -34,7 +34,7 @@ enum op {
         OP_COUNT
 };
 
-/* Of <linux/fuse.h>: bounds their numbers. */
+/* Upper bound of the opcodes in <linux/fuse.h>. */
 #define OPCODES 64u
 
 struct fuse_metrics {
@@ -44,7 +44,7 @@ struct fuse_metrics {
 };
 extern struct fuse_metrics fuse_metrics;
 void fuse_metrics_register(struct mount *mount);
-/* Counts the operation, and logs it when it took too long (alluxio.fuse.logging.threshold). */
+/* Count the operation, and log it if it was slow (alluxio.fuse.logging.threshold). */
 void op_served(void *context, const struct session_served *served);
 
 /* Return the errno that a program gets when @op fails with @err. Only file system errors pass.
@@ -52,19 +52,19 @@ void op_served(void *context, const struct session_served *served);
  * their own connections, and the kernel stops sending an operation that fails with ENOSYS. */
 int reply_errno_for(enum op op, const struct alx_error *err);
 
-/* --- Answers; each ends the request --- */
+/* --- Replies; each ends the request --- */
 
 void reply_failed(fuse_req_t request, enum op op, const struct alx_error *err);
-/* The same where ENOENT only says that another client removed, or is replacing, what the kernel has just
- * looked up: it is told to look again (ESTALE). */
+/* Like reply_failed(), but turn ENOENT into ESTALE, so that the kernel repeats its lookup. Use it
+ * where ENOENT only means that another client removed or is replacing the file. */
 void reply_node_failed(fuse_req_t request, enum op op, struct alx_error *err);
 void reply_errno(fuse_req_t request, enum op op, int error);
 void reply_entry(fuse_req_t request, struct node *node, const struct alx_status *status);
-/* Of an entry in a readdirplus buffer. */
+/* Fill in an entry for a lookup or readdirplus reply. */
 void fill_entry(struct mount *mount, struct node *node, const struct alx_status *status,
                 struct fuse_entry_param *out);
 void reply_attributes(fuse_req_t request, struct node *node, const struct alx_status *status);
-/* S_IFREG ... */
+/* Return S_IFREG, S_IFDIR or S_IFLNK. */
 mode_t type_of_status(const struct alx_status *status);
 
 struct open_answer {
@@ -72,15 +72,14 @@ struct open_answer {
     enum open_mode mode;
     int32_t backing_id;
     bool keep_pages;
-    bool
-        past_pages; /* OPEN_CACHED, but only mappings use the page cache: each read(2) comes to us */
+    bool past_pages; /* OPEN_CACHED, but read(2) bypasses the page cache; only mappings use it */
     bool no_flush;
 };
 void reply_open(fuse_req_t request, enum op op, const struct open_answer *answer);
 void reply_create(fuse_req_t request, struct node *node, const struct alx_status *status,
                   const struct open_answer *answer);
 
-/* How often an operation begins anew because the file was changed meanwhile (ABORTED). */
+/* Most attempts of an operation whose file changes concurrently (ABORTED). */
 #define OP_ATTEMPTS_MAX 16u
 
 /* Restarts that op_may_restart() allows, and how many of them come without a backoff. */
@@ -93,46 +92,49 @@ void reply_create(fuse_req_t request, struct node *node, const struct alx_status
  * second in all. Return false if the limit is reached. */
 bool op_may_restart(fuse_req_t request, unsigned *restarts);
 
-/* Call it before anything that asks a server: session_may_wait(), and from now on an interrupt of
- * @request ends the wait. */
+/* Call before any RPC. Calls session_may_wait(), and lets an interrupt of @request end the wait. */
 void op_may_wait(fuse_req_t request);
-/* The same for the worker of this host, which answers at once as a rule. */
+/* Likewise before a call to the local worker, which usually replies at once. */
 void op_may_wait_briefly(fuse_req_t request);
-/* The same before the master is asked about @path, or for a new file there; briefly where the
- * library knows the answer itself. */
+/* Likewise before looking up or creating @path. The wait is brief if the client library can answer
+ * locally. */
 void op_may_ask(fuse_req_t request, const char *path);
 
-/* What the master says of the node, from memory when that is fresh; the caller frees it. @fresh: ask
- * in any case. NOT_FOUND: somebody else removed the file (ENOENT), or its name means another one
- * (ESTALE): then the kernel looks it up again. */
+/* Get the node's status, from the cache if it is valid and @fresh is false. The caller frees it.
+ * NOT_FOUND: another client removed the file (ENOENT) or replaced it (ESTALE, which makes the
+ * kernel repeat its lookup). */
 ALX_MUST_USE enum alx_code op_status(fuse_req_t request, struct node *node, bool fresh,
                                      struct alx_status **out_status, struct alx_error *err);
-/* Of a file that is open here, for fstat(2) when op_status() finds it no more. NULL: it is not open. */
+/* Return the last status of an open file, for fstat(2) after op_status() has failed to find it.
+ * Return NULL if the file is not open. */
 struct alx_status *op_last_known(struct mount *mount, struct node *node);
-/* What the master said at @asked_ns, or later. NOT_FOUND (ESTALE): the node's name means another file by
- * now, and the old one is open here, or others were just told: the next look-up gives another node. */
+/* Apply a status that was requested at @asked_ns or later. NOT_FOUND (ESTALE): the name now refers
+ * to another file, and the old one is open here or was just invalidated. The next lookup gets a new
+ * node. */
 ALX_MUST_USE enum alx_code op_take_status(struct mount *mount, struct node *node,
                                           const struct alx_status *status, uint64_t asked_ns,
                                           struct alx_error *err);
-/* The kernel asks for the attributes, and may have pages of an older content. It drops them itself when it hears of
- * another length or time. Only else it is told to: it does not take attributes that it asked for before that. */
+/* On GETATTR, invalidate pages of an older version. The kernel does that itself if the length or
+ * mtime changes. Notify it only otherwise, since a notification makes it discard the pending
+ * reply. */
 void op_forget_old_pages(struct mount *mount, struct node *node, const struct alx_status *status);
-/* Path of a node or of a name in a directory. NOT_FOUND (ESTALE): no longer in the tree. What this thread
- * then asks about the name is about one in this directory: see op_follow(). */
+/* Get the path of @node, or of @name in it. NOT_FOUND (ESTALE): the node is detached. This thread's
+ * next RPCs on @name also verify the directory's identity: see op_follow(). */
 ALX_MUST_USE enum alx_code op_path(struct mount *mount, struct node *node, const char *name,
                                    char *out, struct alx_error *err);
-/* May the mount's user write to the existing file? Its directory must grant that, too: the new
- * content takes the place of the old one there. PERMISSION_DENIED: no. */
+/* Check that the mount's user may write to an existing file. Its directory must be writable too,
+ * because the new version replaces the old one there. Errors: PERMISSION_DENIED. */
 ALX_MUST_USE enum alx_code op_check_writable(struct mount *mount, const struct alx_status *status,
                                              struct alx_error *err);
-/* Change what is set in @change; of a file without a name only who has it open will see it. */
+/* Apply @change. For a file without a name, it is visible only through existing opens. */
 ALX_MUST_USE enum alx_code op_set_attributes(struct mount *mount, struct node *node,
                                              struct alx_attributes *change, struct alx_error *err);
-/* The node has other times now: it was renamed, or a name in it was added or taken away. */
+/* Invalidate the status after its times changed: the node was renamed, or gained or lost an
+ * entry. */
 void op_changed(struct mount *mount, struct node *node);
 
-/* Owner and group of what the caller creates, by alluxio.fuse.auth.policy.class; NULL: the mount's
- * user. The texts live in @names. */
+/* Owner and group for new files, by alluxio.fuse.auth.policy.class; NULL: the mount's user. The
+ * strings are stored in the struct. */
 struct owner_names {
     char user[256], group[256];
     const char *owner, *owner_group;
@@ -140,9 +142,10 @@ struct owner_names {
 void op_owner(fuse_req_t request, struct owner_names *names);
 
 /* --- ops_meta.c --- */
-/* An operation on a name in @directory has failed with @err. True: since another client has moved the
- * directory. Its node is at the new place, so do it again, from op_path() on. Else @err may say more.
- * @restarts is the operation's counter for op_may_restart(); the result is false at its limit. */
+/* Handle the failure @err of an operation on a name in @directory. Return true if another client
+ * moved the directory: its node is then updated, and the caller must retry from op_path().
+ * Otherwise @err may be refined. @restarts is the counter for op_may_restart(); the result is false
+ * at its limit. */
 bool op_follow(fuse_req_t request, struct node *directory, unsigned *restarts,
                struct alx_error *err);
 void op_lookup(fuse_req_t request, fuse_ino_t parent, const char *name);
@@ -154,7 +157,7 @@ void op_setattr(fuse_req_t request, fuse_ino_t ino, struct stat *attributes, int
 void op_statfs(fuse_req_t request, fuse_ino_t ino);
 
 /* --- ops_dir.c --- */
-/* Those that the kernel did not release: its connection is gone. */
+/* Free the directories that the disconnected kernel did not release. */
 void directories_free(struct mount *mount);
 void op_mknod(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t mode, dev_t device);
 void op_mkdir(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t mode);
@@ -186,31 +189,32 @@ void op_release(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
 ALX_MUST_USE enum alx_code op_open_writer(fuse_req_t request, struct node *node, int flags,
                                           struct writer_handle **out_handle,
                                           enum open_mode *out_mode, struct alx_error *err);
-/* The writer behind a handle; NULL: it is one for reading. */
+/* Return the writer of a handle, or NULL for a read handle. */
 struct writer_handle *op_writer(const struct fuse_file_info *info);
-/* The same for one for reading; NULL: it is a writer. */
+/* Return the open file of a read handle, or NULL for a writer. */
 struct open_file *op_reader(const struct fuse_file_info *info, enum open_mode *out_mode);
-/* Where the kernel opens files by itself: what an open(2) would find. It is the caller's to release. */
+/* With kernel_opens, open the file as open(2) would. The caller releases it. */
 ALX_MUST_USE enum alx_code op_open_for_read(fuse_req_t request, struct node *node,
                                             struct open_file **out_file, enum open_mode *out_mode,
                                             struct alx_error *err);
-/* End an open that the kernel has released, or did not take. */
+/* End an open that the kernel has released, or whose reply it rejected. */
 void op_end_open(struct mount *mount, const struct fuse_file_info *info);
 
 /* --- ops_read.c --- */
 void op_read(fuse_req_t request, fuse_ino_t ino, size_t bytes, off_t offset,
              struct fuse_file_info *info);
-/* This mount is about to remove or replace the file (NULL: none): who has it open goes on reading it, if that can be.
- * CANCELLED: the caller was interrupted, and had better leave the file alone. */
+/* Before this mount removes or replaces @node (may be NULL), keep its data readable for existing
+ * opens, if possible. CANCELLED: the request was interrupted, and should leave the file alone. */
 ALX_MUST_USE enum alx_code op_hold(fuse_req_t request, struct node *node, struct alx_error *err);
-/* Before somebody reads the node through the kernel's page cache: that shall have pages of its newest content alone. */
+/* Before a read through the page cache, ensure that it holds only pages of the newest version. */
 void op_claim_pages(fuse_req_t request, struct node *node);
-/* Before an open or the attributes are answered: the kernel learns that others have made an open file longer. It would not
- * ask before it maps the file or splices from it, and it throws an answer away that is overtaken by news of the file. */
+/* Before replying to OPEN or GETATTR, notify the kernel that another client has extended an open
+ * file. The kernel does not revalidate the length before mmap(2) or splice(2), and it discards a
+ * reply that an invalidation overtakes. */
 void op_tell_length(fuse_req_t request, struct node *node);
-/* A writer has gone. Who else has the file open goes on with what it is by now, also when that writer's data were
- * thrown away, or joined with those of others. @cut: he has only set the length. Then the kernel drops its pages by
- * itself, and they must not be waited for (truncate_wait.h). */
+/* After a writer has closed, switch the remaining opens to the file's current version, also if the
+ * writer's data was discarded or merged with another client's. @cut: the writer only truncated. The
+ * kernel then drops its pages itself, and we must not wait for them (truncate_wait.h). */
 void op_settle_pages(fuse_req_t request, struct node *node, bool cut);
 
 #endif

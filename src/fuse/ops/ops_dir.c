@@ -1,6 +1,6 @@
-/* Directories: changes of their names, and listings. A listing is fetched page by page as it is read
- * and kept in the open directory, one page at a time; each entry goes to the kernel with its
- * attributes, which saves the look-ups that follow. */
+/* Directory operations and listings. A listing is fetched page by page as it is read, and the open
+ * directory holds the current page. Entries go to the kernel with their attributes, which saves the
+ * lookups that would follow. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,9 +15,9 @@
 #define RENAME_NOREPLACE 1u
 #endif
 
-/* A directory, or with @target a symbolic link. */
-static void make(fuse_req_t request, enum op op, fuse_ino_t parent, const char *name, mode_t mode,
-                 const char *target)
+/* Create a directory, or a symbolic link if @target is set. */
+static void create_entry(fuse_req_t request, enum op op, fuse_ino_t parent, const char *name,
+                         mode_t mode, const char *target)
 {
     struct mount *mount = mount_of(request);
     struct node *directory = node_of_ino(mount, parent);
@@ -66,15 +66,15 @@ static void make(fuse_req_t request, enum op op, fuse_ino_t parent, const char *
 
 void op_mkdir(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t mode)
 {
-    make(request, OP_mkdir, parent, name, mode, NULL);
+    create_entry(request, OP_mkdir, parent, name, mode, NULL);
 }
 
 void op_symlink(fuse_req_t request, const char *target, fuse_ino_t parent, const char *name)
 {
-    make(request, OP_symlink, parent, name, 0, target);
+    create_entry(request, OP_symlink, parent, name, 0, target);
 }
 
-/* A regular file, made empty; there is no place for the others in the namespace. */
+/* Create an empty regular file. The namespace supports no special files. */
 void op_mknod(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t mode, dev_t device)
 {
     struct mount *mount = mount_of(request);
@@ -93,7 +93,7 @@ void op_mknod(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t mo
 
     (void)device;
     if (!S_ISREG(mode)) {
-        reply_errno(request, OP_mknod, EPERM); /* what mknod(2) says of a type that there is not */
+        reply_errno(request, OP_mknod, EPERM); /* mknod(2): unsupported type */
         return;
     }
     op_may_wait(request);
@@ -150,14 +150,14 @@ void op_readlink(fuse_req_t request, fuse_ino_t ino)
     if (status->link != NULL) {
         (void)fuse_reply_readlink(request, status->link);
     } else {
-        reply_errno(request, OP_readlink, EINVAL); /* it is something else by now */
+        reply_errno(request, OP_readlink, EINVAL); /* no longer a symlink */
     }
     alx_status_free(status);
 }
 
-/* The node's name is about to mean nothing, or another file: its space comes back only when nobody
- * holds it. NULL: nobody does. */
-static void let_go(struct mount *mount, struct node *node)
+/* Drop the kept open file of a node that is being removed or replaced: its space is freed only when
+ * it is closed. @node may be NULL. */
+static void drop_kept_file(struct mount *mount, struct node *node)
 {
     if (node != NULL) {
         node_lock(mount->nodes, node);
@@ -168,7 +168,7 @@ static void let_go(struct mount *mount, struct node *node)
     }
 }
 
-static void give_back(struct mount *mount, struct node *node)
+static void release_node(struct mount *mount, struct node *node)
 {
     if (node != NULL) {
         node_unhold(mount->nodes, node);
@@ -179,7 +179,7 @@ static void remove_name(fuse_req_t request, enum op op, fuse_ino_t parent, const
 {
     struct mount *mount = mount_of(request);
     struct node *directory = node_of_ino(mount, parent);
-    /* What the kernel knows may be a second old: another client may have put the other kind there. */
+    /* The kernel's dentry may be a second old: another client may have changed the type. */
     struct alx_delete_options options = {.kind = op == OP_rmdir ? ALX_DELETE_DIRECTORY
                                                                 : ALX_DELETE_FILE};
     struct writers_rename writing = {0};
@@ -192,7 +192,7 @@ static void remove_name(fuse_req_t request, enum op op, fuse_ino_t parent, const
 
     op_may_wait(request);
     if (path_lock_change(mount->paths, request, NULL, node, directory, &use, &err) != ALX_OK) {
-        give_back(mount, node);
+        release_node(mount, node);
         reply_failed(request, op, &err);
         return;
     }
@@ -210,12 +210,12 @@ static void remove_name(fuse_req_t request, enum op op, fuse_ino_t parent, const
     }
     if (code == ALX_OK) {
         op_changed(mount, directory);
-        let_go(mount, node);
+        drop_kept_file(mount, node);
         node_unlink(mount->nodes, directory, name);
     }
     writers_end_rename(&writing);
     path_lock_release(mount->paths, &use);
-    give_back(mount, node);
+    release_node(mount, node);
     if (code != ALX_OK) {
         reply_failed(request, op, &err);
     } else {
@@ -238,7 +238,7 @@ void op_link(fuse_req_t request, fuse_ino_t ino, fuse_ino_t new_parent, const ch
     (void)ino;
     (void)new_parent;
     (void)new_name;
-    reply_errno(request, OP_link, EPERM); /* what link(2) says where there are none */
+    reply_errno(request, OP_link, EPERM); /* link(2): hard links are not supported */
 }
 
 static bool follow_both(fuse_req_t request, struct node *from, struct node *to, unsigned *restarts,
@@ -273,8 +273,8 @@ void op_rename(fuse_req_t request, fuse_ino_t parent, const char *name, fuse_ino
     node = node_find(mount->nodes, from, name);
     target = node_find(mount->nodes, to, new_name);
     if (path_lock_change(mount->paths, request, node, target, to, &use, &err) != ALX_OK) {
-        give_back(mount, node);
-        give_back(mount, target);
+        release_node(mount, node);
+        release_node(mount, target);
         reply_failed(request, OP_rename, &err);
         return;
     }
@@ -299,7 +299,7 @@ void op_rename(fuse_req_t request, fuse_ino_t parent, const char *name, fuse_ino
         if (node != NULL) {
             op_changed(mount, node);
         }
-        let_go(mount, target);
+        drop_kept_file(mount, target);
         if (!node_rename(mount->nodes, from, name, to, new_name, &misnamed)) {
             code = alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "renaming: out of memory");
         } else if (node != NULL && node->is_directory) {
@@ -308,14 +308,14 @@ void op_rename(fuse_req_t request, fuse_ino_t parent, const char *name, fuse_ino
     }
     writers_end_rename(&writing);
     path_lock_release(mount->paths, &use);
-    give_back(mount, node);
-    give_back(mount, target);
+    release_node(mount, node);
+    release_node(mount, target);
     if (code != ALX_OK) {
         reply_failed(request, OP_rename, &err);
         return;
     }
     (void)fuse_reply_err(request, 0);
-    if (misnamed) { /* until the answer the kernel has the directory locked */
+    if (misnamed) { /* only now: the kernel locks the directory until the reply */
         session_forget_name(mount->session, new_parent, new_name);
     }
 }
@@ -326,8 +326,8 @@ struct directory {
     struct list_node link; /* in mount->directories */
     pthread_mutex_t lock;  /* the kernel may read one descriptor from several threads */
     struct dir_pages *pages;
-    struct alx_status *status; /* as it was opened */
-    uint64_t given;            /* entries since the listing was begun last */
+    struct alx_status *status; /* at the time of the open */
+    uint64_t given;            /* entries returned since the last rewind */
 };
 
 static void free_directory(struct mount *mount, struct directory *directory)
@@ -355,8 +355,7 @@ void op_opendir(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
     }
     code = op_status(request, node, false, &directory->status, &err);
     node_lock(mount->nodes, node);
-    if (code == ALX_NOT_FOUND &&
-        node_status(node) != NULL) { /* it was moved, and somebody is in it */
+    if (code == ALX_NOT_FOUND && node_status(node) != NULL) { /* it was moved while in use */
         directory->status = alx_status_ref(node_status(node));
         code = ALX_OK;
     }
@@ -379,7 +378,7 @@ void op_opendir(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
     list_push_back(&mount->directories, &directory->link);
     (void)pthread_mutex_unlock(&mount->directories_lock);
     info->fh = (uint64_t)(uintptr_t)directory;
-    if (fuse_reply_open(request, info) != 0) { /* the kernel did not take it */
+    if (fuse_reply_open(request, info) != 0) { /* the kernel rejected the reply */
         free_directory(mount, directory);
     }
 }
@@ -396,7 +395,7 @@ void op_releasedir(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *in
     struct directory *directory = (struct directory *)(uintptr_t)info->fh;
 
     (void)ino;
-    op_may_wait_briefly(request); /* for a page that is on its way */
+    op_may_wait_briefly(request); /* for a prefetch in flight */
     free_directory(mount_of(request), directory);
     (void)fuse_reply_err(request, 0);
 }
@@ -406,7 +405,7 @@ void op_fsyncdir(fuse_req_t request, fuse_ino_t ino, int data_only, struct fuse_
     (void)ino;
     (void)data_only;
     (void)info;
-    (void)fuse_reply_err(request, 0); /* the master's journal has every change already */
+    (void)fuse_reply_err(request, 0); /* every change is already journaled */
 }
 
 struct dir_buffer {
@@ -414,10 +413,10 @@ struct dir_buffer {
     size_t bytes, used;
 };
 
-/* One entry into the buffer; the bytes it took, 0: it does not fit. @foresee: it may be looked up
- * soon. */
+/* Add one entry to the buffer. Return its size, or 0 if it does not fit. @foresee: cache it for a
+ * lookup that may follow. */
 static size_t add_entry(fuse_req_t request, struct node *parent, const struct dir_entry *found,
-                        bool plus, bool foresee, char *at, size_t room)
+                        bool plus, bool foresee, char *at, size_t free_bytes)
 {
     struct mount *mount = mount_of(request);
     const struct alx_status *status = found->status;
@@ -428,9 +427,9 @@ static size_t add_entry(fuse_req_t request, struct node *parent, const struct di
     bool late;
 
     if (!plus) {
-        size_t bytes = fuse_add_direntry(request, at, room, status->name, &attributes, next);
+        size_t bytes = fuse_add_direntry(request, at, free_bytes, status->name, &attributes, next);
 
-        if (bytes > room) {
+        if (bytes > free_bytes) {
             return 0;
         }
         if (foresee) {
@@ -438,34 +437,35 @@ static size_t add_entry(fuse_req_t request, struct node *parent, const struct di
         }
         return bytes;
     }
-    if (fuse_add_direntry_plus(request, NULL, 0, status->name, NULL, 0) > room) {
+    if (fuse_add_direntry_plus(request, NULL, 0, status->name, NULL, 0) > free_bytes) {
         return 0;
     }
-    /* To know the length of one that is being written, somebody has to be asked. */
+    /* The length of an incomplete file would need an RPC. */
     node = status->folder || status->completed
                ? node_look_up(mount->nodes, parent, status->name, status, found->asked_ns, &late)
                : NULL;
     if (node != NULL) {
         fill_entry(mount, node, status, &entry);
-    } /* else just the name: the kernel looks it up when somebody wants to know more */
-    return fuse_add_direntry_plus(request, at, room, status->name, &entry, next);
+    } /* otherwise only the name; the kernel looks it up on demand */
+    return fuse_add_direntry_plus(request, at, free_bytes, status->name, &entry, next);
 }
 
-/* "." and "..": without a look-up of theirs (inode 0 in a readdirplus entry). */
-static size_t add_dot(fuse_req_t request, const char *name, bool plus, char *at, size_t room,
+/* Add "." or "..". Inode 0 in a readdirplus entry means that no lookup is counted. */
+static size_t add_dot(fuse_req_t request, const char *name, bool plus, char *at, size_t free_bytes,
                       off_t next)
 {
     struct fuse_entry_param entry = {.attr = {.st_ino = FUSE_ROOT_ID, .st_mode = S_IFDIR}};
-    size_t bytes = plus ? fuse_add_direntry_plus(request, at, room, name, &entry, next)
-                        : fuse_add_direntry(request, at, room, name, &entry.attr, next);
+    size_t bytes = plus ? fuse_add_direntry_plus(request, at, free_bytes, name, &entry, next)
+                        : fuse_add_direntry(request, at, free_bytes, name, &entry.attr, next);
 
-    return bytes <= room ? bytes : 0;
+    return bytes <= free_bytes ? bytes : 0;
 }
 
-/* The entries behind @place, as many as fit. An error only when there are none: what came before it is
- * good, and the next call meets it again. */
-static enum alx_code fill(fuse_req_t request, struct node *node, struct directory *directory,
-                          uint64_t place, bool plus, struct dir_buffer *out, struct alx_error *err)
+/* Add as many entries after @place as fit. Return an error only if none was added; otherwise the
+ * next call gets the error again. */
+static enum alx_code fill_buffer(fuse_req_t request, struct node *node, struct directory *directory,
+                                 uint64_t place, bool plus, struct dir_buffer *out,
+                                 struct alx_error *err)
 {
     char path[PATH_BUFFER_BYTES];
     enum alx_code code = ALX_OK;
@@ -481,17 +481,18 @@ static enum alx_code fill(fuse_req_t request, struct node *node, struct director
     while (added > 0) {
         struct dir_entry entry = {.place = place + 1};
         char *at = out->data + out->used;
-        size_t room = out->bytes - out->used;
+        size_t free_bytes = out->bytes - out->used;
 
         if (place < DIR_PAGES_START) {
-            added = add_dot(request, place == 0 ? "." : "..", plus, at, room, (off_t)entry.place);
+            added =
+                add_dot(request, place == 0 ? "." : "..", plus, at, free_bytes, (off_t)entry.place);
         } else {
             code = dir_pages_entry(directory->pages, path, place, &entry, err);
             if (code != ALX_OK || entry.status == NULL) {
                 break;
             }
             added = add_entry(request, node, &entry, plus, directory->given < NODE_FORESEEN_MAX, at,
-                              room);
+                              free_bytes);
             directory->given += added > 0;
         }
         out->used += added;
@@ -514,8 +515,8 @@ static void read_directory(fuse_req_t request, fuse_ino_t ino, size_t bytes, off
     }
     op_may_wait(request);
     (void)pthread_mutex_lock(&directory->lock);
-    code = fill(request, node_of_ino(mount_of(request), ino), directory, (uint64_t)offset, plus,
-                &buffer, &err);
+    code = fill_buffer(request, node_of_ino(mount_of(request), ino), directory, (uint64_t)offset,
+                       plus, &buffer, &err);
     (void)pthread_mutex_unlock(&directory->lock);
     if (code != ALX_OK) {
         reply_failed(request, OP_readdir, &err);

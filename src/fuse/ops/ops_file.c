@@ -1,9 +1,9 @@
-/* Opening and writing. Happy path: op_open() finds the file still open from before
- * (open_kept()), or opens it with a lease of the worker (open_new()). When the whole file is in the
- * cache, the kernel reads it without us; op_read() (ops_read.c) answers all other reads.
+/* Opening and writing. op_open() reuses a file that is still open (open_kept()), or gets a cache
+ * handle from the worker (open_new()). If the whole file is cached, the kernel reads it in
+ * passthrough; op_read() (ops_read.c) serves all other reads.
  *
- * The handle that the kernel keeps is the address of an open_file or of a writer_handle, with the
- * way it was opened in the low bits. */
+ * The kernel's file handle is the address of an open_file or a writer_handle, with the open mode in
+ * the low bits. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdatomic.h>
@@ -18,11 +18,11 @@
 
 #define HANDLE_MODE 3u
 #define HANDLE_WRITER 4u
-#define HANDLE_READING 8u /* of a writer's file, and never writes */
-#define HANDLE_BITS 15u   /* memory begins at a multiple of 16 */
+#define HANDLE_READING 8u /* a read-only open of a writer's file */
+#define HANDLE_BITS 15u   /* allocations are 16-byte aligned */
 #define INCOMPLETE_WAIT_MS 100u
 #define INCOMPLETE_MAX_NS 10000000000ull
-#define LOCATIONS_NS 1000000000ull /* workers tell the master as often */
+#define LOCATIONS_NS 1000000000ull /* how often workers report to the master */
 #define BASE_ACL_ENTRIES 3u        /* owner, group, others */
 
 static uint64_t handle_of(const void *object, enum open_mode mode, unsigned bits)
@@ -62,8 +62,8 @@ void op_end_open(struct mount *mount, const struct fuse_file_info *info)
     }
 }
 
-/* Another client removed the file, and the kernel still believes in the name. Told that the inode
- * is stale, it looks again, and makes a new file for O_CREAT. */
+/* Fail an open. If another client removed the file, the kernel's dentry is stale. ESTALE makes it
+ * repeat the lookup, and create the file for O_CREAT. */
 static void reply_not_opened(fuse_req_t request, struct node *node, const struct alx_error *err)
 {
     struct mount *mount;
@@ -79,11 +79,10 @@ static void reply_not_opened(fuse_req_t request, struct node *node, const struct
     reply_errno(request, OP_open, ESTALE);
 }
 
-/* OPEN_REFUSED: told that its inode is stale, the kernel looks the name up again, finds another one
- * and opens that. */
-static void reply_elsewhere(fuse_req_t request, enum op op, struct node *node)
+/* Handle OPEN_REFUSED. ESTALE makes the kernel repeat the lookup and open the new inode. */
+static void reply_new_inode(fuse_req_t request, enum op op, struct node *node)
 {
-    if (session_was_answered()) { /* while it was released */
+    if (session_was_answered()) { /* during the release */
         return;
     }
     node_part(mount_of(request)->nodes, node);
@@ -92,7 +91,8 @@ static void reply_elsewhere(fuse_req_t request, enum op op, struct node *node)
 
 /* --- Opening for reading --- */
 
-/* The kernel drops its pages for who reads past them. What a mapping of his brings in may still grow. */
+/* The kernel drops its pages for a direct reader. Pages that this reader maps may be from a file
+ * that still grows. */
 static void disown_pages(struct mount *mount, struct node *node)
 {
     node_lock(mount->nodes, node);
@@ -100,8 +100,8 @@ static void disown_pages(struct mount *mount, struct node *node)
     node_unlock(mount->nodes, node);
 }
 
-/* When the length of a file changes, the kernel gives those who read through its page cache zeros now and then: it takes
- * a page and the length one after the other. So what changes is read past that cache. */
+/* Return true if reads should bypass the page cache. While a file's length changes, cached reads
+ * sometimes return zeros, because the kernel does not get the page and the length atomically. */
 static bool reads_past_pages(const struct mount *mount, const struct node *node)
 {
     return session_maps_direct(mount->session) && node_is_unsettled(node);
@@ -121,14 +121,14 @@ static void reply_reader(fuse_req_t request, struct mount *mount, struct open_fi
                          enum open_mode mode)
 {
     if (mode == OPEN_REFUSED) {
-        struct node *node = file->node; /* the request keeps it */
+        struct node *node = file->node; /* the request keeps it alive */
 
         open_files_release(mount->opens, file, mode);
-        reply_elsewhere(request, OP_open, node);
+        reply_new_inode(request, OP_open, node);
         return;
     }
     if (mode == OPEN_PASSTHROUGH) {
-        /* Nobody tells us what is read: most who open a file read it once. */
+        /* Passthrough reads are not visible here. Assume that the file is read once. */
         alx_file_count_read(file->file, alx_file_length(file->file));
     } else if (mode == OPEN_DIRECT) {
         disown_pages(mount, file->node);
@@ -147,7 +147,7 @@ static void reply_reader(fuse_req_t request, struct mount *mount, struct open_fi
                });
 }
 
-/* O_TRUNC: the kernel drops them itself. */
+/* Invalidate pages from before this writer. With O_TRUNC the kernel does that itself. */
 static void drop_old_pages(struct mount *mount, struct node *node, struct writer_handle *handle,
                            enum open_mode mode, int flags)
 {
@@ -169,7 +169,7 @@ static void reply_writer(fuse_req_t request, struct node *node, struct writer_ha
     }
     if (mode == OPEN_REFUSED) {
         writer_handle_release(handle, mode, reading);
-        reply_elsewhere(request, OP_open, node);
+        reply_new_inode(request, OP_open, node);
         return;
     }
     drop_old_pages(mount_of(request), node, handle, mode, flags);
@@ -185,14 +185,13 @@ static void reply_writer(fuse_req_t request, struct node *node, struct writer_ha
         });
 }
 
-/* A file's status names its place in the UFS. After a rename of the file, or of a directory above
- * it, nothing lies there, or another file. So only a file that the cache holds in full stays
- * open. */
+/* Drop cached state after a rename of the file or an ancestor. The status contains the UFS path,
+ * where there is now nothing or another file. Only a fully cached file stays open. */
 static void forget_if_moved(struct mount *mount, struct node *node)
 {
     const struct open_file *kept;
     char path[PATH_BUFFER_BYTES];
-    struct alx_error ignored; /* there is no such path any more: the open will tell */
+    struct alx_error ignored; /* the open reports a missing path */
 
     if (!node_table_renamed(mount->nodes) || op_path(mount, node, NULL, path, &ignored) != ALX_OK) {
         return;
@@ -210,8 +209,8 @@ static void forget_if_moved(struct mount *mount, struct node *node)
     node_unlock(mount->nodes, node);
 }
 
-/* Kept open from before, or all in the kernel's page cache, and still what the namespace says: nobody is asked.
- * NULL: neither. */
+/* Open without an RPC if the status is valid, and the file is kept open or fully in the page cache.
+ * Otherwise return NULL. */
 static struct open_file *open_kept(fuse_req_t request, struct mount *mount, struct node *node,
                                    enum open_mode *out_mode)
 {
@@ -221,8 +220,8 @@ static struct open_file *open_kept(fuse_req_t request, struct mount *mount, stru
     forget_if_moved(mount, node);
     open_files_prepare_reuse(mount->opens, node);
     node_lock(mount->nodes, node);
-    /* Who reads a file that has lost its name goes on with what it was. One that only means another file by now is
-     * asked for: nobody tells of later changes of it. */
+    /* Readers of a removed file continue with the old version. A file that is only detached must be
+     * fetched again, since it gets no more invalidations. */
     known = (mount->kernel_opens && node->gone) ||
             ((!node->gone || node->unlinked) &&
              node_is_fresh(mount->nodes, node, clock_mono_ns(clock_real())));
@@ -242,7 +241,7 @@ static struct open_file *open_kept(fuse_req_t request, struct mount *mount, stru
     return file;
 }
 
-/* The master tells of changes of a file, but not of which workers have it. */
+/* Return true if the block locations may be stale. The master sends no invalidations for them. */
 static bool has_old_locations(fuse_req_t request, struct node *node,
                               const struct alx_status *status)
 {
@@ -259,7 +258,7 @@ static bool has_old_locations(fuse_req_t request, struct node *node,
     return old && alx_fs_may_be_elsewhere(mount->fs, status);
 }
 
-/* What is known of a file that is about to be read. */
+/* Get the status of a file that is about to be read. */
 static enum alx_code status_to_read(fuse_req_t request, struct node *node,
                                     struct alx_status **out_status, struct alx_error *err)
 {
@@ -273,7 +272,7 @@ static enum alx_code status_to_read(fuse_req_t request, struct node *node,
     return code;
 }
 
-/* Ask for the file's lease (and its status, when that is old). */
+/* Get the file's cache handle, and its status if that has expired. */
 static enum alx_code open_new(fuse_req_t request, struct node *node, struct open_file **out_file,
                               enum open_mode *out_mode, struct alx_error *err)
 {
@@ -286,7 +285,7 @@ static enum alx_code open_new(fuse_req_t request, struct node *node, struct open
     enum alx_code code = status_to_read(request, node, &status, err);
     bool unfinished = code == ALX_OK && !status->folder && !status->completed;
 
-    /* Now that the node is known again, there may be no need to ask the worker, too. */
+    /* With a valid status, the worker may not be needed. */
     *out_file = code == ALX_OK ? open_kept(request, mount, node, out_mode) : NULL;
     if (*out_file != NULL) {
         alx_status_free(status);
@@ -303,14 +302,14 @@ static enum alx_code open_new(fuse_req_t request, struct node *node, struct open
                           : alx_file_open(mount->fs, at, status, ALX_READ_DEFAULT, &file, err);
     }
     if (code == ALX_OK && alx_file_status(file) != status) {
-        /* The UFS file had changed: the library looked again. */
+        /* The UFS file had changed, so the library fetched a new status. */
         code = op_take_status(mount, node, alx_file_status(file), asked_ns, err);
         if (code != ALX_OK) {
             alx_file_cancel(file);
         }
     }
     if (code == ALX_OK) {
-        /* What grows is read past the page cache. */
+        /* A growing file is read with direct I/O. */
         *out_file = open_files_add(mount->opens, node, file, mount->options.direct_io || unfinished,
                                    out_mode);
         if (*out_file == NULL) {
@@ -338,22 +337,22 @@ enum alx_code op_open_for_read(fuse_req_t request, struct node *node, struct ope
     return code;
 }
 
-/* Whoever may open the one may open the other. The kernel has looked at the rights to the first one only. */
-static bool grants_the_same(const struct alx_status *one, const struct alx_status *other)
+/* Return true if both files have the same permissions. The kernel has checked only one of them. */
+static bool same_permissions(const struct alx_status *one, const struct alx_status *other)
 {
     return one->mode == other->mode && one->acl_count <= BASE_ACL_ENTRIES &&
            other->acl_count <= BASE_ACL_ENTRIES && strcmp(one->owner, other->owner) == 0 &&
            strcmp(one->group, other->group) == 0;
 }
 
-/* Other clients have replaced the file, so that its name leads to another node. The kernel looks the name up again for
- * that, but once only, and others may be as fast again. So the node becomes what has the name now, if nobody has it
- * open. */
-static bool becomes_another(struct mount *mount, struct node *node)
+/* Reattach a detached node that is not open to the file that replaced it. Return true on success.
+ * The kernel repeats its lookup only once after ESTALE, and other clients may replace the file
+ * again just as fast. */
+static bool adopt_replacement(struct mount *mount, struct node *node)
 {
     struct alx_status *newest = NULL, *old = NULL;
     char path[PATH_BUFFER_BYTES];
-    struct alx_error ignored; /* then the kernel is told */
+    struct alx_error ignored; /* the kernel then gets ESTALE */
     bool becomes;
 
     node_lock(mount->nodes, node);
@@ -368,7 +367,7 @@ static bool becomes_another(struct mount *mount, struct node *node)
     becomes = node_path(mount->nodes, node, path) &&
               alx_fs_get_status(mount->fs, path, ALX_SYNC_DEFAULT, &newest, &ignored) == ALX_OK &&
               !newest->folder && newest->link == NULL &&
-              (newest->origin_id == old->origin_id || grants_the_same(newest, old));
+              (newest->origin_id == old->origin_id || same_permissions(newest, old));
     alx_status_free(newest);
     alx_status_free(old);
     if (!becomes) {
@@ -377,9 +376,9 @@ static bool becomes_another(struct mount *mount, struct node *node)
     return becomes;
 }
 
-/* The name meant this file when open(2) looked it up, and means another one by now, or nothing. If somebody has it open,
- * the caller gets it, too: invalidate.c has the kernel forget such a name before the change succeeds, so he came before that.
- * ABORTED: try again. */
+/* Open a file that was replaced or removed after open(2) looked it up. If it is still open here,
+ * share it: invalidate.c drops such a dentry before the change completes, so this open started
+ * earlier. ABORTED: retry. */
 static enum alx_code open_replaced(struct mount *mount, struct node *node,
                                    struct open_file **out_file, enum open_mode *out_mode)
 {
@@ -387,7 +386,7 @@ static enum alx_code open_replaced(struct mount *mount, struct node *node,
     if (*out_file != NULL) {
         return ALX_OK;
     }
-    return becomes_another(mount, node) ? ALX_ABORTED : ALX_NOT_FOUND;
+    return adopt_replacement(mount, node) ? ALX_ABORTED : ALX_NOT_FOUND;
 }
 
 static void open_for_reading(fuse_req_t request, struct mount *mount, struct node *node)
@@ -427,15 +426,16 @@ static void open_for_reading(fuse_req_t request, struct mount *mount, struct nod
 
 /* --- Opening for writing --- */
 
-/* Is it to be waited for? Who appends, or only may write, does not wait: see write_others.c. */
-static bool is_in_the_way(const struct alx_status *status, int flags)
+/* Return true if the open must wait for another client's writer. An open that appends, or does not
+ * truncate, can join it instead: see write_others.c. */
+static bool must_wait_for_writer(const struct alx_status *status, int flags)
 {
     return !status->folder && !status->completed &&
            ((flags & O_TRUNC) != 0 || !writers_can_join(status));
 }
 
-/* Another client is writing the file: wait for its end. UNAVAILABLE (EBUSY): it takes long, or the
- * writer is gone. ABORTED: this mount writes it by now. */
+/* Wait until another client has finished writing the file. UNAVAILABLE (EBUSY): the wait timed out,
+ * or the writer has died. ABORTED: this mount is writing the file now. */
 static enum alx_code wait_complete(fuse_req_t request, struct node *node,
                                    struct alx_status **status, struct alx_error *err)
 {
@@ -449,7 +449,7 @@ static enum alx_code wait_complete(fuse_req_t request, struct node *node,
         if (node->writer != NULL) {
             return alx_fail(err, ALX_ABORTED, "%s was opened meanwhile", (*status)->path);
         }
-        if (node->unlinked) { /* with what was being written */
+        if (node->unlinked) { /* including the data being written */
             return alx_fail_posix(err, ALX_NOT_FOUND, ENOENT, "%s was removed", (*status)->path);
         }
         op_may_wait(request);
@@ -471,8 +471,8 @@ static enum alx_code wait_complete(fuse_req_t request, struct node *node,
     return ALX_OK;
 }
 
-/* One attempt. ABORTED: the file was changed meanwhile. *out_incomplete: another client writes it;
- * NULL: take it from that one. */
+/* Try once to open a writer. ABORTED: the file changed meanwhile. *out_incomplete is set if another
+ * client is writing it; pass NULL to take the file over. */
 static enum alx_code try_writer(fuse_req_t request, struct node *node, int flags,
                                 struct writer_handle **out_handle, enum open_mode *out_mode,
                                 struct alx_status **out_incomplete, struct alx_error *err)
@@ -486,7 +486,7 @@ static enum alx_code try_writer(fuse_req_t request, struct node *node, int flags
         code = op_check_writable(mount, status, err);
     }
     if (code == ALX_OK && out_incomplete != NULL && node->writer == NULL &&
-        is_in_the_way(status, flags)) {
+        must_wait_for_writer(status, flags)) {
         *out_incomplete = status;
         return ALX_OK;
     }
@@ -520,12 +520,12 @@ enum alx_code op_open_writer(fuse_req_t request, struct node *node, int flags,
         path_lock_release(paths, &use);
         if (incomplete != NULL) {
             code = wait_complete(request, node, &incomplete, err);
-            /* Nothing is kept of what that one writes; its close(2) will hear of it. */
+            /* The other writer's data is discarded, and its close(2) fails. */
             take_over = code == ALX_UNAVAILABLE && (flags & O_TRUNC) != 0;
-            code = code == ALX_OK || take_over ? ALX_ABORTED : code; /* look again */
+            code = code == ALX_OK || take_over ? ALX_ABORTED : code; /* retry */
             alx_status_free(incomplete);
         }
-        if (code == ALX_NOT_FOUND && becomes_another(mount_of(request), node)) {
+        if (code == ALX_NOT_FOUND && adopt_replacement(mount_of(request), node)) {
             code = ALX_ABORTED;
         }
     }
@@ -536,9 +536,9 @@ enum alx_code op_open_writer(fuse_req_t request, struct node *node, int flags,
     return code;
 }
 
-/* A program that somebody changes does not run as its owner any more. The kernel sees to that itself
- * where it writes by the page cache or in passthrough, but not by FOPEN_DIRECT_IO and O_TRUNC. */
-static enum alx_code take_set_ids(fuse_req_t request, struct node *node, struct alx_error *err)
+/* Clear the set-id bits before a write. The kernel does that itself for cached and passthrough
+ * writes, but not for FOPEN_DIRECT_IO and O_TRUNC. */
+static enum alx_code clear_set_ids(fuse_req_t request, struct node *node, struct alx_error *err)
 {
     struct mount *mount = mount_of(request);
     struct alx_attributes change = {.mask = ALX_SET_MODE};
@@ -562,13 +562,13 @@ static enum alx_code take_set_ids(fuse_req_t request, struct node *node, struct 
 }
 
 /* op_open_writer() with O_TRUNC. */
-static enum alx_code open_emptied(fuse_req_t request, struct node *node, int flags,
-                                  struct writer_handle **out_handle, enum open_mode *out_mode,
-                                  struct alx_error *err)
+static enum alx_code open_truncated(fuse_req_t request, struct node *node, int flags,
+                                    struct writer_handle **out_handle, enum open_mode *out_mode,
+                                    struct alx_error *err)
 {
     struct node_table *nodes = mount_of(request)->nodes;
     pid_t thread = fuse_req_ctx(request)->pid;
-    enum alx_code code = take_set_ids(request, node, err);
+    enum alx_code code = clear_set_ids(request, node, err);
 
     if (code == ALX_OK) {
         truncate_wait_begin(nodes, node);
@@ -586,7 +586,7 @@ static void open_for_writing(fuse_req_t request, struct node *node, int flags)
     enum alx_code code;
 
     op_may_wait(request);
-    code = (flags & O_TRUNC) != 0 ? open_emptied(request, node, flags, &handle, &mode, &err)
+    code = (flags & O_TRUNC) != 0 ? open_truncated(request, node, flags, &handle, &mode, &err)
                                   : op_open_writer(request, node, flags, &handle, &mode, &err);
     if (code != ALX_OK) {
         reply_not_opened(request, node, &err);
@@ -603,7 +603,7 @@ void op_open(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
     enum open_mode mode;
 
     if (mount->kernel_opens) {
-        (void)fuse_reply_err(request, ENOSYS); /* it asks no more */
+        (void)fuse_reply_err(request, ENOSYS); /* the kernel then stops sending OPEN */
     } else if ((info->flags & O_ACCMODE) != O_RDONLY || (info->flags & O_TRUNC) != 0) {
         open_for_writing(request, node, info->flags);
     } else if ((file = open_kept(request, mount, node, &mode)) != NULL) {
@@ -640,8 +640,9 @@ struct new_file {
     enum open_mode mode;
 };
 
-static enum alx_code create(fuse_req_t request, struct node *directory, const char *name,
-                            mode_t mode, int flags, struct new_file *out, struct alx_error *err)
+static enum alx_code create_file(fuse_req_t request, struct node *directory, const char *name,
+                                 mode_t mode, int flags, struct new_file *out,
+                                 struct alx_error *err)
 {
     struct mount *mount = mount_of(request);
     struct writer_handle *handle = NULL;
@@ -654,7 +655,7 @@ static enum alx_code create(fuse_req_t request, struct node *directory, const ch
         code = op_path(mount, directory, name, path, err);
         if (code == ALX_OK) {
             op_may_ask(request, path);
-            session_must_finish(-1); /* or nobody knows whether there is a file now */
+            session_must_finish(-1); /* or it is unknown whether the file was created */
             code = create_handle(request, path, mode, flags, &handle, err);
             session_may_give_up();
         }
@@ -693,7 +694,7 @@ void op_create(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t m
     enum alx_code code = path_lock_keep(mount->paths, request, directory, &use, &err);
 
     if (code == ALX_OK) {
-        code = create(request, directory, name, mode, info->flags, &file, &err);
+        code = create_file(request, directory, name, mode, info->flags, &file, &err);
         path_lock_release(mount->paths, &use);
     }
     if (code == ALX_OK) {
@@ -702,11 +703,11 @@ void op_create(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t m
             &(struct open_answer){.handle = handle_of(file.handle, file.mode, HANDLE_WRITER),
                                   .mode = file.mode,
                                   .backing_id = writer_backing_id(file.handle),
-                                  .keep_pages = true}); /* there are none */
+                                  .keep_pages = true}); /* a new file has no pages */
         alx_status_free(file.status);
     } else if (code == ALX_ALREADY_EXISTS && (info->flags & O_EXCL) == 0 &&
                !session_was_answered()) {
-        /* Made by another client since the kernel looked: it looks again, and opens what is there. */
+        /* Another client created it after the lookup. The kernel repeats that and opens it. */
         reply_errno(request, OP_create, ESTALE);
     } else {
         reply_node_failed(request, OP_create, &err);
@@ -734,7 +735,7 @@ void op_write(fuse_req_t request, fuse_ino_t ino, const char *data, size_t bytes
     if (!info->writepage) {
         truncate_wait_see_thread(mount->nodes, node, fuse_req_ctx(request)->pid);
     }
-    code = take_set_ids(request, node, &err);
+    code = clear_set_ids(request, node, &err);
     if (code == ALX_OK) {
         code = writer_handle_write(writer, data, bytes,
                                    (info->flags & O_APPEND) != 0 ? WRITER_END : (uint64_t)offset,
@@ -742,7 +743,7 @@ void op_write(fuse_req_t request, fuse_ino_t ino, const char *data, size_t bytes
     }
     if (code != ALX_OK && info->writepage) {
         writer_handle_fail(writer, &err);
-        reply_failed(request, OP_write, &err); /* else the kernel would wait for this page */
+        reply_failed(request, OP_write, &err); /* reply first: the kernel has this page locked */
         session_forget_answered_pages(session, ino);
         return;
     }
@@ -751,7 +752,8 @@ void op_write(fuse_req_t request, fuse_ino_t ino, const char *data, size_t bytes
         return;
     }
     metric_add(fuse_metrics.bytes_written, (int64_t)bytes);
-    merged = !session_was_answered() && writer_is_merged(writer); /* else it may be gone */
+    /* an early reply may have freed it */
+    merged = !session_was_answered() && writer_is_merged(writer);
     if (!session_was_answered()) {
         (void)fuse_reply_write(request, bytes);
     }
@@ -768,7 +770,7 @@ void op_flush(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
     struct alx_error err;
 
     if (mount->kernel_opens) {
-        (void)fuse_reply_err(request, ENOSYS); /* it asks no more */
+        (void)fuse_reply_err(request, ENOSYS); /* the kernel then stops sending FLUSH */
         return;
     }
     if (writer != NULL) {
@@ -779,7 +781,7 @@ void op_flush(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
             return;
         }
         if (!session_was_answered() && writer_is_merged(writer)) {
-            session_forget_pages(session, ino); /* for who reads it after close(2) */
+            session_forget_pages(session, ino); /* for reads after close(2) */
         }
     }
     (void)fuse_reply_err(request, 0);
@@ -809,11 +811,11 @@ void op_release(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
 
     if (wrote) {
         op_may_wait(request);
-        session_set_request(NULL); /* nobody waits: nobody can interrupt */
+        session_set_request(NULL); /* RELEASE has no caller to interrupt it */
     }
     op_end_open(mount, info);
     if (wrote) {
-        /* Until the answer the kernel knows the node. */
+        /* The kernel references the node until the reply. */
         op_settle_pages(request, node_of_ino(mount, ino), false);
     }
     (void)fuse_reply_err(request, 0);

@@ -1,6 +1,6 @@
-/* Names and attributes. op_lookup() asks the master for a name, and gives the kernel a node for it (node.h).
- * op_getattr() answers from what was last heard of the node, as long as that may be trusted, and asks anew after
- * that. op_setattr() hands changes on, to the master or to whoever writes the file here. */
+/* Names and attributes. op_lookup() resolves a name on the master and gives the kernel a node
+ * (node.h). op_getattr() serves the cached status while it is valid, and otherwise fetches it.
+ * op_setattr() passes changes to the master or to the local writer. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -12,22 +12,23 @@
 #include "fuse/ops/ops.h"
 
 #define STATFS_BLOCK_BYTES 16384u
-/* While a directory is lent, and 200 ms longer, nobody else adds a name to it (posix.proto). */
-#define LENT_ABSENT_NS 150000000u
+/* No other client adds a name to a delegated directory, or for 200 ms afterwards (posix.proto). */
+#define DELEGATED_NEGATIVE_NS 150000000u
 
-/* How long the kernel may remember that there is no such file. */
-static uint64_t absent_ns(struct mount *mount, struct node *directory, const char *name)
+/* Return the timeout for a negative dentry. */
+static uint64_t negative_entry_ns(struct mount *mount, struct node *directory, const char *name)
 {
     uint64_t wanted_ns = mount->options.negative_timeout_ns;
     char path[PATH_BUFFER_BYTES];
 
-    return wanted_ns < LENT_ABSENT_NS && node_child_path(mount->nodes, directory, name, path) &&
+    return wanted_ns < DELEGATED_NEGATIVE_NS &&
+                   node_child_path(mount->nodes, directory, name, path) &&
                    alx_fs_knows(mount->fs, path)
-               ? LENT_ABSENT_NS
+               ? DELEGATED_NEGATIVE_NS
                : wanted_ns;
 }
 
-/* The node of a name, with one more lookup, and its status. */
+/* Get the node and status of a name, and add a lookup reference. */
 static enum alx_code look_up(fuse_req_t request, struct node *directory, const char *name,
                              struct node **out_node, struct alx_status **out_status,
                              struct alx_error *err)
@@ -44,7 +45,7 @@ static enum alx_code look_up(fuse_req_t request, struct node *directory, const c
     if (*out_node != NULL) {
         return ALX_OK;
     }
-    do { /* again while this mount changes it, or when another client has moved the directory */
+    do { /* retry if this mount changes the name, or another client moved the directory */
         alx_status_free(status);
         status = NULL;
         late = false;
@@ -60,7 +61,7 @@ static enum alx_code look_up(fuse_req_t request, struct node *directory, const c
     } while (late || (code != ALX_OK && op_follow(request, directory, &restarts, err)));
     if (code == ALX_OK && *out_node == NULL) {
         alx_status_free(status);
-        code = alx_fail_posix(err, ALX_RESOURCE_EXHAUSTED, ENOMEM, "a look-up: out of memory");
+        code = alx_fail_posix(err, ALX_RESOURCE_EXHAUSTED, ENOMEM, "lookup: out of memory");
     }
     if (code == ALX_OK) {
         *out_status = status;
@@ -70,7 +71,7 @@ static enum alx_code look_up(fuse_req_t request, struct node *directory, const c
 
 /* --- File handles: name_to_handle_at(2), NFS servers --- */
 
-/* As look_up(), but a node that the file has elsewhere comes along: another client moved it. */
+/* Like look_up(), but if another client moved the file, move its existing node here. */
 static enum alx_code step_to(fuse_req_t request, struct node *directory, const char *name,
                              struct node **out_node, struct alx_status **out_status,
                              struct alx_error *err)
@@ -98,14 +99,14 @@ static enum alx_code step_to(fuse_req_t request, struct node *directory, const c
     if (!node_move(mount->nodes, node, directory, name)) {
         alx_status_free(status);
         node_forget(mount->nodes, node, 1);
-        return alx_fail_posix(err, ALX_RESOURCE_EXHAUSTED, ENOMEM, "a handle: out of memory");
+        return alx_fail_posix(err, ALX_RESOURCE_EXHAUSTED, ENOMEM, "file handle: out of memory");
     }
     *out_node = node;
     *out_status = status;
     return ALX_OK;
 }
 
-/* The node at @wanted, one name after the other, with one more lookup, and its status. */
+/* Walk to @wanted one component at a time. Get its node and status, and add a lookup reference. */
 static enum alx_code walk_to(fuse_req_t request, const char *wanted, struct node **out_node,
                              struct alx_status **out_status, struct alx_error *err)
 {
@@ -137,16 +138,16 @@ static enum alx_code walk_to(fuse_req_t request, const char *wanted, struct node
     return code;
 }
 
-/* Asked for by its path, which may have become another one. */
-static bool is_elsewhere(enum alx_code code)
+/* Return true if a request by path may have failed because the file was moved. */
+static bool may_have_moved(enum alx_code code)
 {
     return code == ALX_NOT_FOUND || code == ALX_ABORTED;
 }
 
-/* The node of a file, wherever it is by now, with one more lookup, and its status. NOT_FOUND: the file is
- * gone. ESTALE: others move it again and again. */
-static enum alx_code walk_after(fuse_req_t request, int64_t file_id, struct node **out_node,
-                                struct alx_status **out_status, struct alx_error *err)
+/* Find a file by id. Get its node and status, and add a lookup reference. NOT_FOUND: the file is
+ * gone. ESTALE: other clients keep moving it. */
+static enum alx_code find_by_file_id(fuse_req_t request, int64_t file_id, struct node **out_node,
+                                     struct alx_status **out_status, struct alx_error *err)
 {
     unsigned attempt = 0;
     enum alx_code code;
@@ -160,24 +161,23 @@ static enum alx_code walk_after(fuse_req_t request, int64_t file_id, struct node
         }
         code = walk_to(request, found->path, out_node, out_status, err);
         alx_status_free(found);
-    } while (is_elsewhere(code) && ++attempt < OP_ATTEMPTS_MAX);
-    if (is_elsewhere(code)) {
+    } while (may_have_moved(code) && ++attempt < OP_ATTEMPTS_MAX);
+    if (may_have_moved(code)) {
         err->posix = ESTALE;
     }
     return code;
 }
 
-/* The node with the number @ino, which the kernel has forgotten, and its status. NOT_FOUND: the file
- * is gone. */
-static enum alx_code find_again(fuse_req_t request, fuse_ino_t ino, struct node **out_node,
-                                struct alx_status **out_status, struct alx_error *err)
+/* Get the node and status for @ino, which the kernel has forgotten. NOT_FOUND: the file is gone. */
+static enum alx_code find_by_ino(fuse_req_t request, fuse_ino_t ino, struct node **out_node,
+                                 struct alx_status **out_status, struct alx_error *err)
 {
     struct mount *mount = mount_of(request);
     struct node *node = node_look_up_again(mount->nodes, ino);
     int64_t file_id = node_file_of(mount->nodes, ino);
     enum alx_code code = ALX_NOT_FOUND;
 
-    if (node != NULL) { /* it may have a new content, under another id */
+    if (node != NULL) { /* it may have a new version, with another id */
         node_lock(mount->nodes, node);
         file_id = node->file_id;
         node_unlock(mount->nodes, node);
@@ -193,15 +193,15 @@ static enum alx_code find_again(fuse_req_t request, fuse_ino_t ino, struct node 
     if (node != NULL) {
         node_forget(mount->nodes, node, 1);
     }
-    if (!is_elsewhere(code)) {
+    if (!may_have_moved(code)) {
         return code;
     }
-    code = file_id == 0 ? alx_fail(err, ALX_NOT_FOUND, "a handle of no file")
-                        : walk_after(request, file_id, out_node, out_status, err);
+    code = file_id == 0 ? alx_fail(err, ALX_NOT_FOUND, "the file handle refers to no file")
+                        : find_by_file_id(request, file_id, out_node, out_status, err);
     if (code == ALX_OK && node_ino(mount->nodes, *out_node) != ino) {
         node_forget(mount->nodes, *out_node, 1);
         alx_status_free(*out_status);
-        code = alx_fail(err, ALX_NOT_FOUND, "another file has the place of the handle's");
+        code = alx_fail(err, ALX_NOT_FOUND, "the handle's file was replaced");
     }
     return code;
 }
@@ -215,21 +215,21 @@ bool op_follow(fuse_req_t request, struct node *directory, unsigned *restarts,
     char path[PATH_BUFFER_BYTES];
     bool moved = err->code == ALX_ABORTED && (err->posix == 0 || err->posix == ESTALE);
 
-    /* Else it may have lost its name when somebody looked that up. */
+    /* A lookup may also have detached the directory, which gives NOT_FOUND. */
     if (session_was_answered() ||
         (!moved && (err->code != ALX_NOT_FOUND || node_path(mount->nodes, directory, path))) ||
         !op_may_restart(request, restarts)) {
         return false;
     }
     op_may_wait(request);
-    if (walk_after(request, directory->file_id, &node, &status, err) != ALX_OK) {
+    if (find_by_file_id(request, directory->file_id, &node, &status, err) != ALX_OK) {
         if (err->code == ALX_NOT_FOUND && err->posix != ESTALE) {
-            err->posix = ENOENT; /* with all that was in it */
+            err->posix = ENOENT; /* the directory was deleted */
         }
         return false;
     }
     alx_status_free(status);
-    node_forget(mount->nodes, node, 1); /* the kernel has it, too */
+    node_forget(mount->nodes, node, 1); /* the kernel still references it */
     return node == directory;
 }
 
@@ -244,7 +244,7 @@ static enum alx_code find_parent(fuse_req_t request, fuse_ino_t ino, struct node
     if (parent == NULL) {
         return alx_fail(err, ALX_NOT_FOUND, "the directory is no longer there");
     }
-    code = find_again(request, node_ino(mount->nodes, parent), out_node, out_status, err);
+    code = find_by_ino(request, node_ino(mount->nodes, parent), out_node, out_status, err);
     node_unhold(mount->nodes, parent);
     return code;
 }
@@ -259,22 +259,22 @@ void op_lookup(fuse_req_t request, fuse_ino_t parent, const char *name)
     enum alx_code code;
 
     if (strcmp(name, ".") == 0) {
-        code = find_again(request, parent, &node, &status, &err);
+        code = find_by_ino(request, parent, &node, &status, &err);
     } else if (strcmp(name, "..") == 0) {
         code = find_parent(request, parent, &node, &status, &err);
     } else {
-        if (!mount->root_entered) { /* each path begins there */
+        if (!mount->root_entered) { /* every path starts at the root */
             mount->root_entered = true;
         }
         code = look_up(request, node_of_ino(mount, parent), name, &node, &status, &err);
         if (code == ALX_NOT_FOUND && alx_error_errno(&err) == ENOENT) {
-            absent = absent_ns(mount, node_of_ino(mount, parent), name);
+            absent = negative_entry_ns(mount, node_of_ino(mount, parent), name);
         }
     }
     if (absent > 0) {
         struct fuse_entry_param missing = {.entry_timeout = (double)absent / 1e9};
 
-        (void)fuse_reply_entry(request, &missing); /* ino 0: known not to exist */
+        (void)fuse_reply_entry(request, &missing); /* ino 0: a negative dentry */
         return;
     }
     if (code != ALX_OK) {
@@ -303,7 +303,7 @@ void op_forget_multi(fuse_req_t request, size_t count, struct fuse_forget_data *
     fuse_reply_none(request);
 }
 
-/* As op_status(), and of an open file also when its name is gone. */
+/* Like op_status(), but also succeed for an open file whose name is gone. */
 static enum alx_code status_of(fuse_req_t request, struct node *node,
                                struct alx_status **out_status, struct alx_error *err)
 {
@@ -320,7 +320,7 @@ static enum alx_code status_of(fuse_req_t request, struct node *node,
         return code;
     }
     if (code ==
-        ALX_OK) { /* another file: the kernel has forgotten the name, so who asks has this one open */
+        ALX_OK) { /* replaced, and the dentry is invalidated: the caller has the old file open */
         alx_status_free(*out_status);
     }
     *out_status = known;
@@ -337,10 +337,10 @@ void op_getattr(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
 
     (void)info;
     code = status_of(request, node, &status, &err);
-    /* Another client moved it, or a directory above it: who asks is in it, or has it open. */
-    if (is_elsewhere(code) && (node->is_directory || mount->kernel_opens) &&
-        (code = find_again(request, ino, &node, &status, &err)) == ALX_OK) {
-        node_forget(mount->nodes, node, 1); /* the kernel has it, too */
+    /* Another client moved it or an ancestor, and the caller is in it or has it open. */
+    if (may_have_moved(code) && (node->is_directory || mount->kernel_opens) &&
+        (code = find_by_ino(request, ino, &node, &status, &err)) == ALX_OK) {
+        node_forget(mount->nodes, node, 1); /* the kernel still references it */
     }
     if (code != ALX_OK) {
         reply_node_failed(request, OP_getattr, &err);
@@ -354,7 +354,7 @@ void op_getattr(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
 
 /* --- setattr --- */
 
-/* What a setattr asks for, but the length. The names live in @names. */
+/* Convert a SETATTR request, except for the length. The strings are stored in @names. */
 static struct alx_attributes changes_of(const struct stat *wanted, int to_set,
                                         struct owner_names *names)
 {
@@ -389,9 +389,10 @@ static struct alx_attributes changes_of(const struct stat *wanted, int to_set,
     return change;
 }
 
-/* In what the mount itself knows of the file. */
-static enum alx_code set_known(struct mount *mount, struct node *node,
-                               const struct alx_attributes *change, struct alx_error *err)
+/* Apply @change to the cached status only. */
+static enum alx_code set_cached_attributes(struct mount *mount, struct node *node,
+                                           const struct alx_attributes *change,
+                                           struct alx_error *err)
 {
     struct alx_status *changed = NULL;
     bool known;
@@ -410,7 +411,8 @@ static enum alx_code set_known(struct mount *mount, struct node *node,
                            : alx_fail_posix(err, ALX_NOT_FOUND, ESTALE, "the file is gone");
 }
 
-/* Where an open file is that others have removed, moved or replaced: @out_path, "" if it is nowhere. */
+/* Find an open file that another client has removed, moved or replaced. @out_path is "" if it no
+ * longer exists. */
 static enum alx_code find_open_file(struct mount *mount, struct node *node,
                                     struct alx_status *known, char *out_path, struct alx_error *err)
 {
@@ -420,7 +422,7 @@ static enum alx_code find_open_file(struct mount *mount, struct node *node,
     if (code == ALX_NOT_FOUND) {
         code = alx_fs_find_grown(mount->fs, node->file_id, known->origin_id, &found, err);
     }
-    if (code == ALX_NOT_FOUND) { /* it may have a new content */
+    if (code == ALX_NOT_FOUND) { /* it may have a new version */
         code = alx_fs_get_status(mount->fs, known->path, ALX_SYNC_DEFAULT, &found, err);
         if (code == ALX_OK && found->origin_id != known->origin_id) {
             alx_status_free(found);
@@ -437,8 +439,8 @@ static enum alx_code find_open_file(struct mount *mount, struct node *node,
     return code;
 }
 
-/* What is open, and may not have the path any more that it had. NULL: nothing, or it is where it was. */
-static struct alx_status *known_without_name(struct mount *mount, struct node *node)
+/* Return the status of an open file whose path may be stale, or else NULL. */
+static struct alx_status *status_if_path_stale(struct mount *mount, struct node *node)
 {
     bool doubtful = writers_may_be_moved(mount->writers, node);
     struct alx_status *known = NULL;
@@ -455,8 +457,9 @@ static struct alx_status *known_without_name(struct mount *mount, struct node *n
     return known;
 }
 
-/* Is what lies below a directory out of reach for some after this? */
-static bool may_close(struct mount *mount, struct node *node, const struct alx_attributes *change)
+/* Return true if @change may revoke access to the entries below a directory. */
+static bool may_revoke_access(struct mount *mount, struct node *node,
+                              const struct alx_attributes *change)
 {
     bool closes = change->owner != NULL || change->group != NULL;
 
@@ -476,7 +479,7 @@ enum alx_code op_set_attributes(struct mount *mount, struct node *node,
     int64_t modification_ns =
         (mask & ALX_SET_MODIFICATION_TIME) != 0 ? change->modification_time_ns : ALX_TIME_LEAVE;
     int64_t access_ns = (mask & ALX_SET_ACCESS_TIME) != 0 ? change->access_time_ns : ALX_TIME_LEAVE;
-    struct alx_status *known = known_without_name(mount, node);
+    struct alx_status *known = status_if_path_stale(mount, node);
     char path[PATH_BUFFER_BYTES];
     enum alx_code code = ALX_OK;
     bool later = false, nowhere = node->unlinked;
@@ -497,11 +500,12 @@ enum alx_code op_set_attributes(struct mount *mount, struct node *node,
     if (code == ALX_OK && !nowhere) {
         code = alx_fs_set_attributes(mount->fs, path, change, err);
     }
-    /* Only who has it open can see it, or the writer may have to make the file again. */
+    /* Keep the change locally: only opens can see it, or the writer may have to recreate the
+     * file. */
     if (code == ALX_OK && (nowhere || known != NULL || node->writer != NULL)) {
-        code = set_known(mount, node, &all, err);
+        code = set_cached_attributes(mount, node, &all, err);
     }
-    if (may_close(mount, node, change)) {
+    if (may_revoke_access(mount, node, change)) {
         node_table_closed(mount->nodes);
     }
     if (!nowhere) {
@@ -511,7 +515,7 @@ enum alx_code op_set_attributes(struct mount *mount, struct node *node,
     return code;
 }
 
-/* For the kernel, once @node was changed. What another client did to it since is no failure of the change. */
+/* Get the status for the reply. A later change by another client does not fail the request. */
 static enum alx_code status_after(fuse_req_t request, struct node *node,
                                   const struct alx_attributes *change,
                                   struct alx_status **out_status, struct alx_error *err)
@@ -545,7 +549,8 @@ static enum alx_code set_length(fuse_req_t request, struct node *node, uint64_t 
     code = op_open_writer(request, node, O_WRONLY, &writer, &mode, err);
     if (code == ALX_OK) {
         code = writer_handle_set_length(writer, mode, length_bytes, err);
-        if (!session_was_answered()) { /* else the kernel may have forgotten the node */
+        /* after an early reply the kernel may have forgotten the node */
+        if (!session_was_answered()) {
             op_settle_pages(request, node, code == ALX_OK);
         }
     }
@@ -566,10 +571,10 @@ void op_setattr(fuse_req_t request, fuse_ino_t ino, struct stat *attributes, int
     char path[PATH_BUFFER_BYTES];
     struct alx_error err;
     enum alx_code code = ALX_OK;
-    bool cuts = (to_set & FUSE_SET_ATTR_SIZE) != 0;
+    bool truncates = (to_set & FUSE_SET_ATTR_SIZE) != 0;
     pid_t thread = fuse_req_ctx(request)->pid;
 
-    if (cuts) {
+    if (truncates) {
         truncate_wait_begin(mount->nodes, node);
     }
     if (node_path(mount->nodes, node, path) && !writers_may_be_moved(mount->writers, node)) {
@@ -577,7 +582,7 @@ void op_setattr(fuse_req_t request, fuse_ino_t ino, struct stat *attributes, int
     } else {
         op_may_wait(request);
     }
-    if (cuts) {
+    if (truncates) {
         code = set_length(request, node, (uint64_t)attributes->st_size, info, &err);
     }
     if (code == ALX_OK && (to_set & attribute_bits) != 0) {
@@ -588,7 +593,7 @@ void op_setattr(fuse_req_t request, fuse_ino_t ino, struct stat *attributes, int
         op_changed(mount, node);
         code = status_after(request, node, &change, &status, &err);
     }
-    if (cuts) {
+    if (truncates) {
         truncate_wait_end(mount->nodes, node, thread);
     }
     if (code != ALX_OK) {

@@ -1,4 +1,5 @@
-/* Reading. Happy path: the whole file is in the cache, and reply_whole() hands its pages to the kernel. */
+/* Reading. In the common case the whole file is cached, and reply_whole() splices its pages to the
+ * kernel. */
 #include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -23,10 +24,10 @@ struct read_call {
     struct node *node;
     size_t bytes;
     off_t offset;
-    bool for_pages; /* else the answer goes straight to the reader */
+    bool for_pages; /* fills the page cache; otherwise a direct read */
     /* Set by fail_read(). */
-    bool retry;           /* the request is not answered yet: op_read() tries again */
-    bool failed;          /* it is answered with an error */
+    bool retry;           /* no reply yet: op_read() retries */
+    bool failed;          /* an error reply was sent */
     uint64_t deadline_ms; /* of the retries, monotonic; UINT64_MAX before the first failure */
     int64_t mount_id;     /* of the UFS that failed */
 };
@@ -41,10 +42,10 @@ struct read_buffer {
 
 static void make_buffer_key(void)
 {
-    (void)pthread_key_create(&buffer_key, free); /* fails with 1,024 keys in use: never here */
+    (void)pthread_key_create(&buffer_key, free); /* fails only with 1,024 keys in use */
 }
 
-/* One for each thread, as large as its largest read was. */
+/* Return this thread's buffer, which grows to the size of its largest read. */
 static char *thread_buffer(size_t bytes)
 {
     struct read_buffer *buffer;
@@ -89,7 +90,7 @@ static bool waits_for_ufs(struct read_call *read, const struct alx_error *err)
     return failure.now_ms < read->deadline_ms && !session_interrupted();
 }
 
-/* Answer with the error, or leave the request to op_read() for a retry. */
+/* Reply with the error, or leave the request to op_read() for a retry. */
 static void fail_read(struct read_call *read, const struct alx_error *err)
 {
     static _Atomic long long last_ms;
@@ -103,7 +104,7 @@ static void fail_read(struct read_call *read, const struct alx_error *err)
     }
 }
 
-/* Up to where an open file can be read. What was appended since lies in the same cache file. */
+/* Return the readable length of an open file. Appended data is in the same cache file. */
 static uint64_t end_of(struct mount *mount, struct node *node, struct alx_file *file)
 {
     uint64_t opened = alx_file_length(file), newest = 0;
@@ -113,7 +114,7 @@ static uint64_t end_of(struct mount *mount, struct node *node, struct alx_file *
         return opened;
     }
     node_lock(mount->nodes, node);
-    if (node->gone) { /* others have appended that: add_appended() */
+    if (node->gone) { /* other clients have appended: see add_appended() */
         newest = (uint64_t)status.st_size;
     } else if (node_status(node) != NULL && !node->unlinked) {
         newest = node_status(node)->length_bytes;
@@ -122,7 +123,7 @@ static uint64_t end_of(struct mount *mount, struct node *node, struct alx_file *
     return newest > opened && (uint64_t)status.st_size >= newest ? newest : opened;
 }
 
-/* From the cache file's pages to the kernel's. */
+/* Splice from the cache file to the kernel. */
 static void reply_spliced(fuse_req_t request, struct alx_file *file, int fd, size_t bytes,
                           off_t offset)
 {
@@ -136,7 +137,7 @@ static void reply_spliced(fuse_req_t request, struct alx_file *file, int fd, siz
     (void)fuse_reply_data(request, &data, FUSE_BUF_SPLICE_MOVE);
 }
 
-/* The whole file is in the cache. */
+/* Reply from a fully cached file. */
 static void reply_whole(fuse_req_t request, struct node *node, struct alx_file *file, size_t bytes,
                         off_t offset)
 {
@@ -149,7 +150,8 @@ static void reply_whole(fuse_req_t request, struct node *node, struct alx_file *
     reply_spliced(request, file, alx_file_fd(file), bytes < rest ? bytes : (size_t)rest, offset);
 }
 
-/* What the reader wants is there, or comes now, or will not. False: it has to be read otherwise. */
+/* Reply with the range from the cache file, waiting for it if needed, or with an error. Return
+ * false if it must be read another way. */
 static bool reply_range(struct read_call *read, struct alx_file *file)
 {
     struct alx_error err;
@@ -161,12 +163,12 @@ static bool reply_range(struct read_call *read, struct alx_file *file)
     }
     if (fd >= 0) {
         reply_spliced(read->request, file, fd, read->bytes, read->offset);
-        (void)close(fd); /* only read */
+        (void)close(fd); /* opened read-only */
     }
     return fd >= 0;
 }
 
-/* What end_of() has beyond a short read. */
+/* Complete a short read with appended data, up to end_of(). */
 static size_t read_appended(struct mount *mount, struct node *node, struct alx_file *file,
                             char *data, size_t bytes, uint64_t offset)
 {
@@ -179,10 +181,10 @@ static size_t read_appended(struct mount *mount, struct node *node, struct alx_f
     return got < 0 ? 0 : (size_t)got;
 }
 
-/* A read has found that the file was replaced, and read the new one: who has it open sees how long that
- * is. False: the kernel has pages of the old one, and its name leads to another node. */
-static bool take_new_content(struct mount *mount, struct node *node, const struct alx_status *old,
-                             const struct alx_status *new)
+/* Switch the node to the new version after a read found the file replaced, so that opens see the
+ * new length. Return false if the node is detached and the kernel has pages of the old version. */
+static bool switch_version(struct mount *mount, struct node *node, const struct alx_status *old,
+                           const struct alx_status *new)
 {
     bool parted;
 
@@ -241,22 +243,23 @@ static void read_from(struct read_call *read, struct alx_file *file)
     old = alx_file_status(file);
     code = alx_file_pread(file, data, bytes, (uint64_t)offset, &got, &err);
     moved = alx_file_status(file)->file_id != old->file_id;
-    if (moved && !take_new_content(mount, node, old, alx_file_status(file)) && code == ALX_OK) {
+    if (moved && !switch_version(mount, node, old, alx_file_status(file)) && code == ALX_OK) {
         code = alx_fail_posix(&err, ALX_NOT_FOUND, ESTALE, "%s was replaced", old->path);
     }
     if (code == ALX_OK && got < bytes && alx_file_fd(file) >= 0) {
         got += read_appended(mount, node, file, data + got, bytes - got, (uint64_t)offset + got);
     }
-    if (moved) { /* no retry: pages can be invalidated only after the request is answered */
+    if (moved) { /* no retry: pages can be invalidated only after the reply */
         read->deadline_ms = 0;
     }
     reply_read(read, code, data, got, &err);
-    if (moved && !mount->kernel_opens) { /* another reader may have got some of the old one */
+    if (moved && !mount->kernel_opens) { /* another reader may have cached old pages */
         session_forget_answered_pages(mount->session, ino);
     }
 }
 
-/* The node's newest content, whatever @own has, which the reader opened (NULL: none). For open_files_unref(). */
+/* Get the node's newest version, whichever one the reader opened as @own (may be NULL). Release
+ * *out_file with open_files_unref(). */
 static enum alx_code find_newest(fuse_req_t request, struct node *node, struct open_file *own,
                                  struct open_file **out_file, struct alx_file **out_content,
                                  struct alx_error *err)
@@ -266,16 +269,15 @@ static enum alx_code find_newest(fuse_req_t request, struct node *node, struct o
     struct alx_status *status = NULL;
     enum alx_code code = ALX_OK;
 
-    if (file == NULL) { /* this mount has rewritten it: what is it by now? */
+    if (file == NULL) { /* this mount has rewritten it: refresh the status */
         code = op_status(request, node, false, &status, err);
         alx_status_free(status);
         file = code == ALX_OK ? open_files_newest(mount->opens, node, own) : NULL;
     }
     if (file == NULL) {
-        return code != ALX_OK
-                   ? code
-                   : alx_fail_posix(err, ALX_NOT_FOUND, ESTALE,
-                                    "the file was written anew, and removed or replaced");
+        return code != ALX_OK ? code
+                              : alx_fail_posix(err, ALX_NOT_FOUND, ESTALE,
+                                               "the file was rewritten, then removed or replaced");
     }
     if (file->file == NULL) {
         op_may_wait_briefly(request);
@@ -289,7 +291,7 @@ static enum alx_code find_newest(fuse_req_t request, struct node *node, struct o
     return ALX_OK;
 }
 
-/* Has the file that was opened as @content a longer one by now, to which others have appended? */
+/* Return true if other clients have appended to the file since it was opened as @content. */
 static bool has_grown(struct mount *mount, struct node *node, const struct alx_status *content)
 {
     const struct alx_status *newest;
@@ -304,13 +306,13 @@ static bool has_grown(struct mount *mount, struct node *node, const struct alx_s
     return grown;
 }
 
-/* The kernel does not ask for the length before a read past its page cache. So one that goes beyond the end finds out
- * here what others have appended. */
-static void look_for_more(fuse_req_t request, struct node *node, uint64_t end)
+/* Refresh the status if a direct read goes past the end, to see other clients' appends. The kernel
+ * does not revalidate the length before direct reads. */
+static void check_for_appends(fuse_req_t request, struct node *node, uint64_t end)
 {
     struct mount *mount = mount_of(request);
     struct alx_status *status = NULL;
-    struct alx_error ignored; /* then there is no more for now */
+    struct alx_error ignored; /* the old length stays for now */
     bool beyond;
 
     node_lock(mount->nodes, node);
@@ -322,7 +324,7 @@ static void look_for_more(fuse_req_t request, struct node *node, uint64_t end)
     }
 }
 
-/* Past the kernel's page cache: what the reader has opened. */
+/* Serve a direct read from the version that the reader opened. */
 static void read_own(struct read_call *read, struct open_file *own)
 {
     fuse_req_t request = read->request;
@@ -349,7 +351,7 @@ static void read_own(struct read_call *read, struct open_file *own)
 
 /* --- Through the kernel's page cache --- */
 
-/* Before an answer that is shorter than what was asked for. */
+/* Wait for a running truncation before a short reply. */
 static enum alx_code await_length(const struct read_call *read, struct alx_error *err)
 {
     return read->for_pages ? truncate_wait_wait(mount_of(read->request)->nodes, read->node,
@@ -357,8 +359,8 @@ static enum alx_code await_length(const struct read_call *read, struct alx_error
                            : ALX_OK;
 }
 
-/* What this mount is writing to the file, by @writer if the reader has one. False: it does not any more, and nothing
- * was answered. */
+/* Serve a read from what this mount is writing, through @writer if the reader has one. Return
+ * false, without a reply, if the writing has ended. */
 static bool read_written(struct read_call *read, struct writer_handle *writer)
 {
     fuse_req_t request = read->request;
@@ -387,7 +389,8 @@ static bool read_written(struct read_call *read, struct writer_handle *writer)
     return true;
 }
 
-/* All who have the file open share the pages. So each gets what this mount is writing, or else the newest content. */
+/* Serve the data that this mount is writing, or else the newest version: all opens share the
+ * pages. */
 static void read_page(struct read_call *read, struct writer_handle *writer, struct open_file *own)
 {
     fuse_req_t request = read->request;
@@ -401,7 +404,7 @@ static void read_page(struct read_call *read, struct writer_handle *writer, stru
 
     do {
         if (writer != NULL && writer_is_newest(writer)) {
-            (void)read_written(read, writer); /* it answers */
+            (void)read_written(read, writer); /* it always replies */
             return;
         }
         if (node->writer != NULL && read_written(read, NULL)) {
@@ -409,7 +412,7 @@ static void read_page(struct read_call *read, struct writer_handle *writer, stru
         }
         code = find_newest(request, node, own, &file, &content, &err);
     } while (code != ALX_OK && node->writer != NULL && op_may_restart(request, &restarts));
-    /* It was removed or replaced before the mount could hold what was written here. */
+    /* The file was removed or replaced before the mount could keep the written version open. */
     if (code != ALX_OK && read_written(read, NULL)) {
         return;
     }
@@ -424,7 +427,7 @@ static void read_page(struct read_call *read, struct writer_handle *writer, stru
         return;
     }
     node_lock(mount->nodes, node);
-    if (node->has_pages) { /* to which nothing of another file may be added */
+    if (node->has_pages) { /* never mix in pages of another version */
         alx_file_pin(content);
     }
     node_note_pages(node, open_file_id(file), (uint64_t)read->offset,
@@ -434,16 +437,17 @@ static void read_page(struct read_call *read, struct writer_handle *writer, stru
     open_files_unref(mount->opens, file);
 }
 
-/* The newest content, for who has the node open. NULL: nobody does, or it cannot be had soon. */
-static struct open_file *hold(fuse_req_t request, struct node *node, struct alx_file **out_content)
+/* Get the newest version for the node's opens. Return NULL if there are none, or on a timeout. */
+static struct open_file *hold_newest(fuse_req_t request, struct node *node,
+                                     struct alx_file **out_content)
 {
     struct mount *mount = mount_of(request);
     struct open_file *file = NULL;
-    struct alx_error ignored; /* who reads it will hear */
+    struct alx_error ignored; /* a read will report the error */
     bool needed;
 
     node_lock(mount->nodes, node);
-    needed = node->use->plain_opens > 0 && node->writer == NULL; /* writers do it for themselves */
+    needed = node->use->plain_opens > 0 && node->writer == NULL; /* writers keep their own */
     node_unlock(mount->nodes, node);
     if (needed) {
         session_give_up_after(OPEN_HOLD_NS);
@@ -457,7 +461,7 @@ enum alx_code op_hold(fuse_req_t request, struct node *node, struct alx_error *e
 {
     struct alx_file *content;
     struct open_file *file =
-        node == NULL || node->is_directory ? NULL : hold(request, node, &content);
+        node == NULL || node->is_directory ? NULL : hold_newest(request, node, &content);
     enum alx_code code;
 
     if (file == NULL) {
@@ -477,7 +481,7 @@ void op_claim_pages(fuse_req_t request, struct node *node)
 {
     struct mount *mount = mount_of(request);
     int64_t file_id;
-    uint64_t turn = 0;
+    uint64_t generation = 0;
     bool known;
 
     node_lock(mount->nodes, node);
@@ -486,26 +490,26 @@ void op_claim_pages(fuse_req_t request, struct node *node)
     if (!known) {
         node_disown_pages(node);
         node->has_pages = false;
-        turn = node->use->pages_turn;
+        generation = node->use->pages_turn;
     }
     node_unlock(mount->nodes, node);
     if (known) {
         return;
     }
-    op_may_wait(request); /* for reads that other threads have to answer */
+    op_may_wait(request); /* other threads must serve pending reads */
     session_forget_pages(mount->session, node_ino(mount->nodes, node));
-    /* Those that were read meanwhile are of @file_id, too, unless somebody has written to it, or begun to. */
+    /* Pages read meanwhile are also from @file_id, unless a write has started. */
     node_lock(mount->nodes, node);
-    if (node->use->pages_turn == turn && node->writer == NULL && node->file_id == file_id) {
+    if (node->use->pages_turn == generation && node->writer == NULL && node->file_id == file_id) {
         node->owns_pages = true;
     }
     node_unlock(mount->nodes, node);
 }
 
-/* False: it cannot be had soon, or is of another file than @file_id. */
+/* Return false on a timeout, or if the byte is not from @file_id. */
 static bool read_last_byte(struct alx_file *content, int64_t file_id, char *out_byte)
 {
-    struct alx_error ignored; /* the kernel asks for the length when it reads */
+    struct alx_error ignored; /* the kernel revalidates the length on read */
     size_t got = 0;
     enum alx_code code;
 
@@ -527,13 +531,13 @@ void op_tell_length(fuse_req_t request, struct node *node)
     node_lock(mount->nodes, node);
     file_id = node->lengthened ? (int64_t)node->file_id : 0;
     node_unlock(mount->nodes, node);
-    if (file_id == 0 || (file = hold(request, node, &content)) == NULL) {
+    if (file_id == 0 || (file = hold_newest(request, node, &content)) == NULL) {
         return;
     }
     file_id = open_file_id(file);
-    op_may_wait(request); /* for reads that other threads have to answer */
+    op_may_wait(request); /* other threads must serve pending reads */
     if (read_last_byte(content, file_id, &last)) {
-        session_forget_pages(mount->session, ino); /* the last one has zeros behind the old end */
+        session_forget_pages(mount->session, ino); /* the last page has zeros after the old end */
         if (node->writer == NULL) {
             session_lengthen(mount->session, ino, alx_file_length(content), last);
         }
@@ -550,13 +554,13 @@ void op_settle_pages(fuse_req_t request, struct node *node, bool cut)
     bool needed;
 
     node_lock(mount->nodes, node);
-    /* Of a file without a name nobody else has what was written, and the kernel's pages are that. */
+    /* For an unlinked file, the kernel's pages are the only copy of the written data. */
     needed =
         node->use->plain_opens > 0 && node->writer == NULL && !node->unlinked && !node->owns_pages;
     node_unlock(mount->nodes, node);
     if (needed) {
         struct alx_file *content;
-        struct open_file *file = hold(request, node, &content);
+        struct open_file *file = hold_newest(request, node, &content);
 
         if (file != NULL) {
             open_files_unref(mount->opens, file);
@@ -567,7 +571,7 @@ void op_settle_pages(fuse_req_t request, struct node *node, bool cut)
     }
 }
 
-/* The kernel has the file open by itself. It is kept for the next read(2). */
+/* Serve a read with kernel_opens. The file is kept open for the next read. */
 static void read_by_node(struct read_call *read)
 {
     fuse_req_t request = read->request;
@@ -587,8 +591,8 @@ static void read_by_node(struct read_call *read)
         return;
     }
     if (node->resized) {
-        /* It would fill a short answer with zeros, or end a longer file at its old length. After this it asks for the
-         * attributes. */
+        /* The kernel would pad a short reply with zeros, or end a longer file at its old length.
+         * ESTALE makes it fetch the attributes. */
         (void)session_forget_attributes(mount->session, node_ino(mount->nodes, node));
         reply_errno(request, OP_read, ESTALE);
         open_files_release(mount->opens, file, mode);
@@ -598,7 +602,7 @@ static void read_by_node(struct read_call *read)
     read_from(read, file->file);
     node_lock(mount->nodes, node);
     node->has_pages = true;
-    if (alx_file_status(file->file)->file_id != file_id) { /* it has found the new content */
+    if (alx_file_status(file->file)->file_id != file_id) { /* the read found a new version */
         file->page_version = node->page_version;
     }
     node_unlock(mount->nodes, node);
@@ -617,7 +621,7 @@ static void read_once(struct read_call *read, struct fuse_file_info *info)
     }
     file = op_reader(info, &mode);
     if (!read->for_pages) {
-        look_for_more(read->request, read->node, (uint64_t)read->offset + read->bytes);
+        check_for_appends(read->request, read->node, (uint64_t)read->offset + read->bytes);
     }
     if (writer != NULL || mode == OPEN_CACHED) {
         read_page(read, writer, file);

@@ -1,5 +1,5 @@
-/* Answers to the kernel. Those that libfuse 3.14 cannot make, since they carry a backing id, are laid
- * out here after <linux/fuse.h>. */
+/* Replies to the kernel. libfuse 3.14 cannot build those with a backing id, so they are built here
+ * from <linux/fuse.h>. */
 #include <errno.h>
 #include <linux/fuse.h>
 #include <string.h>
@@ -18,7 +18,7 @@
 void reply_errno(fuse_req_t request, enum op op, int error)
 {
     metric_add(fuse_metrics.errors[op], 1);
-    (void)fuse_reply_err(request, error); /* a request that is gone needs no answer */
+    (void)fuse_reply_err(request, error); /* an aborted request needs no reply */
 }
 
 int reply_errno_for(enum op op, const struct alx_error *err)
@@ -69,7 +69,7 @@ void reply_failed(fuse_req_t request, enum op op, const struct alx_error *err)
         LOG_DEBUG("event=request_failed op=%d code=%s error=\"%s\"", (int)op,
                   alx_code_name((int)err->code), log_text(err->message));
     }
-    /* These do not tell the cause. */
+    /* Log the cause, since these errno values do not reveal it. */
     if (error == EIO || error == EBUSY || error == EPERM || error == ENODATA) {
         static _Atomic long long last_ms;
 
@@ -114,7 +114,7 @@ static void fill_stat(struct mount *mount, struct node *node, const struct alx_s
             changed_ns = written.changed_ns > changed_ns ? written.changed_ns : changed_ns;
         }
     } else if (!status->folder && !status->completed &&
-               !node->unlinked) { /* another one writes it */
+               !node->unlinked) { /* another client is writing it */
         bytes = alx_fs_incomplete_length(mount->fs, status);
     }
     node->told_bytes = bytes;
@@ -124,8 +124,8 @@ static void fill_stat(struct mount *mount, struct node *node, const struct alx_s
                   : number != 0                               ? (ino_t)number
                                                               : (ino_t)status->file_id,
         .st_mode = type_of_status(status) | status->mode,
-        /* Of a directory, too: nobody has counted those in it. From 2 on fts(3) believes the number, and
-         * skips what is more. */
+        /* Also 1 for directories, whose subdirectories are not counted. fts(3) trusts a value of 2
+         * or more, and would skip subdirectories. */
         .st_nlink = node->unlinked ? 0 : 1,
         .st_uid = mount->translate_owners ? identity_uid(status->owner) : mount->uid,
         .st_gid = mount->translate_owners ? identity_gid(status->group) : mount->gid,
@@ -138,14 +138,14 @@ static void fill_stat(struct mount *mount, struct node *node, const struct alx_s
     };
 }
 
-/* Whoever has a file open sees what others append to it, though its name means the newer content by now. So it has
- * to look longer, or tail(1) would not read on. */
+/* Report the grown size of a detached file. Its opens see other clients' appends, and tail(1) reads
+ * on only if the size grows. */
 static void add_appended(struct mount *mount, struct node *node, struct stat *out)
 {
     struct stat now;
     int fd;
 
-    node_lock(mount->nodes, node); /* the descriptor stays open meanwhile */
+    node_lock(mount->nodes, node); /* keeps the descriptor open */
     fd = open_files_newest_fd(node);
     if (node->gone && fd >= 0 && fstat(fd, &now) == 0 && now.st_size > out->st_size) {
         out->st_size = now.st_size;
@@ -154,7 +154,7 @@ static void add_appended(struct mount *mount, struct node *node, struct stat *ou
     node_unlock(mount->nodes, node);
 }
 
-/* Where nobody tells at open(2). */
+/* Return true if the kernel may have stale pages that no open(2) will invalidate. */
 static bool may_have_old_pages(const struct mount *mount, struct node *node)
 {
     bool old;
@@ -168,45 +168,46 @@ static bool may_have_old_pages(const struct mount *mount, struct node *node)
     return old;
 }
 
-/* @entrusted_ns, here and below: as node_cache_long() says. */
-static uint64_t left_ns(const struct mount *mount, struct node *node, uint64_t entrusted_ns,
+/* @long_timeout_ns, here and below, is the result of node_cache_long(). */
+static uint64_t left_ns(const struct mount *mount, struct node *node, uint64_t long_timeout_ns,
                         uint64_t timeout_ns)
 {
-    return entrusted_ns > 0 ? entrusted_ns : node_trust_left_ns(mount->nodes, node, timeout_ns);
+    return long_timeout_ns > 0 ? long_timeout_ns
+                               : node_trust_left_ns(mount->nodes, node, timeout_ns);
 }
 
-/* A file that is being written changes at any time: nobody shall remember what it was. Nor where the kernel may
- * have pages of an older content: when it asks for the attributes, it is told to drop them. */
+/* Do not cache the attributes of a file that is being written. Nor if the kernel may have stale
+ * pages: they are invalidated on its next GETATTR. */
 static uint64_t attr_timeout_ns(const struct mount *mount, struct node *node,
-                                const struct alx_status *status, uint64_t entrusted_ns)
+                                const struct alx_status *status, uint64_t long_timeout_ns)
 {
     return node->writer != NULL || (!status->folder && !status->completed) ||
                    may_have_old_pages(mount, node)
                ? 0
-               : left_ns(mount, node, entrusted_ns, mount->options.attr_timeout_ns);
+               : left_ns(mount, node, long_timeout_ns, mount->options.attr_timeout_ns);
 }
 
-/* A name that is being written by this mount stays what it is. */
+/* The dentry of a file that this mount is writing stays valid. */
 static uint64_t entry_timeout_ns(const struct mount *mount, struct node *node,
-                                 const struct alx_status *status, uint64_t entrusted_ns)
+                                 const struct alx_status *status, uint64_t long_timeout_ns)
 {
     return node->writer == NULL && !status->folder &&
                    (!status->completed || !invalidator_keeps_names(mount))
                ? 0
-               : left_ns(mount, node, entrusted_ns, mount->options.entry_timeout_ns);
+               : left_ns(mount, node, long_timeout_ns, mount->options.entry_timeout_ns);
 }
 
 void fill_entry(struct mount *mount, struct node *node, const struct alx_status *status,
                 struct fuse_entry_param *out)
 {
-    uint64_t entrusted_ns = node_cache_long(mount->nodes, node, status);
+    uint64_t long_timeout_ns = node_cache_long(mount->nodes, node, status);
 
     memset(out, 0, sizeof(*out));
     out->ino = node_ino(mount->nodes, node);
     out->attr_timeout =
-        (double)attr_timeout_ns(mount, node, status, entrusted_ns) / (double)NS_PER_S;
+        (double)attr_timeout_ns(mount, node, status, long_timeout_ns) / (double)NS_PER_S;
     out->entry_timeout =
-        (double)entry_timeout_ns(mount, node, status, entrusted_ns) / (double)NS_PER_S;
+        (double)entry_timeout_ns(mount, node, status, long_timeout_ns) / (double)NS_PER_S;
     if (out->entry_timeout > 0) {
         node->name_kept = true;
     }
@@ -221,7 +222,7 @@ void reply_entry(fuse_req_t request, struct node *node, const struct alx_status 
 
     fill_entry(mount, node, status, &entry);
     if (fuse_reply_entry(request, &entry) != 0) {
-        node_forget(mount->nodes, node, 1); /* the kernel did not take it: interrupted */
+        node_forget(mount->nodes, node, 1); /* interrupted: the kernel rejected the reply */
     }
 }
 
@@ -230,12 +231,12 @@ void reply_attributes(fuse_req_t request, struct node *node, const struct alx_st
     struct mount *mount = mount_of(request);
     struct stat attributes;
     uint64_t timeout_ns = 0;
-    bool untold = !mount->root_entered && node == node_of(mount->nodes, FUSE_ROOT_ID);
+    bool uncacheable = !mount->root_entered && node == node_of(mount->nodes, FUSE_ROOT_ID);
 
     fill_stat(mount, node, status, &attributes);
     add_appended(mount, node, &attributes);
     node->resized = false;
-    if (!untold) {
+    if (!uncacheable) {
         timeout_ns =
             attr_timeout_ns(mount, node, status, node_cache_long(mount->nodes, node, status));
     }
@@ -278,10 +279,10 @@ static struct open_out fill_open(const struct open_answer *answer)
     return out;
 }
 
-/* The kernel did not take the answer (the caller was interrupted): it will not release either. */
-static void take_back(struct mount *mount, const struct open_answer *answer)
+/* Undo an open whose reply the kernel rejected after an interrupt. No RELEASE will follow. */
+static void undo_open(struct mount *mount, const struct open_answer *answer)
 {
-    session_set_request(NULL); /* it is gone */
+    session_set_request(NULL); /* the request is freed */
     op_end_open(mount, &(struct fuse_file_info){.fh = answer->handle});
 }
 
@@ -293,7 +294,7 @@ void reply_open(fuse_req_t request, enum op op, const struct open_answer *answer
 
     (void)op;
     if (fuse_reply_iov(request, &iov, 1) != 0) {
-        take_back(mount, answer);
+        undo_open(mount, answer);
     }
 }
 
@@ -342,7 +343,7 @@ void reply_create(fuse_req_t request, struct node *node, const struct alx_status
              &out.entry.attr_valid_nsec);
     fill_attr(&attributes, &out.entry.attr);
     if (fuse_reply_iov(request, &iov, 1) != 0) {
-        take_back(mount, answer);
+        undo_open(mount, answer);
         node_forget(mount->nodes, node, 1);
     }
 }

@@ -1,10 +1,10 @@
-/* Order of locks: node_lock(), then files->lock. Files are closed by the keeper thread alone, so
- * that neither an open nor a release waits for the worker.
+/* Lock order: node_lock(), then files->lock. Only the keeper thread closes files, so that neither
+ * an open nor a release waits for the worker.
  *
- * The kernel's rule for passthrough: while an inode is open in it, every other open must be, too,
- * with the same backing file; and it does not begin while the inode is open through the page cache,
- * which direct I/O is, too, once it is mapped. So a node counts its opens by mode. An open of
- * another content (the file was replaced, or is about to be) needs an inode of its own. */
+ * The kernel's passthrough rules: while an inode is open in passthrough, all its opens must use
+ * passthrough with the same backing file. Passthrough cannot start while the inode is open through
+ * the page cache, which includes direct I/O once it is mapped. So a node counts its opens by mode.
+ * Opening another version (the file was or is being replaced) needs a separate inode. */
 #include "fuse/read/open_file.h"
 
 #include <ctype.h>
@@ -21,17 +21,17 @@
 #include "fuse/kernel/session.h"
 
 #define KEEPER_MS 100
-#define DEAD_MANY 32 /* are closed at once */
+#define DEAD_MANY 32 /* wake the keeper at this many files to close */
 #define IDLE_MAX_NS (600ull * 1000000000u)
-/* How often idle files are looked at: writers may wait for the room that evicted ones take. And while readers find
- * no room. */
+/* Intervals of checking idle files, normally and while the cache is full. Writers may be waiting
+ * for the space that evicted files still occupy. */
 #define CHECK_NS 1000000000ull
 #define CHECK_CROWDED_NS 200000000ull
-#define AGAIN_MAX 65536u /* what was read again in a second; the worker is not told of more */
-/* An open that lasts for longer gets its content, though the kernel has all of it. */
-#define BRIEF_NS 1000000000ull
+#define REOPENS_MAX 65536u /* most reopens reported to the worker per check */
+/* A file that stays open longer gets a cache handle, even if the page cache has all of it. */
+#define HOLD_AFTER_NS 1000000000ull
 #define LOG_END_BYTES 256u
-#define ESCAPE 0x1b /* begins a colour */
+#define ESCAPE 0x1b /* starts a color sequence */
 #define AWAITED_MAX 64u
 #define AWAITED_NS 1000000000ull
 
@@ -41,30 +41,29 @@ struct open_files {
     struct passthrough *passthrough;
     unsigned kept_max;
     pthread_mutex_t lock;
-    pthread_cond_t wake;   /* the keeper */
-    pthread_cond_t stop;   /* the holder */
-    struct list_node idle; /* the front was used last */
+    pthread_cond_t wake;   /* wakes the keeper */
+    pthread_cond_t stop;   /* wakes the holder */
+    struct list_node idle; /* most recently used first */
     size_t idle_count;
-    struct list_node empty; /* open without a file; the front is the oldest */
+    struct list_node empty; /* open without an alx_file; oldest first */
     struct list_node dead;  /* to be closed */
     size_t dead_count;
-    _Atomic bool
-        crowded; /* the worker had no room for a file, since the idle ones were looked at */
-    struct list_node all; /* all there are */
+    _Atomic bool crowded; /* the worker lacked space for a file since the last check */
+    struct list_node all; /* every open_file */
     struct awaited {      /* open_files_await_writer() */
         _Atomic int64_t origin_id;
         _Atomic uint64_t until_ns;
     } awaited[AWAITED_MAX];
     bool stopping;
-    bool holding;              /* the holder runs */
-    pthread_t keeper;          /* closes files */
-    pthread_t holder;          /* asks for the content of those that are open for long */
-    size_t again_count;        /* the keeper's own: */
-    uint64_t again[AGAIN_MAX]; /* ids of what was read again without asking the worker */
+    bool holding;                /* the holder runs */
+    pthread_t keeper;            /* closes files */
+    pthread_t holder;            /* gets cache handles for files that stay open */
+    size_t again_count;          /* this and the next belong to the keeper */
+    uint64_t again[REOPENS_MAX]; /* ids of files reopened without contacting the worker */
 };
 
-static void *keep(void *arg);
-static void *hold(void *arg);
+static void *run_keeper(void *arg);
+static void *run_holder(void *arg);
 
 enum alx_code open_files_new(struct alx_fs *fs, struct node_table *nodes,
                              struct passthrough *passthrough, unsigned kept_max,
@@ -86,12 +85,12 @@ enum alx_code open_files_new(struct alx_fs *fs, struct node_table *nodes,
     list_init(&files->empty);
     list_init(&files->dead);
     list_init(&files->all);
-    if (pthread_create(&files->keeper, NULL, keep, files) != 0) {
+    if (pthread_create(&files->keeper, NULL, run_keeper, files) != 0) {
         free(files);
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "open files: cannot start a thread");
     }
     files->holding = true;
-    if (pthread_create(&files->holder, NULL, hold, files) != 0) {
+    if (pthread_create(&files->holder, NULL, run_holder, files) != 0) {
         files->holding = false;
         open_files_free(files);
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "open files: cannot start a thread");
@@ -122,7 +121,7 @@ void open_files_unref(struct open_files *files, struct open_file *file)
     if (atomic_fetch_sub(&file->references, 1) == 1) {
         (void)pthread_mutex_lock(&files->lock);
         ALX_ASSERT(!file->idle);
-        list_remove(&file->link); /* of the empty ones */
+        list_remove(&file->link); /* from files->empty */
         list_push_back(&files->dead, &file->link);
         files->dead_count++;
         if (files->dead_count == DEAD_MANY) {
@@ -133,7 +132,7 @@ void open_files_unref(struct open_files *files, struct open_file *file)
 }
 
 /* Under node_lock(). */
-static void detach(struct open_files *files, struct node *node)
+static void detach_current(struct open_files *files, struct node *node)
 {
     struct open_file *file = node->use->current;
 
@@ -147,7 +146,7 @@ static void detach(struct open_files *files, struct node *node)
 void open_files_forget(struct open_files *files, struct node *node)
 {
     if (node->use->current != NULL) {
-        detach(files, node);
+        detach_current(files, node);
     }
 }
 
@@ -216,7 +215,8 @@ static bool awaits_writer(struct open_files *files, const struct node *node)
            clock_mono_ns(clock_real()) < awaited->until_ns;
 }
 
-/* Under node_lock(). In passthrough a reader stays with the content that he has opened, so a log is not read like that. */
+/* Count an open. Avoid passthrough for logs, because it ties a reader to the version that it
+ * opened. Needs node_lock(). */
 static enum open_mode count_open(struct open_files *files, struct open_file *file, bool direct_io)
 {
     struct node *node = file->node;
@@ -229,7 +229,7 @@ static enum open_mode count_open(struct open_files *files, struct open_file *fil
     return open_mode_begin(node, file, plain ? 0 : file->backing_id, direct_io);
 }
 
-/* Lines of text that were written lately: more may follow, for tail -f. */
+/* Return true for a recently written text file, which tail -f may be following. */
 static bool may_be_log(struct alx_file *file)
 {
     const struct alx_status *status = alx_file_status(file);
@@ -250,8 +250,8 @@ static bool may_be_log(struct alx_file *file)
     return true;
 }
 
-/* 0: it is read through this process, and the kernel's page cache if it is small. Reads the cache
- * file, so never call it under node_lock(). */
+/* Return a backing id, or 0 if reads go through this process (and the page cache, for small files).
+ * Reads the cache file, so never call it under node_lock(). */
 static int32_t backing_of(const struct open_files *files, struct alx_file *file)
 {
     return file == NULL || alx_file_fd(file) < 0 || alx_file_length(file) <= OPEN_SMALL_BYTES_MAX ||
@@ -295,10 +295,10 @@ struct open_file *open_files_reuse(struct open_files *files, struct node *node, 
     }
     if (file->page_version != node->page_version ||
         (file->file != NULL && !alx_file_fresh(file->file))) {
-        detach(files, node);
+        detach_current(files, node);
         return NULL;
     }
-    if (!atomic_load(&file->prefetch)) { /* else the worker has counted it already */
+    if (!atomic_load(&file->prefetch)) { /* the worker has already counted a prefetch */
         atomic_store(&file->again, true);
     }
     if (file->opens == 0) {
@@ -310,7 +310,7 @@ struct open_file *open_files_reuse(struct open_files *files, struct node *node, 
     return file;
 }
 
-/* With one reference, and nothing else. */
+/* Allocate an empty open_file with one reference. */
 static struct open_file *new_file(struct open_files *files, struct node *node)
 {
     struct open_file *file = calloc(1, sizeof(*file));
@@ -328,7 +328,7 @@ static struct open_file *new_file(struct open_files *files, struct node *node)
     return file;
 }
 
-/* Under node_lock(). Takes the reference. */
+/* Takes over the caller's reference. Needs node_lock(). */
 static void make_current(struct node *node, struct open_file *file)
 {
     ALX_ASSERT(node->use->current == NULL);
@@ -351,7 +351,7 @@ struct open_file *open_files_add(struct open_files *files, struct node *node, st
     node->granted = true;
     node->fetched = false;
     node->presence = alx_file_eviction_stamp(file);
-    /* Another open may have been faster: all shall share one backing file. */
+    /* Another open may have been faster. All opens must share one backing file. */
     current = open_files_reuse(files, node, direct_io, out_mode);
     if (current == NULL) {
         make_current(node, added);
@@ -364,8 +364,8 @@ struct open_file *open_files_add(struct open_files *files, struct node *node, st
     return current;
 }
 
-/* Under node_lock(): @file stands for the node's present content. */
-static void expect_content(struct open_files *files, struct node *node, struct open_file *file)
+/* Make @file a placeholder for the node's current version. Needs node_lock(). */
+static void make_placeholder(struct open_files *files, struct node *node, struct open_file *file)
 {
     file->status = alx_status_ref(node_status(node));
     make_current(node, file);
@@ -390,7 +390,7 @@ struct open_file *open_files_add_paged(struct open_files *files, struct node *no
         node_is_fresh(files->nodes, node, added->since_ns)) {
         current = open_files_reuse(files, node, false, out_mode);
         if (current == NULL) {
-            expect_content(files, node, added);
+            make_placeholder(files, node, added);
             current = added;
             *out_mode = count_open(files, added, false);
         }
@@ -402,7 +402,8 @@ struct open_file *open_files_add_paged(struct open_files *files, struct node *no
     return current;
 }
 
-/* Under node_lock(). Who has the content already is better than who has to ask for it: the file may be gone by now. */
+/* Find an open_file of the newest version. Prefer one that already has its alx_file, since the file
+ * may have been deleted. Needs node_lock(). */
 static struct open_file *find_newest(const struct node *node, struct open_file *own)
 {
     struct open_file *const known[] = {own, node->use->current, node->use->reader};
@@ -442,7 +443,7 @@ int open_files_newest_fd(const struct node *node)
 }
 
 /* Under node_lock(). */
-static struct open_file *ref(struct open_file *file)
+static struct open_file *ref_file(struct open_file *file)
 {
     if (file != NULL) {
         atomic_fetch_add(&file->references, 1);
@@ -456,19 +457,19 @@ struct open_file *open_files_newest(struct open_files *files, struct node *node,
     struct open_file *file, *added;
 
     node_lock(files->nodes, node);
-    file = ref(find_newest(node, own));
+    file = ref_file(find_newest(node, own));
     node_unlock(files->nodes, node);
     if (file != NULL || (added = new_file(files, node)) == NULL) {
         return file;
     }
     node_lock(files->nodes, node);
-    file = ref(find_newest(node, own));
-    /* It stays as long as somebody has the node open: see open_files_rest(). */
+    file = ref_file(find_newest(node, own));
+    /* It is kept while the node is open: see open_files_rest(). */
     if (file == NULL && node->use->plain_opens > 0 && node_status(node) != NULL &&
         node_status(node)->completed && node_status(node)->file_id == node->file_id) {
         open_files_forget(files, node);
-        expect_content(files, node, added);
-        file = ref(added);
+        make_placeholder(files, node, added);
+        file = ref_file(added);
     }
     if (file != added) {
         open_files_unref(files, added);
@@ -499,8 +500,9 @@ enum alx_code open_files_content(struct open_files *files, struct open_file *fil
     return ALX_OK;
 }
 
-/* Or else another worker has it, and the one here keeps its room for other files. */
-static bool had_no_room(struct alx_file *file)
+/* Return true if no worker caches the file, which means that the local one lacked space. If another
+ * worker has it, the local one is just saving its space for other files. */
+static bool worker_was_full(struct alx_file *file)
 {
     const struct alx_status *status = alx_file_status(file);
 
@@ -508,7 +510,7 @@ static bool had_no_room(struct alx_file *file)
            (status->block_count == 0 || status->blocks[0].location_count == 0);
 }
 
-/* Under node_lock(). Has the next open no use for it? */
+/* Return true if keeping @file would not help the next open. Needs node_lock(). */
 static bool is_useless(const struct node *node, const struct open_file *file)
 {
     return file->file == NULL || node->unlinked ||
@@ -524,16 +526,16 @@ void open_files_rest(struct open_files *files, struct node *node)
         return;
     }
     if (is_useless(node, file)) {
-        if (file->file != NULL && had_no_room(file->file)) {
+        if (file->file != NULL && worker_was_full(file->file)) {
             atomic_store(&files->crowded, true);
         }
-        detach(files, node);
+        detach_current(files, node);
         return;
     }
     (void)pthread_mutex_lock(&files->lock);
     file->idle = true;
     file->since_ns = clock_mono_ns(clock_real());
-    list_remove(&file->link); /* of the empty ones: it was read meanwhile */
+    list_remove(&file->link); /* from files->empty, if it was read meanwhile */
     list_push_front(&files->idle, &file->link);
     files->idle_count++;
     (void)pthread_mutex_unlock(&files->lock);
@@ -551,7 +553,7 @@ void open_files_release(struct open_files *files, struct open_file *file, enum o
         node->use->reader = NULL;
     }
     open_files_rest(files, node);
-    open_files_unref(files, file); /* cannot be the last one of an idle file: the node holds one */
+    open_files_unref(files, file); /* the node still references an idle file */
     node_unlock(files->nodes, node);
 }
 
@@ -559,9 +561,9 @@ void open_files_release(struct open_files *files, struct open_file *file, enum o
 
 static void close_file(struct open_files *files, struct open_file *file)
 {
-    bool untold = file->file == NULL ? file->status != NULL : atomic_load(&file->again);
+    bool unreported = file->file == NULL ? file->status != NULL : atomic_load(&file->again);
 
-    if (untold && files->again_count < AGAIN_MAX) {
+    if (unreported && files->again_count < REOPENS_MAX) {
         files->again[files->again_count++] = (uint64_t)open_file_id(file);
     }
     passthrough_close(files->passthrough, file->backing_id);
@@ -574,26 +576,26 @@ static void close_file(struct open_files *files, struct open_file *file)
     free(file);
 }
 
-/* The reference is the caller's, and is given back: take an idle file out of its node. */
+/* Detach an idle file from its node, and drop the caller's reference. */
 static void drop_idle(struct open_files *files, struct open_file *file)
 {
     struct node *node = file->node;
 
     node_lock(files->nodes, node);
     if (node->use->current == file && file->opens == 0) {
-        detach(files, node);
+        detach_current(files, node);
     }
     node_unlock(files->nodes, node);
     open_files_unref(files, file);
 }
 
-/* Under files->lock, which is given up meanwhile. */
+/* The caller holds files->lock, which is released temporarily. */
 static void drop_surplus(struct open_files *files, unsigned kept_max)
 {
     while (files->idle_count > kept_max) {
         struct open_file *file = container_of(files->idle.prev, struct open_file, link);
 
-        /* An idle file has its node's reference: it cannot have gone yet. */
+        /* The node references an idle file, so it is still alive. */
         atomic_fetch_add(&file->references, 1);
         (void)pthread_mutex_unlock(&files->lock);
         drop_idle(files, file);
@@ -601,8 +603,9 @@ static void drop_surplus(struct open_files *files, unsigned kept_max)
     }
 }
 
-/* The worker has evicted it, or waits for the lease to do so. What was opened ahead is kept for its reader. */
-static bool is_leaving(struct open_files *files, struct open_file *file)
+/* Return true if the worker has evicted the file, or waits for its cache handle to do so.
+ * Prefetched files are kept for their reader. */
+static bool is_being_evicted(struct open_files *files, struct open_file *file)
 {
     uint64_t presence = alx_file_eviction_stamp(file->file);
 
@@ -611,8 +614,9 @@ static bool is_leaving(struct open_files *files, struct open_file *file)
            alx_file_evicted(file->file);
 }
 
-/* The worker hears what was read again, and what leaves its cache is closed; all, when it has lost a disk. Under
- * files->lock, which is given up meanwhile: looking at a file costs a system call. */
+/* Report reopens to the worker, and close the idle files that it is evicting, or all if it has lost
+ * a disk. The caller holds files->lock. It is released temporarily, since each check costs a system
+ * call. */
 static void drop_stale(struct open_files *files, uint64_t now_ns)
 {
     struct open_file **seen = calloc(files->idle_count + 1, sizeof(*seen));
@@ -620,14 +624,14 @@ static void drop_stale(struct open_files *files, uint64_t now_ns)
     bool broken;
 
     if (seen == NULL) {
-        return; /* another time */
+        return; /* retry at the next check */
     }
     list_for_each (node, &files->idle) {
         seen[count] = container_of(node, struct open_file, link);
         atomic_fetch_add(&seen[count++]->references, 1);
     }
     (void)pthread_mutex_unlock(&files->lock);
-    for (size_t i = 0; i < count && files->again_count < AGAIN_MAX; i++) {
+    for (size_t i = 0; i < count && files->again_count < REOPENS_MAX; i++) {
         if (atomic_exchange(&seen[i]->again, false)) {
             files->again[files->again_count++] = (uint64_t)open_file_id(seen[i]);
         }
@@ -635,7 +639,7 @@ static void drop_stale(struct open_files *files, uint64_t now_ns)
     broken = alx_fs_read_again(files->fs, files->again, files->again_count);
     files->again_count = 0;
     for (size_t i = 0; i < count; i++) {
-        if (broken || is_leaving(files, seen[i]) ||
+        if (broken || is_being_evicted(files, seen[i]) ||
             clock_elapsed(now_ns, seen[i]->since_ns) > IDLE_MAX_NS) {
             drop_idle(files, seen[i]);
         } else {
@@ -660,7 +664,7 @@ static void close_dead(struct open_files *files)
     (void)pthread_mutex_lock(&files->lock);
 }
 
-static void *keep(void *arg)
+static void *run_keeper(void *arg)
 {
     struct open_files *files = arg;
     uint64_t checked_ns = clock_mono_ns(clock_real());
@@ -687,10 +691,10 @@ static void *keep(void *arg)
 
 /* --- The holder --- */
 
-/* The next one of @node (NULL: of any) that has been open without a file since @until_ns, with a reference; NULL: there
- * is none. Under files->lock. */
-static struct open_file *take_empty(struct open_files *files, const struct node *node,
-                                    uint64_t until_ns)
+/* Return, with a reference, the next file of @node (NULL: any) that has been open without an
+ * alx_file since @until_ns, or NULL. Needs files->lock. */
+static struct open_file *pop_placeholder(struct open_files *files, const struct node *node,
+                                         uint64_t until_ns)
 {
     list_for_each_safe (at, &files->empty) {
         struct open_file *file = container_of(at, struct open_file, link);
@@ -699,7 +703,7 @@ static struct open_file *take_empty(struct open_files *files, const struct node 
             return NULL;
         }
         if (open_file_id(file) !=
-            file->node->file_id) { /* written anew here: nobody reads it any more */
+            file->node->file_id) { /* rewritten by this mount, so no longer read */
             list_remove(&file->link);
             continue;
         }
@@ -710,21 +714,21 @@ static struct open_file *take_empty(struct open_files *files, const struct node 
             list_remove(&file->link);
             return file;
         }
-        atomic_fetch_sub(&file->references, 1); /* its last user waits for the lock */
+        atomic_fetch_sub(&file->references, 1); /* its last user is waiting for the lock */
     }
     return NULL;
 }
 
-/* Under files->lock, which is given up meanwhile. If the worker of this host does not have the file now, or is silent,
- * it is asked again later. */
-static void hold_content(struct open_files *files, struct open_file *file, uint64_t patience_ns)
+/* Get a cache handle for @file. Retry later if the local worker lacks the file or does not respond.
+ * The caller holds files->lock, which is released temporarily. */
+static void hold_content(struct open_files *files, struct open_file *file, uint64_t timeout_ns)
 {
     struct alx_file *content = NULL, *none = NULL;
-    struct alx_error ignored; /* who reads it will hear */
+    struct alx_error ignored; /* a read will report the error */
 
     (void)pthread_mutex_unlock(&files->lock);
     if (file->file == NULL) {
-        session_give_up_after(patience_ns);
+        session_give_up_after(timeout_ns);
         (void)!alx_file_open(files->fs, file->status->path, file->status, ALX_READ_SAME, &content,
                              &ignored);
         session_give_up_after(0);
@@ -749,25 +753,27 @@ void open_files_hold(struct open_files *files, const struct node *node)
     struct open_file *file;
 
     (void)pthread_mutex_lock(&files->lock);
-    while (now_ns < begun_ns + OPEN_HOLD_NS && (file = take_empty(files, node, begun_ns)) != NULL) {
+    while (now_ns < begun_ns + OPEN_HOLD_NS &&
+           (file = pop_placeholder(files, node, begun_ns)) != NULL) {
         hold_content(files, file, begun_ns + OPEN_HOLD_NS - now_ns);
         now_ns = clock_mono_ns(clock_real());
     }
     (void)pthread_mutex_unlock(&files->lock);
 }
 
-/* One at a time, on a thread of its own: the worker may be slow. */
-static void *hold(void *arg)
+/* Get cache handles one at a time. This needs its own thread, since the worker may be slow. */
+static void *run_holder(void *arg)
 {
     struct open_files *files = arg;
 
     (void)pthread_setname_np(pthread_self(), "fuse-holder");
     (void)pthread_mutex_lock(&files->lock);
     while (files->holding) {
-        struct open_file *file = take_empty(files, NULL, clock_mono_ns(clock_real()) - BRIEF_NS);
+        struct open_file *file =
+            pop_placeholder(files, NULL, clock_mono_ns(clock_real()) - HOLD_AFTER_NS);
 
         if (file != NULL) {
-            hold_content(files, file, BRIEF_NS);
+            hold_content(files, file, HOLD_AFTER_NS);
         } else {
             (void)cond_wait_ms(&files->stop, &files->lock, KEEPER_MS);
         }

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-/* By components: "/" comes before every other byte. */
+/* Compare by components: "/" sorts before every other byte. */
 static int compare_paths(const char *a, const char *b)
 {
     while (*a != '\0' && *a == *b) {
@@ -18,8 +18,7 @@ static int compare_paths(const char *a, const char *b)
     return (unsigned char)*a < (unsigned char)*b ? -1 : 1;
 }
 
-/* A thread that was not seen before goes on where the last one was: `for f in *; do cat $f; done`.
- */
+/* A new thread continues the run of the most recent one, as in `for f in *; do cat $f; done`. */
 static struct open_order_reader *find_reader(struct open_order *order, pid_t id)
 {
     struct open_order_reader *oldest = &order->readers[0], *newest = &order->readers[0];

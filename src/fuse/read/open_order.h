@@ -1,4 +1,4 @@
-/* Which threads open files in the order of their names. Pure: no lock, no clock. */
+/* Detects threads that open files in name order. Uses no lock and no clock. */
 #ifndef ALX_FUSE_OPEN_ORDER_H
 #define ALX_FUSE_OPEN_ORDER_H
 
@@ -9,19 +9,19 @@
 
 #define OPEN_ORDER_READERS_MAX 32u
 
-/* All zero at the beginning. */
+/* Initialize to zero. */
 struct open_order {
-    uint64_t opens; /* told of so far */
+    uint64_t opens; /* recorded so far */
     struct open_order_reader {
         pid_t id;
         unsigned run;
-        uint64_t seen;                /* opens then */
+        uint64_t seen;                /* value of @opens at its last open */
         char path[PATH_BUFFER_BYTES]; /* of its last file */
     } readers[OPEN_ORDER_READERS_MAX];
 };
 
-/* The thread @reader opens @path. How many files were opened in order, with this one: a directory's
- * files come where its name stands among its neighbours'. */
+/* Record that thread @reader opens @path. Return the length of its run of opens in order, including
+ * this one. The order is depth-first by name. */
 unsigned open_order_note(struct open_order *order, pid_t reader, const char *path);
 
 #endif

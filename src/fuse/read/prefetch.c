@@ -1,7 +1,7 @@
-/* A walk is an ordered list of what comes: files to fetch, and directories (or the rest of one) to
- * list, each of which is replaced by its entries. So small directories are listed side by side. The
- * order is that of the names, with a directory's content where the directory stands; a reader's may
- * differ a little (a.b before a/b), for which the window is wide enough. */
+/* A walk is an ordered list of upcoming items: files to fetch, and directories (or their
+ * remainders) to list. A listed directory is replaced by its entries, so small directories can be
+ * listed in parallel. The order is depth-first by name. A reader's order may differ slightly (a.b
+ * before a/b); the window is wide enough for that. */
 #include "fuse/read/prefetch.h"
 
 #include <pthread.h>
@@ -16,7 +16,7 @@
 #include "fuse/read/open_order.h"
 
 #define WALKS_MAX 8u
-#define RUN_MIN 4u /* files in order begin a walk */
+#define RUN_MIN 4u /* opens in order that start a walk */
 #define WINDOW_MIN 8u
 #define WINDOW_BYTES_MIN (8u << 20)
 #define WINDOW_BYTES_MAX (128u << 20)
@@ -26,64 +26,63 @@
 #define STALE_OPENS 4096u
 #define THREADS_MAX 16u
 #define LIST_ENTRIES 256u
-#define FILE_BYTES_MAX (16u << 20) /* larger ones are left to the readahead within a file */
+#define FILE_BYTES_MAX (16u << 20) /* larger files rely on readahead within the file */
 #define NEIGHBOUR_BYTES_MAX (1u << 20)
 #define NEIGHBOURS_BYTES_MAX (8u << 20)
-#define SHUFFLED_PAUSE_NS 10000000000ull /* after that, opens are counted anew */
+#define SHUFFLED_PAUSE_NS 10000000000ull /* a longer gap resets the count of opens */
 
 struct item {
     struct pool_job job;
     struct list_node link;
     struct prefetch *prefetch;
-    struct walk *walk;                /* NULL: it has no more use for this */
+    struct walk *walk;                /* NULL: the walk has dropped this item */
     struct node *node;                /* held */
     bool directory;                   /* to be listed; else a file to be fetched */
     uint64_t length_bytes;            /* of a file */
-    char after[LIMIT_NAME_BYTES + 1]; /* of a directory: what follows this name */
-    unsigned height;                  /* above the directory that the walk began in */
+    char after[LIMIT_NAME_BYTES + 1]; /* directory: list the entries after this name */
+    unsigned height;                  /* levels above the walk's starting directory */
     bool running;                     /* a directory is being listed */
-    uint64_t opened_at;               /* walk->used when a file was asked for */
+    uint64_t opened_at;               /* walk->used when the file was requested */
 };
 
 /* Files for one request to the worker. */
 struct batch {
     struct pool_job job;
     struct prefetch *prefetch;
-    struct walk *walk; /* NULL: they are neighbours */
-    uint64_t begun;    /* walk->begun: else it is another walk by now */
+    struct walk *walk; /* NULL: a batch of neighbors */
+    uint64_t begun;    /* walk->begun, to detect reuse of the walk */
     uint64_t bytes;
     size_t count;
     struct alx_status *files[PREFETCH_BATCH_FILES];
-    size_t node_count;                        /* to be opened afterwards, cached before or not */
+    size_t node_count;                        /* nodes to open afterwards, even if already cached */
     struct node *nodes[PREFETCH_BATCH_FILES]; /* held */
 };
 
 struct walk {
     struct list_node coming; /* items, in order */
-    struct list_node
-        opened; /* files that were fetched, or are on their way, and were not read yet */
+    struct list_node opened; /* files that are fetched or in flight, and not read yet */
     unsigned window, opened_count;
     uint64_t opened_bytes;
-    uint64_t used, used_bytes; /* what was read of it */
-    unsigned height;           /* the reader got so far up */
-    unsigned credit;           /* it ends at 0 */
-    uint64_t begun, seen;      /* after so many opens; 0: this walk is none */
-    pid_t reader;              /* the last that it served */
+    uint64_t used, used_bytes; /* prefetched files and bytes that were read */
+    unsigned height;           /* the highest level that the reader has reached */
+    unsigned credit;           /* the walk ends at 0 */
+    uint64_t begun, seen;      /* in units of order.opens; 0: the slot is free */
+    pid_t reader;              /* the last thread that it served */
 };
 
 struct prefetch {
     struct prefetch_options options;
     struct pool *pool;
     struct metric *files_asked, *files_opened, *files_used;
-    pthread_mutex_t lock; /* of what follows; before those of nodes and open files */
+    pthread_mutex_t lock; /* protects the rest; taken before node and open file locks */
     struct open_order order;
     struct walk walks[WALKS_MAX];
-    uint64_t resume; /* no walk begins before so many opens */
-    unsigned pause;  /* how long the last one was kept off, in opens */
+    uint64_t resume; /* no walk starts before order.opens reaches this */
+    unsigned pause;  /* the last backoff, in opens */
     unsigned running;
     struct {
-        uint64_t opens, last_ns; /* of uncached files, in no order */
-        uint64_t resume;         /* as of walks */
+        uint64_t opens, last_ns; /* random opens of uncached files */
+        uint64_t resume;         /* backoff, as for walks */
         unsigned pause;
     } shuffled;
     bool stopping;
@@ -97,7 +96,7 @@ static void free_item(struct item *item)
     free(item);
 }
 
-/* Takes the hold of @node. NULL when memory runs out. */
+/* Takes over the hold on @node. Return NULL if out of memory. */
 static struct item *new_item(struct prefetch *prefetch, struct node *node, unsigned height)
 {
     struct item *item = calloc(1, sizeof(*item));
@@ -113,7 +112,7 @@ static struct item *new_item(struct prefetch *prefetch, struct node *node, unsig
     return item;
 }
 
-/* One that runs is freed by its job. */
+/* A running item is freed by its job. */
 static void drop_item(struct item *item)
 {
     list_remove(&item->link);
@@ -130,7 +129,7 @@ static void drop_opened(struct walk *walk, struct item *item)
     drop_item(item);
 }
 
-/* What brought little is not tried again soon. */
+/* End @walk. Back off exponentially if little of it was used. */
 static void end_walk(struct prefetch *prefetch, struct walk *walk)
 {
     list_for_each_safe (at, &walk->coming) {
@@ -148,7 +147,7 @@ static void end_walk(struct prefetch *prefetch, struct walk *walk)
     prefetch->resume = prefetch->order.opens + prefetch->pause;
 }
 
-/* The reader did not do what was expected. */
+/* Penalize @walk for a misprediction. */
 static void lose_credit(struct prefetch *prefetch, struct walk *walk)
 {
     if (--walk->credit == 0) {
@@ -156,7 +155,8 @@ static void lose_credit(struct prefetch *prefetch, struct walk *walk)
     }
 }
 
-/* What follows @node in its directory, then what follows that in its own, up to the root. */
+/* Queue the entries after @node in its directory, then those after each ancestor, up to the
+ * root. */
 static void begin_walk(struct prefetch *prefetch, struct walk *walk, struct node *node,
                        pid_t reader)
 {
@@ -176,7 +176,7 @@ static void begin_walk(struct prefetch *prefetch, struct walk *walk, struct node
         struct item *item = new_item(prefetch, directory, height);
 
         if (item == NULL) {
-            break; /* it ends there */
+            break; /* the walk ends here */
         }
         item->walk = walk;
         memcpy(item->after, name, sizeof(name));
@@ -185,24 +185,24 @@ static void begin_walk(struct prefetch *prefetch, struct walk *walk, struct node
     }
 }
 
-/* --- Work: what the threads do --- */
+/* --- Jobs --- */
 
 static void run_fetch(struct pool_job *job);
 static void run_list(struct pool_job *job);
 
-/* Further up only a little is tried until the reader comes there, too. */
+/* Use a small window for higher levels until the reader gets there. */
 static unsigned window_for(const struct walk *walk, const struct item *next)
 {
     return next->height > walk->height && walk->window > WINDOW_MIN ? WINDOW_MIN : walk->window;
 }
 
-/* A quarter of the window, so that the reader has the rest while they come. */
+/* A batch is a quarter of the window, so that the reader has the rest while it is in flight. */
 static unsigned batch_files(unsigned window)
 {
     return window < 4 ? 1 : window / 4 < PREFETCH_BATCH_FILES ? window / 4 : PREFETCH_BATCH_FILES;
 }
 
-static bool has_room(const struct walk *walk, const struct item *next, unsigned files)
+static bool fits_window(const struct walk *walk, const struct item *next, unsigned files)
 {
     uint64_t bytes = walk->used_bytes < WINDOW_BYTES_MIN   ? WINDOW_BYTES_MIN
                      : walk->used_bytes > WINDOW_BYTES_MAX ? WINDOW_BYTES_MAX
@@ -213,13 +213,13 @@ static bool has_room(const struct walk *walk, const struct item *next, unsigned 
 
 static bool is_window_full(const struct walk *walk, const struct item *next)
 {
-    return !has_room(walk, next, batch_files(window_for(walk, next)));
+    return !fits_window(walk, next, batch_files(window_for(walk, next)));
 }
 
-static bool start(struct prefetch *prefetch, struct pool_job *job,
-                  void (*run)(struct pool_job *job))
+static bool submit_job(struct prefetch *prefetch, struct pool_job *job,
+                       void (*run)(struct pool_job *job))
 {
-    struct alx_error ignored; /* then the reader has it fetched himself */
+    struct alx_error ignored; /* the reader then fetches the file itself */
 
     job->run = run;
     if (pool_submit(prefetch->pool, job, &ignored) != ALX_OK) {
@@ -229,7 +229,7 @@ static bool start(struct prefetch *prefetch, struct pool_job *job,
     return true;
 }
 
-/* Unless a worker has the file, or was asked for it before, also by an open. */
+/* Add @node to the batch, unless it is cached or was already prefetched or opened. */
 static void add_file(struct batch *batch, struct node *node)
 {
     struct node_table *nodes = batch->prefetch->options.nodes;
@@ -259,7 +259,7 @@ static struct item *next_item(struct walk *walk)
     return list_empty(&walk->coming) ? NULL : container_of(walk->coming.next, struct item, link);
 }
 
-/* The files at the front of what comes. False: there is no memory or no thread for them. */
+/* Fetch the files at the front of the walk. Return false if out of memory or threads. */
 static bool start_batch(struct prefetch *prefetch, struct walk *walk)
 {
     struct batch *batch = calloc(1, sizeof(*batch));
@@ -270,7 +270,7 @@ static bool start_batch(struct prefetch *prefetch, struct walk *walk)
         return false;
     }
     *batch = (struct batch){.prefetch = prefetch, .walk = walk, .begun = walk->begun};
-    for (; files > 0 && item != NULL && !item->directory && has_room(walk, item, 1); files--) {
+    for (; files > 0 && item != NULL && !item->directory && fits_window(walk, item, 1); files--) {
         add_file(batch, item->node);
         node_hold(prefetch->options.nodes, item->node);
         batch->nodes[batch->node_count++] = item->node;
@@ -281,7 +281,7 @@ static bool start_batch(struct prefetch *prefetch, struct walk *walk)
         walk->opened_bytes += item->length_bytes;
         item = next_item(walk);
     }
-    if (start(prefetch, &batch->job, run_fetch)) {
+    if (submit_job(prefetch, &batch->job, run_fetch)) {
         return true;
     }
     clear_batch(batch);
@@ -296,10 +296,10 @@ static bool may_begin(const struct prefetch *prefetch, const struct walk *walk,
            prefetch->running <= walk->window / 2 && !is_window_full(walk, next);
 }
 
-/* Files are fetched in order, so that those which fill the window are the next to be read: none
- * before all directories in front of it are listed. Those are listed side by side, but no further
- * than a window's length. */
-static void work_on(struct prefetch *prefetch, struct walk *walk)
+/* Start fetches and listings. Files are fetched in order, only after all directories before them
+ * are listed, so that the window holds the next files to be read. Directories are listed in
+ * parallel, at most one window ahead. */
+static void advance_walk(struct prefetch *prefetch, struct walk *walk)
 {
     unsigned passed = 0;
     bool listing = false;
@@ -318,7 +318,8 @@ static void work_on(struct prefetch *prefetch, struct walk *walk)
         if (!item->directory) {
             passed++;
         } else if (!item->running) {
-            if ((listing && item->after[0] != '\0') || !start(prefetch, &item->job, run_list)) {
+            if ((listing && item->after[0] != '\0') ||
+                !submit_job(prefetch, &item->job, run_list)) {
                 break;
             }
             item->running = true;
@@ -327,7 +328,7 @@ static void work_on(struct prefetch *prefetch, struct walk *walk)
     }
 }
 
-static void work(struct prefetch *prefetch)
+static void advance_walks(struct prefetch *prefetch)
 {
     for (unsigned i = 0; i < WALKS_MAX && !prefetch->stopping; i++) {
         struct walk *walk = &prefetch->walks[i];
@@ -335,12 +336,12 @@ static void work(struct prefetch *prefetch)
         if (walk->seen != 0 && list_empty(&walk->coming) && list_empty(&walk->opened)) {
             walk->seen = 0; /* all was read */
         } else if (walk->seen != 0) {
-            work_on(prefetch, walk);
+            advance_walk(prefetch, walk);
         }
     }
 }
 
-static enum alx_code fetch(struct batch *batch, struct alx_error *err)
+static enum alx_code fetch_batch(struct batch *batch, struct alx_error *err)
 {
     enum alx_code code = batch->count == 0 ? ALX_OK
                                            : alx_fs_prefetch(batch->prefetch->options.fs,
@@ -348,13 +349,13 @@ static enum alx_code fetch(struct batch *batch, struct alx_error *err)
 
     metric_add(batch->prefetch->files_asked, (int64_t)batch->count);
     if (code != ALX_OK) {
-        LOG_DEBUG("event=ahead_ends error=\"%s\"", log_text(err->message));
+        LOG_DEBUG("event=prefetch_stopped error=\"%s\"", log_text(err->message));
     }
     return code;
 }
 
-/* What the namespace says of the file. NULL: its reader will not have to ask the worker, or it is being written, or it
- * was moved since. */
+/* Return the status with which to open @node. Return NULL if a reader will not need the worker, or
+ * if the file is being written or was moved. */
 static struct alx_status *status_to_open(struct node_table *nodes, struct node *node,
                                          uint32_t *out_version)
 {
@@ -374,7 +375,7 @@ static struct alx_status *status_to_open(struct node_table *nodes, struct node *
     return status;
 }
 
-/* Takes @file, which is kept for the next open unless the node has changed since @version. */
+/* Keep @file for the next open, unless the node has changed since @version. Takes ownership. */
 static void keep_open(struct prefetch *prefetch, struct node *node, uint32_t version,
                       struct alx_file *file)
 {
@@ -401,7 +402,7 @@ static void keep_open(struct prefetch *prefetch, struct node *node, uint32_t ver
     open_files_release(options->opens, opened, mode);
 }
 
-/* Those of the batch that the worker has whole. */
+/* Open the files of the batch that are fully cached. */
 static void open_cached(struct batch *batch)
 {
     const struct prefetch_options *options = &batch->prefetch->options;
@@ -431,7 +432,7 @@ static void run_fetch(struct pool_job *job)
     struct prefetch *prefetch = batch->prefetch;
     struct walk *walk = batch->walk;
     struct alx_error err;
-    enum alx_code code = fetch(batch, &err);
+    enum alx_code code = fetch_batch(batch, &err);
 
     if (code == ALX_OK) {
         open_cached(batch);
@@ -440,10 +441,10 @@ static void run_fetch(struct pool_job *job)
     (void)pthread_mutex_lock(&prefetch->lock);
     prefetch->running--;
     if (code != ALX_OK && walk->seen != 0 && walk->begun == batch->begun) {
-        walk->used = 0; /* the reader came, and found nothing */
+        walk->used = 0; /* count the walk as useless, to back off */
         end_walk(prefetch, walk);
     }
-    work(prefetch);
+    advance_walks(prefetch);
     (void)pthread_mutex_unlock(&prefetch->lock);
     free(batch);
 }
@@ -456,7 +457,7 @@ struct listing {
     char last[LIMIT_NAME_BYTES + 1];
 };
 
-static bool take_entry(void *context, const struct alx_status *status)
+static bool add_entry(void *context, const struct alx_status *status)
 {
     struct listing *listing = context;
     const struct item *directory = listing->directory;
@@ -481,9 +482,9 @@ static bool take_entry(void *context, const struct alx_status *status)
     return true;
 }
 
-/* Under the lock: the entries take the place of their directory, or stand before what is left of
- * it. */
-static void expand(struct prefetch *prefetch, struct item *directory, struct listing *listing)
+/* Insert the entries in place of their directory, or before its remainder. Needs the lock. */
+static void expand_directory(struct prefetch *prefetch, struct item *directory,
+                             struct listing *listing)
 {
     for (struct list_node *at; (at = list_pop_front(&listing->items)) != NULL;) {
         struct item *entry = container_of(at, struct item, link);
@@ -502,7 +503,7 @@ static void expand(struct prefetch *prefetch, struct item *directory, struct lis
     } else {
         drop_item(directory);
     }
-    work(prefetch);
+    advance_walks(prefetch);
 }
 
 static void run_list(struct pool_job *job)
@@ -521,30 +522,30 @@ static void run_list(struct pool_job *job)
 
     list_init(&listing.items);
     if (node_path(prefetch->options.nodes, item->node, path)) {
-        code = alx_fs_list(prefetch->options.fs, path, &options, take_entry, &listing, &err);
+        code = alx_fs_list(prefetch->options.fs, path, &options, add_entry, &listing, &err);
     }
     (void)pthread_mutex_lock(&prefetch->lock);
     prefetch->running--;
     if (code != ALX_OK && code != ALX_NOT_FOUND && item->walk != NULL) {
-        LOG_DEBUG("event=ahead_ends error=\"%s\"", log_text(err.message));
-        end_walk(prefetch, item->walk); /* takes all but this one, which runs */
+        LOG_DEBUG("event=prefetch_stopped error=\"%s\"", log_text(err.message));
+        end_walk(prefetch, item->walk); /* frees all items but this running one */
     }
     item->running = false;
-    expand(prefetch, item, &listing);
+    expand_directory(prefetch, item, &listing);
     (void)pthread_mutex_unlock(&prefetch->lock);
 }
 
-/* --- The neighbours of what is read in no order --- */
+/* --- Random access: prefetch neighbors --- */
 
 struct neighbours {
     struct batch batch;
     struct node *directory;          /* held */
-    char name[LIMIT_NAME_BYTES + 1]; /* of what is read */
+    char name[LIMIT_NAME_BYTES + 1]; /* of the file being read */
     unsigned listed;
     uint64_t asked_ns;
 };
 
-static bool take_neighbour(void *context, const struct alx_status *status)
+static bool add_neighbour(void *context, const struct alx_status *status)
 {
     struct neighbours *neighbours = context;
     struct node_table *nodes = neighbours->batch.prefetch->options.nodes;
@@ -560,7 +561,7 @@ static bool take_neighbour(void *context, const struct alx_status *status)
     return ++neighbours->listed < PREFETCH_BATCH_FILES;
 }
 
-/* Behind the name, and then from the directory's beginning. */
+/* List the entries after the name, then wrap around to the start of the directory. */
 static enum alx_code list_neighbours(struct neighbours *neighbours, struct alx_error *err)
 {
     const struct prefetch_options *options = &neighbours->batch.prefetch->options;
@@ -579,7 +580,7 @@ static enum alx_code list_neighbours(struct neighbours *neighbours, struct alx_e
                                                   PREFETCH_BATCH_FILES - neighbours->listed};
 
         neighbours->asked_ns = clock_mono_ns(clock_real());
-        code = alx_fs_list(options->fs, path, &page, take_neighbour, neighbours, err);
+        code = alx_fs_list(options->fs, path, &page, add_neighbour, neighbours, err);
     }
     return code;
 }
@@ -588,11 +589,11 @@ static void run_neighbours(struct pool_job *job)
 {
     struct neighbours *neighbours = container_of(job, struct neighbours, batch.job);
     struct prefetch *prefetch = neighbours->batch.prefetch;
-    struct alx_error ignored; /* readers meet it by themselves */
+    struct alx_error ignored; /* readers will get the error themselves */
     bool fetched = alx_fs_can_prefetch(prefetch->options.fs) &&
                    !alx_fs_has_several_workers(prefetch->options.fs) &&
                    list_neighbours(neighbours, &ignored) == ALX_OK &&
-                   fetch(&neighbours->batch, &ignored) == ALX_OK;
+                   fetch_batch(&neighbours->batch, &ignored) == ALX_OK;
 
     clear_batch(&neighbours->batch);
     node_unhold(prefetch->options.nodes, neighbours->directory);
@@ -605,11 +606,11 @@ static void run_neighbours(struct pool_job *job)
         prefetch->shuffled.pause *= prefetch->shuffled.pause < PAUSE_MAX ? 2 : 1;
         prefetch->shuffled.resume = prefetch->order.opens + prefetch->shuffled.pause;
     }
-    work(prefetch);
+    advance_walks(prefetch);
     (void)pthread_mutex_unlock(&prefetch->lock);
 }
 
-/* Under the lock. An uncached file is opened, and nothing says which comes next. */
+/* Handle an unpredicted open of an uncached file. Needs the lock. */
 static void note_shuffled(struct prefetch *prefetch, struct node *node)
 {
     uint64_t now_ns = clock_mono_ns(clock_real());
@@ -628,13 +629,13 @@ static void note_shuffled(struct prefetch *prefetch, struct node *node)
     neighbours->directory = node_parent(prefetch->options.nodes, node, neighbours->name);
     if (neighbours->directory == NULL) {
         free(neighbours);
-    } else if (!start(prefetch, &neighbours->batch.job, run_neighbours)) {
+    } else if (!submit_job(prefetch, &neighbours->batch.job, run_neighbours)) {
         node_unhold(prefetch->options.nodes, neighbours->directory);
         free(neighbours);
     }
 }
 
-/* --- What readers do: under the lock --- */
+/* --- Tracking readers: under the lock --- */
 
 static struct item *find_item(struct list_node *items, const struct node *node)
 {
@@ -656,7 +657,7 @@ static void note_used(struct prefetch *prefetch, struct walk *walk, struct item 
     walk->window += walk->window < prefetch->options.files_max;
     walk->height = item->height > walk->height ? item->height : walk->height;
     drop_opened(walk, item);
-    /* What was opened long before this, and not read, was passed by. */
+    /* Drop files that were prefetched long before this one: the reader has skipped them. */
     list_for_each_safe (at, &walk->opened) {
         item = container_of(at, struct item, link);
         if (walk->used - item->opened_at < 2ull * walk->window) {
@@ -670,8 +671,8 @@ static void note_used(struct prefetch *prefetch, struct walk *walk, struct item 
     }
 }
 
-/* A walk foresaw this open. */
-static bool take_foreseen(struct prefetch *prefetch, const struct node *node, pid_t reader)
+/* Return true if a walk predicted this open, and update that walk. */
+static bool match_prediction(struct prefetch *prefetch, const struct node *node, pid_t reader)
 {
     for (unsigned i = 0; i < WALKS_MAX; i++) {
         struct walk *walk = &prefetch->walks[i];
@@ -694,7 +695,7 @@ static bool take_foreseen(struct prefetch *prefetch, const struct node *node, pi
             walk->seen = prefetch->order.opens;
             walk->reader = reader;
             drop_item(item);
-            if (passed_by) { /* all that was opened; else the reader is only faster */
+            if (passed_by) { /* it skipped the whole window, and is not merely faster */
                 lose_credit(prefetch, walk);
             }
             return true;
@@ -722,7 +723,7 @@ static void note_miss(struct prefetch *prefetch, struct node *node, pid_t reader
         } else if (walk->seen != 0 && walk->reader == reader && !is_listing(walk)) {
             lose_credit(prefetch, walk);
         }
-        /* One at a time is tried: threads that share a list of files need only one. */
+        /* Try one new walk at a time: threads that share a file list need only one. */
         young = young || (walk->seen != 0 && walk->used == 0 &&
                           prefetch->order.opens - walk->begun < YOUNG_OPENS);
         oldest = walk->seen < oldest->seen ? walk : oldest;
@@ -757,17 +758,17 @@ void prefetch_see_open(struct prefetch *prefetch, struct node *node, bool kept, 
     metric_add(prefetch->files_used, kept);
     (void)pthread_mutex_lock(&prefetch->lock);
     run = open_order_note(&prefetch->order, reader, path);
-    if (!take_foreseen(prefetch, node, reader) && !kept) {
+    if (!match_prediction(prefetch, node, reader) && !kept) {
         note_miss(prefetch, node, reader, run);
         if (run < RUN_MIN && has_to_be_fetched(prefetch->options.nodes, node)) {
             note_shuffled(prefetch, node);
         }
     }
-    work(prefetch);
+    advance_walks(prefetch);
     (void)pthread_mutex_unlock(&prefetch->lock);
 }
 
-/* --- Life --- */
+/* --- Lifecycle --- */
 
 enum alx_code prefetch_new(const struct prefetch_options *options, struct prefetch **out_prefetch,
                            struct alx_error *err)
@@ -776,7 +777,7 @@ enum alx_code prefetch_new(const struct prefetch_options *options, struct prefet
     enum alx_code code;
 
     if (prefetch == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "fetching ahead: out of memory");
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "prefetch: out of memory");
     }
     prefetch->options = *options;
     prefetch->pause = prefetch->shuffled.pause = RUN_MIN;
@@ -786,12 +787,11 @@ enum alx_code prefetch_new(const struct prefetch_options *options, struct prefet
         return code;
     }
     (void)pthread_mutex_init(&prefetch->lock, NULL);
-    prefetch->files_asked = metric_counter(
-        "Fuse.AheadFiles", "Files that the worker was asked to fetch before their reader came");
-    prefetch->files_opened =
-        metric_counter("Fuse.AheadOpens", "Files opened before their reader came");
+    prefetch->files_asked =
+        metric_counter("Fuse.AheadFiles", "Files that the worker was asked to prefetch");
+    prefetch->files_opened = metric_counter("Fuse.AheadOpens", "Files opened by prefetch");
     prefetch->files_used =
-        metric_counter("Fuse.AheadOpensUsed", "Those of them that a reader then opened");
+        metric_counter("Fuse.AheadOpensUsed", "Files opened by prefetch that a reader then used");
     *out_prefetch = prefetch;
     return ALX_OK;
 }

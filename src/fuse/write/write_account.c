@@ -26,7 +26,7 @@ static void collect_handles(struct writers *writers, bool all, struct buf *handl
 }
 
 /* Does nobody read any more what it has written? */
-static bool let_go(struct writer_handle *handle)
+static bool release_if_unread(struct writer_handle *handle)
 {
     struct node *node = handle->node;
     bool ended;
@@ -46,7 +46,7 @@ static void account_one(struct writer_handle *handle)
     struct alx_error error;
     bool ended = false;
 
-    if (let_go(handle)) {
+    if (release_if_unread(handle)) {
         writer_retire_unused(handle);
         return;
     }
@@ -65,7 +65,7 @@ static void account_one(struct writer_handle *handle)
         static _Atomic long long last_ms;
 
         if (log_every(&last_ms, 10000)) {
-            LOG_WARN("event=no_room_reserved path=%s error=\"%s\" action=commit_decides",
+            LOG_WARN("event=space_reservation_failed path=%s error=\"%s\" action=defer_to_commit",
                      log_text(handle->path), log_text(error.message));
         }
     }

@@ -39,8 +39,8 @@ bool writer_is_unlinked(const struct writer_handle *handle)
 
 /* --- Reading what is there --- */
 
-/* Did begin(), or the like, find nothing at the file's path, or another file? */
-static bool is_elsewhere(const struct alx_error *err)
+/* Did begin_version(), or the like, find nothing at the file's path, or another file? */
+static bool is_moved_or_replaced(const struct alx_error *err)
 {
     return err->code == ALX_NOT_FOUND || (err->code == ALX_ABORTED && err->posix == ESTALE);
 }
@@ -78,7 +78,7 @@ enum alx_code writer_open_reader(struct writer_handle *handle, struct alx_error 
         return ALX_OK;
     }
     code = open_existing(handle, handle->path, handle->completed ? NULL : handle->old, err);
-    if (code != ALX_OK && is_elsewhere(err) &&
+    if (code != ALX_OK && is_moved_or_replaced(err) &&
         alx_fs_find(handle->writers->fs, writer_existing_id(handle), &found, &ignored) == ALX_OK) {
         alx_error_clear(err);
         code = open_existing(handle, found->path, found, err);
@@ -96,7 +96,7 @@ void writer_close_reader(struct writer_handle *handle)
 }
 
 /* Not by the worker of this host: on its disk, or elsewhere. */
-static bool is_far(struct alx_file *file)
+static bool lacks_cache_handle(struct alx_file *file)
 {
     return !alx_file_has_cache_handle(file);
 }
@@ -108,12 +108,12 @@ void writer_hold_content(struct writer_handle *handle)
 
     if (handle->file == NULL && handle->staging_fd < 0) {
         code = writer_open_reader(handle, &err);
-    } else if (handle->file != NULL && is_far(handle->file) &&
+    } else if (handle->file != NULL && lacks_cache_handle(handle->file) &&
                alx_file_continued_bytes(handle->file) > 0) {
         code = alx_file_own(handle->file, &err);
     }
     if (code != ALX_OK) {
-        LOG_DEBUG("event=content_not_held path=%s error=\"%s\"", log_text(handle->path),
+        LOG_DEBUG("event=keep_open_failed path=%s error=\"%s\"", log_text(handle->path),
                   log_text(err.message));
     }
 }
@@ -249,7 +249,7 @@ bool writer_is_written_behind(const struct writer_handle *handle)
     return handle->backing_id > 0 || handle->mapped;
 }
 
-/* The new content takes over what was set on the file that it replaces; in complete_anew() that one is gone, and
+/* The new content takes over what was set on the file that it replaces; in retry_commit() that one is gone, and
  * it is made with what was set on it. So it is where an unfinished one is emptied: by its first id its
  * writer sees that the file is not his any more. */
 static struct alx_create_options options_of(const struct writer_handle *handle, bool in_place)
@@ -299,8 +299,8 @@ static enum alx_code create_aside(struct writer_handle *handle, struct alx_file 
 static bool continues(struct writer_handle *handle, struct alx_file *file, uint64_t keep_bytes)
 {
     if (handle->staging_fd >= 0 || handle->reader == NULL ||
-        (is_far(file) ? keep_bytes == 0 || keep_bytes > alx_file_length(handle->reader)
-                      : keep_bytes != alx_file_length(handle->reader)) ||
+        (lacks_cache_handle(file) ? keep_bytes == 0 || keep_bytes > alx_file_length(handle->reader)
+                                  : keep_bytes != alx_file_length(handle->reader)) ||
         !alx_file_continue(file, handle->reader)) {
         return false;
     }
@@ -344,8 +344,8 @@ static enum alx_code copy_old(struct writer_handle *handle, struct alx_file *fil
     return code;
 }
 
-static enum alx_code begin(struct writer_handle *handle, uint64_t keep_bytes, bool anywhere,
-                           struct alx_error *err)
+static enum alx_code begin_version(struct writer_handle *handle, uint64_t keep_bytes, bool anywhere,
+                                   struct alx_error *err)
 {
     struct alx_file *file = NULL;
     enum alx_code code = ALX_OK;
@@ -366,7 +366,7 @@ static enum alx_code begin(struct writer_handle *handle, uint64_t keep_bytes, bo
         if (code == ALX_OK) {
             code = create_aside(handle, &file, err);
         }
-        if (code == ALX_OK && keep_bytes > 0 && is_far(file)) {
+        if (code == ALX_OK && keep_bytes > 0 && lacks_cache_handle(file)) {
             read_completed(handle);
         }
     }
@@ -436,11 +436,11 @@ static bool follow_file(struct writer_handle *handle)
 enum alx_code writer_begin(struct writer_handle *handle, uint64_t keep_bytes, bool anywhere,
                            struct alx_error *err)
 {
-    enum alx_code code = begin(handle, keep_bytes, anywhere, err);
+    enum alx_code code = begin_version(handle, keep_bytes, anywhere, err);
 
     for (unsigned i = 0;
-         code != ALX_OK && is_elsewhere(err) && i < MOVES_MAX && follow_file(handle); i++) {
-        code = begin(handle, keep_bytes, anywhere, err);
+         code != ALX_OK && is_moved_or_replaced(err) && i < MOVES_MAX && follow_file(handle); i++) {
+        code = begin_version(handle, keep_bytes, anywhere, err);
     }
     return code;
 }
@@ -459,7 +459,7 @@ void writer_note_error(struct writer_handle *handle, const struct alx_error *err
 {
     handle->error = *err;
     if (err->posix == EINTR) { /* else whoever tries again on EINTR does so for ever */
-        (void)alx_fail_posix(&handle->error, ALX_ABORTED, EIO, "%s: writing it was interrupted",
+        (void)alx_fail_posix(&handle->error, ALX_ABORTED, EIO, "%s: the write was interrupted",
                              handle->path);
     }
 }
@@ -511,7 +511,7 @@ void writer_keep_written(struct writer_handle *handle)
     struct alx_error err;
 
     if (alx_file_own(handle->file, &err) != ALX_OK) {
-        LOG_ERROR("event=content_not_held path=%s error=\"%s\"", log_text(handle->path),
+        LOG_ERROR("event=keep_open_failed path=%s error=\"%s\"", log_text(handle->path),
                   log_text(err.message));
     }
     keep_staging(handle, handle->file);
@@ -569,7 +569,7 @@ static bool was_restarted(const struct alx_error *err)
 /* Before the master could be told of the new file, another client has made one of that name, or the worker has
  * lost the content. Who would have emptied the other's file takes its place, as if he had opened it a moment
  * later: what he has written is still here. So it is where the worker was restarted while he wrote (UNAVAILABLE). */
-static bool can_complete_anew(const struct writer_handle *handle, const struct alx_error *err)
+static bool can_retry_commit(const struct writer_handle *handle, const struct alx_error *err)
 {
     bool restarted = was_restarted(err);
     bool displaced = err->code == ALX_ABORTED && handle->empties && !handle->completed;
@@ -598,7 +598,7 @@ static struct alx_status *newest_status(const struct writer_handle *handle, stru
 }
 
 /* Another file will be made instead of @file, which goes, from the private one. */
-static void prepare_anew(struct writer_handle *handle, struct alx_file *file, bool aside)
+static void prepare_commit_retry(struct writer_handle *handle, struct alx_file *file, bool aside)
 {
     int64_t existing_id = writer_existing_id(handle), remaining_id;
 
@@ -614,14 +614,14 @@ static void prepare_anew(struct writer_handle *handle, struct alx_file *file, bo
     handle->completed_id = existing_id;
 }
 
-static enum alx_code complete_anew(struct writer_handle *handle, struct alx_file *file, bool aside,
-                                   struct alx_error *err)
+static enum alx_code retry_commit(struct writer_handle *handle, struct alx_file *file, bool aside,
+                                  struct alx_error *err)
 {
     enum alx_code code;
 
-    LOG_INFO("event=file_completed_anew path=%s reason=\"%s\"", log_text(handle->path),
+    LOG_INFO("event=file_commit_retried path=%s reason=\"%s\"", log_text(handle->path),
              log_text(err->message));
-    prepare_anew(handle, file, aside);
+    prepare_commit_retry(handle, file, aside);
     handle->anew = true; /* once */
     code = writer_complete_again(handle, err);
     handle->anew = false;
@@ -647,7 +647,7 @@ static bool can_complete_later(const struct writer_handle *handle, const struct 
 static enum alx_code leave_to_worker(struct writer_handle *handle, struct alx_file *file,
                                      struct alx_error *err)
 {
-    LOG_WARN("event=file_left path=%s error=\"%s\" action=worker_completes_it",
+    LOG_WARN("event=file_commit_deferred path=%s error=\"%s\" action=worker_commits_file",
              log_text(handle->path), log_text(err->message));
     if (can_complete_later(handle, err)) {
         handle->file = file;
@@ -752,8 +752,8 @@ static enum alx_code complete_once(struct writer_handle *handle, bool *out_again
         note_completed(handle, file, &as);
         return alx_file_close(file, err);
     }
-    if (can_complete_anew(handle, err)) {
-        return complete_anew(handle, file, aside, err);
+    if (can_retry_commit(handle, err)) {
+        return retry_commit(handle, file, aside, err);
     }
     /* One that was there before may have the time of creation of others, which came from the store with it: then
      * what has its name by now could be any of them. */
@@ -767,7 +767,7 @@ static enum alx_code complete_once(struct writer_handle *handle, bool *out_again
     if (*out_again) {
         handle->file = file;
     } else if (handle->staging_fd >= 0 && can_complete_later(handle, err)) {
-        prepare_anew(handle, file, aside);
+        prepare_commit_retry(handle, file, aside);
         handle->owed = true;
     } else {
         alx_file_cancel(file);
@@ -821,7 +821,7 @@ enum alx_code writer_complete_sent(struct writer_handle *handle, struct alx_erro
     }
     if (writer_is_unlinked(handle)) {
         return alx_fail_posix(err, ALX_UNIMPLEMENTED, EOPNOTSUPP,
-                              "%s was removed, and is written in order to a worker elsewhere",
+                              "%s was removed, and is being streamed to a remote worker",
                               handle->path);
     }
     handle->anywhere = true;
@@ -873,7 +873,7 @@ enum alx_code writer_complete_again(struct writer_handle *handle, struct alx_err
     return code;
 }
 
-static enum alx_code settle(struct writer_handle *handle, struct alx_error *err)
+static enum alx_code settle_handle(struct writer_handle *handle, struct alx_error *err)
 {
     if (handle->error.code != ALX_OK) {
         *err = handle->error;
@@ -897,7 +897,7 @@ enum alx_code writer_settle(struct writer_handle *handle, struct alx_error *err)
     enum alx_code code;
 
     session_must_finish(-1);
-    code = settle(handle, err);
+    code = settle_handle(handle, err);
     session_may_give_up();
     if (code == ALX_OK && session_was_answered()) {
         code = alx_fail_posix(err, ALX_CANCELLED, EINTR, "interrupted");

@@ -337,7 +337,7 @@ static enum open_mode count_open(struct writer_handle *handle, bool reading)
 
 /* The node's writer from now on: who opens it next waits for handle->lock. False: another writes it,
  * it changed since @asked_ns, or its name leads to another node by now. */
-static bool claim(struct writer_handle *handle, struct node *node, uint64_t asked_ns)
+static bool attach_writer(struct writer_handle *handle, struct node *node, uint64_t asked_ns)
 {
     struct node_table *nodes = handle->writers->nodes;
     bool free_of_others;
@@ -355,7 +355,7 @@ static bool claim(struct writer_handle *handle, struct node *node, uint64_t aske
 }
 
 /* Who waits for the end of its writers looks again. */
-static void leave(struct writer_handle *handle, struct node *node)
+static void detach_writer(struct writer_handle *handle, struct node *node)
 {
     struct writers *writers = handle->writers;
 
@@ -413,7 +413,7 @@ enum open_mode writer_attach(struct writer_handle *handle, struct node *node)
 }
 
 /* Join a handle that is there, under its lock. False: it is about to go, or its open failed. */
-static bool join(struct writer_handle *handle, bool reading, enum open_mode *out_mode)
+static bool join_handle(struct writer_handle *handle, bool reading, enum open_mode *out_mode)
 {
     struct node_table *nodes = handle->writers->nodes;
     bool joined = false;
@@ -464,7 +464,7 @@ static enum alx_code join_for_write(struct writer_handle *handle, const struct n
     if (code != ALX_OK) {
         return code;
     }
-    joined = join(handle, false, out_mode);
+    joined = join_handle(handle, false, out_mode);
     handle->shared = handle->shared || opener != handle->opener;
     handle->mappable = handle->mappable ||
                        (joined && *out_mode == OPEN_PASSTHROUGH && (flags & O_ACCMODE) == O_RDWR);
@@ -512,7 +512,7 @@ enum alx_code writers_open(struct writers *writers, struct node *node,
     handle->anywhere = (flags & O_ACCMODE) == O_RDWR;
     handle->looked_ns = asked_ns;
     lock_always(handle);
-    if (!claim(handle, node, truncate ? UINT64_MAX : asked_ns)) {
+    if (!attach_writer(handle, node, truncate ? UINT64_MAX : asked_ns)) {
         code = alx_fail(err, ALX_ABORTED, "%s was opened or changed meanwhile", status->path);
     } else if (truncate) {
         /* As a new file: it has passthrough, and nothing of the old one is kept. */
@@ -520,7 +520,7 @@ enum alx_code writers_open(struct writers *writers, struct node *node,
         code = writer_begin(handle, 0, false, err);
         session_may_give_up();
         if (code != ALX_OK) {
-            leave(handle, node);
+            detach_writer(handle, node);
         }
     }
     if (code == ALX_OK) {
@@ -552,7 +552,7 @@ enum alx_code writers_open_for_read(struct writers *writers, struct node *node,
     }
     code = writer_lock(handle, err);
     if (code == ALX_OK) {
-        joined = join(handle, true, out_mode);
+        joined = join_handle(handle, true, out_mode);
         writer_unlock(handle);
     }
     if (joined) {
@@ -622,7 +622,7 @@ static enum alx_code write_locked(struct writer_handle *handle, const void *data
 }
 
 /* After a call that what was sent cannot take, as @err says: it can be tried again. */
-static enum alx_code begin_anew(struct writer_handle *handle, struct alx_error *err)
+static enum alx_code restart_version(struct writer_handle *handle, struct alx_error *err)
 {
     enum alx_code code = err->code;
 
@@ -647,7 +647,7 @@ enum alx_code writer_handle_write(struct writer_handle *handle, const void *data
     session_must_finish((int64_t)length_bytes);
     code = write_locked(handle, data, length_bytes, offset_bytes, mapped, err);
     if (code == ALX_UNIMPLEMENTED) {
-        code = begin_anew(handle, err);
+        code = restart_version(handle, err);
         code = code == ALX_OK ? write_locked(handle, data, length_bytes, offset_bytes, mapped, err)
                               : code;
     }
@@ -664,7 +664,7 @@ void writer_handle_fail(struct writer_handle *handle, const struct alx_error *er
 {
     lock_always(handle);
     if (handle->error.code == ALX_OK) { /* there may be no close(2) any more */
-        LOG_ERROR("event=mapping_not_kept path=%s error=\"%s\"", log_text(handle->path),
+        LOG_ERROR("event=mmap_writes_lost path=%s error=\"%s\"", log_text(handle->path),
                   log_text(err->message));
         writer_note_error(handle, err);
     }
@@ -680,7 +680,7 @@ static enum alx_code set_length(struct writer_handle *handle, uint64_t length_by
     return length_bytes == alx_file_length(handle->file)
                ? ALX_OK
                : alx_fail_posix(err, ALX_UNIMPLEMENTED, EOPNOTSUPP,
-                                "%s was sent to a worker elsewhere: it cannot be cut",
+                                "%s was sent to a remote worker: it cannot be truncated",
                                 handle->path);
 }
 
@@ -733,7 +733,7 @@ enum alx_code writer_handle_truncate(struct writer_handle *handle, uint64_t leng
     session_must_finish(-1);
     code = truncate_locked(handle, length_bytes, err);
     if (code == ALX_UNIMPLEMENTED) {
-        code = begin_anew(handle, err);
+        code = restart_version(handle, err);
         code = code == ALX_OK ? truncate_locked(handle, length_bytes, err) : code;
     }
     session_may_give_up();
@@ -749,7 +749,7 @@ enum alx_code writer_handle_truncate(struct writer_handle *handle, uint64_t leng
 }
 
 /* It is not written to any more. */
-static void finish(struct writer_handle *handle, bool is_read)
+static void finish_handle(struct writer_handle *handle, bool is_read)
 {
     int64_t last_bytes;
     struct alx_error error;
@@ -757,7 +757,7 @@ static void finish(struct writer_handle *handle, bool is_read)
     lock_always(handle);
     handle->apart = handle->apart && handle->error.code == ALX_OK;
     if (handle->error.code == ALX_OK && writer_settle(handle, &error) != ALX_OK && !handle->apart) {
-        LOG_ERROR("event=file_not_completed path=%s error=\"%s\" action=thrown_away",
+        LOG_ERROR("event=file_not_completed path=%s error=\"%s\" action=discard",
                   log_text(handle->path), log_text(error.message));
     }
     if (!handle->apart) {
@@ -779,7 +779,7 @@ static void finish(struct writer_handle *handle, bool is_read)
     node_lock(handle->writers->nodes, handle->node);
     handle->node->use->last_bytes = last_bytes;
     node_unlock(handle->writers->nodes, handle->node);
-    leave(handle, handle->node);
+    detach_writer(handle, handle->node);
 }
 
 void writer_handle_release(struct writer_handle *handle, enum open_mode mode, bool reading)
@@ -795,7 +795,7 @@ void writer_handle_release(struct writer_handle *handle, enum open_mode mode, bo
     is_read = handle->opens > 1;
     node_unlock(nodes, handle->node);
     if (over) {
-        finish(handle, is_read);
+        finish_handle(handle, is_read);
     }
     node_lock(nodes, handle->node);
     ALX_ASSERT(handle->opens > 0);
@@ -905,10 +905,10 @@ void writers_free(struct writers *writers)
         unsigned opens = handle->opens;
 
         if (handle->writes > 0 || handle->mapped || handle->apart) {
-            finish(handle, false);
+            finish_handle(handle, false);
         }
         if (handle->apart) {
-            LOG_ERROR("event=lines_lost path=%s reason=\"another client still writes the file\"",
+            LOG_ERROR("event=appends_lost path=%s reason=\"another client still writes the file\"",
                       log_text(handle->path));
             writer_throw_away(handle);
         }

@@ -35,7 +35,7 @@ static bool take_content(struct writer_handle *handle)
     code = writer_complete_again(handle, &error);
     session_may_give_up();
     if (code != ALX_OK) {
-        LOG_ERROR("event=mapping_not_kept path=%s error=\"%s\"", log_text(handle->path),
+        LOG_ERROR("event=mmap_writes_lost path=%s error=\"%s\"", log_text(handle->path),
                   log_text(error.message));
     }
     return code == ALX_OK;
@@ -88,6 +88,6 @@ bool writer_look_at_mapping(struct writer_handle *handle, bool last)
     if (!known) {
         return last;
     }
-    LOG_INFO("event=mapping_ended path=%s action=leave_the_newer_file", log_text(handle->path));
+    LOG_INFO("event=mapping_ended path=%s action=keep_newer_file", log_text(handle->path));
     return true;
 }

@@ -89,8 +89,8 @@ static enum alx_code find_newest(struct writer_handle *handle, struct alx_status
         alx_fs_get_status(handle->writers->fs, handle->path, ALX_SYNC_DEFAULT, &status, err);
 
     if (code == ALX_OK && !can_follow(handle, status)) {
-        code = alx_fail_posix(err, ALX_NOT_FOUND, ESTALE,
-                              "%s is another file by now, or was written anew", handle->path);
+        code = alx_fail_posix(err, ALX_NOT_FOUND, ESTALE, "%s was replaced or rewritten",
+                              handle->path);
     }
     if (code == ALX_NOT_FOUND) {
         alx_status_free(status);
@@ -115,7 +115,7 @@ static enum alx_code find_newest(struct writer_handle *handle, struct alx_status
 }
 
 /* Asks the master. Where that is in doubt, completing will tell. */
-static enum writer_place ask_place(struct writer_handle *handle)
+static enum writer_place fetch_place(struct writer_handle *handle)
 {
     int64_t id = writer_existing_id(handle);
     struct alx_fs *fs = handle->writers->fs;
@@ -143,9 +143,9 @@ static enum writer_place ask_place(struct writer_handle *handle)
     return code == ALX_NOT_FOUND ? PLACE_LOST : PLACE_NEWER;
 }
 
-/* ask_place() for a file that is written under its own name. It keeps its place if other clients
+/* fetch_place() for a file that is written under its own name. It keeps its place if other clients
  * have only appended to it: close(2) joins the two. */
-static enum writer_place ask_own_place(struct writer_handle *handle)
+static enum writer_place fetch_own_place(struct writer_handle *handle)
 {
     int64_t id = alx_file_status(handle->file)->file_id;
     struct alx_status *status = NULL;
@@ -160,7 +160,7 @@ static enum writer_place ask_own_place(struct writer_handle *handle)
 }
 
 /* The master is asked only when somebody may have changed the file since. */
-static enum writer_place look_at_place(struct writer_handle *handle)
+static enum writer_place revalidate_place(struct writer_handle *handle)
 {
     struct node_table *nodes = handle->writers->nodes;
     uint64_t now_ns = clock_mono_ns(clock_real());
@@ -172,7 +172,7 @@ static enum writer_place look_at_place(struct writer_handle *handle)
     if (!holds) {
         bool in_place = handle->file != NULL && handle->temp_path == NULL;
 
-        handle->place = in_place ? ask_own_place(handle) : ask_place(handle);
+        handle->place = in_place ? fetch_own_place(handle) : fetch_place(handle);
         handle->looked_ns = now_ns;
     }
     return handle->place;
@@ -214,7 +214,7 @@ void writer_begin_append(struct writer_handle *handle, uint64_t *length_bytes)
 
     /* What is owed is more than what is appended now. */
     handle->appends = handle->backing_id == 0 && !handle->mapped && !handle->owed;
-    if (handle->appends && look_at_place(handle) == PLACE_NEWER) {
+    if (handle->appends && revalidate_place(handle) == PLACE_NEWER) {
         (void)take_newest(handle, length_bytes, &ignored);
     }
 }
@@ -224,7 +224,7 @@ void writer_begin_emptying(struct writer_handle *handle, uint64_t *length_bytes)
     struct alx_error ignored; /* as above */
 
     if (!writer_is_written_behind(handle) && !handle->owed &&
-        look_at_place(handle) == PLACE_NEWER) {
+        revalidate_place(handle) == PLACE_NEWER) {
         (void)take_newest(handle, length_bytes, &ignored);
     }
 }
@@ -285,14 +285,14 @@ static enum alx_code copy_tail(struct alx_file *from, uint64_t from_bytes, uint6
     return code;
 }
 
-static bool is_passing(const struct alx_error *err)
+static bool is_transient(const struct alx_error *err)
 {
     return err->code == ALX_ABORTED || err->posix == ESTALE || err->posix == EBUSY;
 }
 
 bool writer_may_begin_anew(const struct writer_handle *handle, const struct alx_error *err)
 {
-    return handle->file == NULL && handle->error.code == ALX_OK && is_passing(err);
+    return handle->file == NULL && handle->error.code == ALX_OK && is_transient(err);
 }
 
 void writer_take_turn(const struct writer_handle *handle, unsigned tries)
@@ -315,7 +315,7 @@ static enum alx_code begin_apart(struct writer_handle *handle, struct alx_error 
     writer_close_reader(handle);
     code = writer_begin(handle, 0, false, err);
     if (code == ALX_OK) {
-        LOG_INFO("event=lines_wait path=%s reason=\"another client is writing the file anew\"",
+        LOG_INFO("event=appends_deferred path=%s reason=\"another client is rewriting the file\"",
                  log_text(handle->path));
         handle->apart = true;
         handle->joined_ns = clock_mono_ns(clock_real());
@@ -352,7 +352,7 @@ enum alx_code writer_begin_on_newest(struct writer_handle *handle, struct alx_er
         if (busy || (code != ALX_OK && err->posix == EBUSY)) {
             (void)nanosleep(&pause, NULL);
         }
-    } while (code != ALX_OK && is_passing(err) &&
+    } while (code != ALX_OK && is_transient(err) &&
              clock_mono_ns(clock_real()) < (busy ? busy_end_ns : end_ns));
     return busy && handle->appends ? begin_apart(handle, err) : code;
 }
@@ -366,7 +366,7 @@ static enum alx_code copy_others(struct writer_handle *handle, struct alx_error 
         alx_file_open(handle->writers->fs, handle->path, NULL, ALX_READ_DEFAULT, &others, err);
 
     if (code != ALX_OK && err->posix == EBUSY) {
-        return alx_fail_posix(err, ALX_ABORTED, ESTALE, "%s is being written anew", handle->path);
+        return alx_fail_posix(err, ALX_ABORTED, ESTALE, "%s is being rewritten", handle->path);
     }
     if (code == ALX_OK) {
         code = copy_tail(others, 0, UINT64_MAX, handle->file, handle->own_bytes, err);
@@ -375,8 +375,8 @@ static enum alx_code copy_others(struct writer_handle *handle, struct alx_error 
     return code;
 }
 
-static enum alx_code join(struct writer_handle *handle, struct alx_file *from, uint64_t from_bytes,
-                          struct alx_error *err)
+static enum alx_code merge_appends(struct writer_handle *handle, struct alx_file *from,
+                                   uint64_t from_bytes, struct alx_error *err)
 {
     enum alx_code code = writer_begin_on_newest(handle, err);
 
@@ -391,7 +391,7 @@ static enum alx_code join(struct writer_handle *handle, struct alx_file *from, u
 }
 
 /* Is there something by now with which it can be joined? Else it may still come, but for NOT_FOUND. */
-static enum alx_code look_for_content(struct writer_handle *handle, struct alx_error *err)
+static enum alx_code find_content(struct writer_handle *handle, struct alx_error *err)
 {
     struct alx_status *newest = NULL;
     enum alx_code code = find_newest(handle, &newest, err);
@@ -402,7 +402,7 @@ static enum alx_code look_for_content(struct writer_handle *handle, struct alx_e
 
 static enum alx_code leave_apart(struct writer_handle *handle, struct alx_error *err)
 {
-    enum alx_code code = look_for_content(handle, err);
+    enum alx_code code = find_content(handle, err);
 
     handle->apart = code != ALX_OK && code != ALX_NOT_FOUND;
     if (code == ALX_OK && alx_file_fd(handle->file) < 0) {
@@ -442,16 +442,16 @@ enum alx_code writer_append_again(struct writer_handle *handle, struct alx_error
         code = open_sent(handle, file, &from, err);
     }
     if (code == ALX_OK) {
-        code = join(handle, from, from_bytes, err);
+        code = merge_appends(handle, from, from_bytes, err);
         if (from != file) {
             alx_file_cancel(from);
         }
     }
     alx_file_cancel(file);
     if (code == ALX_OK && handle->apart) {
-        code = alx_fail_posix(err, ALX_UNAVAILABLE, EBUSY,
-                              "%s is being written anew by another client: what was appended waits",
-                              handle->path);
+        code = alx_fail_posix(
+            err, ALX_UNAVAILABLE, EBUSY,
+            "%s is being rewritten by another client: the appended data is pending", handle->path);
     }
     return code;
 }
@@ -466,10 +466,10 @@ void writer_join_apart(struct writer_handle *handle)
         return;
     }
     handle->joined_ns = now_ns;
-    code = look_for_content(handle, &error);
+    code = find_content(handle, &error);
     if ((code == ALX_OK || code == ALX_NOT_FOUND) && writer_settle(handle, &error) != ALX_OK &&
         !handle->apart) {
-        LOG_ERROR("event=lines_lost path=%s error=\"%s\"", log_text(handle->path),
+        LOG_ERROR("event=appends_lost path=%s error=\"%s\"", log_text(handle->path),
                   log_text(error.message));
     }
 }
@@ -490,12 +490,12 @@ bool writer_is_behind(struct writer_handle *handle)
 {
     return handle->appends && handle->temp_path != NULL &&
            alx_file_continued_bytes(handle->file) > COPY_BYTES && !seems_alone(handle) &&
-           look_at_place(handle) == PLACE_NEWER;
+           revalidate_place(handle) == PLACE_NEWER;
 }
 
 static enum alx_code check_place(struct writer_handle *handle, struct alx_error *err)
 {
-    enum writer_place place = look_at_place(handle);
+    enum writer_place place = revalidate_place(handle);
 
     return place == PLACE_KEPT || (place == PLACE_NEWER && handle->appends)
                ? ALX_OK
@@ -514,7 +514,8 @@ static bool must_complete(const struct writer_handle *handle)
 }
 
 /* Claim the file @file_id for what is being written, once. */
-static enum alx_code claim(struct writer_handle *handle, int64_t file_id, struct alx_error *err)
+static enum alx_code claim_file(struct writer_handle *handle, int64_t file_id,
+                                struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
 
@@ -536,7 +537,7 @@ static enum alx_code secure_staging_file(struct writer_handle *handle, struct al
     if (code == ALX_UNIMPLEMENTED || (code != ALX_OK && alx_file_is_forgotten(handle->file))) {
         return writer_settle(handle, err);
     }
-    return code == ALX_OK && id != 0 ? claim(handle, id, err) : code;
+    return code == ALX_OK && id != 0 ? claim_file(handle, id, err) : code;
 }
 
 /* What was written is on the disk. Now see that it does not go with this mount. */
@@ -561,7 +562,7 @@ static enum alx_code keep_synced(struct writer_handle *handle, struct alx_error 
         code = alx_file_tell(handle->file, err);
         code = code == ALX_OK ? check_place(handle, err) : code;
         if (code == ALX_OK && handle->old != NULL) { /* else its UFS version would be restored */
-            code = claim(handle, alx_file_status(handle->file)->file_id, err);
+            code = claim_file(handle, alx_file_status(handle->file)->file_id, err);
         }
     }
     return code;

@@ -12,7 +12,7 @@ static enum alx_code read_fd(int fd, void *data, size_t length_bytes, uint64_t o
     ssize_t got = io_read(fd, data, length_bytes, offset_bytes);
 
     *out_bytes = got < 0 ? 0 : (size_t)got;
-    return got < 0 ? alx_from_errno(err, errno, "private file") : ALX_OK;
+    return got < 0 ? alx_from_errno(err, errno, "staging file") : ALX_OK;
 }
 
 /* Whoever is interrupted has his answer, and the file is completed all the same. */

@@ -38,8 +38,8 @@ static enum alx_code find_concerned(struct writers *writers, struct node *node, 
                : ALX_OK;
 }
 
-static enum alx_code prepare(struct writer_handle *handle, const struct node *node,
-                             const struct node *target, struct alx_error *err)
+static enum alx_code prepare_handle(struct writer_handle *handle, const struct node *node,
+                                    const struct node *target, struct alx_error *err)
 {
     enum alx_code code;
 
@@ -77,7 +77,7 @@ enum alx_code writers_begin_rename(struct writers *writers, struct node *node, s
         code = writer_lock(handle, err);
         if (code == ALX_OK) {
             out->locked++;
-            code = prepare(handle, node, target, err);
+            code = prepare_handle(handle, node, target, err);
         }
     }
     if (code != ALX_OK) {
