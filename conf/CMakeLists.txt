@@ -1,8 +1,8 @@
-# Templates of the site file and systemd units, and what other programs need to watch us.
+# Installs the site file template, the systemd units and the monitoring configuration.
 #
-# A package (prefix /usr) puts them where the system looks: /etc/alluxio and the unit directory of systemd.
-# Under /usr/local they stay below it. Any other prefix is an installation of its own, /opt/alluxio for
-# example, with its templates in conf/, where the programs find them beside their bin/.
+# A package (prefix /usr) puts them in /etc/alluxio and systemd's unit directory. With /usr/local
+# they stay below that prefix. Any other prefix, such as /opt/alluxio, is a self-contained
+# installation: the templates go to conf/, next to bin/, where the programs look for them.
 if(CMAKE_INSTALL_PREFIX STREQUAL "/usr")
     set(conf_dir /etc/alluxio)
     pkg_get_variable(unit_dir systemd systemdsystemunitdir)

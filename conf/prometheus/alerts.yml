@@ -1,5 +1,5 @@
-# What wants somebody: `critical` now, `warning` today, `info` when you wonder why it is slow.
-# `action` says what to do. Times and limits are a beginning: set them to what is normal at your site.
+# Severities: `critical` needs action now, `warning` today, and `info` helps to explain slowness.
+# `action` says what to do. The durations and thresholds are starting points: tune them for your site.
 groups:
   - name: alluxio-masters
     rules:
@@ -8,55 +8,55 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: No master leads, nothing can be looked up or changed
-          action: Start masters until most of them run, then see "alluxio raft info" for those that do not reach each other.
+          summary: No leader; metadata reads and changes are unavailable
+          action: Start a majority of the masters, then run "alluxio raft info" to find those that cannot reach each other.
 
       - alert: AlluxioMasterDown
         expr: up{job="alluxio-master"} == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: Master {{ $labels.instance }} does not answer
-          action: Start it again (alluxio-start.sh master); until then one more loss may stop the cluster. Its log says why it ended.
+          summary: Master {{ $labels.instance }} is down
+          action: Restart it (alluxio-start.sh master) and check its log for the cause. Until then, losing another master may stop the cluster.
 
       - alert: AlluxioElections
         expr: changes(Master_JournalTerm[15m]) > 3
         labels: {severity: warning}
         annotations:
-          summary: Masters elect leaders again and again ({{ $labels.instance }})
-          action: Look for a disk or a network that stalls, and at Master_JournalFlushTimer of the master that led.
+          summary: Frequent leader elections ({{ $labels.instance }})
+          action: Check for disk or network stalls, and check Master_JournalFlushTimer on the previous leader.
 
       - alert: AlluxioStandbyBehind
         expr: Master_JournalLagEntries > 10000
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A standby lacks {{ $value }} entries of the journal
-          action: See which one in "alluxio raft info", and whether its disk or processor is too slow or busy with others.
+          summary: A standby master lags by {{ $value }} journal entries
+          action: Find it with "alluxio raft info", and check whether its disk or CPU is slow or overloaded.
 
       - alert: AlluxioCheckpointOverdue
         expr: Master_JournalCheckpointWarn > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Master {{ $labels.instance }} has taken no checkpoint for days, so its next start takes long
-          action: Its log says why the last one failed; mostly the journal's disk has no room for a second one.
+          summary: Master {{ $labels.instance }} has taken no checkpoint for days, so its next start will be slow
+          action: Check its log for the failure. Usually the journal disk has no space for a second checkpoint.
 
       - alert: AlluxioJournalDiskFull
         expr: Master_JournalFreePercent < 10
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The journal's disk of {{ $labels.instance }} has {{ $value }} % left
-          action: Make room on it before it is full, since the master refuses changes then.
+          summary: The journal disk of {{ $labels.instance }} has {{ $value }} % free
+          action: Free up space. The master rejects changes when the disk is full.
 
       - alert: AlluxioMasterSlow
         expr: histogram_quantile(0.99, sum by (le, operation) (rate(Master_RpcTime_seconds_bucket{operation=~"GetStatus|CreateFile|Rename"}[5m]))) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: One in a hundred calls of {{ $labels.operation }} takes {{ $value | humanizeDuration }}
-          action: Lines with event=slow_call in the leader's log say what the calls have waited for.
+          summary: p99 latency of {{ $labels.operation }} is {{ $value | humanizeDuration }}
+          action: Search the leader's log for event=slow_call, which shows what the calls waited for.
 
   - name: alluxio-workers
     rules:
@@ -65,46 +65,46 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: Worker {{ $labels.instance }} does not answer
-          action: Start it again (alluxio-start.sh worker); what it has cached is read from the stores until then.
+          summary: Worker {{ $labels.instance }} is down
+          action: Restart it (alluxio-start.sh worker). Until then, the data that it cached is read from the UFS.
 
       - alert: AlluxioWorkersLost
         expr: max(Cluster_LostWorkers) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: Masters have lost {{ $value }} workers
-          action: Name them with "alluxio fsadmin report capacity -lost", then start them, or see whether they reach the masters.
+          summary: The masters have lost {{ $value }} workers
+          action: List them with "alluxio fsadmin report capacity -lost". Restart them, or check that they can reach the masters.
 
       - alert: AlluxioStorageLost
         expr: Worker_StorageDirsLost > 0
         labels: {severity: warning}
         annotations:
           summary: A storage directory of {{ $labels.instance }} has failed
-          action: Replace the disk, or take the directory out of alluxio.worker.tieredstore.*, then restart the worker.
+          action: Replace the disk or remove the directory from alluxio.worker.tieredstore.*, then restart the worker.
 
       - alert: AlluxioPagesCorrupted
         expr: increase(Worker_PagesCorrupted[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: Cached data of {{ $labels.instance }} had a wrong checksum, and were read anew
-          action: Look for errors of its disk (dmesg, smartctl) and memory.
+          summary: Cached data on {{ $labels.instance }} failed its checksum and was fetched again
+          action: Check the host for disk errors (dmesg, smartctl) and memory errors.
 
-      # A full cache is a good one: a worker makes room only when it needs it.
       - alert: AlluxioDataDamaged
         expr: increase(Worker_PagesLost[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: Data of {{ $labels.instance }} were damaged that no store has
-          action: Its log names the files (event=unsaved_page_damaged); write them anew, and look for errors of its disk and memory.
+          summary: Unpersisted data on {{ $labels.instance }} is corrupt
+          action: The worker's log names the files (event=unsaved_page_damaged). Rewrite them, and check for disk and memory errors.
 
+      # A full cache is normal: a worker evicts only when it needs space.
       - alert: AlluxioCacheTooSmall
         expr: rate(Worker_CacheHits[5m]) / (rate(Worker_CacheHits[5m]) + rate(Worker_CacheMisses[5m])) < 0.5 and rate(Worker_BlocksEvicted[5m]) > 0
         for: 15m
         labels: {severity: info}
         annotations:
-          summary: The cache of {{ $labels.instance }} throws data away, and has only {{ $value | humanizePercentage }} of what is read
-          action: Nothing if all of it is read for the first time; else add room or workers, or free datasets nobody reads.
+          summary: The cache of {{ $labels.instance }} is evicting, and its hit rate is {{ $value | humanizePercentage }}
+          action: None if the data is being read for the first time. Otherwise add capacity or workers, or free unused datasets.
 
   - name: alluxio-data
     rules:
@@ -113,43 +113,43 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: Calls of {{ $labels.ufs }} fail
-          action: See "alluxio fsadmin report ufs" and the logs for what it answers; then its health, its credentials, its room.
+          summary: Requests to the UFS {{ $labels.ufs }} are failing
+          action: See "alluxio fsadmin report ufs" and the logs for the errors. Then check the health, credentials and free space of the UFS.
 
       - alert: AlluxioStoreSlow
         expr: histogram_quantile(0.99, sum by (le, ufs) (rate(Server_UfsTime_seconds_bucket{operation=~"Status|Open|Read"}[5m]))) > 5
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: One in a hundred calls of {{ $labels.ufs }} takes {{ $value | humanizeDuration }}
-          action: Compare with the store's own figures; if it is well, look at the network between.
+          summary: p99 latency of the UFS {{ $labels.ufs }} is {{ $value | humanizeDuration }}
+          action: Compare with the metrics of the UFS itself. If it is healthy, check the network.
 
       - alert: AlluxioFilesNotPersisted
         expr: (time() - max(Master_FilesToBePersistedSince > 0) / 1000) > 3600
         labels: {severity: warning}
         annotations:
-          summary: A file waits for {{ $value | humanizeDuration }} to be written to its store, and lies in the cache alone
-          action: The leader's log says why (event=persist_failed); do not stop workers or free anything until it is done.
+          summary: A file has waited {{ $value | humanizeDuration }} to be persisted and exists only in the cache
+          action: The leader's log has the cause (event=persist_failed). Do not stop workers or free files until it is persisted.
 
       - alert: AlluxioFilesLost
         expr: max(Master_LostFileCount) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Nobody has the data of {{ $value }} files
-          action: Bring back the workers that are away, which may have them; "alluxio fs ls -R /" shows the files as LOST.
+          summary: The data of {{ $value }} files is lost
+          action: Restart the unavailable workers, which may still have it. "alluxio fs ls -R /" shows the files as LOST.
 
       - alert: AlluxioWorkWaits
         expr: Process_PoolQueueLength > 1000
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} requests wait for a thread of {{ $labels.instance }} (pool {{ $labels.pool }})"
-          action: With pool "ufs" a store holds them up, so see the alerts of stores; with others the disk or the processor does.
+          summary: "{{ $value }} requests are queued on {{ $labels.instance }} (pool {{ $labels.pool }})"
+          action: For pool "ufs" a UFS is slow, so see the UFS alerts. For other pools check the disk and the CPU.
 
       - alert: AlluxioAuditLinesLost
         expr: increase(Master_AuditLogEntriesLost[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: The audit log of {{ $labels.instance }} misses lines
-          action: Make room on the disk of its log directory, or give it a faster one.
+          summary: The audit log of {{ $labels.instance }} is dropping entries
+          action: Free up space on the log disk, or use a faster one.

@@ -1,6 +1,6 @@
-# Prometheus for an Alluxd cluster. Copy this folder, name your hosts, and start it:
+# Prometheus for an Alluxd cluster. Copy this folder, enter your hosts, and run:
 #   prometheus --config.file=prometheus.yml
-# The jobs keep their names: alerts.yml and the dashboards in ../grafana ask for them.
+# Do not rename the jobs: alerts.yml and the dashboards in ../grafana refer to them.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -8,7 +8,7 @@ global:
 rule_files:
   - alerts.yml
 
-# To be told of alerts, name an Alertmanager:
+# To receive alert notifications, configure an Alertmanager:
 # alerting:
 #   alertmanagers:
 #     - static_configs:
@@ -25,7 +25,7 @@ scrape_configs:
     static_configs:
       - targets: [worker1:30000, worker2:30000]
 
-  # Mounts with alluxio.fuse.web.enabled=true. The second one on a host has the next port.
+  # Mounts with alluxio.fuse.web.enabled=true. Further mounts on a host use the next ports.
   - job_name: alluxio-fuse # alluxio.fuse.web.port
     metrics_path: /metrics/prometheus/
     static_configs:

@@ -6,7 +6,8 @@
 #include "common/base/format.h"
 #include "common/http/text.h"
 
-/* Bytes of the character at @at, of which @left are there; 0: it is no UTF-8 (RFC 3629, section 4). */
+/* Return the length of the UTF-8 character at @at, with @left bytes available, or 0 if it is
+ * invalid (RFC 3629, section 4). */
 static size_t character_bytes(const uint8_t *at, size_t left)
 {
     size_t bytes = at[0] < 0x80 ? 1 : at[0] < 0xc2 ? 0 : at[0] < 0xe0 ? 2 : at[0] < 0xf0 ? 3 : 4;
@@ -30,17 +31,17 @@ json_t *web_bytes(const void *data, size_t bytes)
 {
     const uint8_t *at = data;
     struct buf out = {0};
-    bool whole = true;
+    bool ok = true;
     json_t *text = NULL;
 
-    for (size_t done = 0; whole && done < bytes;) {
+    for (size_t done = 0; ok && done < bytes;) {
         size_t taken = character_bytes(at + done, bytes - done);
 
-        whole = taken > 0 ? buf_append(&out, at + done, taken)
-                          : buf_append(&out, "\xef\xbf\xbd", 3); /* U+FFFD */
+        ok = taken > 0 ? buf_append(&out, at + done, taken)
+                       : buf_append(&out, "\xef\xbf\xbd", 3); /* U+FFFD */
         done += taken > 0 ? taken : 1;
     }
-    if (whole) {
+    if (ok) {
         text = json_stringn(out.length_bytes == 0 ? "" : (const char *)out.data, out.length_bytes);
     }
     buf_deinit(&out);

@@ -1,6 +1,6 @@
-/* Answers in JSON, as Alluxio's pages and dashboards read them. What json functions return is the
- * caller's, or NULL when memory runs out; those of jansson that add it to something take it in any
- * case. */
+/* JSON replies in the format that Alluxio's pages and dashboards expect. The caller owns each
+ * returned value, which is NULL if out of memory. Jansson's *_new() functions take ownership even
+ * when they fail. */
 #ifndef ALX_WEB_JSON_H
 #define ALX_WEB_JSON_H
 
@@ -9,19 +9,19 @@
 #include "common/conf/conf.h"
 #include "common/net/web.h"
 
-/* Any bytes as text: U+FFFD stands for each that is no UTF-8. NULL: "". */
+/* Convert bytes to a string, replacing invalid UTF-8 with U+FFFD. NULL gives "". */
 json_t *web_text(const char *text);
 json_t *web_bytes(const void *data, size_t bytes);
-/* A path for a URL, by which it is found again whatever bytes it is made of. */
+/* Percent-encode a path, so that any bytes survive a round trip through a URL. */
 json_t *web_url_text(const char *path);
-/* As Alluxio shows them: "64.00MB", "12-24-2026 18:00:00:000". */
+/* Format as Alluxio does: "64.00MB", "12-24-2026 18:00:00:000". */
 json_t *web_size(int64_t bytes);
 json_t *web_date(const struct conf *conf, int64_t wall_ms);
 json_t *web_duration(int64_t ms);
-/* Percent of @total, 0 to 100. */
+/* Return @part as a percentage of @total, 0 to 100. */
 int web_percent(int64_t part, int64_t total);
 
-/* Takes @root. Returns the HTTP status. */
+/* Serialize @root as the reply body and release it. Return the HTTP status. */
 int web_reply(struct web_answer *answer, json_t *root);
 
 #endif

@@ -8,8 +8,8 @@
 
 struct point {
     int64_t wall_ms;
-    uint64_t passed_ms;          /* since the one before */
-    double grown[WEB_LINES_MAX]; /* meanwhile */
+    uint64_t passed_ms;          /* since the previous point */
+    double grown[WEB_LINES_MAX]; /* increase in that time */
     double values[WEB_LINES_MAX];
 };
 
@@ -20,13 +20,13 @@ struct web_series {
     pthread_cond_t stopped;
     /* Under the lock. */
     bool stopping;
-    uint64_t last_ms; /* monotonic, of the last reading */
+    uint64_t last_ms; /* monotonic time of the last sample */
     double last[WEB_LINES_MAX];
-    size_t count; /* readings so far */
+    size_t count; /* samples so far */
     struct point points[WEB_SERIES_POINTS];
 };
 
-/* What the line has grown by in a second, up to the newest point. Under the lock. */
+/* Return the line's rate per second, up to the newest point. The caller holds the lock. */
 static double rate_of(const struct web_series *series, size_t line)
 {
     uint64_t passed_ms = 0;
@@ -57,7 +57,7 @@ void web_series_read(struct web_series *series)
     *point = (struct point){.wall_ms = clock_wall_ms(clock), .passed_ms = now_ms - series->last_ms};
     for (size_t i = 0; i < series->options.line_count; i++) {
         point->grown[i] =
-            values[i] < series->last[i] /* it was cleared */ ? 0 : values[i] - series->last[i];
+            values[i] < series->last[i] /* counter reset */ ? 0 : values[i] - series->last[i];
         point->values[i] = series->options.lines[i].total ? rate_of(series, i) : values[i];
         series->last[i] = values[i];
     }
@@ -65,7 +65,7 @@ void web_series_read(struct web_series *series)
     pthread_mutex_unlock(&series->lock);
 }
 
-static void *run(void *context)
+static void *run_sampler(void *context)
 {
     struct web_series *series = context;
 
@@ -95,9 +95,9 @@ enum alx_code web_series_start(const struct web_series_options *options,
     series->options = *options;
     pthread_mutex_init(&series->lock, NULL);
     pthread_cond_init(&series->stopped, NULL);
-    if (pthread_create(&series->thread, NULL, run, series) != 0) {
+    if (pthread_create(&series->thread, NULL, run_sampler, series) != 0) {
         free(series);
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "a thread for charts could not be made");
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "cannot start the chart sampling thread");
     }
     *out_series = series;
     return ALX_OK;

@@ -7,11 +7,11 @@
 #include "common/base/log_kept.h"
 #include "common/metrics/metrics.h"
 
-#define VIEW_BYTES 65536 /* of the log, in one answer */
+#define VIEW_BYTES 65536 /* most log bytes per reply */
 
 /* --- Pages --- */
 
-/* A file of the folder page/, from page_NAME to page_NAME_end. */
+/* Embed a file from page/ between the symbols page_NAME and page_NAME_end. */
 #define EMBED(name, file)                                                                          \
     __asm__(".pushsection .rodata\n"                                                               \
             ".global page_" #name "\n"                                                             \
@@ -42,11 +42,11 @@ static const struct page {
 int web_site_page(void *context, const struct web_request *request, struct web_answer *answer)
 {
     const struct web_site *site = context;
-    const struct page *page =
-        pages; /* at Alluxio's addresses, too: the script goes on from there */
+    const struct page *page = pages; /* default for Alluxio's URLs, which the script routes */
 
     if (!conf_bool(site->conf, CONF_ALLUXIO_WEB_UI_ENABLED)) {
-        return web_refuse(answer, 404, "the pages are off: " CONF_ALLUXIO_WEB_UI_ENABLED "=false");
+        return web_refuse(answer, 404,
+                          "the web UI is disabled: " CONF_ALLUXIO_WEB_UI_ENABLED "=false");
     }
     for (size_t i = 0; i < sizeof(pages) / sizeof(pages[0]); i++) {
         if (strcmp(pages[i].path, web_path(request)) == 0) {
@@ -126,7 +126,7 @@ int web_site_logs(void *context, const struct web_request *request, struct web_a
     int status;
 
     if (offset < 0) {
-        return web_refuse(answer, 400, "offset is a number from 0 on");
+        return web_refuse(answer, 400, "offset must be a non-negative number");
     }
     if (!web_site_shows_files(site->conf)) {
         return web_refuse(answer, 403,
@@ -138,7 +138,7 @@ int web_site_logs(void *context, const struct web_request *request, struct web_a
     }
     (void)snprintf(name, sizeof(name), "%s.log", site->role);
     if (path != NULL && path[0] != '\0' && strcmp(path + (path[0] == '/'), name) != 0) {
-        return web_refuse(answer, 404, "there is no such log: ask without path= for a list");
+        return web_refuse(answer, 404, "no such log: omit path= to list the logs");
     }
     if (!log_kept(&log, &dropped)) {
         buf_deinit(&log);
@@ -172,7 +172,7 @@ int web_site_logs(void *context, const struct web_request *request, struct web_a
     return web_reply(answer, reply);
 }
 
-/* --- Figures --- */
+/* --- Metrics --- */
 
 static void add_metric(void *context, const char *name, enum metric_kind kind, double value)
 {

@@ -1,5 +1,5 @@
-/* What the web ports of masters and workers have in common: the pages, and the answers that need no more
- * than the process itself. The pages get all that they show from /api/v1/ of the same port. */
+/* What the web servers of masters and workers share: the pages, and the handlers that need only
+ * process-local state. The pages get all their data from /api/v1/ on the same port. */
 #ifndef ALX_WEB_SITE_H
 #define ALX_WEB_SITE_H
 
@@ -15,16 +15,17 @@ struct web_site {
     struct web_series *series;
 };
 
-/* As whom the pages ask for files. No user of any machine has this name, so it is in no group. */
+/* The user as which the pages access files. No real user has this name, so it is in no group. */
 #define WEB_USER "(web)"
 
-/* Alluxio's logLevel goes to job masters and job workers, too, whose work these daemons do: a server on @port
- * with only the routes that all have. NULL: alluxd.job.master.enabled=false, or another program has the port.
- * It binds the host under @host_key if that is set, else @default_host. */
+/* Start a server on @port with only the common routes. Alluxio's logLevel command also contacts job
+ * masters and job workers, whose role these daemons fill. It binds the host in @host_key if that is
+ * set, else @default_host. Return NULL if alluxd.job.master.enabled=false or the port is in use. */
 struct web_server *web_site_start_for_jobs(const struct conf *conf, const char *host_key,
                                            const char *default_host, uint16_t port);
 
-/* GET /, the files that it needs, and the addresses of Alluxio's pages. 404 with alluxio.web.ui.enabled=false. */
+/* Routes for /, its assets, and the URLs of Alluxio's pages. They return 404 if
+ * alluxio.web.ui.enabled=false. */
 #define WEB_SITE_PAGES(site)                                                                       \
     {"/", web_site_page, (site)}, {"/index.html", web_site_page, (site)},                          \
         {"/app.js", web_site_page, (site)}, {"/overview", web_site_page, (site)},                  \
@@ -41,11 +42,11 @@ int web_site_page(void *context, const struct web_request *request, struct web_a
 /* {"configuration":[{"left":name,"middle":value,"right":source}, ...],"whitelist":[...]}, without
  * secrets. */
 int web_site_config(void *context, const struct web_request *request, struct web_answer *answer);
-/* The log as one file, ROLE.log: what of it is kept. ?path=ROLE.log&offset=N: from there on, 64 KB at
- * most; with end= it counts from the end. For those whom web_admit() admits. */
+/* Serve the retained log as one file, ROLE.log. ?path=ROLE.log&offset=N returns up to 64 KB from
+ * that offset; with end= the offset counts from the end. Access is checked with web_admit(). */
 int web_site_logs(void *context, const struct web_request *request, struct web_answer *answer);
 
-/* Do pages show what is in files and in the log? (alluxio.web.file.info.enabled) */
+/* Return true if pages may show file contents and the log (alluxio.web.file.info.enabled). */
 bool web_site_shows_files(const struct conf *conf);
 
 /* {name: value} of all properties, without secrets, and of all metrics. */
@@ -55,7 +56,7 @@ json_t *web_metrics(void);
 json_t *web_counters(const char *prefix);
 /* {"total":n,"used":n} */
 json_t *web_used_of(int64_t total_bytes, int64_t used_bytes);
-/* A tier or a directory as Alluxio describes it, with figures beside its texts. */
+/* Describe a tier or directory as Alluxio does, with numeric values beside the formatted ones. */
 json_t *web_storage(const char *alias, int64_t capacity_bytes, int64_t used_bytes);
 
 #endif

@@ -1,11 +1,11 @@
-// The pages of masters and workers. Everything shown comes from /api/v1/ of the same port. Text gets into
-// the page as text nodes alone, so that no name in a file system is ever taken for markup.
+// The web UI of masters and workers. All data comes from /api/v1/ on the same port. Text is inserted
+// only as text nodes, so that a file name is never parsed as markup.
 "use strict";
 
 const $ = (id) => document.getElementById(id);
 let role = "master";
 let settings = {};
-let turn = 0; // of drawing: what was asked for an earlier page is not shown on a later one
+let generation = 0; // counts refreshes, so that replies for an earlier page are dropped
 
 // --- Elements ---
 
@@ -25,7 +25,7 @@ function h(tag, props, ...children) {
 }
 const svgTags = {path: 1, line: 1};
 
-// Make @old look like @fresh, and keep what need not change: focus, selection, scrolling.
+// Patch @old to match @fresh, preserving focus, selection and scroll position.
 function morph(old, fresh) {
     if (old.nodeType !== fresh.nodeType || old.nodeName !== fresh.nodeName) {
         old.replaceWith(fresh);
@@ -59,8 +59,7 @@ function draw(place, ...children) {
 
 // --- Text ---
 
-// What cannot be seen is written out: a line break in a name is no line break here, and nothing turns
-// the direction of the text around.
+// Escape invisible characters, so that a name cannot break the line or change the text direction.
 const shown = (text) => String(text ?? "")
     .replace(/\n/g, "\\n").replace(/\t/g, "\\t")
     .replace(/[\u0000-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/g,
@@ -86,7 +85,7 @@ function lasting(ms) {
     return minutes < 2880 ? `${Math.floor(minutes / 60)} h ${minutes % 60} min` : `${Math.floor(minutes / 1440)} days`;
 }
 
-// --- Pieces ---
+// --- Components ---
 
 const meter = (percent, label) => h("div", {
     class: percent >= 95 ? "meter full" : "meter", role: "meter", "aria-valuenow": percent, "aria-valuemin": 0,
@@ -107,7 +106,7 @@ function table(heads, rows, empty) {
     return h("div", {class: "scroll"}, h("table", null, h("thead", null, h("tr", null, heads.map(head))),
         h("tbody", null, rows)));
 }
-// ">Size": numbers, to the right; "?Owner": not on a phone
+// ">Size": a right-aligned number; "?Owner": hidden on narrow screens
 const classes = (text) => [text.includes(">") && "number", text.startsWith("?") && "optional"]
     .filter(Boolean).join(" ") || null;
 
@@ -120,20 +119,20 @@ function chart(line) {
     const points = line.data;
     const text = (value) => line.unit === "bytes" ? `${bytes(value)}/s`
         : line.unit === "percent" ? `${Math.round(value)} %` : `${number(value)}/s`;
-    if (points.length === 0) return card(line.id, h("p", {class: "faint"}, "The first figures come in a moment."));
+    if (points.length === 0) return card(line.id, h("p", {class: "faint"}, "No data yet."));
     const highest = Math.max(...points.map((point) => point.y));
-    const top = line.unit === "percent" ? 100 : Math.max(highest, 1); // what is written as 0 does not fill the chart
+    const top = line.unit === "percent" ? 100 : Math.max(highest, 1); // keep values near 0 low
     const first = points[0].x, span = Math.max(points[points.length - 1].x - first, 1);
     const place = ({x, y}) => `${((x - first) / span * 600).toFixed(1)} ${(118 - y / top * 112).toFixed(1)}`;
     const way = points.length > 1 ? "M" + points.map(place).join("L") : `M0 ${place(points[0]).split(" ")[1]}H600`;
     const last = points[points.length - 1];
     const value = h("span", {class: "figure"}, text(last.y));
     const when = h("span", {class: "faint small"},
-        line.unit === "percent" ? `last ${lasting(span) === "0 min" ? "minute" : lasting(span)}` : `at most ${text(highest)}`);
+        line.unit === "percent" ? `last ${lasting(span) === "0 min" ? "minute" : lasting(span)}` : `peak ${text(highest)}`);
     return h("section", {class: "card chart"}, h("h2", null, line.id), h("div", {class: "split"}, value, when),
         h("svg", {
             viewBox: "0 0 600 120", preserveAspectRatio: "none", role: "img",
-            "aria-label": `${line.id}: ${text(last.y)} now, at most ${text(highest)}`,
+            "aria-label": `${line.id}: ${text(last.y)} now, peak ${text(highest)}`,
             onpointermove: (event) => {
                 const box = event.currentTarget.getBoundingClientRect();
                 const near = points[Math.round((event.clientX - box.left) / box.width * (points.length - 1))] || last;
@@ -150,12 +149,12 @@ function chart(line) {
         h("path", {class: "area", d: `${way}V118H0Z`}), h("path", {class: "curve", d: way})));
 }
 
-// --- Asking ---
+// --- API requests ---
 
-// To compare the configurations of a thousand workers takes too long for each second.
+// Skip the configuration check: with a thousand workers it is too slow to run every second.
 const overview = "webui_overview?configCheck=0";
 
-async function ask(name, query) {
+async function fetchApi(name, query) {
     const answer = await fetch(`api/v1/${role}/${name}${query ? "?" + query : ""}`, {cache: "no-store"});
     const text = await answer.text();
     let data;
@@ -168,9 +167,9 @@ async function ask(name, query) {
     return data;
 }
 
-// A place of a page: "#/browse?path=%2Fa&offset=20". Paths stay as the server has encoded them, since
-// names need not be UTF-8.
-function here() {
+// Parse the current route, such as "#/browse?path=%2Fa&offset=20". Paths keep the server's encoding,
+// since names need not be UTF-8.
+function currentRoute() {
     const [page, query = ""] = location.hash.replace(/^#\/?/, "").split("?");
     const raw = Object.fromEntries(query.split("&").filter(Boolean).map((pair) => {
         const at = pair.indexOf("=");
@@ -182,17 +181,17 @@ const browseTo = (urlPath, more) => `#/browse?path=${urlPath}${more || ""}`;
 
 // --- Pages ---
 
-const masterTable = (masters) => table(["Master", "Role", "State", ">Behind by"], masters.map((one) => h("tr", null,
-    h("td", {class: "name"}, shown(one.address), one.self && h("span", {class: "faint"}, " (this one)")),
+const masterTable = (masters) => table(["Master", "Role", "State", ">Lag"], masters.map((one) => h("tr", null,
+    h("td", {class: "name"}, shown(one.address), one.self && h("span", {class: "faint"}, " (this master)")),
     h("td", null, one.leader ? h("strong", null, "leader") : one.voter ? "standby" : "joining"),
-    h("td", null, !one.known ? h("span", {class: "faint"}, "the leader knows")
-        : one.reachable ? h("span", {class: "good"}, "runs") : h("span", {class: "bad"}, "does not answer")),
+    h("td", null, !one.known ? h("span", {class: "faint"}, "Unknown (see the leader)")
+        : one.reachable ? h("span", {class: "good"}, "Up") : h("span", {class: "bad"}, "Unreachable")),
     h("td", {class: "number"}, !one.known || !one.reachable ? "" : h("span", {class: one.lag > 1000 ? "soon" : null},
-        one.lag === 0 ? "nothing" : `${number(one.lag)} changes`)))), "No master is known yet.");
+        one.lag === 0 ? "0" : `${number(one.lag)} entries`)))), "No masters known yet.");
 
 const masterPages = {
     async overview() {
-        const [data, figures] = await Promise.all([ask(overview), ask("webui_metrics")]);
+        const [data, figures] = await Promise.all([fetchApi(overview), fetchApi("webui_metrics")]);
         const used = data.capacityBytes > 0 ? Math.round(100 * data.usedBytes / data.capacityBytes) : 0;
         const byName = Object.fromEntries(figures.timeSeriesMetrics.map((line) => [line.id, line]));
         return {
@@ -202,22 +201,22 @@ const masterPages = {
                 h("div", {class: "cards"},
                     card("Cache", h("div", {class: "figure"}, bytes(data.usedBytes), h("small", null, ` of ${bytes(data.capacityBytes)}`)),
                         meter(used, "Cache used"), h("span", {class: "faint small"}, `${used} % used`)),
-                    card("Workers", h("a", {class: "figure", href: "#/workers"}, number(Number(data.liveWorkerNodes) - data.silentWorkerNodes), h("small", null, " running")),
+                    card("Workers", h("a", {class: "figure", href: "#/workers"}, number(Number(data.liveWorkerNodes) - data.silentWorkerNodes), h("small", null, " up")),
                         h("div", {class: data.lostWorkerNodes + data.silentWorkerNodes > 0 ? "bad" : "faint small"},
                             [data.lostWorkerNodes > 0 && `${data.lostWorkerNodes} lost`,
-                                data.silentWorkerNodes > 0 && `${data.silentWorkerNodes} silent`].filter(Boolean).join(", ") || "none lost")),
+                                data.silentWorkerNodes > 0 && `${data.silentWorkerNodes} unresponsive`].filter(Boolean).join(", ") || "none lost")),
                     card("Files and directories", h("div", {class: "figure"}, number(data.totalPath)),
                         h("div", {class: "faint small"}, `${number(data.uniqueBlockCount)} blocks cached`)),
                     card("This master", h("div", {class: data.phase === "failed" ? "figure bad" : "figure"}, data.phase),
                         data.phase === "standby" && data.leaderId && h("div", null, "The leader is ", leaderLink(data.leaderId)),
-                        h("div", {class: "faint small"}, `runs for ${lasting(data.uptimeMs)}, version ${data.version}`))),
+                        h("div", {class: "faint small"}, `uptime ${lasting(data.uptimeMs)}, version ${data.version}`))),
                 h("div", {class: "cards charts"}, ["Read from the cache", "Read from the stores", "File operations"]
                     .map((name) => byName[name] && chart(byName[name]))),
                 data.storageTierInfos.length > 0 && wide(h("h2", null, "Tiers"), data.storageTierInfos.map(tier)),
                 wide(h("h2", null, "Masters"), masterTable(data.masters)),
                 wide(facts([["Address", shown(data.masterNodeAddress)], ["Started", data.startTime],
                     ["Cluster", data.clusterId], data.diskCapacity !== "-1B"
-                    && ["Root store", `${data.diskUsedCapacity} of ${data.diskCapacity} used`]])),
+                    && ["Root UFS", `${data.diskUsedCapacity} of ${data.diskCapacity} used`]])),
             ],
         };
     },
@@ -226,7 +225,7 @@ const masterPages = {
         const limit = 50, offset = Number(at.raw.offset || 0);
         const query = [`path=${at.raw.path || "%2F"}`, `offset=${offset}`, `limit=${limit}`,
             "after" in at.raw && `after=${at.raw.after}`];
-        const data = await ask("webui_browse", query.filter(Boolean).join("&"));
+        const data = await fetchApi("webui_browse", query.filter(Boolean).join("&"));
         const found = data.currentDirectory;
         const error = data.accessControlException || data.fileDoesNotExistException || data.invalidPathException
             || data.fatalError;
@@ -252,13 +251,13 @@ const masterPages = {
 
     async workers(at) {
         const limit = 50;
-        const data = await ask("webui_workers");
+        const data = await fetchApi("webui_workers");
         const isSilent = (one) => one.silent;
         const row = (one, lost) => h("tr", {class: lost ? "lost" : null},
             h("td", {class: "name"}, h("a", {href: `http://${hostForUrl(one.host)}:${one.webPort}/`}, shown(one.host)),
                 h("div", {class: "faint small"}, `port ${one.address.rpcPort}`)),
-            h("td", null, lost ? h("span", {class: "bad"}, "lost") : isSilent(one)
-                ? h("span", {class: "bad"}, "silent") : h("span", {class: "good"}, "runs")),
+            h("td", null, lost ? h("span", {class: "bad"}, "Lost") : isSilent(one)
+                ? h("span", {class: "bad"}, "Unresponsive") : h("span", {class: "good"}, "Up")),
             h("td", {class: "optional plain"}, ago(one.lastContactSec)),
             h("td", null, meter(one.usedSpacePercent, `${one.host} used`),
                 h("span", {class: "small faint"}, `${bytes(one.usedBytes)} of ${bytes(one.capacityBytes)}`)),
@@ -269,59 +268,59 @@ const masterPages = {
         const match = (one) => one.host.includes(filter.workers || "");
         const silent = data.normalNodeInfos.filter(isSilent), running = data.normalNodeInfos.filter((one) => !isSilent(one));
         const lost = data.failedNodeInfos.filter(match), found = [...lost, ...[...silent, ...running].filter(match)];
-        const offset = Number(at.raw.offset || 0) < found.length ? Number(at.raw.offset || 0) : 0; // fewer may be found by now
+        const offset = Number(at.raw.offset || 0) < found.length ? Number(at.raw.offset || 0) : 0; // the list may have shrunk
         const rows = found.slice(offset, offset + limit).map((one, i) => row(one, offset + i < lost.length));
         return {
             view: [
                 h("h1", null, "Workers"),
-                tools("workers", "Find a host",
-                    `${number(running.length)} running, ${number(silent.length)} silent, ${number(data.failedNodeInfos.length)} lost`),
-                wide(table(["Host", "State", "?Heard of", "Cache", "?Tiers", "?Runs for", "?Version"], rows, "No worker is known."),
+                tools("workers", "Filter by host",
+                    `${number(running.length)} up, ${number(silent.length)} unresponsive, ${number(data.failedNodeInfos.length)} lost`),
+                wide(table(["Host", "State", "?Last heartbeat", "Cache", "?Tiers", "?Uptime", "?Version"], rows, "No workers found."),
                     pager("workers", "", offset, limit, found.length)),
             ],
         };
     },
 
     async mounts() {
-        const data = await ask("webui_mounttable");
+        const data = await fetchApi("webui_mounttable");
         return {
             slow: true,
             stores: data.mountPointInfos,
             view: [
-                h("h1", null, "Mounts"),
-                wide(table(["Directory", "Store", "State", "Space", "?Options"], data.mountPointInfos.map((one) => h("tr", {class: one.error ? "lost" : null},
+                h("h1", null, "UFS mounts"),
+                wide(table(["Mount point", "UFS", "State", "Space", "?Options"], data.mountPointInfos.map((one) => h("tr", {class: one.error ? "lost" : null},
                     h("td", {class: "name"}, h("a", {href: browseTo(one.urlPath)}, shown(one.mountPoint))),
                     h("td", {class: "name"}, shown(one.ufsUri), h("div", {class: "faint small"}, one.ufsType,
                         one.readOnly && ", read-only", one.shared && ", shared")),
-                    h("td", {class: "name"}, one.error ? h("span", {class: "bad"}, shown(one.error)) : h("span", {class: "good"}, "answers")),
+                    h("td", {class: "name"}, one.error ? h("span", {class: "bad"}, shown(one.error)) : h("span", {class: "good"}, "Reachable")),
                     h("td", null, one.spaceKnown ? [meter(one.usedSpacePercent, `${one.ufsUri} used`),
                         h("span", {class: "small faint"}, `${one.ufsUsedBytes} of ${one.ufsCapacityBytes}`)]
-                        : h("span", {class: "faint"}, "not told")),
+                        : h("span", {class: "faint"}, "Not reported")),
                     h("td", {class: "optional small"}, Object.entries(one.properties).map(([key, value]) =>
-                        h("div", null, `${shown(key)}=${shown(value)}`))))), "Nothing is mounted yet.")),
+                        h("div", null, `${shown(key)}=${shown(value)}`))))), "No UFS is mounted.")),
             ],
         };
     },
 
     async masters() {
-        const data = await ask("webui_masters");
+        const data = await fetchApi("webui_masters");
         return {view: [h("h1", null, "Masters"), wide(masterTable(data.masters))]};
     },
 
     async jobs(at) {
         const limit = 50, offset = Number(at.raw.offset || 0);
-        const data = await ask("webui_jobs");
+        const data = await fetchApi("webui_jobs");
         const runs = (one) => one.state === "RUNNING" || one.state === "VERIFYING";
         const all = [...data.jobs.filter(runs), ...data.jobs.filter((one) => !runs(one))];
         const outOf = (done, total, text) => text(done) + (total > 0 ? ` of ${text(total)}` : "");
-        // Files that were cached before have no bytes, and one large file is done only at its end.
+        // Use the larger ratio: cached files add no bytes, and a large file counts only when done.
         const percent = (one) => Math.min(100, Math.round(100 * Math.max(one.files / one.filesTotal, one.bytes / one.bytesTotal || 0)));
         const row = (one) => h("tr", null,
             h("td", {class: "name"}, `${one.kind} `, one.path.startsWith("/") ? h("a", {href: browseTo(one.urlPath)}, shown(one.path)) : one.path,
                 one.target && ` to ${shown(one.target)}`, h("div", {class: "faint small"}, `job ${one.id}`)),
             h("td", {class: "name"}, h("span", {class: one.state === "FAILED" ? "bad" : one.state === "STOPPED" ? "faint" : "good"},
                 one.state.toLowerCase()), h("div", {class: "faint small"}, shown(one.reason))),
-            h("td", null, runs(one) && one.filesTotal > 0 && meter(percent(one), `Job ${one.id} done`),
+            h("td", null, runs(one) && one.filesTotal > 0 && meter(percent(one), `Job ${one.id} progress`),
                 h("span", {class: "small faint"}, `${outOf(one.files, one.filesTotal, number)} files, ${outOf(one.bytes, one.bytesTotal, bytes)}`),
                 one.filesFailed > 0 && h("div", {class: "small bad"}, `${number(one.filesFailed)} failed`)),
             h("td", {class: "optional"}, shown(one.user)),
@@ -330,21 +329,21 @@ const masterPages = {
             view: [
                 h("h1", null, "Jobs"),
                 data.fatalError ? h("div", {class: "problem error"}, shown(data.fatalError))
-                    : wide(table(["Job", "State", "Done", "?User", "?Begun"], all.slice(offset, offset + limit).map(row),
-                        "Nothing was loaded, copied or moved lately."), pager("jobs", "", offset, limit, all.length)),
+                    : wide(table(["Job", "State", "Progress", "?User", "?Started"], all.slice(offset, offset + limit).map(row),
+                        "No recent load, copy or move jobs."), pager("jobs", "", offset, limit, all.length)),
             ],
         };
     },
 
     async data(at) {
         const limit = 50, offset = Number(at.raw.offset || 0);
-        const data = await ask("webui_data", `offset=${offset}&limit=${limit}`);
+        const data = await fetchApi("webui_data", `offset=${offset}&limit=${limit}`);
         return {
             slow: true,
             view: [
                 h("h1", null, "Cached files"),
-                h("p", {class: "faint"}, "Some of the files that workers have as a whole."),
-                wide(files(data.fileInfos, "No file is wholly cached."), pager("data", "", offset, limit, data.inAlluxioFileNum)),
+                h("p", {class: "faint"}, "A partial list of the fully cached files."),
+                wide(files(data.fileInfos, "No fully cached files."), pager("data", "", offset, limit, data.inAlluxioFileNum)),
             ],
         };
     },
@@ -352,7 +351,7 @@ const masterPages = {
 
 const workerPages = {
     async overview() {
-        const [data, figures] = await Promise.all([ask(overview), ask("webui_metrics")]);
+        const [data, figures] = await Promise.all([fetchApi(overview), fetchApi("webui_metrics")]);
         const used = data.capacity > 0 ? Math.round(100 * data.used / data.capacity) : 0;
         return {
             problems: data.storageDirs.filter((dir) => dir.lost).map((dir) =>
@@ -370,25 +369,25 @@ const workerPages = {
                 wide(h("h2", null, "Storage directories"), table(["Directory", "Tier", ">Size", "State"],
                     data.storageDirs.map((dir) => h("tr", {class: dir.lost ? "lost" : null}, h("td", {class: "name"}, shown(dir.dirPath)),
                         h("td", null, dir.tierAlias), h("td", {class: "number"}, bytes(dir.capacityBytes)),
-                        h("td", null, dir.lost ? h("span", {class: "bad"}, "lost") : h("span", {class: "good"}, "works")))), "None.")),
+                        h("td", null, dir.lost ? h("span", {class: "bad"}, "Lost") : h("span", {class: "good"}, "Healthy")))), "None.")),
             ],
         };
     },
 
     async files(at) {
         const limit = 20, offset = Number(at.raw.offset || 0);
-        const data = await ask("webui_blockinfo", `offset=${offset}&limit=${limit}`);
+        const data = await fetchApi("webui_blockinfo", `offset=${offset}&limit=${limit}`);
         const tiers = (one) => Object.entries(one.blocksOnTier).map(([name, blocks]) => `${name}: ${blocks.length}`).join(", ");
         return {
             slow: true,
             view: [
-                h("h1", null, "Files with blocks here"),
-                wide(table(["File", ">Size", "Blocks here"], data.fileInfos.map((one) => h("tr", null,
+                h("h1", null, "Files cached on this worker"),
+                wide(table(["File", ">Size", "Cached blocks"], data.fileInfos.map((one) => h("tr", null,
                     h("td", {class: "name"}, one.absolutePath ? shown(one.absolutePath)
-                        : h("span", {class: "faint"}, `not for everybody (id ${one.id})`)),
-                    h("td", {class: "number"}, bytes(one.sizeBytes)), h("td", null, tiers(one)))), "Nothing is cached here."),
+                        : h("span", {class: "faint"}, `path restricted (id ${one.id})`)),
+                    h("td", {class: "number"}, bytes(one.sizeBytes)), h("td", null, tiers(one)))), "No cached files."),
                 pager("files", "", offset, limit, data.ntotalFile),
-                data.cachedFiles > data.ntotalFile && h("p", {class: "faint"}, `${number(data.cachedFiles)} files are cached, in whole or in part.`)),
+                data.cachedFiles > data.ntotalFile && h("p", {class: "faint"}, `${number(data.cachedFiles)} files are fully or partly cached.`)),
             ],
         };
     },
@@ -396,23 +395,23 @@ const workerPages = {
 
 const commonPages = {
     async metrics() {
-        const data = await ask("webui_metrics");
+        const data = await fetchApi("webui_metrics");
         const counters = Object.entries({...data.operationMetrics, ...data.rpcInvocationMetrics})
             .filter(([name, value]) => value.count > 0 && name.toLowerCase().includes((filter.metrics || "").toLowerCase())).sort();
         return {
             view: [
                 h("h1", null, "Metrics"),
                 h("div", {class: "cards charts"}, data.timeSeriesMetrics.map(chart)),
-                tools("metrics", "Find a counter", h("span", null, "All of them: ", h("a", {href: "metrics/json/"}, "JSON"), ", ",
+                tools("metrics", "Filter counters", h("span", null, "All metrics: ", h("a", {href: "metrics/json/"}, "JSON"), ", ",
                     h("a", {href: "metrics/prometheus/"}, "Prometheus"))),
-                wide(table(["Counter", ">Since the start"], counters.map(([name, value]) =>
-                    h("tr", null, h("td", {class: "name"}, name), h("td", {class: "number"}, number(value.count)))), "Nothing was counted yet.")),
+                wide(table(["Counter", ">Total since start"], counters.map(([name, value]) =>
+                    h("tr", null, h("td", {class: "name"}, name), h("td", {class: "number"}, number(value.count)))), "No counters to show.")),
             ],
         };
     },
 
     async configuration() {
-        const data = await ask("webui_config");
+        const data = await fetchApi("webui_config");
         const wanted = (filter.configuration || "").toLowerCase();
         const rows = data.configuration.filter((one) => wanted ? (one.left + one.middle).toLowerCase().includes(wanted)
             : filter.all || one.right !== "DEFAULT");
@@ -420,24 +419,24 @@ const commonPages = {
             slow: true,
             view: [
                 h("h1", null, "Configuration"),
-                tools("configuration", "Find a property or a value", h("label", null, h("input", {
+                tools("configuration", "Filter by property or value", h("label", null, h("input", {
                     type: "checkbox", checked: filter.all, onchange: (event) => { filter.all = event.target.checked; refresh(); },
-                }), " with defaults")),
+                }), " Show defaults")),
                 wide(table(["Property", "Value", "?Source"], rows.map((one) => h("tr", null, h("td", {class: "name"}, shown(one.left)),
-                    h("td", {class: "name"}, shown(one.middle)), h("td", {class: "optional small faint name"}, shown(one.right)))), "No property is like that.")),
+                    h("td", {class: "name"}, shown(one.middle)), h("td", {class: "optional small faint name"}, shown(one.right)))), "No matching properties.")),
             ],
         };
     },
 
     async logs() {
-        const data = await ask("webui_logs", `path=${role}.log&offset=65536&end=1`);
+        const data = await fetchApi("webui_logs", `path=${role}.log&offset=65536&end=1`);
         const wanted = (filter.logs || "").toLowerCase();
         const lines = data.fileData.split("\n").slice(data.viewingOffset > 0 ? 1 : 0)
             .filter((line) => line && line.toLowerCase().includes(wanted)).reverse();
         return {
             view: [
                 h("h1", null, "Log"),
-                tools("logs", "Find in the newest lines", "the newest first"),
+                tools("logs", "Filter recent lines", "Newest first"),
                 wide(h("pre", {tabindex: 0, "aria-label": "Log"}, lines.map((line) =>
                     h("div", {class: (/^\S+ (ERROR|WARN|DEBUG) /.exec(line) || [])[1] || null}, shown(line))))),
             ],
@@ -446,15 +445,15 @@ const commonPages = {
 };
 
 const titles = {
-    overview: "Overview", browse: "Browse", data: "Cached files", files: "Files", workers: "Workers", mounts: "Mounts",
+    overview: "Overview", browse: "Browse", data: "Cached files", files: "Files", workers: "Workers", mounts: "UFS mounts",
     jobs: "Jobs", masters: "Masters", metrics: "Metrics", configuration: "Configuration", logs: "Log",
 };
 const pages = () => role === "master" ? {...masterPages, ...commonPages} : {...workerPages, ...commonPages};
 
-// --- Pieces of pages ---
+// --- Page components ---
 
-const filter = {}; // what was typed on each page
-// Masters have one web port in common, as they have one site file.
+const filter = {}; // the filter text of each page
+// All masters share the site file, so they use the same web port.
 const leaderLink = (address) => {
     const host = address.replace(/:\d+$/, "");
     return h("a", {href: `http://${host}:${location.port || 80}/`}, shown(host));
@@ -466,13 +465,13 @@ const tools = (name, hint, ...more) => h("div", {class: "tools"}, h("input", {
     oninput: (event) => { filter[name] = event.target.value; refresh(); },
 }), h("span", {class: "faint"}, more));
 
-// @last: the encoded name of the last one shown, behind which the next page begins at once.
+// @last: the encoded name of the last entry shown; the next page starts directly after it.
 function pager(page, query, offset, limit, total, last) {
     const go = (to, text, possible, after) => h("button", {
         disabled: !possible, onclick: () => { location.hash = `#/${page}?${query}offset=${Math.max(0, to)}${after || ""}`; },
     }, text);
     if (total <= limit && offset === 0) return null;
-    return h("div", {class: "tools"}, go(0, "First", offset > 0), go(offset - limit, "Back", offset > 0),
+    return h("div", {class: "tools"}, go(0, "First", offset > 0), go(offset - limit, "Previous", offset > 0),
         go(offset + limit, "Next", offset + limit < total, last && `&after=${last}`), go(Math.floor((total - 1) / limit) * limit, "Last", offset + limit < total),
         h("span", {class: "faint"}, `${number(offset + 1)} to ${number(Math.min(offset + limit, total))} of ${number(total)}`));
 }
@@ -481,9 +480,9 @@ const cached = (one) => one.isDirectory ? "" : one.sizeBytes === 0 ? "" : h("spa
     class: one.inAlluxioPercentage === 100 ? "chip good" : "chip",
 }, one.inAlluxioPercentage === 100 ? "cached" : one.inAlluxioPercentage === 0 ? "not cached" : `${one.inAlluxioPercentage} % cached`);
 
-const files = (all, empty) => table(["Name", ">Size", "Cache", "?Mode", "?Owner", "?Changed"], all.map((one) => h("tr", null,
+const files = (all, empty) => table(["Name", ">Size", "Cache", "?Mode", "?Owner", "?Modified"], all.map((one) => h("tr", null,
     h("td", {class: "name"}, h("a", {href: browseTo(one.urlPath)}, shown(one.name), one.isDirectory && "/"),
-        one.mountPoint && h("span", {class: "faint small"}, " mounted")),
+        one.mountPoint && h("span", {class: "faint small"}, " mount point")),
     h("td", {class: "number"}, one.isDirectory ? "" : bytes(one.sizeBytes)), h("td", null, cached(one)),
     h("td", {class: "optional plain"}, one.mode), h("td", {class: "optional"}, `${shown(one.owner)}:${shown(one.group)}`),
     h("td", {class: "optional plain"}, one.modificationTime.replace(/:\d{3}$/, "")))), empty);
@@ -502,26 +501,26 @@ function file(data, found) {
             : one.replicas.map((copy) => `${shown(copy.host)} (${copy.tier})`).join(", "))));
     return [
         wide(facts([["Size", `${bytes(size)} (${number(size)} bytes)`], ["Cache", cached(found) || "empty"],
-            ["Store", found.persistenceState === "PERSISTED" ? "has it" : h("span", {class: "soon"}, "does not have it: only the cache does")],
-            ["Owner", `${shown(found.owner)}:${shown(found.group)}, ${found.mode}`], ["Changed", found.modificationTime],
-            found.pinned && ["Pinned", "it stays in the cache"]])),
+            ["Persisted", found.persistenceState === "PERSISTED" ? "Yes" : h("span", {class: "soon"}, "No (only in the cache)")],
+            ["Owner", `${shown(found.owner)}:${shown(found.group)}, ${found.mode}`], ["Modified", found.modificationTime],
+            found.pinned && ["Pinned", "Yes (never evicted)"]])),
         data.fileData !== null && wide(h("h2", null, "Content"), h("pre", {tabindex: 0, "aria-label": "Content"}, data.fileData
-            ? data.fileData.replace(/[\u0000-\u0008\u000b-\u001f]/g, "\ufffd") : h("span", {class: "faint"}, "nothing")),
-        size > piece && h("div", {class: "tools"}, part(0, "Start", at > 0), part(at - piece, "Back", at > 0),
+            ? data.fileData.replace(/[\u0000-\u0008\u000b-\u001f]/g, "\ufffd") : h("span", {class: "faint"}, "No data")),
+        size > piece && h("div", {class: "tools"}, part(0, "Start", at > 0), part(at - piece, "Previous", at > 0),
             part(at + piece, "Next", at + piece < size), part(size - piece, "End", at + piece < size),
             h("span", {class: "faint"}, `from byte ${number(at)}`))),
-        h("section", {class: "card wide blocks"}, h("h2", null, "Blocks"), table([">Block", ">Size", "Cached on"], blocks, "An empty file has none."),
+        h("section", {class: "card wide blocks"}, h("h2", null, "Blocks"), table([">Block", ">Size", "Cached on"], blocks, "The file is empty."),
             data.blockCount > blocks.length && h("p", {class: "faint"}, `and ${number(data.blockCount - blocks.length)} more`)),
     ];
 }
 
-// --- The frame ---
+// --- Layout and refresh ---
 
 let problems = [], stores = [], timer = 0, failures = 0;
 
 function drawProblems(page) {
     const failing = stores.filter((one) => one.error).map((one) => ({
-        level: "error", page: "mounts", text: `The store of ${one.mountPoint} (${one.ufsUri}) does not work: ${one.error}`,
+        level: "error", page: "mounts", text: `The UFS mounted at ${one.mountPoint} (${one.ufsUri}) is failing: ${one.error}`,
     }));
     draw($("problems"), [...failing, ...problems].map((one) => h("div", {class: `problem ${one.level}`}, h("span", null, shown(one.text)),
         one.page !== page && titles[one.page] && h("a", {href: `#/${one.page}`}, titles[one.page]))));
@@ -535,30 +534,30 @@ function drawNav(page) {
 }
 
 async function refresh(fresh) {
-    const mine = ++turn, at = here();
+    const mine = ++generation, at = currentRoute();
     const page = at.page in pages() ? at.page : "overview";
     clearTimeout(timer);
     drawNav(page);
     let again = settings.refreshInterval || 2000;
     try {
         const made = await pages()[page](at);
-        if (mine !== turn) return;
+        if (mine !== generation) return;
         if (made.problems) problems = made.problems;
         if (made.stores) stores = made.stores;
-        if (made.slow) again *= 5; // what is asked of a store, or hardly changes
+        if (made.slow) again *= 5; // pages that query a UFS or rarely change
         if (fresh) $("main").replaceChildren();
         draw($("main"), made.view);
         failures = 0;
         draw($("pulse"), "");
         $("pulse").className = "";
     } catch (error) {
-        if (mine !== turn) return;
+        if (mine !== generation) return;
         failures++;
         $("pulse").className = "lost";
-        draw($("pulse"), error instanceof TypeError ? `This ${role} does not answer` : "");
-        if (error.status === 401) { // each further try would have the browser ask for the password again
+        draw($("pulse"), error instanceof TypeError ? `This ${role} is unreachable` : "");
+        if (error.status === 401) { // each retry would prompt for the password again
             again = 0;
-            draw($("main"), h("h1", null, titles[page]), wide(h("p", null, "This page is for those who know the password. Any user name will do."),
+            draw($("main"), h("h1", null, titles[page]), wide(h("p", null, "This page requires the web password. Any user name is accepted."),
                 h("button", {onclick: () => refresh(true)}, "Sign in")));
         } else if (!(error instanceof TypeError)) draw($("main"), h("h1", null, titles[page]), h("div", {class: "problem error"}, shown(error.message)));
     }
@@ -567,29 +566,29 @@ async function refresh(fresh) {
     if (!document.hidden && again > 0) timer = setTimeout(refresh, again);
 }
 
-// Problems are looked for whatever page is open.
+// Poll for problems, whichever page is open.
 async function watch(name, take, pauseMs) {
     if (!document.hidden) {
-        await ask(name).then(take, () => {});
-        drawProblems(here().page in pages() ? here().page : "overview");
+        await fetchApi(name).then(take, () => {});
+        drawProblems(currentRoute().page in pages() ? currentRoute().page : "overview");
     }
     setTimeout(watch, pauseMs, name, take, pauseMs);
 }
 
-// Alluxio's pages have addresses of their own: "/browse?path=/a" is "/#/browse?path=/a" here.
-function leaveAlluxiosAddress() {
+// Map Alluxio's URLs to ours: "/browse?path=/a" becomes "/#/browse?path=/a".
+function redirectAlluxioUrl() {
     const name = location.pathname.split("/").pop();
     const page = {config: "configuration", mounttable: "mounts", blockInfo: "files"}[name] || name;
     if (page in titles) history.replaceState(null, "", `./#/${page}${location.search}`);
 }
 
 async function start() {
-    leaveAlluxiosAddress();
+    redirectAlluxioUrl();
     try {
         settings = await (await fetch("api/v1/webui_init", {cache: "no-store"})).json();
         role = settings.role;
     } catch (error) {
-        draw($("main"), h("div", {class: "problem error"}, `This server does not answer: ${error.message}`));
+        draw($("main"), h("div", {class: "problem error"}, `Cannot reach the server: ${error.message}`));
         setTimeout(start, 2000);
         return;
     }
@@ -597,7 +596,7 @@ async function start() {
     addEventListener("hashchange", () => refresh(true));
     document.addEventListener("visibilitychange", () => document.hidden || refresh());
     refresh(true);
-    if (role === "master") { // stores apart: one that hangs keeps nothing else waiting
+    if (role === "master") { // poll UFS mounts separately, since one may hang
         const pauseMs = settings.refreshInterval || 2000;
         watch("webui_mounttable", (data) => { stores = data.mountPointInfos; }, pauseMs);
         watch(overview, (data) => { problems = data.problems; }, pauseMs / 2);

@@ -132,7 +132,7 @@ static void the_log_comes_in_pieces(void **state)
     expect("/api/logs?path=master.log&offset=100000", 200, "\"fileData\":\"\"", NULL);
     expect("/api/logs?path=../master.log", 404, "no such log", NULL);
     expect("/api/logs?path=/etc/passwd", 404, "no such log", NULL);
-    expect("/api/logs?path=master.log&offset=-5", 400, "offset is a number", NULL);
+    expect("/api/logs?path=master.log&offset=-5", 400, "offset must be", NULL);
 }
 
 static void what_is_off_says_so(void **state)
