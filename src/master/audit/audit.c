@@ -1,7 +1,7 @@
-/* Happy path: audit_add() puts a note behind those that wait in its thread's lane. write_lines() takes those of
- * all lanes, makes their lines in the order of their times, make_lines(), and writes them: put().
+/* audit_add() appends a note to its thread's lane. write_lines() takes the notes of all lanes,
+ * formats them in time order with make_lines(), and writes them with flush_lines().
  *
- * Order of locks: audit->lock, then a lane's. */
+ * Lock order: audit->lock, then a lane's lock. */
 #include "master/audit/audit.h"
 
 #include <errno.h>
@@ -30,65 +30,65 @@
 #define FILE_NAME "master_audit.log"
 #define FILE_BYTES_MAX (100u << 20)
 #define OLD_FILES 10
-#define GATHER_MS 100 /* others' lines come meanwhile */
+#define GATHER_MS 100 /* batching delay */
 #define STALL_MS 100
 #define CACHE_LINE_BYTES 64u
 #define LANES 32u
 #define COMPLAIN_MS 10000
-#define BLOCK_BYTES 4096u             /* O_DIRECT wants whole ones, in the file and in memory */
+#define BLOCK_BYTES 4096u             /* O_DIRECT alignment, in the file and in memory */
 #define DIRECT_BYTES_MIN (256u << 10) /* a thousand lines */
 #define DIRECT_SLOW_NS 20000000u
 #define DIRECT_PAUSE_NS 1000000000u
-#define LATELY_MS 60000u
+#define RECENT_MS 60000u
 #define TIME_BYTES (sizeof("2026-12-22 14:33:11,324") - 1)
 #define OUT_BYTES (2 * IO_MEMORY_HUGE_BYTES) /* 20,000 lines */
 
-/* Where the lines of one thread wait, or of a few. Memory that all threads write would go from processor to
- * processor with each call, which takes longer than to make its line. */
+/* The queue of one thread, or a few. With a single queue, the cache line transfers would cost more
+ * than formatting the line. */
 struct lane {
     _Alignas(CACHE_LINE_BYTES) _Atomic bool locked;
     struct audit_notes notes;
-    unsigned places; /* that it has of audit->count, and no line yet */
+    unsigned slots; /* unused slots reserved from audit->count */
 };
 
-/* The lines of a lane that the writer has taken. */
+/* The notes that the writer has taken from a lane. */
 struct taken {
     struct buf notes;
-    size_t at; /* of the next one */
+    size_t at; /* offset of the next note */
     struct audit_line before;
 };
 
 struct audit {
     struct conf *conf;
-    const char *authentication; /* its type, which stays while the process runs */
+    const char *authentication; /* authentication type; constant */
     _Atomic bool on;
     struct metric *waiting, *lost;
     struct lane lanes[LANES];
 
-    pthread_mutex_t lock;      /* of all until the next remark */
-    unsigned count, count_max; /* places in the queue that lanes have got */
-    pthread_cond_t some, room;
+    pthread_mutex_t lock;      /* protects the fields down to @writer */
+    unsigned count, count_max; /* queue slots reserved by lanes */
+    pthread_cond_t not_empty, not_full;
     bool has_writer, stopping;
     bool idle;    /* the writer waits for a first line */
     bool stalled; /* the writer has taken nothing for STALL_MS */
     pthread_t writer;
 
-    /* The writer's. */
+    /* Private to the writer thread. */
     struct taken taken[LANES];
     char *out;             /* OUT_BYTES */
-    char *made, *made_end; /* lines in there that are to be written */
+    char *made, *made_end; /* formatted lines in @out, not yet written */
     unsigned made_count;
-    struct alx_error no_file; /* why @fd is none */
+    struct alx_error no_file; /* why @fd is -1 */
     int fd;                   /* -1: none */
     uint64_t file_bytes;
-    uint64_t direct_from_ns; /* until then all goes through the page cache */
+    uint64_t direct_from_ns; /* no O_DIRECT before this time */
     _Atomic long long complained_ms;
     _Atomic uint64_t lost_ms; /* monotonic: when the last line was lost; 0: never */
 };
 
 /* --- The queue --- */
 
-/* Hardly ever does another want it, and nobody waits for anything under it. A mutex takes as long as the note. */
+/* A spinlock: contention is rare, holders never block, and a mutex costs as much as a note. */
 static void lane_lock(struct lane *lane)
 {
     while (atomic_exchange_explicit(&lane->locked, true, memory_order_acquire)) {
@@ -101,7 +101,7 @@ static void lane_unlock(struct lane *lane)
     atomic_store_explicit(&lane->locked, false, memory_order_release);
 }
 
-static void lose(struct audit *audit, unsigned count, const char *reason)
+static void count_lost(struct audit *audit, unsigned count, const char *reason)
 {
     metric_add(audit->lost, count);
     atomic_store(&audit->lost_ms, clock_mono_ms(clock_real()));
@@ -115,45 +115,45 @@ static bool is_nearly_full_locked(const struct audit *audit)
     return audit->count >= audit->count_max - audit->count_max / 4;
 }
 
-/* Waits for it, unless the writer stands still. */
-static bool has_room_locked(struct audit *audit)
+/* Wait for a free slot. Returns false if the writer is stalled. */
+static bool wait_for_slot_locked(struct audit *audit)
 {
     uint64_t deadline_ns = audit->count < audit->count_max ? 0 : cond_deadline_ns(STALL_MS);
 
     while (audit->count >= audit->count_max && !audit->stalled) {
-        audit->stalled = !cond_wait_until(&audit->room, &audit->lock, deadline_ns) &&
+        audit->stalled = !cond_wait_until(&audit->not_full, &audit->lock, deadline_ns) &&
                          audit->count >= audit->count_max;
     }
     return audit->count < audit->count_max;
 }
 
-/* @lane gets some more places, and is locked. Lanes that use few of theirs take half of the queue at most.
- * False: there are none, and it is not locked. */
-static __attribute__((noinline)) bool take_places(struct audit *audit, struct lane *lane)
+/* Reserve more slots for @lane and lock it. Mostly idle lanes hold at most half of the queue.
+ * Returns false, with the lane unlocked, if the queue is full. */
+static __attribute__((noinline)) bool reserve_slots(struct audit *audit, struct lane *lane)
 {
-    unsigned places;
-    bool has_room;
+    unsigned slots;
+    bool has_space;
 
     (void)pthread_mutex_lock(&audit->lock);
-    has_room = has_room_locked(audit);
-    if (has_room) {
-        places = 1 + (audit->count_max - audit->count) / (2 * LANES);
+    has_space = wait_for_slot_locked(audit);
+    if (has_space) {
+        slots = 1 + (audit->count_max - audit->count) / (2 * LANES);
         metric_set(audit->waiting, audit->count + 1);
-        audit->count += places;
+        audit->count += slots;
         if (audit->idle || is_nearly_full_locked(audit)) {
-            (void)pthread_cond_signal(&audit->some);
+            (void)pthread_cond_signal(&audit->not_empty);
         }
         lane_lock(lane);
-        lane->places += places;
+        lane->slots += slots;
     }
     (void)pthread_mutex_unlock(&audit->lock);
-    return has_room;
+    return has_space;
 }
 
 static struct lane *own_lane(struct audit *audit)
 {
     static _Atomic unsigned threads;
-    static _Thread_local unsigned number; /* from 1 on */
+    static _Thread_local unsigned number; /* starts at 1 */
 
     if (number == 0) {
         number = ++threads;
@@ -167,23 +167,23 @@ void audit_add(struct audit *audit, const struct audit_entry *entry)
     bool kept;
 
     lane_lock(lane);
-    if (lane->places == 0) {
+    if (lane->slots == 0) {
         lane_unlock(lane);
-        if (!take_places(audit, lane)) {
-            lose(audit, 1, "the disk stands still");
+        if (!reserve_slots(audit, lane)) {
+            count_lost(audit, 1, "the disk is stalled");
             return;
         }
     }
-    lane->places--;
+    lane->slots--;
     kept = audit_notes_add(&lane->notes, entry);
     lane_unlock(lane);
     if (!kept) {
-        lose(audit, 1, "memory ran out");
+        count_lost(audit, 1, "memory ran out");
     }
 }
 
-/* All lanes are locked at once. Else a line could be left behind whose call had ended before that of a line which is
- * taken began. */
+/* Lock all lanes at once. Otherwise a note could be left behind although its call ended before the
+ * call of a taken note began. */
 static void take_lines_locked(struct audit *audit)
 {
     for (unsigned i = 0; i < LANES; i++) {
@@ -196,18 +196,18 @@ static void take_lines_locked(struct audit *audit)
         buf_clear(&empty);
         audit->taken[i] = (struct taken){.notes = lane->notes.buf};
         lane->notes.buf = empty;
-        lane->places = 0;
+        lane->slots = 0;
         lane_unlock(lane);
     }
     audit->count = 0;
     metric_set(audit->waiting, 0);
     audit->stalled = false;
-    (void)pthread_cond_broadcast(&audit->room);
+    (void)pthread_cond_broadcast(&audit->not_full);
 }
 
 /* --- The file --- */
 
-/* What cannot be renamed goes on to grow. */
+/* If the rename fails, the file keeps growing. */
 static void rotate(const char *path)
 {
     static _Atomic long long complained_ms;
@@ -217,14 +217,14 @@ static void rotate(const char *path)
     }
 }
 
-/* A full disk, or a master that was killed, has left a part of a line. */
+/* Return true if a full disk or a killed master left a partial last line. */
 static bool ends_within_line(const char *path, uint64_t file_bytes)
 {
     int fd = file_bytes == 0 ? -1 : open(path, O_RDONLY | O_CLOEXEC);
     char last = '\n';
 
     if (fd >= 0) {
-        (void)!io_read(fd, &last, 1, file_bytes - 1); /* else it is taken to be whole */
+        (void)!io_read(fd, &last, 1, file_bytes - 1); /* on failure, assume a whole line */
         (void)close(fd);
     }
     return last != '\n';
@@ -271,9 +271,8 @@ static bool open_file(struct audit *audit, struct alx_error *err)
     return true;
 }
 
-/* Appends whole blocks past the page cache, and returns how many bytes of them the file has taken: none where
- * the file system cannot do that. A disk that is slow with it gets none for a while, since lines would be lost
- * behind it. */
+/* Append whole blocks with O_DIRECT. Returns the bytes written, 0 if it is unsupported. A slow
+ * write suspends O_DIRECT for a while, since the queue would overflow. */
 static size_t append_directly(struct audit *audit, const char *blocks, size_t bytes)
 {
     uint64_t began_ns = clock_mono_ns(clock_real()), now_ns;
@@ -281,7 +280,7 @@ static size_t append_directly(struct audit *audit, const char *blocks, size_t by
 
     if (fcntl(audit->fd, F_SETFL, O_APPEND | O_DIRECT) == 0) {
         taken = write(audit->fd, blocks, bytes);
-        (void)fcntl(audit->fd, F_SETFL, O_APPEND); /* taking the flag away cannot fail */
+        (void)fcntl(audit->fd, F_SETFL, O_APPEND); /* clearing the flag cannot fail */
     }
     now_ns = clock_mono_ns(clock_real());
     if (taken <= 0 || now_ns - began_ns > DIRECT_SLOW_NS) {
@@ -292,8 +291,8 @@ static size_t append_directly(struct audit *audit, const char *blocks, size_t by
     return (size_t)taken;
 }
 
-/* To make new pages for a flood of lines takes the kernel longer than it takes us to make the lines. So the
- * whole blocks of a flood go straight to the disk. @lines lie in their block of memory as they will in the file's. */
+/* Write large batches with O_DIRECT, because allocating page cache costs more than formatting the
+ * lines. @lines must have the same offset within a block in memory as in the file. */
 static bool append_lines(struct audit *audit, const char *lines, size_t bytes)
 {
     size_t head = (size_t)(-audit->file_bytes % BLOCK_BYTES), taken;
@@ -312,12 +311,12 @@ static bool append_lines(struct audit *audit, const char *lines, size_t bytes)
 
 /* --- The writer --- */
 
-/* The lines that it has taken, oldest first. */
+/* Merges the taken notes, oldest first. */
 struct merge {
-    struct taken *lanes[LANES]; /* that have some left */
+    struct taken *lanes[LANES]; /* the non-empty ones */
     unsigned lane_count;
-    int64_t wall_ahead_ns; /* of the monotonic clock */
-    int64_t time_ms;       /* of the last line, and as a text */
+    int64_t wall_offset_ns; /* wall clock minus monotonic clock */
+    int64_t time_ms;        /* of the last line; @time is its text */
     char time[64];
 };
 
@@ -326,8 +325,8 @@ static void merge_init(struct merge *merge, struct audit *audit)
     struct timespec wall;
 
     (void)clock_gettime(CLOCK_REALTIME, &wall); /* it cannot fail with a valid clock id */
-    *merge = (struct merge){.wall_ahead_ns = wall.tv_sec * 1000000000ll + wall.tv_nsec -
-                                             (int64_t)clock_mono_ns(clock_real())};
+    *merge = (struct merge){.wall_offset_ns = wall.tv_sec * 1000000000ll + wall.tv_nsec -
+                                              (int64_t)clock_mono_ns(clock_real())};
     for (unsigned i = 0; i < LANES; i++) {
         if (audit->taken[i].notes.length_bytes > 0) {
             merge->lanes[merge->lane_count++] = &audit->taken[i];
@@ -340,7 +339,7 @@ static const struct audit_note *next_note(const struct taken *taken)
     return (const struct audit_note *)(taken->notes.data + taken->at);
 }
 
-/* There is one. */
+/* Return the oldest note. At least one must remain. */
 static const struct audit_note *merge_next(struct merge *merge, struct taken **out_lane)
 {
     const struct audit_note *note = next_note(merge->lanes[0]);
@@ -363,7 +362,7 @@ static const struct audit_note *merge_next(struct merge *merge, struct taken **o
 /* Local time, as Alluxio's logs have it: "2026-12-22 14:33:11,324". */
 static char *add_time(char *at, struct merge *merge, uint64_t mono_ns)
 {
-    int64_t time_ms = ((int64_t)mono_ns + merge->wall_ahead_ns) / 1000000;
+    int64_t time_ms = ((int64_t)mono_ns + merge->wall_offset_ns) / 1000000;
 
     if (time_ms != merge->time_ms) {
         time_t second = (time_t)(time_ms / 1000);
@@ -379,7 +378,7 @@ static char *add_time(char *at, struct merge *merge, uint64_t mono_ns)
     return mempcpy(at, merge->time, TIME_BYTES);
 }
 
-/* A write of the lines that were made has failed, behind @file_bytes. How many of them the file has not got whole. */
+/* Count the lines that a failed write at offset @file_bytes did not write completely. */
 static unsigned count_unwritten(const struct audit *audit, uint64_t file_bytes)
 {
     const char *at = audit->made;
@@ -395,8 +394,8 @@ static unsigned count_unwritten(const struct audit *audit, uint64_t file_bytes)
     return count;
 }
 
-/* Writes the lines that were made. */
-static void put(struct audit *audit)
+/* Write the formatted lines. */
+static void flush_lines(struct audit *audit)
 {
     const uint64_t file_bytes = audit->file_bytes;
     unsigned count = audit->made_count;
@@ -408,22 +407,22 @@ static void put(struct audit *audit)
         !append_lines(audit, audit->made, (size_t)(audit->made_end - audit->made))) {
         (void)alx_from_errno(&audit->no_file, errno, "writing %s", FILE_NAME);
         count = count_unwritten(audit, file_bytes);
-        (void)close(audit->fd); /* opened anew, it may be well */
+        (void)close(audit->fd); /* reopening may help */
         audit->fd = -1;
     }
     if (audit->fd < 0) {
-        lose(audit, count, audit->no_file.message);
+        count_lost(audit, count, audit->no_file.message);
     }
     audit->made_count = 0;
 }
 
-/* The next lines, as many as audit->out takes. False: it is full. */
+/* Format as many lines as fit in audit->out. Returns false if it is full. */
 static bool make_lines(struct audit *audit, struct merge *merge)
 {
     const char *full = audit->out + OUT_BYTES - TIME_BYTES - AUDIT_LINE_BYTES_MAX;
 
     if (audit->made_count == 0) {
-        (void)open_file(audit, &audit->no_file); /* put() tells of it */
+        (void)open_file(audit, &audit->no_file); /* flush_lines() reports a failure */
         audit->made = audit->made_end = audit->out + audit->file_bytes % BLOCK_BYTES;
     }
     for (unsigned i = 0; i < merge->lane_count; i++) {
@@ -439,8 +438,8 @@ static bool make_lines(struct audit *audit, struct merge *merge)
     return audit->made_end < full;
 }
 
-/* Makes the lines that come within GATHER_MS, and keeps the queue from filling. While a flood has them written sooner,
- * the time begins anew. */
+/* Format the lines that arrive within GATHER_MS, draining the queue before it fills. An early flush
+ * of a full buffer restarts the interval. */
 static void gather_locked(struct audit *audit)
 {
     uint64_t deadline_ns = cond_deadline_ns(GATHER_MS);
@@ -448,13 +447,13 @@ static void gather_locked(struct audit *audit)
 
     do {
         while (!is_nearly_full_locked(audit) && !audit->stopping &&
-               cond_wait_until(&audit->some, &audit->lock, deadline_ns)) {
+               cond_wait_until(&audit->not_empty, &audit->lock, deadline_ns)) {
         }
         take_lines_locked(audit);
         (void)pthread_mutex_unlock(&audit->lock);
         for (merge_init(&merge, audit); merge.lane_count > 0;) {
             if (!make_lines(audit, &merge)) {
-                put(audit);
+                flush_lines(audit);
                 deadline_ns = cond_deadline_ns(GATHER_MS);
             }
         }
@@ -471,7 +470,7 @@ static void *write_lines(void *arg)
     for (;;) {
         audit->idle = true;
         while (audit->count == 0 && !audit->stopping) {
-            (void)pthread_cond_wait(&audit->some, &audit->lock);
+            (void)pthread_cond_wait(&audit->not_empty, &audit->lock);
         }
         audit->idle = false;
         if (audit->count == 0) {
@@ -479,14 +478,14 @@ static void *write_lines(void *arg)
         }
         gather_locked(audit);
         (void)pthread_mutex_unlock(&audit->lock);
-        put(audit);
+        flush_lines(audit);
         (void)pthread_mutex_lock(&audit->lock);
     }
     (void)pthread_mutex_unlock(&audit->lock);
     return NULL;
 }
 
-/* --- Life --- */
+/* --- Lifecycle --- */
 
 struct audit *audit_new(struct conf *conf)
 {
@@ -500,12 +499,13 @@ struct audit *audit_new(struct conf *conf)
     audit->authentication = conf_string(conf, CONF_ALLUXIO_SECURITY_AUTHENTICATION_TYPE);
     audit->fd = -1;
     audit->waiting =
-        metric_gauge("Master.AuditLogEntriesSize", "About how many lines of the audit log wait");
-    audit->lost = metric_counter("Master.AuditLogEntriesLost", "Lines that the disk did not take");
+        metric_gauge("Master.AuditLogEntriesSize", "Approximate number of queued audit log lines");
+    audit->lost =
+        metric_counter("Master.AuditLogEntriesLost", "Audit log lines that could not be written");
     /* None of these can fail. */
     (void)pthread_mutex_init(&audit->lock, NULL);
-    (void)pthread_cond_init(&audit->some, NULL);
-    (void)pthread_cond_init(&audit->room, NULL);
+    (void)pthread_cond_init(&audit->not_empty, NULL);
+    (void)pthread_cond_init(&audit->not_full, NULL);
     audit_configure(audit);
     return audit;
 }
@@ -526,8 +526,8 @@ void audit_configure(struct audit *audit)
         }
     }
     on = on && audit->has_writer;
-    (void)pthread_cond_signal(&audit->some); /* a shorter queue may be full */
-    (void)pthread_cond_broadcast(&audit->room);
+    (void)pthread_cond_signal(&audit->not_empty); /* a shorter queue may be full */
+    (void)pthread_cond_broadcast(&audit->not_full);
     (void)pthread_mutex_unlock(&audit->lock);
     if (atomic_exchange(&audit->on, on) != on) {
         LOG_INFO("event=audit_log %s path=%s/%s", on ? "on" : "off",
@@ -544,7 +544,7 @@ bool audit_loses_lines(const struct audit *audit)
 {
     uint64_t lost_ms = audit != NULL ? atomic_load(&audit->lost_ms) : 0;
 
-    return lost_ms != 0 && clock_elapsed(clock_mono_ms(clock_real()), lost_ms) < LATELY_MS;
+    return lost_ms != 0 && clock_elapsed(clock_mono_ms(clock_real()), lost_ms) < RECENT_MS;
 }
 
 void audit_free(struct audit *audit)
@@ -554,7 +554,7 @@ void audit_free(struct audit *audit)
     }
     (void)pthread_mutex_lock(&audit->lock);
     audit->stopping = true;
-    (void)pthread_cond_signal(&audit->some);
+    (void)pthread_cond_signal(&audit->not_empty);
     (void)pthread_mutex_unlock(&audit->lock);
     if (audit->has_writer) {
         (void)pthread_join(audit->writer, NULL);
@@ -567,8 +567,8 @@ void audit_free(struct audit *audit)
         buf_deinit(&audit->lanes[i].notes.buf);
     }
     free(audit->out);
-    (void)pthread_cond_destroy(&audit->room);
-    (void)pthread_cond_destroy(&audit->some);
+    (void)pthread_cond_destroy(&audit->not_full);
+    (void)pthread_cond_destroy(&audit->not_empty);
     (void)pthread_mutex_destroy(&audit->lock);
     free(audit);
 }

@@ -3,17 +3,17 @@
 #include <stdio.h>
 #include <string.h>
 
-#define NO_TEXT UINT16_MAX          /* as its length */
-#define CUT_BYTES PATH_BUFFER_BYTES /* no whole text has so many */
+#define NO_TEXT UINT16_MAX          /* length that stands for NULL */
+#define CUT_BYTES PATH_BUFFER_BYTES /* a text of this length was truncated */
 #define NOTE_BYTES_MAX (sizeof(struct audit_note) + TEXTS * (sizeof(uint16_t) + CUT_BYTES))
 
 enum which { SOURCE, PERMISSION, TARGET, USER, GROUP, PEER, COMMAND, TEXTS };
 
 _Static_assert(NOTE_BYTES_MAX < UINT16_MAX, "a note has 16 bits for its length");
 
-/* --- The call's part --- */
+/* --- Caller side --- */
 
-/* Names are too short for the C library to be of use. NULL: it does not end before @end. */
+/* Copy @name and a colon; NULL if they do not fit. For short names this loop beats libc. */
 static char *copy_name(char *at, const char *end, const char *name)
 {
     for (; at != NULL && at < end; at++, name++) {
@@ -111,11 +111,11 @@ bool audit_notes_add(struct audit_notes *notes, const struct audit_entry *entry)
                                 .allowed = entry->allowed,
                                 .is_short = is_short};
     buf->length_bytes += (size_t)(end - (char *)note);
-    __builtin_prefetch(end + 128, 1); /* for the next one: the writer has had it last */
+    __builtin_prefetch(end + 128, 1); /* for the next note; the writer touched it last */
     return true;
 }
 
-/* --- The writer's part. Each function writes at @at, where there is room, and returns the end. --- */
+/* --- Writer side. Each function writes at @at, unchecked, and returns the end. --- */
 
 #define ADD(at, literal) ((char *)mempcpy(at, literal, sizeof(literal) - 1))
 
@@ -132,7 +132,7 @@ static const char *read_text(const char *at, struct text *out)
     return out->start + (out->bytes != NO_TEXT ? out->bytes : 0);
 }
 
-/* snprintf() would take longer than all the rest. */
+/* snprintf() would dominate the cost of a line. */
 static char *add_number(char *at, uint64_t number)
 {
     char *end = at + 1;
@@ -153,7 +153,7 @@ static bool is_plain_byte(unsigned char byte)
 
 typedef uint8_t sixteen_bytes __attribute__((vector_size(16)));
 
-/* False: not all of the sixteen are is_plain_byte(). */
+/* Copy 16 bytes. Returns false unless all are is_plain_byte(). */
 static bool copy_plain(char *to, const char *text)
 {
     sixteen_bytes all;
@@ -166,8 +166,8 @@ static bool copy_plain(char *to, const char *text)
     return (halves[0] | halves[1]) == 0;
 }
 
-/* Nobody can end the line by a name, or make another field of it. "\x0a" is always a line's end: a name that has
- * this text has "\x5cx0a". And "\..." always says that the rest is left out. */
+/* Escape a text so that it cannot inject a line or a field. Backslashes are escaped too, so "\x0a"
+ * always means a newline and "\..." always means truncation. */
 static char *add_text(char *at, struct text whole)
 {
     const char *text = whole.start;
@@ -199,9 +199,9 @@ static char *add_text(char *at, struct text whole)
     return bytes == CUT_BYTES ? ADD(at, "\\...") : at;
 }
 
-/* Of the texts of before->note, but for the @source. */
-static char *add_anew(char *at, struct text source, const char *authentication,
-                      struct audit_line *before)
+/* Format a line from @source and the other texts of before->note. */
+static char *add_full_line(char *at, struct text source, const char *authentication,
+                           struct audit_line *before)
 {
     const struct audit_note *note = before->note;
     const char *next = (const char *)(note + 1);
@@ -241,7 +241,7 @@ char *audit_line_add(char *at, const struct audit_note *note, const char *authen
         at = mempcpy(at, before->after_source, (size_t)(before->took - before->after_source));
     } else {
         before->note = note->is_short ? before->note : note;
-        at = add_anew(at, source, authentication, before);
+        at = add_full_line(at, source, authentication, before);
     }
     return ADD(add_number(at, note->took_us), "\tproto=rpc\n");
 }

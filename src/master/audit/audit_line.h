@@ -1,5 +1,5 @@
-/* One line of the audit log. A call only copies what it has to tell: a note. The writer makes lines of many notes
- * in a row, which takes a fraction of the time that each would take between the steps of a call.
+/* Audit log line formatting. A call only copies its fields into a record, a note. The writer
+ * formats notes in batches, which is much cheaper than formatting inside each call.
  *
  * Thread: any. */
 #ifndef ALX_MASTER_AUDIT_LINE_H
@@ -12,37 +12,37 @@
 /* Seven texts, each byte of which may become four. */
 #define AUDIT_LINE_BYTES_MAX (7u * PATH_BUFFER_BYTES * 4u + 1024u)
 
-/* Its texts follow, each as a length of 16 bits and its bytes: source, then permission, target, user, group, peer and
- * command. */
+/* Followed by its texts, each a 16-bit length and the bytes: source, permission, target, user,
+ * group, peer, command. */
 struct audit_note {
     uint64_t ended_ns, took_us;
-    uint16_t bytes; /* until the next note */
+    uint16_t bytes; /* offset of the next note */
     bool succeeded, allowed;
-    bool is_short; /* it has only its source: all other texts are those of the note before */
+    bool is_short; /* has only the source; the other texts are those of the previous note */
 } __attribute__((packed));
 
-/* Notes in a row. Begins zeroed. */
+/* A sequence of notes. Initially zeroed. */
 struct audit_notes {
     struct buf buf;
-    /* The last one that is not short, while @buf has some. */
-    uint64_t connection, groups; /* 0: no note can follow it as a short one */
+    /* The last full note. Valid while @buf is not empty. */
+    uint64_t connection, groups; /* 0: the next note cannot be short */
     const char *command;
     struct audit_permission permission;
     bool succeeded, allowed;
 };
 
-/* The last line that was made of a row of notes. Begins zeroed. */
+/* The last line formatted from a sequence of notes. Initially zeroed. */
 struct audit_line {
-    const struct audit_note *note;            /* the last one that is not short */
-    const char *text;                         /* to be set to NULL when that is gone */
-    const char *source, *after_source, *took; /* where these begin in it */
+    const struct audit_note *note;            /* the last full note */
+    const char *text;                         /* set to NULL when the line's buffer is reused */
+    const char *source, *after_source, *took; /* positions in @text */
 };
 
 /* False: out of memory. */
 ALX_MUST_USE bool audit_notes_add(struct audit_notes *notes, const struct audit_entry *entry);
 
-/* Writes all of the line but its time, AUDIT_LINE_BYTES_MAX at most, and returns the end. @note is the next of its
- * row, whose notes stay until its end. */
+/* Format a line without its timestamp, at most AUDIT_LINE_BYTES_MAX, and return its end. Pass the
+ * notes of a sequence in order, and keep them valid until the last is done. */
 char *audit_line_add(char *at, const struct audit_note *note, const char *authentication,
                      struct audit_line *before);
 

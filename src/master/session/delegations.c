@@ -6,13 +6,13 @@
 #include "common/base/list.h"
 #include "common/base/map.h"
 
-#define ENTRIES_MAX 65536u  /* directories remembered; the one used longest ago goes first */
-#define CONTENDED_MS 10000u /* not lent for so long after somebody had to wait */
+#define ENTRIES_MAX 65536u  /* directories tracked; evicted in LRU order */
+#define CONTENDED_MS 10000u /* no delegation for this long after a conflict */
 
 struct directory {
-    struct list_node link; /* the front was used last */
+    struct list_node link; /* most recently used first */
     uint64_t id;
-    uint64_t client; /* has it, or had it last and knows all its names; 0: nobody */
+    uint64_t client; /* current holder, or last one if it still knows all names; 0: none */
     uint64_t until_ms;
     uint64_t contended_until_ms;
     unsigned changes; /* names being added */
@@ -25,12 +25,12 @@ struct delegations {
     struct map by_id; /* directory id -> struct directory */
     struct list_node all;
     uint64_t closed_until_ms;
-    /* Containers to give away: a stretch, and the one after it. They are this master's for good,
-     * whoever leads. */
-    struct stretch {
+    /* Container ids to hand out: the current range and the next. They stay reserved for this master
+     * across leader changes. */
+    struct id_range {
         uint64_t first;
         uint32_t count;
-    } stretches[2];
+    } ranges[2];
 };
 
 struct delegations *delegations_new(const struct clock *clock)
@@ -46,7 +46,7 @@ struct delegations *delegations_new(const struct clock *clock)
     return delegations;
 }
 
-static void forget(struct delegations *delegations, struct directory *directory)
+static void remove_directory(struct delegations *delegations, struct directory *directory)
 {
     list_remove(&directory->link);
     (void)map_remove(&delegations->by_id, directory->id);
@@ -59,7 +59,7 @@ void delegations_free(struct delegations *delegations)
         return;
     }
     while (!list_empty(&delegations->all)) {
-        forget(delegations, container_of(delegations->all.next, struct directory, link));
+        remove_directory(delegations, container_of(delegations->all.next, struct directory, link));
     }
     map_deinit(&delegations->by_id);
     (void)pthread_mutex_destroy(&delegations->lock);
@@ -73,14 +73,14 @@ void delegations_lead(struct delegations *delegations)
     list_for_each (node, &delegations->all) {
         struct directory *directory = container_of(node, struct directory, link);
 
-        /* This master may have led before, and others since, who let names be added. */
+        /* Another leader may have added names since this master last led. */
         directory->client = 0;
         directory->until_ms = 0;
     }
     (void)pthread_mutex_unlock(&delegations->lock);
 }
 
-/* Those that say nothing any more, from the one used longest ago on. */
+/* Evict obsolete entries, least recently used first. */
 static void drop_old(struct delegations *delegations, uint64_t now_ms)
 {
     while (!list_empty(&delegations->all)) {
@@ -91,12 +91,13 @@ static void drop_old(struct delegations *delegations, uint64_t now_ms)
             (!spent && delegations->by_id.count < ENTRIES_MAX)) {
             return;
         }
-        forget(delegations, oldest);
+        remove_directory(delegations, oldest);
     }
 }
 
-/* NULL when memory runs out. */
-static struct directory *get(struct delegations *delegations, uint64_t id, uint64_t now_ms)
+/* Find or create the entry. Returns NULL when memory runs out. */
+static struct directory *get_directory(struct delegations *delegations, uint64_t id,
+                                       uint64_t now_ms)
 {
     struct directory *directory = map_get(&delegations->by_id, id);
 
@@ -126,9 +127,9 @@ uint32_t delegations_begin_change(struct delegations *delegations,
     if (!change->at_once) {
         wait_until_ms = delegations->closed_until_ms;
     }
-    directory = get(delegations, change->directory_id, now_ms);
+    directory = get_directory(delegations, change->directory_id, now_ms);
     if (directory == NULL) {
-        /* Without memory nothing can be counted: the caller tries again until there is some. */
+        /* The change cannot be tracked without memory, so make the caller retry. */
         wait_until_ms = now_ms + DELEGATION_HELD_MS;
     } else if (directory->client != change->client || change->client == 0) {
         if (now_ms < directory->until_ms) {
@@ -136,7 +137,7 @@ uint32_t delegations_begin_change(struct delegations *delegations,
             wait_until_ms =
                 directory->until_ms > wait_until_ms ? directory->until_ms : wait_until_ms;
         } else {
-            directory->client = 0; /* there will be a name that it does not know */
+            directory->client = 0; /* the last holder will not know the new name */
         }
     }
     if (now_ms >= wait_until_ms) {
@@ -151,7 +152,7 @@ void delegations_end_change(struct delegations *delegations, uint64_t directory_
     struct directory *directory;
 
     (void)pthread_mutex_lock(&delegations->lock);
-    directory = map_get(&delegations->by_id, directory_id); /* there since the change began */
+    directory = map_get(&delegations->by_id, directory_id); /* exists while a change runs */
     directory->changes--;
     (void)pthread_mutex_unlock(&delegations->lock);
 }
@@ -165,7 +166,7 @@ enum delegation_answer delegations_grant(struct delegations *delegations, uint64
     bool knows_all;
 
     (void)pthread_mutex_lock(&delegations->lock);
-    directory = get(delegations, directory_id, now_ms);
+    directory = get_directory(delegations, directory_id, now_ms);
     if (directory != NULL && now_ms >= directory->contended_until_ms &&
         now_ms >= delegations->closed_until_ms && client != 0) {
         knows_all = directory->client == client && names->known;
@@ -212,18 +213,18 @@ void delegations_take_back(struct delegations *delegations, uint64_t directory_i
 
 uint64_t delegations_take_containers(struct delegations *delegations, uint32_t count)
 {
-    struct stretch *stretches = delegations->stretches;
+    struct id_range *ranges = delegations->ranges;
     uint64_t first = 0;
 
     (void)pthread_mutex_lock(&delegations->lock);
-    if (stretches[0].count < count) { /* the few that are left are nobody's */
-        stretches[0] = stretches[1];
-        stretches[1].count = 0;
+    if (ranges[0].count < count) { /* discard the remainder */
+        ranges[0] = ranges[1];
+        ranges[1].count = 0;
     }
-    if (stretches[0].count >= count) {
-        first = stretches[0].first;
-        stretches[0].first += count;
-        stretches[0].count -= count;
+    if (ranges[0].count >= count) {
+        first = ranges[0].first;
+        ranges[0].first += count;
+        ranges[0].count -= count;
     }
     (void)pthread_mutex_unlock(&delegations->lock);
     return first;
@@ -234,7 +235,7 @@ bool delegations_want_containers(struct delegations *delegations)
     bool wanted;
 
     (void)pthread_mutex_lock(&delegations->lock);
-    wanted = delegations->stretches[1].count == 0;
+    wanted = delegations->ranges[1].count == 0;
     (void)pthread_mutex_unlock(&delegations->lock);
     return wanted;
 }
@@ -242,7 +243,7 @@ bool delegations_want_containers(struct delegations *delegations)
 void delegations_add_containers(struct delegations *delegations, uint64_t first, uint32_t count)
 {
     (void)pthread_mutex_lock(&delegations->lock);
-    delegations->stretches[1] = (struct stretch){.first = first, .count = count};
+    delegations->ranges[1] = (struct id_range){.first = first, .count = count};
     (void)pthread_mutex_unlock(&delegations->lock);
 }
 

@@ -1,11 +1,11 @@
-/* Directories lent to clients (posix.proto, Delegation). For DELEGATION_MS only the client that has
- * a directory adds names to it: it makes files there by itself and tells the master afterwards.
- * Others may add names after DELEGATION_HELD_MS, when the client has had time to tell of the last
- * files. So a name is its maker's from the moment it was made. Nobody is called back: a call that
- * wants to add a name waits until the loan is over, and then the directory is not lent for a while.
+/* Directory delegations (posix.proto, Delegation). For DELEGATION_MS only the holder adds names to
+ * the directory: it creates files locally and reports them to the master afterwards. Other clients
+ * may add names after DELEGATION_HELD_MS, which leaves time to report the last files. A name thus
+ * belongs to its creator from the moment of creation. There is no recall: a conflicting call waits
+ * for the delegation to expire, and the directory is then not delegated for a while.
  *
- * All in memory. A master that begins to lead knows nothing of what was lent before it, so it lets
- * nobody add a name anywhere for as long as a delegation can last. Thread: any. */
+ * All state is in memory. A new leader does not know the earlier delegations, so it blocks all new
+ * names for the longest time a delegation can last. Thread: any. */
 #ifndef ALX_MASTER_DELEGATIONS_H
 #define ALX_MASTER_DELEGATIONS_H
 
@@ -18,53 +18,53 @@
 
 struct delegations;
 
-#define DELEGATION_MS 200u                        /* the client makes files */
-#define DELEGATION_HELD_MS (DELEGATION_MS + 200u) /* nobody else adds names */
+#define DELEGATION_MS 200u                        /* the holder may create files */
+#define DELEGATION_HELD_MS (DELEGATION_MS + 200u) /* other clients cannot add names */
 
 /* NULL when memory runs out. */
 struct delegations *delegations_new(const struct clock *clock);
 void delegations_free(struct delegations *delegations); /* NULL is a no-op */
-/* This master leads from now on, for the first time or again. */
+/* Call when this master becomes the leader. */
 void delegations_lead(struct delegations *delegations);
 
 struct delegation_change {
     uint64_t directory_id;
     uint64_t client; /* 0: unknown */
-    /* Not against what the leader before this one may have lent: the client made the file while it
-     * had the directory, or nobody had it. */
+    /* Skip the wait for the previous leader's delegations: the client created the file under its
+     * own delegation, or there was none. */
     bool at_once;
 };
-/* Call it before a name is added to the directory. 0: go on, and call delegations_end_change() when
- * that is done or has failed. Otherwise wait for so many ms, and look at the directory again. */
+/* Call before adding a name to the directory. If it returns 0, proceed and then call
+ * delegations_end_change(), even on failure. Otherwise wait that many ms and repeat the lookup. */
 ALX_MUST_USE uint32_t delegations_begin_change(struct delegations *delegations,
                                                const struct delegation_change *change);
 void delegations_end_change(struct delegations *delegations, uint64_t directory_id);
 
 enum delegation_answer {
     DELEGATION_REFUSED,
-    DELEGATION_GRANTED, /* the client has to be told which names are there */
-    DELEGATION_RENEWED, /* nobody else added one since it was */
+    DELEGATION_GRANTED, /* the client must be sent the directory's names */
+    DELEGATION_RENEWED, /* no other client has added a name since */
 };
 struct delegation_names {
-    bool known; /* the client still has those that it was told, and those that it added */
-    /* The namespace has all that there are. Where it may not, only the loan of a new directory is renewed: who
-     * has it knows all its names, as long as he has it. */
+    bool known; /* the client still has the names it received or added */
+    /* The namespace has all names of the directory. Otherwise only the delegation of a new
+     * directory can be renewed, since its holder knows all names while it holds it. */
     bool complete;
 };
-/* Lend the directory for DELEGATION_MS from now. */
+/* Delegate the directory for DELEGATION_MS from now. */
 enum delegation_answer delegations_grant(struct delegations *delegations, uint64_t directory_id,
                                          uint64_t client, const struct delegation_names *names);
-/* Before a directory becomes persistent: did the under file system have none there until now? */
+/* Record, before a directory is persisted, whether it was absent from the UFS. */
 void delegations_note_new(struct delegations *delegations, uint64_t directory_id, bool is_new);
-/* Containers for the files that clients make, out of stretches that the journal was told of
- * (UseContainers). Returns the first of @count; 0: there are not so many left at the moment. */
+/* Allocate container ids for files that clients create, from journaled ranges (UseContainers).
+ * Returns the first of @count, or 0 if too few are left. */
 uint64_t delegations_take_containers(struct delegations *delegations, uint32_t count);
-/* Is another stretch needed? */
+/* Return true if another range is needed. */
 bool delegations_want_containers(struct delegations *delegations);
 void delegations_add_containers(struct delegations *delegations, uint64_t first, uint32_t count);
-/* The client was not told of the loan after all. */
+/* Undo a grant that was never sent to the client. */
 void delegations_take_back(struct delegations *delegations, uint64_t directory_id);
-/* Directories remembered. */
+/* Return the number of tracked directories. */
 size_t delegations_count(struct delegations *delegations);
 
 #endif

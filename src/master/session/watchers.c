@@ -1,12 +1,11 @@
-/* Happy path: watchers_see() finds out who may remember what changes, and owes each of them the news;
- * watchers_wait() answers their questions with it, and holds up who made the change; their next
- * questions pay, and the last one lets him go on.
+/* Cache invalidation. watchers_see() queues an invalidation for each client that may have cached
+ * the inode. The client receives it in its long poll and acknowledges it with the next poll.
+ * watchers_wait() delays the reply to the change until every such client has acknowledged or timed
+ * out.
  *
- * What a client owes an answer for:
+ *   unsent -- reply_to_poll() --> sent -- next poll --> acknowledged
  *
- *   unsent -- answer_question() --> sent -- the next question --> paid
- *
- * Both end without it when the client's time is over (watchers_tick()). */
+ * An unsent or sent invalidation also ends when the client times out (watchers_tick()). */
 #include "master/session/watchers.h"
 
 #include <pthread.h>
@@ -19,45 +18,45 @@
 #include "common/base/path.h"
 #include "common/base/random.h"
 
-#define SLOTS 65536u   /* of directories: 512 KiB for each table */
-#define NEWS_MAX 1000u /* in one answer; with more, the client forgets all */
-#define EVERYBODY UINT64_MAX
+#define SLOTS 65536u     /* directory hash slots; 512 KiB per table */
+#define EVENTS_MAX 1000u /* per reply; beyond that the client drops its whole cache */
+#define ALL_CLIENTS UINT64_MAX
 
-/* A change that somebody has to hear of. */
-struct told {
-    struct list_node link; /* in watchers->told, in the order of changes */
+/* A change with unacknowledged invalidations. */
+struct pending {
+    struct list_node link; /* in watchers->pending, in the order of changes */
     uint64_t change;
-    unsigned owed; /* debts */
+    unsigned unacked; /* invalidations outstanding */
     struct list_node waits;
 };
 
-struct debt {
-    struct watch_event news;
-    struct told *told; /* NULL: nobody waits for it any more */
-    uint64_t until_ms; /* then the client remembers nothing of it */
+struct invalidation {
+    struct watch_event event;
+    struct pending *pending; /* NULL: no longer waited for */
+    uint64_t until_ms;       /* when the client's cached copy expires */
     char path[];
 };
 
 struct watcher {
     struct list_node link;
     uint64_t client;
-    struct watch_question *question; /* held; NULL: none */
-    uint64_t asked_ms;
-    uint64_t trusted_until_ms; /* by what was answered so far */
-    uint64_t number;           /* of the last answer */
-    bool everything;           /* it has missed something: it must forget all */
-    bool unknown;              /* another master told it things, which it may still remember */
-    bool keeps;                /* as in its questions */
+    struct watch_question *question; /* the held long poll; NULL: none */
+    uint64_t polled_ms;
+    uint64_t trusted_until_ms; /* according to the replies so far */
+    uint64_t number;           /* of the last reply */
+    bool everything;           /* missed an event and must drop its whole cache */
+    bool unknown;              /* may have cached replies of another master */
+    bool keeps;                /* see watch_question.keeps */
     struct list_node unsent, sent;
     unsigned unsent_count;
 };
 
-/* Who knows something of a directory: a bit for each client. Set by readers of the namespace; all else under its write
- * lock. The older table keeps what was set before the last turn. */
-struct sightings {
+/* For each directory, a bit per client that may cache it. Namespace readers set bits; all other
+ * access needs the namespace's write lock. The second table is the previous generation. */
+struct reader_table {
     _Atomic uint64_t *bits[2];
-    unsigned turn;
-    uint64_t turned_ms;
+    unsigned generation;
+    uint64_t rotated_ms;
 };
 
 struct watchers {
@@ -65,27 +64,27 @@ struct watchers {
     pthread_mutex_t lock;
     struct list_node all;
     _Atomic unsigned count; /* of @all */
-    struct list_node told;
-    _Atomic unsigned told_count;
+    struct list_node pending;
+    _Atomic unsigned pending_count;
     bool stopping;
-    struct sightings known;
-    struct sightings kept;    /* by clients that keep what they know ... */
-    _Atomic uint64_t keepers; /* ... their bits ... */
-    uint64_t kept_bits;       /* ... and those that @kept may have */
+    struct reader_table known;
+    struct reader_table kept; /* for clients with long cache timeouts */
+    _Atomic uint64_t keepers; /* the bits of those clients */
+    uint64_t kept_bits;       /* the bits that may be set in @kept */
 };
 
-static bool sightings_init(struct sightings *sightings)
+static bool reader_table_init(struct reader_table *reader_table)
 {
     for (unsigned i = 0; i < 2; i++) {
-        sightings->bits[i] = calloc(SLOTS, sizeof(*sightings->bits[i]));
+        reader_table->bits[i] = calloc(SLOTS, sizeof(*reader_table->bits[i]));
     }
-    return sightings->bits[0] != NULL && sightings->bits[1] != NULL;
+    return reader_table->bits[0] != NULL && reader_table->bits[1] != NULL;
 }
 
-static void sightings_deinit(struct sightings *sightings)
+static void reader_table_deinit(struct reader_table *reader_table)
 {
-    free(sightings->bits[0]);
-    free(sightings->bits[1]);
+    free(reader_table->bits[0]);
+    free(reader_table->bits[1]);
 }
 
 struct watchers *watchers_new(const struct clock *clock)
@@ -98,98 +97,101 @@ struct watchers *watchers_new(const struct clock *clock)
     watchers->clock = clock;
     (void)pthread_mutex_init(&watchers->lock, NULL); /* cannot fail with default attributes */
     list_init(&watchers->all);
-    list_init(&watchers->told);
-    if (!sightings_init(&watchers->known) || !sightings_init(&watchers->kept)) {
+    list_init(&watchers->pending);
+    if (!reader_table_init(&watchers->known) || !reader_table_init(&watchers->kept)) {
         watchers_free(watchers);
         return NULL;
     }
     return watchers;
 }
 
-/* --- Debts: under the lock. Who need not wait any more is put on @ready. --- */
+/* --- Invalidations. Under the lock; waiters that are done move to @ready. --- */
 
-static void settle(struct watchers *watchers, struct debt *debt, struct list_node *ready)
+static void release_invalidation(struct watchers *watchers, struct invalidation *invalidation,
+                                 struct list_node *ready)
 {
-    struct told *told = debt->told;
+    struct pending *pending = invalidation->pending;
 
-    debt->told = NULL;
-    if (told == NULL) {
+    invalidation->pending = NULL;
+    if (pending == NULL) {
         return;
     }
-    ALX_ASSERT(told->owed > 0);
-    if (--told->owed == 0) {
-        list_splice_back(ready, &told->waits);
-        list_remove(&told->link);
-        free(told);
-        atomic_fetch_sub(&watchers->told_count, 1);
+    ALX_ASSERT(pending->unacked > 0);
+    if (--pending->unacked == 0) {
+        list_splice_back(ready, &pending->waits);
+        list_remove(&pending->link);
+        free(pending);
+        atomic_fetch_sub(&watchers->pending_count, 1);
     }
 }
 
-static void pay(struct watchers *watchers, struct list_node *debts, struct list_node *ready)
+static void ack_invalidations(struct watchers *watchers, struct list_node *invalidations,
+                              struct list_node *ready)
 {
-    for (struct list_node *at; (at = list_pop_front(debts)) != NULL;) {
-        struct debt *debt = container_of(at, struct debt, news.link);
+    for (struct list_node *at; (at = list_pop_front(invalidations)) != NULL;) {
+        struct invalidation *invalidation = container_of(at, struct invalidation, event.link);
 
-        settle(watchers, debt, ready);
-        free(debt);
+        release_invalidation(watchers, invalidation, ready);
+        free(invalidation);
     }
 }
 
-static struct told *find_told(const struct watchers *watchers, uint64_t change)
+static struct pending *find_pending(const struct watchers *watchers, uint64_t change)
 {
-    for (struct list_node *at = watchers->told.prev; at != &watchers->told; at = at->prev) {
-        struct told *told = container_of(at, struct told, link);
+    for (struct list_node *at = watchers->pending.prev; at != &watchers->pending; at = at->prev) {
+        struct pending *pending = container_of(at, struct pending, link);
 
-        if (told->change <= change) {
-            return told->change == change ? told : NULL;
+        if (pending->change <= change) {
+            return pending->change == change ? pending : NULL;
         }
     }
     return NULL;
 }
 
-/* The newest, made when it is not there. NULL when memory runs out. */
-static struct told *get_told(struct watchers *watchers, uint64_t change)
+/* Find or append the record of the newest change. Returns NULL when memory runs out. */
+static struct pending *get_pending(struct watchers *watchers, uint64_t change)
 {
-    struct told *told = find_told(watchers, change);
+    struct pending *pending = find_pending(watchers, change);
 
-    if (told == NULL && (told = calloc(1, sizeof(*told))) != NULL) {
-        told->change = change;
-        list_init(&told->waits);
-        list_push_back(&watchers->told, &told->link);
-        atomic_fetch_add(&watchers->told_count, 1);
+    if (pending == NULL && (pending = calloc(1, sizeof(*pending))) != NULL) {
+        pending->change = change;
+        list_init(&pending->waits);
+        list_push_back(&watchers->pending, &pending->link);
+        atomic_fetch_add(&watchers->pending_count, 1);
     }
-    return told;
+    return pending;
 }
 
-static void owe(struct watchers *watchers, struct watcher *watcher, uint64_t change,
-                const struct watch_event *news)
+static void queue_invalidation(struct watchers *watchers, struct watcher *watcher, uint64_t change,
+                               const struct watch_event *event)
 {
-    size_t bytes = strlen(news->path) + 1;
-    struct debt *debt = NULL;
-    struct told *told = NULL;
+    size_t bytes = strlen(event->path) + 1;
+    struct invalidation *invalidation = NULL;
+    struct pending *pending = NULL;
 
-    /* Silent for too long, it remembers nothing, and must not begin to trust its memory again. */
+    /* A client that timed out has dropped its cache, and must not trust it again. */
     if (clock_mono_ms(watchers->clock) < watcher->trusted_until_ms &&
-        (debt = malloc(sizeof(*debt) + bytes)) != NULL &&
-        (told = get_told(watchers, change)) == NULL) {
-        free(debt);
+        (invalidation = malloc(sizeof(*invalidation) + bytes)) != NULL &&
+        (pending = get_pending(watchers, change)) == NULL) {
+        free(invalidation);
     }
-    if (told == NULL) { /* also without memory: then nobody can wait for it */
+    if (pending == NULL) { /* also when out of memory; the change cannot wait then */
         watcher->everything = true;
         return;
     }
-    *debt = (struct debt){.news = *news, .told = told, .until_ms = watcher->trusted_until_ms};
-    memcpy(debt->path, news->path, bytes);
-    debt->news.path = debt->path;
-    told->owed++;
-    list_push_back(&watcher->unsent, &debt->news.link);
-    watcher->everything = watcher->everything || ++watcher->unsent_count > NEWS_MAX;
+    *invalidation = (struct invalidation){
+        .event = *event, .pending = pending, .until_ms = watcher->trusted_until_ms};
+    memcpy(invalidation->path, event->path, bytes);
+    invalidation->event.path = invalidation->path;
+    pending->unacked++;
+    list_push_back(&watcher->unsent, &invalidation->event.link);
+    watcher->everything = watcher->everything || ++watcher->unsent_count > EVENTS_MAX;
 }
 
-/* --- Questions: under the lock --- */
+/* --- Long polls. Under the lock. --- */
 
-/* The client counts from when it sent the question, and that was before it came here. */
-static void answer_question(const struct watchers *watchers, struct watcher *watcher)
+/* The client counts trust_ms from when it sent the poll, which is before the poll arrived. */
+static void reply_to_poll(const struct watchers *watchers, struct watcher *watcher)
 {
     struct watch_question *question = watcher->question;
     uint64_t now_ms = clock_mono_ms(watchers->clock);
@@ -198,7 +200,7 @@ static void answer_question(const struct watchers *watchers, struct watcher *wat
     list_init(&nothing);
     watcher->question = NULL;
     question->number = ++watcher->number;
-    question->trust_ms = (uint32_t)(now_ms - watcher->asked_ms) + WATCH_TRUST_MS;
+    question->trust_ms = (uint32_t)(now_ms - watcher->polled_ms) + WATCH_TRUST_MS;
     question->everything = watcher->everything;
     question->answer(question, watcher->everything ? &nothing : &watcher->unsent);
     list_splice_back(&watcher->sent, &watcher->unsent);
@@ -207,7 +209,7 @@ static void answer_question(const struct watchers *watchers, struct watcher *wat
     watcher->trusted_until_ms = now_ms + WATCH_GONE_MS;
 }
 
-static void replace_question(struct watcher *watcher)
+static void replace_poll(struct watcher *watcher)
 {
     struct watch_question *question = watcher->question;
 
@@ -221,23 +223,23 @@ static void replace_question(struct watcher *watcher)
     }
 }
 
-static bool has_news(const struct watcher *watcher)
+static bool has_events(const struct watcher *watcher)
 {
     return watcher->everything || !list_empty(&watcher->unsent);
 }
 
-static void tell_news(struct watchers *watchers)
+static void flush_events(struct watchers *watchers)
 {
     list_for_each (at, &watchers->all) {
         struct watcher *watcher = container_of(at, struct watcher, link);
 
-        if (watcher->question != NULL && has_news(watcher)) {
-            answer_question(watchers, watcher);
+        if (watcher->question != NULL && has_events(watcher)) {
+            reply_to_poll(watchers, watcher);
         }
     }
 }
 
-static struct watcher *find(const struct watchers *watchers, uint64_t client)
+static struct watcher *find_watcher(const struct watchers *watchers, uint64_t client)
 {
     list_for_each (at, &watchers->all) {
         struct watcher *watcher = container_of(at, struct watcher, link);
@@ -250,15 +252,15 @@ static struct watcher *find(const struct watchers *watchers, uint64_t client)
 }
 
 /* NULL when memory runs out. */
-static struct watcher *add(struct watchers *watchers, uint64_t client)
+static struct watcher *add_watcher(struct watchers *watchers, uint64_t client)
 {
     struct watcher *watcher = calloc(1, sizeof(*watcher));
 
     if (watcher != NULL) {
         watcher->client = client;
         watcher->everything = true;
-        /* The client may still name an answer of another master. Counted from 1, ours could get to that number while
-         * they are lost on their way, and would seem to be heard. */
+        /* The client may still acknowledge a reply of another master. Start at a random number so
+         * that this is not mistaken for the acknowledgment of a lost reply of ours. */
         random_fill(&watcher->number, sizeof(watcher->number));
         list_init(&watcher->unsent);
         list_init(&watcher->sent);
@@ -285,11 +287,12 @@ static void count_keepers(struct watchers *watchers)
     atomic_store(&watchers->keepers, keepers);
 }
 
-static void drop(struct watchers *watchers, struct watcher *watcher, struct list_node *ready)
+static void drop_watcher(struct watchers *watchers, struct watcher *watcher,
+                         struct list_node *ready)
 {
-    replace_question(watcher);
-    pay(watchers, &watcher->sent, ready);
-    pay(watchers, &watcher->unsent, ready);
+    replace_poll(watcher);
+    ack_invalidations(watchers, &watcher->sent, ready);
+    ack_invalidations(watchers, &watcher->unsent, ready);
     list_remove(&watcher->link);
     free(watcher);
     atomic_fetch_sub(&watchers->count, 1);
@@ -312,24 +315,24 @@ static void lock(struct watchers *watchers, struct list_node *ready)
     (void)pthread_mutex_lock(&watchers->lock);
 }
 
-static void ask(struct watchers *watchers, struct watcher *watcher, struct watch_question *question,
-                struct list_node *ready)
+static void accept_poll(struct watchers *watchers, struct watcher *watcher,
+                        struct watch_question *question, struct list_node *ready)
 {
-    replace_question(watcher);
+    replace_poll(watcher);
     watcher->question = question;
-    watcher->asked_ms = clock_mono_ms(watchers->clock);
-    if (question->keeps && !watcher->keeps) { /* before it is told that it may remember anything */
+    watcher->polled_ms = clock_mono_ms(watchers->clock);
+    if (question->keeps && !watcher->keeps) { /* before a reply lets it cache anything */
         watcher->keeps = true;
         count_keepers(watchers);
     }
     if (question->known == watcher->number) {
-        pay(watchers, &watcher->sent, ready);
+        ack_invalidations(watchers, &watcher->sent, ready);
         watcher->unknown = false;
     } else {
-        watcher->everything = true; /* the last answer may not have come there */
+        watcher->everything = true; /* the last reply may have been lost */
     }
-    if (has_news(watcher) || watchers->stopping) {
-        answer_question(watchers, watcher);
+    if (has_events(watcher) || watchers->stopping) {
+        reply_to_poll(watchers, watcher);
     }
 }
 
@@ -339,9 +342,9 @@ bool watchers_ask(struct watchers *watchers, struct watch_question *question)
     struct watcher *watcher;
 
     lock(watchers, &ready);
-    watcher = find(watchers, question->client);
+    watcher = find_watcher(watchers, question->client);
     if (watcher != NULL) {
-        ask(watchers, watcher, question, &ready);
+        accept_poll(watchers, watcher, question, &ready);
     }
     unlock(watchers, &ready);
     return watcher != NULL;
@@ -353,12 +356,12 @@ void watchers_add(struct watchers *watchers, struct watch_question *question)
     struct watcher *watcher;
 
     lock(watchers, &ready);
-    watcher = find(watchers, question->client);
+    watcher = find_watcher(watchers, question->client);
     if (watcher == NULL) {
-        watcher = add(watchers, question->client);
+        watcher = add_watcher(watchers, question->client);
     }
     if (watcher != NULL) {
-        ask(watchers, watcher, question, &ready);
+        accept_poll(watchers, watcher, question, &ready);
     } else {
         list_init(&nothing);
         question->replaced = true;
@@ -372,7 +375,7 @@ bool watchers_have(struct watchers *watchers, uint64_t client)
     bool have;
 
     (void)pthread_mutex_lock(&watchers->lock);
-    have = find(watchers, client) != NULL;
+    have = find_watcher(watchers, client) != NULL;
     (void)pthread_mutex_unlock(&watchers->lock);
     return have;
 }
@@ -383,23 +386,23 @@ void watchers_leave(struct watchers *watchers, uint64_t client)
     struct watcher *watcher;
 
     lock(watchers, &ready);
-    watcher = find(watchers, client);
+    watcher = find_watcher(watchers, client);
     if (watcher != NULL) {
-        drop(watchers, watcher, &ready);
+        drop_watcher(watchers, watcher, &ready);
     }
     unlock(watchers, &ready);
 }
 
-static void settle_overdue(struct watchers *watchers, struct list_node *debts, uint64_t now_ms,
-                           struct list_node *ready)
+static void release_overdue(struct watchers *watchers, struct list_node *invalidations,
+                            uint64_t now_ms, struct list_node *ready)
 {
-    list_for_each (at, debts) {
-        struct debt *debt = container_of(at, struct debt, news.link);
+    list_for_each (at, invalidations) {
+        struct invalidation *invalidation = container_of(at, struct invalidation, event.link);
 
-        if (now_ms < debt->until_ms) {
-            return; /* and so those that follow */
+        if (now_ms < invalidation->until_ms) {
+            return; /* the rest expire later */
         }
-        settle(watchers, debt, ready);
+        release_invalidation(watchers, invalidation, ready);
     }
 }
 
@@ -414,14 +417,14 @@ void watchers_tick(struct watchers *watchers, void (*gone)(void *context, uint64
         struct watcher *watcher = container_of(at, struct watcher, link);
 
         if (watcher->question != NULL &&
-            (has_news(watcher) || now_ms >= watcher->asked_ms + WATCH_HOLD_MS)) {
-            answer_question(watchers, watcher);
+            (has_events(watcher) || now_ms >= watcher->polled_ms + WATCH_HOLD_MS)) {
+            reply_to_poll(watchers, watcher);
         }
-        settle_overdue(watchers, &watcher->sent, now_ms, &ready);
-        settle_overdue(watchers, &watcher->unsent, now_ms, &ready);
+        release_overdue(watchers, &watcher->sent, now_ms, &ready);
+        release_overdue(watchers, &watcher->unsent, now_ms, &ready);
         if (watcher->question == NULL && now_ms >= watcher->trusted_until_ms) {
             gone(context, watcher->client);
-            drop(watchers, watcher, &ready);
+            drop_watcher(watchers, watcher, &ready);
         }
     }
     unlock(watchers, &ready);
@@ -433,11 +436,11 @@ void watchers_lead(struct watchers *watchers, const uint64_t *clients, size_t co
     struct list_node ready;
 
     lock(watchers, &ready);
-    while (!list_empty(&watchers->all)) { /* of an earlier time */
-        drop(watchers, container_of(watchers->all.next, struct watcher, link), &ready);
+    while (!list_empty(&watchers->all)) { /* from an earlier term */
+        drop_watcher(watchers, container_of(watchers->all.next, struct watcher, link), &ready);
     }
     for (size_t i = 0; i < count; i++) {
-        struct watcher *watcher = add(watchers, clients[i]);
+        struct watcher *watcher = add_watcher(watchers, clients[i]);
 
         if (watcher != NULL) {
             watcher->unknown = true;
@@ -457,7 +460,7 @@ void watchers_stop(struct watchers *watchers)
         struct watcher *watcher = container_of(at, struct watcher, link);
 
         if (watcher->question != NULL) {
-            answer_question(watchers, watcher);
+            reply_to_poll(watchers, watcher);
         }
     }
     unlock(watchers, &ready);
@@ -467,30 +470,30 @@ void watchers_free(struct watchers *watchers)
 {
     if (watchers != NULL) {
         watchers_lead(watchers, NULL, 0);
-        ALX_ASSERT(list_empty(&watchers->told));
-        sightings_deinit(&watchers->known);
-        sightings_deinit(&watchers->kept);
+        ALX_ASSERT(list_empty(&watchers->pending));
+        reader_table_deinit(&watchers->known);
+        reader_table_deinit(&watchers->kept);
         (void)pthread_mutex_destroy(&watchers->lock);
         free(watchers);
     }
 }
 
-/* --- What clients know --- */
+/* --- What clients cache --- */
 
 static size_t slot_of(uint64_t directory_id)
 {
     return hash_u64(directory_id) % SLOTS;
 }
 
-/* Where it is noted who knows something of it. */
+/* Return the directory under which readers of @inode are tracked. */
 static uint64_t directory_of(const struct inode_view *inode)
 {
     return inode->directory ? inode->id : inode->parent_id;
 }
 
-static void note(struct sightings *sightings, size_t slot, uint64_t bit)
+static void set_reader(struct reader_table *reader_table, size_t slot, uint64_t bit)
 {
-    _Atomic uint64_t *bits = &sightings->bits[sightings->turn][slot];
+    _Atomic uint64_t *bits = &reader_table->bits[reader_table->generation][slot];
 
     if ((atomic_load_explicit(bits, memory_order_relaxed) & bit) == 0) {
         atomic_fetch_or(bits, bit);
@@ -507,25 +510,25 @@ void watchers_know(struct watchers *watchers, uint64_t client, const struct inod
     }
     slot = slot_of(directory_of(inode));
     bit = bit_of(client);
-    note(&watchers->known, slot, bit);
+    set_reader(&watchers->known, slot, bit);
     if ((atomic_load(&watchers->keepers) & bit) != 0) {
-        note(&watchers->kept, slot, bit);
+        set_reader(&watchers->kept, slot, bit);
     }
 }
 
-static uint64_t who_saw(const struct sightings *sightings, size_t slot)
+static uint64_t readers_in_slot(const struct reader_table *reader_table, size_t slot)
 {
-    return atomic_load(&sightings->bits[0][slot]) | atomic_load(&sightings->bits[1][slot]);
+    return atomic_load(&reader_table->bits[0][slot]) | atomic_load(&reader_table->bits[1][slot]);
 }
 
-static uint64_t who_knows(const struct watchers *watchers, uint64_t directory_id)
+static uint64_t readers_of(const struct watchers *watchers, uint64_t directory_id)
 {
     size_t slot = slot_of(directory_id);
 
-    return who_saw(&watchers->known, slot) | who_saw(&watchers->kept, slot);
+    return readers_in_slot(&watchers->known, slot) | readers_in_slot(&watchers->kept, slot);
 }
 
-/* Bits of those that have left. */
+/* Clear the bits of clients that have left. */
 static void clear_kept(struct watchers *watchers)
 {
     uint64_t keepers = atomic_load(&watchers->keepers);
@@ -539,15 +542,16 @@ static void clear_kept(struct watchers *watchers)
     watchers->kept_bits = keepers;
 }
 
-/* What was noted @after_ms ago, or earlier, is forgotten now or the next time. */
-static bool turn(struct sightings *sightings, uint64_t now_ms, uint64_t after_ms)
+/* Start a new generation every @after_ms. A bit is dropped by the second rotation after it is
+ * set. */
+static bool rotate_table(struct reader_table *reader_table, uint64_t now_ms, uint64_t after_ms)
 {
-    if (now_ms < sightings->turned_ms + after_ms) {
+    if (now_ms < reader_table->rotated_ms + after_ms) {
         return false;
     }
-    sightings->turn ^= 1;
-    sightings->turned_ms = now_ms;
-    memset((void *)sightings->bits[sightings->turn], 0, SLOTS * sizeof(uint64_t));
+    reader_table->generation ^= 1;
+    reader_table->rotated_ms = now_ms;
+    memset((void *)reader_table->bits[reader_table->generation], 0, SLOTS * sizeof(uint64_t));
     return true;
 }
 
@@ -557,8 +561,8 @@ static bool is_renamed(const struct inode_view *before, const struct inode_view 
            (after->name != before->name && strcmp(after->name, before->name) != 0);
 }
 
-/* Would stat(2) say something else, or is it read otherwise: from its store by now? A file that is being written is
- * remembered by nobody. */
+/* Return true if stat(2) would differ, or if the file has become readable from the UFS. Clients do
+ * not cache incomplete files. */
 static bool looks_different(const struct inode_view *before, const struct inode_view *after)
 {
     return before->completed &&
@@ -569,8 +573,9 @@ static bool looks_different(const struct inode_view *before, const struct inode_
             strcmp(after->owner, before->owner) != 0 || strcmp(after->group, before->group) != 0);
 }
 
-/* What lies below may be out of reach for some who knew it: nobody asks for that by the directory. */
-static bool is_closed(const struct inode_view *before, const struct inode_view *after)
+/* Return true if some users may have lost access to the subtree. Clients do not recheck the
+ * directory when they use cached entries below it. */
+static bool restricts_access(const struct inode_view *before, const struct inode_view *after)
 {
     return before->directory && before->length_bytes > 0 && after != NULL &&
            ((before->mode & ~after->mode & 0111u) != 0 ||
@@ -581,14 +586,16 @@ static bool is_closed(const struct inode_view *before, const struct inode_view *
               memcmp(after->opt_attrs, before->opt_attrs, after->opt_attrs_bytes) != 0)));
 }
 
-/* To the clients of @bits but the one that makes the change. The path is only worked out for somebody. */
-static void tell(struct watchers *watchers, const struct namespace *ns,
-                 const struct namespace_notice *notice, uint64_t bits, struct watch_event *news)
+/* Queue @event for the clients in @bits, except the one that made the change. The path is computed
+ * only if needed. */
+static void notify_clients(struct watchers *watchers, const struct namespace *ns,
+                           const struct namespace_notice *notice, uint64_t bits,
+                           struct watch_event *event)
 {
     char path[PATH_BUFFER_BYTES];
 
-    news->file_id = notice->before->id;
-    news->path = path;
+    event->file_id = notice->before->id;
+    event->path = path;
     path[0] = '\0';
     (void)pthread_mutex_lock(&watchers->lock);
     list_for_each (at, &watchers->all) {
@@ -598,10 +605,10 @@ static void tell(struct watchers *watchers, const struct namespace *ns,
             !(watcher->unknown || (bits & bit_of(watcher->client)) != 0)) {
             continue;
         }
-        if (path[0] == '\0' && !namespace_path(ns, news->file_id, path)) {
-            break; /* of a deleted tree: that its top went was told */
+        if (path[0] == '\0' && !namespace_path(ns, event->file_id, path)) {
+            break; /* in a deleted tree, whose root was already invalidated */
         }
-        owe(watchers, watcher, notice->change, news);
+        queue_invalidation(watchers, watcher, notice->change, event);
     }
     (void)pthread_mutex_unlock(&watchers->lock);
 }
@@ -610,16 +617,16 @@ void watchers_see(struct watchers *watchers, const struct namespace *ns,
                   const struct namespace_notice *notice)
 {
     const struct inode_view *before = notice->before;
-    struct watch_event news = {0};
+    struct watch_event event = {0};
     uint64_t bits, now_ms;
 
     if (atomic_load_explicit(&watchers->count, memory_order_relaxed) == 0) {
         return;
     }
     now_ms = clock_mono_ms(watchers->clock);
-    if (turn(&watchers->known, now_ms, WATCH_GONE_MS)) {
+    if (rotate_table(&watchers->known, now_ms, WATCH_GONE_MS)) {
         clear_kept(watchers);
-        (void)turn(&watchers->kept, now_ms, WATCH_KEPT_MS);
+        (void)rotate_table(&watchers->kept, now_ms, WATCH_KEPT_MS);
     }
     if (notice->after != NULL) {
         watchers_know(watchers, notice->client, notice->after);
@@ -627,18 +634,18 @@ void watchers_see(struct watchers *watchers, const struct namespace *ns,
     if (before == NULL) {
         return;
     }
-    news.renamed = is_renamed(before, notice->after);
-    news.grows = notice->grows;
-    news.below = news.renamed ? before->directory && before->length_bytes > 0
-                              : is_closed(before, notice->after);
-    if (!news.renamed && !looks_different(before, notice->after)) {
+    event.renamed = is_renamed(before, notice->after);
+    event.grows = notice->grows;
+    event.below = event.renamed ? before->directory && before->length_bytes > 0
+                                : restricts_access(before, notice->after);
+    if (!event.renamed && !looks_different(before, notice->after)) {
         return;
     }
-    bits = news.below ? EVERYBODY : who_knows(watchers, directory_of(before));
-    if (news.renamed) {
-        bits |= who_knows(watchers, before->parent_id);
+    bits = event.below ? ALL_CLIENTS : readers_of(watchers, directory_of(before));
+    if (event.renamed) {
+        bits |= readers_of(watchers, before->parent_id);
     }
-    tell(watchers, ns, notice, bits, &news);
+    notify_clients(watchers, ns, notice, bits, &event);
 }
 
 /* --- Waiting --- */
@@ -646,19 +653,19 @@ void watchers_see(struct watchers *watchers, const struct namespace *ns,
 bool watchers_wait(struct watchers *watchers, uint64_t change, struct watch_wait *wait)
 {
     struct list_node ready;
-    struct told *told;
+    struct pending *pending;
 
-    if (atomic_load(&watchers->told_count) == 0) {
+    if (atomic_load(&watchers->pending_count) == 0) {
         return false;
     }
     lock(watchers, &ready);
-    tell_news(watchers);
-    told = find_told(watchers, change);
-    if (told != NULL) {
-        list_push_back(&told->waits, &wait->link);
+    flush_events(watchers);
+    pending = find_pending(watchers, change);
+    if (pending != NULL) {
+        list_push_back(&pending->waits, &wait->link);
     }
     unlock(watchers, &ready);
-    return told != NULL;
+    return pending != NULL;
 }
 
 bool watchers_wait_all(struct watchers *watchers, struct watch_wait *wait)
@@ -671,12 +678,12 @@ bool watchers_wait_all(struct watchers *watchers, struct watch_wait *wait)
         return false;
     }
     lock(watchers, &ready);
-    /* Answers and questions are in order: who has dealt with this one knows all before it. */
-    change = list_empty(&watchers->told)
+    /* Polls and replies are ordered, so acknowledging this event covers all earlier ones. */
+    change = list_empty(&watchers->pending)
                  ? 0
-                 : container_of(watchers->told.prev, struct told, link)->change;
+                 : container_of(watchers->pending.prev, struct pending, link)->change;
     list_for_each (at, &watchers->all) {
-        owe(watchers, container_of(at, struct watcher, link), change, &nothing);
+        queue_invalidation(watchers, container_of(at, struct watcher, link), change, &nothing);
     }
     unlock(watchers, &ready);
     return watchers_wait(watchers, change, wait);

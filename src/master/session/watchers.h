@@ -1,17 +1,17 @@
-/* Mounts remember what the master said of a file, and ask nobody for a while. Who changes something gets
- * his answer when all mounts that may remember the old know of it.
+/* Keeps clients' metadata caches coherent. The reply to a change is delayed until every client that
+ * may have cached the old state has been notified.
  *
- * A mount asks again and again what was changed (WatchChanges in posix.proto). Its next question says
- * that it has dealt with the last answer. So nothing is waited for where nobody remembers anything, and
- * the client that makes a change is not told: it knows. What a mount remembers holds for WATCH_TRUST_MS
- * from the last answer. One that is silent for longer is waited for no more, until it asks again.
+ * Each client long-polls for changes (WatchChanges in posix.proto). Its next poll acknowledges the
+ * last reply. A change that no client has cached does not wait, and the client that made it is not
+ * notified. A client's cache is valid for WATCH_TRUST_MS from the last reply. A client that is
+ * silent for longer is not waited for until it polls again.
  *
- * For each directory there are some bits, shared with others, for the clients that were told lately of it
- * or of files in it. Nothing is kept for each file. A bit too many costs one message. Clients that remember
- * for an hour, as long as they are heard, have bits that stay for as long.
+ * Readers are tracked per directory, not per file, in a hashed bitmap of the clients that recently
+ * read the directory or its files. A false positive costs one message. Clients that cache for an
+ * hour while they keep polling have bits that last as long.
  *
- * All in memory, but for the names of the watching clients: a master that begins to lead waits for those
- * who watched the one before it. Thread: any. */
+ * All state is in memory except the ids of the watching clients, so that a new leader can wait for
+ * the previous leader's clients. Thread: any. */
 #ifndef ALX_MASTER_WATCHERS_H
 #define ALX_MASTER_WATCHERS_H
 
@@ -21,62 +21,63 @@
 
 struct watchers;
 
-/* From an answer on a client trusts its memory for so long: a second, which is what it remembers anything
- * for, and the time until the next answer. */
+/* How long a client trusts its cache after a reply: the cache timeout of one second, plus the time
+ * until the next reply. */
 #define WATCH_TRUST_MS 1250u
 #define WATCH_GONE_MS (WATCH_TRUST_MS + 100u) /* the same by the master's clock */
-#define WATCH_KEPT_MS 3660000u                /* no client remembers anything for longer */
-#define WATCH_HOLD_MS 200u /* a question waits so long for something to be told */
+#define WATCH_KEPT_MS 3660000u                /* the longest cache timeout of any client */
+#define WATCH_HOLD_MS 200u                    /* how long a poll is held without events */
 
 /* NULL when memory runs out. */
 struct watchers *watchers_new(const struct clock *clock);
 void watchers_free(struct watchers *watchers); /* NULL is a no-op */
-/* This master leads from now on. @clients may remember what another one told them. */
+/* Call when this master becomes the leader. @clients may have cached another leader's replies. */
 void watchers_lead(struct watchers *watchers, const uint64_t *clients, size_t count);
-/* Questions are answered at once from now on. */
+/* Reply to polls immediately from now on. */
 void watchers_stop(struct watchers *watchers);
 
-/* --- What clients know --- */
+/* --- What clients cache --- */
 
-/* @client is told of the inode. Call it under the lock of the namespace under which that was read. 0:
- * nobody who remembers it. */
+/* Record that @client (0: none) may cache @inode. Call it within the namespace lock hold in which
+ * the inode was read. */
 void watchers_know(struct watchers *watchers, uint64_t client, const struct inode_view *inode);
-/* A namespace_options.changed. */
+/* The namespace_options.changed callback. */
 void watchers_see(struct watchers *watchers, const struct namespace *ns,
                   const struct namespace_notice *notice);
 
-/* --- Questions --- */
+/* --- Long polls --- */
 
-/* Lies in the answer, and is gone with the next question. */
+/* Part of a reply. Freed by the next poll. */
 struct watch_event {
     struct list_node link;
     uint64_t file_id;
     bool renamed, below, grows; /* as in WatchedChange */
-    const char *path;           /* "": nothing changed, but an answer is wanted */
+    const char *path;           /* "": no change, only a request to acknowledge */
 };
 struct watch_question {
     /* Set by the caller. */
     uint64_t client;
-    uint64_t known; /* number of the last answer */
-    bool keeps;     /* the client remembers for an hour, not only for a second; always the same */
-    /* Exactly once, maybe at once; it must not call the watchers. @news: of struct watch_event. */
-    void (*answer)(struct watch_question *question, const struct list_node *news);
-    /* Valid in @answer. */
+    uint64_t known; /* number of the last reply received */
+    bool keeps;     /* the client caches for an hour, not a second; constant per client */
+    /* Called exactly once, possibly at once, with a list of struct watch_event. It must not call
+     * into this module. */
+    void (*answer)(struct watch_question *question, const struct list_node *events);
+    /* Valid in the callback. */
     uint64_t number;
-    uint32_t trust_ms; /* from when the question was sent */
-    bool everything;   /* forget all; @news is empty */
-    bool replaced;     /* by another question of the client: this one is answered with an error */
+    uint32_t trust_ms; /* counted from when the poll was sent */
+    bool everything;   /* drop the whole cache; the list is empty */
+    bool replaced;     /* superseded by another poll of the client: reply with an error */
 };
-/* False: it is not one of the watching clients. */
+/* Submit a poll. Returns false if the client is not registered. */
 ALX_MUST_USE bool watchers_ask(struct watchers *watchers, struct watch_question *question);
-/* It is from now on, if it was not. */
+/* Submit a poll, registering the client if needed. */
 void watchers_add(struct watchers *watchers, struct watch_question *question);
-/* Is it one of them? Not any more from WATCH_GONE_MS after it fell silent. */
+/* Return true if @client is registered. That ends after WATCH_GONE_MS without a poll. */
 bool watchers_have(struct watchers *watchers, uint64_t client);
-/* The client remembers nothing any more. */
+/* Unregister a client that has dropped its cache. */
 void watchers_leave(struct watchers *watchers, uint64_t client);
-/* Call it some twenty times a second. @gone runs for each client that was silent too long and is
- * waited for no more; it must not call the watchers. */
+/* Call about 20 times a second. @gone runs for each client that timed out, and must not call into
+ * this module. */
 void watchers_tick(struct watchers *watchers, void (*gone)(void *context, uint64_t client),
                    void *context);
 
@@ -86,11 +87,11 @@ struct watch_wait {
     void (*done)(struct watch_wait *wait);
     struct list_node link; /* private */
 };
-/* Has everybody heard of @change (namespace_result)? Then false; else @wait->done will run once it is
- * so, or nobody remembers the old any more: on any thread, in WATCH_GONE_MS at the latest. */
+/* Return false if all clients have acknowledged @change (namespace_result). Otherwise @wait->done
+ * runs, on any thread, once they have or their caches have expired: within WATCH_GONE_MS. */
 ALX_MUST_USE bool watchers_wait(struct watchers *watchers, uint64_t change,
                                 struct watch_wait *wait);
-/* The same for all that was changed so far, by this master or the ones before it. */
+/* The same for all changes so far, including those of earlier leaders. */
 ALX_MUST_USE bool watchers_wait_all(struct watchers *watchers, struct watch_wait *wait);
 
 #endif

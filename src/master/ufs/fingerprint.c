@@ -7,8 +7,8 @@
 
 #include "common/base/times.h"
 
-/* Spaces and colons would end a value: '_' stands for them, and for nothing at all. */
-static size_t put(char *out, size_t at, const char *tag, const char *text)
+/* Append "tag:text ". Spaces, colons and an empty text are written as '_'. */
+static size_t put_tag(char *out, size_t at, const char *tag, const char *text)
 {
     at += (size_t)snprintf(out + at, FINGERPRINT_BYTES - at, "%s:", tag);
     for (const char *from = text[0] == '\0' ? "_" : text;
@@ -26,15 +26,15 @@ void fingerprint_make(const struct ufs_status *status, const char *ufs_type,
     char mode[16];
     static const char *const types[] = {
         [UFS_FILE] = "FILE", [UFS_DIRECTORY] = "DIRECTORY", [UFS_LINK] = "LINK"};
-    size_t at = put(out, 0, "TYPE", types[status->type]);
+    size_t at = put_tag(out, 0, "TYPE", types[status->type]);
 
     (void)snprintf(mode, sizeof(mode), "%u", status->mode);
-    at = put(out, at, "UFS", ufs_type);
-    at = put(out, at, "OWNER", status->owner);
-    at = put(out, at, "GROUP", status->group);
-    at = put(out, at, "MODE", mode);
+    at = put_tag(out, at, "UFS", ufs_type);
+    at = put_tag(out, at, "OWNER", status->owner);
+    at = put_tag(out, at, "GROUP", status->group);
+    at = put_tag(out, at, "MODE", mode);
     if (status->type != UFS_DIRECTORY) {
-        (void)put(out, at, "CONTENT_HASH", status->content_hash);
+        (void)put_tag(out, at, "CONTENT_HASH", status->content_hash);
     }
 }
 
@@ -43,7 +43,7 @@ struct value {
     size_t bytes;
 };
 
-static struct value get(const char *fingerprint, const char *tag)
+static struct value get_tag(const char *fingerprint, const char *tag)
 {
     size_t bytes = strlen(tag);
 
@@ -59,18 +59,18 @@ static struct value get(const char *fingerprint, const char *tag)
     return (struct value){.text = "", .bytes = 0};
 }
 
-static bool same(const char *old, const char *now, const char *tag)
+static bool same_tag(const char *old, const char *now, const char *tag)
 {
-    struct value a = get(old, tag), b = get(now, tag);
+    struct value a = get_tag(old, tag), b = get_tag(now, tag);
 
     return a.bytes == b.bytes && memcmp(a.text, b.text, a.bytes) == 0;
 }
 
-/* The local driver's hash is size-mtime-ctime-inode, and chmod and chown move the ctime too: when
- * one of those happened, a new ctime alone says nothing of the content. */
+/* Compare two local content hashes (size-mtime-ctime-inode), ignoring the ctime. chmod and chown
+ * update the ctime without changing the content. */
 static bool same_but_ctime(const char *old, const char *now)
 {
-    struct value a = get(old, "CONTENT_HASH"), b = get(now, "CONTENT_HASH");
+    struct value a = get_tag(old, "CONTENT_HASH"), b = get_tag(now, "CONTENT_HASH");
 
     for (unsigned part = 0; part < 4; part++) {
         size_t a_bytes = strcspn(a.text, "- "), b_bytes = strcspn(b.text, "- ");
@@ -87,7 +87,7 @@ static bool same_but_ctime(const char *old, const char *now)
     return true;
 }
 
-/* For each file of a listing: get() would take longer than all the rest. */
+/* Runs for each file of a listing, so it avoids the slow get_tag(). */
 int64_t fingerprint_change_ns(const char *fingerprint, int64_t otherwise_ns)
 {
     bool local = strncmp(fingerprint, "TYPE:FILE UFS:local ", 20) == 0 ||
@@ -112,27 +112,28 @@ int64_t fingerprint_change_ns(const char *fingerprint, int64_t otherwise_ns)
 
 bool fingerprint_same_content(const char *old, const char *now)
 {
-    struct value type = get(old, "TYPE");
+    struct value type = get_tag(old, "TYPE");
 
-    if (type.bytes != 4 /* FILE, LINK */ || !same(old, now, "TYPE") || !same(old, now, "UFS") ||
-        get(old, "CONTENT_HASH").bytes < 2) { /* unknown is "_" */
+    if (type.bytes != 4 /* FILE, LINK */ || !same_tag(old, now, "TYPE") ||
+        !same_tag(old, now, "UFS") || get_tag(old, "CONTENT_HASH").bytes < 2) { /* unknown is "_" */
         return false;
     }
-    return same(old, now, "CONTENT_HASH") ||
-           (strncmp(get(now, "UFS").text, "local ", 6) == 0 && same_but_ctime(old, now));
+    return same_tag(old, now, "CONTENT_HASH") ||
+           (strncmp(get_tag(now, "UFS").text, "local ", 6) == 0 && same_but_ctime(old, now));
 }
 
 /* The local driver's hash ends with the inode's number. */
 bool fingerprint_same_file(const char *old, const char *now)
 {
-    struct value a = get(old, "CONTENT_HASH"), b = get(now, "CONTENT_HASH");
+    struct value a = get_tag(old, "CONTENT_HASH"), b = get_tag(now, "CONTENT_HASH");
     size_t bytes = 0;
 
     while (bytes < a.bytes && a.text[a.bytes - bytes - 1] != '-') {
         bytes++;
     }
-    return same(old, now, "TYPE") && same(old, now, "UFS") &&
-           strncmp(get(now, "UFS").text, "local ", 6) == 0 && bytes < a.bytes && bytes < b.bytes &&
+    return same_tag(old, now, "TYPE") && same_tag(old, now, "UFS") &&
+           strncmp(get_tag(now, "UFS").text, "local ", 6) == 0 && bytes < a.bytes &&
+           bytes < b.bytes &&
            memcmp(a.text + a.bytes - bytes - 1, b.text + b.bytes - bytes - 1, bytes + 1) == 0;
 }
 
@@ -143,10 +144,12 @@ enum fingerprint_change fingerprint_compare(const char *old, const char *now)
     if (old[0] == '\0' || now[0] == '\0') {
         return FINGERPRINT_CONTENT;
     }
-    metadata = same(old, now, "OWNER") && same(old, now, "GROUP") && same(old, now, "MODE");
-    content = same(old, now, "TYPE") && same(old, now, "UFS") && same(old, now, "CONTENT_HASH");
-    if (!content && !metadata && same(old, now, "TYPE") && same(old, now, "UFS") &&
-        strncmp(get(now, "UFS").text, "local ", 6) == 0) {
+    metadata =
+        same_tag(old, now, "OWNER") && same_tag(old, now, "GROUP") && same_tag(old, now, "MODE");
+    content = same_tag(old, now, "TYPE") && same_tag(old, now, "UFS") &&
+              same_tag(old, now, "CONTENT_HASH");
+    if (!content && !metadata && same_tag(old, now, "TYPE") && same_tag(old, now, "UFS") &&
+        strncmp(get_tag(now, "UFS").text, "local ", 6) == 0) {
         content = same_but_ctime(old, now);
     }
     return !content ? FINGERPRINT_CONTENT : metadata ? FINGERPRINT_SAME : FINGERPRINT_METADATA;

@@ -6,18 +6,18 @@
 
 #include "common/base/path.h"
 
-#define LOG_COUNT 65536u /* ended changes remembered; who compares for longer starts again */
+#define LOG_COUNT 65536u /* finished changes kept; a sync that outlasts them restarts */
 
 struct ended {
     uint64_t moment; /* 0: free */
-    char *path;      /* owned; NULL: memory was short, any path may have changed */
+    char *path;      /* owned; NULL: out of memory, so any path may have changed */
 };
 
 struct ufs_guard {
     pthread_mutex_t lock;
     struct list_node running, waiting;
-    uint64_t moment;             /* counts ended paths */
-    struct ended log[LOG_COUNT]; /* untouched, so without memory, until it is used */
+    uint64_t moment;             /* logical clock: counts finished paths */
+    struct ended log[LOG_COUNT]; /* pages are not resident until used */
 };
 
 struct ufs_guard *ufs_guard_new(void)
@@ -61,21 +61,21 @@ static bool collide(const char *left, const char *right)
     return left != NULL && right != NULL && touches(left, right);
 }
 
-static bool meet(const struct ufs_change *left, const struct ufs_change *right)
+static bool conflicts(const struct ufs_change *left, const struct ufs_change *right)
 {
     return left->kind == UFS_CHANGE_TREE && right->kind == UFS_CHANGE_TREE &&
            (collide(left->path, right->path) || collide(left->path, right->other) ||
             collide(left->other, right->path) || collide(left->other, right->other));
 }
 
-/* Does it meet one of the list, up to its own place in it? */
-static bool meets_any(const struct ufs_change *change, const struct list_node *list)
+/* Return true if @change conflicts with an entry that precedes it in @list. */
+static bool conflicts_with_any(const struct ufs_change *change, const struct list_node *list)
 {
     list_for_each (node, list) {
         if (node == &change->link) {
             break;
         }
-        if (meet(change, container_of(node, struct ufs_change, link))) {
+        if (conflicts(change, container_of(node, struct ufs_change, link))) {
             return true;
         }
     }
@@ -92,7 +92,8 @@ bool ufs_guard_enter(struct ufs_guard *guard, struct ufs_change *change)
     bool begins;
 
     pthread_mutex_lock(&guard->lock);
-    begins = (!meets_any(change, &guard->running) && !meets_any(change, &guard->waiting)) ||
+    begins = (!conflicts_with_any(change, &guard->running) &&
+              !conflicts_with_any(change, &guard->waiting)) ||
              is_given_up(change);
     if (begins || change->turn != NULL) {
         list_push_back(begins ? &guard->running : &guard->waiting, &change->link);
@@ -101,14 +102,15 @@ bool ufs_guard_enter(struct ufs_guard *guard, struct ufs_change *change)
     return begins;
 }
 
-/* Under the lock: one whose turn it is, and which runs now; or NULL. */
-static struct ufs_change *take_turn(struct ufs_guard *guard, bool only_given_up)
+/* Move the next waiter that can begin to the running list and return it, or NULL. Under the
+ * lock. */
+static struct ufs_change *grant_next(struct ufs_guard *guard, bool only_given_up)
 {
     list_for_each (node, &guard->waiting) {
         struct ufs_change *change = container_of(node, struct ufs_change, link);
         bool begins = only_given_up ? is_given_up(change)
-                                    : !meets_any(change, &guard->running) &&
-                                          !meets_any(change, &guard->waiting);
+                                    : !conflicts_with_any(change, &guard->running) &&
+                                          !conflicts_with_any(change, &guard->waiting);
 
         if (begins) {
             list_remove(node);
@@ -119,10 +121,10 @@ static struct ufs_change *take_turn(struct ufs_guard *guard, bool only_given_up)
     return NULL;
 }
 
-/* With the lock, which is left for each turn. */
-static void give_turns(struct ufs_guard *guard, bool only_given_up)
+/* Grant path locks to waiters. Called with the lock held; drops it around each callback. */
+static void grant_waiters(struct ufs_guard *guard, bool only_given_up)
 {
-    for (struct ufs_change *next; (next = take_turn(guard, only_given_up)) != NULL;) {
+    for (struct ufs_change *next; (next = grant_next(guard, only_given_up)) != NULL;) {
         pthread_mutex_unlock(&guard->lock);
         next->turn(next);
         pthread_mutex_lock(&guard->lock);
@@ -145,7 +147,7 @@ void ufs_guard_end(struct ufs_guard *guard, struct ufs_change *change)
     if (change->other != NULL) {
         log_end(guard, change->other);
     }
-    give_turns(guard, false);
+    grant_waiters(guard, false);
     pthread_mutex_unlock(&guard->lock);
 }
 
@@ -159,7 +161,7 @@ void ufs_guard_copies(struct ufs_guard *guard, struct ufs_change *change, bool c
 void ufs_guard_heed_given_up(struct ufs_guard *guard)
 {
     pthread_mutex_lock(&guard->lock);
-    give_turns(guard, true);
+    grant_waiters(guard, true);
     pthread_mutex_unlock(&guard->lock);
 }
 
@@ -191,13 +193,14 @@ bool ufs_guard_all_still(const struct ufs_guard *guard, uint64_t moment)
     return guard->moment == moment && list_empty(&guard->running);
 }
 
-/* Does @changed say anything about @path? @below: also what happens below it. */
-static bool concerns(const char *changed, const char *path, bool below)
+/* Return true if a change of @changed affects @path. @below: also count changes below @path. */
+static bool affects(const char *changed, const char *path, bool below)
 {
     return changed != NULL && (below ? touches(changed, path) : path_has_prefix(path, changed));
 }
 
-static bool is_still(const struct ufs_guard *guard, uint64_t moment, const char *path, bool below)
+static bool is_unchanged(const struct ufs_guard *guard, uint64_t moment, const char *path,
+                         bool below)
 {
     if (ufs_guard_lost(guard, moment)) {
         return false;
@@ -205,15 +208,15 @@ static bool is_still(const struct ufs_guard *guard, uint64_t moment, const char 
     list_for_each (node, &guard->running) {
         const struct ufs_change *change = container_of(node, struct ufs_change, link);
 
-        if ((concerns(change->path, path, below) && (below || !change->copies)) ||
-            concerns(change->other, path, below)) {
+        if ((affects(change->path, path, below) && (below || !change->copies)) ||
+            affects(change->other, path, below)) {
             return false;
         }
     }
     for (uint64_t at = moment + 1; at <= guard->moment; at++) {
         const char *ended = guard->log[at % LOG_COUNT].path;
 
-        if (ended == NULL || concerns(ended, path, below)) {
+        if (ended == NULL || affects(ended, path, below)) {
             return false;
         }
     }
@@ -222,15 +225,15 @@ static bool is_still(const struct ufs_guard *guard, uint64_t moment, const char 
 
 bool ufs_guard_still(const struct ufs_guard *guard, uint64_t moment, const char *path)
 {
-    return is_still(guard, moment, path, true);
+    return is_unchanged(guard, moment, path, true);
 }
 
 bool ufs_guard_in_place(const struct ufs_guard *guard, uint64_t moment, const char *path)
 {
-    return is_still(guard, moment, path, false);
+    return is_unchanged(guard, moment, path, false);
 }
 
-/* Of a changed path: the child where it lies, or all of them when it is the directory's or above. */
+/* Mark the child that contains @changed, or all if @changed is the directory or an ancestor. */
 static bool touch_children(const struct ufs_children *children, const char *changed)
 {
     size_t directory_bytes = strlen(children->directory), low = 0, high = children->count;

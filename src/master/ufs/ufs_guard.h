@@ -1,8 +1,8 @@
-/* Keeps this master's changes of a UFS apart from each other and from comparisons, without a lock
- * that is held while the UFS answers. A change begins before UFS and namespace disagree about its
- * paths, and ends when they agree again; it waits for its turn where another would undo it. A
- * comparison notes the moment before it looks at the UFS, and asks before it acts whether a change
- * came between. Thread: any. */
+/* Path locks. They isolate this master's UFS changes from each other and from metadata syncs,
+ * without holding a mutex during UFS calls. A change begins before the UFS and the namespace
+ * disagree about its paths, and ends when they agree again. It waits for the path lock if another
+ * change conflicts. A sync is optimistic: it notes the logical time ("moment") before it reads the
+ * UFS, and checks for intervening changes before it acts. Thread: any. */
 #ifndef ALX_MASTER_UFS_GUARD_H
 #define ALX_MASTER_UFS_GUARD_H
 
@@ -14,20 +14,20 @@
 
 struct ufs_guard;
 
-/* What a change must not meet. */
+/* What a change conflicts with. */
 enum ufs_change_kind {
     UFS_CHANGE_BESIDE, /* nothing */
-    UFS_CHANGE_TREE,   /* another tree at, above or below the path */
+    UFS_CHANGE_TREE,   /* another tree change at, above or below the path */
 };
 
 struct ufs_change {
     const char *path, *other; /* borrowed until the end; @other may be NULL (not a rename) */
     enum ufs_change_kind kind;
-    /* See ufs_guard_enter(). On the thread that ended what was in the way, with no lock of the guard's
-     * held: hand anything long on. May be NULL. */
+    /* Called when the path lock is granted; see ufs_guard_enter(). Runs on the thread that ended
+     * the conflicting change, without the guard's lock, and must be brief. May be NULL. */
     void (*turn)(struct ufs_change *change);
-    /* Does nobody wait for it any more? Then it begins at once, whatever else runs, only to end without
-     * having changed anything. Asked with the guard's lock held. May be NULL: it never is given up. */
+    /* Return true if the change was abandoned. It then begins despite conflicts, and must end
+     * without changing anything. Called with the guard's lock held. May be NULL. */
     bool (*given_up)(const struct ufs_change *change);
     bool copies;           /* ufs_guard_copies() */
     struct list_node link; /* private */
@@ -36,27 +36,28 @@ struct ufs_change {
 struct ufs_guard *ufs_guard_new(void); /* NULL: out of memory */
 void ufs_guard_free(struct ufs_guard *guard);
 
-/* Begin @change, whatever else runs. */
+/* Begin @change without checking for conflicts. */
 void ufs_guard_begin(struct ufs_guard *guard, struct ufs_change *change);
-/* Begin @change, unless it would meet one that runs or has waited for longer. False: it waits, and
- * @turn says when it has begun; without a @turn it never does. Look at the paths again then. */
+/* Take the path lock and begin @change. Returns false if it conflicts with a running or waiting
+ * change. It is then queued and its callback runs once it has begun; look the paths up again at
+ * that point. Without a callback it is not queued. */
 ALX_MUST_USE bool ufs_guard_enter(struct ufs_guard *guard, struct ufs_change *change);
 void ufs_guard_end(struct ufs_guard *guard, struct ufs_change *change);
-/* While the running @change only @copies what is at and below its path, the UFS has all of it there, as before: what
- * it does not have there is absent. That may last for minutes. */
+/* Declare that the running @change only copies its subtree, which can take minutes. The source
+ * stays intact in the UFS meanwhile, so a path missing there is really absent. */
 void ufs_guard_copies(struct ufs_guard *guard, struct ufs_change *change, bool copies);
-/* Some of the waiting changes may have been given up: they begin now, on this thread. */
+/* Begin, on this thread, the waiting changes that were abandoned. */
 void ufs_guard_heed_given_up(struct ufs_guard *guard);
 
-/* The moment before looking at the UFS. */
+/* Return the current moment. Call it before reading the UFS. */
 uint64_t ufs_guard_now(struct ufs_guard *guard);
-/* Between lock and unlock no change begins or ends: ask, and hand the consequence to the journal,
- * without waiting for anything. */
+/* No change begins or ends while the guard is locked. Check for changes and submit the result to
+ * the journal under the lock, without blocking. */
 void ufs_guard_lock(struct ufs_guard *guard);
 void ufs_guard_unlock(struct ufs_guard *guard);
-/* Locked: true when no change of @path, of what is above or below it, ran since @moment. */
+/* Return true if no change at, above or below @path ran since @moment. Under the lock. */
 bool ufs_guard_still(const struct ufs_guard *guard, uint64_t moment, const char *path);
-/* The same, whatever happened below @path, and while it is only copied. */
+/* The same, but ignore changes below @path and changes that only copy it. */
 bool ufs_guard_in_place(const struct ufs_guard *guard, uint64_t moment, const char *path);
 
 /* Names in a directory. */
@@ -66,14 +67,14 @@ struct ufs_children {
     size_t count;
     bool *touched; /* for each name: set by ufs_guard_touched() */
 };
-/* Locked: ufs_guard_still() for many at once, in one pass through what has changed. False: all of them
- * are still. */
+/* Batch form of ufs_guard_still(), in one pass. Returns false if no name changed. Under the
+ * lock. */
 bool ufs_guard_touched(const struct ufs_guard *guard, uint64_t moment,
                        const struct ufs_children *children);
 
-/* Locked: true when nothing at all changed since, so that no path needs to be asked for. */
+/* Return true if nothing at all changed since @moment. Under the lock. */
 bool ufs_guard_all_still(const struct ufs_guard *guard, uint64_t moment);
-/* Locked: so much has changed since that nothing is known any more. */
+/* Return true if the change log has overflowed since @moment. Under the lock. */
 bool ufs_guard_lost(const struct ufs_guard *guard, uint64_t moment);
 
 #endif

@@ -1,13 +1,13 @@
-/* Happy path: ufs_mounts_get() finds the mount's entry, or makes it from the mount table with a
- * pool of its own; ufs_mount_open() opens its UFS at the first use.
+/* ufs_mounts_get() finds a mount's entry, or creates it from the mount table with its own thread
+ * pool. ufs_mount_open() opens the UFS on first use.
  *
- * A local UFS may be a share whose server is gone: then its calls hang in the kernel, for good perhaps, and
- * so do the threads of its pool. Who waits for it is answered without them (ufs_mounts_end_silence()), and
- * new ones are refused, until a call comes back.
+ * A local UFS may be a network share whose server is down. Its calls, and the pool's threads, then
+ * hang in the kernel, possibly forever. ufs_mounts_end_silence() fails the waiting requests, and
+ * new ones are refused until a call returns.
  *
- * When the mount changes, ufs_mounts_drop() takes the entry out of the table. Who still uses it
- * goes on, and ufs_mounts_reap() frees it afterwards: the last user may be a thread of the very
- * pool that is to be freed. */
+ * When a mount changes, ufs_mounts_drop() removes the entry from the table. Current users continue,
+ * and ufs_mounts_reap() frees it later, because the last user may be a thread of the entry's
+ * pool. */
 #include "master/ufs/ufs_mounts.h"
 
 #include <inttypes.h>
@@ -26,20 +26,20 @@
 #include "master/namespace/memory_read.h"
 
 #define QUEUE_MAX 100000u
-#define PROBE_MS 10000u       /* between two calls that try a silent UFS */
-#define LEFTOVERS_MS 3600000u /* what was written is put into its place long before */
+#define PROBE_MS 10000u       /* interval between probes of an unresponsive UFS */
+#define LEFTOVERS_MS 3600000u /* temporary files are published long before this age */
 
 struct entry {
     struct ufs_mount mount;
     struct ufs_mounts *owner;
     struct list_node link; /* on owner->retired once dropped */
-    _Atomic unsigned refs; /* the table's own is one */
-    pthread_mutex_t lock;  /* opening */
+    _Atomic unsigned refs; /* includes the table's reference */
+    pthread_mutex_t lock;  /* serializes opening */
     _Atomic(struct ufs *) ufs;
-    _Atomic uint64_t opening_ms; /* since when it is being opened; 0: it is not */
-    uint64_t probe_ms;           /* when the next call may try it while it is silent */
-    char *uri, *path;            /* where it is mounted */
-    struct ufs_option *options;  /* owned texts */
+    _Atomic uint64_t opening_ms; /* start of the open in progress; 0: none */
+    uint64_t probe_ms;           /* earliest next probe while unresponsive */
+    char *uri, *path;            /* UFS URI and mount point */
+    struct ufs_option *options;  /* owns the strings */
     size_t option_count;
     bool may_be_empty;
 };
@@ -50,7 +50,7 @@ struct ufs_mounts {
     pthread_mutex_t lock;
     struct map by_id;
     struct list_node retired; /* dropped, perhaps still used */
-    /* Innermost: calls end with the namespace's lock held, which is taken after the one above. */
+    /* Innermost lock: calls end with the namespace lock held, which nests inside @lock. */
     pthread_mutex_t waits_lock;
     struct list_node waits; /* of ufs_wait */
 };
@@ -171,7 +171,7 @@ static struct entry *entry_new(struct ufs_mounts *mounts, const struct mount_vie
     return entry;
 }
 
-/* Under mounts->lock: the entry the table holds, made when it is not there yet. */
+/* Find the entry, creating it if needed. Under mounts->lock. */
 static enum alx_code table_find(struct ufs_mounts *mounts, int64_t mount_id,
                                 struct entry **out_entry, struct alx_error *err)
 {
@@ -207,14 +207,14 @@ static enum alx_code table_find(struct ufs_mounts *mounts, int64_t mount_id,
     return ALX_OK;
 }
 
-/* --- Silence --- */
+/* --- Unresponsive UFSs --- */
 
 static uint64_t now_ms(void)
 {
     return clock_mono_ms(clock_real());
 }
 
-/* OK: it answers, or nobody asks it. */
+/* Return ALX_OK if the UFS is responsive or idle. */
 static enum alx_code check_silence(const struct entry *entry, struct alx_error *err)
 {
     uint64_t opening_ms = atomic_load(&entry->opening_ms);
@@ -230,8 +230,8 @@ static enum alx_code check_silence(const struct entry *entry, struct alx_error *
                                 entry->uri, silent_ms / 1000);
 }
 
-/* Under mounts->lock, before a new call. */
-static enum alx_code admit(struct entry *entry, struct alx_error *err)
+/* Refuse a new call to an unresponsive UFS, except for a periodic probe. Under mounts->lock. */
+static enum alx_code admit_call(struct entry *entry, struct alx_error *err)
 {
     struct alx_error silent;
 
@@ -267,23 +267,23 @@ void ufs_mounts_end_wait(struct ufs_mounts *mounts, struct ufs_wait *wait)
     pthread_mutex_unlock(&mounts->waits_lock);
 }
 
-/* Does he need this UFS? Also one that is mounted below his path: he may want all there. */
+/* Return true if the waiter needs this UFS. Mounts below its path count, as it may be recursive. */
 static bool is_needed(const struct entry *entry, const struct ufs_wait *wait)
 {
     return wait->mount_id == entry->mount.mount_id || path_has_prefix(entry->path, wait->path);
 }
 
-/* Does somebody wait for it at the moment? */
-static bool is_asked(const struct entry *entry)
+/* Return true if a call to the UFS is in progress. */
+static bool has_pending_call(const struct entry *entry)
 {
     struct ufs *ufs = atomic_load(&entry->ufs);
 
     return atomic_load(&entry->opening_ms) != 0 || (ufs != NULL && ufs_is_asked(ufs));
 }
 
-/* He will soon take this master for dead, and not the UFS. */
-static bool is_impatient(const struct entry *entry, const struct ufs_wait *wait,
-                         struct alx_error *why)
+/* Return true if the client will soon time out and blame this master instead of the UFS. */
+static bool is_near_timeout(const struct entry *entry, const struct ufs_wait *wait,
+                            struct alx_error *why)
 {
     uint64_t waited_ms = clock_elapsed(now_ms(), wait->since_ms);
 
@@ -297,8 +297,8 @@ static bool is_impatient(const struct entry *entry, const struct ufs_wait *wait,
     return true;
 }
 
-/* Under mounts->lock. @silent: it answers nobody; ALX_OK: it does. */
-static void give_up(struct entry *entry, const struct alx_error *silent)
+/* Fail overdue waiters. @silent is ALX_OK if the UFS is responsive. Under mounts->lock. */
+static void fail_waiters(struct entry *entry, const struct alx_error *silent)
 {
     struct ufs_mounts *mounts = entry->owner;
     struct alx_error why;
@@ -307,20 +307,20 @@ static void give_up(struct entry *entry, const struct alx_error *silent)
     pthread_mutex_lock(&mounts->waits_lock);
     list_for_each (at, &mounts->waits) {
         struct ufs_wait *wait = container_of(at, struct ufs_wait, link);
-        bool in_vain = silent->code != ALX_OK &&
+        bool overdue = silent->code != ALX_OK &&
                        clock_elapsed(now_ms(), wait->since_ms) > mounts->options.silence_max_ms;
 
         if (!wait->given_up && is_needed(entry, wait) &&
-            (in_vain || is_impatient(entry, wait, &why))) {
+            (overdue || is_near_timeout(entry, wait, &why))) {
             wait->given_up = true;
-            wait->give_up(wait, in_vain ? silent : &why);
-            count += in_vain;
+            wait->give_up(wait, overdue ? silent : &why);
+            count += overdue;
         }
     }
     pthread_mutex_unlock(&mounts->waits_lock);
     if (count > 0) {
         entry->probe_ms = now_ms() + PROBE_MS;
-        LOG_WARN("event=ufs_silent calls=%u error=\"%s\" action=answer_without_it", count,
+        LOG_WARN("event=ufs_silent calls=%u error=\"%s\" action=fail_waiting_calls", count,
                  log_text(silent->message));
     }
 }
@@ -335,8 +335,8 @@ void ufs_mounts_end_silence(struct ufs_mounts *mounts)
         struct alx_error silent = {.code = ALX_OK};
 
         (void)!check_silence(slot.value, &silent);
-        if (silent.code != ALX_OK || is_asked(slot.value)) {
-            give_up(slot.value, &silent);
+        if (silent.code != ALX_OK || has_pending_call(slot.value)) {
+            fail_waiters(slot.value, &silent);
         }
     }
     pthread_mutex_unlock(&mounts->lock);
@@ -350,7 +350,7 @@ enum alx_code ufs_mounts_get(struct ufs_mounts *mounts, int64_t mount_id,
     pthread_mutex_lock(&mounts->lock);
     enum alx_code code = table_find(mounts, mount_id, &entry, err);
     if (code == ALX_OK) {
-        code = admit(entry, err);
+        code = admit_call(entry, err);
     }
     if (code == ALX_OK) {
         *out_mount = ufs_mount_ref(&entry->mount);
@@ -402,7 +402,7 @@ struct narrowest {
     enum ufs_access access;
 };
 
-static void narrow(void *context, const char *space, const char *key, const char *value)
+static void restrict_access(void *context, const char *space, const char *key, const char *value)
 {
     struct narrowest *narrowest = context;
     enum ufs_access access = strcmp(value, "NO_ACCESS") == 0   ? UFS_NO_ACCESS
@@ -420,16 +420,16 @@ static enum ufs_access access_of(struct ufs_mounts *mounts, const char *uri)
     struct narrowest narrowest = {.uri = uri, .access = UFS_READ_WRITE};
 
     namespace_rdlock(mounts->ns);
-    namespace_keys(mounts->ns, UFS_MODE_SPACE, narrow, &narrowest);
+    namespace_keys(mounts->ns, UFS_MODE_SPACE, restrict_access, &narrowest);
     namespace_rdunlock(mounts->ns);
     return narrowest.access;
 }
 
 /* --- Opening --- */
 
-#define PAGE 64u /* inodes looked at under one lock */
+#define PAGE 64u /* inodes read per lock hold */
 
-/* Does the namespace know something that lies in this UFS? */
+/* Return true if the namespace has a persisted inode in this UFS. */
 static bool has_persisted(const struct entry *entry)
 {
     char after[LIMIT_NAME_BYTES + 1] = "";
@@ -469,8 +469,8 @@ enum alx_code ufs_mounts_look_inside(struct ufs *ufs, bool *out_any, struct alx_
     return ufs_list(ufs, "/", note_any, out_any, err);
 }
 
-/* A share that was not mounted again with the machine is an empty directory. Other stores say themselves
- * that they are not there. */
+/* Detect a share that was not remounted after a reboot: it looks like an empty directory. Other UFS
+ * types report their absence themselves. */
 static enum alx_code check_not_empty(const struct entry *entry, struct ufs *ufs,
                                      struct alx_error *err)
 {
@@ -506,7 +506,7 @@ static enum alx_code open_entry(struct entry *entry, struct alx_error *err)
     atomic_store(&entry->ufs, ufs);
     atomic_store(&entry->opening_ms, 0);
 
-    if (code == ALX_NOT_FOUND) { /* which would say that a file is absent */
+    if (code == ALX_NOT_FOUND) { /* callers would read it as a missing file */
         return alx_fail_posix(err, ALX_UNAVAILABLE, ALX_ERRNO_UFS,
                               "the under file system %.300s is not there", entry->uri);
     }

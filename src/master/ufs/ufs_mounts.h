@@ -1,5 +1,5 @@
-/* The UFSs behind the mounts: a handle and a thread pool each, so that one that does not answer
- * holds up no other. Thread: any. */
+/* The UFSs behind the mounts. Each has its own handle and thread pool, so one that hangs does not
+ * block the others. Thread: any. */
 #ifndef ALX_MASTER_UFS_MOUNTS_H
 #define ALX_MASTER_UFS_MOUNTS_H
 
@@ -11,19 +11,18 @@
 
 struct ufs_mounts;
 
-/* Counted. What it is never changes: after an update of the mount there is a new one. */
+/* Reference counted. Updating a mount creates a new instance. */
 struct ufs_mount {
     int64_t mount_id;
     const char *uri;
     bool read_only;
-    struct pool *pool; /* of its own */
-    /* How many more threads of the pool may be kept waiting for something else than the UFS. Whoever wants to
-     * takes one, waits if it was more than 0, and gives it back in any case. */
+    struct pool *pool; /* owned */
+    /* How many more pool threads may block on something other than the UFS. A thread decrements it,
+     * blocks only if it was positive, and always increments it again. */
     _Atomic int spare_threads;
-    /* Of master/sync/ufs_sync_covers.c: */
+    /* Used by master/sync/ufs_sync_covers.c. */
     pthread_mutex_t covers_lock;
-    int64_t
-        covered_ms; /* under it: when a mount over what is in use was seen; 0: that is settled */
+    int64_t covered_ms; /* under covers_lock: when an overmount was seen; 0: none pending */
     _Atomic bool covers_looked_at;
 };
 
@@ -32,45 +31,47 @@ enum ufs_access { UFS_READ_WRITE, UFS_READ_ONLY, UFS_NO_ACCESS };
 struct ufs_mounts_options {
     struct namespace *ns;       /* borrowed */
     unsigned threads_per_mount; /* at most */
-    uint64_t silence_max_ms;    /* a UFS that answers nobody for longer is given up for now */
+    uint64_t silence_max_ms;    /* a UFS that is unresponsive for longer counts as unavailable */
 };
 ALX_MUST_USE enum alx_code ufs_mounts_new(const struct ufs_mounts_options *options,
                                           struct ufs_mounts **out_mounts, struct alx_error *err);
 /* Waits for the pools. */
 void ufs_mounts_free(struct ufs_mounts *mounts);
 
-/* A mount of the mount table. NOT_FOUND: it is not there (any more). UNAVAILABLE: its UFS answers nobody;
- * now and then one caller may try nevertheless. Takes the namespace's read lock. */
+/* Get a reference to a mount. Takes the namespace's read lock.
+ * NOT_FOUND    no such mount
+ * UNAVAILABLE  its UFS is unresponsive; an occasional caller is let through as a probe */
 ALX_MUST_USE enum alx_code ufs_mounts_get(struct ufs_mounts *mounts, int64_t mount_id,
                                           struct ufs_mount **out_mount, struct alx_error *err);
 struct ufs_mount *ufs_mount_ref(struct ufs_mount *mount);
 void ufs_mount_unref(struct ufs_mount *mount); /* NULL is a no-op */
 
-/* Its UFS, opened when first used: may block, call it from the mount's pool. The handle lives as
- * long as the mount is referenced. UNAVAILABLE: its root is not there, or is a local directory that is
- * empty at the first use though the namespace knows what was in it. FAILED_PRECONDITION: an
- * administrator has cut access off (`fsadmin ufs --mode`); @write asks for more than reading. */
+/* Return the mount's UFS, opening it on first use. May block: call it from the mount's pool. The
+ * handle is valid while the mount is referenced. @write requests write access.
+ * UNAVAILABLE          the root is missing, or is a local directory that is empty on first
+ *                      use although the namespace has files in it
+ * FAILED_PRECONDITION  an administrator has restricted access (`fsadmin ufs --mode`) */
 ALX_MUST_USE enum alx_code ufs_mount_open(struct ufs_mount *mount, bool write, struct ufs **out_ufs,
                                           struct alx_error *err);
-/* Each mount whose UFS is open. Under a lock: @visit must not block, nor call anything of here but ufs_mount_ref() and
- * ufs_mount_unref(). */
+/* Visit each mount whose UFS is open. @visit runs under a lock: it must not block, and may call
+ * only ufs_mount_ref() and ufs_mount_unref() of this module. */
 void ufs_mounts_visit_open(struct ufs_mounts *mounts,
                            void (*visit)(void *context, struct ufs_mount *mount, struct ufs *ufs),
                            void *context);
-/* An administrator says that this is the store, though it may be empty. */
+/* Accept the UFS even if it is empty, on an administrator's request. */
 void ufs_mount_allow_empty(struct ufs_mount *mount);
-/* Is there anything in the root? May block. */
+/* Check whether the UFS root has any entry. May block. */
 ALX_MUST_USE enum alx_code ufs_mounts_look_inside(struct ufs *ufs, bool *out_any,
                                                   struct alx_error *err);
 
-/* Somebody waits for the UFS of a path, or behind others who do. Its calls cannot be ended, only he can be
- * answered. Embedded. */
+/* A request that waits for the UFS of a path, directly or in a queue. UFS calls cannot be
+ * cancelled, but the request can be failed. Embedded in the caller's struct. */
 struct ufs_wait {
     /* Set by the caller. */
     const char *path;     /* in the namespace; borrowed until the end */
-    uint64_t patience_ms; /* he wants to hear by then why there is no answer; 0: he waits */
-    /* The UFS has not answered him in time, or answers nobody, as @why says. At most once, under a lock: it
-     * must not block. */
+    uint64_t patience_ms; /* time after which the client wants an error; 0: no limit */
+    /* Called if the UFS is too slow or unresponsive, as @why explains. Runs at most once, under a
+     * lock, and must not block. */
     void (*give_up)(struct ufs_wait *wait, const struct alx_error *why);
     /* Private. */
     struct list_node link;
@@ -80,20 +81,20 @@ struct ufs_wait {
 };
 /* Takes the namespace's read lock. */
 void ufs_mounts_wait(struct ufs_mounts *mounts, struct ufs_wait *wait);
-/* Also with that lock held. */
+/* May be called with the namespace lock held. */
 void ufs_mounts_end_wait(struct ufs_mounts *mounts, struct ufs_wait *wait);
-/* Have those give up who wait for a silent UFS, or for any for too long; called now and then. */
+/* Fail requests whose UFS is unresponsive or that have waited too long. Call periodically. */
 void ufs_mounts_end_silence(struct ufs_mounts *mounts);
 
-/* The mount was updated or removed: the next use opens anew. */
+/* Drop an updated or removed mount. The next use reopens it. */
 void ufs_mounts_drop(struct ufs_mounts *mounts, int64_t mount_id);
-/* Close what is no longer used; called now and then, from no pool of a mount. */
+/* Close unused mounts. Call periodically, never from a mount's pool. */
 void ufs_mounts_reap(struct ufs_mounts *mounts);
 
-/* What an administrator allows to be done with a UFS (`fsadmin ufs --mode`) is a shared key of the
- * namespace: space UFS_MODE_SPACE, key the root URI, value as below; absent: READ_WRITE. */
+/* The access mode of a UFS (`fsadmin ufs --mode`) is a shared namespace key in this space. The key
+ * is the root URI, the value NO_ACCESS or READ_ONLY. The default is READ_WRITE. */
 #define UFS_MODE_SPACE "ufsmode"
-/* Is something mounted whose UFS lies under @root_uri? */
+/* Return true if any mount's UFS lies under @root_uri. */
 bool ufs_mounts_any_under(struct ufs_mounts *mounts, const char *root_uri);
 
 #endif

@@ -5,20 +5,20 @@
 
 #include "common/base/cond.h"
 
-/* Shared by the asker and the jobs: whoever ends last frees it. */
+/* Shared by the caller and the jobs. The last to finish frees it. */
 struct survey {
     pthread_mutex_t lock;
     pthread_cond_t answered;
     unsigned refs, missing;
 };
 
-struct look_job {
+struct probe_job {
     struct pool_job job;
     struct survey *survey;
     struct ufs_mount *mount;
     struct ufs_condition found;
-    bool look;
-    bool abandoned; /* the asker has gone: free it */
+    bool probe;
+    bool abandoned; /* the caller has gone, so the job frees itself */
     bool done;
 };
 
@@ -34,7 +34,7 @@ static void unref_locked(struct survey *survey)
     }
 }
 
-static enum alx_code look(struct look_job *job, struct alx_error *err)
+static enum alx_code probe(struct probe_job *job, struct alx_error *err)
 {
     struct ufs_condition *found = &job->found;
     struct ufs *ufs;
@@ -48,16 +48,16 @@ static enum alx_code look(struct look_job *job, struct alx_error *err)
         found->total_bytes = found->used_bytes = -1;
         return code;
     }
-    return job->look ? ufs_check(ufs, err) : ALX_OK;
+    return job->probe ? ufs_check(ufs, err) : ALX_OK;
 }
 
-static void run(struct pool_job *base)
+static void run_probe(struct pool_job *base)
 {
-    struct look_job *job = container_of(base, struct look_job, job);
+    struct probe_job *job = container_of(base, struct probe_job, job);
     struct survey *survey = job->survey;
 
-    if (look(job, &job->found.error) == ALX_OK) {
-        alx_error_clear(&job->found.error); /* of an attempt that another one has made good */
+    if (probe(job, &job->found.error) == ALX_OK) {
+        alx_error_clear(&job->found.error); /* left by an attempt that was retried */
     }
     ufs_mount_unref(job->mount);
     pthread_mutex_lock(&survey->lock);
@@ -70,19 +70,19 @@ static void run(struct pool_job *base)
     unref_locked(survey);
 }
 
-/* NULL: @condition says why nobody is asked. */
-static struct look_job *ask(struct ufs_mounts *mounts, struct survey *survey, bool look_inside,
-                            struct ufs_condition *condition)
+/* Submit a probe. Returns NULL on failure, with the error in @condition. */
+static struct probe_job *submit_probe(struct ufs_mounts *mounts, struct survey *survey,
+                                      bool look_inside, struct ufs_condition *condition)
 {
-    struct look_job *job = calloc(1, sizeof(*job));
+    struct probe_job *job = calloc(1, sizeof(*job));
 
     if (job == NULL) {
         (void)alx_fail(&condition->error, ALX_RESOURCE_EXHAUSTED, "out of memory");
         return NULL;
     }
-    job->job.run = run;
+    job->job.run = run_probe;
     job->survey = survey;
-    job->look = look_inside;
+    job->probe = look_inside;
     job->found = *condition;
     if (ufs_mounts_get(mounts, condition->mount_id, &job->mount, &condition->error) != ALX_OK) {
         free(job);
@@ -103,8 +103,8 @@ static struct look_job *ask(struct ufs_mounts *mounts, struct survey *survey, bo
     return job;
 }
 
-/* Takes the answer, and gives the job up when there is none yet. */
-static void take(struct look_job *job, struct ufs_condition *out)
+/* Collect the result, or abandon the job if it has not finished. */
+static void collect_probe(struct probe_job *job, struct ufs_condition *out)
 {
     pthread_mutex_lock(&job->survey->lock);
     bool done = job->done;
@@ -125,7 +125,7 @@ void ufs_survey(struct ufs_mounts *mounts, bool look_inside, uint32_t wait_ms,
                 struct ufs_condition *conditions, size_t count)
 {
     struct survey *survey = calloc(1, sizeof(*survey));
-    struct look_job **jobs = calloc(count + 1, sizeof(struct look_job *));
+    struct probe_job **jobs = calloc(count + 1, sizeof(struct probe_job *));
     uint64_t deadline_ns = cond_deadline_ns(wait_ms);
 
     for (size_t i = 0; i < count; i++) {
@@ -144,7 +144,7 @@ void ufs_survey(struct ufs_mounts *mounts, bool look_inside, uint32_t wait_ms,
     pthread_cond_init(&survey->answered, NULL);
     survey->refs = 1;
     for (size_t i = 0; i < count; i++) {
-        jobs[i] = ask(mounts, survey, look_inside, &conditions[i]);
+        jobs[i] = submit_probe(mounts, survey, look_inside, &conditions[i]);
     }
     pthread_mutex_lock(&survey->lock);
     while (survey->missing > 0 && cond_wait_until(&survey->answered, &survey->lock, deadline_ns)) {
@@ -152,7 +152,7 @@ void ufs_survey(struct ufs_mounts *mounts, bool look_inside, uint32_t wait_ms,
     pthread_mutex_unlock(&survey->lock);
     for (size_t i = 0; i < count; i++) {
         if (jobs[i] != NULL) {
-            take(jobs[i], &conditions[i]);
+            collect_probe(jobs[i], &conditions[i]);
         }
     }
     free(jobs);
