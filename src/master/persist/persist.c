@@ -1,6 +1,6 @@
-/* A thread goes through the files that wait in the namespace, begins an attempt (persist_attempt.h) for
- * each whose turn it is, and remembers those that failed. The attempts of one mount are bounded, so that
- * a UFS that stands still keeps no other mount's files from being persisted. */
+/* The scheduler thread scans the TO_BE_PERSISTED files, starts an attempt (persist_attempt.h) for
+ * each that is due, and tracks failures. Attempts are limited per mount, so a hung UFS does not
+ * block other mounts. */
 #include "master/persist/persist.h"
 
 #include <inttypes.h>
@@ -20,29 +20,29 @@
 #include "master/persist/persist_attempt.h"
 #include "master/persist/worker_channels.h"
 
-#define RUNNING_MAX 256u /* attempts at once */
+#define RUNNING_MAX 256u /* concurrent attempts */
 #define RUNNING_PER_MOUNT_MAX 128u
-#define BUSY_MAX 256u       /* files of busy mounts that a scan passes over */
+#define BUSY_MAX 256u       /* files of busy mounts that a scan skips */
 #define SCAN_BATCH 1024u    /* ids read under one lock */
-#define SCAN_IDS_MAX 16384u /* looked at before other things have their turn */
-#define SCAN_SPACING_MS 20u /* between two scans, however often it is kicked */
+#define SCAN_IDS_MAX 16384u /* ids per scan */
+#define SCAN_SPACING_MS 20u /* minimum time between scans */
 #define FORGET_MS 60000u    /* see forget_gone() */
-#define REFUSALS 3u         /* in a row; each attempt asks another worker, if there is one */
-#define WRITING_MS 60000u   /* stores that are away have been given up by then */
-#define REASONS_MAX 10000u  /* failures of which the text is kept */
+#define REFUSALS 3u         /* consecutive; each attempt uses another worker if possible */
+#define WRITING_MS 60000u   /* an unavailable UFS has timed out by then */
+#define REASONS_MAX 10000u  /* maximum stored failure messages */
 #define EXPEDITED_ATTEMPTS 5u
 #define EXPEDITED_DELAY_MS 400u
 
-/* A file whose attempt runs, or failed and waits to be tried again. */
+/* A file with a running attempt or a pending retry. */
 struct task {
     uint64_t file_id;
     int64_t mount_id; /* of the last failure */
     bool running;
     uint64_t retry_ms; /* monotonic */
-    uint64_t delay_ms; /* the last one; 0: never failed */
-    uint64_t began_ms; /* the last attempt */
+    uint64_t delay_ms; /* last backoff; 0: never failed */
+    uint64_t began_ms; /* start of the last attempt */
     unsigned failures;
-    unsigned refusals; /* the last ones, in a row */
+    unsigned refusals; /* consecutive non-transient failures */
     bool expedited;    /* see persist_expedite() */
     unsigned expedited_failures;
     enum alx_code code; /* of the last failure; OK: none */
@@ -67,14 +67,14 @@ struct persist {
     struct map tasks; /* file id -> struct task */
     struct list_node running;
     unsigned running_count;
-    unsigned reasons_count; /* tasks that have one */
+    unsigned reasons_count; /* tasks with a stored reason */
     bool kicked, stopping;
-    bool starved; /* the last scan stopped since too many run */
+    bool starved; /* the last scan stopped at a limit */
     struct alx_error root_error;
-    /* The scheduler's. */
+    /* Private to the scheduler. */
     uint64_t file_cursor, directory_cursor;
     struct metric *succeeded, *failed, *cancelled, *bytes, *files, *persisted;
-    _Atomic uint64_t first_container; /* of the inodes made since this master leads */
+    _Atomic uint64_t first_container; /* of the inodes created in this term */
 };
 
 static uint64_t now_ms(const struct persist *persist)
@@ -196,7 +196,7 @@ static void attempt_done(struct persist_attempt *attempt, enum persist_outcome o
         log_failure(attempt, delay_ms, failures);
     }
     run_free(run);
-    /* Nothing after this: who waits for the count in persist_stop() frees all. */
+    /* Must come last: persist_stop() waits for this count, and then everything is freed. */
     pthread_mutex_lock(&persist->lock);
     ALX_ASSERT(persist->running_count > 0);
     persist->running_count--;
@@ -204,9 +204,10 @@ static void attempt_done(struct persist_attempt *attempt, enum persist_outcome o
     pthread_mutex_unlock(&persist->lock);
 }
 
-/* --- The beginning of an attempt; on the scheduler --- */
+/* --- Starting an attempt; scheduler thread --- */
 
-/* Under the lock. Too many of its mount run, or one of an older content of the file. */
+/* Return true if the mount is at its limit or an older version is being persisted. Under the
+ * lock. */
 static bool is_busy(const struct persist *persist, const struct persist_attempt *wanted)
 {
     unsigned count = 0;
@@ -223,7 +224,7 @@ static bool is_busy(const struct persist *persist, const struct persist_attempt 
     return count >= RUNNING_PER_MOUNT_MAX;
 }
 
-/* Under the lock. One whose attempt does not begin is forgotten later. */
+/* Find or create a task. forget_gone() frees it if no attempt starts. Under the lock. */
 static struct task *task_get(struct persist *persist, uint64_t file_id)
 {
     struct task *task = map_get(&persist->tasks, file_id);
@@ -241,8 +242,8 @@ static struct task *task_get(struct persist *persist, uint64_t file_id)
     return task;
 }
 
-/* The attempt runs from here on: its end takes it out again. False: not now, others run. */
-static bool enlist(struct run *run)
+/* Register the attempt as running until attempt_done(). Returns false if it must wait. */
+static bool register_run(struct run *run)
 {
     struct persist *persist = run->owner;
     struct task *task = NULL;
@@ -267,8 +268,8 @@ static bool enlist(struct run *run)
     return task != NULL;
 }
 
-/* False: its mount is busy, or memory is short; the next scan has another chance. */
-static bool begin(struct persist *persist, uint64_t file_id)
+/* Start an attempt. Returns false if the mount is busy or memory is short; a later scan retries. */
+static bool start_attempt(struct persist *persist, uint64_t file_id)
 {
     struct run *run = calloc(1, sizeof(*run));
 
@@ -281,9 +282,9 @@ static bool begin(struct persist *persist, uint64_t file_id)
     run->attempt.file_id = file_id;
     run->attempt.done = attempt_done;
     enum alx_code code = persist_attempt_init(&run->attempt);
-    if (code != ALX_OK || !enlist(run)) {
+    if (code != ALX_OK || !register_run(run)) {
         run_free(run);
-        return code == ALX_FAILED_PRECONDITION; /* it does not wait */
+        return code == ALX_FAILED_PRECONDITION; /* nothing to persist */
     }
     if (persist_attempt_start(&run->attempt, run->worker_choice) != ALX_OK) {
         attempt_done(&run->attempt, PERSIST_FAILED);
@@ -293,25 +294,24 @@ static bool begin(struct persist *persist, uint64_t file_id)
 
 /* --- The scheduler --- */
 
-enum turn { TURN_BEGIN, TURN_SKIP, TURN_FULL };
+enum action { ACTION_BEGIN, ACTION_SKIP, ACTION_FULL };
 
-static enum turn turn_of(struct persist *persist, uint64_t file_id, uint64_t now)
+static enum action next_action(struct persist *persist, uint64_t file_id, uint64_t now)
 {
-    enum turn turn = TURN_BEGIN;
+    enum action action = ACTION_BEGIN;
 
     pthread_mutex_lock(&persist->lock);
     const struct task *task = map_get(&persist->tasks, file_id);
     if (persist->running_count >= RUNNING_MAX || persist->stopping) {
-        turn = TURN_FULL;
+        action = ACTION_FULL;
     } else if (task != NULL && (task->running || task->retry_ms > now)) {
-        turn = TURN_SKIP;
+        action = ACTION_SKIP;
     }
     pthread_mutex_unlock(&persist->lock);
-    return turn;
+    return action;
 }
 
-/* Files that were deleted while they waited are in no set any more, so no scan meets them: a task
- * that has been due for long was not met. */
+/* Free the tasks of deleted files. Scans no longer visit them, so they are long overdue. */
 static void forget_gone(struct persist *persist)
 {
     struct task *gone[64];
@@ -339,16 +339,16 @@ static void forget_gone(struct persist *persist)
     pthread_mutex_unlock(&persist->lock);
 }
 
-/* Attempts whose file was removed or replaced would hold their places for as long as their workers
- * write; and whose master does not lead any more cannot end well. */
-static void give_up_obsolete(struct persist *persist, bool leads)
+/* Cancel attempts whose file was removed or replaced, since they would hold their slots until the
+ * worker finishes. Cancel all if this master is no longer the leader. */
+static void cancel_obsolete(struct persist *persist, bool leads)
 {
     struct persist_identity *files = calloc(RUNNING_MAX, sizeof(*files));
     size_t count = 0;
 
     pthread_mutex_lock(&persist->lock);
     list_for_each (node, &persist->running) {
-        if (files != NULL) { /* else the next time has another chance */
+        if (files != NULL) { /* otherwise retry on the next scan */
             files[count++] = container_of(node, struct run, link)->attempt.identity;
         }
     }
@@ -370,8 +370,7 @@ static void give_up_obsolete(struct persist *persist, bool leads)
     free(files);
 }
 
-/* Returns whether it stopped since too many run. Goes on where the last one stopped, so that every file has its turn: to the last id, then from the
- * first to where it began. */
+/* Scan @set round-robin from @cursor, so that no file starves. Returns true if it hit a limit. */
 static bool scan(struct persist *persist, enum namespace_set set, uint64_t *cursor)
 {
     uint64_t ids[SCAN_BATCH], now = now_ms(persist), began_at = *cursor;
@@ -383,14 +382,14 @@ static bool scan(struct persist *persist, enum namespace_set set, uint64_t *curs
         size_t count = namespace_set_ids(persist->master->ns, set, *cursor, ids, SCAN_BATCH);
         namespace_rdunlock(persist->master->ns);
         for (size_t i = 0; i < count && !full && !whole; i++) {
-            enum turn turn = turn_of(persist, ids[i], now);
+            enum action action = next_action(persist, ids[i], now);
 
             whole = from_first && began_at != 0 && ids[i] > began_at;
-            full = turn == TURN_FULL || seen == SCAN_IDS_MAX || busy == BUSY_MAX;
+            full = action == ACTION_FULL || seen == SCAN_IDS_MAX || busy == BUSY_MAX;
             if (full || whole) {
                 break;
             }
-            busy += turn == TURN_BEGIN && !begin(persist, ids[i]);
+            busy += action == ACTION_BEGIN && !start_attempt(persist, ids[i]);
             *cursor = ids[i];
             seen++;
         }
@@ -405,7 +404,7 @@ static bool scan(struct persist *persist, enum namespace_set set, uint64_t *curs
 
 static void scan_all(struct persist *persist)
 {
-    /* Directories are quick, and files need theirs. */
+    /* Directories first: they are quick, and files depend on them. */
     bool full = scan(persist, NAMESPACE_DIRECTORIES_TO_BE_PERSISTED, &persist->directory_cursor);
 
     full |= scan(persist, NAMESPACE_TO_BE_PERSISTED, &persist->file_cursor);
@@ -414,8 +413,8 @@ static void scan_all(struct persist *persist)
     pthread_mutex_unlock(&persist->lock);
 }
 
-/* False: stopping. */
-static bool wait_for_turn(struct persist *persist, uint64_t interval_ms)
+/* Wait until the next scan is due. Returns false when stopping. */
+static bool wait_for_scan(struct persist *persist, uint64_t interval_ms)
 {
     uint64_t end_ns = cond_deadline_ns(SCAN_SPACING_MS);
     bool go_on;
@@ -441,11 +440,11 @@ static void *schedule(void *context)
     uint64_t swept_ms = now_ms(persist);
 
     (void)pthread_setname_np(pthread_self(), "persist");
-    while (wait_for_turn(
+    while (wait_for_scan(
         persist, (uint64_t)conf_ms(conf, CONF_ALLUXIO_MASTER_PERSISTENCE_SCHEDULER_INTERVAL))) {
         bool leads = journal_phase(persist->master->journal) == JOURNAL_LEADER;
 
-        give_up_obsolete(persist, leads);
+        cancel_obsolete(persist, leads);
         if (leads) {
             scan_all(persist);
         }
@@ -458,7 +457,7 @@ static void *schedule(void *context)
     return NULL;
 }
 
-/* --- Life --- */
+/* --- Lifecycle --- */
 
 enum alx_code persist_new(struct master *master, struct persist **out_persist,
                           struct alx_error *err)
@@ -498,7 +497,7 @@ void persist_lead(struct persist *persist)
 
 enum persist_stage persist_stage(const struct persist *persist, const struct inode_view *inode)
 {
-    /* A directory is made there with the first file below it, whatever it is itself. */
+    /* A directory is created in the UFS with the first file below it, whatever its own state. */
     if (inode->persistence != INODE_TO_BE_PERSISTED &&
         !(inode->directory && inode->persistence == INODE_NOT_PERSISTED)) {
         return PERSIST_NOT_BEGUN;
@@ -606,7 +605,7 @@ enum persist_trouble persist_get_trouble(struct persist *persist, uint64_t file_
     return trouble;
 }
 
-/* Not what a worker or a store that is away causes, nor a file that has changed meanwhile. */
+/* Return false for errors caused by an unavailable worker or UFS, or by a changed file. */
 static bool is_refusal(enum alx_code code)
 {
     return code != ALX_UNAVAILABLE && code != ALX_DEADLINE_EXCEEDED && code != ALX_ABORTED &&
@@ -618,7 +617,7 @@ struct refused {
     int64_t mount_id;
 };
 
-/* Returns how many: at most REASONS_MAX. */
+/* Collect at most REASONS_MAX refused tasks and return their number. */
 static size_t list_refused(struct persist *persist, struct refused *out)
 {
     struct map_slot slot;
@@ -637,7 +636,7 @@ static size_t list_refused(struct persist *persist, struct refused *out)
     return count;
 }
 
-/* A task outlives its file: see forget_gone(). */
+/* Check the namespace, because a task can outlast its file; see forget_gone(). */
 static bool still_waits(struct namespace *ns, uint64_t file_id)
 {
     struct memory_read read = {0};
@@ -655,10 +654,10 @@ void persist_visit_refusals(struct persist *persist, persist_refusal_fn visit, v
 {
     struct refused *all = persist == NULL ? NULL : malloc(REASONS_MAX * sizeof(*all));
     size_t count = all == NULL ? 0 : list_refused(persist, all);
-    const struct refused *told = NULL;
+    const struct refused *reported = NULL;
 
     for (size_t i = 0; i < count; i++) {
-        if ((told != NULL && told->mount_id == all[i].mount_id) ||
+        if ((reported != NULL && reported->mount_id == all[i].mount_id) ||
             !still_waits(persist->master->ns, all[i].file_id)) {
             continue;
         }
@@ -667,7 +666,7 @@ void persist_visit_refusals(struct persist *persist, persist_refusal_fn visit, v
         if (task != NULL && task->code != ALX_OK) {
             visit(context, task->mount_id,
                   task->reason != NULL ? task->reason : alx_code_name((int)task->code));
-            told = &all[i];
+            reported = &all[i];
         }
         pthread_mutex_unlock(&persist->lock);
     }
@@ -681,7 +680,7 @@ void persist_stop(struct persist *persist)
     }
     pthread_mutex_lock(&persist->lock);
     bool again = persist->stopping;
-    persist->stopping = true; /* none is enlisted from now on */
+    persist->stopping = true; /* no attempt starts after this */
     list_for_each (node, &persist->running) {
         persist_attempt_cancel(&container_of(node, struct run, link)->attempt);
     }

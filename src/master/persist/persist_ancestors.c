@@ -71,7 +71,7 @@ static bool note_unpersisted(void *context, const struct inode_view *directory)
     return true;
 }
 
-/* Also the deepest existing one, when @path itself is missing; @itself: @path is one. */
+/* Considers the deepest existing directory if @path is missing, and @path too if @itself. */
 static void find_unpersisted(struct master *master, const char *path, bool itself,
                              struct unpersisted *out)
 {
@@ -125,7 +125,7 @@ static enum alx_code persist_directories(struct master *master, struct ufs *ufs,
     if (first == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
-    /* One after the other from the top: a crash between leaves only what a later sync finds too. */
+    /* Go top down, so that a crash leaves only what a later sync can load. */
     for (unsigned i = 0; code == ALX_OK && i <= path_depth(path); i++) {
         char fingerprint[FINGERPRINT_BYTES];
 
@@ -138,8 +138,7 @@ static enum alx_code persist_directories(struct master *master, struct ufs *ufs,
                                             .mode = (int32_t)first->mode,
                                             .mtime_ns = UFS_TIME_LEAVE};
         struct ufs_status status;
-        struct alx_error
-            ignored; /* then it may be there, and others may have put something in it */
+        struct alx_error ignored; /* then assume that it exists and has external entries */
 
         delegations_note_new(master->delegations, first->id,
                              ufs_stat(ufs, first->ufs_path, &status, &ignored) == ALX_NOT_FOUND);
@@ -148,8 +147,8 @@ static enum alx_code persist_directories(struct master *master, struct ufs *ufs,
         if (code == ALX_OK) {
             code = mark_persisted(master, first, fingerprint, err);
         }
-        /* Who removes it from the namespace alone takes no turn of ufs_guard.h. Failing to
-         * delete it, a comparison finds it, as if somebody else had made it. */
+        /* A namespace-only delete takes no path lock, so undo the mkdir. If that fails, a sync
+         * loads the directory as an external change. */
         if (code == ALX_ABORTED || code == ALX_NOT_FOUND) {
             (void)!ufs_delete(ufs, first->ufs_path, UFS_DIRECTORY, err);
             alx_error_clear(err);

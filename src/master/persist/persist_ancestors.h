@@ -6,8 +6,8 @@
 #include "common/ufs/ufs.h"
 #include "master/parts.h"
 
-/* Make the directories above @path that are in the namespace but not yet PERSISTED, within the
- * mount whose UFS is @ufs, and mark them. Waits for UFS and journal. */
+/* Create the unpersisted ancestors of @path in @ufs, within its mount, and mark them PERSISTED.
+ * Blocks on the UFS and the journal. */
 ALX_MUST_USE enum alx_code persist_ancestors(struct master *master, struct ufs *ufs,
                                              const char *path, struct alx_error *err);
 
@@ -15,14 +15,14 @@ ALX_MUST_USE enum alx_code persist_ancestors(struct master *master, struct ufs *
 ALX_MUST_USE enum alx_code persist_with_ancestors(struct master *master, struct ufs *ufs,
                                                   const char *path, struct alx_error *err);
 
-/* One directory into the UFS, with its attributes; *out_fingerprint (FINGERPRINT_BYTES) as it is
- * there. */
+/* Create one directory in the UFS. @out_fingerprint (FINGERPRINT_BYTES) receives its
+ * fingerprint. */
 ALX_MUST_USE enum alx_code persist_directory(struct ufs *ufs, const char *ufs_uri,
                                              const char *ufs_path,
                                              const struct ufs_attributes *attributes,
                                              char *out_fingerprint, struct alx_error *err);
-/* The same for a symbolic link with the text @target. "": this UFS has no links, so that the namespace
- * alone has it. */
+/* The same for a symbolic link to @target. The fingerprint is "" if the UFS does not support links;
+ * the link then exists only in the namespace. */
 ALX_MUST_USE enum alx_code persist_link(struct ufs *ufs, const char *ufs_uri, const char *ufs_path,
                                         const char *target, const struct ufs_attributes *attributes,
                                         char *out_fingerprint, struct alx_error *err);

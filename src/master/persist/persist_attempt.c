@@ -1,11 +1,10 @@
-/* Happy path: look_up() copies what the worker must know of the file, choose_worker() picks the
- * one that holds most of it, prepare_place() makes the directories in the UFS, ask_worker() has the
- * file written where nobody sees it, put_in_place() publishes it and makes it PERSISTED.
+/* look_up() copies the file's metadata, choose_worker() picks the worker that holds most of it,
+ * prepare_place() creates the UFS directories, call_worker() has a hidden file written, and
+ * put_in_place() publishes it and marks it PERSISTED.
  *
- * The worker may take hours, and the file may be moved meanwhile. So at_place() runs
- * prepare_place() and settle() each in a turn of ufs_guard.h, at the paths of that moment. What a
- * failed attempt leaves in the UFS, the next one removes first. A symbolic link is put in its place at
- * once. */
+ * The worker may take hours, and the file may be renamed meanwhile. run_step_locked() therefore
+ * runs prepare_place() and conclude_attempt() under the path lock of the current paths. Each
+ * attempt first removes the leftovers of the previous one. A symbolic link is created directly. */
 #include "master/persist/persist_attempt.h"
 
 #include <inttypes.h>
@@ -31,16 +30,16 @@
 #define ARENA_BYTES (1u << 20)
 #define OPT_ATTRS_BYTES_MAX (1u << 20)
 
-/* --- Turns --- */
+/* --- Path locks --- */
 
-/* Go on with @run in the pool of the mount. */
-static enum alx_code go_on(struct persist_attempt *attempt, void (*run)(struct pool_job *job))
+/* Continue with @run in the mount's pool. */
+static enum alx_code submit_step(struct persist_attempt *attempt, void (*run)(struct pool_job *job))
 {
     attempt->job.run = run;
     return pool_submit(attempt->mount->pool, &attempt->job, &attempt->error);
 }
 
-static void leave_turn(struct persist_attempt *attempt)
+static void unlock_paths(struct persist_attempt *attempt)
 {
     if (attempt->changing) {
         attempt->changing = false;
@@ -51,8 +50,8 @@ static void leave_turn(struct persist_attempt *attempt)
 /* The attempt may be gone when this returns. */
 static void finish(struct persist_attempt *attempt, enum persist_outcome outcome)
 {
-    ALX_ASSERT(!attempt->asking); /* the worker's answer comes to this memory */
-    leave_turn(attempt);
+    ALX_ASSERT(!attempt->asking); /* the reply would be written to freed memory */
+    unlock_paths(attempt);
     attempt->done(attempt, outcome);
 }
 
@@ -67,7 +66,7 @@ static bool has_origin(const struct inode_view *file, uint64_t origin_id)
     return has;
 }
 
-/* The newer content that has taken the file's place. */
+/* Find the newer version that has replaced the file. */
 static bool find_newer(const struct namespace *ns, const struct persist_identity *identity,
                        struct inode_view *out)
 {
@@ -77,8 +76,8 @@ static bool find_newer(const struct namespace *ns, const struct persist_identity
            has_origin(out, identity->origin_id);
 }
 
-/* Both places move with the directories above them, and the file may move without its temporary
- * one. */
+/* Resolve the current paths. Both follow renames of their ancestors, and the file can be renamed
+ * without its temporary file. */
 static void find_places(const struct persist_attempt *attempt, struct persist_places *out)
 {
     struct namespace *ns = attempt->master->ns;
@@ -104,19 +103,19 @@ static void find_places(const struct persist_attempt *attempt, struct persist_pl
     }
 }
 
-static void at_place(struct persist_attempt *attempt);
+static void run_step_locked(struct persist_attempt *attempt);
 
-static void at_place_job(struct pool_job *job)
+static void run_step_job(struct pool_job *job)
 {
-    at_place(container_of(job, struct persist_attempt, job));
+    run_step_locked(container_of(job, struct persist_attempt, job));
 }
 
-static void turn_came(struct ufs_change *change)
+static void on_paths_locked(struct ufs_change *change)
 {
     struct persist_attempt *attempt = container_of(change, struct persist_attempt, change);
 
     attempt->changing = true;
-    if (go_on(attempt, at_place_job) != ALX_OK) {
+    if (submit_step(attempt, run_step_job) != ALX_OK) {
         finish(attempt, PERSIST_FAILED);
     }
 }
@@ -138,9 +137,9 @@ static bool is_rewritten(const struct persist_attempt *attempt)
     return now.newer && strcmp(now.file, attempt->places.file) == 0;
 }
 
-/* Run attempt->step once no other change touches the places, and they are still the right ones. On
- * the mount's pool. */
-static void at_place(struct persist_attempt *attempt)
+/* Run attempt->step under the path lock, relocking if the paths have changed. On the mount's
+ * pool. */
+static void run_step_locked(struct persist_attempt *attempt)
 {
     const struct persist_places *places = &attempt->places;
 
@@ -148,17 +147,17 @@ static void at_place(struct persist_attempt *attempt)
         attempt->step(attempt);
         return;
     }
-    leave_turn(attempt);
+    unlock_paths(attempt);
     find_places(attempt, &attempt->places);
     attempt->change = (struct ufs_change){
         .path = places->temporary[0] != '\0' ? places->temporary : attempt->path,
         .other = places->file[0] != '\0' ? places->file : NULL,
         .kind = UFS_CHANGE_TREE,
-        .turn = turn_came,
+        .turn = on_paths_locked,
     };
     if (ufs_guard_enter(attempt->master->guard, &attempt->change)) {
         attempt->changing = true;
-        at_place(attempt);
+        run_step_locked(attempt);
     }
 }
 
@@ -167,7 +166,7 @@ static const char *in_ufs(const struct persist_attempt *attempt, const char *pat
     return path + attempt->mount_path_bytes;
 }
 
-/* --- Last step: what the worker has written --- */
+/* --- Last step: publishing --- */
 
 static struct ufs_hidden hidden_at(const struct persist_attempt *attempt, const char *ufs_path)
 {
@@ -178,13 +177,14 @@ static struct ufs_hidden hidden_at(const struct persist_attempt *attempt, const 
                                .ticket = attempt->ticket};
 }
 
-/* The worker may still be writing, or have begun after its directory was moved and made anew. */
+/* Discard the hidden file at its original and current paths. The worker may still be writing, or
+ * may have started after the directory was renamed and recreated. */
 static void discard(struct persist_attempt *attempt, struct ufs *ufs)
 {
-    struct ufs_hidden told = hidden_at(attempt, attempt->temporary);
+    struct ufs_hidden original = hidden_at(attempt, attempt->temporary);
     const char *now = attempt->places.temporary;
 
-    ufs_discard(ufs, &told);
+    ufs_discard(ufs, &original);
     if (now[0] != '\0' && strcmp(in_ufs(attempt, now), attempt->temporary) != 0) {
         struct ufs_hidden moved = hidden_at(attempt, in_ufs(attempt, now));
 
@@ -192,10 +192,10 @@ static void discard(struct persist_attempt *attempt, struct ufs *ufs)
     }
 }
 
-/* Into the journal; @mark: with this it becomes PERSISTED, or a link that the UFS cannot have ("") waits
- * no more. */
-static enum alx_code note_fingerprint(struct persist_attempt *attempt, const char *fingerprint,
-                                      bool mark)
+/* Journal the fingerprint. With @mark, also set PERSISTED, or NOT_PERSISTED for a link that the UFS
+ * cannot store (fingerprint ""). */
+static enum alx_code journal_fingerprint(struct persist_attempt *attempt, const char *fingerprint,
+                                         bool mark)
 {
     Alluxd__Journal__Command command =
         journal_command(attempt->master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_ATTRIBUTES);
@@ -213,9 +213,9 @@ static enum alx_code note_fingerprint(struct persist_attempt *attempt, const cha
     return journal_change(attempt->master->journal, &command, &result, &attempt->error);
 }
 
-/* Since the worker was asked, owner, group, mode or times may have changed in the namespace; from
- * PERSISTED on, who changes them carries them to the UFS, but not before. Best effort, as there. */
-static void carry_changes(struct persist_attempt *attempt, struct ufs *ufs)
+/* Apply owner, group, mode and time changes made since the worker was called. SetAttribute updates
+ * the UFS only for PERSISTED files. Best effort. */
+static void apply_late_attributes(struct persist_attempt *attempt, struct ufs *ufs)
 {
     const char *ufs_path = in_ufs(attempt, attempt->places.file);
     struct ufs_attributes now;
@@ -250,11 +250,11 @@ static void carry_changes(struct persist_attempt *attempt, struct ufs *ufs)
         return;
     }
     fingerprint_make(&status, ufs_type_of_uri(attempt->mount->uri), fingerprint);
-    (void)note_fingerprint(attempt, fingerprint, false); /* else a comparison finds a change */
+    (void)journal_fingerprint(attempt, fingerprint, false); /* on failure a sync sees a change */
 }
 
-/* The new file, as it is in its place. When somebody else has written there since, the worker's word on
- * the content, if it could give one: so that it shows as a change later. */
+/* Fingerprint the published file. If it was modified externally since, use the worker's content
+ * hash, if any, so that a later sync detects the change. */
 static enum alx_code take_fingerprint(struct persist_attempt *attempt, struct ufs *ufs,
                                       char out[FINGERPRINT_BYTES])
 {
@@ -278,8 +278,8 @@ static enum alx_code take_fingerprint(struct persist_attempt *attempt, struct uf
     return code;
 }
 
-/* A worker that still writes for an earlier attempt may have begun the file anew. An upload is this
- * attempt's own. */
+/* Check the length: a worker still running an earlier attempt may have restarted the file. Uploads
+ * are private to an attempt. */
 static enum alx_code check_whole(struct persist_attempt *attempt, struct ufs *ufs)
 {
     struct ufs_status status;
@@ -294,7 +294,7 @@ static enum alx_code check_whole(struct persist_attempt *attempt, struct ufs *uf
                : code;
 }
 
-/* Another leader may have been quicker, while this one's under file system stood still. */
+/* Another leader may have persisted the file while this one was blocked on the UFS. */
 static bool is_persisted(const struct persist_attempt *attempt)
 {
     struct memory_read read = {0};
@@ -309,9 +309,9 @@ static bool is_persisted(const struct persist_attempt *attempt)
     return persisted || read.unread;
 }
 
-/* Bring the content to the path in the UFS; *out_fingerprint: of what is there then. */
-static enum alx_code bring(struct persist_attempt *attempt, struct ufs *ufs, const char *ufs_path,
-                           char out_fingerprint[FINGERPRINT_BYTES])
+/* Publish the file or link at @ufs_path and return its fingerprint. */
+static enum alx_code publish(struct persist_attempt *attempt, struct ufs *ufs, const char *ufs_path,
+                             char out_fingerprint[FINGERPRINT_BYTES])
 {
     const struct ufs_attributes attributes = {.owner = attempt->user,
                                               .group = attempt->group,
@@ -328,7 +328,7 @@ static enum alx_code bring(struct persist_attempt *attempt, struct ufs *ufs, con
     return code == ALX_OK ? take_fingerprint(attempt, ufs, out_fingerprint) : code;
 }
 
-/* In its turn: nothing else changes the path in the UFS. */
+/* Called with the path lock held. */
 static enum persist_outcome put_in_place(struct persist_attempt *attempt, struct ufs *ufs)
 {
     const char *ufs_path = in_ufs(attempt, attempt->places.file);
@@ -345,7 +345,7 @@ static enum persist_outcome put_in_place(struct persist_attempt *attempt, struct
         code = alx_fail(&attempt->error, ALX_UNAVAILABLE, "another master may lead");
     }
     if (code == ALX_OK) {
-        code = bring(attempt, ufs, ufs_path, fingerprint);
+        code = publish(attempt, ufs, ufs_path, fingerprint);
     }
     if (code != ALX_OK) {
         discard(attempt, ufs);
@@ -354,24 +354,24 @@ static enum persist_outcome put_in_place(struct persist_attempt *attempt, struct
     if (attempt->places.newer) {
         return PERSIST_DONE;
     }
-    code = note_fingerprint(attempt, fingerprint, true);
+    code = journal_fingerprint(attempt, fingerprint, true);
     if (code == ALX_NOT_FOUND || code == ALX_ABORTED) {
-        /* Who removes it from the namespace alone takes no turn here. Left there it would come back
-         * by the next comparison. But a newer content expects an older one there. */
+        /* A namespace-only delete takes no path lock. Remove the UFS file, or the next sync would
+         * bring it back. Keep it if a newer version expects an older one there. */
         if (!is_persisted(attempt) && !is_rewritten(attempt) &&
             ufs_delete(ufs, ufs_path, UFS_FILE, &err) != ALX_OK && err.code != ALX_NOT_FOUND) {
-            LOG_WARN("event=persisted_orphan path=%s reason=\"%s\" action=leave_it_in_the_ufs",
+            LOG_WARN("event=persisted_orphan path=%s reason=\"%s\" action=keep_in_ufs",
                      log_text(attempt->places.file), log_text(err.message));
         }
         return PERSIST_MOOT;
     }
     if (code == ALX_OK) {
-        carry_changes(attempt, ufs);
+        apply_late_attributes(attempt, ufs);
     }
     return code == ALX_OK ? PERSIST_DONE : PERSIST_FAILED;
 }
 
-static void settle(struct persist_attempt *attempt)
+static void conclude_attempt(struct persist_attempt *attempt)
 {
     bool failed = attempt->error.code != ALX_OK, wanted = attempt->places.file[0] != '\0';
     enum persist_outcome outcome = wanted ? PERSIST_FAILED : PERSIST_MOOT;
@@ -388,9 +388,9 @@ static void settle(struct persist_attempt *attempt)
     finish(attempt, outcome);
 }
 
-/* --- Asking the worker --- */
+/* --- Calling the worker --- */
 
-static void take_reply(struct persist_attempt *attempt)
+static void parse_reply(struct persist_attempt *attempt)
 {
     const struct rpc_request *request = &attempt->request;
     const Alluxd__Worker__PersistFileResponse *reply = NULL;
@@ -415,21 +415,21 @@ static void take_reply(struct persist_attempt *attempt)
     attempt->ticket = text_or_empty(reply->ticket);
 }
 
-static void asked(struct rpc_request *request)
+static void on_worker_reply(struct rpc_request *request)
 {
     struct persist_attempt *attempt = container_of(request, struct persist_attempt, request);
 
     pthread_mutex_lock(&attempt->lock);
     attempt->asking = false;
     pthread_mutex_unlock(&attempt->lock);
-    take_reply(attempt);
-    attempt->step = settle;
-    if (go_on(attempt, at_place_job) != ALX_OK) {
+    parse_reply(attempt);
+    attempt->step = conclude_attempt;
+    if (submit_step(attempt, run_step_job) != ALX_OK) {
         finish(attempt, PERSIST_FAILED);
     }
 }
 
-/* False: attempt->error. */
+/* Returns false with attempt->error set. */
 static bool pack_request(struct persist_attempt *attempt)
 {
     Alluxd__Worker__PersistFileRequest message = ALLUXD__WORKER__PERSIST_FILE_REQUEST__INIT;
@@ -459,13 +459,13 @@ static bool pack_request(struct persist_attempt *attempt)
         .path = PERSIST_FILE_PATH,
         .message = {.data = packed,
                     .length_bytes = alluxd__worker__persist_file_request__pack(&message, packed)},
-        .done = asked,
+        .done = on_worker_reply,
     };
     return true;
 }
 
-/* After the ancestors; on the mount's pool. */
-static void ask_worker(struct persist_attempt *attempt)
+/* Runs on the mount's pool, after the ancestors exist. */
+static void call_worker(struct persist_attempt *attempt)
 {
     int64_t timeout_ms =
         conf_ms(attempt->master->conf, CONF_ALLUXIO_MASTER_PERSISTENCE_MAX_TOTAL_WAIT_TIME);
@@ -479,7 +479,7 @@ static void ask_worker(struct persist_attempt *attempt)
         timeout_ms <= 0 || timeout_ms > UINT32_MAX ? RPC_NO_DEADLINE : (uint32_t)timeout_ms;
     pthread_mutex_lock(&attempt->lock);
     cancelled = attempt->cancelled;
-    if (!cancelled) { /* under the lock: whoever cancels sees that there is a request */
+    if (!cancelled) { /* under the lock, so that a cancel sees the request */
         attempt->asking = true;
         rpc_channel_call(attempt->worker->rpc, &attempt->request);
     }
@@ -489,7 +489,8 @@ static void ask_worker(struct persist_attempt *attempt)
     }
 }
 
-/* Somebody may have removed it in the UFS. The worker makes none: it may come late. */
+/* Recreate the directory in case it was removed externally. The worker never does, because its
+ * request may be stale. */
 static enum alx_code make_directory(struct persist_attempt *attempt, struct ufs *ufs)
 {
     char directory[PATH_BUFFER_BYTES];
@@ -499,7 +500,7 @@ static enum alx_code make_directory(struct persist_attempt *attempt, struct ufs 
         return alx_fail(&attempt->error, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
     path_parent(attempt->temporary, directory);
-    if (!ufs_abilities(ufs)->directories) { /* the file's name is enough */
+    if (!ufs_abilities(ufs)->directories) { /* object stores need no parent */
         return ALX_OK;
     }
     return ufs_mkdir(ufs, directory, NULL, &attempt->error);
@@ -518,27 +519,27 @@ static void prepare_place(struct persist_attempt *attempt)
         finish(attempt, PERSIST_FAILED);
         return;
     }
-    /* Only from now on the directories are moved in turns. */
+    /* Renames of the directories take the path lock only now that they are persisted. */
     if (!is_in_place(attempt)) {
-        at_place(attempt);
+        run_step_locked(attempt);
         return;
     }
     if (make_directory(attempt, ufs) != ALX_OK) {
         finish(attempt, PERSIST_FAILED);
         return;
     }
-    discard(attempt, ufs); /* of an attempt before this one */
+    discard(attempt, ufs); /* leftovers of an earlier attempt */
     if (attempt->link != NULL) {
         finish(attempt, put_in_place(attempt, ufs));
         return;
     }
-    leave_turn(attempt); /* nobody waits for a worker */
-    ask_worker(attempt);
+    unlock_paths(attempt); /* do not hold it while the worker writes */
+    call_worker(attempt);
 }
 
 /* --- A directory --- */
 
-static void make_itself(struct persist_attempt *attempt)
+static void persist_as_directory(struct persist_attempt *attempt)
 {
     const char *path = attempt->places.file;
     struct ufs *ufs;
@@ -555,7 +556,8 @@ static void make_itself(struct persist_attempt *attempt)
 
 /* --- First step: the file and its worker --- */
 
-/* That of the file; where its path is very long, one above it, so that the temporary name fits. */
+/* Choose the directory for the temporary file: the parent, or an ancestor if the path would be too
+ * long. */
 static uint64_t choose_directory(const struct namespace *ns, const struct inode_view *file,
                                  size_t path_bytes, size_t mount_path_bytes)
 {
@@ -603,7 +605,7 @@ static enum alx_code look_up(struct persist_attempt *attempt)
             attempt->mount_path_bytes = (size_t)(rest - path);
             attempt->directory_id =
                 choose_directory(master->ns, &file, strlen(path), attempt->mount_path_bytes);
-            /* The time: other masters with files in the same UFS have the same ids. */
+            /* Include the time: other clusters on the same UFS use the same ids. */
             ufs_temporary_name(hash_u64(attempt->file_id ^ hash_u64((uint64_t)file.creation_ms)),
                                attempt->temporary_name);
             attempt->user = arena_strdup(arena, file.owner);
@@ -625,7 +627,7 @@ static enum alx_code look_up(struct persist_attempt *attempt)
     return ALX_OK;
 }
 
-/* It reads from others what it lacks. An empty file any worker can write. */
+/* The worker fetches missing blocks from others. Any worker can write an empty file. */
 static enum alx_code choose_worker(struct persist_attempt *attempt, unsigned earlier_failures)
 {
     const struct block_choice choice = {.container = id_container(attempt->file_id),
@@ -640,7 +642,7 @@ static enum alx_code choose_worker(struct persist_attempt *attempt, unsigned ear
                : worker_channels_take(attempt->workers, worker, &attempt->worker, &attempt->error);
 }
 
-/* --- Life --- */
+/* --- Lifecycle --- */
 
 enum alx_code persist_attempt_init(struct persist_attempt *attempt)
 {
@@ -681,8 +683,8 @@ enum alx_code persist_attempt_start(struct persist_attempt *attempt, unsigned ea
     enum alx_code code = prepare(attempt, earlier_failures);
 
     if (code == ALX_OK) {
-        attempt->step = attempt->directory ? make_itself : prepare_place;
-        code = go_on(attempt, at_place_job);
+        attempt->step = attempt->directory ? persist_as_directory : prepare_place;
+        code = submit_step(attempt, run_step_job);
     }
     return code;
 }

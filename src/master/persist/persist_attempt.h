@@ -1,26 +1,25 @@
-/* One attempt to write a file that is TO_BE_PERSISTED to its UFS, and to make it PERSISTED. A directory
- * is only made there, in one turn at its path. A file goes through these steps, each of which may end it:
+/* One attempt to write a TO_BE_PERSISTED file to its UFS and mark it PERSISTED. A directory is
+ * simply created, under its path lock. A file takes these steps, any of which may end the attempt:
  *
- *   persist_attempt_init(): look the file up
- *   persist_attempt_start(): choose a worker
- *   turn at the path: make and mark its ancestors in the UFS
- *   RPC: the worker writes it hidden (struct ufs_hidden): beside it, or as an upload for its path
- *   turn at the path: if the file still waits, publish it there, and make it PERSISTED through the
- *     journal; otherwise discard it
+ *   persist_attempt_init()   look the file up
+ *   persist_attempt_start()  choose a worker
+ *   under the path lock      create and mark the ancestors
+ *   RPC                      the worker writes a temporary file or an upload (ufs_hidden)
+ *   under the path lock      publish it and journal PERSISTED, or discard it if obsolete
  *
- * A worker never touches the file's own path: it may take hours, and come back when another master
- * leads. The hidden name belongs to the file: each attempt first removes what one before it, maybe of
- * another master, has left there. A worker that still writes for that one can only make this one fail.
- * An upload is for one path: when the file has another one by the end, it is written again. The turns are
- * ufs_guard.h's and short; nothing waits in a thread, neither for them nor while a worker writes.
+ * A worker never touches the final path, since it may take hours and finish under another leader.
+ * The hidden name is fixed per file, and each attempt first removes what earlier ones, of any
+ * master, left there. A worker that still writes for an earlier attempt can only make this one
+ * fail. An upload is bound to a path and is repeated if the file was renamed. The path locks
+ * (ufs_guard.h) are held briefly. No thread blocks on them or on the worker.
  *
- * A file that is written anew meanwhile is another one, which waits in its place. What was written of the
- * old one still goes there: a log that grows all the time would never be persisted otherwise.
+ * A rewrite creates a new inode, which is queued in place of the old one. The old version is still
+ * published; otherwise a growing log would never be persisted.
  *
- * A symbolic link has no data: it needs no worker, and the second turn follows on the first.
+ * A symbolic link needs no worker, so the last step follows directly.
  *
- * The struct is embedded in the asker's own and does not move from init to deinit.
- * Thread: any; cancelling also while it runs. */
+ * The caller embeds the struct, which must not move between init and deinit. Thread: any; it may be
+ * cancelled while it runs. */
 #ifndef ALX_MASTER_PERSIST_ATTEMPT_H
 #define ALX_MASTER_PERSIST_ATTEMPT_H
 
@@ -43,24 +42,24 @@ struct persist_attempt;
 
 enum persist_outcome {
     PERSIST_DONE,
-    PERSIST_FAILED, /* attempt->error says why: worth another attempt later */
-    PERSIST_MOOT,   /* the file is gone, or needs it no more */
+    PERSIST_FAILED, /* see attempt->error; retry later */
+    PERSIST_MOOT,   /* the file is gone or no longer needs persisting */
 };
 
-/* Exactly once per started attempt, on a thread of the mount's pool or of the RPC client; never from
- * inside persist_attempt_start(). */
+/* Exactly once per started attempt, on a thread of the mount's pool or of the RPC client; never
+ * from inside persist_attempt_start(). */
 typedef void (*persist_attempt_fn)(struct persist_attempt *attempt, enum persist_outcome outcome);
 
-/* In the namespace; "": nowhere any more. */
+/* Namespace paths; "": no longer exists. */
 struct persist_places {
     char file[PATH_BUFFER_BYTES];
     char temporary[PATH_BUFFER_BYTES];
-    bool newer; /* by now a newer content of the file waits there */
+    bool newer; /* a newer version has replaced the file */
 };
 
-/* What a file has in common with its newer contents. */
+/* What a file shares with its newer versions. */
 struct persist_identity {
-    uint64_t file_id; /* but this */
+    uint64_t file_id; /* differs between versions */
     uint64_t parent_id;
     uint64_t origin_id;
     char name[LIMIT_NAME_BYTES + 1];
@@ -81,45 +80,44 @@ struct persist_attempt {
     struct alx_error error; /* of a failed init or start, or in @done */
     /* Private to persist_attempt.c. */
     struct arena *arena;
-    const char *link; /* the text of a symbolic link; NULL: it is a file */
+    const char *link; /* target of a symbolic link; NULL for a file */
     const char *user, *group;
     uint32_t mode, block_count;
     int64_t modification_ns;
     uint64_t block_bytes;
     struct ufs_mount *mount;
-    size_t mount_path_bytes; /* a path less these is the UFS's */
+    size_t mount_path_bytes; /* strip this prefix to get the UFS path */
     uint64_t directory_id;   /* in which the worker writes */
     char temporary_name[UFS_TEMPORARY_BYTES];
-    char *temporary; /* in the UFS, as the worker was told */
+    char *temporary; /* UFS path sent to the worker */
     struct persist_places places;
-    struct ufs_change change; /* of the places */
+    struct ufs_change change; /* path lock of @places */
     bool changing;
-    void (*step)(struct persist_attempt *attempt); /* in the turn */
+    void (*step)(struct persist_attempt *attempt); /* runs under the path lock */
     struct pool_job job;
     struct worker_channel *worker;
     struct rpc_request request;
-    const char
-        *content_hash;  /* as the worker has written it; "": not known before it is published */
-    const char *ticket; /* for struct ufs_hidden; "": none, or not yet */
+    const char *content_hash; /* from the worker; "": unknown until published */
+    const char *ticket;       /* for struct ufs_hidden; "": none, or not yet */
     pthread_mutex_t lock;
-    bool asking, cancelled; /* under the lock; asking: the request is with the client */
+    bool asking, cancelled; /* under the lock; asking: the RPC is in flight */
 };
 
-/* Whatever it returns, deinit comes later.
- * FAILED_PRECONDITION  the file does not wait to be persisted, or not yet
+/* Look the file up. Call deinit even on failure.
+ * FAILED_PRECONDITION  the file is not due to be persisted
  * RESOURCE_EXHAUSTED   out of memory */
 ALX_MUST_USE enum alx_code persist_attempt_init(struct persist_attempt *attempt);
 /* Not while it runs; from inside @done or later. */
 void persist_attempt_deinit(struct persist_attempt *attempt);
 
-/* The worker that holds most of the file is asked; after @earlier_failures another one, see block_master_choose(). On
- * an error @done never runs. */
+/* Start on the worker that holds most of the file, or on another after @earlier_failures; see
+ * block_master_choose(). On an error @done never runs. */
 ALX_MUST_USE enum alx_code persist_attempt_start(struct persist_attempt *attempt,
                                                  unsigned earlier_failures);
-/* Does the file still wait to be persisted, or a newer content of it? If not, cancel its attempt. Waits
- * for the metastore. */
+/* Return true if the file or a newer version is still TO_BE_PERSISTED. If not, cancel the attempt.
+ * Blocks on the metastore. */
 bool persist_attempt_is_wanted(struct master *master, const struct persist_identity *identity);
-/* Asks only: @done still comes. */
+/* Request cancellation. @done still runs. */
 void persist_attempt_cancel(struct persist_attempt *attempt);
 
 #endif

@@ -83,7 +83,7 @@ enum alx_code worker_channels_take(struct worker_channels *channels,
 
     if (bytes < 0 || (size_t)bytes >= sizeof(address) || worker->rpcport <= 0 ||
         worker->rpcport > UINT16_MAX) {
-        return alx_fail(err, ALX_INTERNAL, "a worker has announced an address that is none");
+        return alx_fail(err, ALX_INTERNAL, "a worker registered an invalid address");
     }
     pthread_mutex_lock(&channels->lock);
     entry = map_get_text(&channels->entries, address, (size_t)bytes);
@@ -117,7 +117,7 @@ void worker_channels_give_back(struct worker_channels *channels, struct worker_c
     pthread_mutex_unlock(&channels->lock);
 }
 
-/* One that nobody uses, and has not for long, or @all; taken out of the map. Under the lock. */
+/* Remove and return an unused entry that has expired, or any unused one if @all. Under the lock. */
 static struct entry *remove_idle(struct worker_channels *channels, bool all)
 {
     uint64_t now_ms = clock_mono_ms(channels->clock);

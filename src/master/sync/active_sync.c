@@ -1,9 +1,9 @@
-/* A point has a branch for each mount that it reaches into, and each branch a thread. Happy path:
- * branch_round() has the store tell what others change, compares all that is there, then takes over what it
- * hears, some names at a time. A store that tells nothing is compared again after a while.
+/* A sync point has one branch, with its own thread, for each mount that it spans. branch_round()
+ * subscribes to the UFS's change events, does a full sync, and then applies the events in batches.
+ * A UFS without events is synced periodically.
  *
- * Ways to fail: the store is away, then nothing changes here, and everything is compared once it is back;
- * or some news were missed, then everything is compared as well. */
+ * While the UFS is unavailable nothing changes. A full sync follows when it is back, and whenever
+ * events were lost. */
 #include "master/sync/active_sync.h"
 
 #include <inttypes.h>
@@ -21,8 +21,8 @@
 #include "master/sync/ufs_sync.h"
 #include "master/ufs/ufs_mounts.h"
 
-#define LISTEN_MS 100u       /* for news, at a time */
-#define RETRY_FIRST_MS 1000u /* after a failure; twice as long after each further one */
+#define LISTEN_MS 100u       /* timeout of one wait for events */
+#define RETRY_FIRST_MS 1000u /* initial backoff; doubles with each failure */
 
 struct active_sync {
     struct master *master;
@@ -32,7 +32,7 @@ struct active_sync {
     bool leads;
 };
 
-/* What one mount has of a point. */
+/* The part of a sync point within one mount. */
 struct branch {
     struct active_sync *sync;
     struct list_node link;
@@ -42,16 +42,16 @@ struct branch {
     _Atomic bool stopping; /* set under the lock */
     _Atomic bool ended;
     _Atomic int state; /* enum active_sync_state */
-    bool wanted;       /* active_sync_check()'s own */
-    /* Its thread's own. */
-    bool skip;               /* what is there already does not count */
-    bool deaf;               /* the system does not let us watch so much: not tried again */
-    struct ufs_watch *watch; /* NULL: the store tells nothing */
-    struct ufs_events *news;
-    bool missed; /* some of them */
-    char watch_error[ALX_ERROR_MESSAGE_MAX], compare_error[ALX_ERROR_MESSAGE_MAX]; /* logged last */
-    _Atomic long long compare_error_ms;
-    /* Never changes. */
+    bool wanted;       /* private to active_sync_check() */
+    /* Private to the branch's thread. */
+    bool skip;               /* skip the initial sync */
+    bool watch_limit_hit;    /* the system's watch limit was hit; not retried */
+    struct ufs_watch *watch; /* NULL: no change events */
+    struct ufs_events *events;
+    bool missed; /* events were lost */
+    char watch_error[ALX_ERROR_MESSAGE_MAX], sync_error[ALX_ERROR_MESSAGE_MAX]; /* logged last */
+    _Atomic long long sync_error_ms;
+    /* Immutable. */
     int64_t mount_id;
     size_t mount_path_bytes; /* of the path; 0: the root */
     char path[];             /* in the namespace */
@@ -63,9 +63,9 @@ static uint64_t interval_ms(const struct branch *branch)
                              CONF_ALLUXIO_MASTER_UFS_ACTIVE_SYNC_INTERVAL);
 }
 
-/* --- News --- */
+/* --- Change events --- */
 
-static void hear(void *context, const struct ufs_event *heard)
+static void on_ufs_event(void *context, const struct ufs_event *heard)
 {
     struct branch *branch = context;
     bool top = heard->directory[1] == '\0' && branch->mount_path_bytes > 0;
@@ -74,19 +74,19 @@ static void hear(void *context, const struct ufs_event *heard)
                          top ? "" : heard->directory);
 
     if (bytes <= (int)LIMIT_PATH_BYTES &&
-        !ufs_events_add(branch->news, path, heard->name, heard->tree,
+        !ufs_events_add(branch->events, path, heard->name, heard->tree,
                         clock_mono_ms(branch->sync->master->clock))) {
         branch->missed = true;
     }
 }
 
-static void listen(struct branch *branch, uint32_t ms)
+static void poll_events(struct branch *branch, uint32_t ms)
 {
     struct alx_error err;
 
     if (branch->watch != NULL && !branch->missed &&
-        ufs_watch_wait(branch->watch, ms, hear, branch, &err) != ALX_OK) {
-        LOG_INFO("event=store_news_missed path=%s reason=\"%s\" action=compare_all",
+        ufs_watch_wait(branch->watch, ms, on_ufs_event, branch, &err) != ALX_OK) {
+        LOG_INFO("event=ufs_events_lost path=%s reason=\"%s\" action=full_sync",
                  log_text(branch->path), log_text(err.message));
         branch->missed = true;
     }
@@ -99,20 +99,21 @@ static void begin_listening(struct branch *branch, struct ufs_mount *mount)
     struct ufs *ufs;
 
     branch->missed = false;
-    if (branch->deaf || ufs_mount_open(mount, false, &ufs, &err) != ALX_OK) {
-        return; /* comparing says what is wrong with the store */
+    if (branch->watch_limit_hit || ufs_mount_open(mount, false, &ufs, &err) != ALX_OK) {
+        return; /* the sync will report the UFS error */
     }
-    branch->news = ufs_events_new((size_t)conf_int(
+    branch->events = ufs_events_new((size_t)conf_int(
         branch->sync->master->conf, CONF_ALLUXIO_MASTER_UFS_ACTIVE_SYNC_MAX_ACTIVITIES));
-    if (branch->news != NULL &&
+    if (branch->events != NULL &&
         ufs_watch_open(ufs, within[0] == '\0' ? "/" : within, &branch->watch, &err) == ALX_OK) {
         branch->watch_error[0] = '\0';
         return;
     }
-    branch->deaf = branch->news != NULL && err.code == ALX_RESOURCE_EXHAUSTED;
-    if (branch->news != NULL && strcmp(branch->watch_error, err.message) != 0) {
+    branch->watch_limit_hit = branch->events != NULL && err.code == ALX_RESOURCE_EXHAUSTED;
+    if (branch->events != NULL && strcmp(branch->watch_error, err.message) != 0) {
         memcpy(branch->watch_error, err.message, sizeof(err.message));
-        LOG_INFO("event=store_not_heard path=%s reason=\"%s\" action=compare interval_ms=%" PRIu64,
+        LOG_INFO("event=ufs_watch_unavailable path=%s reason=\"%s\" action=periodic_sync "
+                 "interval_ms=%" PRIu64,
                  log_text(branch->path), log_text(err.message), interval_ms(branch));
     }
 }
@@ -120,82 +121,81 @@ static void begin_listening(struct branch *branch, struct ufs_mount *mount)
 static void end_listening(struct branch *branch)
 {
     ufs_watch_close(branch->watch);
-    ufs_events_free(branch->news);
+    ufs_events_free(branch->events);
     branch->watch = NULL;
-    branch->news = NULL;
+    branch->events = NULL;
 }
 
-/* --- Comparing --- */
+/* --- Syncing --- */
 
-struct comparison {
+struct sync_wait {
     struct sync_request request;
     sem_t done;
 };
 
-static void compared(struct sync_request *request)
+static void on_sync_done(struct sync_request *request)
 {
-    sem_post(&container_of(request, struct comparison, request)->done);
+    sem_post(&container_of(request, struct sync_wait, request)->done);
 }
 
-/* Goes on listening meanwhile, since the system keeps few news. */
-static void await(struct branch *branch, struct comparison *comparison)
+/* Wait for the sync, draining events meanwhile because the kernel's queue is small. */
+static void await_sync(struct branch *branch, struct sync_wait *sync_wait)
 {
     struct timespec until;
 
     do {
-        listen(branch, 0);
+        poll_events(branch, 0);
         (void)clock_gettime(CLOCK_REALTIME, &until);
         until.tv_nsec += LISTEN_MS * 1000000;
         until.tv_sec += until.tv_nsec / 1000000000;
         until.tv_nsec %= 1000000000;
-    } while (sem_timedwait(&comparison->done, &until) != 0);
+    } while (sem_timedwait(&sync_wait->done, &until) != 0);
 }
 
-/* False: not now. What no other time will change is passed over. */
-static bool compare(struct branch *branch, const char *path, enum sync_depth depth)
+/* Sync @path. Returns false if it should be retried. Permanent errors are skipped. */
+static bool sync_path(struct branch *branch, const char *path, enum sync_depth depth)
 {
-    struct comparison comparison = {
-        .request = {.path = path, .depth = depth, .load = SYNC_LOAD_ALWAYS, .done = compared}};
+    struct sync_wait sync_wait = {
+        .request = {.path = path, .depth = depth, .load = SYNC_LOAD_ALWAYS, .done = on_sync_done}};
     struct alx_error err = {0};
 
-    sem_init(&comparison.done, 0, 0);
-    if (ufs_sync_start(branch->sync->master->sync, &comparison.request, &err) == ALX_OK) {
-        await(branch, &comparison);
-        err = comparison.request.error;
+    sem_init(&sync_wait.done, 0, 0);
+    if (ufs_sync_start(branch->sync->master->sync, &sync_wait.request, &err) == ALX_OK) {
+        await_sync(branch, &sync_wait);
+        err = sync_wait.request.error;
     }
-    sem_destroy(&comparison.done);
+    sem_destroy(&sync_wait.done);
     if (err.code == ALX_OK) {
         return true;
     }
-    if (strcmp(branch->compare_error, err.message) != 0 &&
-        log_every(&branch->compare_error_ms, 10000)) {
-        memcpy(branch->compare_error, err.message, sizeof(err.message));
+    if (strcmp(branch->sync_error, err.message) != 0 && log_every(&branch->sync_error_ms, 10000)) {
+        memcpy(branch->sync_error, err.message, sizeof(err.message));
         LOG_WARN("event=active_sync_failed path=%s reason=\"%s\"", log_text(path),
                  log_text(err.message));
     }
     return err.code == ALX_PERMISSION_DENIED || err.code == ALX_INVALID_ARGUMENT;
 }
 
-/* False: not now. */
-static bool take_over(struct branch *branch, const struct store_change *change)
+/* Sync what @change names. Returns false if it should be retried. */
+static bool apply_change(struct branch *branch, const struct store_change *change)
 {
     char path[PATH_BUFFER_BYTES];
     bool done = true;
 
     if (change->tree || change->whole) {
-        return compare(branch, change->path, change->tree ? SYNC_IN_MOUNT : SYNC_CHILDREN);
+        return sync_path(branch, change->path, change->tree ? SYNC_IN_MOUNT : SYNC_CHILDREN);
     }
     for (size_t i = 0; done && i < change->name_count; i++) {
         if (change->names[i][0] == '\0') {
-            done = compare(branch, change->path, SYNC_SELF);
+            done = sync_path(branch, change->path, SYNC_SELF);
         } else if (path_join(change->path, change->names[i], path)) {
-            done = compare(branch, path, SYNC_SELF);
+            done = sync_path(branch, path, SYNC_SELF);
         }
     }
     return done;
 }
 
-static void take_over_news(struct branch *branch)
+static void apply_events(struct branch *branch)
 {
     const struct master *master = branch->sync->master;
     uint64_t busy_max_ms =
@@ -205,10 +205,10 @@ static void take_over_news(struct branch *branch)
     struct store_change *change;
 
     while (!branch->missed && !atomic_load(&branch->stopping) &&
-           (change = ufs_events_take(branch->news, now_ms, busy_max_ms)) != NULL) {
-        if (take_over(branch, change)) {
+           (change = ufs_events_take(branch->events, now_ms, busy_max_ms)) != NULL) {
+        if (apply_change(branch, change)) {
             store_change_free(change);
-        } else if (!ufs_events_put_back(branch->news, change, clock_mono_ms(master->clock))) {
+        } else if (!ufs_events_put_back(branch->events, change, clock_mono_ms(master->clock))) {
             branch->missed = true;
         }
     }
@@ -216,7 +216,7 @@ static void take_over_news(struct branch *branch)
 
 /* --- A branch's thread --- */
 
-/* False: it is to end. */
+/* Sleep for @ms. Returns false if the branch is stopping. */
 static bool branch_wait(struct branch *branch, uint64_t ms)
 {
     uint64_t deadline_ns = cond_deadline_ns(ms);
@@ -229,8 +229,8 @@ static bool branch_wait(struct branch *branch, uint64_t ms)
     return go_on;
 }
 
-/* From comparing everything until that is to be done again. False: it could not be done. */
-static bool branch_round(struct branch *branch, bool *out_heard)
+/* Do a full sync, then follow events until another one is needed. Returns false on failure. */
+static bool branch_round(struct branch *branch, bool *out_watched)
 {
     struct ufs_mount *mount;
     struct alx_error err;
@@ -239,15 +239,15 @@ static bool branch_round(struct branch *branch, bool *out_heard)
         return false; /* unmounted: the branch will end */
     }
     begin_listening(branch, mount);
-    bool done = branch->skip || compare(branch, branch->path, SYNC_IN_MOUNT);
+    bool done = branch->skip || sync_path(branch, branch->path, SYNC_IN_MOUNT);
     if (done && !branch->skip) {
         atomic_store(&branch->state, ACTIVE_SYNC_DONE);
     }
     branch->skip = branch->skip && !done;
-    *out_heard = branch->watch != NULL;
+    *out_watched = branch->watch != NULL;
     while (done && branch->watch != NULL && !branch->missed && branch_wait(branch, 0)) {
-        listen(branch, LISTEN_MS);
-        take_over_news(branch);
+        poll_events(branch, LISTEN_MS);
+        apply_events(branch);
     }
     end_listening(branch);
     ufs_mount_unref(mount);
@@ -274,7 +274,7 @@ static void *branch_run(void *context)
     return NULL;
 }
 
-/* --- Which branches there are --- */
+/* --- Managing branches --- */
 
 static void branch_free(struct branch *branch)
 {
@@ -310,7 +310,7 @@ static struct branch *branch_new(struct active_sync *sync, const char *path,
     return branch;
 }
 
-/* Takes the branch. @old: its point was there before this master led, so much may have changed since. */
+/* Takes ownership of @branch. @old: the point predates this term, so a full sync is required. */
 static bool branch_start(struct branch *branch, bool old)
 {
     struct active_sync *sync = branch->sync;
@@ -326,8 +326,8 @@ static bool branch_start(struct branch *branch, bool old)
     return true;
 }
 
-/* Those that have ended, or with @all every one of them. */
-static void join(struct active_sync *sync, bool all)
+/* Join and free the branches that have ended, or all if @all. */
+static void join_branches(struct active_sync *sync, bool all)
 {
     for (struct list_node *node = sync->branches.next, *next; node != &sync->branches;
          node = next) {
@@ -342,17 +342,18 @@ static void join(struct active_sync *sync, bool all)
     }
 }
 
-struct looking {
+struct point_scan {
     struct active_sync *sync;
     struct list_node begun; /* branches without a thread */
     bool failed;
 };
 
-static void want(struct looking *looking, const char *path, const struct mount_view *mount)
+static void want_branch(struct point_scan *point_scan, const char *path,
+                        const struct mount_view *mount)
 {
     struct branch *branch;
 
-    list_for_each (node, &looking->sync->branches) {
+    list_for_each (node, &point_scan->sync->branches) {
         branch = container_of(node, struct branch, link);
         if (branch->mount_id == mount->id && strcmp(branch->path, path) == 0 &&
             !atomic_load(&branch->stopping)) {
@@ -360,11 +361,11 @@ static void want(struct looking *looking, const char *path, const struct mount_v
             return;
         }
     }
-    branch = branch_new(looking->sync, path, mount);
+    branch = branch_new(point_scan->sync, path, mount);
     if (branch == NULL) {
-        looking->failed = true;
+        point_scan->failed = true;
     } else {
-        list_push_back(&looking->begun, &branch->link);
+        list_push_back(&point_scan->begun, &branch->link);
     }
 }
 
@@ -383,10 +384,10 @@ bool active_sync_covers(const struct namespace *ns, const char *path)
     return true;
 }
 
-static void look_at_point(void *context, const char *space, const char *point, const char *value)
+static void scan_point(void *context, const char *space, const char *point, const char *value)
 {
-    struct looking *looking = context;
-    const struct namespace *ns = looking->sync->master->ns;
+    struct point_scan *point_scan = context;
+    const struct namespace *ns = point_scan->sync->master->ns;
     char above[PATH_BUFFER_BYTES];
     struct mount_view mount;
 
@@ -397,15 +398,15 @@ static void look_at_point(void *context, const char *space, const char *point, c
         !namespace_mount_of(ns, point, &mount, NULL)) {
         return;
     }
-    want(looking, point, &mount);
+    want_branch(point_scan, point, &mount);
     for (size_t i = 0; namespace_mount_at(ns, i, &mount); i++) {
         if (strcmp(mount.path, point) != 0 && path_has_prefix(mount.path, point)) {
-            want(looking, mount.path, &mount);
+            want_branch(point_scan, mount.path, &mount);
         }
     }
 }
 
-static void follow_points(struct active_sync *sync, struct looking *looking, bool leads)
+static void follow_points(struct active_sync *sync, struct point_scan *point_scan, bool leads)
 {
     struct list_node *begun;
 
@@ -416,9 +417,9 @@ static void follow_points(struct active_sync *sync, struct looking *looking, boo
             branch_stop(branch);
         }
     }
-    while ((begun = list_pop_front(&looking->begun)) != NULL) {
+    while ((begun = list_pop_front(&point_scan->begun)) != NULL) {
         if (!branch_start(container_of(begun, struct branch, link), !sync->leads)) {
-            looking->failed = true;
+            point_scan->failed = true;
         }
     }
     sync->leads = leads;
@@ -427,12 +428,12 @@ static void follow_points(struct active_sync *sync, struct looking *looking, boo
 void active_sync_check(struct active_sync *sync)
 {
     struct namespace *ns = sync->master->ns;
-    struct looking looking = {.sync = sync};
+    struct point_scan point_scan = {.sync = sync};
     bool leads = journal_phase(sync->master->journal) == JOURNAL_LEADER;
 
-    list_init(&looking.begun);
+    list_init(&point_scan.begun);
     pthread_mutex_lock(&sync->lock);
-    join(sync, false);
+    join_branches(sync, false);
     namespace_rdlock(ns);
     uint64_t version = namespace_keys_version(ns);
     bool changed = leads != sync->leads || (leads && version != sync->keys_version);
@@ -442,12 +443,12 @@ void active_sync_check(struct active_sync *sync)
         }
     }
     if (changed && leads) {
-        namespace_keys(ns, SYNC_POINT_SPACE, look_at_point, &looking);
+        namespace_keys(ns, SYNC_POINT_SPACE, scan_point, &point_scan);
     }
     namespace_rdunlock(ns);
     if (changed) {
-        follow_points(sync, &looking, leads);
-        sync->keys_version = looking.failed ? 0 : version; /* 0: look again */
+        follow_points(sync, &point_scan, leads);
+        sync->keys_version = point_scan.failed ? 0 : version; /* 0 forces a retry */
     }
     pthread_mutex_unlock(&sync->lock);
 }
@@ -470,7 +471,7 @@ enum active_sync_state active_sync_state(struct active_sync *sync, const char *p
     return running || !any ? ACTIVE_SYNC_RUNNING : skipped ? ACTIVE_SYNC_SKIPPED : ACTIVE_SYNC_DONE;
 }
 
-/* --- Life --- */
+/* --- Lifecycle --- */
 
 struct active_sync *active_sync_new(struct master *master)
 {
@@ -492,7 +493,7 @@ void active_sync_free(struct active_sync *sync)
     list_for_each (node, &sync->branches) {
         branch_stop(container_of(node, struct branch, link));
     }
-    join(sync, true);
+    join_branches(sync, true);
     pthread_mutex_destroy(&sync->lock);
     free(sync);
 }

@@ -21,7 +21,7 @@ struct path_cache {
     struct map paths;
     struct list_node order;
     size_t capacity;
-    /* By the path's hash: two paths that share one only lose a little remembering. */
+    /* Indexed by path hash. A collision only drops a put. */
     uint64_t generations[GENERATION_COUNT];
 };
 
@@ -81,9 +81,9 @@ static struct entry *entry_find(struct path_cache *cache, const char *path, size
 size_t path_cache_room(struct path_cache *cache)
 {
     pthread_mutex_lock(&cache->lock);
-    size_t room = cache->capacity - cache->paths.count;
+    size_t free_slots = cache->capacity - cache->paths.count;
     pthread_mutex_unlock(&cache->lock);
-    return room;
+    return free_slots;
 }
 
 bool path_cache_get(struct path_cache *cache, const char *path, struct path_note *out)

@@ -10,18 +10,18 @@
 struct ufs_events {
     size_t names_max;
     struct map by_path;
-    struct list_node changes; /* in the order in which they began */
+    struct list_node changes; /* oldest first */
 };
 
 struct ufs_events *ufs_events_new(size_t names_max)
 {
-    struct ufs_events *news = calloc(1, sizeof(*news));
+    struct ufs_events *events = calloc(1, sizeof(*events));
 
-    if (news != NULL) {
-        news->names_max = names_max;
-        list_init(&news->changes);
+    if (events != NULL) {
+        events->names_max = names_max;
+        list_init(&events->changes);
     }
-    return news;
+    return events;
 }
 
 void store_change_free(struct store_change *change)
@@ -33,55 +33,55 @@ void store_change_free(struct store_change *change)
     free(change);
 }
 
-void ufs_events_free(struct ufs_events *news)
+void ufs_events_free(struct ufs_events *events)
 {
     struct list_node *node;
 
-    if (news == NULL) {
+    if (events == NULL) {
         return;
     }
-    while ((node = list_pop_front(&news->changes)) != NULL) {
+    while ((node = list_pop_front(&events->changes)) != NULL) {
         store_change_free(container_of(node, struct store_change, link));
     }
-    map_deinit(&news->by_path);
-    free(news);
+    map_deinit(&events->by_path);
+    free(events);
 }
 
-/* That of the directory, made where there is none. NULL: there is no room. */
-static struct store_change *change_of(struct ufs_events *news, const char *path, uint64_t now_ms)
+/* Find or create the directory's entry. Returns NULL at the limit or when memory runs out. */
+static struct store_change *change_of(struct ufs_events *events, const char *path, uint64_t now_ms)
 {
     size_t bytes = strlen(path);
-    struct store_change *change = map_get_text(&news->by_path, path, bytes);
+    struct store_change *change = map_get_text(&events->by_path, path, bytes);
 
     if (change != NULL) {
         change->last_ms = now_ms;
         return change;
     }
-    change = news->by_path.count < UFS_EVENTS_DIRECTORIES_MAX
+    change = events->by_path.count < UFS_EVENTS_DIRECTORIES_MAX
                  ? calloc(1, sizeof(*change) + bytes + 1)
                  : NULL;
     if (change == NULL) {
         return NULL;
     }
     change->path = memcpy(change + 1, path, bytes + 1);
-    change->names = calloc(news->names_max + 1, sizeof(*change->names));
+    change->names = calloc(events->names_max + 1, sizeof(*change->names));
     change->first_ms = change->last_ms = now_ms;
-    if (change->names == NULL || !map_put_text(&news->by_path, change->path, bytes, change)) {
+    if (change->names == NULL || !map_put_text(&events->by_path, change->path, bytes, change)) {
         store_change_free(change);
         return NULL;
     }
-    list_push_back(&news->changes, &change->link);
+    list_push_back(&events->changes, &change->link);
     return change;
 }
 
-static bool add_name(struct ufs_events *news, struct store_change *change, const char *name)
+static bool add_name(struct ufs_events *events, struct store_change *change, const char *name)
 {
     for (size_t i = 0; i < change->name_count; i++) {
         if (strcmp(change->names[i], name) == 0) {
             return true;
         }
     }
-    if (change->name_count == news->names_max) {
+    if (change->name_count == events->names_max) {
         change->whole = true;
         return true;
     }
@@ -89,7 +89,7 @@ static bool add_name(struct ufs_events *news, struct store_change *change, const
     return change->names[change->name_count++] != NULL;
 }
 
-bool ufs_events_add(struct ufs_events *news, const char *directory, const char *name, bool tree,
+bool ufs_events_add(struct ufs_events *events, const char *directory, const char *name, bool tree,
                     uint64_t now_ms)
 {
     char path[PATH_BUFFER_BYTES];
@@ -99,14 +99,14 @@ bool ufs_events_add(struct ufs_events *news, const char *directory, const char *
         if (!path_join(directory, name, path)) {
             return true; /* too long for the namespace as well */
         }
-        change = change_of(news, path, now_ms);
+        change = change_of(events, path, now_ms);
         if (change != NULL) {
             change->tree = true;
         }
         return change != NULL;
     }
-    change = change_of(news, directory, now_ms);
-    return change != NULL && (change->tree || change->whole || add_name(news, change, name));
+    change = change_of(events, directory, now_ms);
+    return change != NULL && (change->tree || change->whole || add_name(events, change, name));
 }
 
 static bool is_due(const struct store_change *change, uint64_t now_ms, uint64_t busy_max_ms)
@@ -118,23 +118,24 @@ static bool is_due(const struct store_change *change, uint64_t now_ms, uint64_t 
                          : quiet_ms >= UFS_EVENTS_SETTLE_MS || age_ms >= UFS_EVENTS_QUIET_MS;
 }
 
-struct store_change *ufs_events_take(struct ufs_events *news, uint64_t now_ms, uint64_t busy_max_ms)
+struct store_change *ufs_events_take(struct ufs_events *events, uint64_t now_ms,
+                                     uint64_t busy_max_ms)
 {
-    list_for_each (node, &news->changes) {
+    list_for_each (node, &events->changes) {
         struct store_change *change = container_of(node, struct store_change, link);
 
         if (is_due(change, now_ms, busy_max_ms)) {
             list_remove(&change->link);
-            (void)map_remove_text(&news->by_path, change->path, strlen(change->path));
+            (void)map_remove_text(&events->by_path, change->path, strlen(change->path));
             return change;
         }
     }
     return NULL;
 }
 
-bool ufs_events_put_back(struct ufs_events *news, struct store_change *change, uint64_t now_ms)
+bool ufs_events_put_back(struct ufs_events *events, struct store_change *change, uint64_t now_ms)
 {
-    struct store_change *now = change_of(news, change->path, now_ms);
+    struct store_change *now = change_of(events, change->path, now_ms);
     bool kept = now != NULL;
 
     if (kept) {
@@ -142,7 +143,7 @@ bool ufs_events_put_back(struct ufs_events *news, struct store_change *change, u
         now->whole = now->whole || change->whole;
     }
     for (size_t i = 0; kept && !now->whole && i < change->name_count; i++) {
-        kept = add_name(news, now, change->names[i]);
+        kept = add_name(events, now, change->names[i]);
     }
     store_change_free(change);
     return kept;

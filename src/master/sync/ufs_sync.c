@@ -1,7 +1,6 @@
-/* Who asks for a sync, and what is remembered of earlier ones. Happy path: ufs_sync_is_fresh() says
- * that nothing need be asked. Otherwise ufs_sync_start() joins a flight, or begins one: a run in
- * the mount's pool for all who want the same of a path. flight_run() does it (ufs_sync_run.c) and
- * answers them. */
+/* Sync requests and the caches of earlier results. ufs_sync_is_fresh() is the fast path. Otherwise
+ * ufs_sync_start() joins or starts a flight: one run in the mount's pool, shared by equal requests.
+ * flight_run() executes it (ufs_sync_run.c) and completes the requests. */
 #include "master/sync/ufs_sync_internal.h"
 
 #include <stdio.h>
@@ -12,12 +11,12 @@
 #include "common/base/log.h"
 #include "common/base/path.h"
 
-#define TOLD_MS 2000 /* all who remember anything have heard of a mark by then */
+#define NOTIFIED_MS 2000 /* all client caches have seen a mark by then */
 #define MARKS_MAX 100000u
-#define SETTLED_MAX 16u /* requests that hear how far a run has come; others wait for its end */
+#define SETTLED_MAX 16u /* requests that get progress callbacks; others wait for the end */
 
-/* One run and who waits for it. A request to compare wants to see the UFS as it is now or later, so
- * it may join a run that has not begun, but not one under way: those wait for the next run. */
+/* One run and its waiters. A sync request must see the UFS as of now or later, so it can join only
+ * a run that has not started. Otherwise it waits for the next run. */
 struct flight {
     struct ufs_sync *sync;
     struct pool_job job;
@@ -26,7 +25,7 @@ struct flight {
     bool started;
     enum sync_depth depth;
     enum sync_load load;
-    int64_t interval_ms; /* the most demanding of those who wait */
+    int64_t interval_ms; /* the smallest among the waiters */
     size_t key_bytes;
     char *path; /* in the same memory, behind the key */
     char key[];
@@ -50,7 +49,7 @@ enum alx_code ufs_sync_new(struct master *master, struct ufs_sync **out_sync, st
     sync->master = master;
     pthread_mutex_init(&sync->lock, NULL);
     pthread_cond_init(&sync->covers_ended, NULL);
-    sync->ops = metric_counter("Master.MetadataSyncOpsCount", "Metadata syncs asked");
+    sync->ops = metric_counter("Master.MetadataSyncOpsCount", "Metadata syncs requested");
     sync->successes = metric_counter("Master.MetadataSyncSuccess", "Metadata syncs done");
     sync->failures = metric_counter("Master.MetadataSyncFail", "Metadata syncs failed");
     sync->no_changes =
@@ -82,11 +81,11 @@ void ufs_sync_stop(struct ufs_sync *sync)
     atomic_store(&sync->stopping, true);
 }
 
-/* --- What is remembered --- */
+/* --- Caches --- */
 
-/* Has the path been compared within @interval_ms, at this depth? */
-static bool was_compared(struct ufs_sync *sync, const char *path, int64_t mount_id,
-                         enum sync_depth depth, int64_t interval_ms)
+/* Return true if @path was synced to @depth within @interval_ms. */
+static bool was_synced(struct ufs_sync *sync, const char *path, int64_t mount_id,
+                       enum sync_depth depth, int64_t interval_ms)
 {
     int64_t since = sync_now_ms(sync) - interval_ms;
     char at[PATH_BUFFER_BYTES];
@@ -120,8 +119,8 @@ static bool was_compared(struct ufs_sync *sync, const char *path, int64_t mount_
     }
 }
 
-/* Is the first missing name remembered as absent? Where only a later one is, those before it are in the UFS, and
- * just being loaded: who wants to make something there has to wait for them. */
+/* Return true if the first missing component is cached as absent. If only a later one is, the
+ * earlier ones exist in the UFS and are being loaded, and a create must wait for them. */
 static bool is_absent(struct ufs_sync *sync, const char *path, const char *missing,
                       int64_t mount_id)
 {
@@ -149,7 +148,7 @@ void ufs_sync_forget_all(struct ufs_sync *sync)
     path_cache_clear(sync->times);
 }
 
-/* Never the moment of a comparison that has begun already. */
+/* Return a time later than the start of any running sync. */
 static int64_t mark_ms(struct ufs_sync *sync)
 {
     int64_t now_ms = sync_now_ms(sync) + 1;
@@ -163,7 +162,7 @@ bool ufs_sync_waits_for_questions(const struct ufs_sync *sync)
     int64_t marked_ms = atomic_load(&sync->marked_ms);
 
     return atomic_load(&sync->path_intervals) ||
-           (marked_ms != 0 && sync_now_ms(sync) - marked_ms < TOLD_MS);
+           (marked_ms != 0 && sync_now_ms(sync) - marked_ms < NOTIFIED_MS);
 }
 
 void ufs_sync_invalidate(struct ufs_sync *sync)
@@ -179,7 +178,7 @@ void ufs_sync_mark_stale(struct ufs_sync *sync, const char *path)
 
     path_cache_forget(sync->absent, path);
     if (path_cache_room(sync->marks) <= path_depth(path)) {
-        ufs_sync_invalidate(sync); /* instead of forgetting one */
+        ufs_sync_invalidate(sync); /* rather than evict a mark */
         path_cache_clear(sync->marks);
         return;
     }
@@ -201,7 +200,7 @@ static int64_t later(int64_t a, int64_t b)
     return a > b ? a : b;
 }
 
-/* When something was last marked that such a request looks at; 0: never. */
+/* Return when a path that such a request covers was last marked stale, or 0. */
 static int64_t marked_ms(struct ufs_sync *sync, const char *path, enum sync_depth depth)
 {
     char at[PATH_BUFFER_BYTES], parent[PATH_BUFFER_BYTES];
@@ -235,12 +234,12 @@ static bool is_fresh(struct ufs_sync *sync, const char *path, const struct names
     if (task->interval_ms >= 0) {
         bool ours = found->found && !inode->directory && inode->persistence != INODE_PERSISTED;
 
-        if (!ours && !was_compared(sync, path, found->mount.id, task->depth, task->interval_ms)) {
+        if (!ours && !was_synced(sync, path, found->mount.id, task->depth, task->interval_ms)) {
             return false;
         }
         metric_add(sync->skipped, 1);
     }
-    /* What is only in the namespace has nothing below it in the UFS. */
+    /* An unpersisted inode has nothing below it in the UFS. */
     if (task->load == SYNC_LOAD_NEVER || inode->persistence != INODE_PERSISTED) {
         return true;
     }
@@ -267,12 +266,12 @@ void ufs_sync_lead(struct ufs_sync *sync, bool alone)
     int64_t wait_ms = alone ? conf_ms(sync->master->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_SLEEP)
                             : journal_election_ms(sync->master->journal);
 
-    /* Of an earlier time in office: others have changed the UFS since. */
+    /* Entries from an earlier term are stale: other leaders have changed the UFS. */
     path_cache_clear(sync->absent);
     namespace_rdlock(sync->master->ns);
     namespace_counts(sync->master->ns, &counts);
     namespace_rdunlock(sync->master->ns);
-    if (counts.files + counts.directories > 1) { /* else nobody has changed anything yet */
+    if (counts.files + counts.directories > 1) { /* an empty namespace has no interrupted changes */
         atomic_store(&sync->loads_at_once, alone);
         atomic_store(&sync->settled_ms, sync_now_ms(sync) + wait_ms);
     }
@@ -368,9 +367,9 @@ enum alx_code ufs_sync_check(struct ufs_sync *sync, const char *path,
     return sync_task_run(&task, err);
 }
 
-/* --- Runs and who waits --- */
+/* --- Runs and waiters --- */
 
-static void answer(struct list_node *waiting, const struct alx_error *error)
+static void complete_requests(struct list_node *waiting, const struct alx_error *error)
 {
     struct list_node *node;
 
@@ -387,14 +386,14 @@ struct flight_task {
     struct flight *flight;
 };
 
-static void tell_settled(struct sync_task *task, const char *path)
+static void report_progress(struct sync_task *task, const char *path)
 {
     struct flight *flight = container_of(task, struct flight_task, task)->flight;
     struct sync_request *requests[SETTLED_MAX];
     struct list_node *node;
     size_t count = 0;
 
-    /* They stay until this thread answers them. */
+    /* The requests stay valid until this thread completes them. */
     pthread_mutex_lock(&flight->sync->lock);
     for (node = flight->now.next; node != &flight->now && count < SETTLED_MAX; node = node->next) {
         requests[count] = container_of(node, struct sync_request, link);
@@ -425,13 +424,12 @@ static void flight_run(struct pool_job *job)
         pthread_mutex_lock(&sync->lock);
         flight->started = true;
         run.task.interval_ms = flight->interval_ms;
-        run.task.settled = flight->interval_ms < 0 ? tell_settled : NULL;
+        run.task.settled = flight->interval_ms < 0 ? report_progress : NULL;
         pthread_mutex_unlock(&sync->lock);
         metric_add(sync->ops, 1);
         enum alx_code code = sync_task_run(&run.task, &err);
         if (code == ALX_OK) {
-            alx_error_clear(
-                &err); /* of a question on the way, such as whether something is there */
+            alx_error_clear(&err); /* left by an intermediate call, such as a stat */
         }
         metric_add(code == ALX_OK ? sync->successes : sync->failures, 1);
         metric_add(sync->no_changes, code == ALX_OK && run.task.changes == 0);
@@ -444,7 +442,7 @@ static void flight_run(struct pool_job *job)
             (void)map_remove_text(&sync->flights, flight->key, flight->key_bytes);
         }
         pthread_mutex_unlock(&sync->lock);
-        answer(&done, &err);
+        complete_requests(&done, &err);
     } while (again);
     ufs_mount_unref(flight->mount);
     free(flight);
@@ -473,7 +471,7 @@ static struct flight *flight_new(struct ufs_sync *sync, const struct sync_reques
     return flight;
 }
 
-/* The first request for a path: a run of its own. Under the lock. */
+/* Start a run for the first request for a path. Under the lock. */
 static enum alx_code flight_start(struct ufs_sync *sync, struct sync_request *request,
                                   const char *key, struct ufs_mount *mount, struct alx_error *err)
 {

@@ -1,5 +1,5 @@
-/* What a run changes in the namespace, by the journal. In a walk through a tree, what was found in a few
- * directories is on its way at a time: so they share a write to the disk, instead of waiting for one each. */
+/* Journals the changes of a run. A tree walk pipelines the changes of several directories, so that
+ * they share a disk write. */
 #include "master/sync/ufs_sync_run.h"
 
 #include <time.h>
@@ -41,7 +41,7 @@ enum alx_code sync_change_wait(struct sync_run *run, struct sync_change *change)
 
 void sync_names_begin(struct sync_run *run, const struct sync_place *directory)
 {
-    /* Only directories whose names are all known are lent. */
+    /* Only fully loaded directories are delegated. */
     struct delegation_change change = {.directory_id = directory->id,
                                        .at_once = !directory->children_loaded};
     uint32_t ms;
@@ -49,7 +49,7 @@ void sync_names_begin(struct sync_run *run, const struct sync_place *directory)
     while ((ms = delegations_begin_change(run->sync->master->delegations, &change)) > 0) {
         struct timespec time = {.tv_sec = ms / 1000, .tv_nsec = (long)(ms % 1000) * 1000000};
 
-        (void)nanosleep(&time, NULL); /* woken early it only asks earlier */
+        (void)nanosleep(&time, NULL); /* an early wakeup only retries sooner */
     }
 }
 
@@ -58,10 +58,10 @@ void sync_names_end(struct sync_run *run, uint64_t directory_id)
     delegations_end_change(run->sync->master->delegations, directory_id);
 }
 
-/* --- Several at a time --- */
+/* --- Pipelining --- */
 
-/* Behind a directory whose names did not all come, nothing is settled. */
-static void tell(struct sync_run *run, const char *path)
+/* Report progress, unless an earlier directory failed to load. */
+static void report_settled(struct sync_run *run, const char *path)
 {
     if (!run->failed) {
         run->task->settled(run->task, path);
@@ -83,7 +83,7 @@ static enum alx_code wait_for_oldest(struct sync_run *run)
     }
     run->failed |= code != ALX_OK;
     if (oldest->settled != NULL) {
-        tell(run, oldest->settled);
+        report_settled(run, oldest->settled);
     }
     return code;
 }
@@ -97,9 +97,9 @@ void sync_settled(struct sync_run *run, const char *path)
         return;
     }
     if (run->pending_count == 0) {
-        tell(run, path);
+        report_settled(run, path);
     } else {
-        newest->settled = arena_strdup(newest->arena, path); /* NULL: told with a later one */
+        newest->settled = arena_strdup(newest->arena, path); /* NULL: a later report covers it */
     }
 }
 

@@ -1,7 +1,6 @@
-/* A directory in its UFS and in the namespace, side by side in order of name. Happy path:
- * list_and_merge() has the UFS's names in order, merge_some() walks both lists and gathers
- * what is new, changed or gone, merge_propose() leaves out what this master changed itself
- * meanwhile and proposes the rest. */
+/* Merges a directory's UFS listing with its namespace children, in name order. list_and_merge()
+ * gets the sorted listing, merge_some() collects new, changed and deleted entries, and
+ * merge_propose() journals them, except those that this master changed meanwhile. */
 #include "master/sync/ufs_sync_run.h"
 
 #include <stdio.h>
@@ -13,8 +12,8 @@
 #include "common/base/path.h"
 #include "master/namespace/memory_read.h"
 
-#define PAGE 256u   /* inodes looked at under one lock */
-#define BATCH 1000u /* inodes of one command */
+#define PAGE 256u   /* inodes read per lock hold */
+#define BATCH 1000u /* inodes per command */
 #define NEIGHBOURS_FROM 4u
 #define NEIGHBOURS_PART 32u
 
@@ -32,7 +31,7 @@ static struct ufs_status status_of(const struct sync_child *child)
     return status;
 }
 
-/* What is proposed at once. */
+/* Changes that are proposed together. */
 struct batch {
     Alluxd__Journal__NewInode *creates[BATCH];
     Alluxd__Journal__UfsChange *changes[BATCH];
@@ -48,10 +47,10 @@ struct merge {
     size_t count, at;
     bool compare;
     uint64_t moment;
-    char after[LIMIT_NAME_BYTES + 1]; /* the last inode dealt with */
+    char after[LIMIT_NAME_BYTES + 1]; /* the last name processed */
     bool finished, dropped;
-    bool mark; /* the directory as one whose children are all loaded, when they are */
-    bool kept; /* some of its names are on their way to the namespace */
+    bool mark; /* set children_loaded when done */
+    bool kept; /* some creates are still pending in the journal */
     struct batch batch;
     struct memory_read read;
 };
@@ -61,7 +60,7 @@ static bool batch_full(const struct batch *batch)
     return batch->create_count == BATCH || batch->change_count == BATCH;
 }
 
-/* A child that both have, or (status NULL) the namespace alone. Under the lock. */
+/* Merge a child that the namespace has. @child is NULL if the UFS lacks it. Under the lock. */
 static enum alx_code merge_known(struct merge *merge, const struct inode_view *inode,
                                  const struct sync_child *child)
 {
@@ -188,8 +187,8 @@ static enum alx_code fail_lost(struct merge *merge)
                     merge->directory->path);
 }
 
-/* Leave out what this master itself changed since we looked. With the guard locked, for which the
- * journal's thread may wait. */
+/* Drop the entries that this master changed since the listing. The guard is locked, which may block
+ * the journal's thread. */
 static void merge_filter(struct merge *merge)
 {
     const struct ufs_guard *guard = merge->run->sync->master->guard;
@@ -250,7 +249,7 @@ static enum alx_code note_refused(struct merge *merge)
     return code;
 }
 
-/* Their only copy lies below a mount point: who runs the host can get it from there. */
+/* Log the files whose only copy is hidden by an overmount. An administrator can recover them. */
 static void log_hidden(const struct merge *merge)
 {
     const struct batch *batch = &merge->batch;
@@ -269,13 +268,13 @@ static void log_hidden(const struct merge *merge)
     if (count > 0) {
         LOG_WARN("event=files_hidden directory=%s count=%u first=%s ufs=%s "
                  "reason=\"another file system was mounted over them, and no worker has them\" "
-                 "action=lost_until_they_are_copied_there",
+                 "action=mark_lost",
                  log_text(merge->directory->path), count, log_text(first),
                  log_text(merge->directory->ufs_uri));
     }
 }
 
-/* When what is there is only compared. */
+/* Record the differences of a dry run. */
 static enum alx_code merge_note(struct merge *merge)
 {
     struct ufs_guard *guard = merge->run->sync->master->guard;
@@ -332,13 +331,13 @@ static enum alx_code begin_changes(struct merge *merge, struct sync_change *chan
     return sync_change_begin(merge->run, change, &command);
 }
 
-/* What is only new, in a walk, is on its way while the next directory is looked at. */
+/* In a walk, pipeline a batch that has only creates. */
 static enum alx_code take_pending(struct merge *merge, struct sync_pending **out_pending)
 {
     struct sync_run *run = merge->run;
     bool later = run->walking && merge->batch.create_count > 0 && merge->batch.change_count == 0;
 
-    /* Else the directory could seem to be loaded without those before. */
+    /* The directory must not be marked loaded before its earlier batches are applied. */
     if (merge->kept && merge->finished && sync_wait_for_all(run) != ALX_OK) {
         return run->err->code;
     }
@@ -427,8 +426,8 @@ static enum alx_code merge_children(struct merge *merge)
     return code;
 }
 
-/* All its UFS children are known from now on. Best effort: else who lists it next looks again. The error is of a
- * change before. */
+/* Mark the directory as fully loaded. Best effort: otherwise the next listing reloads it. A
+ * returned error belongs to an earlier pending change. */
 static enum alx_code set_children_loaded(struct sync_run *run, const struct sync_place *place)
 {
     Alluxd__Journal__Command command =
@@ -486,8 +485,7 @@ static enum alx_code list_and_merge(struct sync_run *run, const struct sync_plac
     if (listing->out_of_memory) {
         code = sync_no_memory(run);
     } else if (code == ALX_NOT_FOUND && (!compare || place->mount_point)) {
-        /* A directory that only the namespace has, or that went meanwhile: comparing the directory
-         * itself deals with it. */
+        /* The directory is not in the UFS. The sync of the directory itself handles that. */
         code = sync_check_in_place(run, place, listing->moment);
     } else if (code != ALX_OK && code != ALX_NOT_FOUND) {
         *run->err = listing->error;
@@ -514,7 +512,7 @@ static enum alx_code list_and_merge(struct sync_run *run, const struct sync_plac
     return code;
 }
 
-/* Best effort: what cannot be had is told to who asks for it. */
+/* Load a link's target. Best effort: a later access reports any error. */
 static void load_target(struct sync_run *run, const char *link_path)
 {
     struct namespace_route route = {0};
@@ -528,7 +526,7 @@ static void load_target(struct sync_run *run, const char *link_path)
             route.links = 0;
             code = namespace_follow(run->ns, link_path, true, NULL, NULL, &route, run->err);
         } while (memory_read_retry(&read));
-        /* It may lead on by another link, which is known only now. */
+        /* The loaded path may be another link. */
         if (code != ALX_OK || route.found || strcmp(route.path, loaded) == 0) {
             break;
         }
@@ -592,8 +590,8 @@ void sync_load_neighbours(struct sync_run *run, const struct sync_place *directo
         return;
     }
     arena_reset(run->scratch);
-    /* Best effort: what was asked for is there. The directory is not marked: who lists it sees what has
-     * come since. */
+    /* Best effort, since the requested path is loaded. The directory is not marked, so the first
+     * listing still sees newer entries. */
     if (list_and_merge(run, directory, false, false, known_count * NEIGHBOURS_PART) != ALX_OK) {
         alx_error_clear(run->err);
     }

@@ -1,6 +1,6 @@
-/* What another file system hides that was mounted over directories of a store. The upkeep has each store looked at
- * twice a second, in the pool of its mount, so that one that hangs holds up no other. Whoever needs what is there
- * meanwhile does the same. Comparing goes through all of a share, so one at a time does it. */
+/* Handles file systems mounted over UFS directories ("covers"). The upkeep checks each UFS twice a
+ * second, in its mount's pool so that a hung one does not block others. A sync that meets a cover
+ * does the same. The work walks a whole share, so it is serialized per mount. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,9 +9,9 @@
 #include "master/namespace/memory_read.h"
 #include "master/sync/ufs_sync_internal.h"
 
-#define REPORTS_MS 5000 /* who is silent for longer is not waited for */
+#define REPORTS_MS 5000 /* maximum wait for worker heartbeats */
 
-/* The path in the namespace; false: that knows nothing there. */
+/* Map @within to its namespace path. Returns false if the namespace has nothing there. */
 static bool find_covered(struct ufs_sync *sync, int64_t mount_id, const char *within, char *out)
 {
     struct namespace *ns = sync->master->ns;
@@ -35,7 +35,7 @@ static bool find_covered(struct ufs_sync *sync, int64_t mount_id, const char *wi
     return mounted && (known.found || read.unread);
 }
 
-/* What was cached just before something was mounted is told with the next heartbeat of its worker. */
+/* Blocks cached just before the overmount are reported only with the worker's next heartbeat. */
 static bool have_workers_reported(struct ufs_sync *sync, struct ufs_mount *mount)
 {
     int64_t now_ms = sync_now_ms(sync);
@@ -48,8 +48,8 @@ static bool have_workers_reported(struct ufs_sync *sync, struct ufs_mount *mount
             now_ms - mount->covered_ms > REPORTS_MS);
 }
 
-/* On a thread of the mount's pool, which others need as well. */
-static enum alx_code take_turn(struct ufs_mount *mount, struct alx_error *err)
+/* Take covers_lock. Fails rather than block too many threads of the mount's pool. */
+static enum alx_code lock_covers(struct ufs_mount *mount, struct alx_error *err)
 {
     if (pthread_mutex_trylock(&mount->covers_lock) == 0) {
         return ALX_OK;
@@ -61,10 +61,10 @@ static enum alx_code take_turn(struct ufs_mount *mount, struct alx_error *err)
     (void)atomic_fetch_add(&mount->spare_threads, 1);
     return may_wait
                ? ALX_OK
-               : alx_fail(err, ALX_UNAVAILABLE,
-                          "a file system was mounted in the store %.400s, and is compared just "
-                          "now: try again",
-                          mount->uri);
+               : alx_fail(
+                     err, ALX_UNAVAILABLE,
+                     "a file system was mounted in the UFS %.400s and is being synced: try again",
+                     mount->uri);
 }
 
 enum alx_code sync_settle_covers(struct ufs_sync *sync, struct ufs_mount *mount, struct ufs *ufs,
@@ -76,7 +76,7 @@ enum alx_code sync_settle_covers(struct ufs_sync *sync, struct ufs_mount *mount,
                              .depth = SYNC_IN_MOUNT,
                              .load = SYNC_LOAD_NEVER,
                              .covered = true};
-    enum alx_code code = take_turn(mount, err);
+    enum alx_code code = lock_covers(mount, err);
 
     if (code != ALX_OK) {
         return code;
@@ -85,16 +85,15 @@ enum alx_code sync_settle_covers(struct ufs_sync *sync, struct ufs_mount *mount,
         bool known = find_covered(sync, mount->mount_id, within, path);
 
         if (known && !have_workers_reported(sync, mount)) {
-            code =
-                alx_fail(err, ALX_UNAVAILABLE,
-                         "a file system was mounted in the store of %.400s, and workers have yet "
-                         "to say what they hold of what was there: try again",
-                         path);
+            code = alx_fail(err, ALX_UNAVAILABLE,
+                            "a file system was mounted in the UFS of %.400s, and workers have not "
+                            "reported their cached blocks yet: try again",
+                            path);
             break;
         }
         if (known) {
-            LOG_INFO("event=store_covered path=%s reason=\"a file system was mounted there in the "
-                     "store\" action=compare",
+            LOG_INFO("event=ufs_overmounted path=%s reason=\"a file system was mounted there in "
+                     "the UFS\" action=sync",
                      log_text(path));
             ufs_sync_forget_absent(sync, path, true);
             code = sync_task_run(&task, err);
@@ -148,7 +147,7 @@ static void start_job(void *context, struct ufs_mount *mount, struct ufs *ufs)
 {
     struct ufs_sync *sync = context;
     struct covers_job *covers;
-    struct alx_error ignored; /* the next time has another chance */
+    struct alx_error ignored; /* retried on the next check */
 
     if (strcmp(ufs_type_of_uri(mount->uri), "local") != 0 ||
         atomic_exchange(&mount->covers_looked_at, true)) {

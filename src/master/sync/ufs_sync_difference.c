@@ -8,7 +8,7 @@
 #include "common/base/times.h"
 #include "master/ufs/fingerprint.h"
 
-/* --- Inodes from what the UFS says --- */
+/* --- Inodes from UFS status --- */
 
 static bool inherit_pin(struct sync_run *run, const struct sync_place *parent,
                         Alluxd__Journal__NewInode *inode)
@@ -53,7 +53,7 @@ Alluxd__Journal__NewInode *sync_inode_from(struct sync_run *run, const struct sy
     fingerprint_make(status, ufs_type_of_uri(parent->ufs_uri), fingerprint);
     inode->name = arena_strdup(arena, name);
     inode->fingerprint = arena_strdup(arena, fingerprint);
-    /* A store without owners: as the parent (alluxio...inherit.owner.and.group). */
+    /* If the UFS has no owners, inherit them (alluxio...inherit.owner.and.group). */
     inode->owner = arena_strdup(arena, status->owner[0] != '\0' ? status->owner : parent->owner);
     inode->group = arena_strdup(arena, status->group[0] != '\0' ? status->group : parent->group);
     inode->has_directory = 1;
@@ -107,7 +107,7 @@ static Alluxd__Journal__Delete *delete_of(struct sync_run *run, const struct syn
     return delete == NULL || delete->name == NULL ? NULL : delete;
 }
 
-/* What users set on a file outlives a change of its content. */
+/* Copy the user-set attributes, which survive a content change. */
 static Alluxd__Journal__OptionalAttrs *opt_attrs_kept(struct sync_run *run,
                                                       const Alluxd__Journal__OptionalAttrs *old)
 {
@@ -125,7 +125,7 @@ static Alluxd__Journal__OptionalAttrs *opt_attrs_kept(struct sync_run *run,
     return kept;
 }
 
-/* What the store does not keep is the namespace's: it outlives a change of the content, too. */
+/* Keep the owner and mode across a content change if the UFS does not store them. */
 static bool keep_attributes(struct sync_run *run, const struct sync_known *known,
                             Alluxd__Journal__NewInode *inode)
 {
@@ -141,7 +141,8 @@ static bool keep_attributes(struct sync_run *run, const struct sync_known *known
     return inode->owner != NULL && inode->group != NULL;
 }
 
-/* Others have appended to it in the store: so may who has it open on a mount. */
+/* Keep the origin id after an external append, so that clients with the file open can append
+ * too. */
 static bool keep_origin(struct sync_run *run, const struct sync_known *known,
                         const struct ufs_status *status, Alluxd__Journal__NewInode *inode)
 {
@@ -240,7 +241,8 @@ static bool is_cached(const struct sync_run *run, const struct sync_known *known
     return true;
 }
 
-/* What the UFS hides by now. A directory goes if it is empty, or else when it is: sync_note_gone(). */
+/* Handle an inode hidden by an overmount. A non-empty directory is deleted later, once it is empty;
+ * see sync_note_gone(). */
 static bool fill_hidden(struct sync_run *run, const struct sync_known *known,
                         Alluxd__Journal__UfsChange *change)
 {
@@ -296,7 +298,7 @@ enum alx_code sync_note(struct sync_run *run, const char *path)
     return findings->paths[findings->count++] == NULL ? sync_no_memory(run) : ALX_OK;
 }
 
-/* Is it what only the namespace had? */
+/* Return true if @status matches an inode that only the namespace had. */
 static bool is_found(const struct sync_known *known, const struct ufs_status *status)
 {
     return status != NULL && status->type == known->type &&
@@ -345,7 +347,7 @@ enum alx_code sync_difference(struct sync_run *run, const struct sync_place *par
             known->type != UFS_DIRECTORY &&
             (unknown ? known->length_bytes != status->length_bytes
                      : fingerprint_compare(known->fingerprint, fingerprint) == FINGERPRINT_CONTENT);
-        /* Never compared before: what the inode has was made by us, what the UFS has as well. */
+        /* Without an earlier fingerprint, this cluster wrote both the inode and the UFS file. */
         filled = content ? fill_replacement(run, parent, known, status, change)
                          : fill_metadata(run, known, status, fingerprint, unknown, change);
     }

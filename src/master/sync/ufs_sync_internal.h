@@ -1,5 +1,4 @@
-/* What ufs_sync.c (who waits for what, what is remembered) and ufs_sync_run.c (asking the UFS and
- * changing the namespace) share. */
+/* Shared by ufs_sync.c (requests and caches) and ufs_sync_run.c (UFS access, namespace updates). */
 #ifndef ALX_MASTER_UFS_SYNC_INTERNAL_H
 #define ALX_MASTER_UFS_SYNC_INTERNAL_H
 
@@ -15,15 +14,15 @@
 
 struct ufs_sync {
     struct master *master;
-    struct path_cache *absent;   /* namespace paths that are not in their UFS */
-    struct path_cache *times;    /* when a path was last compared */
-    struct path_cache *marks;    /* when a path was last marked, and something in it or below it */
-    _Atomic bool marked;         /* any was */
-    _Atomic bool path_intervals; /* some path has an interval of its own */
-    _Atomic int64_t marked_ms;   /* when anything was last marked, or distrusted; 0: never */
-    _Atomic int64_t distrusted_ms; /* what was compared before counts for nobody; 0: never */
-    _Atomic int64_t settled_ms;    /* from then on a difference is nobody's half change */
-    _Atomic bool loads_at_once;    /* ... nor what was never listed, already before */
+    struct path_cache *absent;     /* namespace paths that are not in their UFS */
+    struct path_cache *times;      /* when a path was last synced */
+    struct path_cache *marks;      /* when a path, a child or a descendant was last marked stale */
+    _Atomic bool marked;           /* a path has been marked */
+    _Atomic bool path_intervals;   /* some path has an interval of its own */
+    _Atomic int64_t marked_ms;     /* time of the last mark or invalidation; 0: never */
+    _Atomic int64_t distrusted_ms; /* syncs before this time do not count; 0: never */
+    _Atomic int64_t settled_ms;    /* end of the grace period of ufs_sync_lead() */
+    _Atomic bool loads_at_once;    /* unlisted directories are exempt from it */
     pthread_mutex_t lock;
     struct map flights;   /* runs under way, by key */
     unsigned covers_jobs; /* of ufs_sync_covers(), under the lock */
@@ -39,18 +38,18 @@ struct sync_task {
     enum sync_depth depth;
     enum sync_load load;
     int64_t interval_ms;
-    struct sync_findings *findings; /* NULL: change what differs. Else only note it */
-    /* Another file system was mounted over @path in the store. What was made here before is kept, though the store
-     * does not show it any more. */
+    struct sync_findings *findings; /* if set, only record the differences (dry run) */
+    /* A file system was mounted over @path in the UFS. Keep hidden files that this cluster
+     * wrote. */
     bool covered;
-    void (*settled)(struct sync_task *task, const char *path); /* as of sync_request; may be NULL */
-    unsigned changes;                                          /* out: made */
+    void (*settled)(struct sync_task *task, const char *path); /* as in sync_request; may be NULL */
+    unsigned changes;                                          /* out: number of changes made */
 };
 
-/* On a pool's thread: waits for UFS and journal. */
+/* Run @task. Blocks on the UFS and the journal, so call it on a pool thread. */
 enum alx_code sync_task_run(struct sync_task *task, struct alx_error *err);
-/* What was mounted over directories of the mount, whose UFS this is: a run for each with sync_task.covered. Waits for
- * others who do so. */
+/* Run a task with sync_task.covered for each overmounted directory of @ufs. Waits for concurrent
+ * callers. */
 enum alx_code sync_settle_covers(struct ufs_sync *sync, struct ufs_mount *mount, struct ufs *ufs,
                                  struct alx_error *err);
 

@@ -1,4 +1,4 @@
-/* What a UFS has in a directory. */
+/* UFS directory listings. */
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,7 +7,7 @@
 #include "common/base/path.h"
 #include "master/sync/ufs_sync_run.h"
 
-/* Neighbours mostly have the same owner. */
+/* Reuse the previous entry's string if equal: siblings mostly have the same owner. */
 static const char *shared_text(struct arena *arena, const char *last, const char *text)
 {
     return last != NULL && strcmp(last, text) == 0 ? last : arena_strdup(arena, text);
@@ -33,7 +33,7 @@ bool sync_listing_add(struct sync_listing *listing, const char *name,
 
     if (strlen(name) > LIMIT_NAME_BYTES) {
         if (log_every(&last_ms, 10000)) {
-            LOG_WARN("event=name_too_long name=%s action=leave_it_out", log_text(name));
+            LOG_WARN("event=name_too_long name=%s action=skip", log_text(name));
         }
         return true;
     }
@@ -87,15 +87,15 @@ void sync_listing_sort(struct sync_listing *listing)
     }
 }
 
-static bool add(void *context, const char *name, const struct ufs_status *status)
+static bool add_entry(void *context, const char *name, const struct ufs_status *status)
 {
     return sync_listing_add(context, name, status);
 }
 
 void sync_list(struct sync_listing *listing, struct ufs *ufs, const char *path)
 {
-    if (ufs_list(ufs, path, add, listing, &listing->error) == ALX_OK) {
-        alx_error_clear(&listing->error); /* of a question on the way */
+    if (ufs_list(ufs, path, add_entry, listing, &listing->error) == ALX_OK) {
+        alx_error_clear(&listing->error); /* left by an intermediate call */
     }
     sync_listing_sort(listing);
 }

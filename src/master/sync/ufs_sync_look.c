@@ -12,9 +12,9 @@ enum alx_code sync_no_memory(struct sync_run *run)
     return alx_fail(run->err, ALX_RESOURCE_EXHAUSTED, "out of memory to load metadata");
 }
 
-/* --- Looking --- */
+/* --- Lookup --- */
 
-static bool place_take(struct sync_run *run, const struct namespace_lookup *found,
+static bool copy_place(struct sync_run *run, const struct namespace_lookup *found,
                        struct sync_place *out)
 {
     const struct inode_view *inode = &found->inode;
@@ -60,7 +60,7 @@ enum alx_code sync_look(struct sync_run *run, const char *path, struct sync_plac
     do {
         memory_read_begin(&read, run->ns);
         namespace_lookup(run->ns, path, NULL, NULL, &found);
-        taken = place_take(run, &found, out);
+        taken = copy_place(run, &found, out);
         out->mount_below = found.found && namespace_has_mount_below(run->ns, path);
     } while (memory_read_retry(&read));
     if (read.unread) {
@@ -95,7 +95,7 @@ enum alx_code sync_open_mount(struct sync_run *run, int64_t mount_id)
     if (code == ALX_OK) {
         code = ufs_mount_open(run->mount, false, &run->ufs, run->err);
     }
-    if (code != ALX_OK) { /* the next one for this mount tries again */
+    if (code != ALX_OK) { /* so that the next call retries */
         ufs_mount_unref(run->mount);
         run->mount = NULL;
         run->ufs = NULL;
@@ -119,8 +119,7 @@ enum alx_code sync_check_in_place(struct sync_run *run, const struct sync_place 
     bool in_place = ufs_guard_in_place(guard, moment, place->path);
     ufs_guard_unlock(guard);
     return in_place ? ALX_OK
-                    : alx_fail(run->err, ALX_ABORTED, "%.200s moved while it was looked at",
-                               place->path);
+                    : alx_fail(run->err, ALX_ABORTED, "%.200s moved during the sync", place->path);
 }
 
 /* --- Proposing --- */
@@ -136,7 +135,7 @@ enum alx_code sync_check_settled(struct sync_run *run, const struct sync_place *
     return ufs_sync_is_settled(run->sync) || (!listed && atomic_load(&run->sync->loads_at_once))
                ? ALX_OK
                : alx_fail(run->err, ALX_UNAVAILABLE,
-                          "the master before this one may have been changing %.200s in the under "
+                          "the previous leader may have been changing %.200s in the under "
                           "file system: try again",
                           place->path);
 }

@@ -1,10 +1,9 @@
-/* What a UFS has in the directories that come next in a walk through a tree (ufs_sync_tree.c): they are listed
- * side by side, while the names of the last one are taken into the namespace. Else each of them costs the time
- * that the store is away.
+/* Prefetches the listings of the next directories of a tree walk (ufs_sync_tree.c) in parallel, to
+ * hide UFS latency.
  *
- * Each such listing is a job in the pool of the mount. Whoever needs it before a thread has begun with it does
- * it himself, so nobody waits for a thread. A store that lists whole trees is asked for several small
- * directories by one job, with all that lies below them. */
+ * Each prefetch is a job in the mount's pool. If the walk needs a job that has not started, it runs
+ * the job itself and so never waits for a free thread. If the UFS can list whole trees, one job
+ * covers several small directories with their subtrees. */
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,70 +12,70 @@
 #include "common/base/path.h"
 #include "master/sync/ufs_sync_run.h"
 
-#define JOBS_MAX 8u           /* of which nothing was needed yet */
-#define JOB_ENTRIES 10000u    /* that one for several directories is to find */
+#define JOBS_MAX 8u           /* jobs whose results are still unused */
+#define JOB_ENTRIES 10000u    /* target size of a multi-directory job */
 #define JOB_DIRECTORIES 1000u /* at most */
 #define ALONE_ENTRIES                                                                              \
-    500u /* in a directory that has a job of its own: one for several reads past their end */
-#define ENTRIES_MAX 100000u /* of all jobs of a run, before their turn: some 20 MB */
+    500u /* larger directories get their own job: a shared one reads past their end */
+#define ENTRIES_MAX 100000u /* buffered entries per run: about 20 MB */
 
 struct sync_prefetch {
-    atomic_uint refs; /* of the run and of the jobs */
+    atomic_uint refs; /* held by the run and the jobs */
     pthread_mutex_t lock;
     pthread_cond_t changed;
     size_t entries; /* under the lock */
-    /* Of the run. */
-    struct ahead_job *jobs;     /* the newest first */
-    struct sync_listing *taken; /* the last one, out of a job that is still there */
-    size_t width;               /* how many directories the next one is for */
+    /* Private to the run. */
+    struct prefetch_job *jobs;  /* the newest first */
+    struct sync_listing *taken; /* the last listing taken; its job still exists */
+    size_t width;               /* directories for the next job */
 };
 
-/* A directory whose names are coming. */
+/* A directory whose listing is in progress. */
 struct open_listing {
     struct open_listing *above;
     struct sync_listing listing;
     size_t path_bytes;
 };
 
-struct ahead_job {
+struct prefetch_job {
     struct pool_job job;
-    atomic_uint refs;  /* of the run and of the pool */
-    atomic_bool begun; /* by one of them */
-    struct sync_prefetch *ahead;
+    atomic_uint refs;  /* held by the run and the pool */
+    atomic_bool begun; /* claimed by either */
+    struct sync_prefetch *prefetch;
     struct ufs_mount *mount;
     struct ufs *ufs;
     struct arena *arena;
-    const char *within; /* the path in the mount in which the directories lie */
+    const char *within; /* parent of the directories, relative to the mount */
     const char **names;
     size_t count;
     uint64_t moment;
-    /* Under the lock of @ahead. */
-    const char *awaited; /* the directory that the run waits for; NULL: it does not */
+    /* Under the lock of struct sync_prefetch. */
+    const char *awaited; /* the directory that the run waits for, or NULL */
     bool dropped, ended;
-    size_t held;         /* entries that wait for their turn */
-    struct map listings; /* whole ones, by their path in the mount */
-    /* Of whoever does it, and when it has ended of the run. */
+    size_t held;         /* entries buffered */
+    struct map listings; /* complete ones, by path in the mount */
+    /* Owned by the executing thread, and by the run once the job has ended. */
     size_t entries;
     struct open_listing *open;
     char path[PATH_BUFFER_BYTES]; /* of @open */
     bool stopped;
-    /* Of the run. */
-    struct ahead_job *next;
-    const struct sync_level *level; /* to which the directories belong, and which of them */
+    /* Private to the run. */
+    struct prefetch_job *next;
+    const struct sync_level *level; /* the job covers its names from @first to @end */
     size_t first, end;
     bool used, measured;
 };
 
-static void unref_ahead(struct sync_prefetch *ahead)
+static void unref_prefetch(struct sync_prefetch *prefetch)
 {
-    if (ahead != NULL && atomic_fetch_sub(&ahead->refs, 1) == 1) {
-        (void)pthread_mutex_destroy(&ahead->lock);
-        (void)pthread_cond_destroy(&ahead->changed);
-        free(ahead);
+    if (prefetch != NULL && atomic_fetch_sub(&prefetch->refs, 1) == 1) {
+        (void)pthread_mutex_destroy(&prefetch->lock);
+        (void)pthread_cond_destroy(&prefetch->changed);
+        free(prefetch);
     }
 }
 
-static void unref_job(struct ahead_job *job)
+static void unref_job(struct prefetch_job *job)
 {
     struct map_slot slot;
     size_t cursor = 0;
@@ -90,53 +89,53 @@ static void unref_job(struct ahead_job *job)
     map_deinit(&job->listings);
     arena_free(job->arena);
     ufs_mount_unref(job->mount);
-    unref_ahead(job->ahead);
+    unref_prefetch(job->prefetch);
     free(job);
 }
 
-/* --- What a job does --- */
+/* --- Job side --- */
 
-/* With the lock. */
-static bool has_room(const struct ahead_job *job)
+/* Under the lock. */
+static bool has_capacity(const struct prefetch_job *job)
 {
-    return job->ahead->entries < ENTRIES_MAX ||
+    return job->prefetch->entries < ENTRIES_MAX ||
            (job->awaited != NULL &&
             (job->held < 2 * JOB_ENTRIES || strcmp(job->path, job->awaited) == 0));
 }
 
-/* Wait until there is room for one more entry. False: stop. */
-static bool take_room(struct ahead_job *job)
+/* Wait for capacity for one more entry. Returns false if the job must stop. */
+static bool reserve_entry(struct prefetch_job *job)
 {
-    struct sync_prefetch *ahead = job->ahead;
+    struct sync_prefetch *prefetch = job->prefetch;
 
-    (void)pthread_mutex_lock(&ahead->lock);
-    /* Stores without trees may be taken for dead while they wait: ufs_silent_ms(). */
-    if (!has_room(job) && ufs_lists_trees(job->ufs)) {
+    (void)pthread_mutex_lock(&prefetch->lock);
+    /* Block only in tree listings. Others would look like a hung UFS: see ufs_silent_ms(). */
+    if (!has_capacity(job) && ufs_lists_trees(job->ufs)) {
         bool may_wait = atomic_fetch_sub(&job->mount->spare_threads, 1) > 0;
 
-        while (may_wait && !has_room(job) && job->awaited == NULL && !job->dropped) {
-            (void)pthread_cond_wait(&ahead->changed, &ahead->lock);
+        while (may_wait && !has_capacity(job) && job->awaited == NULL && !job->dropped) {
+            (void)pthread_cond_wait(&prefetch->changed, &prefetch->lock);
         }
         (void)atomic_fetch_add(&job->mount->spare_threads, 1);
     }
-    bool taken = !job->dropped && has_room(job);
+    bool taken = !job->dropped && has_capacity(job);
     if (taken) {
-        ahead->entries++;
+        prefetch->entries++;
         job->held++;
         job->entries++;
     }
-    (void)pthread_mutex_unlock(&ahead->lock);
+    (void)pthread_mutex_unlock(&prefetch->lock);
     return taken;
 }
 
 static bool enter(void *context, const char *name)
 {
-    struct ahead_job *job = context;
+    struct prefetch_job *job = context;
     struct open_listing *open = arena_zalloc(job->arena, sizeof(*open));
     size_t bytes = job->open != NULL ? job->open->path_bytes : strlen(job->within);
     size_t name_bytes = strlen(name);
 
-    bytes -= bytes == 1; /* the root's */
+    bytes -= bytes == 1; /* the root's slash */
     if (open == NULL || bytes + name_bytes + 2 > sizeof(job->path)) {
         job->stopped = true;
         return false;
@@ -153,36 +152,36 @@ static bool enter(void *context, const char *name)
 
 static bool visit(void *context, const char *name, const struct ufs_status *status)
 {
-    struct ahead_job *job = context;
+    struct prefetch_job *job = context;
 
-    /* The tree below one directory may have any size. What is whole so far is used. */
+    /* A subtree can have any size, so stop at a limit. Complete listings are still used. */
     bool too_deep = job->open->above != NULL && job->entries >= 2 * JOB_ENTRIES;
 
     job->stopped =
-        too_deep || !take_room(job) || !sync_listing_add(&job->open->listing, name, status);
+        too_deep || !reserve_entry(job) || !sync_listing_add(&job->open->listing, name, status);
     return !job->stopped;
 }
 
 static void leave(void *context)
 {
-    struct ahead_job *job = context;
+    struct prefetch_job *job = context;
     struct open_listing *open = job->open;
     const char *path = arena_strndup(job->arena, job->path, open->path_bytes);
 
     sync_listing_sort(&open->listing);
-    (void)pthread_mutex_lock(&job->ahead->lock);
+    (void)pthread_mutex_lock(&job->prefetch->lock);
     if (path == NULL || !map_put_text(&job->listings, path, open->path_bytes, &open->listing)) {
         free(open->listing.children);
     }
-    (void)pthread_cond_broadcast(&job->ahead->changed);
-    (void)pthread_mutex_unlock(&job->ahead->lock);
+    (void)pthread_cond_broadcast(&job->prefetch->changed);
+    (void)pthread_mutex_unlock(&job->prefetch->lock);
     job->open = open->above;
     if (job->open != NULL) {
         job->path[job->open->path_bytes] = '\0';
     }
 }
 
-static void list_directories(struct ahead_job *job)
+static void list_directories(struct prefetch_job *job)
 {
     const struct ufs_trees trees = {.path = job->within,
                                     .names = job->names,
@@ -191,7 +190,7 @@ static void list_directories(struct ahead_job *job)
                                     .enter = enter,
                                     .visit = visit,
                                     .leave = leave};
-    struct alx_error err; /* told to who asks for the directory in its turn */
+    struct alx_error err; /* the walk repeats a failed listing and reports the error */
 
     (void)strcpy(job->path, job->within);
     if (ufs_lists_trees(job->ufs)) {
@@ -204,89 +203,89 @@ static void list_directories(struct ahead_job *job)
     for (; job->open != NULL; job->open = job->open->above) {
         free(job->open->listing.children);
     }
-    (void)pthread_mutex_lock(&job->ahead->lock);
+    (void)pthread_mutex_lock(&job->prefetch->lock);
     job->ended = true;
-    (void)pthread_cond_broadcast(&job->ahead->changed);
-    (void)pthread_mutex_unlock(&job->ahead->lock);
+    (void)pthread_cond_broadcast(&job->prefetch->changed);
+    (void)pthread_mutex_unlock(&job->prefetch->lock);
 }
 
-/* True: nobody has begun it, and from now on only the caller may. */
-static bool claim(struct ahead_job *job)
+/* Return true if the caller is the first to claim the job. */
+static bool claim_job(struct prefetch_job *job)
 {
     return !atomic_exchange(&job->begun, true);
 }
 
 static void run_job(struct pool_job *pool_job)
 {
-    struct ahead_job *job = container_of(pool_job, struct ahead_job, job);
+    struct prefetch_job *job = container_of(pool_job, struct prefetch_job, job);
 
-    if (claim(job)) {
+    if (claim_job(job)) {
         list_directories(job);
     }
     unref_job(job);
 }
 
-/* --- What the run does --- */
+/* --- Run side --- */
 
-static void drop(struct ahead_job *job)
+static void drop_job(struct prefetch_job *job)
 {
-    struct sync_prefetch *ahead = job->ahead;
+    struct sync_prefetch *prefetch = job->prefetch;
 
-    (void)pthread_mutex_lock(&ahead->lock);
+    (void)pthread_mutex_lock(&prefetch->lock);
     job->dropped = true;
-    ahead->entries -= job->held;
-    (void)pthread_cond_broadcast(&ahead->changed);
-    (void)pthread_mutex_unlock(&ahead->lock);
-    (void)claim(job);
+    prefetch->entries -= job->held;
+    (void)pthread_cond_broadcast(&prefetch->changed);
+    (void)pthread_mutex_unlock(&prefetch->lock);
+    (void)claim_job(job);
     unref_job(job);
 }
 
-/* Is the walk in one of its directories? Each level stands behind the one that it has come to. */
-static bool is_at(const struct ahead_job *job)
+/* Return true if the walk is in one of the job's directories. level->next is one past it. */
+static bool is_current(const struct prefetch_job *job)
 {
     return job->first < job->level->next && job->level->next <= job->end;
 }
 
-static void drop_taken(struct sync_prefetch *ahead)
+static void drop_taken(struct sync_prefetch *prefetch)
 {
-    if (ahead->taken != NULL) {
-        free(ahead->taken->children);
-        ahead->taken = NULL;
+    if (prefetch->taken != NULL) {
+        free(prefetch->taken->children);
+        prefetch->taken = NULL;
     }
 }
 
-static bool is_used_up(struct ahead_job *job)
+static bool is_used_up(struct prefetch_job *job)
 {
-    (void)pthread_mutex_lock(&job->ahead->lock);
+    (void)pthread_mutex_lock(&job->prefetch->lock);
     bool used_up = job->ended && job->listings.count == 0;
-    (void)pthread_mutex_unlock(&job->ahead->lock);
+    (void)pthread_mutex_unlock(&job->prefetch->lock);
     return used_up;
 }
 
-/* Forget what has been taken, and what lies behind the walk, which is about to take the next directory of
+/* Drop consumed jobs and those that the walk has passed. It is about to enter the next directory of
  * @top. */
-static void drop_passed(struct sync_prefetch *ahead, const struct sync_level *top)
+static void drop_passed(struct sync_prefetch *prefetch, const struct sync_level *top)
 {
-    struct ahead_job **link = &ahead->jobs;
+    struct prefetch_job **link = &prefetch->jobs;
 
-    drop_taken(ahead);
+    drop_taken(prefetch);
     while (*link != NULL) {
-        struct ahead_job *job = *link;
+        struct prefetch_job *job = *link;
         bool passed = job->level->next >= job->end + (job->level == top ? 0 : 1);
 
         if (passed || (job->used && is_used_up(job))) {
             *link = job->next;
-            drop(job);
+            drop_job(job);
         } else {
             link = &job->next;
         }
     }
 }
 
-/* Under the lock: the job that has the whole listing already. */
-static struct ahead_job *find_job(const struct sync_run *run, const char *within)
+/* Find the job that has the complete listing. Under the lock. */
+static struct prefetch_job *find_job(const struct sync_run *run, const char *within)
 {
-    struct ahead_job *job = run->ahead->jobs;
+    struct prefetch_job *job = run->ahead->jobs;
 
     while (job != NULL &&
            (job->ufs != run->ufs || map_get_text(&job->listings, within, strlen(within)) == NULL)) {
@@ -303,7 +302,7 @@ static bool is_listed(const struct sync_run *run, const char *within)
     return listed;
 }
 
-/* Will it be listed when its turn comes, in the mount that was asked last? */
+/* Return true if the walk will list @place, in the current mount. */
 static bool is_to_be_listed(const struct sync_run *run, const struct sync_place *place,
                             bool compare)
 {
@@ -315,16 +314,16 @@ static bool is_to_be_listed(const struct sync_run *run, const struct sync_place 
            !is_listed(run, within);
 }
 
-static struct ahead_job *new_job(struct sync_run *run, struct sync_level *level, size_t width)
+static struct prefetch_job *new_job(struct sync_run *run, struct sync_level *level, size_t width)
 {
-    struct ahead_job *job = calloc(1, sizeof(*job));
+    struct prefetch_job *job = calloc(1, sizeof(*job));
 
     if (job == NULL) {
         return NULL;
     }
     atomic_init(&job->refs, 1);
     job->job.run = run_job;
-    job->ahead = run->ahead;
+    job->prefetch = run->ahead;
     (void)atomic_fetch_add(&run->ahead->refs, 1);
     job->mount = ufs_mount_ref(run->mount);
     job->ufs = run->ufs;
@@ -337,12 +336,12 @@ static struct ahead_job *new_job(struct sync_run *run, struct sync_level *level,
     return job;
 }
 
-/* What has to be listed of the next directories of @level. False: nothing, or it is listed in its turn. */
+/* Start a job for the next directories of @level. Returns false if none was started. */
 static bool begin_job(struct sync_run *run, struct sync_level *level, bool compare)
 {
     size_t left = level->names.count - level->asked;
     size_t width = ufs_lists_trees(run->ufs) ? run->ahead->width : 1;
-    struct ahead_job *job = new_job(run, level, width < left ? width : left);
+    struct prefetch_job *job = new_job(run, level, width < left ? width : left);
     char path[PATH_BUFFER_BYTES], parent[PATH_BUFFER_BYTES];
     struct alx_error ignored;
     struct sync_place place;
@@ -350,7 +349,7 @@ static bool begin_job(struct sync_run *run, struct sync_level *level, bool compa
     if (job == NULL || job->names == NULL) {
         level->asked = level->names.count;
         if (job != NULL) {
-            drop(job);
+            drop_job(job);
         }
         return false;
     }
@@ -359,7 +358,7 @@ static bool begin_job(struct sync_run *run, struct sync_level *level, bool compa
             continue;
         }
         if (sync_look(run, path, &place) != ALX_OK) {
-            alx_error_clear(run->err); /* told in its turn */
+            alx_error_clear(run->err); /* reported when the walk gets there */
             continue;
         }
         if (is_to_be_listed(run, &place, compare)) {
@@ -372,7 +371,7 @@ static bool begin_job(struct sync_run *run, struct sync_level *level, bool compa
     (void)atomic_fetch_add(&job->refs, 1);
     if (job->within == NULL || pool_submit(run->mount->pool, &job->job, &ignored) != ALX_OK) {
         unref_job(job);
-        drop(job);
+        drop_job(job);
         return false;
     }
     job->next = run->ahead->jobs;
@@ -380,7 +379,7 @@ static bool begin_job(struct sync_run *run, struct sync_level *level, bool compa
     return true;
 }
 
-static bool begin_ahead(struct sync_run *run)
+static bool init_prefetch(struct sync_run *run)
 {
     if (run->ahead == NULL) {
         run->ahead = calloc(1, sizeof(*run->ahead));
@@ -394,17 +393,17 @@ static bool begin_ahead(struct sync_run *run)
     return run->ahead != NULL;
 }
 
-/* The next ones are for as many directories as have some pages of names. */
-static void measure(struct sync_prefetch *ahead, struct ahead_job *job)
+/* Adapt the number of directories per job, aiming at JOB_ENTRIES entries. */
+static void adapt_width(struct sync_prefetch *prefetch, struct prefetch_job *job)
 {
-    (void)pthread_mutex_lock(&ahead->lock);
+    (void)pthread_mutex_lock(&prefetch->lock);
     job->measured = job->ended;
-    (void)pthread_mutex_unlock(&ahead->lock);
+    (void)pthread_mutex_unlock(&prefetch->lock);
     if (job->measured) {
         size_t each = job->entries / job->count;
 
-        ahead->width = job->stopped || each > ALONE_ENTRIES ? 1 : JOB_ENTRIES / (each + 1);
-        ahead->width = ahead->width > JOB_DIRECTORIES ? JOB_DIRECTORIES : ahead->width;
+        prefetch->width = job->stopped || each > ALONE_ENTRIES ? 1 : JOB_ENTRIES / (each + 1);
+        prefetch->width = prefetch->width > JOB_DIRECTORIES ? JOB_DIRECTORIES : prefetch->width;
     }
 }
 
@@ -412,17 +411,17 @@ void sync_prefetch_look(struct sync_run *run, struct sync_level *top, bool compa
 {
     size_t waiting = 0;
 
-    if (!begin_ahead(run)) {
+    if (!init_prefetch(run)) {
         return;
     }
-    drop_passed(run->ahead, top); /* in any case: the caller frees levels */
+    drop_passed(run->ahead, top); /* always, because the caller frees levels */
     if (run->mount == NULL) {
-        return; /* the last one could not be opened */
+        return; /* the last mount failed to open */
     }
-    for (struct ahead_job *job = run->ahead->jobs; job != NULL; job = job->next) {
+    for (struct prefetch_job *job = run->ahead->jobs; job != NULL; job = job->next) {
         waiting += !job->used;
         if (!job->measured) {
-            measure(run->ahead, job);
+            adapt_width(run->ahead, job);
         }
     }
     for (struct sync_level *level = top; level != NULL && waiting < JOBS_MAX;
@@ -434,7 +433,7 @@ void sync_prefetch_look(struct sync_run *run, struct sync_level *top, bool compa
     }
 }
 
-/* Too much has changed since for the listing to be compared. */
+/* Return true if the guard's log has overflowed, which makes the listing unusable. */
 static bool is_lost(const struct sync_run *run, uint64_t moment)
 {
     struct ufs_guard *guard = run->sync->master->guard;
@@ -445,22 +444,23 @@ static bool is_lost(const struct sync_run *run, uint64_t moment)
     return lost;
 }
 
-/* With the lock: until the job has the listing, or has ended without it. */
-static struct ahead_job *wait_for(struct sync_run *run, struct ahead_job *job, const char *within)
+/* Wait until the job has the listing or has ended. Under the lock. */
+static struct prefetch_job *wait_for_listing(struct sync_run *run, struct prefetch_job *job,
+                                             const char *within)
 {
-    struct sync_prefetch *ahead = run->ahead;
-    struct ahead_job *found;
+    struct sync_prefetch *prefetch = run->ahead;
+    struct prefetch_job *found;
 
     job->awaited = within;
     job->used = true;
-    (void)pthread_cond_broadcast(&ahead->changed);
-    if (claim(job)) {
-        (void)pthread_mutex_unlock(&ahead->lock);
+    (void)pthread_cond_broadcast(&prefetch->changed);
+    if (claim_job(job)) {
+        (void)pthread_mutex_unlock(&prefetch->lock);
         list_directories(job);
-        (void)pthread_mutex_lock(&ahead->lock);
+        (void)pthread_mutex_lock(&prefetch->lock);
     }
     while ((found = find_job(run, within)) == NULL && !job->ended) {
-        (void)pthread_cond_wait(&ahead->changed, &ahead->lock);
+        (void)pthread_cond_wait(&prefetch->changed, &prefetch->lock);
     }
     job->awaited = NULL;
     return found;
@@ -468,44 +468,44 @@ static struct ahead_job *wait_for(struct sync_run *run, struct ahead_job *job, c
 
 struct sync_listing *sync_prefetch_take(struct sync_run *run, const char *within)
 {
-    struct sync_prefetch *ahead = run->ahead;
-    struct ahead_job *job, *next;
+    struct sync_prefetch *prefetch = run->ahead;
+    struct prefetch_job *job, *next;
 
-    if (ahead == NULL) {
+    if (prefetch == NULL) {
         return NULL;
     }
-    drop_taken(ahead);
-    (void)pthread_mutex_lock(&ahead->lock);
+    drop_taken(prefetch);
+    (void)pthread_mutex_lock(&prefetch->lock);
     job = find_job(run, within);
-    for (next = ahead->jobs; job == NULL && next != NULL; next = next->next) {
-        if (next->ufs == run->ufs && is_at(next) && !next->ended) {
-            job = wait_for(run, next, within);
+    for (next = prefetch->jobs; job == NULL && next != NULL; next = next->next) {
+        if (next->ufs == run->ufs && is_current(next) && !next->ended) {
+            job = wait_for_listing(run, next, within);
         }
     }
     if (job != NULL) {
         job->used = true;
-        ahead->taken = map_remove_text(&job->listings, within, strlen(within));
-        job->held -= ahead->taken->count;
-        ahead->entries -= ahead->taken->count;
-        (void)pthread_cond_broadcast(&ahead->changed);
+        prefetch->taken = map_remove_text(&job->listings, within, strlen(within));
+        job->held -= prefetch->taken->count;
+        prefetch->entries -= prefetch->taken->count;
+        (void)pthread_cond_broadcast(&prefetch->changed);
     }
-    (void)pthread_mutex_unlock(&ahead->lock);
-    return job == NULL || is_lost(run, ahead->taken->moment) ? NULL : ahead->taken;
+    (void)pthread_mutex_unlock(&prefetch->lock);
+    return job == NULL || is_lost(run, prefetch->taken->moment) ? NULL : prefetch->taken;
 }
 
 void sync_prefetch_clear(struct sync_run *run)
 {
-    struct sync_prefetch *ahead = run->ahead;
+    struct sync_prefetch *prefetch = run->ahead;
 
-    if (ahead != NULL) {
-        drop_taken(ahead);
+    if (prefetch != NULL) {
+        drop_taken(prefetch);
     }
-    while (ahead != NULL && ahead->jobs != NULL) {
-        struct ahead_job *job = ahead->jobs;
+    while (prefetch != NULL && prefetch->jobs != NULL) {
+        struct prefetch_job *job = prefetch->jobs;
 
-        ahead->jobs = job->next;
-        drop(job);
+        prefetch->jobs = job->next;
+        drop_job(job);
     }
-    unref_ahead(ahead);
+    unref_prefetch(prefetch);
     run->ahead = NULL;
 }

@@ -1,7 +1,6 @@
-/* One run: look at the namespace under its lock, let go, ask the UFS, then propose what differs.
- * The journal re-checks each change when it applies it; what depends on the UFS alone is re-checked
- * with the guard: if this master changed the path in the UFS since we looked, what we saw is stale
- * and nothing is concluded from it. */
+/* One sync run: read the namespace under its lock, unlock, query the UFS, and propose the
+ * differences. The journal revalidates each change when it applies it. The guard validates the UFS
+ * side: if this master changed the path in the UFS meanwhile, the result is discarded. */
 #include "master/sync/ufs_sync_run.h"
 
 #include <stdlib.h>
@@ -13,12 +12,12 @@
 #include "master/namespace/memory_read.h"
 #include "master/ufs/fingerprint.h"
 
-#define PAGE 256u /* inodes looked at under one lock */
+#define PAGE 256u /* inodes read per lock hold */
 #define ATTEMPTS_MAX 5u
 
-/* The UFS's answer for a path: *out_exists false when it is not there, or is a device or the like. */
-static enum alx_code ask(struct sync_run *run, const struct sync_place *place, const char *path,
-                         struct ufs_status *out_status, bool *out_exists)
+/* Stat @path in the UFS. *out_exists is false if it is missing or a special file. */
+static enum alx_code stat_in_ufs(struct sync_run *run, const struct sync_place *place,
+                                 const char *path, struct ufs_status *out_status, bool *out_exists)
 {
     struct alx_error err = {0};
     enum alx_code code = sync_open_mount(run, place->mount_id);
@@ -31,7 +30,7 @@ static enum alx_code ask(struct sync_run *run, const struct sync_place *place, c
     *out_exists = code == ALX_OK;
     if (code == ALX_OK && out_status->type == UFS_LINK) {
         if (ufs_read_link(run->ufs, sync_within_mount(place, path), link, &err) != ALX_OK) {
-            return alx_fail(run->err, ALX_ABORTED, "%.200s changed while it was looked at", path);
+            return alx_fail(run->err, ALX_ABORTED, "%.200s changed during the lookup", path);
         }
         out_status->link = arena_strdup(run->arena, link);
         return out_status->link == NULL ? sync_no_memory(run) : ALX_OK;
@@ -46,7 +45,7 @@ static enum alx_code ask(struct sync_run *run, const struct sync_place *place, c
 
 /* --- A path that the namespace does not have --- */
 
-/* The missing names of @path that the UFS has, each the child of the one before. */
+/* Build a chain of new inodes for the missing components of @path that exist in the UFS. */
 static enum alx_code collect_missing(struct sync_run *run, const char *path,
                                      const struct sync_place *deepest,
                                      Alluxd__Journal__NewInode ***out, size_t *out_count)
@@ -68,7 +67,7 @@ static enum alx_code collect_missing(struct sync_run *run, const char *path,
         memcpy(at, path, bytes);
         at[bytes] = '\0';
         uint64_t generation = path_cache_generation(run->sync->absent, at);
-        enum alx_code code = ask(run, deepest, at, &status, &exists);
+        enum alx_code code = stat_in_ufs(run, deepest, at, &status, &exists);
         if (code != ALX_OK) {
             return code;
         }
@@ -130,9 +129,9 @@ static enum alx_code load_missing(struct sync_run *run, const char *path,
     command.create_inodes = &create;
     sync_names_begin(run, deepest);
     ufs_guard_lock(run->sync->master->guard);
-    bool still = ufs_guard_still(run->sync->master->guard, deepest->moment, path);
-    code = still ? sync_change_begin(run, &change, &command)
-                 : alx_fail(run->err, ALX_ABORTED, "%.200s changed while it was loaded", path);
+    bool unchanged = ufs_guard_still(run->sync->master->guard, deepest->moment, path);
+    code = unchanged ? sync_change_begin(run, &change, &command)
+                     : alx_fail(run->err, ALX_ABORTED, "%.200s changed while it was loaded", path);
     ufs_guard_unlock(run->sync->master->guard);
     if (code == ALX_OK) {
         code = sync_change_wait(run, &change);
@@ -144,9 +143,9 @@ static enum alx_code load_missing(struct sync_run *run, const char *path,
     return code;
 }
 
-/* Unless this master has changed @path in the UFS since @moment. */
-static enum alx_code propose_if_still(struct sync_run *run, const char *path, uint64_t moment,
-                                      Alluxd__Journal__UfsChange **changes, size_t count)
+/* Propose @changes, unless this master has changed @path in the UFS since @moment. */
+static enum alx_code propose_if_unchanged(struct sync_run *run, const char *path, uint64_t moment,
+                                          Alluxd__Journal__UfsChange **changes, size_t count)
 {
     Alluxd__Journal__Command command =
         sync_command(run, ALLUXD__JOURNAL__COMMAND__CHANGE_UPDATE_FROM_UFS);
@@ -161,7 +160,7 @@ static enum alx_code propose_if_still(struct sync_run *run, const char *path, ui
     ufs_guard_lock(guard);
     code = ufs_guard_still(guard, moment, path)
                ? sync_change_begin(run, &change, &command)
-               : alx_fail(run->err, ALX_ABORTED, "%.200s changed while it was compared", path);
+               : alx_fail(run->err, ALX_ABORTED, "%.200s changed during the sync", path);
     ufs_guard_unlock(guard);
     return code == ALX_OK ? sync_change_wait(run, &change) : code;
 }
@@ -191,7 +190,7 @@ static enum alx_code compare_one(struct sync_run *run, const struct sync_place *
         place->mount_point) {
         return ALX_OK;
     }
-    enum alx_code code = ask(run, place, place->path, &status, &exists);
+    enum alx_code code = stat_in_ufs(run, place, place->path, &status, &exists);
     if (code != ALX_OK || (!exists && place->mount_below)) {
         return code;
     }
@@ -206,7 +205,7 @@ static enum alx_code compare_one(struct sync_run *run, const struct sync_place *
     if (sync_check_settled(run, place, true) != ALX_OK) {
         return run->err->code;
     }
-    code = propose_if_still(run, place->path, place->moment, &difference_found, 1);
+    code = propose_if_unchanged(run, place->path, place->moment, &difference_found, 1);
     return code == ALX_OK && place->directory && difference_found->delete_ != NULL
                ? sync_note_gone(run, place->path, place->id)
                : code;
@@ -231,7 +230,7 @@ enum alx_code sync_load_path(struct sync_run *run, const char *path)
     return settle_self(run, path, false);
 }
 
-/* --- Directories that have gone --- */
+/* --- Directories deleted in the UFS --- */
 
 enum alx_code sync_paths_add(struct sync_paths *paths, const char *path, struct alx_error *err)
 {
@@ -262,15 +261,14 @@ void sync_paths_clear(struct sync_paths *paths)
     *paths = (struct sync_paths){0};
 }
 
-/* A directory that the UFS has no more is in the namespace alone, for the sake of what it holds. Without
- * that it goes. */
+/* Drop a directory that the UFS no longer has, or mark it NOT_PERSISTED if it is not empty. */
 static enum alx_code drop_or_keep(struct sync_run *run, const char *path)
 {
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
     Alluxd__Journal__Delete drop = ALLUXD__JOURNAL__DELETE__INIT;
     Alluxd__Journal__UfsChange dropped = ALLUXD__JOURNAL__UFS_CHANGE__INIT,
                                kept = ALLUXD__JOURNAL__UFS_CHANGE__INIT;
-    Alluxd__Journal__UfsChange *changes[] = {&dropped, &kept}; /* the first that can be made */
+    Alluxd__Journal__UfsChange *changes[] = {&dropped, &kept}; /* the first that succeeds applies */
     struct sync_place place;
     struct ufs_status status;
     bool exists;
@@ -280,7 +278,7 @@ static enum alx_code drop_or_keep(struct sync_run *run, const char *path)
         return code;
     }
     if (!run->clearing) {
-        code = ask(run, &place, path, &status, &exists);
+        code = stat_in_ufs(run, &place, path, &status, &exists);
         if (code != ALX_OK || (exists && status.type == UFS_DIRECTORY)) {
             return code;
         }
@@ -297,10 +295,11 @@ static enum alx_code drop_or_keep(struct sync_run *run, const char *path)
     set.persistence = ALLUXD__JOURNAL__PERSISTENCE__NOT_PERSISTED;
     set.fingerprint = (char *)"";
     kept.set = &set;
-    return propose_if_still(run, path, run->clearing ? run->gone_moment : place.moment, changes, 2);
+    return propose_if_unchanged(run, path, run->clearing ? run->gone_moment : place.moment, changes,
+                                2);
 }
 
-/* It may have come back meanwhile. */
+/* Sync the children of a deleted directory, which may have been recreated meanwhile. */
 static enum alx_code clear_children(struct sync_run *run, const char *path)
 {
     struct sync_place place;
@@ -311,7 +310,7 @@ static enum alx_code clear_children(struct sync_run *run, const char *path)
     if (code != ALX_OK || place.missing != NULL) {
         return code;
     }
-    code = ask(run, &place, path, &status, &exists);
+    code = stat_in_ufs(run, &place, path, &status, &exists);
     if (code == ALX_OK) {
         run->clearing = !exists || status.type != UFS_DIRECTORY;
         code = sync_settle_children(run, path, true);
@@ -320,8 +319,8 @@ static enum alx_code clear_children(struct sync_run *run, const char *path)
     return code;
 }
 
-/* What the UFS has no more goes, and what only we have stays, with the directories above it. Both lists grow
- * meanwhile: a directory stands before those in it. */
+/* Remove what the UFS no longer has, but keep unpersisted inodes and their ancestors. Both lists
+ * grow during the loops, with parents before children. */
 static enum alx_code clear_gone(struct sync_run *run)
 {
     struct sync_paths *gone = &run->gone, *within = &run->gone_within;
@@ -366,7 +365,7 @@ static enum alx_code run_once(struct sync_run *run)
     struct sync_place place;
     enum alx_code code = settle_self(run, task->path, compare);
 
-    if (code == ALX_OK) { /* the path itself may be one */
+    if (code == ALX_OK) { /* the path itself may be a deleted directory */
         code = clear_gone(run);
     }
     if (code == ALX_OK && task->depth != SYNC_SELF) {
@@ -429,7 +428,7 @@ enum alx_code sync_task_run(struct sync_task *task, struct alx_error *err)
     }
     if (code == ALX_ABORTED) {
         code = alx_fail(err, ALX_UNAVAILABLE,
-                        "%.200s changes faster than it can be compared with the under file "
+                        "%.200s changes faster than it can be synced with the under file "
                         "system, try again",
                         task->path);
     }

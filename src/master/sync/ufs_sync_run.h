@@ -1,7 +1,11 @@
-/* What the files of one run share: ufs_sync_look.c (the namespace's and the UFS's word on a path),
- * ufs_sync_difference.c (what brings an inode to what the UFS says), ufs_sync_list.c (what the UFS has in
- * a directory), ufs_sync_prefetch.c (in those that come next), ufs_sync_children.c (a directory's children),
- * ufs_sync_tree.c (all below a directory) and ufs_sync_run.c (the path itself). */
+/* Shared by the files that implement a sync run:
+ * ufs_sync_run.c         the path itself
+ * ufs_sync_look.c        namespace lookup and checks
+ * ufs_sync_difference.c  the change that makes an inode match the UFS
+ * ufs_sync_list.c        UFS listings
+ * ufs_sync_prefetch.c    prefetch of listings
+ * ufs_sync_children.c    a directory's children
+ * ufs_sync_tree.c        a whole subtree */
 #ifndef ALX_MASTER_UFS_SYNC_RUN_H
 #define ALX_MASTER_UFS_SYNC_RUN_H
 
@@ -22,13 +26,13 @@ struct sync_paths {
 enum alx_code sync_paths_add(struct sync_paths *paths, const char *path, struct alx_error *err);
 void sync_paths_clear(struct sync_paths *paths);
 
-/* A directory on the way down a tree, and the names of those in it. */
+/* One level of a tree walk: a directory and the names of its subdirectories. */
 struct sync_level {
-    struct sync_level *above; /* it stands at the directory before its @next */
+    struct sync_level *above; /* the parent, whose @next is one past this directory */
     char *path;
     struct sync_paths names;
-    size_t next;  /* the first whose turn has not come */
-    size_t asked; /* the first that nobody has begun to list */
+    size_t next;  /* first name not yet visited */
+    size_t asked; /* first name not yet prefetched */
 };
 
 struct sync_prefetch;
@@ -38,12 +42,12 @@ struct sync_change {
     sem_t made;
 };
 
-/* A change that the journal has, and that nobody has waited for yet. */
+/* A proposed change that has not been waited for. */
 struct sync_pending {
     struct sync_change change;
-    struct arena *arena;   /* of its command; stays for the next one */
-    uint64_t directory_id; /* which gets names by it; 0: none does, and it may fail */
-    const char *settled;   /* then this path is; NULL: not yet */
+    struct arena *arena;   /* holds the command; reused */
+    uint64_t directory_id; /* the directory that gains names; 0: none, and failure is ignored */
+    const char *settled;   /* path to report as settled afterwards, or NULL */
 };
 #define SYNC_PENDING_MAX 8u
 #define SYNC_ARENA_BYTES (8ull << 30) /* a listing of some ten million names */
@@ -56,30 +60,31 @@ struct sync_run {
     struct arena *scratch; /* of one batch */
     struct ufs_mount *mount;
     struct ufs *ufs;             /* of the mount */
-    struct sync_link *links;     /* that the last listing has met */
-    struct sync_prefetch *ahead; /* listings that were begun before their turn */
-    /* Directories that the UFS has no more, and that could not go at once: they hold what only we have, or
-     * too much. See clear_gone(). */
+    struct sync_link *links;     /* links in the last listing */
+    struct sync_prefetch *ahead; /* prefetched listings */
+    /* Directories deleted in the UFS that could not be dropped at once, because they hold
+     * unpersisted inodes or are too large. See clear_gone(). */
     struct sync_paths gone;
-    /* The same, in one that is gone for certain. A store without directories may still list what a file hides. */
+    /* The same, below a directory known to be gone. An object store may still list keys that a file
+     * shadows. */
     struct sync_paths gone_within;
-    uint64_t gone_moment; /* of the guard, before the UFS was asked whether they are gone */
-    bool clearing;        /* what the UFS has in directories does not count: they are gone */
+    uint64_t gone_moment; /* guard moment before the UFS was checked for them */
+    bool clearing;        /* treat UFS directories as gone, without listing them */
     int64_t start_ms;
     struct alx_error *err;
-    /* In a walk through a tree nobody waits for the journal after each directory: ufs_sync_change.c. */
+    /* A tree walk pipelines its journal writes; see ufs_sync_change.c. */
     bool walking;
     struct sync_pending pending[SYNC_PENDING_MAX]; /* a ring */
     size_t pending_first, pending_count;
-    bool made_directories; /* among them */
-    bool failed;           /* one of them did, since the run began anew */
+    bool made_directories; /* a pending change creates directories */
+    bool failed;           /* a pending change failed in this attempt */
 };
 
-/* What the namespace says of a path, copied so that no lock is held. */
+/* A copy of a path's namespace state, for use without the lock. */
 struct sync_place {
-    uint64_t moment;     /* of the guard, before it was looked at: ask the UFS only afterwards */
-    const char *path;    /* of the inode below: the asked one, or the deepest that exists */
-    const char *missing; /* in the asked path; NULL when it exists */
+    uint64_t moment;     /* guard moment before the lookup; query the UFS only afterwards */
+    const char *path;    /* the requested path, or its deepest existing ancestor */
+    const char *missing; /* first missing component of the requested path, or NULL */
     uint64_t id, parent_id, length_bytes;
     const char *name, *owner, *group, *fingerprint;
     const Alluxd__Journal__OptionalAttrs *opt_attrs;
@@ -93,7 +98,7 @@ struct sync_place {
         through_file, written;
 };
 
-/* An inode as the UFS is asked about it. */
+/* An inode to compare with the UFS. */
 struct sync_known {
     uint64_t id, parent_id, length_bytes;
     const char *name, *owner, *group, *fingerprint;
@@ -103,12 +108,12 @@ struct sync_known {
     int64_t modification_ns;
     uint32_t block_count;
     bool pinned;
-    bool unpersisted; /* a directory that was made in the namespace alone, or a file that is lost */
-    bool written;     /* made here */
+    bool unpersisted; /* a namespace-only directory, or a lost file */
+    bool written;     /* written through this cluster */
 };
 
-/* Is an inode compared with the UFS? Files only once it has them. A directory that was made in the namespace
- * alone may be there by now as well: then they are one. So may a file that is lost: somebody has brought it back. */
+/* Return true if a sync covers such an inode: a persisted one, a namespace-only directory (which
+ * may have appeared in the UFS), or a lost file (which may have been restored there). */
 static inline bool sync_compares(uint8_t persistence, bool directory)
 {
     return persistence == INODE_PERSISTED ||
@@ -125,13 +130,13 @@ enum alx_code sync_no_memory(struct sync_run *run);
 /* --- ufs_sync_look.c --- */
 
 enum alx_code sync_look(struct sync_run *run, const char *path, struct sync_place *out);
-/* Into run->mount and run->ufs; on an error both are NULL. */
+/* Set run->mount and run->ufs. On an error both are NULL. */
 enum alx_code sync_open_mount(struct sync_run *run, int64_t mount_id);
-/* Ask it before a difference at or below @place is taken over: see ufs_sync_lead(). @listed: it was known
- * what lies there. */
+/* Call before applying a difference at or below @place; see ufs_sync_lead(). @listed: its contents
+ * were known. */
 enum alx_code sync_check_settled(struct sync_run *run, const struct sync_place *place, bool listed);
-/* ABORTED: what the UFS did not have at or in @place says nothing, since this master moved that, or a directory
- * above, after @moment. */
+/* Return ABORTED if this master moved @place or an ancestor after @moment. Absence from the UFS
+ * then proves nothing. */
 enum alx_code sync_check_in_place(struct sync_run *run, const struct sync_place *place,
                                   uint64_t moment);
 const char *sync_within_mount(const struct sync_place *place, const char *path);
@@ -144,17 +149,17 @@ Alluxd__Journal__Command sync_command(const struct sync_run *run,
 enum alx_code sync_change_begin(struct sync_run *run, struct sync_change *change,
                                 const Alluxd__Journal__Command *command);
 enum alx_code sync_change_wait(struct sync_run *run, struct sync_change *change);
-/* The same without waiting, in a walk: begin the change of what is taken, and keep it. Its command is in the scratch
- * arena, which is another one afterwards. @directory_id: after sync_names_begin(), whose end is seen to. 0: for
- * no names, and whether it succeeds does not matter. */
+/* Pipelined form for walks: take a slot, begin its change, then keep it. The command must be in the
+ * scratch arena, which is swapped for another. A nonzero @directory_id requires sync_names_begin(),
+ * and the matching end is automatic. With 0 the change adds no names and its failure is ignored. */
 enum alx_code sync_pending_take(struct sync_run *run, struct sync_pending **out_pending);
 void sync_pending_keep(struct sync_run *run, struct sync_pending *pending, uint64_t directory_id);
-/* The directory at @path is settled once what is on its way has come. */
+/* Report @path as settled once the pending changes are applied. */
 void sync_settled(struct sync_run *run, const char *path);
-/* Until all is in the namespace. The error is that of the first that failed. */
+/* Wait for all pending changes and return the first error. */
 enum alx_code sync_wait_for_all(struct sync_run *run);
-/* Call them before names are added to a directory, and after. Waits while a client has it lent, so not
- * with the guard locked: DELEGATION_HELD_MS at most. */
+/* Bracket the addition of names to a directory. Waits up to DELEGATION_HELD_MS for a delegation, so
+ * the guard must not be locked. */
 void sync_names_begin(struct sync_run *run, const struct sync_place *directory);
 void sync_names_end(struct sync_run *run, uint64_t directory_id);
 
@@ -169,9 +174,10 @@ enum alx_code sync_difference(struct sync_run *run, const struct sync_place *par
                               const struct sync_known *known, const struct ufs_status *status,
                               Alluxd__Journal__UfsChange **out);
 
-/* A directory was to go, since the UFS has it no more: if it is still there, it holds more than that. */
+/* Queue a directory for clear_gone() if it still exists after its deletion was proposed. */
 enum alx_code sync_note_gone(struct sync_run *run, const char *path, uint64_t id);
-/* For sync_task.findings. Does the change bring more than a fingerprint, which says nothing to users? */
+/* Return true if @change is visible to users, not only a new fingerprint. For
+ * sync_task.findings. */
 bool sync_is_told(const Alluxd__Journal__UfsChange *change);
 enum alx_code sync_note(struct sync_run *run, const char *path);
 
@@ -186,33 +192,33 @@ struct sync_child {
     enum ufs_type type;
 };
 
-/* What a UFS has in a directory. */
+/* A UFS directory listing. */
 struct sync_listing {
-    struct arena *arena; /* of its texts; borrowed */
-    size_t count_max;    /* a longer one ends there, and is @too_long */
-    uint64_t moment;     /* of the guard, before the directory was looked at in the namespace */
+    struct arena *arena; /* holds the strings; borrowed */
+    size_t count_max;    /* a longer listing is truncated and sets @too_long */
+    uint64_t moment;     /* guard moment before the namespace lookup */
     /* Set by sync_list(). */
-    struct sync_child *children; /* in order of name; to be freed */
+    struct sync_child *children; /* sorted by name; the caller frees it */
     size_t count, capacity;
-    struct sync_link *links; /* among them */
+    struct sync_link *links; /* the links among them */
     bool out_of_memory, too_long;
     struct alx_error error; /* of ufs_list() */
 };
 void sync_list(struct sync_listing *listing, struct ufs *ufs, const char *path);
-/* One entry after the other, and then all in order. False: no more of them. */
+/* Add entries, then sort them. Returns false if the listing must stop. */
 bool sync_listing_add(struct sync_listing *listing, const char *name,
                       const struct ufs_status *status);
 void sync_listing_sort(struct sync_listing *listing);
 
 /* --- ufs_sync_prefetch.c --- */
 
-/* A store that is far away is asked for several directories at a time. @top comes next: begin to list the
- * directories of it and of those above, and forget what lies behind. */
+/* Prefetch the listings of the next directories of @top and its ancestors, and drop those that the
+ * walk has passed. */
 void sync_prefetch_look(struct sync_run *run, struct sync_level *top, bool compare);
-/* The listing of the directory at @within its mount, if one was begun: waits for it. NULL: it is still to be asked
- * for. Valid until the next sync_prefetch_look(). */
+/* Return the prefetched listing of @within, a path in the mount, waiting for it if needed. NULL:
+ * the caller must list it. Valid until the next sync_prefetch_look(). */
 struct sync_listing *sync_prefetch_take(struct sync_run *run, const char *within);
-/* Forget them all. */
+/* Drop all prefetched listings. */
 void sync_prefetch_clear(struct sync_run *run);
 
 /* --- ufs_sync_tree.c --- */
@@ -222,20 +228,19 @@ enum alx_code sync_settle_below(struct sync_run *run, const char *path, bool com
 
 /* --- ufs_sync_run.c --- */
 
-/* sync_settle_children(), and what that finds to have gone. */
+/* Run sync_settle_children(), then remove the directories that it found deleted. */
 enum alx_code sync_settle_directory(struct sync_run *run, const char *path, bool compare);
 /* Load what the namespace lacks of @path. */
 enum alx_code sync_load_path(struct sync_run *run, const char *path);
 
 /* --- ufs_sync_children.c --- */
 
-/* Load the children of a directory, or compare them. With the links among them comes what they lead to:
- * listings for clients that know no links show that. */
+/* Load or sync the children of a directory. Link targets are loaded too, because listings show them
+ * to clients without link support. */
 enum alx_code sync_settle_children(struct sync_run *run, const char *path, bool compare);
-/* Names of @directory were loaded one by one, @known_count by now: each time that doubles, the rest
- * is loaded at once if those are a 32nd of it. So a caller that asks for name after name waits for
- * few journal writes, and one that wants a few files of a huge directory does not have it
- * listed. */
+/* Load the rest of @directory once @known_count names, loaded one by one, are a 32nd of it. Checked
+ * each time the count doubles. Name-by-name access thus needs few journal writes, while a few
+ * lookups do not load a huge directory. */
 void sync_load_neighbours(struct sync_run *run, const struct sync_place *directory,
                           uint64_t known_count);
 

@@ -1,5 +1,4 @@
-/* All below a directory, in the order in which it is listed: a directory before what lies in it, and names in
- * their order. */
+/* Syncs a subtree in listing order: pre-order, sorted by name. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,7 +7,7 @@
 #include "master/namespace/memory_read.h"
 #include "master/sync/ufs_sync_run.h"
 
-#define PAGE 256u /* inodes looked at under one lock */
+#define PAGE 256u /* inodes read per lock hold */
 
 /* The names of the directories in @path. */
 static enum alx_code find_directories(struct sync_run *run, const char *path,
@@ -42,7 +41,7 @@ static enum alx_code find_directories(struct sync_run *run, const char *path,
     return read.unread ? namespace_fail_unread(run->err) : code;
 }
 
-static enum alx_code go_down(struct sync_run *run, const char *path, struct sync_level **top)
+static enum alx_code push_level(struct sync_run *run, const char *path, struct sync_level **top)
 {
     struct sync_level *level;
 
@@ -59,7 +58,7 @@ static enum alx_code go_down(struct sync_run *run, const char *path, struct sync
     return level->path == NULL ? sync_no_memory(run) : find_directories(run, path, &level->names);
 }
 
-static void go_up(struct sync_level **top)
+static void pop_level(struct sync_level **top)
 {
     struct sync_level *level = *top;
 
@@ -69,8 +68,8 @@ static void go_up(struct sync_level **top)
     free(level);
 }
 
-/* What is known of it stays. */
-static void pass_over(struct sync_run *run, const char *path)
+/* Log and skip a directory. Its inodes are kept. */
+static void skip_directory(struct sync_run *run, const char *path)
 {
     static _Atomic long long last_ms;
 
@@ -85,7 +84,7 @@ enum alx_code sync_settle_below(struct sync_run *run, const char *path, bool com
 {
     struct alx_error refused = {0};
     struct sync_level *top = NULL;
-    enum alx_code code = go_down(run, path, &top);
+    enum alx_code code = push_level(run, path, &top);
     char at[PATH_BUFFER_BYTES];
 
     sync_settled(run, path);
@@ -94,30 +93,30 @@ enum alx_code sync_settle_below(struct sync_run *run, const char *path, bool com
         arena_reset(run->arena);
         sync_prefetch_look(run, top, compare);
         if (top->next == top->names.count) {
-            go_up(&top);
+            pop_level(&top);
             continue;
         }
         if (!path_join(top->path, top->names.paths[top->next++], at)) {
-            continue; /* nobody could reach it */
+            continue; /* the path is too long to be accessed */
         }
         code = atomic_load_explicit(&run->sync->stopping, memory_order_relaxed)
                    ? alx_fail(run->err, ALX_UNAVAILABLE, "the master is stopping")
                    : sync_settle_directory(run, at, compare);
         if (code == ALX_PERMISSION_DENIED && run->err->posix == UFS_ERRNO_UNLISTED) {
-            pass_over(run, at);
+            skip_directory(run, at);
             code = ALX_OK;
-        } else if (code == ALX_PERMISSION_DENIED) { /* the other directories are open */
+        } else if (code == ALX_PERMISSION_DENIED) { /* continue with the other directories */
             refused = *run->err;
             code = ALX_OK;
         } else if (code == ALX_OK) {
             sync_settled(run, at);
-            code = go_down(run, at, &top);
+            code = push_level(run, at, &top);
         }
     }
     run->walking = false;
     sync_prefetch_clear(run);
     while (top != NULL) {
-        go_up(&top);
+        pop_level(&top);
     }
     if (code == ALX_OK && refused.code != ALX_OK) {
         *run->err = refused;
