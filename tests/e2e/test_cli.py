@@ -486,7 +486,7 @@ def test_mounts(node, fs, tmp_path):
         assert " 0% /nested/inside" in fs("ls", "/nested")
         assert fs("load", path) == "/nested/inside loaded\n"
     assert fs("mount", "/web", "http://me:secret@host/", code=FAILED) == (
-        "Failed to mount http://me:******@host at /web: everybody is shown this URI: it must not have a password\n")
+        "Failed to mount http://me:******@host at /web: this URI is visible to all users: it must not have a password\n")
     assert fs("updateMount", "--readonly", "/nested") == "Updated mount point options at /nested\n"
     assert fs("touch", "/nested/new", code=FAILED) == "/nested/new is in a readonly mount point (/nested)\n"
     assert fs("updateMount", "--option", "alluxio.underfs.s3.endpont=x", "/nested", code=FAILED) == (

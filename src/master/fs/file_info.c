@@ -1,5 +1,5 @@
-/* Protobuf by hand: tags and varints are written forward; a nested message leaves two bytes for its
- * length, which are enough for most, and is moved when they are not. */
+/* Hand-written protobuf encoder. A nested message reserves two bytes for its length, and is moved
+ * if the length needs another size. */
 #include "master/fs/file_info.h"
 
 #include <limits.h>
@@ -20,7 +20,7 @@
 
 struct writer {
     uint8_t *at, *end;
-    bool full; /* something did not fit: all is to be done again with more room */
+    bool full; /* overflow: retry with a larger buffer */
 };
 
 static void put_raw_varint(struct writer *out, uint64_t value)
@@ -60,7 +60,7 @@ static void put_text(struct writer *out, uint32_t number, const char *text)
     put_bytes(out, number, text, strlen(text));
 }
 
-/* The tag, and room for the length: what comes next is the message. */
+/* Begin a nested message: write the tag and reserve the length. */
 static uint8_t *nest_begin(struct writer *out, uint32_t tag)
 {
     put_raw_varint(out, tag);
@@ -97,7 +97,7 @@ static void nest_end(struct writer *out, uint8_t *start)
 /* --- Blocks --- */
 
 struct cached {
-    uint64_t bytes, memory_bytes; /* of the file, on workers, and on a tier named MEM */
+    uint64_t bytes, memory_bytes; /* bytes on any worker, and on a tier named MEM */
     uint64_t length_bytes;        /* of all blocks */
 };
 
@@ -155,7 +155,7 @@ static void put_blocks(struct writer *out, const struct file_info_source *source
                inode->directory ? 0 : percentage(cached.memory_bytes, cached.length_bytes));
 }
 
-/* --- What few inodes have --- */
+/* --- Optional attributes --- */
 
 static void put_acl_entry(struct writer *out, const Alluxd__Journal__AclEntry *entry,
                           bool is_default)
@@ -173,7 +173,7 @@ static void put_acl_entry(struct writer *out, const Alluxd__Journal__AclEntry *e
     nest_end(out, start);
 }
 
-/* A default ACL travels as the mode of its base entries and the others as they are. */
+/* Encode a default ACL: the base entries as a mode, the others as entries. */
 static void put_default_acl(struct writer *out, const struct inode_view *inode,
                             const Alluxd__Journal__OptionalAttrs *opt_attrs)
 {
@@ -227,8 +227,7 @@ static void put_opt_attrs(struct writer *out, const struct inode_view *inode,
     bool has_ttl = opt_attrs != NULL && opt_attrs->has_ttl_ms;
 
     put_signed(out, 15, has_ttl ? opt_attrs->ttl_ms : -1);
-    /* Without a TTL there is nothing to do when it ends: the default for files, as Alluxio shows.
-     */
+    /* Without a TTL, report the default action for files, as Alluxio does. */
     put_varint(out, 22,
                has_ttl ? (uint64_t)opt_attrs->ttl_action : ALLUXD__JOURNAL__TTL_ACTION__TTL_FREE);
     put_signed(out, 29, inode->directory ? 0 : opt_attrs == NULL ? -1 : opt_attrs->replication_max);
@@ -267,7 +266,7 @@ static void put_opt_attrs(struct writer *out, const struct inode_view *inode,
     }
 }
 
-/* --- The whole --- */
+/* --- The whole message --- */
 
 static const char *persistence_text(uint8_t persistence)
 {
@@ -298,8 +297,8 @@ static void put_ufs(struct writer *out, const struct file_info_source *source,
     }
 }
 
-/* What came from a store, and was not changed here, has the time of there. A file that was made here keeps its own when it
- * is persisted: programs that remember it would take it for changed. */
+/* Return the ctime: the UFS's for a file that was loaded and not changed here. A file written here
+ * keeps its own when it is persisted, or programs would see it as modified. */
 static int64_t change_ns(const struct inode_view *inode, const char *fingerprint)
 {
     return inode->written || inode->change_ns != inode->modification_ns
@@ -357,8 +356,8 @@ bool file_info_append(struct buf *out, uint8_t tag, const struct file_info_sourc
 {
     const struct inode_view *inode = source->inode;
     const Alluxd__Journal__OptionalAttrs *opt_attrs = NULL;
-    size_t room = 1024 + 3 * strlen(source->path) + inode->opt_attrs_bytes * 2ul +
-                  (inode->directory ? 0 : inode->block_count) * (size_t)BLOCK_INFO_BYTES;
+    size_t capacity = 1024 + 3 * strlen(source->path) + inode->opt_attrs_bytes * 2ul +
+                      (inode->directory ? 0 : inode->block_count) * (size_t)BLOCK_INFO_BYTES;
 
     if (inode->has_opt_attrs) {
         opt_attrs = namespace_opt_attrs(inode, source->arena);
@@ -366,12 +365,12 @@ bool file_info_append(struct buf *out, uint8_t tag, const struct file_info_sourc
             return false;
         }
     }
-    for (;; room *= 2) {
-        if (room > LIMIT_MESSAGE_BYTES || !buf_reserve(out, room)) {
+    for (;; capacity *= 2) {
+        if (capacity > LIMIT_MESSAGE_BYTES || !buf_reserve(out, capacity)) {
             return false;
         }
         uint8_t *base = out->data + out->length_bytes;
-        struct writer writer = {.at = base, .end = base + room};
+        struct writer writer = {.at = base, .end = base + capacity};
         uint8_t *start = nest_begin(&writer, tag);
 
         put_file_info(&writer, source, opt_attrs);

@@ -1,6 +1,6 @@
-/* FileInfo as it travels: packed from an inode straight into bytes, with the block locations known
- * now. One pass, no allocation beyond the buffer: it is what every GetStatus and ListStatus does.
- * Thread: any, under the namespace's read lock. */
+/* Encodes FileInfo directly from an inode, with the current block locations. It takes one pass and
+ * allocates only the buffer, since every GetStatus and ListStatus uses it. Thread: any, under the
+ * namespace's read lock. */
 #ifndef ALX_MASTER_FILE_INFO_H
 #define ALX_MASTER_FILE_INFO_H
 
@@ -16,11 +16,11 @@ struct file_info_source {
     const struct mount_view *mount;
     const char *ufs_path; /* within the mount */
     struct block_master *blocks;
-    struct arena *arena; /* for what few inodes have */
+    struct arena *arena; /* for optional attributes */
 };
 
-/* Append field @tag (one byte: number << 3 | 2) of some message holding the FileInfo. False: out of
- * memory; @out is unchanged then. */
+/* Append the FileInfo as field @tag (one byte: number << 3 | 2). Returns false, with @out
+ * unchanged, when memory runs out. */
 ALX_MUST_USE bool file_info_append(struct buf *out, uint8_t tag,
                                    const struct file_info_source *source);
 

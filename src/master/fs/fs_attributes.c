@@ -1,12 +1,13 @@
-/* SetAttribute, SetAcl, SetTimes: one change of one inode, or of each in a subtree. Happy path:
- * look() checks what the caller may, change_of() works out the change of an inode, the journal
- * makes it. Subtrees go page by page, and the named inode comes last.
+/* SetAttribute, SetAcl and SetTimes, on one inode or a subtree. check_target() checks permissions,
+ * change_of() builds an inode's change, and the journal applies it. Subtrees are processed in
+ * pages, with the named inode last.
  *
- * As in Alluxio, the pin and the numbers of replicas of a directory reach all below it, also without "recursive", and
- * then by the right to the directory alone. Nothing is loaded for that: what is listed later inherits the pin.
+ * As in Alluxio, a directory's pin and replication settings apply to its subtree even without
+ * "recursive", and then need permission only on the directory. That loads nothing: inodes loaded
+ * later inherit the pin.
  *
- * Owner, group, mode and times of what is persisted are carried to the UFS first, as far as it
- * takes them (set_in_ufs()). */
+ * Owner, group, mode and times of a persisted inode are first set in the UFS, as far as it supports
+ * them (set_in_ufs()). */
 #include "master/fs/fs_service.h"
 
 #include <stdio.h>
@@ -26,12 +27,12 @@
 #define PAGE 128u
 #define PAGE_ARENA_BYTES (256ull << 20) /* each inode may have a MiB of attributes */
 
-/* What is to be set, for each inode anew where it depends on the inode. */
+/* The requested change, from which each inode's change is derived. */
 struct setting {
     Alluxd__Journal__SetAttributes change; /* without ids */
     const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common;
-    bool recursive, to_ufs; /* owner, group, mode or times are among it */
-    bool owner_in_ufs;      /* an owner or group that the UFS does not take fails the call */
+    bool recursive, to_ufs; /* to_ufs: sets owner, group, mode or times */
+    bool owner_in_ufs;      /* fail if the UFS rejects the owner or group */
     bool went_below;        /* inodes below the named one were changed */
     bool needs_superuser, needs_owner, needs_write;
     /* SetAcl. */
@@ -39,12 +40,12 @@ struct setting {
     Alluxio__Grpc__File__SetAclAction action;
     Alluxio__Grpc__File__PAclEntry **entries;
     size_t entry_count;
-    /* Of them, those for files in a tree: without default entries, which only directories have. */
+    /* The entries for files in a subtree: without default entries, which only directories have. */
     Alluxio__Grpc__File__PAclEntry **file_entries;
     size_t file_entry_count;
     const char *ufs_uri;
     bool kick;        /* something may be TO_BE_PERSISTED afterwards */
-    uint64_t late_id; /* the UFS did not have this file yet when it was looked at; 0: it had */
+    uint64_t late_id; /* a file that was not yet in the UFS at lookup; 0: none */
 };
 
 /* One inode, copied out. */
@@ -57,9 +58,9 @@ struct target {
     const char *fingerprint; /* "": none */
 };
 
-/* --- Carrying to the UFS --- */
+/* --- Updating the UFS --- */
 
-/* Best effort but for an owner that is asked for. *out_fingerprint: to remember; NULL: leave it. */
+/* Best effort, unless the owner is required. *out_fingerprint: the new one, or NULL to keep it. */
 static enum alx_code set_in_ufs(struct fs_call *call, const struct setting *setting,
                                 const struct target *target, uint32_t mode, bool has_mode,
                                 const char **out_fingerprint)
@@ -79,12 +80,12 @@ static enum alx_code set_in_ufs(struct fs_call *call, const struct setting *sett
     struct ufs_status status;
     struct alx_error err = {0};
 
-    if (has_mode && (mode & 06000) != 0) { /* these bits need to know for whom they act */
+    if (has_mode && (mode & 06000) != 0) { /* setuid and setgid need the right owner */
         attributes.owner = attributes.owner == NULL ? target->owner : attributes.owner;
         attributes.group = attributes.group == NULL ? target->group : attributes.group;
     }
 
-    /* call->ufs_path belongs to call->path; below it the tails are the same. */
+    /* call->ufs_path corresponds to call->path, so append the same suffix. */
     char joined[PATH_BUFFER_BYTES];
     if (strcmp(target->path, call->path) != 0) {
         size_t root = strcmp(call->path, "/") == 0 ? 0 : strlen(call->path);
@@ -119,13 +120,13 @@ static enum alx_code set_in_ufs(struct fs_call *call, const struct setting *sett
 
 /* --- The change of one inode --- */
 
-/* One that is written through gets there when it is complete. */
+/* A write-through file is in the UFS only once it is complete. */
 static bool is_in_ufs(const struct inode_view *inode)
 {
     return inode->persistence == INODE_PERSISTED && inode->completed;
 }
 
-static bool target_take(struct fs_call *call, const struct inode_view *inode, const char *path,
+static bool copy_target(struct fs_call *call, const struct inode_view *inode, const char *path,
                         struct target *out)
 {
     *out = (struct target){
@@ -153,7 +154,7 @@ static bool target_take(struct fs_call *call, const struct inode_view *inode, co
            out->fingerprint != NULL;
 }
 
-/* @out: what to set on this inode. */
+/* Build the change for @target in @out, and apply it to the UFS. */
 static enum alx_code change_of(struct fs_call *call, const struct setting *setting,
                                const struct target *target, Alluxd__Journal__SetAttributes *out)
 {
@@ -167,7 +168,7 @@ static enum alx_code change_of(struct fs_call *call, const struct setting *setti
     out->n_ids = 1;
     out->ids = ids;
     if (target->link) {
-        out->has_mode = 0; /* who reads a link needs no right to it */
+        out->has_mode = 0; /* links have no permissions */
     } else if (setting->acl) {
         struct acl acl = target->acl;
         bool all = target->directory || !setting->recursive;
@@ -199,11 +200,11 @@ static enum alx_code change_of(struct fs_call *call, const struct setting *setti
     return ALX_OK;
 }
 
-/* --- What was persisted meanwhile --- */
+/* --- Files persisted during the call --- */
 
-/* Carry what the namespace has by now, which may be newer than this call's. On the mount's pool, in a turn of its
- * own at the path: a comparison would take the new time for a new content. */
-static void carry_late(struct fs_call *call)
+/* Copy the current attributes, which may be newer than this call's, to the UFS. Runs on the mount's
+ * pool under the path lock, or a sync would take the new mtime for new content. */
+static void apply_late(struct fs_call *call)
 {
     const struct setting *setting = call->state;
     uint64_t id = setting->late_id;
@@ -239,7 +240,7 @@ static void carry_late(struct fs_call *call)
                          &fingerprint);
         set.fingerprint = (char *)fingerprint;
     }
-    if (set.fingerprint == NULL) { /* best effort, as ever */
+    if (set.fingerprint == NULL) { /* best effort */
         fs_reply_empty(call);
         return;
     }
@@ -249,9 +250,8 @@ static void carry_late(struct fs_call *call)
     fs_propose(call, &command, fs_reply_empty);
 }
 
-/* Whoever makes a file PERSISTED carries what was changed before; whoever finds it PERSISTED
- * carries his change himself. Between the two this change was made when it was PERSISTED already,
- * by one who had not found it so. */
+/* Return true if the file became PERSISTED between this call's lookup and its change. Then neither
+ * the persist attempt nor this call has updated the UFS. */
 static bool is_late(const struct fs_call *call)
 {
     const struct setting *setting = call->state;
@@ -267,9 +267,9 @@ static bool is_late(const struct fs_call *call)
     return late;
 }
 
-static void carry_in_turn(struct fs_call *call)
+static void apply_late_locked(struct fs_call *call)
 {
-    fs_run_on_mount(call, call->path, true, carry_late);
+    fs_run_on_mount(call, call->path, true, apply_late);
 }
 
 static void attributes_set(struct fs_call *call)
@@ -277,10 +277,10 @@ static void attributes_set(struct fs_call *call)
     const struct setting *setting = call->state;
 
     if (is_late(call)) {
-        if (call->changing) { /* when the call came, the store had the file */
-            carry_in_turn(call);
+        if (call->changing) { /* the path lock is already held */
+            apply_late_locked(call);
         } else {
-            fs_lock_paths(call, call->path, NULL, carry_in_turn);
+            fs_lock_paths(call, call->path, NULL, apply_late_locked);
         }
         return;
     }
@@ -302,7 +302,7 @@ static bool reaches_below(const struct setting *setting)
            setting->change.has_replication_min || setting->change.has_replication_max;
 }
 
-/* What of the setting is for those below the named directory. */
+/* Return the part of @setting that applies to descendants. */
 static struct setting setting_below(const struct setting *setting)
 {
     const Alluxd__Journal__SetAttributes *change = &setting->change;
@@ -338,7 +338,7 @@ static enum alx_code check_permission(struct fs_call *call, const struct setting
     return permission_check(&call->caller, inode, PERMISSION_WRITE, path, &call->err);
 }
 
-/* Take in a page of children. */
+/* A page of children. */
 struct page {
     struct target targets[PAGE];
     size_t count;
@@ -346,7 +346,7 @@ struct page {
     char after[LIMIT_NAME_BYTES + 1];
 };
 
-static enum alx_code take_page(struct fs_call *call, uint64_t directory_id, struct page *page)
+static enum alx_code read_page(struct fs_call *call, uint64_t directory_id, struct page *page)
 {
     struct setting *setting = call->state;
     struct namespace *ns = call->master->ns;
@@ -364,14 +364,14 @@ static enum alx_code take_page(struct fs_call *call, uint64_t directory_id, stru
                        ? namespace_children(ns, directory_id, page->after, views, PAGE)
                        : 0;
     for (size_t i = 0; code == ALX_OK && i < count; i++) {
-        /* Another mount has another UFS, and is asked for by its own path. */
+        /* Skip nested mounts: they have another UFS and need their own call. */
         if (views[i].mount_point || !path_join(directory, views[i].name, path)) {
             continue;
         }
         if (setting->recursive) {
             code = check_permission(call, setting, &views[i], path);
         }
-        if (code == ALX_OK && !target_take(call, &views[i], path, &page->targets[page->count++])) {
+        if (code == ALX_OK && !copy_target(call, &views[i], path, &page->targets[page->count++])) {
             code = alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
         }
     }
@@ -425,7 +425,7 @@ static enum alx_code change_children(struct fs_call *call, uint64_t directory_id
     }
     do {
         arena_reset(call->arena);
-        code = take_page(call, directory_id, page);
+        code = read_page(call, directory_id, page);
         if (code == ALX_OK) {
             code = change_page(call, page);
         }
@@ -445,7 +445,7 @@ static enum alx_code change_below(struct fs_call *call, uint64_t id)
     struct arena *whole = call->arena;
     enum alx_code code = ALX_OK;
 
-    /* What a page of inodes takes is given back with it: a tree may have any number of them. */
+    /* Use an arena that is reset for each page, since a tree can have any size. */
     call->arena = arena_new(PAGE_ARENA_BYTES);
     if (call->arena == NULL) {
         code = alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
@@ -459,16 +459,16 @@ static enum alx_code change_below(struct fs_call *call, uint64_t id)
     return id_stack_close(&todo, code, &call->err);
 }
 
-/* --- The way through --- */
+/* --- Request flow --- */
 
-/* The named inode, looked at with the permissions the setting needs. */
-static enum alx_code look(struct fs_call *call, struct target *out, bool *out_on_ufs)
+/* Look up the named inode and check the permissions that the setting needs. */
+static enum alx_code check_target(struct fs_call *call, struct target *out, bool *out_on_ufs)
 {
     struct setting *setting = call->state;
     struct namespace_lookup found;
 
     namespace_rdlock(call->master->ns);
-    /* What expires is removed, and of a link that means the link itself. */
+    /* A TTL applies to a link itself, not to its target. */
     enum alx_code code = setting->change.has_ttl_ms ? fs_lookup_meant(call, call->path, &found)
                                                     : fs_lookup(call, call->path, &found);
     if (code == ALX_OK) {
@@ -479,10 +479,10 @@ static enum alx_code look(struct fs_call *call, struct target *out, bool *out_on
     }
     if (code == ALX_OK) {
         setting->ufs_uri = arena_strdup(call->arena, found.mount.ufs_uri);
-        if (setting->ufs_uri == NULL || !target_take(call, &found.inode, call->path, out)) {
+        if (setting->ufs_uri == NULL || !copy_target(call, &found.inode, call->path, out)) {
             code = alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
         }
-        /* The root of a mount is not ours to change in the UFS. */
+        /* Never change the root of a mount in the UFS. */
         *out_on_ufs = out->persisted && setting->to_ufs && !found.inode.mount_point &&
                       found.inode.parent_id != 0;
         out->persisted = *out_on_ufs;
@@ -515,7 +515,7 @@ static void change_waiting(struct fs_call *call)
     struct target target;
     bool on_ufs;
 
-    if (look(call, &target, &on_ufs) != ALX_OK) {
+    if (check_target(call, &target, &on_ufs) != ALX_OK) {
         fs_fail(call);
         return;
     }
@@ -537,12 +537,12 @@ static void attributes_fresh(struct fs_call *call)
     namespace_rdlock(call->master->ns);
     repeated = fs_done_before(call, setting->common);
     namespace_rdunlock(call->master->ns);
-    if (repeated) { /* others may have changed or removed it since */
+    if (repeated) { /* a retry; the inode may have changed or gone since */
         fs_when_told(call, fs_reply_empty);
-    } else if (look(call, &target, &on_ufs) != ALX_OK) {
+    } else if (check_target(call, &target, &on_ufs) != ALX_OK) {
         fs_fail(call);
     } else if (on_ufs && !target.directory && !call->changing) {
-        /* In a turn of its own: another file may just be getting the path in the UFS. */
+        /* Take the path lock: another file may be replacing this one in the UFS. */
         fs_lock_paths(call, call->path, NULL, attributes_fresh);
     } else if (setting->to_ufs && (on_ufs || (setting->recursive && target.directory))) {
         fs_run_on_mount(call, call->path, true, change_waiting);
@@ -553,7 +553,7 @@ static void attributes_fresh(struct fs_call *call)
     }
 }
 
-/* What is to be changed includes what nobody has listed yet. But a refusal does not wait for that. */
+/* Load the subtree, so that the change covers unlisted inodes. Check permissions first. */
 static void load_tree(struct fs_call *call)
 {
     const struct setting *setting = call->state;
@@ -565,7 +565,7 @@ static void load_tree(struct fs_call *call)
     namespace_rdunlock(call->master->ns);
     if (repeated) {
         attributes_fresh(call);
-    } else if (look(call, &target, &on_ufs) != ALX_OK) {
+    } else if (check_target(call, &target, &on_ufs) != ALX_OK) {
         fs_fail(call);
     } else {
         fs_freshen(call, call->path, fs_freshness_of(call, SYNC_RECURSIVE, setting->common, NULL),
@@ -596,8 +596,8 @@ static void setting_start(struct fs_call *call)
 
 /* --- SetAttribute --- */
 
-static bool take_attribute_xattrs(struct fs_call *call, struct setting *setting,
-                                  const Alluxio__Grpc__File__SetAttributePOptions *options)
+static bool parse_xattrs(struct fs_call *call, struct setting *setting,
+                         const Alluxio__Grpc__File__SetAttributePOptions *options)
 {
     size_t count = options->n_xattr;
     bool remove =
@@ -639,8 +639,8 @@ static bool take_attribute_xattrs(struct fs_call *call, struct setting *setting,
     return true;
 }
 
-static enum alx_code take_pin(struct fs_call *call, struct setting *setting,
-                              const Alluxio__Grpc__File__SetAttributePOptions *options)
+static enum alx_code parse_pin(struct fs_call *call, struct setting *setting,
+                               const Alluxio__Grpc__File__SetAttributePOptions *options)
 {
     size_t known_count;
     const char *const *known = conf_list(
@@ -670,8 +670,8 @@ static enum alx_code take_pin(struct fs_call *call, struct setting *setting,
     return ALX_OK;
 }
 
-static enum alx_code take_replication(struct fs_call *call, struct setting *setting,
-                                      const Alluxio__Grpc__File__SetAttributePOptions *options)
+static enum alx_code parse_replication(struct fs_call *call, struct setting *setting,
+                                       const Alluxio__Grpc__File__SetAttributePOptions *options)
 {
     if ((options->has_replicationmin && options->replicationmin < 0) ||
         (options->has_replicationmax && options->replicationmax < -1) ||
@@ -690,7 +690,7 @@ static enum alx_code take_replication(struct fs_call *call, struct setting *sett
     return ALX_OK;
 }
 
-/* Changing both at once: the new owner must be in the new group. Asks the name service. */
+/* Check that the new owner is in the new group. Queries the name service. */
 static enum alx_code check_membership(struct fs_call *call, const char *owner, const char *group)
 {
     const struct group_list *groups = groups_lookup(call->master->groups, owner);
@@ -706,16 +706,16 @@ static enum alx_code check_membership(struct fs_call *call, const char *owner, c
                                 "Owner %.100s does not belong to the group %.100s", owner, group);
 }
 
-static enum alx_code take_attributes(struct fs_call *call, struct setting *setting,
-                                     const Alluxio__Grpc__File__SetAttributePOptions *options)
+static enum alx_code parse_attributes(struct fs_call *call, struct setting *setting,
+                                      const Alluxio__Grpc__File__SetAttributePOptions *options)
 {
     Alluxd__Journal__SetAttributes *change = &setting->change;
-    enum alx_code code = take_pin(call, setting, options);
+    enum alx_code code = parse_pin(call, setting, options);
 
     if (code == ALX_OK) {
-        code = take_replication(call, setting, options);
+        code = parse_replication(call, setting, options);
     }
-    if (code == ALX_OK && !take_attribute_xattrs(call, setting, options)) {
+    if (code == ALX_OK && !parse_xattrs(call, setting, options)) {
         code = alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
     if (code != ALX_OK) {
@@ -773,12 +773,12 @@ void fs_set_attribute(struct fs_call *call)
 {
     const Alluxio__Grpc__File__SetAttributePRequest *request = call->request;
     struct setting *setting = setting_new(call, request->path);
-    uint32_t id; /* the name service cannot tell who that is */
+    uint32_t id; /* the name service cannot resolve a numeric id */
 
     if (setting == NULL) {
         return;
     }
-    if (request->options != NULL && take_attributes(call, setting, request->options) != ALX_OK) {
+    if (request->options != NULL && parse_attributes(call, setting, request->options) != ALX_OK) {
         fs_fail(call);
     } else if (setting->change.owner != NULL && setting->change.group != NULL &&
                !request->options->anygroup && !user_number(setting->change.owner, &id) &&

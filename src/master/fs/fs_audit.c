@@ -1,4 +1,4 @@
-/* What a call tells the audit log. */
+/* Audit log entries for file system calls. */
 #include "master/fs/fs_call.h"
 
 void fs_audit_see(struct fs_call *call, const struct inode_view *inode)
@@ -9,7 +9,7 @@ void fs_audit_see(struct fs_call *call, const struct inode_view *inode)
     }
 }
 
-/* What no answer has told of since it was changed. */
+/* Record the permissions of the changed inode, if the reply did not read it. */
 static void see_result(struct fs_call *call)
 {
     struct namespace *ns = call->master->ns;
@@ -28,7 +28,7 @@ static const char *command_of(const struct fs_call *call)
     const Alluxio__Grpc__File__SetAttributePRequest *request = call->request;
 
     if (call->method->request != &alluxio__grpc__file__set_attribute_prequest__descriptor ||
-        request == NULL || request->options == NULL) { /* a request may be no message */
+        request == NULL || request->options == NULL) { /* the request may have failed to parse */
         return call->method->audited;
     }
     return request->options->owner != NULL   ? "chown"

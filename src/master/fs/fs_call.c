@@ -1,10 +1,10 @@
-/* Happy path: fs_call_start() unpacks the request, finds the caller's groups and runs the method's
- * handler on the RPC loop. The handler answers at once, or goes on in steps: fs_freshen() brings
- * the namespace up to what the UFS has, fs_run_on_mount() waits for a UFS in the mount's pool,
+/* fs_call_start() unpacks the request, resolves the caller's groups and runs the method's handler
+ * on the RPC loop. The handler replies at once or continues in steps: fs_freshen() syncs the
+ * namespace with the UFS, fs_run_on_mount() moves to the mount's pool for UFS calls, and
  * fs_propose() changes the namespace through the journal.
  *
- * Two things begin the handler anew. What it wanted to read lies on the metastore's disk: fetch()
- * brings it to memory first. Or its change met another one (ABORTED): a few times at most. */
+ * The handler restarts after a metastore cache miss, once fetch_misses() has loaded the data. It
+ * also restarts, a limited number of times, if its change conflicts with another (ABORTED). */
 #include "master/fs/fs_call.h"
 
 #include <inttypes.h>
@@ -19,29 +19,29 @@
 #include "master/fs/file_info.h"
 #include "master/fs/fs_delegate.h"
 
-#define ATTEMPTS_MAX 5u /* of a change that meets others */
-#define FETCHES_MAX 64u /* then memory is too small to hold all that one call reads */
-#define ANSWER_MS 1000u /* that an answer may need to reach its caller */
-#define SCRATCH_KEPT_BYTES (256u << 10) /* by each thread that answers */
+#define ATTEMPTS_MAX 5u                 /* on conflicts */
+#define FETCHES_MAX 64u                 /* beyond this, the cache is too small for the call */
+#define REPLY_MS 1000u                  /* time allowed for a reply to reach the client */
+#define SCRATCH_KEPT_BYTES (256u << 10) /* per replying thread */
 
-/* Each step on a thread begins here, so that the call knows what its steps could not read. The
- * handler, which has changed nothing yet and can begin anew, reads no disk: others would wait for the
- * thread and for the namespace's lock. */
-static void go_on(struct fs_call *call, fs_step_fn step)
+/* Run a step on this thread, recording failed metastore reads in the call. The handler itself can
+ * be restarted, so it reads from memory only: disk I/O would block the thread and the namespace
+ * lock. */
+static void run_step(struct fs_call *call, fs_step_fn step)
 {
-    bool near = step == call->method->handle && call->fetches < FETCHES_MAX;
+    bool memory_only = step == call->method->handle && call->fetches < FETCHES_MAX;
 
     uint64_t before = trace_set_request(rpc_call_trace(call->rpc));
 
     (void)namespace_watch(&call->unread);
-    namespace_use_memory_only(near ? &call->far : NULL);
+    namespace_use_memory_only(memory_only ? &call->far : NULL);
     step(call);
     (void)trace_set_request(before);
     (void)namespace_watch(NULL); /* the call may be gone */
     namespace_use_memory_only(NULL);
 }
 
-static void forget_attempt(struct fs_call *call)
+static void reset_attempt(struct fs_call *call)
 {
     fs_end_change(call);
     if (call->changing) {
@@ -51,20 +51,20 @@ static void forget_attempt(struct fs_call *call)
     alx_error_clear(&call->err);
 }
 
-static void fetch(struct pool_job *job)
+static void fetch_misses(struct pool_job *job)
 {
     struct fs_call *call = container_of(job, struct fs_call, job);
 
-    ALX_ASSERT(!call->settled); /* else it would be changed twice */
+    ALX_ASSERT(!call->settled); /* a restart would apply the change twice */
     namespace_fetch(call->master->ns, &call->far);
     call->far.any = call->unread = false;
     call->fetches++;
-    forget_attempt(call);
-    go_on(call, call->method->handle);
+    reset_attempt(call);
+    run_step(call, call->method->handle);
 }
 
-/* Asked wherever a handler gives the call away. True: it missed something that lies on the disk.
- * That is being read now, and then the handler begins anew. */
+/* Call wherever a handler hands off the call. Returns true if it had a metastore cache miss; the
+ * data is then fetched and the handler restarted. */
 static bool fetched_first(struct fs_call *call)
 {
     struct alx_error full;
@@ -72,25 +72,25 @@ static bool fetched_first(struct fs_call *call)
     if (!call->far.any) {
         return false;
     }
-    call->job.run = fetch;
+    call->job.run = fetch_misses;
     rpc_call_keep_waits(call->rpc);
     if (pool_submit(call->master->reads, &call->job, &full) == ALX_OK) {
         return true;
     }
-    call->far.any = false; /* the call fails, since it has not read all */
+    call->far.any = false; /* the call fails, since its reads are incomplete */
     return false;
 }
 
-/* --- Ends --- */
+/* --- Completion --- */
 
-/* The thread that works for the call hangs in the UFS: the caller is answered without it. */
-static void answer_early(struct ufs_wait *wait, const struct alx_error *why)
+/* Fail the RPC while the call's thread is still blocked in the UFS. */
+static void fail_early(struct ufs_wait *wait, const struct alx_error *why)
 {
     rpc_call_abort(container_of(wait, struct fs_call, wait)->rpc, why);
 }
 
-/* From now until its end the call may have to wait for the UFS of @path. */
-static void may_wait(struct fs_call *call, const char *path)
+/* Register the call, until it ends, as a waiter on the UFS of @path. */
+static void register_ufs_wait(struct fs_call *call, const char *path)
 {
     uint32_t patience_ms = rpc_call_timeout_ms(call->rpc);
 
@@ -98,16 +98,16 @@ static void may_wait(struct fs_call *call, const char *path)
         call->waits = true;
         call->wait = (struct ufs_wait){
             .path = path,
-            .patience_ms = patience_ms > 2 * ANSWER_MS ? patience_ms - ANSWER_MS : patience_ms / 2,
-            .give_up = answer_early};
+            .patience_ms = patience_ms > 2 * REPLY_MS ? patience_ms - REPLY_MS : patience_ms / 2,
+            .give_up = fail_early};
         ufs_mounts_wait(call->master->mounts, &call->wait);
     }
 }
 
-/* Give back what the call holds. */
+/* Release the call's resources. */
 static void fs_release(struct fs_call *call)
 {
-    rpc_call_keep_waits(call->rpc); /* who gets the turn now begins on this thread */
+    rpc_call_keep_waits(call->rpc); /* the next holder of the path lock starts on this thread */
     if (call->waits) {
         ufs_mounts_end_wait(call->master->mounts, &call->wait);
         call->waits = false;
@@ -128,7 +128,7 @@ static void fs_release(struct fs_call *call)
 bool fs_is_current(struct fs_call *call)
 {
     if (call->unread) {
-        (void)namespace_fail_unread(&call->err); /* what seemed to be absent may be there */
+        (void)namespace_fail_unread(&call->err); /* an inode that seemed absent may exist */
         return false;
     }
     if (call->settled ||
@@ -136,11 +136,11 @@ bool fs_is_current(struct fs_call *call)
         return true;
     }
     (void)alx_fail(&call->err, ALX_UNAVAILABLE,
-                   "this master does not hear the others: another may lead");
+                   "this master has lost its quorum: another may lead");
     return false;
 }
 
-/* Another master answers what this one may not; it tells its own audit log. */
+/* A call that fails for lost leadership is retried on, and audited by, another master. */
 bool fs_end(struct fs_call *call)
 {
     bool current = fs_is_current(call);
@@ -193,14 +193,14 @@ void fs_fail(struct fs_call *call)
     }
     if (call->led_on) {
         call->led_on = false;
-        forget_attempt(call);
+        reset_attempt(call);
         fs_run_in(call, call->master->names, call->method->handle);
         return;
     }
     call->took_ns = clock_mono_ns(call->master->clock) - call->start_ns;
     if (call->err.code == ALX_UNAVAILABLE || fs_is_current(call)) {
         fs_audit(call, false);
-    } /* else a path that is missing here may be there by now: another master answers */
+    } /* otherwise the error may be stale, and another master will reply */
     fs_release(call);
     rpc_call_fail(call->rpc, &call->err);
 }
@@ -211,10 +211,10 @@ void fs_fail_memory(struct fs_call *call)
     fs_fail(call);
 }
 
-/* --- Beginning: the request, the caller, the handler --- */
+/* --- Start: request, caller, handler --- */
 
-/* RequestExtension.user: a length, and so many bytes. False: out of memory. */
-static bool take_user(struct fs_call *call, const ProtobufCMessageUnknownField *field)
+/* Parse RequestExtension.user, a length-prefixed string. Returns false when memory runs out. */
+static bool parse_user(struct fs_call *call, const ProtobufCMessageUnknownField *field)
 {
     size_t at = 0;
     char *user;
@@ -233,8 +233,8 @@ static bool take_user(struct fs_call *call, const ProtobufCMessageUnknownField *
     return true;
 }
 
-/* RequestExtension, which the request's own type does not know. False: out of memory. */
-static bool take_extension(struct fs_call *call, const ProtobufCMessage *request)
+/* Parse RequestExtension from the request's unknown fields. Returns false when memory runs out. */
+static bool parse_extension(struct fs_call *call, const ProtobufCMessage *request)
 {
     for (unsigned i = 0; i < request->n_unknown_fields; i++) {
         const ProtobufCMessageUnknownField *field = &request->unknown_fields[i];
@@ -250,7 +250,7 @@ static bool take_extension(struct fs_call *call, const ProtobufCMessage *request
             call->directory_count = field->data[0] / 16u;
         }
         if (field->tag == REQUEST_USER_FIELD &&
-            field->wire_type == PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED && !take_user(call, field)) {
+            field->wire_type == PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED && !parse_user(call, field)) {
             return false;
         }
     }
@@ -261,7 +261,7 @@ static void run_job(struct pool_job *job)
 {
     struct fs_call *call = container_of(job, struct fs_call, job);
 
-    go_on(call, call->next);
+    run_step(call, call->next);
 }
 
 void fs_run_in(struct fs_call *call, struct pool *pool, fs_step_fn next)
@@ -288,7 +288,7 @@ static void handle_for_user(struct fs_call *call)
         fs_fail(call);
         return;
     }
-    go_on(call, call->method->handle);
+    run_step(call, call->method->handle);
 }
 
 static void with_groups(struct fs_call *call, const struct group_list *groups)
@@ -298,7 +298,7 @@ static void with_groups(struct fs_call *call, const struct group_list *groups)
         fs_run_in(call, call->master->names, handle_for_user);
         return;
     }
-    go_on(call, call->method->handle);
+    run_step(call, call->method->handle);
 }
 
 static void look_up_groups(struct fs_call *call)
@@ -343,13 +343,13 @@ void fs_call_start(struct master *master, struct rpc_call *rpc, const struct fs_
     call->method = method;
     call->audited = method->audited != NULL && audit_is_on(master->audit);
     call->start_ns = clock_mono_ns(master->clock);
-    call->lead_term = journal_lead_term(master->journal); /* asked again by fs_is_current() */
+    call->lead_term = journal_lead_term(master->journal); /* rechecked by fs_is_current() */
     call->request = rpc_call_unpack(rpc, method->request, request, &call->err);
     if (call->request == NULL || !fs_is_current(call)) {
         fs_fail(call);
         return;
     }
-    if (!take_extension(call, call->request)) {
+    if (!parse_extension(call, call->request)) {
         fs_fail_memory(call);
         return;
     }
@@ -383,8 +383,8 @@ bool fs_take_path(struct fs_call *call, const char *text, const char **out_path)
 
 /* --- Freshness --- */
 
-/* A change, which may have been half made under another leader: a comparison would take that for somebody
- * else's doing. */
+/* Return true if the request may retry a change that an earlier leader left half done. A sync would
+ * mistake that for an external change. */
 static bool may_be_repeated(const struct fs_call *call,
                             const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common)
 {
@@ -424,21 +424,21 @@ fs_freshness_of(const struct fs_call *call, enum sync_depth depth,
     return freshness;
 }
 
-static void synced(struct sync_request *request)
+static void on_synced(struct sync_request *request)
 {
     struct fs_call *call = container_of(request, struct fs_call, sync);
 
     if (request->error.code != ALX_OK) {
         call->err = request->error;
         if (request->settled != NULL) {
-            go_on(call, call->next);
+            run_step(call, call->next);
         } else {
             fs_fail(call);
         }
-    } else if (request->interval_ms >= 0) { /* what was compared may have been changed */
+    } else if (request->interval_ms >= 0) { /* the sync may have changed cached inodes */
         fs_when_all_told(call, call->next);
     } else {
-        go_on(call, call->next);
+        run_step(call, call->next);
     }
 }
 
@@ -462,13 +462,13 @@ void fs_freshen(struct fs_call *call, const char *path, struct fs_freshness fres
         next(call);
         return;
     }
-    may_wait(call, path);
+    register_ufs_wait(call, path);
     call->next = next;
     call->sync = (struct sync_request){.path = path,
                                        .depth = freshness.depth,
                                        .load = freshness.load,
                                        .interval_ms = freshness.interval_ms,
-                                       .done = synced};
+                                       .done = on_synced};
     if (freshness.settled != NULL && freshness.interval_ms < 0) {
         call->tree_settled = freshness.settled;
         call->sync.settled = tree_settled;
@@ -480,7 +480,7 @@ void fs_freshen(struct fs_call *call, const char *path, struct fs_freshness fres
 
 /* --- The UFS of a mount --- */
 
-/* Does nobody wait for the change any more? What the journal has by now is carried to the UFS all the same. */
+/* Return true if the client cancelled the call. A journaled change must still reach the UFS. */
 static bool is_given_up(const struct fs_call *call)
 {
     return !call->settled && rpc_call_cancelled(call->rpc);
@@ -495,13 +495,13 @@ static void run_on_mount(struct pool_job *job)
         fs_fail(call);
         return;
     }
-    /* The UFS obeys whoever asks: one that stood still meanwhile must not go by what it knew then. */
+    /* The UFS has no fencing, so recheck leadership: this master may have stalled meanwhile. */
     if ((call->opening_for_write && !fs_is_current(call)) ||
         ufs_mount_open(call->mount, call->opening_for_write, &call->ufs, &call->err) != ALX_OK) {
         fs_fail(call);
         return;
     }
-    go_on(call, call->next);
+    run_step(call, call->next);
 }
 
 void fs_run_on_mount(struct fs_call *call, const char *path, bool write, fs_step_fn next)
@@ -523,7 +523,7 @@ void fs_run_on_mount(struct fs_call *call, const char *path, bool write, fs_step
         fs_fail_memory(call);
         return;
     }
-    may_wait(call, path);
+    register_ufs_wait(call, path);
     ufs_mount_unref(call->mount);
     call->mount = NULL;
     call->opening_for_write = write;
@@ -544,8 +544,9 @@ void fs_change_begin(struct fs_call *call, const char *path)
     }
 }
 
-/* It may have waited for long: who gave up has perhaps done something else there since. */
-static void go_on_alone(struct fs_call *call)
+/* Continue with the path lock held, unless the client gave up: it may have changed the path
+ * since. */
+static void continue_locked(struct fs_call *call)
 {
     if (is_given_up(call)) {
         (void)alx_fail(&call->err, ALX_CANCELLED, "the caller did not wait for the change");
@@ -555,24 +556,24 @@ static void go_on_alone(struct fs_call *call)
     }
 }
 
-static void take_turn(struct ufs_change *change)
+static void on_paths_locked(struct ufs_change *change)
 {
     struct fs_call *call = container_of(change, struct fs_call, change);
 
-    trace_take_waits(NULL); /* of whoever had the turn before */
+    trace_take_waits(NULL); /* they belong to the previous lock holder */
     trace_waited(TRACE_LOCK, clock_mono_ns(clock_real()) - call->waits_since_ns);
     call->changing = true;
-    fs_run_in(call, call->master->names, go_on_alone);
+    fs_run_in(call, call->master->names, continue_locked);
 }
 
-/* Asked while it waits: the call is the guard's, and stays. */
+/* Called while the call is queued in the guard, which keeps it alive. */
 static bool given_up(const struct ufs_change *change)
 {
     return is_given_up(container_of(change, struct fs_call, change));
 }
 
-/* The call may be anywhere, even answered: the guard knows which of those that wait there are cancelled
- * by now, and one that comes to wait later is asked then. */
+/* Do not touch the call: it may be anywhere, or finished. The guard checks its current waiters for
+ * cancellation now, and later ones when they enter. */
 void fs_call_on_cancel(void *service, struct rpc_call *rpc)
 {
     struct master *master = service;
@@ -587,18 +588,18 @@ void fs_lock_paths(struct fs_call *call, const char *path, const char *other, fs
         return;
     }
     ALX_ASSERT(!call->changing); /* the guard has call->change in a list */
-    may_wait(call, path);
+    register_ufs_wait(call, path);
     call->at_turn = next;
     call->change = (struct ufs_change){.path = path,
                                        .other = other,
                                        .kind = UFS_CHANGE_TREE,
-                                       .turn = take_turn,
+                                       .turn = on_paths_locked,
                                        .given_up = given_up};
     call->waits_since_ns = clock_mono_ns(clock_real());
     rpc_call_keep_waits(call->rpc);
     if (ufs_guard_enter(call->master->guard, &call->change)) {
         call->changing = true;
-        go_on_alone(call);
+        continue_locked(call);
     }
 }
 
@@ -635,7 +636,7 @@ enum alx_code fs_note_begun(struct fs_call *call,
     Alluxd__Journal__Command command =
         fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_BEGIN, common);
     Alluxd__Journal__Begin begin = ALLUXD__JOURNAL__BEGIN__INIT;
-    struct namespace_result ignored; /* a repeated call notes it again */
+    struct namespace_result ignored; /* a retry journals it again */
 
     if (!command.has_operation_low) {
         return ALX_OK;
@@ -656,47 +657,47 @@ bool fs_begun_before(const struct fs_call *call,
 
 void fs_restart(struct fs_call *call)
 {
-    forget_attempt(call);
-    call->route_count = call->links_followed = 0; /* a link may lead elsewhere by now */
+    reset_attempt(call);
+    call->route_count = call->links_followed = 0; /* link targets may have changed */
     if (++call->attempts >= ATTEMPTS_MAX) {
         (void)alx_fail(&call->err, ALX_UNAVAILABLE,
-                       "the path changed again and again meanwhile, try again");
+                       "the path kept changing concurrently, try again");
         fs_fail(call);
         return;
     }
     call->method->handle(call);
 }
 
-static void told(struct watch_wait *wait)
+static void on_acknowledged(struct watch_wait *wait)
 {
     struct fs_call *call = container_of(wait, struct fs_call, told);
 
-    go_on(call, call->next);
+    run_step(call, call->next);
 }
 
 void fs_when_all_told(struct fs_call *call, fs_step_fn next)
 {
     call->next = next;
-    call->told.done = told;
+    call->told.done = on_acknowledged;
     if (!watchers_wait_all(call->master->watchers, &call->told)) {
-        go_on(call, next);
+        run_step(call, next);
     }
 }
 
 void fs_when_told(struct fs_call *call, fs_step_fn next)
 {
-    if (call->result.repeated) { /* how far the news have come, nobody knows */
+    if (call->result.repeated) { /* the state of its invalidations is unknown */
         fs_when_all_told(call, next);
         return;
     }
     call->next = next;
-    call->told.done = told;
+    call->told.done = on_acknowledged;
     if (!watchers_wait(call->master->watchers, call->result.change, &call->told)) {
-        go_on(call, next);
+        run_step(call, next);
     }
 }
 
-static void proposed(struct proposal *proposal)
+static void on_proposed(struct proposal *proposal)
 {
     struct fs_call *call = container_of(proposal, struct fs_call, proposal);
 
@@ -723,7 +724,7 @@ void fs_propose(struct fs_call *call, const Alluxd__Journal__Command *command, f
         return;
     }
     call->next = applied;
-    call->proposal = (struct proposal){.done = proposed};
+    call->proposal = (struct proposal){.done = on_proposed};
     call->waits_since_ns = clock_mono_ns(clock_real());
     rpc_call_keep_waits(call->rpc);
     if (call->unread || journal_propose_command(call->master->journal, &call->proposal, command,
@@ -754,7 +755,7 @@ bool fs_change(struct fs_call *call, const Alluxd__Journal__Command *command, fs
     return true;
 }
 
-/* --- Look-ups --- */
+/* --- Lookups --- */
 
 static enum alx_code look_up(struct fs_call *call, const char *path, enum fs_last last,
                              struct namespace_lookup *out)
@@ -812,7 +813,7 @@ enum alx_code fs_check_parent_writable(struct fs_call *call, const struct inode_
     }
     enum alx_code code =
         permission_check(&call->caller, &parent, PERMISSION_WRITE, path, &call->err);
-    /* The sticky bit: entries belong to their owners, as in /tmp. */
+    /* The sticky bit: only owners may change entries, as in /tmp. */
     if (code == ALX_OK && (parent.mode & 01000) != 0 &&
         strcmp(call->caller.user, inode->owner) != 0 &&
         strcmp(call->caller.user, parent.owner) != 0) {
@@ -827,10 +828,10 @@ enum alx_code fs_check_existing(struct fs_call *call, const struct namespace_loo
     return existing_id == 0 || (found->found && found->inode.id == existing_id)
                ? ALX_OK
                : alx_fail_posix(&call->err, ALX_ABORTED, ESTALE,
-                                "%.300s is not the file any more that was to be written", path);
+                                "%.300s is no longer the file that was to be written", path);
 }
 
-/* Its owner may always: the mode may have been changed while the new content was being written. */
+/* The owner is always allowed: the mode may have changed while the new version was written. */
 enum alx_code fs_check_rewritable(struct fs_call *call, const struct inode_view *inode,
                                   const char *path)
 {
@@ -856,7 +857,7 @@ const char *fs_ufs_path(const struct mount_view *mount, const char *path)
     return path[bytes] == '\0' ? "/" : path + bytes;
 }
 
-/* A buffer of the calling thread, empty: what it packs, it packs again and again. */
+/* Key of a reusable per-thread buffer for packing replies. */
 static pthread_key_t scratch_key;
 
 static void scratch_free(void *value)
@@ -871,10 +872,10 @@ static void scratch_make_key(void)
 {
     int error = pthread_key_create(&scratch_key, scratch_free);
 
-    ALX_ASSERT(error == 0); /* a process has 1024 */
+    ALX_ASSERT(error == 0); /* a process has 1024 keys */
 }
 
-static struct buf *scratch(void)
+static struct buf *scratch_buffer(void)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     struct buf *buf;
@@ -897,7 +898,7 @@ static struct buf *scratch(void)
 void fs_reply_file_info(struct fs_call *call, const struct inode_view *inode,
                         const struct mount_view *mount, const char *path)
 {
-    struct buf *out = scratch();
+    struct buf *out = scratch_buffer();
     const char *asked = fs_asked(call, path);
     struct inode_view named;
     struct file_info_source source = {.inode = inode,

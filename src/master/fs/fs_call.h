@@ -1,10 +1,10 @@
-/* A handler may run several times; it changes nothing before fs_propose(). It begins anew when what
- * it wanted to read lay on the metastore's disk, or when its change met another one. Steps that
- * change a UFS before fs_propose() must be able to do so again.
+/* One call of a file system service. It runs on the RPC loop while it needs only memory, in a
+ * mount's pool for UFS access, and through the journal for changes. It has one owner at a time, and
+ * lives in the arena of its RPC.
  *
- * One call of a file system service. It runs on the RPC loop while memory is enough, in the pool of
- * a mount when a UFS is asked, and through the journal when something changes. One of them owns it
- * at a time; it lives in the arena of its RPC. */
+ * A handler may run several times: it restarts after a metastore cache miss or a conflicting
+ * change. It must not change the namespace before fs_propose(), and UFS changes before that must be
+ * idempotent. */
 #ifndef ALX_MASTER_FS_CALL_H
 #define ALX_MASTER_FS_CALL_H
 
@@ -28,14 +28,14 @@ struct fs_method {
     const ProtobufCMessageDescriptor *request;
     fs_step_fn handle;
     enum fs_metric operations; /* counts its calls */
-    const char *audited;       /* its name in the audit log; NULL: it is not in there */
+    const char *audited;       /* name in the audit log; NULL: not audited */
 };
 
-/* A path of the request, and where symbolic links have led from there. */
+/* A path of the request, and what it resolves to through symbolic links. */
 struct fs_route {
     const char *asked, *path;
 };
-#define FS_ROUTES_MAX 2u /* a request has no more paths */
+#define FS_ROUTES_MAX 2u /* a request has at most two paths */
 
 struct fs_call {
     struct master *master;
@@ -44,33 +44,33 @@ struct fs_call {
     const struct fs_method *method;
     void *request; /* unpacked, of method->request's type */
     struct caller caller;
-    const char *path;    /* what the handler works on; set by fs_take_path() */
-    const char *subject; /* what the audit log names where there is no path; NULL: nothing */
-    const char *target;  /* where it goes, for the audit log; NULL: nowhere */
-    bool audited;        /* it gets a line there: the log was on as it began */
+    const char *path;                   /* what the handler works on; set by fs_take_path() */
+    const char *subject;                /* audited instead of a path; may be NULL */
+    const char *target;                 /* destination, for the audit log; may be NULL */
+    bool audited;                       /* the audit log was on when the call started */
     struct audit_permission permission; /* fs_audit_see() */
-    bool unseen;                        /* it is older than call->result */
+    bool unseen;                        /* @permission predates call->result */
     bool denied; /* for the audit log: @err was PERMISSION_DENIED before it got another code */
-    Alluxd__Posix__Links links; /* what the caller wants done with them */
-    const uint8_t *directories; /* RequestExtension.directories; lies in the request */
+    Alluxd__Posix__Links links; /* how to treat symbolic links */
+    const uint8_t *directories; /* RequestExtension.directories; points into the request */
     size_t directory_count;
-    const char *for_user; /* RequestExtension.user; NULL: the caller calls for himself */
+    const char *for_user;                  /* RequestExtension.user; NULL: no impersonation */
     struct fs_route routes[FS_ROUTES_MAX]; /* fs_links.c */
     unsigned route_count, links_followed;
-    bool led_on;             /* a path has got another end: the handler is to begin anew */
-    void *state;             /* the handler's own */
-    struct ufs_mount *mount; /* counted while a job runs on it */
-    struct ufs *ufs;         /* fs_run_on_mount(): opened */
-    const char *ufs_path;    /* and where the path lies in it */
+    bool led_on;             /* a link was followed: restart the handler */
+    void *state;             /* private to the handler */
+    struct ufs_mount *mount; /* referenced while a job runs on it */
+    struct ufs *ufs;         /* opened by fs_run_on_mount() */
+    const char *ufs_path;    /* the path within that UFS */
     struct ufs_wait wait;    /* while it may wait for a UFS */
     bool waits;
     struct ufs_change change; /* fs_change_begin() */
     bool changing;
-    fs_step_fn at_turn;             /* fs_lock_paths()'s */
-    bool settled;                   /* the journal has answered: that stands, whoever leads now */
+    fs_step_fn at_turn;             /* next step of fs_lock_paths() */
+    bool settled;                   /* the journal has decided, so leadership no longer matters */
     struct namespace_result result; /* in the step after fs_propose() */
-    void *locating;                 /* fs_locate_blocks()'s own */
-    struct watch_wait told;         /* fs_when_told()'s */
+    void *locating;                 /* private to fs_locate_blocks() */
+    struct watch_wait told;         /* private to fs_when_told() */
     /* fs_delegate.h */
     uint64_t changed_directories[2];       /* fs_begin_change(); 0: none */
     Alluxd__Posix__Delegation *delegation; /* fs_delegate(): for the reply; NULL: none */
@@ -82,16 +82,16 @@ struct fs_call {
     fs_step_fn next;
     void (*tree_settled)(struct fs_call *call, const char *path);
     struct pool_job job;
-    uint64_t start_ns, took_ns; /* the second at its end */
-    uint64_t waits_since_ns;    /* for its turn, or the journal */
+    uint64_t start_ns, took_ns; /* took_ns is set at the end */
+    uint64_t waits_since_ns;    /* for the path lock or the journal */
     uint64_t lead_term;
     unsigned attempts;
     bool opening_for_write;
     unsigned fetches;
-    bool unread; /* the metastore could not be read: nothing that was seen counts */
-    /* What follows is large and most calls need none of it: it is not zeroed with the rest. */
-    struct alx_error err;        /* the handlers': why it failed */
-    struct metastore_misses far; /* what to read before the handler begins anew */
+    bool unread; /* a metastore read failed: all lookups are invalid */
+    /* The fields below are large and rarely used, so they are not zeroed. */
+    struct alx_error err;        /* set by the handler on failure */
+    struct metastore_misses far; /* what to fetch before restarting the handler */
     struct sync_request sync;
     struct proposal proposal;
 };
@@ -99,156 +99,157 @@ struct fs_call {
 /* Begin a call (an on_unary or on_start of the RPC server). */
 void fs_call_start(struct master *master, struct rpc_call *rpc, const struct fs_method *method,
                    struct rpc_bytes request);
-/* The on_cancel of methods that use fs_lock_paths(): a call that waits there for its turn fails
- * at once. */
+/* The on_cancel of methods that use fs_lock_paths(). A call that waits for a path lock fails at
+ * once. */
 void fs_call_on_cancel(void *service, struct rpc_call *rpc);
 
-/* From now on the caller is @user (may be NULL), for whom a worker asks. Not on a network loop: the
- * user's groups may have to be looked up. Only for callers that are known to be superusers, as
- * those of RPC_CALLER_SERVER methods are. */
+/* Impersonate @user (may be NULL), on whose behalf a worker calls. May block on a group lookup, so
+ * not on a network loop. Only for known superusers, such as callers of RPC_CALLER_SERVER
+ * methods. */
 ALX_MUST_USE enum alx_code fs_act_for(struct fs_call *call, const char *user);
 
-/* --- Ends: each gives the call away --- */
+/* --- Completion. Each of these consumes the call. --- */
 void fs_reply(struct fs_call *call, const ProtobufCMessage *reply);
 void fs_reply_bytes(struct fs_call *call, struct rpc_bytes packed);
-/* An answer without fields: what most changes have. */
+/* Reply with an empty message. */
 void fs_reply_empty(struct fs_call *call);
-/* Answers with call->err. */
+/* Reply with call->err. */
 void fs_fail(struct fs_call *call);
 /* The same with "out of memory". */
 void fs_fail_memory(struct fs_call *call);
-/* Is what was read still true? fs_reply*() and fs_fail() ask by themselves. False: call->err says
- * UNAVAILABLE, since another master may lead. */
+/* Return true if the call's reads are still valid. Otherwise set call->err to UNAVAILABLE, since
+ * another master may lead. fs_reply*() and fs_fail() check this themselves. */
 bool fs_is_current(struct fs_call *call);
-/* For a stream, which finishes its RPC itself: the call has gone well, and gives back what it holds.
- * False: not as fs_is_current() says. */
+/* End a successful streaming call and release its resources; the stream finishes the RPC itself.
+ * Returns fs_is_current(). */
 ALX_MUST_USE bool fs_end(struct fs_call *call);
 
 /* --- The audit log (fs_audit.c) --- */
 
-/* It says who may do what with @inode: with the last one that the call has seen. Under the lock. */
+/* Record the permissions of @inode for the audit log; the last call wins. Under the lock. */
 void fs_audit_see(struct fs_call *call, const struct inode_view *inode);
-/* The call is over. Before it gives back what it holds. Not under the lock where the answer does not tell of what was
- * changed. */
+/* Audit the finished call, before its resources are released. Takes the namespace lock if the reply
+ * did not describe the changed inode. */
 void fs_audit(struct fs_call *call, bool succeeded);
 
 /* --- Steps --- */
 
-/* Normalise a path of the request (NULL is invalid) into the arena, or take what symbolic links have led
- * to from there. False: the call has failed. */
+/* Normalize a request path (NULL is invalid) into the arena, or return what its links resolved to.
+ * Returns false if the call has failed. */
 bool fs_take_path(struct fs_call *call, const char *text, const char **out_path);
 
-/* Bring the namespace up to what the UFS has at @path, then go on with @next: at once when nothing
- * is missing, from the mount's pool otherwise, and when nobody remembers what was changed there. A UFS
- * that cannot be asked fails the call. */
+/* Sync @path with the UFS as needed, then continue with @next: at once if it is fresh, otherwise
+ * from the mount's pool, after clients have invalidated what changed. A UFS error fails the
+ * call. */
 struct fs_freshness {
     enum sync_depth depth;
     enum sync_load load;
-    int64_t interval_ms; /* -1: never compare, 0: always */
-    /* Not NULL: how far a whole tree has come, as sync_request.settled says it; not while it is compared. Then
-     * @next runs also when the rest fails, and finds the reason in call->err. */
+    int64_t interval_ms; /* -1: never sync, 0: always */
+    /* Optional progress callback of a recursive load; see sync_request.settled. With it, @next also
+     * runs after a failure, with the reason in call->err. */
     void (*settled)(struct fs_call *call, const char *path);
 };
 void fs_freshen(struct fs_call *call, const char *path, struct fs_freshness freshness,
                 fs_step_fn next);
-/* The freshness that a request asks for call->path; both may be NULL: the configuration's. */
+/* Return the freshness requested for call->path. NULL options select the configured defaults. */
 struct fs_freshness
 fs_freshness_of(const struct fs_call *call, enum sync_depth depth,
                 const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common,
                 const Alluxio__Grpc__File__LoadMetadataPType *load);
 
-/* Go on with @next on a thread of the pool of the mount that covers @path: it may wait there, and
- * has call->ufs and call->ufs_path. @write: the mount must be writable. */
+/* Continue with @next in the pool of the mount that covers @path. It may block, and can use
+ * call->ufs and call->ufs_path. @write: the mount must be writable. */
 void fs_run_on_mount(struct fs_call *call, const char *path, bool write, fs_step_fn next);
-/* Go on in any pool. */
+/* Continue with @next in @pool. */
 void fs_run_in(struct fs_call *call, struct pool *pool, fs_step_fn next);
 
-/* From now until the call ends, UFS and namespace may disagree about the path. */
+/* Declare that the UFS and the namespace may disagree about @path until the call ends. */
 void fs_change_begin(struct fs_call *call, const char *path);
-/* The same for a change that moves, removes or replaces something. No two of them run at once on
- * these paths: @next runs when it is this one's turn, maybe in a pool, and must look at the paths
- * again. @other may be NULL. */
+/* The same with an exclusive path lock, for a move, delete or replacement. @next runs once it is
+ * granted, possibly in a pool, and must look the paths up again. @other may be NULL. */
 void fs_lock_paths(struct fs_call *call, const char *path, const char *other, fs_step_fn next);
 
-/* What the handler looked at has changed: run it again from its start, a few times at most. */
+/* Restart the handler because its lookups are stale. The number of restarts is limited. */
 void fs_restart(struct fs_call *call);
 
-/* Propose a change. @applied runs once it is made (call->result) and fs_when_told() lets it, so it
- * must be quick. When the tree changed meanwhile (ABORTED), the handler runs again, a few times at
- * most. Other failures answer the call. */
+/* Propose a change. @applied, which must be quick, runs with call->result once the change is made
+ * and fs_when_told() has passed. ABORTED restarts the handler; other errors fail the call. */
 void fs_propose(struct fs_call *call, const Alluxd__Journal__Command *command, fs_step_fn applied);
-/* Go on with @next when nobody remembers any more what was before the change of call->result, maybe on
- * another thread. */
+/* Continue with @next, possibly on another thread, once all clients have invalidated what the
+ * change of call->result affects. */
 void fs_when_told(struct fs_call *call, fs_step_fn next);
-/* The same for several changes. */
+/* The same for all changes so far. */
 void fs_when_all_told(struct fs_call *call, fs_step_fn next);
-/* fs_propose(), but waits for the journal alone; from a pool. False: the call is given away, after @undo (may be
- * NULL) if the change was surely not made. @undo leaves call->err alone. */
+/* Blocking form of fs_propose() for pool threads; does not wait for invalidations. Returns false if
+ * the call was consumed. @undo (may be NULL) then ran first if the change was certainly not made.
+ * @undo must not touch call->err. */
 bool fs_change(struct fs_call *call, const Alluxd__Journal__Command *command, fs_step_fn undo);
 
 /* A command with time and the operation id of the request (may be NULL). */
 Alluxd__Journal__Command
 fs_command(const struct fs_call *call, Alluxd__Journal__Command__ChangeCase change,
            const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common);
-/* Was this operation done before? Then call->result says so. Under the namespace's lock. */
+/* Return true, and set call->result, if this operation was already applied. Under the namespace
+ * lock. */
 bool fs_done_before(struct fs_call *call,
                     const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common);
-/* Before a UFS is changed where the namespace does not know what is there: a master that dies before the
- * journal has the change leaves it to be found. Waits for the journal; without an id it does nothing. */
+/* Journal an intent record before a UFS change that the namespace cannot predict, so that a retry
+ * after a crash recognizes its own work. Blocks. Does nothing without an operation id. */
 ALX_MUST_USE enum alx_code
 fs_note_begun(struct fs_call *call,
               const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common);
-/* Was that done for this operation, maybe by another master? Under the namespace's lock. */
+/* Return true if any master journaled that record for this operation. Under the namespace lock. */
 bool fs_begun_before(const struct fs_call *call,
                      const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common);
 
-/* --- Look-ups with the caller's permissions; under the namespace's lock --- */
+/* --- Lookups with the caller's permissions; under the namespace lock --- */
 
-/* permission_lookup() of a path of the request, where all symbolic links are followed that the caller
- * wants to be; with FS_MEANT not one at the end of the path. A link makes it fail: then fs_fail() runs
- * the handler again, and fs_take_path() gives the path that the link has led to. */
+/* permission_lookup() for a request path, following symbolic links as the caller asked. FS_MEANT
+ * does not follow the last component. The lookup fails at a link; fs_fail() then restarts the
+ * handler, and fs_take_path() returns the resolved path. */
 enum fs_last { FS_FOLLOW, FS_MEANT };
 ALX_MUST_USE enum alx_code fs_walk(struct fs_call *call, const char *path, enum fs_last last,
                                    struct namespace_lookup *out);
-/* The path by which the caller knows @path. */
+/* Return the path that the request used for the resolved @path. */
 const char *fs_asked(const struct fs_call *call, const char *path);
-/* What links have led to from @path so far. */
+/* Return what @path has resolved to so far. */
 const char *fs_routed(const struct fs_call *call, const char *path);
 
-/* The path of an inode that the request names by @id. NOT_FOUND: there is no such inode.
- * PERMISSION_DENIED: as of permission_check_id(). */
+/* Get the path of the inode @id.
+ * NOT_FOUND          no such inode
+ * PERMISSION_DENIED  see permission_check_id() */
 ALX_MUST_USE enum alx_code fs_path_of_id(struct fs_call *call, uint64_t id,
                                          char out_path[PATH_BUFFER_BYTES]);
 /* NOT_FOUND "Path "/a" does not exist." when the path is missing. */
 ALX_MUST_USE enum alx_code fs_lookup(struct fs_call *call, const char *path,
                                      struct namespace_lookup *out);
-/* As fs_lookup(), but of a link itself. */
+/* As fs_lookup(), without following a final link. */
 ALX_MUST_USE enum alx_code fs_lookup_meant(struct fs_call *call, const char *path,
                                            struct namespace_lookup *out);
-/* As fs_lookup(), and @bits on the inode itself. */
+/* As fs_lookup(), and require the permission @bits on the inode. */
 ALX_MUST_USE enum alx_code fs_lookup_for(struct fs_call *call, const char *path, unsigned bits,
                                          struct namespace_lookup *out);
-/* The parent of a found inode: WRITE is needed to change its entries. */
+/* Check that the caller may change the entry of @inode in its parent. */
 ALX_MUST_USE enum alx_code
 fs_check_parent_writable(struct fs_call *call, const struct inode_view *inode, const char *path);
-/* ABORTED (ESTALE): what was found is not @existing_id, the file that is to be written anew. 0: any. */
+/* Return ABORTED (ESTALE) if @found is not @existing_id, the file to rewrite. 0 matches any. */
 ALX_MUST_USE enum alx_code fs_check_existing(struct fs_call *call,
                                              const struct namespace_lookup *found,
                                              uint64_t existing_id, const char *path);
-/* May the caller give the file a new content, as if written in place? */
+/* Check that the caller may replace the file's content, as if writing in place. */
 ALX_MUST_USE enum alx_code fs_check_rewritable(struct fs_call *call, const struct inode_view *inode,
                                                const char *path);
-/* INVALID_ARGUMENT... when the mount is read-only. */
+/* Return PERMISSION_DENIED (EROFS) if the mount is read-only. */
 ALX_MUST_USE enum alx_code
 fs_check_writable_mount(struct fs_call *call, const struct mount_view *mount, const char *path);
-/* "path" within the mount: "/" or "/a". */
+/* Return @path relative to the mount: "/" or "/a". */
 const char *fs_ufs_path(const struct mount_view *mount, const char *path);
 
-/* Pack one inode's FileInfo as field 1 of the reply and answer. Under the lock is fine. The audit log
- * has seen it: by fs_walk() or fs_audit_see(). */
+/* Reply with the inode's FileInfo as field 1. May be called under the lock. fs_walk() or
+ * fs_audit_see() must have recorded the inode for the audit log. */
 void fs_reply_file_info(struct fs_call *call, const struct inode_view *inode,
                         const struct mount_view *mount, const char *path);
-/* The same by its id. False: there is none, and nothing was answered. */
+/* The same by id. Returns false, without replying, if there is no such inode. */
 ALX_MUST_USE bool fs_reply_file_info_of(struct fs_call *call, uint64_t id);
 
 /* PMode <-> permission bits. */

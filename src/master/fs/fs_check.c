@@ -1,12 +1,12 @@
-/* CheckConsistency: which paths of a subtree are not as their UFS has them. */
+/* CheckConsistency: finds the paths of a subtree that differ from the UFS. */
 #include "master/fs/fs_service.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define FOUND_MAX 100000u /* paths told at once */
+#define FOUND_MAX 100000u /* paths per reply */
 
-static int compare(const void *left, const void *right)
+static int compare_paths(const void *left, const void *right)
 {
     return strcmp(*(const char *const *)left, *(const char *const *)right);
 }
@@ -23,7 +23,7 @@ static void check_waiting(struct fs_call *call)
         return;
     }
     if (findings.count > 0) {
-        qsort(findings.paths, findings.count, sizeof(*findings.paths), compare);
+        qsort(findings.paths, findings.count, sizeof(*findings.paths), compare_paths);
     }
     char **paths = findings.paths; /* the call may be gone before they are freed */
     reply.n_inconsistentpaths = findings.count;

@@ -35,7 +35,7 @@ static enum alx_code check_request(struct fs_call *call)
         return alx_fail(&call->err, code, "%.100s may not write file %" PRId64, call->caller.user,
                         request->file_id);
     }
-    if (code == ALX_OK && request->has_staging_id) { /* a competing claim is told its path */
+    if (code == ALX_OK && request->has_staging_id) { /* a competing claim learns its path */
         code = permission_check_id(&call->caller, ns, staging.id, &call->err);
     }
     if (code == ALX_OK && request->has_staging_id) {

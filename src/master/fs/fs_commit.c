@@ -1,4 +1,4 @@
-/* CommitFile: a file whose blocks all lie on one worker, in one change. */
+/* CommitFile: completes, in one journal entry, a file whose blocks are all on one worker. */
 #include "master/fs/fs_delegate.h"
 #include "master/fs/fs_service.h"
 
@@ -9,7 +9,7 @@
 #include "common/base/times.h"
 #include "master/persist/persist.h"
 
-#define BLOCKS_AT_ONCE 1000u /* located on the network loop, where others wait meanwhile */
+#define BLOCKS_AT_ONCE 1000u /* most blocks to register on the network loop */
 
 bool fs_is_blacklisted(const struct fs_call *call)
 {
@@ -25,8 +25,8 @@ bool fs_is_blacklisted(const struct fs_call *call)
     return false;
 }
 
-/* Others may have replaced or removed it since. Were its writer told that there is no such file, he would join what he
- * wrote with what they have made of it. */
+/* Report success even if the file was replaced or removed since. On NOT_FOUND the writer would
+ * merge its data into the newer file again. */
 static void reply_committed(struct fs_call *call)
 {
     const Alluxd__Posix__CommitFilePRequest *request = call->request;
@@ -74,7 +74,7 @@ struct locating {
     fs_step_fn next;
 };
 
-static void locate(struct fs_call *call)
+static void register_blocks(struct fs_call *call)
 {
     const struct locating *locating = call->locating;
     const Alluxd__Posix__CommitFilePRequest *request = locating->blocks.commit;
@@ -91,8 +91,7 @@ static void locate(struct fs_call *call)
         enum alx_code code = block_master_commit(call->master->blocks, &commit, &call->err);
 
         if (code == ALX_NOT_FOUND) {
-            /* This master has just begun to lead, and the worker has not said so far that it lives:
-             * the client tries again. */
+            /* The worker has not yet registered with this new leader. Make the client retry. */
             code = call->err.code = ALX_UNAVAILABLE;
         }
         if (code != ALX_OK) {
@@ -122,9 +121,9 @@ void fs_locate_blocks(struct fs_call *call, struct fs_blocks blocks, fs_step_fn 
                        length, blocks.block_bytes, LIMIT_BLOCKS_PER_FILE);
         fs_fail(call);
     } else if (locating->count > BLOCKS_AT_ONCE) {
-        fs_run_in(call, call->master->lists, locate);
+        fs_run_in(call, call->master->lists, register_blocks);
     } else {
-        locate(call);
+        register_blocks(call);
     }
 }
 

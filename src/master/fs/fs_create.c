@@ -1,14 +1,15 @@
-/* Making a file, a directory or a link. create_fresh() looks at the path and takes the first of these ways:
+/* Creates a file, directory or link. create_fresh() looks up the path and takes the first case that
+ * applies:
  *
- *   repeated, there     the operation was done before, or the path may exist: answer
- *   through             written through: make the missing directories in the UFS first, and a
- *                       symbolic link. A crash between leaves them there, where a later look finds
- *                       them. What the journal refuses goes again
- *   made and committed  the client has the whole file: note first where its blocks lie
- *   else                propose, as the two before do in the end
+ *   retry, or allowed to exist  reply
+ *   write-through               create the missing directories or the link in the UFS, then
+ *                               propose. After a crash in between, a sync finds them. If
+ *                               the journal refuses, they are removed
+ *   already committed           register the block locations, then propose
+ *   otherwise                   propose
  *
- * Overwriting a file leaves the UFS alone. It keeps the old version until the new one is persisted,
- * or the file is deleted (namespace_keep_ufs_version()). */
+ * Overwriting a file does not touch the UFS, which keeps the old version until the new one is
+ * persisted or the file is deleted (namespace_keep_ufs_version()). */
 #include "master/fs/fs_create.h"
 
 #include <errno.h>
@@ -25,7 +26,7 @@
 #include "master/persist/persist_ancestors.h"
 #include "master/ufs/fingerprint.h"
 
-/* --- What is there --- */
+/* --- Lookup --- */
 
 static enum alx_code fail_exists(struct fs_call *call, const struct create *create,
                                  bool is_directory)
@@ -46,9 +47,9 @@ static enum alx_code fail_exists(struct fs_call *call, const struct create *crea
                     create->path);
 }
 
-/* The directory that gets the first new name, and what new inodes inherit from it. */
-static enum alx_code take_parent(struct fs_call *call, struct create *create,
-                                 const struct inode_view *parent)
+/* Record the parent of the first new inode and what is inherited from it, and check permissions. */
+static enum alx_code record_parent(struct fs_call *call, struct create *create,
+                                   const struct inode_view *parent)
 {
     create->parent_id = parent->id;
     create->parent_pinned = parent->pinned;
@@ -75,26 +76,26 @@ static enum alx_code take_parent(struct fs_call *call, struct create *create,
     return permission_check(&call->caller, parent, PERMISSION_WRITE, create->path, &call->err);
 }
 
-/* Did this very call make it, before the master died that was asked first? Then somebody else has found it in
- * the UFS since. What others have made, or listed, is theirs. */
-static bool is_own(const struct fs_call *call, const struct create *create,
-                   const struct inode_view *found)
+/* Return true if an earlier try of this call created @found in the UFS before its master died, and
+ * a sync has loaded it since. A directory that has been listed does not count. */
+static bool is_own_creation(const struct fs_call *call, const struct create *create,
+                            const struct inode_view *found)
 {
     return create->through && found->persistence == INODE_PERSISTED && !found->children_loaded &&
            (create->directory ? found->directory : create->link != NULL && found->link) &&
            fs_begun_before(call, create->common);
 }
 
-/* Under the lock. *out_there: the path exists and that is as good (allowExists). */
-static enum alx_code look(struct fs_call *call, struct create *create, bool *out_there)
+/* *out_there: the path exists, and that counts as success (allowExists). Under the lock. */
+static enum alx_code check_path(struct fs_call *call, struct create *create, bool *out_there)
 {
     struct namespace *ns = call->master->ns;
     struct namespace_lookup found;
     struct inode_view parent;
-    bool existing = create->overwrite || create->allow_exists; /* is as good */
+    bool existing = create->overwrite || create->allow_exists; /* an existing inode is acceptable */
     enum alx_code code = fs_walk(call, create->path, existing ? FS_FOLLOW : FS_MEANT, &found);
 
-    *out_there = create->replaces = false; /* this may be the second look */
+    *out_there = create->replaces = false; /* this may be a second lookup */
     if (code == ALX_OK) {
         code = fs_check_existing(call, &found, create->existing_id, create->path);
     }
@@ -103,7 +104,7 @@ static enum alx_code look(struct fs_call *call, struct create *create, bool *out
     }
     if (found.found) {
         if ((create->allow_exists && found.inode.directory == create->directory) ||
-            is_own(call, create, &found.inode)) {
+            is_own_creation(call, create, &found.inode)) {
             call->result.id = found.inode.id;
             *out_there = true;
             return ALX_OK;
@@ -119,7 +120,7 @@ static enum alx_code look(struct fs_call *call, struct create *create, bool *out
         if (code == ALX_OK && create->rewrite) {
             code = fs_check_rewritable(call, &found.inode, create->path);
         }
-        return code == ALX_OK ? take_parent(call, create, &parent) : code;
+        return code == ALX_OK ? record_parent(call, create, &parent) : code;
     }
     if (found.through_file) {
         return alx_fail_posix(&call->err, ALX_INVALID_ARGUMENT, ENOTDIR,
@@ -135,13 +136,13 @@ static enum alx_code look(struct fs_call *call, struct create *create, bool *out
     create->missing = found.missing;
     create->mount_uri = arena_strdup(call->arena, found.mount.ufs_uri);
     code = fs_check_writable_mount(call, &found.mount, create->path);
-    return code == ALX_OK ? take_parent(call, create, &found.inode) : code;
+    return code == ALX_OK ? record_parent(call, create, &found.inode) : code;
 }
 
 /* --- The command --- */
 
-/* What a directory with a default ACL gives to what is made in it: the base entries cut the mode,
- * the others become extended entries; directories hand the default on. */
+/* Apply the parent's default ACL: its base entries mask the mode, and the others become extended
+ * entries. Directories also inherit the default ACL itself. */
 static void inherit_acl(struct create *create, Alluxd__Journal__OptionalAttrs *opt_attrs,
                         Alluxd__Journal__NewInode *inode, struct arena *arena)
 {
@@ -183,8 +184,8 @@ static void inherit_acl(struct create *create, Alluxd__Journal__OptionalAttrs *o
     }
 }
 
-/* What the client says of the file that it made, and has completed. */
-static void take_commit(const Alluxd__Posix__CommitFilePRequest *commit, int64_t now_ms,
+/* Copy the length and times of a file that the client has created and completed. */
+static void copy_commit(const Alluxd__Posix__CommitFilePRequest *commit, int64_t now_ms,
                         Alluxd__Journal__NewInode *inode)
 {
     struct fs_times times;
@@ -238,7 +239,7 @@ static Alluxd__Journal__NewInode *new_inode(struct fs_call *call, struct create 
             create->made->creation_time_ms;
     }
     if (last && create->made != NULL && create->made->commit != NULL) {
-        take_commit(create->made->commit, clock_wall_ms(call->master->clock), inode);
+        copy_commit(create->made->commit, clock_wall_ms(call->master->clock), inode);
     }
     inode->has_completed = inode->completed |= last && create->link != NULL;
     inode->has_persistence = 1;
@@ -318,10 +319,10 @@ static bool fill_create(struct fs_call *call, struct create *create,
     return true;
 }
 
-/* --- The answer --- */
+/* --- The reply --- */
 
-/* Somebody removed it right away. It was made all the same, and whoever is told otherwise would make it
- * anew. */
+/* Reply for an inode that was removed right after its creation. An error would make the client
+ * create it again. */
 static void reply_removed(struct fs_call *call)
 {
     const struct create *create = call->state;
@@ -358,13 +359,14 @@ static void reply_removed(struct fs_call *call)
             (uint32_t)alluxd__journal__optional_attrs__pack(&create->opt_attrs, opt_attrs);
     }
     namespace_rdlock(call->master->ns);
-    (void)namespace_mount_of(call->master->ns, create->path, &mount, NULL); /* it is not empty */
+    /* the root mount always matches */
+    (void)namespace_mount_of(call->master->ns, create->path, &mount, NULL);
     fs_audit_see(call, &inode);
     fs_reply_file_info(call, &inode, &mount, create->path);
     namespace_rdunlock(call->master->ns);
 }
 
-/* The FileInfo of what was made, or of what a repeated call made before. */
+/* Reply with the FileInfo of the inode that this call, or an earlier try, created. */
 static void reply_made(struct fs_call *call)
 {
     const struct create *create = call->state;
@@ -422,7 +424,7 @@ static bool create_command(struct fs_call *call, Alluxd__Journal__CreateInodes *
     return true;
 }
 
-static void propose(struct fs_call *call)
+static void propose_create(struct fs_call *call)
 {
     Alluxd__Journal__CreateInodes inodes = ALLUXD__JOURNAL__CREATE_INODES__INIT;
     Alluxd__Journal__Command command;
@@ -432,9 +434,10 @@ static void propose(struct fs_call *call)
     }
 }
 
-/* --- Written through --- */
+/* --- Write-through --- */
 
-/* The directories that are missing, and the last name too when it is one, or a link. */
+/* Create the missing directories in the UFS, and the last component if it is a directory or
+ * link. */
 static enum alx_code make_directories(struct fs_call *call, struct create *create)
 {
     const char *name = create->missing;
@@ -448,14 +451,14 @@ static enum alx_code make_directories(struct fs_call *call, struct create *creat
     if (create->fingerprints == NULL) {
         return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
-    /* The UFS path has the namespace path's tail. */
+    /* The UFS path is a suffix of the namespace path. */
     size_t skipped = strlen(create->path) - strlen(call->ufs_path);
     while (*name != '\0') {
         size_t bytes = strcspn(name, "/"), end = (size_t)(name - create->path) + bytes;
         bool last = name[bytes] == '\0';
 
         if (last && !create->directory && create->link == NULL) {
-            break; /* the worker that gets the data makes the file */
+            break; /* the worker creates the file */
         }
         memcpy(at, create->path + skipped, end - skipped);
         at[end - skipped] = '\0';
@@ -478,7 +481,8 @@ static enum alx_code make_directories(struct fs_call *call, struct create *creat
     return ALX_OK;
 }
 
-/* By who makes something else in it: his turn is for what lies below. */
+/* Return true if a concurrent create below the directory has persisted it. Its path lock covers
+ * only its own path. */
 static bool is_persisted(struct fs_call *call, const char *ufs_path)
 {
     const struct create *create = call->state;
@@ -494,9 +498,9 @@ static bool is_persisted(struct fs_call *call, const char *ufs_path)
     return found.found && found.inode.persistence == INODE_PERSISTED;
 }
 
-/* Who makes a name in the namespace alone takes no turn of ufs_guard.h, and was first. Removing it there, he would
- * have that of the UFS come up. */
-static void unmake(struct fs_call *call)
+/* Undo the UFS changes after losing to a namespace-only create, which takes no path lock. Otherwise
+ * the UFS entry would appear when that inode is removed. */
+static void undo_in_ufs(struct fs_call *call)
 {
     const struct create *create = call->state;
     enum ufs_type type = create->directory ? UFS_DIRECTORY : UFS_FILE;
@@ -506,14 +510,14 @@ static void unmake(struct fs_call *call)
 
     memcpy(at, call->ufs_path, strlen(call->ufs_path) + 1);
     if (!create->directory && (create->link == NULL || create->only_here)) {
-        path_parent(at, at); /* the last one was not made */
+        path_parent(at, at); /* the last component was not created */
         type = UFS_DIRECTORY;
     }
     while (strlen(at) > missing && !is_persisted(call, at)) {
         enum alx_code code = ufs_delete(call->ufs, at, type, &err);
 
         if (code != ALX_OK && code != ALX_NOT_FOUND) {
-            LOG_WARN("event=creation_not_undone path=%s error=%s action=left_for_a_sync",
+            LOG_WARN("event=creation_not_undone path=%s error=%s action=leave_to_sync",
                      log_text(call->path), log_text(err.message));
             return;
         }
@@ -522,7 +526,7 @@ static void unmake(struct fs_call *call)
     }
 }
 
-/* What the UFS has by now. */
+/* Journal what was created in the UFS. */
 static void propose_made(struct fs_call *call)
 {
     const struct create *create = call->state;
@@ -530,13 +534,13 @@ static void propose_made(struct fs_call *call)
     Alluxd__Journal__Command command;
     struct alx_error err;
 
-    if (!create_command(call, &inodes, &command) || !fs_change(call, &command, unmake)) {
+    if (!create_command(call, &inodes, &command) || !fs_change(call, &command, undo_in_ufs)) {
         return;
     }
-    /* Somebody may have made one of the directories between, as above. */
+    /* A namespace-only create may have added one of the intermediate directories meanwhile. */
     if (strchr(create->missing, '/') != NULL &&
         persist_ancestors(call->master, call->ufs, create->path, &err) != ALX_OK) {
-        LOG_WARN("event=directories_not_persisted path=%s error=%s action=left_for_the_next",
+        LOG_WARN("event=directories_not_persisted path=%s error=%s action=persist_later",
                  log_text(call->path), log_text(err.message));
     }
     fs_when_told(call, made);
@@ -559,11 +563,11 @@ static void create_through(struct fs_call *call)
     } else if (makes) {
         propose_made(call);
     } else {
-        propose(call);
+        propose_create(call);
     }
 }
 
-/* --- The way through --- */
+/* --- Request flow --- */
 
 static void create_fresh(struct fs_call *call)
 {
@@ -573,9 +577,9 @@ static void create_fresh(struct fs_call *call)
 
     namespace_rdlock(call->master->ns);
     repeated = fs_done_before(call, create->common);
-    code = repeated ? ALX_OK : look(call, create, &there);
+    code = repeated ? ALX_OK : check_path(call, create, &there);
     namespace_rdunlock(call->master->ns);
-    bool takes_turn = create->through || create->replaces;
+    bool needs_lock = create->through || create->replaces;
     struct delegation_change change = {.directory_id = create->parent_id,
                                        .client = client_of(create),
                                        .at_once = create->made != NULL};
@@ -585,7 +589,7 @@ static void create_fresh(struct fs_call *call)
         fs_when_told(call, reply_made);
     } else if (there) {
         reply_made(call);
-    } else if (takes_turn && !call->changing) {
+    } else if (needs_lock && !call->changing) {
         fs_lock_paths(call, create->path, NULL, create_fresh);
     } else if (!fs_begin_change(call, &change)) {
         return;
@@ -596,9 +600,9 @@ static void create_fresh(struct fs_call *call)
                          (struct fs_blocks){.commit = create->made->commit,
                                             .file_id = create->made->file_id,
                                             .block_bytes = create->block_bytes},
-                         propose);
+                         propose_create);
     } else {
-        propose(call);
+        propose_create(call);
     }
 }
 
@@ -616,10 +620,11 @@ void create_start(struct fs_call *call, struct create *create)
 {
     struct fs_freshness freshness = fs_freshness_of(call, SYNC_SELF, create->common, NULL);
 
-    /* A file that the UFS has and nobody looked at yet must not be hidden by a new one, and then
-     * overwritten by its data: the type NEVER of the configuration is for reading. */
+    /* Always check the UFS, or the new file could hide and later overwrite one that was never
+     * loaded. The configured load type NEVER applies only to reads. */
     freshness.load = SYNC_LOAD_UNLISTED;
-    /* The name is its client's, whatever came to the UFS since; or what is there may be its own. */
+    /* Skip the UFS if the client already owns the name, or if an earlier try may have created
+     * it. */
     if (create->made != NULL || (create->rewrite && aside_is_rewritten(path_name(create->path))) ||
         (create->through && was_begun(call, create))) {
         freshness.load = SYNC_LOAD_NEVER;

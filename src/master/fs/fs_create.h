@@ -1,44 +1,45 @@
-/* What is to be made: fs_create_requests.c fills it in, fs_create.c makes it. */
+/* A create operation. fs_create_requests.c fills it in, and fs_create.c executes it. */
 #ifndef ALX_MASTER_FS_CREATE_H
 #define ALX_MASTER_FS_CREATE_H
 
 #include "master/fs/fs_service.h"
 
-/* A request of either kind, in one shape. */
+/* The common form of all create requests. */
 struct create {
     const char *path;
     const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common;
-    const char *link; /* not NULL: a symbolic link with this text */
+    const char *link; /* if set, create a symbolic link with this target */
     bool directory, recursive, allow_exists, overwrite, through;
-    bool async;                /* the directories that are made are to be persisted */
-    bool rewrite;              /* with overwrite: what was set on the old file stays */
-    uint64_t existing_id;      /* with overwrite: the file that is meant; 0: whatever is there */
+    bool async;                /* persist the new directories asynchronously */
+    bool rewrite;              /* with overwrite: keep the old file's attributes */
+    uint64_t existing_id;      /* with overwrite: the expected file; 0: any */
     const char *owner, *group; /* NULL: the caller's */
     uint32_t mode;
     uint64_t block_bytes;
     Alluxd__Journal__OptionalAttrs opt_attrs;
     bool has_opt_attrs;
-    /* Of our own client. */
-    const Alluxd__Posix__MakeFilePRequest *made; /* not NULL: it made the file already */
-    bool persist;                                /* that file is complete, and to be persisted */
-    const Alluxd__Posix__DelegationRequest *delegation; /* wanted; may be NULL */
-    bool tell_info;                                     /* of a directory */
-    /* What look() found. */
+    /* Only from Alluxd clients. */
+    /* if set, the client created the file under a delegation */
+    const Alluxd__Posix__MakeFilePRequest *made;
+    bool persist; /* that file is complete, and to be persisted */
+    const Alluxd__Posix__DelegationRequest *delegation; /* requested delegation; may be NULL */
+    bool tell_info;                                     /* reply with a directory's FileInfo */
+    /* Set by check_path(). */
     uint64_t parent_id;  /* of the first new inode */
-    const char *missing; /* in path: the names to be made */
-    bool replaces;       /* a file, which is so: */
+    const char *missing; /* suffix of @path: the components to create */
+    bool replaces;       /* a file exists, in the state below */
     uint8_t replaced_persistence;
     bool parent_pinned;
-    bool parent_listed; /* the namespace has all that the UFS has in it */
+    bool parent_listed; /* the parent's children are all loaded */
     Alluxd__Journal__OptionalAttrs *parent_opt_attrs;
-    bool in_group; /* the parent has the set-group-id bit: its group, and to directories the bit */
+    bool in_group; /* setgid parent: inherit its group; directories inherit the bit */
     const char *mount_uri;
-    /* Of directories written through, by position of the missing names. */
+    /* Of the write-through directories, indexed by missing component. */
     const char **fingerprints;
-    bool only_here; /* the last one is a link, and the UFS has none */
+    bool only_here; /* the last component is a link, which the UFS does not support */
 };
 
-/* Make it and answer. @create lies in the call's arena. */
+/* Execute @create, which must be in the call's arena, and reply. */
 void create_start(struct fs_call *call, struct create *create);
 
 #endif

@@ -1,5 +1,5 @@
-/* CreateFile, CreateDirectory and MakeLink, and MakeFile and MakeDirectory of clients that have directories
- * lent to them, in one shape. */
+/* Converts CreateFile, CreateDirectory, MakeLink, and the delegation calls MakeFile and
+ * MakeDirectory to a struct create. */
 #include "master/fs/fs_create.h"
 
 #include <errno.h>
@@ -9,12 +9,12 @@
 #include "common/base/ids.h"
 #include "common/base/messages.h"
 
-/* --- What the request asks for --- */
+/* --- Request options --- */
 
-static enum alx_code take_xattrs(struct fs_call *call, struct create *create, size_t count,
-                                 const char *(*entry)(const void *entries, size_t i,
-                                                      const ProtobufCBinaryData **value),
-                                 const void *entries)
+static enum alx_code parse_xattrs(struct fs_call *call, struct create *create, size_t count,
+                                  const char *(*entry)(const void *entries, size_t i,
+                                                       const ProtobufCBinaryData **value),
+                                  const void *entries)
 {
     Alluxd__Journal__Xattr **xattrs = arena_alloc(call->arena, (count + 1) * sizeof(void *));
 
@@ -54,8 +54,8 @@ static const char *directory_xattr(const void *entries, size_t i, const Protobuf
     return text_or_empty(all[i]->key);
 }
 
-static void take_common(struct create *create,
-                        const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common)
+static void parse_common(struct create *create,
+                         const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common)
 {
     create->common = common;
     if (common != NULL && common->has_ttl && common->ttl >= 0) {
@@ -78,8 +78,8 @@ static bool writes_async(bool has_type, Alluxio__Grpc__File__WritePType type)
     return has_type && type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__ASYNC_THROUGH;
 }
 
-static enum alx_code take_replication(struct fs_call *call, struct create *create,
-                                      const Alluxio__Grpc__File__CreateFilePOptions *options)
+static enum alx_code parse_replication(struct fs_call *call, struct create *create,
+                                       const Alluxio__Grpc__File__CreateFilePOptions *options)
 {
     int32_t max = options->has_replicationmax ? options->replicationmax : -1;
     int32_t min = options->has_replicationmin ? options->replicationmin : 0;
@@ -102,8 +102,8 @@ static enum alx_code take_replication(struct fs_call *call, struct create *creat
     return ALX_OK;
 }
 
-static enum alx_code take_file_options(struct fs_call *call, struct create *create,
-                                       const Alluxio__Grpc__File__CreateFilePOptions *options)
+static enum alx_code parse_file_options(struct fs_call *call, struct create *create,
+                                        const Alluxio__Grpc__File__CreateFilePOptions *options)
 {
     create->block_bytes = call->master->block_size_bytes;
     create->mode = 0666 & ~call->master->permission.umask;
@@ -142,14 +142,14 @@ static enum alx_code take_file_options(struct fs_call *call, struct create *crea
         create->opt_attrs.copy_of = options->copyof;
         create->has_opt_attrs = true;
     }
-    take_common(create, options->commonoptions);
-    enum alx_code code = take_xattrs(call, create, options->n_xattr, file_xattr, options->xattr);
-    return code == ALX_OK ? take_replication(call, create, options) : code;
+    parse_common(create, options->commonoptions);
+    enum alx_code code = parse_xattrs(call, create, options->n_xattr, file_xattr, options->xattr);
+    return code == ALX_OK ? parse_replication(call, create, options) : code;
 }
 
 static enum alx_code
-take_directory_options(struct fs_call *call, struct create *create,
-                       const Alluxio__Grpc__File__CreateDirectoryPOptions *options)
+parse_directory_options(struct fs_call *call, struct create *create,
+                        const Alluxio__Grpc__File__CreateDirectoryPOptions *options)
 {
     create->directory = true;
     create->mode = 0777 & ~call->master->permission.umask;
@@ -165,8 +165,8 @@ take_directory_options(struct fs_call *call, struct create *create,
     if (options->mode != NULL) {
         create->mode = mode_of(options->mode);
     }
-    take_common(create, options->commonoptions);
-    return take_xattrs(call, create, options->n_xattr, directory_xattr, options->xattr);
+    parse_common(create, options->commonoptions);
+    return parse_xattrs(call, create, options->n_xattr, directory_xattr, options->xattr);
 }
 
 /* --- The requests --- */
@@ -192,7 +192,7 @@ static struct create *create_file_new(struct fs_call *call, const char *path,
 {
     struct create *create = create_new(call, path);
 
-    if (create != NULL && take_file_options(call, create, options) != ALX_OK) {
+    if (create != NULL && parse_file_options(call, create, options) != ALX_OK) {
         fs_fail(call);
         return NULL;
     }
@@ -229,25 +229,25 @@ void fs_create_directory(struct fs_call *call)
     if (create == NULL) {
         return;
     }
-    if (take_directory_options(call, create, request->options) != ALX_OK) {
+    if (parse_directory_options(call, create, request->options) != ALX_OK) {
         fs_fail(call);
         return;
     }
     create_start(call, create);
 }
 
-/* --- Of clients that have directories lent to them --- */
+/* --- Clients with delegations --- */
 
-/* The path of a new name in a directory. */
-static bool take_child_path(struct fs_call *call, int64_t directory_id, const char *name,
-                            char out[PATH_BUFFER_BYTES])
+/* Build the path of @name in the directory. Returns false with call->err set. */
+static bool build_child_path(struct fs_call *call, int64_t directory_id, const char *name,
+                             char out[PATH_BUFFER_BYTES])
 {
     char parent[PATH_BUFFER_BYTES];
     enum alx_code code;
 
     if (name == NULL || name[0] == '\0' || strchr(name, '/') != NULL || strcmp(name, ".") == 0 ||
         strcmp(name, "..") == 0) {
-        (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT, "MakeFile: this is no name: \"%.200s\"",
+        (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT, "MakeFile: invalid name: \"%.200s\"",
                        text_or_empty(name));
         return false;
     }
@@ -269,7 +269,7 @@ static bool take_child_path(struct fs_call *call, int64_t directory_id, const ch
     return true;
 }
 
-static enum alx_code take_made_file(struct fs_call *call, struct create *create)
+static enum alx_code parse_made_file(struct fs_call *call, struct create *create)
 {
     const Alluxd__Posix__MakeFilePRequest *request = call->request;
     const Alluxd__Posix__CommitFilePRequest *commit = request->commit;
@@ -277,8 +277,8 @@ static enum alx_code take_made_file(struct fs_call *call, struct create *create)
     if (request->file_id < 0 || !id_is_file((uint64_t)request->file_id) ||
         !namespace_is_allocated(call->master->ns, id_container((uint64_t)request->file_id)) ||
         create->through || create->overwrite || create->recursive) {
-        return alx_fail(&call->err, ALX_INVALID_ARGUMENT,
-                        "MakeFile %.300s: the id or an option does not fit", create->path);
+        return alx_fail(&call->err, ALX_INVALID_ARGUMENT, "MakeFile %.300s: invalid id or option",
+                        create->path);
     }
     if (commit == NULL) {
         return ALX_OK;
@@ -299,7 +299,7 @@ void fs_make_file(struct fs_call *call)
     char path[PATH_BUFFER_BYTES];
     struct create *create;
 
-    if (!take_child_path(call, request->directory_id, request->name, path)) {
+    if (!build_child_path(call, request->directory_id, request->name, path)) {
         fs_fail(call);
         return;
     }
@@ -309,8 +309,8 @@ void fs_make_file(struct fs_call *call)
     }
     create->made = request;
     create->delegation = request->delegation;
-    if (take_file_options(call, create, request->options) != ALX_OK ||
-        take_made_file(call, create) != ALX_OK) {
+    if (parse_file_options(call, create, request->options) != ALX_OK ||
+        parse_made_file(call, create) != ALX_OK) {
         fs_fail(call);
         return;
     }
@@ -327,7 +327,7 @@ void fs_make_directory(struct fs_call *call)
     }
     create->delegation = request->delegation;
     create->tell_info = true;
-    if (take_directory_options(call, create, request->options) != ALX_OK) {
+    if (parse_directory_options(call, create, request->options) != ALX_OK) {
         fs_fail(call);
         return;
     }

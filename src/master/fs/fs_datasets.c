@@ -1,6 +1,6 @@
-/* The paths that workers tell apart: each mount point, since it is counted how much of what is read there is cached, and
- * each path that has a part of the cache or a policy of eviction (fsadmin pathConf add --property
- * alluxd.worker.cache.percent=N, alluxd.worker.cache.policy=NAME). */
+/* Datasets are the paths that workers account separately: each mount point, for its cache hit
+ * statistics, and each path with a cache quota or an eviction policy (fsadmin pathConf add
+ * --property alluxd.worker.cache.percent=N, alluxd.worker.cache.policy=NAME). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +19,7 @@ struct path_default {
     char *path, *value; /* in the call's arena; NULL: there is none */
 };
 
-/* Of the path itself, or of the next one above it that has @key. */
+/* Find @key at @path or its nearest ancestor that has it. */
 static struct path_default find_default(const char *key, struct datasets *all, const char *path)
 {
     char at[PATH_BUFFER_BYTES], space[sizeof(PATH_CONF_SPACE) + PATH_BUFFER_BYTES];
@@ -91,7 +91,7 @@ static void count_key(void *context, const char *space, const char *key, const c
                           strcmp(key, CONF_ALLUXD_WORKER_CACHE_POLICY) == 0;
 }
 
-/* Once for a path that has both keys. */
+/* Return true for exactly one of a path's dataset keys. */
 static bool makes_dataset(struct namespace *ns, const char *space, const char *key)
 {
     return strcmp(key, CONF_ALLUXD_WORKER_CACHE_PERCENT) == 0 ||
@@ -99,7 +99,7 @@ static bool makes_dataset(struct namespace *ns, const char *space, const char *k
             namespace_key(ns, space, CONF_ALLUXD_WORKER_CACHE_PERCENT) == NULL);
 }
 
-static void add_parted(void *context, const char *space, const char *key, const char *value)
+static void add_configured(void *context, const char *space, const char *key, const char *value)
 {
     struct datasets *all = context;
     const char *path = space + strlen(PATH_CONF_SPACE);
@@ -109,7 +109,7 @@ static void add_parted(void *context, const char *space, const char *key, const 
     (void)value;
     if (makes_dataset(all->call->master->ns, space, key) &&
         namespace_mount_of(all->call->master->ns, path, &mount, &rest) && strcmp(rest, "/") != 0) {
-        add_dataset(all, path); /* else it is a mount point, and there already */
+        add_dataset(all, path); /* mount points were added already */
     }
 }
 
@@ -128,7 +128,7 @@ bool fs_add_datasets(struct fs_call *call, Alluxio__Grpc__File__GetPinnedFileIds
         add_dataset(&all, mount.path);
     }
     if (!all.failed) {
-        namespace_keys(ns, PATH_CONF_SPACE, add_parted, &all);
+        namespace_keys(ns, PATH_CONF_SPACE, add_configured, &all);
     }
     namespace_rdunlock(ns);
     reply->datasets = all.list;

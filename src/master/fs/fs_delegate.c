@@ -9,13 +9,13 @@
 #include "common/base/map.h"
 #include "common/base/messages.h"
 
-#define NAMES_MAX 10000u /* told with a delegation: 80 KB, some ms under the lock */
+#define NAMES_MAX 10000u /* sent with a delegation: 80 KB, a few ms under the lock */
 #define NAMES_PAGE 256u
-#define CONTAINERS_MAX 1024u /* given at once */
+#define CONTAINERS_MAX 1024u /* per reply */
 
 /* --- Waiting --- */
 
-/* In the order in which they came: they wait about alike. One thread of a pool sleeps for all. */
+/* A FIFO of delayed calls, whose delays are all similar. One pool thread sleeps for all of them. */
 struct fs_delays {
     struct master *master;
     pthread_mutex_t lock;
@@ -129,10 +129,10 @@ void fs_end_change(struct fs_call *call)
     }
 }
 
-/* --- Lending --- */
+/* --- Granting --- */
 
-/* On a thread of the pool for listings. */
-static void tell_names(struct fs_call *call)
+/* Add the hashes of the directory's names to the delegation. Runs in the listing pool. */
+static void add_names(struct fs_call *call)
 {
     struct namespace *ns = call->master->ns;
     Alluxd__Posix__Delegation *delegation = call->delegation;
@@ -163,15 +163,15 @@ static void tell_names(struct fs_call *call)
     call->after_lending(call);
 }
 
-/* May the caller make files there by itself? Then all that it has to know of the directory is in
- * @out. An ACL to be inherited, and the like, only the master can work out. */
-static bool may_lend(struct fs_call *call, uint64_t directory_id, bool knows_names,
-                     Alluxd__Posix__Delegation *out, char path[PATH_BUFFER_BYTES])
+/* Return true, and fill @out, if the caller may create files in the directory locally. Directories
+ * with inherited attributes such as ACLs are excluded: only the master applies those. */
+static bool may_delegate(struct fs_call *call, uint64_t directory_id, bool knows_names,
+                         Alluxd__Posix__Delegation *out, char path[PATH_BUFFER_BYTES])
 {
     struct namespace *ns = call->master->ns;
     struct mount_view mount;
     struct inode_view directory;
-    struct alx_error ignored; /* then not */
+    struct alx_error ignored; /* an error just denies the delegation */
     bool may;
 
     namespace_rdlock(ns);
@@ -195,7 +195,7 @@ static bool may_lend(struct fs_call *call, uint64_t directory_id, bool knows_nam
     return may;
 }
 
-/* Nobody else can change that any more. */
+/* The result is stable, because the delegation keeps other clients out. */
 static bool is_empty(struct namespace *ns, uint64_t directory_id)
 {
     struct inode_view directory;
@@ -233,17 +233,17 @@ void fs_delegate(struct fs_call *call, uint64_t directory_id, uint64_t client,
     enum delegation_answer answer;
     char path[PATH_BUFFER_BYTES];
 
-    fs_end_change(call); /* our own shall not be in the way */
+    fs_end_change(call); /* so that this call does not block its own grant */
     delegation = wanted == NULL || client == 0
                      ? NULL
                      : message_new(call->arena, &alluxd__posix__delegation__descriptor);
     if (delegation == NULL ||
-        !may_lend(call, directory_id, wanted->knows_names, delegation, path) ||
+        !may_delegate(call, directory_id, wanted->knows_names, delegation, path) ||
         (wanted->has_path_hash && wanted->path_hash != hash_bytes(path, strlen(path)))) {
         next(call);
         return;
     }
-    /* One that is new is in the under file system a moment later, where nobody has listed it. */
+    /* A new directory is persisted shortly afterwards, and then counts as not loaded. */
     const struct delegation_names names = {
         .known = wanted->knows_names,
         .complete = ufs_sync_is_fresh(master->sync, path, SYNC_CHILDREN, SYNC_LOAD_ONCE, -1)};
@@ -261,7 +261,7 @@ void fs_delegate(struct fs_call *call, uint64_t directory_id, uint64_t client,
     give_containers(call, wanted);
     if (delegation->names_told && !is_empty(master->ns, directory_id)) {
         call->after_lending = next;
-        fs_run_in(call, master->lists, tell_names);
+        fs_run_in(call, master->lists, add_names);
     } else {
         next(call);
     }

@@ -1,8 +1,7 @@
-/* The life of one file between its creation and its deletion. A Java client asks for a block
- * (GetNewBlockIdForFile), writes it to a worker, and so on; CompleteFile then makes the file
- * readable. Its length is that of the committed blocks, or that of the UFS's file when it was
- * written through. Later it may be persisted (ScheduleAsyncPersistence), and its cached copies
- * dropped (Free). */
+/* Calls on a file between its creation and deletion. A Java client allocates each block
+ * (GetNewBlockIdForFile) and writes it to a worker. CompleteFile makes the file readable, with the
+ * length of its committed blocks, or of the UFS file after a write-through. Later the file may be
+ * persisted (ScheduleAsyncPersistence) or evicted from the cache (Free). */
 #include "master/fs/fs_service.h"
 
 #include <inttypes.h>
@@ -27,7 +26,7 @@ static void block_added(struct fs_call *call)
     fs_reply(call, &reply.base);
 }
 
-/* The file at call->path, which the caller must be allowed to write. Under the lock. */
+/* Look up the file at call->path and check write permission. Under the lock. */
 static enum alx_code look_up_file(struct fs_call *call, struct namespace_lookup *out)
 {
     enum alx_code code = fs_lookup(call, call->path, out);
@@ -105,9 +104,9 @@ void fs_add_block(struct fs_call *call)
 /* --- CompleteFile --- */
 
 struct complete {
-    struct fs_written written; /* first: what fs_complete_written() takes */
+    struct fs_written written; /* must be first, for fs_complete_written() */
     bool persisted;
-    int64_t persist_wait_ms; /* < 0: is not persisted by itself */
+    int64_t persist_wait_ms; /* < 0: not persisted automatically */
     bool async;
 };
 
@@ -141,7 +140,7 @@ static void propose_complete(struct fs_call *call)
     fs_propose(call, &command, completed);
 }
 
-static bool take_complete(struct fs_call *call, struct complete *complete)
+static bool parse_complete(struct fs_call *call, struct complete *complete)
 {
     const Alluxio__Grpc__File__CompleteFilePRequest *request = call->request;
     const Alluxio__Grpc__File__CompleteFilePOptions *options = request->options;
@@ -169,7 +168,7 @@ static bool take_complete(struct fs_call *call, struct complete *complete)
 }
 
 /* Under the lock. */
-static enum alx_code look_complete(struct fs_call *call, struct complete *complete)
+static enum alx_code check_complete(struct fs_call *call, struct complete *complete)
 {
     struct namespace_lookup found;
     enum alx_code code = look_up_file(call, &found);
@@ -182,17 +181,17 @@ static enum alx_code look_complete(struct fs_call *call, struct complete *comple
                         call->path);
     }
     complete->written.file_id = found.inode.id;
-    /* Without a UFS copy the committed blocks alone say how long the file is. */
+    /* Without a UFS copy, the committed blocks determine the length. */
     complete->persisted = found.inode.persistence == INODE_PERSISTED;
     complete->async =
         !complete->persisted && complete->persist_wait_ms >= 0 && !fs_is_blacklisted(call);
     return ALX_OK;
 }
 
-/* A worker that wrote a file through tells its writer which one that was. Clients since Alluxio 2.9.3
- * hand it on, as ours do: so the file may have been renamed meanwhile, and another one may have its path.
- * Older ones name the path alone. */
-static bool take_written_path(struct fs_call *call)
+/* Resolve the path to complete. After a write-through, the worker returns the file id to the
+ * writer. Alluxd clients and Alluxio clients since 2.9.3 pass it on, so a rename in between is
+ * harmless. Older clients send only the path. */
+static bool resolve_written_path(struct fs_call *call)
 {
     const Alluxio__Grpc__File__CompleteFilePRequest *request = call->request;
     const char *text = request->options == NULL ? NULL : request->options->contenthash;
@@ -208,7 +207,7 @@ static bool take_written_path(struct fs_call *call)
     code = fs_path_of_id(call, file_id, path);
     repeated = code != ALX_OK && fs_done_before(call, request->options->commonoptions);
     namespace_rdunlock(call->master->ns);
-    if (repeated) { /* others have removed or replaced it since */
+    if (repeated) { /* a retry; the file was removed or replaced since */
         fs_reply_empty(call);
         return false;
     }
@@ -232,18 +231,18 @@ void fs_complete_file(struct fs_call *call)
         fs_fail_memory(call);
         return;
     }
-    if (!take_written_path(call)) {
+    if (!resolve_written_path(call)) {
         return;
     }
     call->state = &complete->written;
-    if (!take_complete(call, complete)) {
+    if (!parse_complete(call, complete)) {
         fs_fail(call);
         return;
     }
     namespace_rdlock(call->master->ns);
     bool repeated =
         fs_done_before(call, request->options == NULL ? NULL : request->options->commonoptions);
-    enum alx_code code = repeated ? ALX_OK : look_complete(call, complete);
+    enum alx_code code = repeated ? ALX_OK : check_complete(call, complete);
     namespace_rdunlock(call->master->ns);
     if (code != ALX_OK) {
         fs_fail(call);
@@ -253,7 +252,7 @@ void fs_complete_file(struct fs_call *call)
         propose_complete(call);
     } else if (!call->changing) {
         fs_lock_paths(call, call->path, NULL, fs_complete_file);
-    } else if (strcmp(call->path, call->change.path) != 0) { /* while this waited for its turn */
+    } else if (strcmp(call->path, call->change.path) != 0) { /* renamed while this call waited */
         fs_restart(call);
     } else {
         fs_run_on_mount(call, call->path, true, fs_complete_written);
@@ -270,7 +269,7 @@ static void scheduled(struct fs_call *call)
 
 struct scheduling {
     uint64_t id;
-    bool persisted, refuses; /* the store may say at once that nothing can be written there */
+    bool persisted, refuses; /* refuses: the UFS can report missing write access up front */
 };
 
 static void schedule(struct fs_call *call)
@@ -294,7 +293,7 @@ static void schedule(struct fs_call *call)
     fs_propose(call, &command, scheduled);
 }
 
-/* Else the file would wait for ever, and so would its user. */
+/* Fail now if the UFS is not writable, or the file and its user would wait forever. */
 static void schedule_unless_refused(struct fs_call *call)
 {
     if (ufs_check_writable(call->ufs, call->ufs_path, &call->err) == ALX_PERMISSION_DENIED) {
@@ -305,7 +304,7 @@ static void schedule_unless_refused(struct fs_call *call)
     schedule(call);
 }
 
-static enum alx_code look_scheduled(struct fs_call *call, struct scheduling *scheduling)
+static enum alx_code check_scheduled(struct fs_call *call, struct scheduling *scheduling)
 {
     struct namespace_lookup found;
     enum alx_code code = fs_lookup(call, call->path, &found);
@@ -341,7 +340,7 @@ static void schedule_fresh(struct fs_call *call)
     }
     call->state = scheduling;
     namespace_rdlock(call->master->ns);
-    enum alx_code code = look_scheduled(call, scheduling);
+    enum alx_code code = check_scheduled(call, scheduling);
     namespace_rdunlock(call->master->ns);
     if (code != ALX_OK) {
         fs_fail(call);
@@ -369,12 +368,12 @@ void fs_schedule_async_persistence(struct fs_call *call)
 
 struct freeing {
     bool forced;
-    bool check;                  /* only see whether all is free */
+    bool check;                  /* only verify that nothing is cached */
     struct id_stack directories; /* still to be visited */
     struct id_stack unpin;       /* pinned ones, to be unpinned when forced */
 };
 
-/* What a message calls @inode. @buffer: PATH_BUFFER_BYTES. Under the lock. */
+/* Return the name of @inode for messages. @buffer: PATH_BUFFER_BYTES. Under the lock. */
 static const char *path_or_name(const struct fs_call *call, const struct inode_view *inode,
                                 char *buffer)
 {
@@ -386,16 +385,16 @@ static enum alx_code check_free(struct fs_call *call, const struct inode_view *f
 {
     char path[PATH_BUFFER_BYTES];
 
-    if (file->persistence != INODE_PERSISTED /* it came later */ ||
+    if (file->persistence != INODE_PERSISTED /* created since */ ||
         block_master_is_free(call->master->blocks, file->id, file->block_count)) {
         return ALX_OK;
     }
     return alx_fail(&call->err, ALX_FAILED_PRECONDITION,
-                    "%.300s is still cached: is somebody reading it, or a worker away?",
+                    "%.300s is still cached: it is being read, or a worker is unavailable",
                     path_or_name(call, file, path));
 }
 
-/* What frees one inode, or says why not. Under the lock. */
+/* Free one inode, or return why it cannot be freed. Under the lock. */
 static enum alx_code free_inode(struct fs_call *call, struct freeing *freeing,
                                 const struct inode_view *inode)
 {
@@ -415,7 +414,7 @@ static enum alx_code free_inode(struct fs_call *call, struct freeing *freeing,
         return ALX_OK;
     }
     if (inode->link) {
-        return ALX_OK; /* nothing of it is cached */
+        return ALX_OK; /* links have no blocks */
     }
     if (freeing->check) {
         return check_free(call, inode);

@@ -1,9 +1,8 @@
-/* A file of a store gets what was appended to it at its end, in place. Happy path: the file is the one that the namespace
- * knows, the journal notes that the call has begun, the store puts the data at its end, and the journal makes the new
- * content complete and gives it its name.
+/* Appends to a UFS file in place. The steps: verify that the UFS file is the known version, journal
+ * an intent record, append the data, and journal the completion and rename of the new version.
  *
- * A master may die, or the store not answer, before the journal has the file's new length. Then the call is repeated, and
- * what the file has behind its old end is compared with the data: only what is missing is written. */
+ * The master may die, or the UFS time out, before the journal has the new length. The retry then
+ * compares the bytes after the old end with its data, and writes only what is missing. */
 #include "master/fs/fs_rename_internal.h"
 
 #include <stdio.h>
@@ -15,17 +14,17 @@
 #include "master/fs/fs_service.h"
 #include "master/parts.h"
 
-static enum alx_code refuse(struct fs_call *call, const char *ufs_path, const char *why)
+static enum alx_code fail_cannot_grow(struct fs_call *call, const char *ufs_path, const char *why)
 {
     return alx_fail(&call->err, ALX_UNIMPLEMENTED, "%.300s cannot grow in place: %.100s", ufs_path,
                     why);
 }
 
-/* So many bytes of the data follow the old end. 0: none, or others. */
-static size_t count_there(struct ufs *ufs, const char *ufs_path, const struct fs_growth *growth)
+/* Return how many bytes of the data already follow the old end; 0 if none or if they differ. */
+static size_t count_appended(struct ufs *ufs, const char *ufs_path, const struct fs_growth *growth)
 {
     struct ufs_reader *reader = NULL;
-    struct alx_error ignored; /* then nothing is known of it */
+    struct alx_error ignored; /* an error counts as no match */
     uint8_t *there = io_memory_new(growth->length_bytes);
     size_t got = 0;
 
@@ -40,7 +39,7 @@ static size_t count_there(struct ufs *ufs, const char *ufs_path, const struct fs
     return got;
 }
 
-/* What the store has is @now. */
+/* Return true if the UFS status @now has the content of the fingerprint @known. */
 static bool is_known(struct fs_call *call, const char *known, const struct ufs_status *now)
 {
     char fingerprint[FINGERPRINT_BYTES];
@@ -49,15 +48,15 @@ static bool is_known(struct fs_call *call, const char *known, const struct ufs_s
     return known != NULL && fingerprint_compare(known, fingerprint) != FINGERPRINT_CONTENT;
 }
 
-/* Another way may work where the store has refused this one. */
+/* Return true if a fallback is pointless. After other errors a full rewrite may still work. */
 static bool is_final(enum alx_code code)
 {
     return code == ALX_RESOURCE_EXHAUSTED || code == ALX_UNAVAILABLE ||
            code == ALX_DEADLINE_EXCEEDED || code == ALX_CANCELLED;
 }
 
-/* @known: the fingerprint that the namespace has of the file. @out_fingerprint: what it is to have from now on. Where
- * somebody else has appended to the file in that very moment, a comparison will find that changed. */
+/* @known is the file's recorded fingerprint, and @out_fingerprint receives the new one. After a
+ * concurrent external append it stays the old one, so that a sync detects the change. */
 static enum alx_code grow_in_ufs(struct fs_call *call, const char *ufs_path, const char *known,
                                  const struct fs_growth *growth, struct ufs_status *out,
                                  char out_fingerprint[FINGERPRINT_BYTES])
@@ -67,17 +66,17 @@ static enum alx_code grow_in_ufs(struct fs_call *call, const char *ufs_path, con
     enum alx_code code = ufs_stat(call->ufs, ufs_path, &status, &call->err);
 
     if (code != ALX_OK) {
-        return is_final(code) ? code : refuse(call, ufs_path, "it is not there");
+        return is_final(code) ? code : fail_cannot_grow(call, ufs_path, "it is not there");
     }
     if (status.length_bytes != growth->old_bytes || !is_known(call, known, &status)) {
-        there = growth->begun ? count_there(call->ufs, ufs_path, growth) : 0;
+        there = growth->begun ? count_appended(call->ufs, ufs_path, growth) : 0;
         if (there == 0) {
-            return refuse(call, ufs_path, "it was changed in the under file system");
+            return fail_cannot_grow(call, ufs_path, "it was changed in the under file system");
         }
     } else if (!growth->begun) {
         code = fs_note_begun(call, growth->common);
     }
-    if (code == ALX_OK && !fs_is_current(call)) { /* it may have stood still */
+    if (code == ALX_OK && !fs_is_current(call)) { /* this master may have stalled */
         code = call->err.code;
     }
     if (code != ALX_OK) {
@@ -135,8 +134,7 @@ void rename_grow(struct fs_call *call)
         return;
     }
     renaming->fingerprint = arena_strdup(call->arena, fingerprint);
-    if (renaming->fingerprint ==
-        NULL) { /* the call is repeated, or a comparison finds the longer file */
+    if (renaming->fingerprint == NULL) { /* the client retries, or a sync finds the longer file */
         fs_fail_memory(call);
         return;
     }
@@ -159,7 +157,7 @@ void rename_find_grown(struct fs_call *call)
         fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_DELETE, renaming->common);
     Alluxd__Journal__Delete change = ALLUXD__JOURNAL__DELETE__INIT;
 
-    if (count_there(call->ufs, call->ufs_path, &renaming->how.growth) !=
+    if (count_appended(call->ufs, call->ufs_path, &renaming->how.growth) !=
         renaming->how.growth.length_bytes) {
         fs_fail(call);
         return;

@@ -1,6 +1,6 @@
-/* JobMasterClientService: what Alluxio's own shell and clients ask a job master, on a port of its own
- * (alluxio.job.master.rpc.port). There a command, as distributedLoad, is made of many jobs, one for each file. Here
- * it is one job of jobs.h, and the command's number is the job's. */
+/* JobMasterClientService, which Alluxio's shell and clients call on alluxio.job.master.rpc.port. In
+ * Alluxio a command such as distributedLoad has one job per file. Here it is a single job (jobs.h),
+ * whose id is also the command's id. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,8 +13,8 @@
 #include "master/jobs/load_walk.h"
 #include "master/namespace/memory_read.h"
 
-#define LISTED_MAX 10u   /* jobs of each kind in a summary, as its reader expects */
-#define PAGE_FILES 1000u /* looked at under one lock */
+#define LISTED_MAX 10u   /* jobs per category in a summary, as clients expect */
+#define PAGE_FILES 1000u /* files read per lock hold */
 
 #define STATUS(name) ALLUXIO__GRPC__JOB__STATUS__##name
 
@@ -138,7 +138,7 @@ static void submit(struct fs_call *call, const ProtobufCBinaryData *body, fs_ste
     (job.kind == JAVA_JOB_COPY ? submit_copy : submit_load)(call, &job, answer);
 }
 
-static void answer_submit(struct fs_call *call)
+static void reply_submit(struct fs_call *call)
 {
     const struct fs_submission *submission = call->state;
     Alluxio__Grpc__Job__SubmitResponse reply = ALLUXIO__GRPC__JOB__SUBMIT_RESPONSE__INIT;
@@ -152,10 +152,10 @@ void fs_job_submit(struct fs_call *call)
 {
     const Alluxio__Grpc__Job__SubmitRequest *request = call->request;
 
-    submit(call, &request->cmdconfig, answer_submit);
+    submit(call, &request->cmdconfig, reply_submit);
 }
 
-static void answer_run(struct fs_call *call)
+static void reply_run(struct fs_call *call)
 {
     const struct fs_submission *submission = call->state;
     Alluxio__Grpc__Job__RunPResponse reply = ALLUXIO__GRPC__JOB__RUN_PRESPONSE__INIT;
@@ -169,11 +169,11 @@ void fs_job_run(struct fs_call *call)
 {
     const Alluxio__Grpc__Job__RunPRequest *request = call->request;
 
-    submit(call, &request->jobconfig, answer_run);
+    submit(call, &request->jobconfig, reply_run);
 }
 
-/* Without a number the shell says that the job ran already. */
-static void answer_submit_java(struct fs_call *call)
+/* Without an id, the shell reports that the job was already running. */
+static void reply_submit_java(struct fs_call *call)
 {
     const struct fs_submission *submission = call->state;
     Alluxio__Grpc__File__SubmitJobPResponse reply = ALLUXIO__GRPC__FILE__SUBMIT_JOB_PRESPONSE__INIT;
@@ -188,13 +188,13 @@ void fs_submit_java_job(struct fs_call *call)
 {
     const Alluxio__Grpc__File__SubmitJobPRequest *request = call->request;
 
-    submit(call, &request->request_body, answer_submit_java);
+    submit(call, &request->request_body, reply_submit_java);
 }
 
-/* --- How is it? --- */
+/* --- Status --- */
 
-/* The job of a number, waited for in a pool. NULL: the call has failed. */
-static Alluxd__Jobs__Job *find(struct fs_call *call, int64_t id)
+/* Find a job by id. Blocks, so call it in a pool. Returns NULL if the call has failed. */
+static Alluxd__Jobs__Job *find_job(struct fs_call *call, int64_t id)
 {
     if (id <= 0) {
         (void)alx_fail(&call->err, ALX_NOT_FOUND, "there is no job %" PRId64, id);
@@ -209,7 +209,7 @@ static void get_status_now(struct fs_call *call)
     const Alluxio__Grpc__Job__GetJobStatusPRequest *request = call->request;
     Alluxio__Grpc__Job__GetJobStatusPResponse reply =
         ALLUXIO__GRPC__JOB__GET_JOB_STATUS_PRESPONSE__INIT;
-    Alluxd__Jobs__Job *job = find(call, request->jobid);
+    Alluxd__Jobs__Job *job = find_job(call, request->jobid);
 
     if (job == NULL) {
         return;
@@ -222,7 +222,7 @@ static void get_status_now(struct fs_call *call)
     fs_reply(call, &reply.base);
 }
 
-/* GetJobStatusDetailed has the same messages: there are no tasks to tell of. */
+/* Also serves GetJobStatusDetailed, since there are no tasks to report. */
 void fs_job_get_status(struct fs_call *call)
 {
     fs_run_in(call, call->master->names, get_status_now);
@@ -233,7 +233,7 @@ static void get_command_status_now(struct fs_call *call)
     const Alluxio__Grpc__Job__GetCmdStatusRequest *request = call->request;
     Alluxio__Grpc__Job__GetCmdStatusResponse reply =
         ALLUXIO__GRPC__JOB__GET_CMD_STATUS_RESPONSE__INIT;
-    const Alluxd__Jobs__Job *job = find(call, request->jobcontrolid);
+    const Alluxd__Jobs__Job *job = find_job(call, request->jobcontrolid);
 
     if (job != NULL) {
         reply.has_cmdstatus = true;
@@ -250,7 +250,7 @@ void fs_job_get_command_status(struct fs_call *call)
 static void cancel_now(struct fs_call *call)
 {
     const Alluxio__Grpc__Job__CancelPRequest *request = call->request;
-    const Alluxd__Jobs__Job *job = find(call, request->jobid);
+    const Alluxd__Jobs__Job *job = find_job(call, request->jobid);
     bool stopped;
 
     if (job != NULL && fs_stop_found_job(call, job, &stopped)) {
@@ -269,9 +269,9 @@ struct files {
     struct fs_call *call;
     const Alluxd__Jobs__Job *job;
     Alluxio__Grpc__Job__JobStatusBlock **blocks;
-    size_t count, room;
-    size_t count_max; /* with those that are done */
-    unsigned page;    /* files looked at since the lock was taken */
+    size_t count, capacity;
+    size_t count_max; /* failed plus finished files */
+    unsigned page;    /* files visited in this lock hold */
     bool no_memory;
 };
 
@@ -282,15 +282,15 @@ static bool add_file(struct files *files, const char *path, bool failed)
         message_new(arena, &alluxio__grpc__job__job_status_block__descriptor);
     char *own = arena_strdup(arena, path);
 
-    if (files->count == files->room) {
-        size_t room = files->room == 0 ? 64 : 2 * files->room;
-        Alluxio__Grpc__Job__JobStatusBlock **more = arena_alloc(arena, room * sizeof(*more));
+    if (files->count == files->capacity) {
+        size_t capacity = files->capacity == 0 ? 64 : 2 * files->capacity;
+        Alluxio__Grpc__Job__JobStatusBlock **more = arena_alloc(arena, capacity * sizeof(*more));
 
         if (more != NULL && files->count > 0) {
             memcpy(more, files->blocks, files->count * sizeof(*more));
         }
         files->blocks = more;
-        files->room = room;
+        files->capacity = capacity;
     }
     if (block == NULL || own == NULL || files->blocks == NULL) {
         files->no_memory = true;
@@ -315,8 +315,8 @@ static bool has_failed(const Alluxd__Jobs__Progress *progress, const char *path)
     return false;
 }
 
-static bool see_file(void *context, const struct inode_view *file, const char *path,
-                     const struct mount_view *mount, const char *ufs_path)
+static bool visit_file(void *context, const struct inode_view *file, const char *path,
+                       const struct mount_view *mount, const char *ufs_path)
 {
     struct files *files = context;
 
@@ -329,7 +329,8 @@ static bool see_file(void *context, const struct inode_view *file, const char *p
            has_failed(files->job->progress, path) || add_file(files, path, false);
 }
 
-/* Jobs go through a tree in the order of this walk: so the first ones that did not fail are those that are done. */
+/* Jobs process a tree in this walk's order, so the finished files are the first that did not
+ * fail. */
 static void add_done_files(struct files *files)
 {
     struct namespace *ns = files->call->master->ns;
@@ -351,9 +352,9 @@ static void add_done_files(struct files *files)
             files->count = before;
             files->page = 0;
             memory_read_begin(&read, ns);
-            end = load_walk_on(walk, ns, see_file, files);
+            end = load_walk_on(walk, ns, visit_file, files);
         } while (memory_read_retry(&read));
-        walk->listed = true; /* the job has had it listed */
+        walk->listed = true; /* the job has loaded it already */
     }
 }
 
@@ -363,7 +364,7 @@ static void get_command_now(struct fs_call *call)
     Alluxio__Grpc__Job__GetCmdStatusDetailedResponse reply =
         ALLUXIO__GRPC__JOB__GET_CMD_STATUS_DETAILED_RESPONSE__INIT;
     Alluxio__Grpc__Job__CmdStatusBlock status = ALLUXIO__GRPC__JOB__CMD_STATUS_BLOCK__INIT;
-    const Alluxd__Jobs__Job *job = find(call, request->jobcontrolid);
+    const Alluxd__Jobs__Job *job = find_job(call, request->jobcontrolid);
     struct files files = {.call = call, .job = job};
 
     if (job == NULL) {
@@ -376,11 +377,11 @@ static void get_command_now(struct fs_call *call)
             (void)add_file(&files, progress->failures[i]->path, true);
         }
         if (status_of(job) == STATUS(FAILED) && progress->n_failures == 0) {
-            (void)add_file(&files, job->plan->path, true); /* it did not come to any file */
+            (void)add_file(&files, job->plan->path, true); /* it failed before the first file */
         }
         files.count_max = files.count + progress->files;
         if (status_of(job) != STATUS(RUNNING) && !(is_copy(job) && job->plan->copy->move)) {
-            add_done_files(&files); /* what was moved is elsewhere */
+            add_done_files(&files); /* not for moves, whose sources are gone */
         }
     }
     if (files.no_memory) {
@@ -402,10 +403,10 @@ void fs_job_get_command(struct fs_call *call)
     fs_run_in(call, call->master->names, get_command_now);
 }
 
-/* --- All of them --- */
+/* --- Listing --- */
 
 /* False: the call has failed. */
-static bool get_all(struct fs_call *call, Alluxd__Jobs__Job ***out_jobs, size_t *out_count)
+static bool get_all_jobs(struct fs_call *call, Alluxd__Jobs__Job ***out_jobs, size_t *out_count)
 {
     const struct jobs_filter all = {0};
 
@@ -417,8 +418,8 @@ static bool get_all(struct fs_call *call, Alluxd__Jobs__Job ***out_jobs, size_t 
     return true;
 }
 
-static bool is_asked_for(const Alluxio__Grpc__Job__ListAllPOptions *options,
-                         const Alluxio__Grpc__Job__JobInfo *info)
+static bool matches_options(const Alluxio__Grpc__Job__ListAllPOptions *options,
+                            const Alluxio__Grpc__Job__JobInfo *info)
 {
     bool status = options == NULL || options->n_status == 0;
 
@@ -437,7 +438,7 @@ static void list_now(struct fs_call *call)
     Alluxd__Jobs__Job **jobs;
     size_t count;
 
-    if (!get_all(call, &jobs, &count)) {
+    if (!get_all_jobs(call, &jobs, &count)) {
         return;
     }
     reply.jobids = arena_alloc(call->arena, (count + 1) * sizeof(*reply.jobids));
@@ -446,14 +447,14 @@ static void list_now(struct fs_call *call)
         fs_fail_memory(call);
         return;
     }
-    while (count-- > 0) { /* the oldest first, as there */
+    while (count-- > 0) { /* oldest first, as in Alluxio */
         Alluxio__Grpc__Job__JobInfo *info = describe(call, jobs[count]);
 
         if (info == NULL) {
             fs_fail_memory(call);
             return;
         }
-        if (is_asked_for(request->options, info)) {
+        if (matches_options(request->options, info)) {
             reply.jobids[reply.n_jobids++] = info->id;
             reply.jobinfos[reply.n_jobinfos++] = info;
         }
@@ -475,9 +476,9 @@ static int newest_first(const void *a, const void *b)
     return (one->lastupdated < other->lastupdated) - (one->lastupdated > other->lastupdated);
 }
 
-/* The first ten with @status (UNKNOWN: any) of @infos. */
-static size_t pick(Alluxio__Grpc__Job__JobInfo **infos, size_t count,
-                   Alluxio__Grpc__Job__Status status, Alluxio__Grpc__Job__JobInfo **out)
+/* Copy the first LISTED_MAX of @infos that have @status (UNKNOWN: any). */
+static size_t pick_jobs(Alluxio__Grpc__Job__JobInfo **infos, size_t count,
+                        Alluxio__Grpc__Job__Status status, Alluxio__Grpc__Job__JobInfo **out)
 {
     size_t picked = 0;
 
@@ -503,7 +504,7 @@ static void summarise_now(struct fs_call *call)
     Alluxd__Jobs__Job **jobs;
     size_t count;
 
-    if (!get_all(call, &jobs, &count)) {
+    if (!get_all_jobs(call, &jobs, &count)) {
         return;
     }
     infos = arena_alloc(call->arena, (count + 1) * sizeof(*infos));
@@ -526,7 +527,7 @@ static void summarise_now(struct fs_call *call)
         }
         pointers[s] = &counts[s];
     }
-    /* They come with the newest first: among those that run the oldest has run for longest. */
+    /* The list is newest first, and the oldest running job has run longest. */
     for (size_t i = count; i-- > 0 && summary.n_longestrunning < LISTED_MAX;) {
         if (infos[i]->status == STATUS(RUNNING)) {
             running[summary.n_longestrunning++] = infos[i];
@@ -536,9 +537,9 @@ static void summarise_now(struct fs_call *call)
     summary.summaryperstatus = pointers;
     summary.n_summaryperstatus = ALL;
     summary.recentactivities = recent;
-    summary.n_recentactivities = pick(infos, count, STATUS(UNKNOWN), recent);
+    summary.n_recentactivities = pick_jobs(infos, count, STATUS(UNKNOWN), recent);
     summary.recentfailures = failed;
-    summary.n_recentfailures = pick(infos, count, STATUS(FAILED), failed);
+    summary.n_recentfailures = pick_jobs(infos, count, STATUS(FAILED), failed);
     summary.longestrunning = running;
     reply.summary = &summary;
     fs_reply(call, &reply.base);

@@ -1,5 +1,5 @@
-/* The calls on jobs: ours (JobService), and Alluxio 2.9's for loads. Whoever may read a path may have it loaded.
- * What jobs.h does waits for the journal, so it runs in a pool. */
+/* Job calls: JobService, and Alluxio 2.9's load calls. Read permission on a path allows loading it.
+ * The functions of jobs.h block on the journal, so they run in a pool. */
 #include <string.h>
 
 #include "alluxd/jobs.pb-c.h"
@@ -23,7 +23,7 @@ static void submit_now(struct fs_call *call)
     submission->answer(call);
 }
 
-/* The path is as fresh as it gets: may he read it, and remove what he wants to move? */
+/* After the sync, check that the caller may read the path and, for a move, remove it. */
 static void submit_fresh(struct fs_call *call)
 {
     const Alluxd__Jobs__Plan *plan = &((const struct fs_submission *)call->state)->plan;
@@ -68,13 +68,13 @@ void fs_submit_plan(struct fs_call *call, const Alluxd__Jobs__Plan *plan, fs_ste
     }
     submission->answer = answer;
     submission->plan = *plan;
-    submission->plan.path = (char *)(uintptr_t)call->path; /* protobuf-c's structs know no const */
+    submission->plan.path = (char *)(uintptr_t)call->path; /* protobuf-c has no const fields */
     submission->plan.user = (char *)(uintptr_t)rpc_call_user(call->rpc);
     call->state = submission;
     fs_freshen(call, call->path, fs_freshness_of(call, SYNC_SELF, NULL, NULL), submit_fresh);
 }
 
-static void answer_submit(struct fs_call *call)
+static void reply_submit(struct fs_call *call)
 {
     const struct fs_submission *submission = call->state;
     Alluxd__Jobs__SubmitResponse reply = ALLUXD__JOBS__SUBMIT_RESPONSE__INIT;
@@ -88,7 +88,7 @@ void fs_submit_job(struct fs_call *call)
 {
     const Alluxd__Jobs__SubmitRequest *request = call->request;
 
-    fs_submit_plan(call, request->plan, answer_submit);
+    fs_submit_plan(call, request->plan, reply_submit);
 }
 
 /* --- GetJobs --- */
@@ -98,8 +98,8 @@ bool fs_is_own_job(const struct fs_call *call, const Alluxd__Jobs__Job *job)
     return call->caller.superuser || strcmp(job->plan->user, rpc_call_user(call->rpc)) == 0;
 }
 
-/* Would the caller find it by listing directories? Waits. */
-static bool is_in_sight(const struct fs_call *call, const char *path)
+/* Return true if the caller could find @path by listing directories. Blocks. */
+static bool is_visible(const struct fs_call *call, const char *path)
 {
     struct namespace *ns = call->master->ns;
     struct memory_read read = {0};
@@ -119,21 +119,21 @@ static bool is_in_sight(const struct fs_call *call, const char *path)
     return seen;
 }
 
-/* @in_sight_too: also those paths of its plan that the caller can find by himself. */
-static void hide_paths(const struct fs_call *call, Alluxd__Jobs__Job *job, bool in_sight_too)
+/* Redact the paths of another user's job. @visible_too: even those that the caller could list. */
+static void hide_paths(const struct fs_call *call, Alluxd__Jobs__Job *job, bool visible_too)
 {
-    char *hidden = (char *)(uintptr_t)FS_JOB_HIDDEN; /* protobuf-c's structs know no const */
+    char *hidden = (char *)(uintptr_t)FS_JOB_HIDDEN; /* protobuf-c has no const fields */
     char *none = (char *)(uintptr_t) "";
     Alluxd__Jobs__Plan *plan = job->plan;
 
     if (fs_is_own_job(call, job)) {
         return;
     }
-    if (in_sight_too || !is_in_sight(call, plan->path)) {
+    if (visible_too || !is_visible(call, plan->path)) {
         plan->path = hidden;
     }
     if (plan->kind_case == ALLUXD__JOBS__PLAN__KIND_COPY &&
-        (in_sight_too || !is_in_sight(call, plan->copy->target))) {
+        (visible_too || !is_visible(call, plan->copy->target))) {
         plan->copy->target = hidden;
     }
     if (strchr(job->progress->reason, '/') != NULL) {
@@ -148,8 +148,8 @@ void fs_hide_job_paths(const struct fs_call *call, Alluxd__Jobs__Job *job)
     hide_paths(call, job, true);
 }
 
-/* As jobs_get(). By its path another user's job is found only where that path is in sight: else it could be guessed.
- * False: the call has failed. */
+/* As jobs_get(), but a search by path finds another user's job only if the path is visible, so that
+ * paths cannot be guessed. Returns false if the call has failed. */
 static bool find_jobs(struct fs_call *call, const struct jobs_filter *filter,
                       Alluxd__Jobs__Job ***out_jobs, size_t *out_count)
 {
@@ -162,7 +162,7 @@ static bool find_jobs(struct fs_call *call, const struct jobs_filter *filter,
     }
     for (size_t i = 0; i < count; i++) {
         if (filter->path == NULL || fs_is_own_job(call, jobs[i]) ||
-            is_in_sight(call, filter->path)) {
+            is_visible(call, filter->path)) {
             jobs[found++] = jobs[i];
         }
     }
@@ -249,8 +249,8 @@ void fs_cancel_job(struct fs_call *call)
 /* --- Alluxio's StopJob, GetJobProgress --- */
 
 /* False: the call has failed. */
-static bool take_description(struct fs_call *call,
-                             const Alluxio__Grpc__File__JobDescription *description)
+static bool parse_description(struct fs_call *call,
+                              const Alluxio__Grpc__File__JobDescription *description)
 {
     if (strcmp(description->type, "load") != 0) {
         (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT,
@@ -289,7 +289,7 @@ void fs_stop_job(struct fs_call *call)
 {
     const Alluxio__Grpc__File__StopJobPRequest *request = call->request;
 
-    if (take_description(call, request->jobdescription)) {
+    if (parse_description(call, request->jobdescription)) {
         fs_run_in(call, call->master->names, stop_now);
     }
 }
@@ -328,7 +328,7 @@ void fs_get_job_progress(struct fs_call *call)
 {
     const Alluxio__Grpc__File__GetJobProgressPRequest *request = call->request;
 
-    if (take_description(call, request->jobdescription)) {
+    if (parse_description(call, request->jobdescription)) {
         fs_run_in(call, call->master->names, get_progress_now);
     }
 }

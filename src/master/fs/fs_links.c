@@ -1,6 +1,6 @@
-/* Symbolic links on the paths of a request. fs_walk() meets one, and remembers where it leads; the call
- * begins anew with that path. So each handler, and the comparison with the UFS before it, works on a path
- * without links, and knows nothing of this. */
+/* Symbolic link resolution for request paths. When fs_walk() meets a link, it records the resolved
+ * path and the call restarts with it. Handlers and metadata syncs thus see only paths without
+ * links. */
 #include <errno.h>
 #include <string.h>
 
@@ -27,7 +27,7 @@ const char *fs_asked(const struct fs_call *call, const char *path)
     return path;
 }
 
-/* NULL: more than a request has. */
+/* Find or add the route of @path. Returns NULL if there are too many. */
 static struct fs_route *route_of(struct fs_call *call, const char *path)
 {
     for (unsigned i = 0; i < call->route_count; i++) {
@@ -42,7 +42,7 @@ static struct fs_route *route_of(struct fs_call *call, const char *path)
     return &call->routes[call->route_count++];
 }
 
-static enum alx_code lead_on(struct fs_call *call, const char *path, bool last)
+static enum alx_code follow_links(struct fs_call *call, const char *path, bool last)
 {
     struct namespace_route route = {.links = call->links_followed};
     enum alx_code code =
@@ -52,7 +52,7 @@ static enum alx_code lead_on(struct fs_call *call, const char *path, bool last)
     if (code != ALX_OK) {
         return alx_wrap(&call->err, "Path \"%.300s\"", fs_asked(call, path));
     }
-    if (!call->far.any) { /* else it is looked at again, with all that there is to see */
+    if (!call->far.any) { /* after a cache miss the lookup is repeated anyway */
         const char *to = arena_strdup(call->arena, route.path);
 
         known = route_of(call, path);
@@ -66,7 +66,7 @@ static enum alx_code lead_on(struct fs_call *call, const char *path, bool last)
     return alx_fail(&call->err, ALX_UNAVAILABLE, "%.300s leads elsewhere", path);
 }
 
-/* Is the directory of @path the one that the caller means? */
+/* Return true if the parent of @path is the directory that the caller expects. */
 static bool is_expected(const struct fs_call *call, const char *path,
                         const struct namespace_lookup *found)
 {
@@ -100,5 +100,5 @@ enum alx_code fs_walk(struct fs_call *call, const char *path, enum fs_last last,
         (out->found && !follow_last)) {
         return code;
     }
-    return lead_on(call, path, follow_last);
+    return follow_links(call, path, follow_last);
 }

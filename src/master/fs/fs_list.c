@@ -1,11 +1,12 @@
-/* ListStatus: a stream of messages of some thousand FileInfos. What fits in one short message is
- * answered at once; the rest is packed on a thread of the pool for lists, and stops while the peer
- * is slow: the producer leaves when some MiB are queued, and the RPC loop brings it back. While a whole
- * tree is still being loaded, what is there of it is sent by the thread that loads it.
+/* ListStatus: a stream of messages of up to some thousand FileInfos. A short listing is sent at
+ * once. The rest is produced in the listing pool, with backpressure: the producer pauses when a few
+ * MiB are queued, and the RPC loop resumes it. During a recursive load, the loading thread sends
+ * what is already final.
  *
- *   IDLE -> RUNNING -> PAUSING -> PAUSED -> RUNNING ...; RUNNING ends the call. Once it is PAUSED
- * the producer touches nothing any more: the loop may have it finished by another thread. WOKEN is
- *   what the loop makes of PAUSING, for the producer to find. */
+ *   IDLE -> RUNNING -> PAUSING -> PAUSED -> RUNNING ...
+ *
+ * The call ends in RUNNING. In PAUSED the producer must not touch the stream, which another thread
+ * may finish. The loop turns PAUSING into WOKEN to keep the producer running. */
 #include "master/fs/fs_service.h"
 
 #include <stdatomic.h>
@@ -14,9 +15,9 @@
 #include "master/fs/lister.h"
 
 #define FIRST_ITEMS 500u           /* packed on the RPC loop */
-#define MESSAGE_BYTES (1u << 20)   /* of one message, about */
-#define QUEUE_BYTES_MAX (4u << 20) /* then the producer leaves */
-#define SETTLED_BYTES (64u << 10)  /* worth a message, while more is loaded */
+#define MESSAGE_BYTES (1u << 20)   /* approximate size of a message */
+#define QUEUE_BYTES_MAX (4u << 20) /* the producer pauses at this backlog */
+#define SETTLED_BYTES (64u << 10)  /* minimum message size during a load */
 
 enum list_phase { LIST_IDLE, LIST_RUNNING, LIST_PAUSING, LIST_WOKEN, LIST_PAUSED };
 
@@ -35,7 +36,7 @@ void fs_list_on_message(struct master *master, struct rpc_call *rpc, struct rpc_
     struct list_stream *stream;
 
     if (rpc_call_state(rpc) != NULL) {
-        return; /* the contract has one request; another one is ignored */
+        return; /* only one request is allowed; ignore others */
     }
     stream = arena_zalloc(rpc_call_arena(rpc), sizeof(*stream));
     if (stream == NULL) {
@@ -59,7 +60,7 @@ static void stream_end(struct list_stream *stream)
     struct fs_call *call = stream->call;
 
     lister_free(stream->lister);
-    stream->lister = NULL; /* the handler may begin anew */
+    stream->lister = NULL; /* the handler may restart */
     buf_deinit(&stream->message);
     stream->items = 0;
     if (call->err.code != ALX_OK) {
@@ -102,14 +103,14 @@ static bool stream_fill(struct list_stream *stream, size_t items_max)
     return end;
 }
 
-/* True: the stream is the loop's now. */
-static bool go_away(struct list_stream *stream)
+/* Try to pause. Returns true if the RPC loop now owns the stream. */
+static bool try_pause(struct list_stream *stream)
 {
     struct rpc_call *rpc = stream->call->rpc;
     int pausing = LIST_PAUSING;
 
     atomic_store(&stream->phase, LIST_PAUSING);
-    /* It may have drained before it could see that we pause. */
+    /* The queue may have drained before the loop could see PAUSING. */
     if (rpc_call_queued_bytes(rpc) >= QUEUE_BYTES_MAX && !rpc_call_cancelled(rpc) &&
         atomic_compare_exchange_strong(&stream->phase, &pausing, LIST_PAUSED)) {
         return true;
@@ -131,13 +132,13 @@ static void produce_job(struct pool_job *job)
             stream_end(stream);
             return;
         }
-        if (rpc_call_queued_bytes(call->rpc) >= QUEUE_BYTES_MAX && go_away(stream)) {
+        if (rpc_call_queued_bytes(call->rpc) >= QUEUE_BYTES_MAX && try_pause(stream)) {
             return;
         }
     }
 }
 
-static void submit(struct list_stream *stream)
+static void submit_producer(struct list_stream *stream)
 {
     struct fs_call *call = stream->call;
 
@@ -156,7 +157,7 @@ static void resume(struct rpc_call *rpc)
         return;
     }
     if (atomic_compare_exchange_strong(&stream->phase, &paused, LIST_RUNNING)) {
-        submit(stream);
+        submit_producer(stream);
     }
 }
 
@@ -169,7 +170,7 @@ void fs_list_on_writable(void *service, struct rpc_call *rpc)
 void fs_list_on_cancel(void *service, struct rpc_call *rpc)
 {
     (void)service;
-    resume(rpc); /* finds itself cancelled, and ends */
+    resume(rpc); /* the producer sees the cancellation and ends */
 }
 
 enum alx_code fs_new_lister(struct fs_call *call, struct lister_options *options,
@@ -207,7 +208,7 @@ static void stream_begin(struct list_stream *stream, struct fs_call *call)
     call->state = stream;
 }
 
-/* The tree is settled as far as @path. What has no room yet, or fails, is left to list_fresh(). */
+/* Send the tree up to @path, which is final. list_fresh() handles any backlog and errors. */
 static void list_settled(struct fs_call *call, const char *path)
 {
     struct list_stream *stream = rpc_call_state(call->rpc);
@@ -215,15 +216,15 @@ static void list_settled(struct fs_call *call, const char *path)
     bool directory;
 
     if (call->err.code != ALX_OK) {
-        return; /* else names could be missing in the middle */
+        return; /* continuing could leave gaps in the listing */
     }
     if (stream->lister == NULL) {
         struct lister_options options = options_of(call);
 
         namespace_rdlock(call->master->ns);
         namespace_lookup(call->master->ns, call->path, NULL, NULL, &found);
-        directory = found.found &&
-                    found.inode.directory; /* no link, from which the call would begin anew */
+        directory =
+            found.found && found.inode.directory; /* not a link, which would restart the call */
         namespace_rdunlock(call->master->ns);
         options.path = call->path;
         options.shown_path = fs_asked(call, call->path);
@@ -280,13 +281,13 @@ static void list_fresh(struct fs_call *call)
     if (stream->items >= stream->items_max) {
         stream_send(stream);
     }
-    submit(stream);
+    submit_producer(stream);
 }
 
-/* What a request wants to be fresh. False: the call has failed. */
-static bool take_freshness(struct fs_call *call, const char *path,
-                           const Alluxio__Grpc__File__ListStatusPOptions *options,
-                           struct fs_freshness *out)
+/* Parse the path and the requested freshness. Returns false if the call has failed. */
+static bool parse_freshness(struct fs_call *call, const char *path,
+                            const Alluxio__Grpc__File__ListStatusPOptions *options,
+                            struct fs_freshness *out)
 {
     bool recursive = options != NULL && options->recursive;
 
@@ -305,7 +306,7 @@ void fs_list_fresh(struct fs_call *call, const char *path,
 {
     struct fs_freshness freshness;
 
-    if (take_freshness(call, path, options, &freshness)) {
+    if (parse_freshness(call, path, options, &freshness)) {
         fs_freshen(call, call->path, freshness, next);
     }
 }
@@ -316,7 +317,7 @@ void fs_list_status(struct fs_call *call)
     bool listed = request->options == NULL || !request->options->loadmetadataonly;
     struct fs_freshness freshness;
 
-    if (take_freshness(call, request->path, request->options, &freshness)) {
+    if (parse_freshness(call, request->path, request->options, &freshness)) {
         freshness.settled = listed ? list_settled : NULL;
         fs_freshen(call, call->path, freshness, list_fresh);
     }

@@ -1,6 +1,6 @@
-/* The mount table. Mount checks that the place is free, reaches the UFS, and makes mount and
- * directory with one command. UpdateMount reaches the UFS with its new options. Unmount and UpdateMount
- * are a command each; afterwards the next use opens the UFS anew. */
+/* The mount table. Mount checks that the path is free, probes the UFS, and creates the mount and
+ * its directory in one command. UpdateMount probes the UFS with the new options. Unmount and
+ * UpdateMount are one command each, and the next use reopens the UFS. */
 #include "master/fs/fs_service.h"
 
 #include <inttypes.h>
@@ -31,16 +31,16 @@ struct mounting {
     Alluxd__Journal__MountOption **options;
     size_t option_count;
     int64_t mount_id;
-    int64_t old_id;       /* of the mount that is updated or goes */
-    uint64_t root_id;     /* of the directory that goes */
-    const char *left_out; /* options that it had, and that were not given again; "": none */
+    int64_t old_id;       /* the mount to update or remove */
+    uint64_t root_id;     /* the directory to remove */
+    const char *left_out; /* old options that the update drops; "": none */
     char **warnings;      /* at most one for each option, and two more */
     size_t warning_count;
 };
 
-/* For who has it mounted, though it went well. */
-static __attribute__((format(printf, 2, 3))) void warn(struct fs_call *call, const char *format,
-                                                       ...)
+/* Log a warning and add it to the reply of a successful mount. */
+static __attribute__((format(printf, 2, 3))) void add_warning(struct fs_call *call,
+                                                              const char *format, ...)
 {
     struct mounting *mounting = call->state;
     char text[ALX_ERROR_MESSAGE_MAX + 512];
@@ -49,12 +49,12 @@ static __attribute__((format(printf, 2, 3))) void warn(struct fs_call *call, con
     va_start(args, format);
     (void)vsnprintf(text, sizeof(text), format, args);
     va_end(args);
-    LOG_WARN("event=mount_doubtful path=%s reason=\"%s\"", log_text(call->path), log_text(text));
+    LOG_WARN("event=mount_warning path=%s reason=\"%s\"", log_text(call->path), log_text(text));
     mounting->warnings[mounting->warning_count] = arena_strdup(call->arena, text);
     mounting->warning_count += mounting->warnings[mounting->warning_count] != NULL;
 }
 
-/* UpdateMount's answer has the same fields. */
+/* UpdateMount's reply has the same fields. */
 static void reply_mounted(struct fs_call *call)
 {
     struct mounting *mounting = call->state;
@@ -74,8 +74,8 @@ static int64_t random_mount_id(void)
     return (id & INT64_MAX) | 2;
 }
 
-/* A mount's URI as the table keeps it: without the slash at its end. */
-static bool take_uri(const char *text, char *out, size_t out_bytes)
+/* Normalize a mount URI by stripping trailing slashes. */
+static bool normalize_uri(const char *text, char *out, size_t out_bytes)
 {
     size_t bytes = strlen(text);
     const char *authority = strstr(text, "://");
@@ -92,7 +92,7 @@ static bool take_uri(const char *text, char *out, size_t out_bytes)
     return true;
 }
 
-/* "http://user:secret@host": true, and only stars are left of the secret. */
+/* Mask the password in "http://user:secret@host". Returns true if there was one. */
 static bool wipe_password(char *uri)
 {
     char *at = strstr(uri, "://"), *end, *colon;
@@ -109,7 +109,7 @@ static bool wipe_password(char *uri)
     return colon != NULL;
 }
 
-/* A slip there would go unseen: the store would be asked with the default. */
+/* Reject unknown properties, since a typo would silently select the default. */
 static enum alx_code check_option(const char *key, struct alx_error *err)
 {
     const char *nearest;
@@ -124,8 +124,8 @@ static enum alx_code check_option(const char *key, struct alx_error *err)
                           "there is no property %.200s, did you mean %s?", key, nearest);
 }
 
-static enum alx_code take_options(struct fs_call *call, struct mounting *mounting,
-                                  const Alluxio__Grpc__File__MountPOptions *options)
+static enum alx_code parse_options(struct fs_call *call, struct mounting *mounting,
+                                   const Alluxio__Grpc__File__MountPOptions *options)
 {
     size_t count = options == NULL ? 0 : options->n_properties;
 
@@ -208,7 +208,7 @@ static bool is_prefix(const char *prefix, const char *uri)
            (uri[bytes] == '\0' || uri[bytes] == '/' || prefix[bytes - 1] == '/');
 }
 
-/* The caller frees them. NULL: out of memory. */
+/* Convert the options; the caller frees the array. Returns NULL when memory runs out. */
 static struct ufs_option *plain_options(Alluxd__Journal__MountOption *const *options, size_t count)
 {
     struct ufs_option *plain = calloc(count + 1, sizeof(*plain));
@@ -220,7 +220,7 @@ static struct ufs_option *plain_options(Alluxd__Journal__MountOption *const *opt
     return plain;
 }
 
-/* Without memory: true. */
+/* Returns true when memory runs out. */
 static bool overlaps(const Alluxd__Journal__MountInfo *one, const Alluxd__Journal__MountInfo *other)
 {
     struct ufs_option *ones = plain_options(one->options, one->n_options);
@@ -234,8 +234,8 @@ static bool overlaps(const Alluxd__Journal__MountInfo *one, const Alluxd__Journa
     return result;
 }
 
-/* Under the lock: no UFS path may lie inside another's. An update of @old is refused only where it brings that about:
- * older versions have let more pass. */
+/* Check that no mount's UFS path lies inside another's. An update of @old fails only for a new
+ * overlap, because older versions allowed more. Under the lock. */
 static enum alx_code check_overlap(struct fs_call *call, const struct mount_view *old)
 {
     struct mounting *mounting = call->state;
@@ -256,7 +256,7 @@ static enum alx_code check_overlap(struct fs_call *call, const struct mount_view
     return ALX_OK;
 }
 
-/* Under the lock: the place must be free, its parent there, and no UFS path inside another's. */
+/* Check that the path is free, its parent exists, and the UFS overlaps no other. Under the lock. */
 static enum alx_code check_place(struct fs_call *call, uint64_t *out_parent_id)
 {
     struct namespace_lookup found;
@@ -279,16 +279,17 @@ static enum alx_code check_place(struct fs_call *call, uint64_t *out_parent_id)
     return permission_check(&call->caller, &found.inode, PERMISSION_WRITE, call->path, &call->err);
 }
 
-/* It is mounted all the same: many only read what others have written. */
-static void check_rights(struct fs_call *call, struct ufs *ufs)
+/* Only warn if the UFS is not writable, since many mounts are just read. */
+static void check_writable(struct fs_call *call, struct ufs *ufs)
 {
     struct alx_error refused = {0};
 
     if (ufs_check_writable(ufs, "/", &refused) == ALX_PERMISSION_DENIED) {
-        warn(call,
-             "nothing can be written there: %s. Mount it with --readonly, or with a key that may "
-             "write",
-             refused.message);
+        add_warning(
+            call,
+            "nothing can be written there: %s. Mount it with --readonly, or with a key that may "
+            "write",
+            refused.message);
     }
 }
 
@@ -300,13 +301,13 @@ static void check_effects(struct fs_call *call)
         const char *reason = conf_option_no_effect(mounting->options[i]->key);
 
         if (reason != NULL) {
-            warn(call, "%s has no effect: %s", mounting->options[i]->key, reason);
+            add_warning(call, "%s has no effect: %s", mounting->options[i]->key, reason);
         }
     }
 }
 
-/* In a bucket every prefix is there, also a mistyped one. Of one that has nothing, its parent knows more, if the key may
- * look there. */
+/* Check an empty prefix through its parent, if the credentials allow. In a bucket every prefix
+ * exists, even a mistyped one. */
 static enum alx_code check_prefix(struct fs_call *call, struct ufs *ufs,
                                   const struct ufs_option *options)
 {
@@ -314,7 +315,7 @@ static enum alx_code check_prefix(struct fs_call *call, struct ufs *ufs,
     const char *bucket = strstr(mounting->ufs_uri, "://");
     const char *name = bucket == NULL ? NULL : strrchr(bucket + 3, '/');
     char uri[PATH_BUFFER_BYTES];
-    struct alx_error ignored; /* then it is not known */
+    struct alx_error ignored; /* an error counts as not found */
     struct ufs_status status;
     struct ufs *parent = NULL;
     bool any, found;
@@ -331,14 +332,14 @@ static enum alx_code check_prefix(struct fs_call *call, struct ufs *ufs,
                         "it is an object, not a directory: mount %.200s", uri);
     }
     if (!found) {
-        warn(call, "the bucket has nothing below %.200s yet: is it spelled right?",
-             mounting->ufs_uri);
+        add_warning(call, "the bucket has nothing below %.200s yet: is it spelled right?",
+                    mounting->ufs_uri);
     }
     return ALX_OK;
 }
 
-/* Can it be reached, and what is its root? */
-static enum alx_code probe(struct fs_call *call, struct ufs_status *out_status)
+/* Check that the UFS is reachable and stat its root. */
+static enum alx_code probe_ufs(struct fs_call *call, struct ufs_status *out_status)
 {
     struct mounting *mounting = call->state;
     struct ufs_option *options =
@@ -364,7 +365,7 @@ static enum alx_code probe(struct fs_call *call, struct ufs_status *out_status)
         code = check_prefix(call, ufs, options);
     }
     if (code == ALX_OK && !mounting->read_only) {
-        check_rights(call, ufs);
+        check_writable(call, ufs);
     }
     ufs_close(ufs);
     return code;
@@ -442,7 +443,7 @@ static void mount_waiting(struct fs_call *call)
             : mount_policy_check_links(call->master->conf, mounting->ufs_uri, &call->err);
 
     if (code == ALX_OK) {
-        code = probe(call, &status);
+        code = probe_ufs(call, &status);
     }
     if (code == ALX_OK) {
         code = make_mount(call, &status);
@@ -485,19 +486,20 @@ void fs_mount(struct fs_call *call)
     if (!fs_take_path(call, request->alluxiopath, &call->path)) {
         return;
     }
-    if (!take_uri(text_or_empty(request->ufspath), mounting->ufs_uri, sizeof(mounting->ufs_uri))) {
+    if (!normalize_uri(text_or_empty(request->ufspath), mounting->ufs_uri,
+                       sizeof(mounting->ufs_uri))) {
         (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT,
                        "the URI of the under file system is empty or too long");
         fail_mount(call);
     } else if (wipe_password(mounting->ufs_uri)) {
         (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT,
-                       "everybody is shown this URI: it must not have a password");
+                       "this URI is visible to all users: it must not have a password");
         fail_mount(call);
-    } else if (take_options(call, mounting, request->options) != ALX_OK ||
+    } else if (parse_options(call, mounting, request->options) != ALX_OK ||
                check_requested(call) != ALX_OK) {
         fail_mount(call);
     } else {
-        /* What the UFS above has under this name would be hidden. */
+        /* Load the name first: the mount would hide an entry of the parent's UFS. */
         fs_freshen(call, call->path,
                    (struct fs_freshness){
                        .depth = SYNC_SELF, .load = SYNC_LOAD_UNLISTED, .interval_ms = -1},
@@ -507,7 +509,7 @@ void fs_mount(struct fs_call *call)
 
 /* --- Unmount, UpdateMount --- */
 
-/* The mount whose point the path is, if the caller may change it. Under the lock. */
+/* Find the mount at call->path and check that the caller may change it. Under the lock. */
 static enum alx_code look_up_mount(struct fs_call *call, struct mount_view *out)
 {
     struct namespace_lookup found;
@@ -541,8 +543,8 @@ static void unmounted(struct fs_call *call)
     fs_reply_empty(call);
 }
 
-/* Who empties a store while no master runs says so by updating its mount. From then on the namespace
- * has nothing of it either, also for a master that starts later. */
+/* UpdateMount confirms that a UFS was emptied while no master ran. Sync it, so that the namespace
+ * drops its inodes too and later masters accept the empty UFS. */
 static void forget_emptied(struct fs_call *call)
 {
     bool any;
@@ -564,7 +566,7 @@ static void updated(struct fs_call *call)
     struct ufs_mount *mount;
 
     drop_old(call);
-    persist_retry_mount(call->master->persist, mounting->old_id); /* it may have new keys */
+    persist_retry_mount(call->master->persist, mounting->old_id); /* the credentials may be new */
     LOG_INFO("event=mount_updated path=%s user=%s", log_text(call->path),
              log_text(call->caller.user));
     if (ufs_mounts_get(call->master->mounts, mounting->mount_id, &mount, &call->err) != ALX_OK) {
@@ -576,7 +578,7 @@ static void updated(struct fs_call *call)
     fs_run_on_mount(call, call->path, false, forget_emptied);
 }
 
-/* Is a file below the directory still to be saved? The first that is found. */
+/* Find the first TO_BE_PERSISTED file below the directory. */
 static bool find_unpersisted(struct master *master, uint64_t root_id,
                              char out_path[PATH_BUFFER_BYTES])
 {
@@ -606,8 +608,8 @@ static bool find_unpersisted(struct master *master, uint64_t root_id,
     return false;
 }
 
-/* Clients try again for a while, in which most files are saved. */
-static void unmount_saved(struct fs_call *call)
+/* Unmount unless files await persistence. Clients retry long enough for most to be persisted. */
+static void unmount_if_persisted(struct fs_call *call)
 {
     const struct mounting *mounting = call->state;
     Alluxd__Journal__Command command =
@@ -656,12 +658,12 @@ void fs_unmount(struct fs_call *call)
         fs_fail(call);
         return;
     }
-    fs_run_in(call, call->master->lists, unmount_saved);
+    fs_run_in(call, call->master->lists, unmount_if_persisted);
 }
 
 #define NOT_GIVEN_AGAIN "updateMount replaces all options, and these were not given again: "
 
-/* The names of the options that the mount has, and would have no more. */
+/* Return the names of the mount's options that the update would drop. */
 static const char *find_left_out(struct fs_call *call, const struct mount_view *mount)
 {
     const struct mounting *mounting = call->state;
@@ -693,7 +695,7 @@ static void update_waiting(struct fs_call *call)
     bool any_left_out = mounting->left_out[0] != '\0';
     struct ufs_status status;
 
-    if (probe(call, &status) != ALX_OK) {
+    if (probe_ufs(call, &status) != ALX_OK) {
         (void)alx_wrap(&call->err,
                        any_left_out ? "%.200s stays as it is (" NOT_GIVEN_AGAIN "%s)"
                                     : "%.200s stays as it is%s",
@@ -702,13 +704,13 @@ static void update_waiting(struct fs_call *call)
         return;
     }
     if (any_left_out) {
-        warn(call, NOT_GIVEN_AGAIN "%s", mounting->left_out);
+        add_warning(call, NOT_GIVEN_AGAIN "%s", mounting->left_out);
     }
     if (mounting->old_id == 1) {
-        mounting->mount_id = 1; /* the root's for ever */
+        mounting->mount_id = 1; /* the root's id never changes */
     }
     fill_info(mounting, call->path, &info);
-    info.ufs_uri = NULL; /* stays */
+    info.ufs_uri = NULL; /* unchanged */
     update.has_mount_id = 1;
     update.mount_id = mounting->old_id;
     update.mount = &info;
@@ -727,7 +729,7 @@ void fs_update_mount(struct fs_call *call)
         return;
     }
     call->state = mounting;
-    if (take_options(call, mounting, request->options) != ALX_OK) {
+    if (parse_options(call, mounting, request->options) != ALX_OK) {
         fs_fail(call);
         return;
     }
@@ -768,14 +770,14 @@ void fs_reverse_resolve(struct fs_call *call)
     struct mount_view view;
     unsigned found_count = 0;
 
-    if (!take_uri(text_or_empty(request->ufsuri), uri, sizeof(uri))) {
+    if (!normalize_uri(text_or_empty(request->ufsuri), uri, sizeof(uri))) {
         (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT, "the URI is empty or too long");
         fs_fail(call);
         return;
     }
     namespace_rdlock(call->master->ns);
     for (size_t i = 0; namespace_mount_at(call->master->ns, i, &view); i++) {
-        if (take_uri(view.ufs_uri, root, sizeof(root)) && is_prefix(root, uri)) {
+        if (normalize_uri(view.ufs_uri, root, sizeof(root)) && is_prefix(root, uri)) {
             const char *rest = uri + strlen(root);
 
             found_count++;
@@ -869,7 +871,7 @@ void fs_update_ufs_mode(struct fs_call *call)
         fs_fail(call);
         return;
     }
-    if (!take_uri(text_or_empty(request->ufspath), uri, sizeof(uri)) ||
+    if (!normalize_uri(text_or_empty(request->ufspath), uri, sizeof(uri)) ||
         !ufs_mounts_any_under(call->master->mounts, uri)) {
         (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT, "nothing is mounted from %.300s",
                        text_or_empty(request->ufspath));

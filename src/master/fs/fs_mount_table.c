@@ -6,7 +6,7 @@
 #include "common/conf/secret.h"
 #include "master/ufs/ufs_survey.h"
 
-#define SPACE_WAIT_MS 3000u /* who has not answered by then is shown without figures */
+#define SPACE_WAIT_MS 3000u /* a slower UFS is shown without figures */
 
 static bool fill_properties(struct fs_call *call, const struct mount_view *view,
                             Alluxio__Grpc__File__MountPointInfo *info)
@@ -61,7 +61,7 @@ mount_entry(struct fs_call *call, const struct mount_view *view)
                : NULL;
 }
 
-static void ask_spaces(struct fs_call *call, Alluxio__Grpc__File__GetMountTablePResponse *reply)
+static void query_space(struct fs_call *call, Alluxio__Grpc__File__GetMountTablePResponse *reply)
 {
     struct ufs_condition *found =
         arena_zalloc(call->arena, (reply->n_mountpoints + 1) * sizeof(*found));
@@ -104,7 +104,7 @@ static void mount_table_waiting(struct fs_call *call)
         return;
     }
     if (!request->has_checkufs || request->checkufs) {
-        ask_spaces(call, &reply);
+        query_space(call, &reply);
     }
     fs_reply(call, &reply.base);
 }

@@ -1,6 +1,6 @@
-/* A move is a key of the namespace. take_up() reads it, looks where the inode is by now, and keeps both paths
- * from being compared or changed. fs_moves_finish() looks what the store has done: finish_rename() has the
- * journal do its part, finish_copy() has the store delete the copies, or the originals. */
+/* A move is recorded as a namespace key. load_moves() reads it, locates the inode, and locks both
+ * paths against syncs and changes. fs_moves_finish() checks the state of the UFS: finish_rename()
+ * completes the journal's part, and finish_copy() deletes the copies or the originals. */
 #include "master/fs/fs_moves.h"
 
 #include <inttypes.h>
@@ -24,19 +24,19 @@
 
 struct unfinished {
     struct list_node link;
-    struct fs_move move; /* with the names below */
+    struct fs_move move; /* its names point to the arrays below */
     char name[LIMIT_NAME_BYTES + 1], to_name[LIMIT_NAME_BYTES + 1], hidden[UFS_TEMPORARY_BYTES];
-    uint64_t office;    /* fs_moves.office when it was taken up */
-    uint64_t lead_term; /* journal_lead_term() before look(); 0: another one led, perhaps */
-    /* look() finds: */
+    uint64_t epoch;     /* fs_moves.epoch when it was loaded */
+    uint64_t lead_term; /* journal_lead_term() before locate_move(); 0: maybe not the leader */
+    /* Set by locate_move(). */
     bool moved;     /* the inode is at the new path */
-    bool taken;     /* another one is at the other path */
-    bool directory; /* an empty one, and that is the new path */
+    bool taken;     /* another inode is at the other path */
+    bool directory; /* it is an empty directory at the new path */
     enum ufs_type type;
     char fingerprint[FINGERPRINT_BYTES];
     int64_t mount_id; /* 0: there is nothing to do */
     char from[PATH_BUFFER_BYTES], to[PATH_BUFFER_BYTES];
-    const char *ufs_from, *ufs_to; /* the ends of those */
+    const char *ufs_from, *ufs_to; /* suffixes of @from and @to */
     struct ufs_change change;
     /* While it is being finished: */
     struct fs_moves *moves;
@@ -48,8 +48,8 @@ struct fs_moves {
     struct master *master;
     pthread_mutex_t lock;
     struct list_node all; /* of struct unfinished */
-    uint64_t office;      /* counts fs_moves_lead() */
-    unsigned running;     /* of those that are in no list, since they are being finished */
+    uint64_t epoch;       /* counts calls of fs_moves_lead() */
+    unsigned running;     /* moves being finished, which are on no list */
     pthread_cond_t idle;
 };
 
@@ -81,7 +81,7 @@ static enum alx_code set_key(struct master *master, uint64_t id, const char *val
     namespace_moving_key(id, name);
     key.space = (char *)(uintptr_t)MOVING_SPACE;
     key.key = name;
-    key.value = (char *)(uintptr_t)value; /* protobuf-c's structs know no const */
+    key.value = (char *)(uintptr_t)value; /* protobuf-c has no const fields */
     set.n_keys = 1;
     set.keys = keys;
     command.set_keys = &set;
@@ -106,8 +106,7 @@ void fs_moves_end(struct fs_moves *moves, uint64_t id)
     struct alx_error err;
 
     if (set_key(moves->master, id, NULL, &err) != ALX_OK) {
-        LOG_INFO("event=move_not_ended inode=%" PRIu64
-                 " reason=\"%s\" action=left_to_the_next_leader",
+        LOG_INFO("event=move_not_ended inode=%" PRIu64 " reason=\"%s\" action=leave_to_next_leader",
                  id, log_text(err.message));
     }
 }
@@ -115,7 +114,7 @@ void fs_moves_end(struct fs_moves *moves, uint64_t id)
 void fs_moves_give_up(struct fs_moves *moves, uint64_t id, struct fs_move_paths paths,
                       const struct alx_error *why)
 {
-    LOG_WARN("event=move_not_finished from=%s to=%s error=\"%s\" action=left_for_a_comparison",
+    LOG_WARN("event=move_not_finished from=%s to=%s error=\"%s\" action=leave_to_sync",
              log_text(paths.from), log_text(paths.to), log_text(why->message));
     ufs_sync_forget_absent(moves->master->sync, paths.from, true);
     ufs_sync_forget_absent(moves->master->sync, paths.to, true);
@@ -126,7 +125,7 @@ void fs_moves_give_up(struct fs_moves *moves, uint64_t id, struct fs_move_paths 
 
 /* --- Finishing --- */
 
-static void drop(struct fs_moves *moves, struct unfinished *move)
+static void free_move(struct fs_moves *moves, struct unfinished *move)
 {
     if (move->mount_id != 0) {
         ufs_guard_end(moves->master->guard, &move->change);
@@ -142,14 +141,14 @@ void fs_moves_free(struct fs_moves *moves)
         return;
     }
     while ((node = list_pop_front(&moves->all)) != NULL) {
-        drop(moves, container_of(node, struct unfinished, link));
+        free_move(moves, container_of(node, struct unfinished, link));
     }
     pthread_cond_destroy(&moves->idle);
     pthread_mutex_destroy(&moves->lock);
     free(moves);
 }
 
-/* Fills all but the names. Returns where they begin, or NULL. */
+/* Parse everything but the names. Returns their start, or NULL. */
 static const char *parse_numbers(const char *value, struct fs_move *move)
 {
     char flags[4] = "";
@@ -170,13 +169,13 @@ static const char *parse_numbers(const char *value, struct fs_move *move)
             return NULL;
         }
         names += operation;
-    } else if (strlen(flags) != 1) { /* one flag: of the first version, which noted only copies */
+    } else if (strlen(flags) != 1) { /* the first format had one flag and recorded only copies */
         return NULL;
     }
     return value[names] == ' ' ? value + names + 1 : NULL;
 }
 
-static bool parse(const char *key, const char *value, struct unfinished *out)
+static bool parse_move(const char *key, const char *value, struct unfinished *out)
 {
     struct fs_move *move = &out->move;
     const char *names = parse_numbers(value, move);
@@ -201,16 +200,16 @@ struct search {
     struct list_node found;
 };
 
-static void take_key(void *context, const char *space, const char *key, const char *value)
+static void collect_key(void *context, const char *space, const char *key, const char *value)
 {
     struct search *search = context;
     struct unfinished *move = strcmp(space, MOVING_SPACE) == 0 ? calloc(1, sizeof(*move)) : NULL;
 
     if (move == NULL) {
-        return; /* out of memory: the next leader has another chance */
+        return; /* out of memory: the next leader retries */
     }
-    if (!parse(key, value, move)) {
-        LOG_WARN("event=move_not_understood key=%s value=\"%s\"", log_text(key), log_text(value));
+    if (!parse_move(key, value, move)) {
+        LOG_WARN("event=move_record_invalid key=%s value=\"%s\"", log_text(key), log_text(value));
     } else if (search->id == 0 || search->id == move->move.id) {
         list_push_back(&search->found, &move->link);
         return;
@@ -218,7 +217,7 @@ static void take_key(void *context, const char *space, const char *key, const ch
     free(move);
 }
 
-/* The name in the directory; false: the directory is gone. */
+/* Build the path of @name in a directory. Returns false if the directory is gone. */
 static bool path_of(struct namespace *ns, uint64_t parent_id, const char *name,
                     char out[PATH_BUFFER_BYTES])
 {
@@ -227,8 +226,8 @@ static bool path_of(struct namespace *ns, uint64_t parent_id, const char *name,
     return namespace_path(ns, parent_id, parent) && path_join(parent, name, out);
 }
 
-/* Only the new path counts, even if the inode is gone. False: the directory is. */
-static bool look_at_hidden(struct namespace *ns, struct unfinished *unfinished)
+/* Locate the new path, even if the inode is gone. Returns false if its directory is gone. */
+static bool locate_hidden(struct namespace *ns, struct unfinished *unfinished)
 {
     const struct fs_move *move = &unfinished->move;
     struct inode_view other;
@@ -246,15 +245,15 @@ static bool look_at_hidden(struct namespace *ns, struct unfinished *unfinished)
     return true;
 }
 
-/* Where things are by now. False: the inode has gone elsewhere since, or for good. */
-static bool look_once(struct namespace *ns, struct unfinished *unfinished)
+/* Locate both paths. Returns false if the inode was moved elsewhere or deleted since. */
+static bool locate_once(struct namespace *ns, struct unfinished *unfinished)
 {
     const struct fs_move *move = &unfinished->move;
     struct inode_view inode, other;
     struct mount_view mount, to_mount;
 
     if (move->hidden != NULL) {
-        return look_at_hidden(ns, unfinished);
+        return locate_hidden(ns, unfinished);
     }
     if (!namespace_get(ns, move->id, &inode) ||
         !path_of(ns, move->parent_id, move->name, unfinished->from) ||
@@ -286,22 +285,22 @@ static bool look_once(struct namespace *ns, struct unfinished *unfinished)
     return true;
 }
 
-/* False: the namespace cannot be read. */
-static bool look(struct master *master, struct unfinished *move)
+/* Returns false if the namespace cannot be read. */
+static bool locate_move(struct master *master, struct unfinished *move)
 {
     struct memory_read read = {0};
     bool found;
 
     do {
         memory_read_begin(&read, master->ns);
-        found = look_once(master->ns, move);
+        found = locate_once(master->ns, move);
     } while (memory_read_retry(&read));
     move->mount_id = found ? move->mount_id : 0;
     return !read.unread;
 }
 
-/* Locked. Take up the move of one inode, or all that there are (0). */
-static void take_up(struct fs_moves *moves, uint64_t id)
+/* Load the recorded move of inode @id, or all moves if it is 0. Under the lock. */
+static void load_moves(struct fs_moves *moves, uint64_t id)
 {
     struct master *master = moves->master;
     uint64_t lead_term = journal_lead_term(master->journal);
@@ -310,12 +309,12 @@ static void take_up(struct fs_moves *moves, uint64_t id)
 
     list_init(&search.found);
     namespace_rdlock(master->ns);
-    namespace_keys(master->ns, MOVING_SPACE, take_key, &search);
+    namespace_keys(master->ns, MOVING_SPACE, collect_key, &search);
     namespace_rdunlock(master->ns);
     while ((node = list_pop_front(&search.found)) != NULL) {
         struct unfinished *move = container_of(node, struct unfinished, link);
 
-        if (!look(master, move)) {
+        if (!locate_move(master, move)) {
             free(move); /* left to the next leader */
             continue;
         }
@@ -324,7 +323,7 @@ static void take_up(struct fs_moves *moves, uint64_t id)
                 (struct ufs_change){.path = move->from, .other = move->to, .kind = UFS_CHANGE_TREE};
             ufs_guard_begin(master->guard, &move->change);
         }
-        move->office = moves->office;
+        move->epoch = moves->epoch;
         move->lead_term = lead_term;
         list_push_back(&moves->all, &move->link);
     }
@@ -333,7 +332,7 @@ static void take_up(struct fs_moves *moves, uint64_t id)
 void fs_moves_later(struct fs_moves *moves, uint64_t id)
 {
     pthread_mutex_lock(&moves->lock);
-    take_up(moves, id);
+    load_moves(moves, id);
     pthread_mutex_unlock(&moves->lock);
 }
 
@@ -342,15 +341,15 @@ void fs_moves_lead(struct fs_moves *moves)
     struct list_node *node;
 
     pthread_mutex_lock(&moves->lock);
-    moves->office++;
+    moves->epoch++;
     while ((node = list_pop_front(&moves->all)) != NULL) {
-        drop(moves, container_of(node, struct unfinished, link));
+        free_move(moves, container_of(node, struct unfinished, link));
     }
-    take_up(moves, 0);
+    load_moves(moves, 0);
     pthread_mutex_unlock(&moves->lock);
 }
 
-/* Is that the inode's, at the new path in the store? The old one has nothing any more. */
+/* Return true if the UFS entry at the new path belongs to the inode. The old path is gone. */
 static bool is_moved(const struct unfinished *move, const struct ufs_status *status,
                      const char *fingerprint)
 {
@@ -358,7 +357,7 @@ static bool is_moved(const struct unfinished *move, const struct ufs_status *sta
 
     return status->type == move->type &&
            (move->type == UFS_DIRECTORY || fingerprint_same_content(known, fingerprint) ||
-            !fingerprint_same_content(known, known) /* it says nothing of the content */);
+            !fingerprint_same_content(known, known) /* no content hash */);
 }
 
 static enum alx_code move_inode(struct master *master, const struct unfinished *unfinished,
@@ -368,7 +367,7 @@ static enum alx_code move_inode(struct master *master, const struct unfinished *
     Alluxd__Journal__Command command =
         journal_command(master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_RENAME);
     Alluxd__Journal__Rename change = ALLUXD__JOURNAL__RENAME__INIT;
-    /* Who began the rename had the directory taken back from whom it was lent to. */
+    /* The original rename has already waited for any delegation of the directory. */
     struct delegation_change adding = {
         .directory_id = move->to_parent_id, .client = move->operation_high, .at_once = true};
     struct namespace_result result;
@@ -381,7 +380,7 @@ static enum alx_code move_inode(struct master *master, const struct unfinished *
     change.id = move->id;
     change.parent_id = move->parent_id;
     change.to_parent_id = move->to_parent_id;
-    change.name = (char *)(uintptr_t)move->name; /* protobuf-c's structs know no const */
+    change.name = (char *)(uintptr_t)move->name; /* protobuf-c has no const fields */
     change.to_name = (char *)(uintptr_t)move->to_name;
     change.has_replace = change.has_rewrite = change.has_ends_move = change.ends_move = 1;
     change.replace = move->may_replace;
@@ -389,9 +388,9 @@ static enum alx_code move_inode(struct master *master, const struct unfinished *
     change.fingerprint = (char *)(uintptr_t)fingerprint;
     command.rename = &change;
     while ((wait_ms = delegations_begin_change(master->delegations, &adding)) > 0) {
-        (void)usleep(wait_ms * 1000); /* woken early it only asks earlier */
+        (void)usleep(wait_ms * 1000); /* an early wakeup only retries sooner */
     }
-    if (unfinished->type == UFS_DIRECTORY) { /* the store has what lies in it there by now */
+    if (unfinished->type == UFS_DIRECTORY) { /* its contents now exist there in the UFS */
         ufs_sync_forget_absent(master->sync, unfinished->to, true);
     }
     enum alx_code code = journal_change(master->journal, &command, &result, err);
@@ -416,8 +415,8 @@ static bool is_at(struct master *master, uint64_t id, uint64_t parent_id, const 
     return there;
 }
 
-/* A store that renames has it at one of the two paths. */
-static enum alx_code look_in_store(const struct ufs_mount *mount, struct ufs *ufs,
+/* Find out at which of the two paths a UFS with native rename has the file. */
+static enum alx_code locate_in_ufs(const struct ufs_mount *mount, struct ufs *ufs,
                                    const struct unfinished *move, bool *out_moved,
                                    char fingerprint[FINGERPRINT_BYTES], struct alx_error *err)
 {
@@ -432,7 +431,7 @@ static enum alx_code look_in_store(const struct ufs_mount *mount, struct ufs *uf
             *out_moved = is_moved(move, &status, fingerprint);
         }
     }
-    return code == ALX_NOT_FOUND ? ALX_OK : code; /* others have removed it */
+    return code == ALX_NOT_FOUND ? ALX_OK : code; /* removed externally */
 }
 
 static enum alx_code finish_rename(struct master *master, const struct ufs_mount *mount,
@@ -440,7 +439,7 @@ static enum alx_code finish_rename(struct master *master, const struct ufs_mount
 {
     char fingerprint[FINGERPRINT_BYTES];
     bool moved;
-    enum alx_code code = look_in_store(mount, ufs, move, &moved, fingerprint, err);
+    enum alx_code code = locate_in_ufs(mount, ufs, move, &moved, fingerprint, err);
 
     if (code != ALX_OK || !moved || move->moved) {
         return code;
@@ -451,7 +450,7 @@ static enum alx_code finish_rename(struct master *master, const struct ufs_mount
     if (move->moved) {
         return ALX_OK;
     }
-    /* Refused: something has come to the new path meanwhile, in the namespace alone. */
+    /* The journal refused: a namespace-only inode has taken the new path. Rename back. */
     return code == ALX_UNAVAILABLE || move->move.replaces
                ? code
                : ufs_rename(ufs, move->ufs_to, move->ufs_from, err);
@@ -469,14 +468,14 @@ enum alx_code fs_moves_put_back(struct ufs *ufs, const char *hidden, const char 
         code = ufs_stat(ufs, hidden, &status, err);
         if (code == ALX_OK) {
             LOG_WARN("event=replaced_file_not_put_back path=%s hidden=%s "
-                     "reason=\"there is another one by now\"",
+                     "reason=\"another file has the path\"",
                      log_text(path), log_text(hidden));
         }
     }
-    return code == ALX_NOT_FOUND ? ALX_OK : code; /* it never got that name, or others removed it */
+    return code == ALX_NOT_FOUND ? ALX_OK : code; /* never hidden, or removed externally */
 }
 
-/* While this master leads, the journal has decided. */
+/* Restore or delete the hidden file. While this master leads, the journal's outcome is final. */
 static enum alx_code finish_hidden(struct master *master, struct ufs *ufs, struct unfinished *move,
                                    struct alx_error *err)
 {
@@ -495,7 +494,7 @@ static enum alx_code finish_hidden(struct master *master, struct ufs *ufs, struc
     return code == ALX_NOT_FOUND ? ALX_OK : code;
 }
 
-/* What has come to the other path in the namespace is somebody's, copy or not. */
+/* Delete the copies or the originals, unless another inode now owns that path. */
 static enum alx_code finish_copy(struct ufs *ufs, const struct unfinished *move,
                                  struct alx_error *err)
 {
@@ -504,7 +503,7 @@ static enum alx_code finish_copy(struct ufs *ufs, const struct unfinished *move,
                : ALX_OK;
 }
 
-/* The store obeys whoever asks: one that has stood still must not go by what it knew then. */
+/* The UFS has no fencing, so a master that stalled must not act on stale state. */
 static enum alx_code check_leads(const struct master *master, const struct unfinished *move,
                                  struct alx_error *err)
 {
@@ -529,13 +528,13 @@ static enum alx_code finish_in_ufs(struct master *master, struct unfinished *mov
         code = ufs_abilities(ufs)->renames ? finish_rename(master, move->mount, ufs, move, err)
                                            : finish_copy(ufs, move, err);
     }
-    if (code == ALX_OK && move->directory && !move->moved) { /* it gave way */
+    if (code == ALX_OK && move->directory && !move->moved) { /* it was removed for the rename */
         code = ufs_mkdir(ufs, move->ufs_to, NULL, err);
     }
     return code;
 }
 
-/* One attempt has ended. The move is given away. */
+/* End an attempt and free @move. */
 static void end_attempt(struct unfinished *move, enum alx_code code, const struct alx_error *err)
 {
     struct fs_moves *moves = move->moves;
@@ -554,18 +553,18 @@ static void end_attempt(struct unfinished *move, enum alx_code code, const struc
                          (struct fs_move_paths){.from = move->from, .to = move->to}, err);
     }
     pthread_mutex_lock(&moves->lock);
-    if (later && move->office == moves->office) {
-        take_up(moves, move->move.id); /* things may have changed */
+    if (later && move->epoch == moves->epoch) {
+        load_moves(moves, move->move.id); /* reload: the state may have changed */
     }
     pthread_mutex_unlock(&moves->lock);
-    drop(moves, move);
+    free_move(moves, move);
     pthread_mutex_lock(&moves->lock);
     moves->running--;
     pthread_cond_broadcast(&moves->idle);
     pthread_mutex_unlock(&moves->lock);
 }
 
-/* On a thread of the mount's pool: a store that stands still holds up no other. */
+/* Runs in the mount's pool, so that a hung UFS does not block others. */
 static void run_attempt(struct pool_job *job)
 {
     struct unfinished *move = container_of(job, struct unfinished, job);

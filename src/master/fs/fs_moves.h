@@ -1,15 +1,13 @@
-/* Renames of what a store has. The store and the journal can only do their parts one after the other. So the
- * journal knows of a move from before the store's part until both are done, and whoever leads next ends what was
- * half done. Until then nobody else compares or changes the two paths.
+/* Crash recovery for renames in a UFS. The UFS and the journal cannot change atomically, so the
+ * journal records a move before the UFS changes and until both are done. The next leader finishes
+ * half-done moves. Until then both paths are locked against syncs and changes.
  *
- * Where the store renames (ufs_abilities.renames): the store moves the file, then the journal moves the inode, and
- * forgets the move by the same change. What only the store has done, the journal does later.
- *
- * Where the store can only copy: it copies, then the journal moves the inode, then the originals go. What the
- * journal has not done is taken back.
- *
- * Where the store has nothing of what is moved, but a file at the new path, that is hidden, and deleted once the
- * journal has moved the inode. Otherwise it gets its name again.
+ * - With native rename (ufs_abilities.renames), the UFS moves the file. One journal entry then
+ *   moves the inode and clears the record. Recovery rolls forward.
+ * - Without it, the UFS copies, the journal moves the inode, and the originals are deleted.
+ *   Recovery rolls back unless the journal has moved the inode.
+ * - If the UFS has only a file at the new path, and not the source, that file is hidden. It is
+ *   deleted once the journal has moved the inode, and restored otherwise.
  *
  * Thread: any that may wait for the journal. */
 #ifndef ALX_MASTER_FS_MOVES_H
@@ -24,13 +22,11 @@ struct fs_move {
     uint64_t id; /* of the inode */
     uint64_t parent_id, to_parent_id;
     const char *name, *to_name;
-    uint64_t operation_high,
-        operation_low; /* of the call: repeated, it hears that it was done; 0: none */
-    bool
-        replaces; /* a file at the new path in the store: what lies there afterwards cannot be taken back */
-    bool may_replace, rewrites; /* as Rename.replace and .rewrite (journal.proto) */
-    /* The store has nothing of the inode. What the store has at the new path lies beside it under this name, until the
-     * journal has decided. NULL: it has the inode. */
+    uint64_t operation_high, operation_low; /* the call's id, so that a retry succeeds; 0: none */
+    bool replaces;                          /* overwrites a UFS file, so it cannot be rolled back */
+    bool may_replace, rewrites;             /* as Rename.replace and .rewrite (journal.proto) */
+    /* Temporary name of the UFS file at the new path until the journal has decided. Set only if the
+     * UFS does not have the source. */
     const char *hidden;
 };
 
@@ -38,31 +34,29 @@ struct fs_moves *fs_moves_new(struct master *master); /* NULL: out of memory */
 /* NULL is a no-op. */
 void fs_moves_free(struct fs_moves *moves);
 
-/* Before the store is changed. */
+/* Record a move. Call it before changing the UFS. */
 ALX_MUST_USE enum alx_code fs_moves_begin(struct fs_moves *moves, const struct fs_move *move,
                                           struct alx_error *err);
-/* Nothing is left to do: the store has it at one path, where the namespace has it. If the journal does not take
- * that, the next leader looks at it. */
+/* Clear the record once the UFS and the namespace agree. On failure the next leader does it. */
 void fs_moves_end(struct fs_moves *moves, uint64_t id);
-/* The store refuses what is left, for @why. The next access to either path takes over what the store has there. */
+/* Abandon a move whose rest the UFS refuses for @why. The next access to either path syncs it. */
 struct fs_move_paths {
     const char *from, *to;
 };
 void fs_moves_give_up(struct fs_moves *moves, uint64_t id, struct fs_move_paths paths,
                       const struct alx_error *why);
-/* The store or the journal did not answer: fs_moves_finish() is to do what is left. */
+/* Leave the rest to fs_moves_finish(), after the UFS or the journal failed to reply. */
 void fs_moves_later(struct fs_moves *moves, uint64_t id);
 
-/* What was at @path in the store gets its name again. If another one is there by now, that stays. */
+/* Rename @hidden back to @path in the UFS, unless another file is there by now. */
 ALX_MUST_USE enum alx_code fs_moves_put_back(struct ufs *ufs, const char *hidden, const char *path,
                                              struct alx_error *err);
 
-/* This master begins to lead: the same for all that its predecessors have left. */
+/* Queue all recorded moves. Call when this master becomes the leader. */
 void fs_moves_lead(struct fs_moves *moves);
-/* Finish them, as far as their stores answer, in the pools of their mounts. Call it now and then, while this master
- * leads. */
+/* Try to finish the queued moves, in their mounts' pools. Call periodically on the leader. */
 void fs_moves_finish(struct fs_moves *moves);
-/* For what was begun so. Before the journal closes. */
+/* Wait for the attempts of fs_moves_finish(). Call it before closing the journal. */
 void fs_moves_wait(struct fs_moves *moves);
 
 #endif

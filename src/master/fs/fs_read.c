@@ -1,5 +1,5 @@
-/* Questions about the namespace. Memory is asked first, on the loop that has the call; only what
- * the namespace does not know, or a caller that wants it compared, goes to the UFS. */
+/* Read-only calls. They are served from memory on the RPC loop. Only unknown paths and requested
+ * syncs go to the UFS. */
 #include "master/fs/fs_service.h"
 
 #include <inttypes.h>
@@ -15,7 +15,7 @@
 #include "master/fs/fs_delegate.h"
 #include "master/fs/lister.h"
 
-/* --- Access times: kept to a precision, written without anybody waiting --- */
+/* --- Access times: coarse, and written asynchronously --- */
 
 struct touch {
     struct proposal proposal;
@@ -24,7 +24,7 @@ struct touch {
 
 static void touched(struct proposal *proposal)
 {
-    /* Losing one costs only a little truth of an access time. */
+    /* Ignore errors: the access time is merely stale then. */
     free(container_of(proposal, struct touch, proposal));
 }
 
@@ -53,7 +53,7 @@ static void touch_access_time(struct master *master, uint64_t id)
     }
 }
 
-/* Who opens a file to read it says so; others only want to know of it, as stat(2). */
+/* Return true if the caller opens the file for reading, as opposed to a stat(2). */
 static bool is_read_open(const Alluxio__Grpc__File__GetStatusPOptions *options)
 {
     return options != NULL && options->has_accessmode &&
@@ -75,7 +75,7 @@ static bool wants_touch(const struct fs_call *call, const struct inode_view *ino
 
 /* --- GetStatus --- */
 
-/* The client that will remember the answer. */
+/* Return the client that will cache the reply. */
 static uint64_t reader_of(const Alluxio__Grpc__File__GetStatusPOptions *options)
 {
     return options == NULL || options->commonoptions == NULL
@@ -83,8 +83,8 @@ static uint64_t reader_of(const Alluxio__Grpc__File__GetStatusPOptions *options)
                : fs_client_of(options->commonoptions->operationid);
 }
 
-/* True when the call was answered: without @final a missing path is not. */
-static bool answer_status(struct fs_call *call, bool final)
+/* Return true if a reply was sent. A missing path gets one only if @final. */
+static bool reply_status(struct fs_call *call, bool final)
 {
     const Alluxio__Grpc__File__GetStatusPRequest *request = call->request;
     struct namespace_lookup found;
@@ -120,7 +120,7 @@ static bool answer_status(struct fs_call *call, bool final)
 
 static void status_fresh(struct fs_call *call)
 {
-    (void)answer_status(call, true);
+    (void)reply_status(call, true);
 }
 
 void fs_get_status(struct fs_call *call)
@@ -136,8 +136,8 @@ void fs_get_status(struct fs_call *call)
         options != NULL && options->has_loadmetadatatype ? &options->loadmetadatatype : NULL);
     freshness.interval_ms =
         ufs_sync_interval(call->master->sync, call->path, SYNC_SELF, freshness.interval_ms);
-    if (freshness.interval_ms < 0 && answer_status(call, false)) {
-        return; /* what most calls do: one lock, no allocation but the answer */
+    if (freshness.interval_ms < 0 && reply_status(call, false)) {
+        return; /* fast path: one lock, no allocation but the reply */
     }
     fs_freshen(call, call->path, freshness, status_fresh);
 }
@@ -288,7 +288,7 @@ void fs_get_file_info(struct fs_call *call)
     }
 }
 
-/* The path of what the request names, by its id or by where it lies in its UFS. Under the lock. */
+/* Get the path of the file that the request names by id or by UFS path. Under the lock. */
 static enum alx_code find_named(struct fs_call *call, char path[PATH_BUFFER_BYTES])
 {
     const Alluxd__Posix__GetFileInfoForPRequest *request = call->request;
@@ -349,15 +349,15 @@ void fs_get_file_info_for(struct fs_call *call)
 
 /* --- ListStatusPartial, ListDirectory --- */
 
-/* What both ask for: call->state. */
+/* The call->state of both calls. */
 struct partial {
-    uint64_t directory_id; /* 0: whatever lies at the path */
+    uint64_t directory_id; /* 0: any directory at the path */
     const Alluxio__Grpc__File__ListStatusPartialPOptions *options; /* may be NULL */
 };
 
-/* The part of @start_after below the listed path; false (and the call has failed) when it is not
- * below. */
-static bool take_start_after(struct fs_call *call, const char *start_after, const char **out)
+/* Make @start_after relative to the listed path. Fails the call and returns false if it is
+ * outside. */
+static bool parse_start_after(struct fs_call *call, const char *start_after, const char **out)
 {
     const char *rest = start_after, *listed = fs_asked(call, call->path);
     char normal[PATH_BUFFER_BYTES];
@@ -386,8 +386,8 @@ static bool take_start_after(struct fs_call *call, const char *start_after, cons
     return *out != NULL;
 }
 
-/* Where the inode with this id lies now, as a start. */
-static bool take_offset_id(struct fs_call *call, int64_t id, const char **out)
+/* Use the current path of inode @id as the start. */
+static bool parse_offset_id(struct fs_call *call, int64_t id, const char **out)
 {
     char path[PATH_BUFFER_BYTES];
 
@@ -403,10 +403,10 @@ static bool take_offset_id(struct fs_call *call, int64_t id, const char **out)
         fs_fail(call);
         return false;
     }
-    return take_start_after(call, path, out);
+    return parse_start_after(call, path, out);
 }
 
-static bool take_partial(struct fs_call *call, struct lister_options *options)
+static bool parse_partial(struct fs_call *call, struct lister_options *options)
 {
     const struct partial *asked = call->state;
     const Alluxio__Grpc__File__ListStatusPartialPOptions *partial = asked->options;
@@ -425,9 +425,9 @@ static bool take_partial(struct fs_call *call, struct lister_options *options)
     options->prefix = partial->prefix;
     switch (partial->offset_type_case) {
     case ALLUXIO__GRPC__FILE__LIST_STATUS_PARTIAL_POPTIONS__OFFSET_TYPE_OFFSET_ID:
-        return take_offset_id(call, partial->offsetid, &options->start_after);
+        return parse_offset_id(call, partial->offsetid, &options->start_after);
     case ALLUXIO__GRPC__FILE__LIST_STATUS_PARTIAL_POPTIONS__OFFSET_TYPE_START_AFTER:
-        return take_start_after(call, text_or_empty(partial->startafter), &options->start_after);
+        return parse_start_after(call, text_or_empty(partial->startafter), &options->start_after);
     case ALLUXIO__GRPC__FILE__LIST_STATUS_PARTIAL_POPTIONS__OFFSET_TYPE_OFFSET_COUNT:
         options->skip = partial->offsetcount < 0 ? 0 : (uint64_t)partial->offsetcount;
         return true;
@@ -451,7 +451,7 @@ static void partial_fill(struct fs_call *call, struct lister *lister, bool recur
     enum alx_code code =
         lister_fill(lister, 0x0A, batch, LIMIT_MESSAGE_BYTES / 2, &out, &items, &end, &call->err);
 
-    if (code == ALX_OK && !end) { /* is there one more, or were these just all? */
+    if (code == ALX_OK && !end) { /* check whether another entry follows */
         code = lister_fill(lister, 0x0A, 1, 1, &beyond, &items, &end, &call->err);
         end = items == 0;
     }
@@ -479,7 +479,7 @@ static void partial_list(struct fs_call *call)
     struct lister_options options;
     struct lister *lister;
 
-    if (!take_partial(call, &options)) {
+    if (!parse_partial(call, &options)) {
         return;
     }
     switch (fs_new_lister(call, &options, &lister)) {
@@ -487,7 +487,7 @@ static void partial_list(struct fs_call *call)
         partial_fill(call, lister, options.recursive);
         return;
     case ALX_ABORTED:
-        fs_restart(call); /* with the path of now */
+        fs_restart(call); /* with the current path */
         return;
     default:
         fs_fail(call);
@@ -527,7 +527,7 @@ void fs_list_status_partial(struct fs_call *call)
     partial_begin(call, request->path, (struct partial){.options = request->options});
 }
 
-/* A listing goes on within that time, or hears nothing of it. */
+/* For this long, a continued listing detects that its directory vanished from the UFS. */
 #define TORN_MS 3600000
 
 void fs_list_directory(struct fs_call *call)
@@ -553,12 +553,12 @@ void fs_list_directory(struct fs_call *call)
                                        .options = request->options});
         return;
     }
-    /* Programs take ENOENT for the end of the directory. */
+    /* Avoid ENOENT if entries may remain: programs treat it as the end of the directory. */
     (void)(mounted && torn
                ? alx_fail(&call->err, ALX_FAILED_PRECONDITION,
                           "the directory was removed, or renamed in its under file system")
            : mounted ? alx_fail(&call->err, ALX_NOT_FOUND, "the directory was removed")
                      : alx_fail(&call->err, ALX_FAILED_PRECONDITION,
-                                "the store of the directory was unmounted"));
+                                "the UFS of the directory was unmounted"));
     fs_fail(call);
 }

@@ -1,8 +1,8 @@
-/* Remove. Happy path: remove_fresh() looks at the inode, remove_from_ufs() deletes what the UFS has
- * (in a turn of its own at the path), propose() deletes the inode.
+/* Remove. remove_fresh() checks the inode, remove_from_ufs() deletes it in the UFS under the path
+ * lock, and propose_delete() deletes the inode.
  *
- * The UFS goes first: a crash between leaves an inode without a file, which a comparison mends; the
- * other way round a deleted file would come back. */
+ * The UFS goes first. A crash in between leaves an inode without a file, which a sync repairs. In
+ * the other order a deleted file would reappear. */
 #include "master/fs/fs_service.h"
 
 #include <errno.h>
@@ -24,7 +24,7 @@
 #define PAGE 256u
 #define NOT_EMPTY_ATTEMPTS 100u
 #define NOT_EMPTY_WAIT_US 20000u
-#define MOVED_MS 60000 /* a client that has had a tree copied removes it by then */
+#define MOVED_MS 60000 /* a moving client removes the source this soon after the copy */
 
 struct removal {
     const Alluxio__Grpc__File__DeletePOptions *options; /* never NULL */
@@ -32,10 +32,10 @@ struct removal {
     const char *name;
     bool directory, in_ufs;
     bool incomplete;            /* a file that is being written */
-    bool persisting;            /* it may be coming there just now */
-    struct ufs_attributes kept; /* of a directory */
+    bool persisting;            /* a persist attempt may be running */
+    struct ufs_attributes kept; /* to restore a directory */
     uint8_t persistence;
-    int64_t copied_ms; /* when a job has begun to copy it, see find_copy(); 0: none has */
+    int64_t copied_ms; /* start of a job that copied it, see find_copy(); 0: none */
 };
 
 static const Alluxio__Grpc__File__DeletePOptions *options_of(const struct fs_call *call)
@@ -76,14 +76,14 @@ static Alluxd__Journal__Command delete_command(struct fs_call *call,
     change->parent_id = removal->parent_id;
     change->name = (char *)removal->name;
     change->recursive = removal->options->recursive;
-    /* A persist that ends now would leave in the UFS what is deleted here. */
+    /* Abort if a persist finishes first, which would leave the file in the UFS. */
     change->has_if_persistence = !removal->options->alluxioonly;
     change->if_persistence = (Alluxd__Journal__Persistence)removal->persistence;
     command.delete_ = change;
     return command;
 }
 
-static void propose(struct fs_call *call)
+static void propose_delete(struct fs_call *call)
 {
     Alluxd__Journal__Delete change = ALLUXD__JOURNAL__DELETE__INIT;
     Alluxd__Journal__Command command = delete_command(call, &change);
@@ -91,26 +91,26 @@ static void propose(struct fs_call *call)
     fs_propose(call, &command, removed);
 }
 
-/* Somebody may have made a name in the directory meanwhile, which the UFS does not know: then it gets the
- * directory back, or a comparison would take it for removed, with that name. */
-static void undo(struct fs_call *call)
+/* Recreate the UFS directory after the journal refused. A client may have added a name meanwhile,
+ * which a sync would otherwise remove with the directory. */
+static void restore_directory(struct fs_call *call)
 {
     const struct removal *removal = call->state;
     struct alx_error err;
 
     if (ufs_mkdir(call->ufs, call->ufs_path, &removal->kept, &err) != ALX_OK) {
-        LOG_WARN("event=removal_not_undone path=%s error=%s action=left_for_a_sync",
+        LOG_WARN("event=removal_not_undone path=%s error=%s action=leave_to_sync",
                  log_text(call->path), log_text(err.message));
     }
 }
 
-/* After the UFS's. */
+/* Journal the deletion of a directory that is already deleted in the UFS. */
 static void propose_or_undo(struct fs_call *call)
 {
     Alluxd__Journal__Delete change = ALLUXD__JOURNAL__DELETE__INIT;
     Alluxd__Journal__Command command = delete_command(call, &change);
 
-    if (fs_change(call, &command, undo)) {
+    if (fs_change(call, &command, restore_directory)) {
         fs_when_told(call, removed);
     }
 }
@@ -155,7 +155,7 @@ static bool names_add(void *context, const char *name, const struct ufs_status *
     return true;
 }
 
-/* NOT_FOUND is an empty list: what is to be deleted is gone. */
+/* NOT_FOUND yields an empty list. */
 static enum alx_code list_names(struct fs_call *call, const char *path, struct names *out)
 {
     enum alx_code code = ufs_list(call->ufs, path, names_add, out, &call->err);
@@ -175,8 +175,8 @@ static bool is_directory(const char *name)
     return name[strlen(name) - 1] == '/';
 }
 
-/* @path below the mount's root, @name with its '/' cut off. */
-static bool join(const char *path, const char *name, char *out)
+/* Join @path, relative to the mount, and @name without its trailing '/'. */
+static bool join_name(const char *path, const char *name, char *out)
 {
     char plain[LIMIT_NAME_BYTES + 2];
     size_t bytes = strcspn(name, "/");
@@ -197,8 +197,8 @@ static enum alx_code fail_unknown(struct fs_call *call, const char *path, const 
                     path, name);
 }
 
-/* One that is still to be dealt with. They lie on the heap: a tree may be deeper than the stack of a
- * thread allows. */
+/* A directory still to process. The stack is on the heap, since a tree can be too deep to
+ * recurse. */
 struct directory {
     struct list_node link;
     uint64_t id; /* in the namespace; 0 where it does not matter */
@@ -255,16 +255,17 @@ static enum alx_code check_names(struct fs_call *call, const struct directory *d
         if (!same_kind) {
             code = fail_unknown(call, path, name);
         } else if (is_directory(name)) {
-            code = join(path, name, child_path) ? push_directory(call, todo, child_path, child_id)
-                                                : fail_unknown(call, path, name);
+            code = join_name(path, name, child_path)
+                       ? push_directory(call, todo, child_path, child_id)
+                       : fail_unknown(call, path, name);
         }
     }
     names_free(&names);
     return code;
 }
 
-/* Everything below the directory is known to the namespace; otherwise deleting it would delete what
- * nobody has seen. */
+/* Check that the namespace knows every UFS entry below the directory, so that nothing unseen is
+ * deleted. */
 static enum alx_code check_known(struct fs_call *call, uint64_t directory_id, const char *path)
 {
     struct list_node todo, now;
@@ -282,8 +283,7 @@ static enum alx_code check_known(struct fs_call *call, uint64_t directory_id, co
     return code;
 }
 
-/* What a worker is just persisting here, or has persisted for a file that was removed meanwhile, is
- * taken back in a moment. */
+/* Retry check_known() briefly. Files of a running or obsolete persist attempt vanish soon. */
 static enum alx_code check_known_soon(struct fs_call *call, uint64_t directory_id, const char *path)
 {
     for (unsigned attempt = 0;; attempt++) {
@@ -298,8 +298,8 @@ static enum alx_code check_known_soon(struct fs_call *call, uint64_t directory_i
     }
 }
 
-/* @top: what was asked for; all else lies in it. Where others have put a directory in the place of a file, or a
- * file in that of a directory, ours has gone, and theirs stays: a comparison shows it. */
+/* @top: the requested path, not a descendant. If the entry's type was changed externally, it counts
+ * as deleted, and a sync later loads the new entry. */
 static enum alx_code delete_one(struct fs_call *call, const char *path, enum ufs_type type,
                                 bool top)
 {
@@ -314,7 +314,7 @@ static enum alx_code delete_one(struct fs_call *call, const char *path, enum ufs
     return code;
 }
 
-/* The files go, the directories have to wait. */
+/* Delete the files of a directory and queue its subdirectories. */
 static enum alx_code delete_files(struct fs_call *call, const char *path, struct list_node *todo)
 {
     struct names names = {0};
@@ -328,7 +328,7 @@ static enum alx_code delete_files(struct fs_call *call, const char *path, struct
         if (!is_directory(name)) {
             names.names[i] = names.names[files]; /* the files come first */
             names.names[files++] = name;
-        } else if (join(path, name, child_path)) {
+        } else if (join_name(path, name, child_path)) {
             code = push_directory(call, todo, child_path, 0);
         } else {
             code = fail_unknown(call, path, name);
@@ -342,8 +342,8 @@ static enum alx_code delete_files(struct fs_call *call, const char *path, struct
     return code;
 }
 
-/* A worker that is just persisting a file here makes the directory not empty, for a moment and
- * under a name that no listing shows. True: list it again. */
+/* Wait and return true if the directory should be listed again. A running persist attempt makes it
+ * briefly non-empty, with a name that listings hide. */
 static bool wait_for_empty(struct fs_call *call, enum alx_code code, struct directory *directory)
 {
     if (code != ALX_FAILED_PRECONDITION || call->err.posix != ENOTEMPTY ||
@@ -400,13 +400,13 @@ static void remove_from_ufs(struct fs_call *call)
     } else if (removal->directory) {
         propose_or_undo(call);
     } else {
-        propose(call);
+        propose_delete(call);
     }
 }
 
 /* --- Checks --- */
 
-/* Would what was written since the tree was copied go with it? */
+/* Fail if @inode changed after the copy of the tree began, since the change would be lost. */
 static enum alx_code check_unchanged(struct fs_call *call, const struct inode_view *inode)
 {
     const struct removal *removal = call->state;
@@ -419,7 +419,7 @@ static enum alx_code check_unchanged(struct fs_call *call, const struct inode_vi
                           call->path, inode->name);
 }
 
-/* Under no lock between pages. */
+/* Drops the lock between pages. */
 static enum alx_code check_directory(struct fs_call *call, uint64_t id, struct id_stack *todo)
 {
     struct namespace *ns = call->master->ns;
@@ -462,7 +462,8 @@ static enum alx_code check_subtree(struct fs_call *call, uint64_t id)
     return id_stack_close(&todo, code, &call->err);
 }
 
-/* A mount writes the new content of a file beside it, and nobody but the mount knows for which one it is. */
+/* Return true if a FUSE client is writing a new version of some file in the directory. Only that
+ * client knows of which file. */
 static bool is_written_beside(const struct namespace *ns, uint64_t directory_id)
 {
     char after[LIMIT_NAME_BYTES + 1] = "./"; /* before the first digit */
@@ -488,7 +489,8 @@ static bool is_written_beside(const struct namespace *ns, uint64_t directory_id)
     return false;
 }
 
-/* Is it as the caller knows it? Under the lock. */
+/* Check that the file still has the caller's @version and is not being rewritten. Under the
+ * lock. */
 static enum alx_code check_version(struct fs_call *call, const struct inode_view *inode,
                                    uint64_t version)
 {
@@ -499,12 +501,12 @@ static enum alx_code check_version(struct fs_call *call, const struct inode_view
     return inode->completed && !is_written_beside(call->master->ns, inode->parent_id)
                ? ALX_OK
                : alx_fail(&call->err, ALX_FAILED_PRECONDITION,
-                          "%.300s may be open: a program writes a file in its directory anew",
+                          "%.300s may be open: a program is rewriting a file in its directory",
                           call->path);
 }
 
 /* Under the lock. */
-static enum alx_code look(struct fs_call *call, struct removal *removal)
+static enum alx_code check_removal(struct fs_call *call, struct removal *removal)
 {
     struct namespace_lookup found;
     enum alx_code code = fs_lookup_meant(call, call->path, &found);
@@ -529,7 +531,7 @@ static enum alx_code look(struct fs_call *call, struct removal *removal)
                               "Cannot delete the root directory");
     }
     if (inode->mount_point || namespace_has_mount_below(call->master->ns, call->path)) {
-        /* Hadoop's programs are told of INVALID_ARGUMENT as if the directory did not exist. */
+        /* Hadoop clients would report INVALID_ARGUMENT as a missing directory. */
         return alx_fail_posix(&call->err, ALX_PERMISSION_DENIED, EBUSY,
                               "Cannot delete %.300s: a mount point lies there, unmount it first",
                               call->path);
@@ -600,8 +602,8 @@ static bool is_in_ufs(const struct removal *removal)
     return removal->in_ufs && !removal->options->alluxioonly;
 }
 
-/* A file does wherever it lies: a new content of it may be taking its place in the UFS just now. */
-static bool takes_turn(const struct removal *removal)
+/* Files always need the path lock: a new version may be replacing them in the UFS right now. */
+static bool needs_path_lock(const struct removal *removal)
 {
     return (removal->in_ufs || removal->persisting || !removal->directory) &&
            !removal->options->alluxioonly;
@@ -612,7 +614,7 @@ static void remove_checked(struct fs_call *call)
     if (is_in_ufs(call->state)) {
         fs_run_on_mount(call, call->path, true, remove_from_ufs);
     } else {
-        propose(call);
+        propose_delete(call);
     }
 }
 
@@ -639,13 +641,13 @@ static bool begin_change(struct fs_call *call, const struct removal *removal)
 }
 
 /* False: the call has failed. *out_repeated: it was done before. */
-static bool look_first(struct fs_call *call, bool *out_repeated)
+static bool check_first(struct fs_call *call, bool *out_repeated)
 {
     struct removal *removal = call->state;
 
     namespace_rdlock(call->master->ns);
     *out_repeated = fs_done_before(call, removal->options->commonoptions);
-    enum alx_code code = *out_repeated ? ALX_OK : look(call, removal);
+    enum alx_code code = *out_repeated ? ALX_OK : check_removal(call, removal);
     namespace_rdunlock(call->master->ns);
     if (code != ALX_OK) {
         fs_fail(call);
@@ -658,12 +660,12 @@ static void remove_fresh(struct fs_call *call)
     const struct removal *removal = call->state;
     bool repeated;
 
-    if (!look_first(call, &repeated)) {
+    if (!check_first(call, &repeated)) {
         return;
     }
     if (repeated) {
         fs_when_told(call, fs_reply_empty);
-    } else if (takes_turn(removal) && !call->changing) {
+    } else if (needs_path_lock(removal) && !call->changing) {
         fs_lock_paths(call, call->path, NULL, remove_fresh);
     } else if (removal->directory && !begin_change(call, removal)) {
         return; /* a client may be making files in it */
@@ -685,13 +687,13 @@ static struct fs_freshness freshness_of(const struct fs_call *call, enum sync_de
     return freshness;
 }
 
-/* A tree goes with what nobody has listed yet. But a refusal does not wait for that. */
+/* Load the subtree, since unlisted entries are deleted too. Check permissions first. */
 static void load_tree(struct fs_call *call)
 {
     const struct removal *removal = call->state;
     bool repeated;
 
-    if (!look_first(call, &repeated)) {
+    if (!check_first(call, &repeated)) {
         return;
     }
     if (repeated || !removal->directory) {
@@ -719,7 +721,7 @@ static void unmount_then_remove(struct fs_call *call)
     if (!unmount_below(call)) {
         return;
     }
-    if (was_mount) { /* the point went with its mount */
+    if (was_mount) { /* the unmount removed the mount point */
         fs_reply_empty(call);
         return;
     }
@@ -731,15 +733,15 @@ static void freshen_then_remove(struct fs_call *call)
     const Alluxio__Grpc__File__DeletePOptions *options = options_of(call);
     bool tree = options->recursive && !options->unchecked;
 
-    /* A directory is empty only when the UFS says so, too. */
+    /* A directory must be empty in the UFS too. */
     fs_freshen(
         call, call->path,
         freshness_of(call, options->recursive || options->unchecked ? SYNC_SELF : SYNC_CHILDREN),
         tree ? load_tree : remove_fresh);
 }
 
-/* Alluxio's `fs distributedMv` has a job copy the tree, and then removes it by this call, with whatever was written
- * there meanwhile. So that is refused. */
+/* Alluxio's `fs distributedMv` copies a tree with a job and then removes it with this call. Find
+ * that job, so that the removal fails if the tree has changed since. */
 static void find_copy(struct fs_call *call)
 {
     const struct jobs_filter filter = {.path = call->path, .kind = ALLUXD__JOBS__PLAN__KIND_COPY};

@@ -1,13 +1,12 @@
-/* Rename, and rename(2) with replacement. Happy path: both paths are brought up to what the UFS
- * has, target_fresh() checks them and waits for its turn, rename_in_ufs() renames what the UFS has,
- * and the journal moves the inode. When the journal refuses, propose_or_undo() renames back in the
- * UFS where it can.
+/* Rename, and rename(2) with replacement. Both paths are synced, target_fresh() checks them and
+ * takes the path locks, rename_in_ufs() renames in the UFS, and the journal moves the inode. If the
+ * journal refuses, the UFS rename is undone where possible.
  *
- * A file that is written through, and begins with all that the replaced one has, goes another way: the store's file gets
- * the rest at its end, and keeps its path (fs_grow.c).
+ * A write-through file that only extends the file it replaces is appended to that file in the UFS
+ * instead (fs_grow.c).
  *
- * The UFS goes first, as for deletion. Before that the journal notes what is to be moved: whoever leads after a
- * crash between them, or when the answer of one of them got lost, does the rest (fs_moves.h). */
+ * The UFS goes first, as for deletion. The move is journaled beforehand, so that the leader can
+ * finish it after a crash or a lost reply (fs_moves.h). */
 #include "master/fs/fs_service.h"
 
 #include <errno.h>
@@ -27,7 +26,7 @@
 
 /* --- Checks, under the lock --- */
 
-static enum alx_code invalid(struct fs_call *call, const char *why)
+static enum alx_code fail_invalid(struct fs_call *call, const char *why)
 {
     const struct renaming *renaming = call->state;
 
@@ -37,12 +36,12 @@ static enum alx_code invalid(struct fs_call *call, const char *why)
 
 static enum alx_code mount_point(struct fs_call *call, const char *why)
 {
-    (void)invalid(call, why);
+    (void)fail_invalid(call, why);
     call->err.posix = EBUSY;
     return call->err.code;
 }
 
-static enum alx_code cross_device(struct fs_call *call)
+static enum alx_code fail_cross_device(struct fs_call *call)
 {
     const struct renaming *renaming = call->state;
 
@@ -52,8 +51,9 @@ static enum alx_code cross_device(struct fs_call *call)
                           call->path, renaming->to);
 }
 
-/* Whose data lie with workers under the file's own id cannot append them to another one. Who has emptied a file that
- * was there before does not know it again by its time of creation, which it may have in common with others: it is
+/* Check that an incomplete file may be replaced while its writer continues. A writer that has
+ * blocks under the file's id cannot append them to another file. A writer that truncated an
+ * existing file cannot recognize it by its creation time, which may be shared, so such a file is
  * marked. */
 static enum alx_code check_unfinished(struct fs_call *call, const struct inode_view *existing)
 {
@@ -74,15 +74,15 @@ static enum alx_code check_unfinished(struct fs_call *call, const struct inode_v
                                 renaming->to);
 }
 
-static enum alx_code look_target(struct fs_call *call, const struct inode_view *source,
-                                 struct namespace_lookup *target)
+static enum alx_code check_target(struct fs_call *call, const struct inode_view *source,
+                                  struct namespace_lookup *target)
 {
     struct renaming *renaming = call->state;
     struct namespace *ns = call->master->ns;
     struct inode_view parent;
     enum alx_code code = fs_walk(call, renaming->to, FS_MEANT, target);
 
-    renaming->target_found = renaming->target_in_ufs = false; /* this may be the second look */
+    renaming->target_found = renaming->target_in_ufs = false; /* this may be a second lookup */
     renaming->target_stays = false;
     renaming->replaced_id = 0;
     if (code == ALX_OK) {
@@ -163,12 +163,12 @@ static enum alx_code look_target(struct fs_call *call, const struct inode_view *
     renaming->replaced_id = target->inode.directory ? target->inode.id : 0;
     renaming->to_parent_id = target->inode.parent_id;
     if (!namespace_get(ns, target->inode.parent_id, &parent)) {
-        return invalid(call, "the root cannot be replaced");
+        return fail_invalid(call, "the root cannot be replaced");
     }
     return fs_check_parent_writable(call, &target->inode, renaming->to);
 }
 
-static enum alx_code look(struct fs_call *call)
+static enum alx_code check_paths(struct fs_call *call)
 {
     struct renaming *renaming = call->state;
     struct namespace_lookup source, target;
@@ -182,10 +182,10 @@ static enum alx_code look(struct fs_call *call)
         return ALX_OK;
     }
     if (source.inode.parent_id == 0 || strcmp(renaming->to, "/") == 0) {
-        return invalid(call, "the root cannot be renamed or replaced");
+        return fail_invalid(call, "the root cannot be renamed or replaced");
     }
     if (path_has_prefix(renaming->to, call->path)) {
-        return invalid(call, "the new path lies below the old one");
+        return fail_invalid(call, "the new path lies below the old one");
     }
     if (source.inode.mount_point || namespace_has_mount_below(call->master->ns, call->path)) {
         return mount_point(call, "a mount point lies there");
@@ -200,10 +200,10 @@ static enum alx_code look(struct fs_call *call)
     renaming->persisting = stage != PERSIST_NOT_BEGUN;
     code = fs_check_parent_writable(call, &source.inode, call->path);
     if (code == ALX_OK) {
-        code = look_target(call, &source.inode, &target);
+        code = check_target(call, &source.inode, &target);
     }
     if (code == ALX_OK && source.mount.id != target.mount.id) {
-        code = cross_device(call);
+        code = fail_cross_device(call);
     }
     if (code == ALX_OK) {
         code = fs_check_writable_mount(call, &source.mount, call->path);
@@ -269,12 +269,12 @@ void rename_done(struct fs_call *call)
         (renaming->how.commit != NULL && renaming->how.commit->async_persist)) {
         persist_kick(call->master->persist);
     }
-    /* Who rewrites a file has what he wanted: the old name was only one for the time between. */
+    /* A rewrite has succeeded regardless: its old name was only temporary. */
     if (renaming->kept_because != NULL && renaming->how.existing_id == 0) {
-        (void)alx_fail(&call->err, ALX_PERMISSION_DENIED,
-                       "%.100s was copied to %.100s, and is at both now: its store does not delete "
-                       "it: %s",
-                       call->path, renaming->to, renaming->kept_because);
+        (void)alx_fail(
+            &call->err, ALX_PERMISSION_DENIED,
+            "%.100s was copied to %.100s, and is at both now: its UFS does not delete it: %s",
+            call->path, renaming->to, renaming->kept_because);
         fs_fail(call);
         return;
     }
@@ -299,7 +299,7 @@ Alluxd__Journal__Command rename_command(struct fs_call *call, Alluxd__Journal__R
     change->has_to_be_persisted = 1;
     change->to_be_persisted = renaming->how.persist;
     change->fingerprint = (char *)renaming->fingerprint;
-    /* A persist that ends now would write to the old path, or under what is replaced. */
+    /* Abort if a persist finishes first: it has written to the old path or the replaced file. */
     change->has_if_persistence = 1;
     change->if_persistence = (Alluxd__Journal__Persistence)renaming->source_persistence;
     change->has_if_existing_id = renaming->how.existing_id != 0;
@@ -314,7 +314,7 @@ Alluxd__Journal__Command rename_command(struct fs_call *call, Alluxd__Journal__R
     return command;
 }
 
-static void propose(struct fs_call *call)
+static void propose_rename(struct fs_call *call)
 {
     const struct renaming *renaming = call->state;
     Alluxd__Journal__Rename change = ALLUXD__JOURNAL__RENAME__INIT;
@@ -328,7 +328,8 @@ static void propose(struct fs_call *call)
     fs_propose(call, &command, rename_done);
 }
 
-/* The UFS has copied, and the journal has decided: the originals go when it @moved, else the copies. */
+/* Finish a rename by copy: delete the originals if the journal @moved the inode, else the
+ * copies. */
 static void end_copy(struct fs_call *call, bool moved)
 {
     struct renaming *renaming = call->state;
@@ -344,7 +345,7 @@ static void end_copy(struct fs_call *call, bool moved)
         fs_moves_end(call->master->moves, renaming->id);
         return;
     }
-    /* Waiting for the right to delete would keep both paths from everybody, perhaps for ever. */
+    /* Retrying until the delete is permitted could lock both paths forever. */
     if (code == ALX_PERMISSION_DENIED && moved) {
         renaming->kept_because = arena_strdup(call->arena, err.message);
         fs_moves_give_up(call->master->moves, renaming->id,
@@ -356,7 +357,7 @@ static void end_copy(struct fs_call *call, bool moved)
     fs_moves_later(call->master->moves, renaming->id);
 }
 
-/* Another master may lead by now, and have done the rest, and more: whoever leads looks at what there is. */
+/* Return true, and leave the move to recovery, if another master may lead and have finished it. */
 static bool is_left_to_leader(struct fs_call *call)
 {
     const struct renaming *renaming = call->state;
@@ -368,8 +369,8 @@ static bool is_left_to_leader(struct fs_call *call)
     return true;
 }
 
-/* The rename has failed, so the UFS gets back what it had: else a comparison would take what is not there
- * for deleted. Only the old content of a file that was replaced is gone: then the rename is tried again. */
+/* Undo a failed rename in the UFS, or a sync would see the source as deleted. A replaced file
+ * cannot be restored, so that rename is retried instead. */
 static void undo_in_ufs(struct fs_call *call)
 {
     const struct renaming *renaming = call->state;
@@ -403,7 +404,8 @@ static void undo_in_ufs(struct fs_call *call)
     }
 }
 
-/* The change is made. In the same turn: afterwards the new content may be persisted there. */
+/* Clean up the UFS after the change, still under the path lock: afterwards the new version may be
+ * persisted there. */
 static void delete_rest(struct fs_call *call)
 {
     const struct renaming *renaming = call->state;
@@ -418,12 +420,12 @@ static void delete_rest(struct fs_call *call)
     if (renaming->target_goes && fs_is_current(call) &&
         ufs_delete(call->ufs, renaming->to_ufs_path, UFS_FILE, &err) != ALX_OK &&
         err.code != ALX_NOT_FOUND) {
-        LOG_WARN("event=replaced_file_left path=%s error=%s action=until_the_new_one_is_persisted",
+        LOG_WARN("event=replaced_file_not_deleted path=%s error=%s action=overwrite_on_persist",
                  log_text(renaming->to), log_text(err.message));
     }
 }
 
-static enum alx_code note_move(struct fs_call *call)
+static enum alx_code record_move(struct fs_call *call)
 {
     struct renaming *renaming = call->state;
     const Alluxio__Grpc__File__FsOpPId *operation = operation_of(renaming);
@@ -442,14 +444,14 @@ static enum alx_code note_move(struct fs_call *call)
     enum alx_code code = fs_moves_begin(call->master->moves, &move, &call->err);
 
     renaming->noted = code == ALX_OK;
-    if (code == ALX_OK && !fs_is_current(call)) { /* it may have stood still since */
+    if (code == ALX_OK && !fs_is_current(call)) { /* this master may have stalled */
         code = call->err.code;
     }
     return code;
 }
 
-/* The journal has not made the change, as call->err says. UNAVAILABLE: it may have. Then fs_moves_finish() settles
- * it, here or on the next leader. */
+/* Handle the journal's error in call->err. After UNAVAILABLE the outcome is unknown, and
+ * fs_moves_finish() resolves it, here or on the next leader. */
 static void end_refused(struct fs_call *call)
 {
     const struct renaming *renaming = call->state;
@@ -461,12 +463,12 @@ static void end_refused(struct fs_call *call)
     }
     if (call->err.code == ALX_ABORTED) {
         (void)alx_fail(&call->err, ALX_UNAVAILABLE,
-                       "%.300s changed while it was rename_done, try again", call->path);
+                       "%.300s changed while it was renamed, try again", call->path);
     }
     fs_fail(call);
 }
 
-/* After the UFS's rename. The call is gone afterwards. False: it failed. */
+/* Journal the rename after the UFS's part. Consumes the call. Returns false on failure. */
 static bool propose_or_undo(struct fs_call *call)
 {
     struct renaming *renaming = call->state;
@@ -474,15 +476,15 @@ static bool propose_or_undo(struct fs_call *call)
     Alluxd__Journal__Command command = rename_command(call, &change);
     enum alx_code code;
 
-    /* Copying may last longer than the time in which this master led. If it leads again, it may have taken
-     * back what was copied until then: the rest goes as well. */
+    /* The copy may have outlasted this master's term. If it leads again, recovery may have deleted
+     * the part copied until then, so have the rest deleted too. */
     if (renaming->ufs_copied && !fs_is_current(call)) {
-        (void)!note_move(call); /* another leader's journal does not take it */
+        (void)!record_move(call); /* fails if another master leads */
         fs_moves_later(call->master->moves, renaming->id);
         fs_fail(call);
         return false;
     }
-    if (renaming->directory) { /* the UFS has what lies in it there by now */
+    if (renaming->directory) { /* its contents now exist there in the UFS */
         ufs_sync_forget_absent(call->master->sync, renaming->to, true);
     }
     code = journal_change(call->master->journal, &command, &call->result, &call->err);
@@ -495,13 +497,13 @@ static bool propose_or_undo(struct fs_call *call)
     return false;
 }
 
-static void refused(struct pool_job *job)
+static void run_refused(struct pool_job *job)
 {
     end_refused(container_of(job, struct fs_call, job));
 }
 
-/* On the journal's thread, which answers without waking the one that has renamed. */
-static void proposed(struct proposal *proposal)
+/* Runs on the journal's thread and replies from there, saving a thread switch. */
+static void on_proposed(struct proposal *proposal)
 {
     struct fs_call *call = container_of(proposal, struct fs_call, proposal);
     const struct renaming *renaming = call->state;
@@ -513,32 +515,32 @@ static void proposed(struct proposal *proposal)
         return;
     }
     call->err = proposal->error;
-    call->job.run = refused; /* the UFS may make it wait */
+    call->job.run = run_refused; /* may block on the UFS */
     if (pool_submit(call->mount->pool, &call->job, &busy) != ALX_OK) {
         fs_moves_later(call->master->moves, renaming->id);
         fs_fail(call);
     }
 }
 
-/* The UFS has renamed it, and has nothing else to do. */
+/* Journal a native UFS rename, which needs no cleanup. */
 static void propose_renamed(struct fs_call *call)
 {
     const struct renaming *renaming = call->state;
     Alluxd__Journal__Rename change = ALLUXD__JOURNAL__RENAME__INIT;
     Alluxd__Journal__Command command = rename_command(call, &change);
 
-    if (renaming->directory) { /* the UFS has what lies in it there by now */
+    if (renaming->directory) { /* its contents now exist there in the UFS */
         ufs_sync_forget_absent(call->master->sync, renaming->to, true);
     }
-    call->proposal = (struct proposal){.done = proposed};
+    call->proposal = (struct proposal){.done = on_proposed};
     if (journal_propose_command(call->master->journal, &call->proposal, &command, call->arena,
                                 &call->err) != ALX_OK) {
         end_refused(call);
     }
 }
 
-/* What was written through under another name gets the attributes of the file that it replaces.
- * Best effort, as ever: the namespace has them. */
+/* Give a write-through file the attributes of the file that it replaces. Best effort: the namespace
+ * has them. */
 static void keep_in_ufs(struct fs_call *call)
 {
     const struct renaming *renaming = call->state;
@@ -550,8 +552,8 @@ static void keep_in_ufs(struct fs_call *call)
     }
 }
 
-/* The empty directory at the new path goes, if there is one to take its place. */
-static enum alx_code make_way(struct fs_call *call)
+/* Delete the empty directory at the new path, if the source exists in the UFS. */
+static enum alx_code remove_target_directory(struct fs_call *call)
 {
     const struct renaming *renaming = call->state;
     struct ufs_status status;
@@ -563,16 +565,16 @@ static enum alx_code make_way(struct fs_call *call)
     return code == ALX_NOT_FOUND ? ALX_OK : code;
 }
 
-/* May a call have done its work though it failed, or do so later? */
+/* Return true if a call that failed with @code may still have taken effect, or may do so later. */
 static bool is_unsure(enum alx_code code)
 {
     return code == ALX_UNAVAILABLE || code == ALX_DEADLINE_EXCEEDED || code == ALX_CANCELLED ||
            code == ALX_UNKNOWN;
 }
 
-/* The link or directory that replaces the target is not in the UFS: the target must not stay there. To remove a
- * large file may take a second, so it only gets a hidden name now. Where a rename copies, it is deleted
- * once the change is made. */
+/* Remove the target from the UFS when the link or directory that replaces it is not there. Deleting
+ * a large file can take a second, so it is only hidden now. Without native rename it is deleted
+ * after the change. */
 static enum alx_code remove_target(struct fs_call *call)
 {
     struct renaming *renaming = call->state;
@@ -596,7 +598,7 @@ static enum alx_code remove_target(struct fs_call *call)
     if (renaming->hidden == NULL) {
         return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
-    code = note_move(call);
+    code = record_move(call);
     if (code == ALX_OK) {
         code = ufs_rename(call->ufs, renaming->to_ufs_path, hidden, &call->err);
         renaming->ufs_unsure = is_unsure(code);
@@ -608,7 +610,7 @@ static enum alx_code remove_target(struct fs_call *call)
     return code;
 }
 
-/* The caller has his answer before what was hidden is removed. */
+/* Reply before deleting the hidden file. */
 static void propose_and_clean_up(struct fs_call *call)
 {
     const struct renaming *renaming = call->state;
@@ -622,20 +624,21 @@ static void propose_and_clean_up(struct fs_call *call)
     }
     if (propose_or_undo(call) && hidden[0] != '\0' &&
         ufs_delete_in_tree(ufs, hidden, UFS_FILE, &err) != ALX_OK) {
-        LOG_WARN("event=replaced_file_left hidden=%s error=%s", log_text(hidden),
+        LOG_WARN("event=replaced_file_not_deleted hidden=%s error=%s", log_text(hidden),
                  log_text(err.message));
     }
     ufs_mount_unref(mount);
 }
 
-/* A directory is not copied where neither it nor its copy could be deleted. The store is asked to delete what is not
- * there: it looks at the rights first. For a file that would be one request more of three. */
+/* Do not copy a directory if neither it nor its copy could be deleted. The test deletes a
+ * nonexistent key, for which the UFS checks permissions first. Files skip it: it would add a
+ * request to their three. */
 static enum alx_code check_may_delete(struct fs_call *call)
 {
     const struct renaming *renaming = call->state;
     const struct ufs_abilities *can = ufs_abilities(call->ufs);
     char name[UFS_TEMPORARY_BYTES], path[PATH_BUFFER_BYTES];
-    struct alx_error err; /* others are met again by the copy */
+    struct alx_error err; /* the copy reports other errors */
 
     ufs_temporary_name(0, name);
     if (!renaming->directory || can->renames || !can->refuses ||
@@ -644,7 +647,7 @@ static enum alx_code check_may_delete(struct fs_call *call)
         return ALX_OK;
     }
     call->err = err;
-    return alx_wrap(&call->err, "%.200s stays where it is: its store does not delete", call->path);
+    return alx_wrap(&call->err, "%.200s stays where it is: its UFS does not delete", call->path);
 }
 
 static enum alx_code rename_source(struct fs_call *call)
@@ -656,10 +659,10 @@ static enum alx_code rename_source(struct fs_call *call)
         code = persist_ancestors(call->master, call->ufs, renaming->to, &call->err);
     }
     if (code == ALX_OK) {
-        code = note_move(call);
+        code = record_move(call);
     }
     if (code == ALX_OK && renaming->target_in_ufs && renaming->directory) {
-        code = make_way(call);
+        code = remove_target_directory(call);
     }
     if (code != ALX_OK) {
         return code;
@@ -677,9 +680,9 @@ static enum alx_code rename_source(struct fs_call *call)
     return code;
 }
 
-/* It still waits to be persisted, and gets to the new path so. A directory that holds anything is somebody
- * else's by now. */
-static enum alx_code remove_left(struct fs_call *call)
+/* Delete the source's leftover in the UFS; the source is persisted at the new path later. A
+ * non-empty directory is kept, since it has external entries. */
+static enum alx_code remove_leftover(struct fs_call *call)
 {
     const struct renaming *renaming = call->state;
     enum alx_code code = ufs_delete(call->ufs, call->ufs_path,
@@ -688,8 +691,8 @@ static enum alx_code remove_left(struct fs_call *call)
     return code == ALX_NOT_FOUND || code == ALX_FAILED_PRECONDITION ? ALX_OK : code;
 }
 
-/* The UFS has nothing at the old path. It may have renamed it for this call's first try, so late that nobody
- * waited for it any more: then the file is at the new path. */
+/* Return true if the source is missing because an earlier, timed-out try of this call renamed
+ * it. */
 static bool is_renamed_late(struct fs_call *call)
 {
     const struct renaming *renaming = call->state;
@@ -726,7 +729,7 @@ static void rename_in_ufs(struct fs_call *call)
             code = ALX_OK;
             renaming->ufs_renamed = known = true;
         } else if (code == ALX_NOT_FOUND && !renaming->source_persisted) {
-            /* Written through, it gets there when it is complete; else when it is persisted. */
+            /* The file reaches the UFS later, when it is completed or persisted. */
             code = ALX_OK;
         }
         if (code == ALX_OK && renaming->how.existing_id != 0) {
@@ -738,7 +741,7 @@ static void rename_in_ufs(struct fs_call *call)
             renaming->fingerprint = arena_strdup(call->arena, fingerprint);
         }
     } else {
-        code = renaming->source_left ? remove_left(call) : ALX_OK;
+        code = renaming->source_left ? remove_leftover(call) : ALX_OK;
         if (code == ALX_OK && renaming->target_in_ufs) {
             code = remove_target(call);
         }
@@ -756,7 +759,7 @@ static void rename_in_ufs(struct fs_call *call)
     }
 }
 
-/* A client may be making files in the new path's directory, or in the one that is replaced. */
+/* Wait for delegations of the new parent and of a replaced directory. */
 static bool begin_change(struct fs_call *call, const struct renaming *renaming)
 {
     struct delegation_change change = {.directory_id = renaming->to_parent_id,
@@ -781,12 +784,12 @@ static void target_fresh(struct fs_call *call)
     namespace_rdlock(call->master->ns);
     repeated = fs_done_before(call, renaming->common);
     renaming->how.growth.begun = fs_begun_before(call, renaming->common);
-    enum alx_code code = repeated ? ALX_OK : look(call);
+    enum alx_code code = repeated ? ALX_OK : check_paths(call);
     namespace_rdunlock(call->master->ns);
     bool in_ufs = renaming->source_in_ufs || renaming->source_left || renaming->target_in_ufs;
-    /* A file does wherever it lies: a new content of it may be taking its place in the UFS just now. That cannot be
-     * taken back, so the journal would have to follow it over this change. */
-    bool takes_turn = in_ufs || renaming->persisting || !renaming->directory;
+    /* Files always need the path lock: a new version may be replacing them in the UFS right now.
+     * That cannot be undone, so its journal entry would have to override this change. */
+    bool needs_lock = in_ufs || renaming->persisting || !renaming->directory;
 
     if (code == ALX_ABORTED && renaming->how.growth.begun && renaming->id != 0) {
         fs_run_on_mount(call, renaming->to, true, rename_find_grown);
@@ -796,12 +799,12 @@ static void target_fresh(struct fs_call *call)
         fs_when_told(call, fs_reply_empty);
     } else if (renaming->nothing_to_do) {
         fs_reply_empty(call);
-    } else if (in_ufs && renaming->how.commit != NULL) { /* the next leader could not do the rest */
+    } else if (in_ufs && renaming->how.commit != NULL) { /* the next leader could not recover it */
         (void)alx_fail(&call->err, ALX_UNIMPLEMENTED,
                        "%.300s is in the under file system: complete its new content first",
                        renaming->to);
         fs_fail(call);
-    } else if (takes_turn && !call->changing) {
+    } else if (needs_lock && !call->changing) {
         fs_lock_paths(call, call->path, renaming->to, target_fresh);
     } else if (!begin_change(call, renaming)) {
         return;
@@ -809,7 +812,7 @@ static void target_fresh(struct fs_call *call)
         fs_run_on_mount(call, call->path, true,
                         renaming->how.growth.length_bytes > 0 ? rename_grow : rename_in_ufs);
     } else {
-        propose(call);
+        propose_rename(call);
     }
 }
 
@@ -837,9 +840,9 @@ static void source_fresh(struct fs_call *call)
     fs_freshen(call, renaming->to, renaming->freshness, target_fresh);
 }
 
-static void start(struct fs_call *call, const char *from, const char *to,
-                  const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common,
-                  struct rename_how how)
+static void start_rename(struct fs_call *call, const char *from, const char *to,
+                         const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common,
+                         struct rename_how how)
 {
     struct renaming *renaming = arena_zalloc(call->arena, sizeof(*renaming));
 
@@ -869,11 +872,11 @@ void fs_rename(struct fs_call *call)
         .persist = options != NULL && options->persist,
     };
 
-    start(call, request->path, request->dstpath, options == NULL ? NULL : options->commonoptions,
-          how);
+    start_rename(call, request->path, request->dstpath,
+                 options == NULL ? NULL : options->commonoptions, how);
 }
 
-/* @how: with what @request does not say. */
+/* @how holds the options that are not in @request. */
 static void replace(struct fs_call *call, const Alluxd__Posix__RenameReplacePRequest *request,
                     struct rename_how how)
 {
@@ -891,7 +894,7 @@ static void replace(struct fs_call *call, const Alluxd__Posix__RenameReplacePReq
     how.grows = request->grows;
     how.compare = request->compare;
     how.growth.common = common;
-    start(call, request->path, request->dst_path, common, how);
+    start_rename(call, request->path, request->dst_path, common, how);
 }
 
 void fs_rename_replace(struct fs_call *call)

@@ -1,4 +1,4 @@
-/* Persisting what lies in a renamed directory (alluxio.user.file.persist.on.rename). */
+/* Persists the contents of a renamed directory (alluxio.user.file.persist.on.rename). */
 #include "master/fs/fs_service.h"
 
 #include <string.h>
@@ -7,7 +7,7 @@
 
 #define PAGE 256u
 
-/* What is below a directory, complete and not persisted, becomes TO_BE_PERSISTED. */
+/* Mark @ids TO_BE_PERSISTED. */
 static enum alx_code persist_page(struct fs_call *call, const uint64_t *ids, size_t count)
 {
     Alluxd__Journal__Command command =

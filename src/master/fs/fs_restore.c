@@ -21,7 +21,7 @@ void restore_fill_command(struct restore *restore, struct namespace *ns, const c
     alluxd__journal__create_inodes__init(create);
     alluxd__journal__new_inode__init(inode);
     fingerprint_make(status, ufs_type_of_uri(ufs_uri), restore->fingerprint);
-    inode->name = (char *)(uintptr_t)restore->name; /* protobuf-c's structs know no const */
+    inode->name = (char *)(uintptr_t)restore->name; /* protobuf-c has no const fields */
     inode->fingerprint = restore->fingerprint;
     inode->has_container = inode->has_persistence = inode->has_completed = inode->completed = 1;
     inode->container = namespace_allocate(ns, 1);

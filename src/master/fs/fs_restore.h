@@ -17,8 +17,8 @@ struct restore {
     char fingerprint[FINGERPRINT_BYTES];
 };
 
-/* Fill in command->create_inodes. @status is what the UFS @ufs_uri returned for the file's path, and
- * the caller has held the path lock since. @restore must live as long as @command. */
+/* Fill in command->create_inodes. @status is what the UFS @ufs_uri returned for the file's path,
+ * and the caller has held the path lock since. @restore must live as long as @command. */
 void restore_fill_command(struct restore *restore, struct namespace *ns, const char *ufs_uri,
                           const struct ufs_status *status, Alluxd__Journal__Command *command);
 

@@ -1,4 +1,4 @@
-/* The tables of methods, and the few answers that need no more than a line. */
+/* The method tables, and a few small handlers. */
 #include "master/fs/fs_service.h"
 
 #include "alluxd/jobs.pb-c.h"
@@ -31,7 +31,7 @@ static bool append_set(struct fs_call *call, enum namespace_set set, struct buf 
     return true;
 }
 
-/* Not for pinned files: they are in the answer already. */
+/* Return true if the file has a minimum replication. Pinned files are in the reply already. */
 static bool has_minimum(struct fs_call *call, uint64_t file_id, struct arena *arena)
 {
     struct memory_read read = {0};
@@ -52,7 +52,7 @@ static bool has_minimum(struct fs_call *call, uint64_t file_id, struct arena *ar
     return has;
 }
 
-/* Files of which so many replicas are to stay. */
+/* Append the files that have a minimum replication. */
 static bool append_replicated(struct fs_call *call, struct buf *ids)
 {
     struct arena *arena = arena_new(OPT_ATTRS_BYTES);
@@ -120,7 +120,7 @@ static bool is_persisted(struct namespace *ns, uint64_t file_id)
     return persisted;
 }
 
-/* In a pool: the namespace may lie on a disk. */
+/* Runs in a pool, since the namespace may be on disk. */
 static void find_persisted_now(struct fs_call *call)
 {
     const Alluxd__Posix__FindPersistedPRequest *request = call->request;
@@ -179,7 +179,7 @@ static void get_storage_problems(struct fs_call *call)
     fs_run_in(call, call->master->names, get_storage_problems_now);
 }
 
-/* --- Answers of one line --- */
+/* --- Trivial handlers --- */
 
 static void file_system_heartbeat(struct fs_call *call)
 {
@@ -200,8 +200,8 @@ static void file_system_heartbeat(struct fs_call *call)
 #define JOB_MASTER_PATH(name) "/alluxio.grpc.job.JobMasterClientService/" #name
 #define JOBS_PATH(name) "/alluxd.jobs.JobService/" #name
 
-/* One unary method: its description and the callback of the RPC server. Without @audited (NULL) it reads or
- * changes nothing for a user. */
+/* Define a unary method and its RPC callback. @audited is NULL if the method neither reads nor
+ * changes anything for a user. */
 #define METHOD(name, message, handler, metric, audited)                                            \
     static const struct fs_method method_##name = {&message##__descriptor, handler, metric,        \
                                                    audited};                                       \

@@ -1,5 +1,6 @@
 /* FileSystemMasterClientService, FileSystemMasterWorkerService, FileSystemMasterJobService,
- * JobMasterClientService, and our PosixService and JobService. The tables of methods lie in fs_service.c, the handlers by what they do. */
+ * JobMasterClientService, and Alluxd's PosixService and JobService. The method tables are in
+ * fs_service.c; the handlers are grouped by topic. */
 #ifndef ALX_MASTER_FS_SERVICE_H
 #define ALX_MASTER_FS_SERVICE_H
 
@@ -23,7 +24,7 @@ void fs_claim_file(struct fs_call *call);
 void fs_restore_file(struct fs_call *call);
 void fs_get_file_info(struct fs_call *call);
 void fs_get_file_info_for(struct fs_call *call);
-/* fs_datasets.c: what workers are told with the list of pinned files. False: out of memory. */
+/* fs_datasets.c: add the datasets to the reply for workers. Returns false when memory runs out. */
 bool fs_add_datasets(struct fs_call *call, Alluxio__Grpc__File__GetPinnedFileIdsPResponse *reply);
 /* fs_jobs.c */
 void fs_submit_job(struct fs_call *call);
@@ -47,12 +48,12 @@ void fs_watch_changes(struct fs_call *call);
 void fs_find_client(struct fs_call *call);
 /* fs_list.c: a stream, with callbacks of its own */
 void fs_list_status(struct fs_call *call);
-/* A lister of call->path; @options without the path. */
+/* Create a lister for call->path. The paths in @options are filled in. */
 struct lister;
 struct lister_options;
 ALX_MUST_USE enum alx_code fs_new_lister(struct fs_call *call, struct lister_options *options,
                                          struct lister **out_lister);
-/* @next once what is listed at @path is as fresh as @options (may be NULL) want it. */
+/* Sync the listing of @path as @options (may be NULL) request, then continue with @next. */
 void fs_list_fresh(struct fs_call *call, const char *path,
                    const Alluxio__Grpc__File__ListStatusPOptions *options, fs_step_fn next);
 void fs_list_on_message(struct master *master, struct rpc_call *rpc, struct rpc_bytes message,
@@ -72,33 +73,33 @@ void fs_commit_file(struct fs_call *call);
 ALX_MUST_USE enum alx_code fs_check_commit(struct fs_call *call,
                                            const Alluxd__Posix__CommitFilePRequest *commit,
                                            int64_t file_id);
-/* A file that one worker has whole. */
+/* A file whose blocks are all on one worker. */
 struct fs_blocks {
     const Alluxd__Posix__CommitFilePRequest *commit;
     int64_t file_id;
     uint64_t block_bytes;
 };
-/* What such a file is to have, as the journal wants it. */
+/* The times of such a file, in the journal's format. */
 struct fs_times {
     int64_t modification_ms, access_ms, change_ms;
     uint32_t modification_rest_ns, access_rest_ns;
 };
 void fs_times_of_commit(const Alluxd__Posix__CommitFilePRequest *commit, int64_t now_ms,
                         struct fs_times *out);
-/* Tell where its blocks lie, then go on with @next, maybe in a pool: before the file is complete, so
- * that whoever sees it complete can read it. */
+/* Register the block locations, then continue with @next, possibly in a pool. Do this before
+ * completing the file, so that it is readable as soon as it is complete. */
 void fs_locate_blocks(struct fs_call *call, struct fs_blocks blocks, fs_step_fn next);
-/* Checks that the caller may complete the file, which becomes call->path, and tells where its blocks lie. Then it goes on
- * with @next; with @repeated instead where the journal has done @operation (may be NULL) before. */
+/* Check that the caller may complete the file, set call->path, and register the block locations.
+ * Continue with @next, or with @repeated if @operation (may be NULL) was already applied. */
 struct fs_commit_steps {
     fs_step_fn next, repeated;
 };
 void fs_begin_commit(struct fs_call *call, const Alluxd__Posix__CommitFilePRequest *commit,
                      const Alluxio__Grpc__File__FsOpPId *operation, struct fs_commit_steps steps);
-/* What the journal is to do for it, in a command of @now_ms. */
+/* Build the journal change for @commit, for a command with the time @now_ms. */
 void fs_fill_commit(const struct fs_call *call, const Alluxd__Posix__CommitFilePRequest *commit,
                     int64_t now_ms, Alluxd__Journal__CompleteFile *out);
-/* call->path is never persisted by itself (alluxio.master.persistence.blacklist). */
+/* Return true if call->path matches alluxio.master.persistence.blacklist. */
 bool fs_is_blacklisted(const struct fs_call *call);
 /* fs_file.c */
 void fs_get_new_block_id(struct fs_call *call);
@@ -108,18 +109,18 @@ void fs_schedule_async_persistence(struct fs_call *call);
 void fs_free(struct fs_call *call);
 /* fs_through.c */
 void fs_place_file(struct fs_call *call);
-/* A file that was written through, and lies in its place in the UFS. */
+/* A write-through file that is at its final path in the UFS. */
 struct fs_written {
     uint64_t file_id;
-    bool has_length; /* else as the UFS says */
+    bool has_length; /* otherwise use the UFS's length */
     uint64_t length_bytes;
     const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common; /* may be NULL */
     const char *owner, *group;                                         /* private */
     uint32_t mode;
 };
-/* Complete the file of call->state, and answer. In a turn at call->path, on its mount. */
+/* Complete the file of call->state and reply. In the mount's pool, with the path lock held. */
 void fs_complete_written(struct fs_call *call);
-/* Answers that the file that was written is gone. */
+/* Fail the call because the written file is gone. */
 void fs_fail_not_written(struct fs_call *call, uint64_t file_id);
 /* fs_remove.c */
 void fs_remove(struct fs_call *call);
@@ -128,7 +129,8 @@ void fs_rename(struct fs_call *call);
 void fs_rename_replace(struct fs_call *call);
 void fs_grow_file(struct fs_call *call);
 void fs_commit_in_place(struct fs_call *call);
-/* fs_rename_below.c: what is below a directory, complete and not persisted, becomes TO_BE_PERSISTED. Waits for the journal. */
+/* fs_rename_below.c: mark the complete, unpersisted inodes below a directory TO_BE_PERSISTED.
+ * Blocks on the journal. */
 ALX_MUST_USE enum alx_code fs_persist_below(struct fs_call *call, uint64_t id);
 /* fs_attributes.c */
 void fs_set_attribute(struct fs_call *call);

@@ -1,5 +1,5 @@
-/* NeedsSync, and the directories that are kept as their stores have them: StartSync, StopSync,
- * GetSyncPathList. The work itself is that of master/sync. */
+/* NeedsSync, and the active sync calls StartSync, StopSync and GetSyncPathList. master/sync does
+ * the work. */
 #include "master/fs/fs_service.h"
 
 #include "common/base/messages.h"
@@ -47,13 +47,13 @@ static enum alx_code check_start(struct fs_call *call)
     }
     namespace_keys(call->master->ns, SYNC_POINT_SPACE, count_point, &count);
     if (count >= SYNC_POINTS_MAX) {
-        return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "there are %u sync points: no more fit",
+        return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "there are %u sync points, the maximum",
                         SYNC_POINTS_MAX);
     }
     return fs_check_parent_writable(call, &found.inode, call->path);
 }
 
-/* The directory may be gone by now, and its point is there still. */
+/* A sync point can outlast its directory. */
 static enum alx_code check_stop(struct fs_call *call)
 {
     struct namespace_lookup found;
@@ -70,7 +70,7 @@ static enum alx_code check_stop(struct fs_call *call)
                : fs_check_parent_writable(call, &found.inode, call->path);
 }
 
-/* @value NULL: the point goes. */
+/* Add a sync point, or remove it if @value is NULL. */
 static void set_point(struct fs_call *call, enum alx_code (*check)(struct fs_call *call),
                       const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common,
                       const char *value)

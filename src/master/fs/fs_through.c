@@ -1,6 +1,6 @@
-/* The end of what is written through. Its worker has written it to the UFS where nobody sees it
- * (PlaceFile). Only the namespace knows whether the file is still there by now, and where. Happy path:
- * place() publishes it at the file's own path, fs_complete_written() remembers what the UFS has of it. */
+/* The last step of a write-through (PlaceFile). The worker has written a hidden UFS file, and only
+ * the namespace knows whether and where the file still exists. place_file() publishes it at that
+ * path, and fs_complete_written() journals its UFS state. */
 #include "master/fs/fs_service.h"
 
 #include <errno.h>
@@ -21,10 +21,10 @@ void fs_fail_not_written(struct fs_call *call, uint64_t file_id)
     fs_fail(call);
 }
 
-/* --- Completing, once it is in its place --- */
+/* --- Completing a published file --- */
 
-/* Owner, group and mode as they are by now. False: no others than before. */
-static bool take_attributes(struct fs_call *call, struct fs_written *written)
+/* Read the current owner, group and mode. Returns false if they are unchanged. */
+static bool read_attributes(struct fs_call *call, struct fs_written *written)
 {
     struct inode_view inode;
     bool changed;
@@ -42,12 +42,12 @@ static bool take_attributes(struct fs_call *call, struct fs_written *written)
     return changed && written->owner != NULL && written->group != NULL;
 }
 
-/* What was set on the file while it was written, as far as the UFS takes it. */
-static void carry_attributes(struct fs_call *call, struct ufs_status *status)
+/* Apply the attributes set during the write to the UFS, as far as it supports them. */
+static void apply_attributes(struct fs_call *call, struct ufs_status *status)
 {
     const struct fs_written *written = call->state;
     struct ufs_attributes attributes = {.mode = -1, .mtime_ns = UFS_TIME_LEAVE};
-    bool set_ids = (written->mode & 06000) != 0; /* they need to know for whom they act */
+    bool set_ids = (written->mode & 06000) != 0; /* setuid and setgid need the right owner */
     struct alx_error err = {0};
 
     if (set_ids || strcmp(status->owner, written->owner) != 0) {
@@ -69,8 +69,8 @@ static void carry_attributes(struct fs_call *call, struct ufs_status *status)
     }
 }
 
-/* On the mount's pool: something was set between the look at the file and its completion. */
-static void carry_late(struct fs_call *call)
+/* Apply attributes that changed between the lookup and the completion. On the mount's pool. */
+static void apply_late(struct fs_call *call)
 {
     struct fs_written *written = call->state;
     Alluxd__Journal__Command command =
@@ -78,13 +78,13 @@ static void carry_late(struct fs_call *call)
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
     char fingerprint[FINGERPRINT_BYTES];
     struct ufs_status status;
-    struct alx_error ignored; /* best effort, as ever */
+    struct alx_error ignored; /* best effort */
 
     if (ufs_stat(call->ufs, call->ufs_path, &status, &ignored) != ALX_OK) {
         fs_reply_empty(call);
         return;
     }
-    carry_attributes(call, &status);
+    apply_attributes(call, &status);
     fingerprint_make(&status, ufs_type_of_uri(call->mount->uri), fingerprint);
     set.n_ids = 1;
     set.ids = &written->file_id;
@@ -97,14 +97,14 @@ static void completed(struct fs_call *call)
 {
     fs_count(FS_FILES_COMPLETED, 1);
     ufs_sync_forget_absent(call->master->sync, call->path, false);
-    if (take_attributes(call, call->state)) {
-        fs_run_on_mount(call, call->path, true, carry_late);
+    if (read_attributes(call, call->state)) {
+        fs_run_on_mount(call, call->path, true, apply_late);
     } else {
         fs_reply_empty(call);
     }
 }
 
-/* Who listed its directory before it was there must not take it for one that was deleted. */
+/* A sync that listed the directory before the file appeared must not treat it as deleted. */
 void fs_complete_written(struct fs_call *call)
 {
     struct fs_written *written = call->state;
@@ -116,13 +116,13 @@ void fs_complete_written(struct fs_call *call)
     struct alx_error err = {0};
     enum alx_code code;
 
-    if (!take_attributes(call, written)) {
+    if (!read_attributes(call, written)) {
         fs_fail_not_written(call, written->file_id);
         return;
     }
     code = ufs_stat(call->ufs, call->ufs_path, &status, &err);
     if (code == ALX_OK && status.type != UFS_DIRECTORY) {
-        carry_attributes(call, &status);
+        apply_attributes(call, &status);
         fingerprint_make(&status, ufs_type_of_uri(call->mount->uri), fingerprint);
         change.fingerprint = fingerprint;
         change.has_modification_ms = change.has_modification_rest_ns = 1;
@@ -138,7 +138,7 @@ void fs_complete_written(struct fs_call *call)
         call->err = err;
         fs_fail(call);
         return;
-    } else { /* the data were written; comparing will find out the rest */
+    } else { /* the data is written; a sync fills in the rest */
         LOG_WARN("event=no_fingerprint path=%s code=%s error=%s action=complete_without",
                  log_text(call->path), alx_code_name(err.code), log_text(err.message));
     }
@@ -151,7 +151,7 @@ void fs_complete_written(struct fs_call *call)
 
 /* --- PlaceFile --- */
 
-/* What was written in @directory. @path: for the hidden one. */
+/* Describe the hidden file in @directory. @path is the buffer for its path. */
 static struct ufs_hidden written_in(const struct fs_call *call, const char *directory,
                                     char path[PATH_BUFFER_BYTES])
 {
@@ -160,13 +160,13 @@ static struct ufs_hidden written_in(const struct fs_call *call, const char *dire
 
     ufs_temporary_name(request->temporary, name);
     if (!path_join(directory, name, path)) {
-        (void)snprintf(path, PATH_BUFFER_BYTES, "/%s", name); /* which is nowhere */
+        (void)snprintf(path, PATH_BUFFER_BYTES, "/%s", name); /* a path that does not exist */
     }
     return (struct ufs_hidden){
         .hidden = path, .path = call->ufs_path, .ticket = text_or_empty(request->ticket)};
 }
 
-/* The directory may have another name by now, or the file lies in another one. */
+/* Publish from @directory. The directory or the file may have been renamed during the write. */
 static enum alx_code publish_from(struct fs_call *call, const char *directory)
 {
     char path[PATH_BUFFER_BYTES];
@@ -175,19 +175,19 @@ static enum alx_code publish_from(struct fs_call *call, const char *directory)
     return ufs_publish(call->ufs, &file, &call->err);
 }
 
-/* By a call before this one, whose answer was lost. */
+/* Return true if an earlier call, whose reply was lost, has published the file. */
 static bool is_placed(struct fs_call *call)
 {
     const Alluxd__Posix__PlaceFilePRequest *request = call->request;
     struct ufs_status status;
-    struct alx_error ignored; /* then it is not there */
+    struct alx_error ignored; /* an error counts as absent */
 
     return ufs_stat(call->ufs, call->ufs_path, &status, &ignored) == ALX_OK &&
            status.length_bytes == (uint64_t)request->length &&
            times_to_ms(status.mtime_ns) == request->mtime_ms;
 }
 
-/* The worker's user has called; may the writer write the file? */
+/* Check the permissions of the writer, on whose behalf the worker calls. */
 static enum alx_code check_writer(struct fs_call *call)
 {
     const Alluxd__Posix__PlaceFilePRequest *request = call->request;
@@ -205,7 +205,7 @@ static enum alx_code check_writer(struct fs_call *call)
     return code;
 }
 
-static void place(struct fs_call *call)
+static void place_file(struct fs_call *call)
 {
     const Alluxd__Posix__PlaceFilePRequest *request = call->request;
     char directory[PATH_BUFFER_BYTES];
@@ -236,8 +236,8 @@ static void place(struct fs_call *call)
     }
 }
 
-/* The writer, or this worker, has sent it twice, since an answer was lost. */
-static void drop_second(struct fs_call *call)
+/* Discard a duplicate that the writer or the worker sent after a lost reply. */
+static void drop_duplicate(struct fs_call *call)
 {
     const Alluxd__Posix__PlaceFilePRequest *request = call->request;
     char path[PATH_BUFFER_BYTES];
@@ -281,9 +281,9 @@ void fs_place_file(struct fs_call *call)
             return;
         }
         fs_lock_paths(call, call->path, NULL, fs_place_file);
-    } else if (strcmp(call->path, path) != 0) { /* while this waited for its turn */
+    } else if (strcmp(call->path, path) != 0) { /* renamed while this call waited */
         fs_restart(call);
     } else {
-        fs_run_on_mount(call, call->path, true, inode.completed ? drop_second : place);
+        fs_run_on_mount(call, call->path, true, inode.completed ? drop_duplicate : place_file);
     }
 }

@@ -1,9 +1,9 @@
-/* WatchChanges. Happy path: fs_watch_changes() gives the question to the watchers, which hold it, and
- * answer() packs what they have to tell. A client that they do not know is first written into the
- * journal, as a key of the namespace, and taken out when it leaves or was silent for too long.
+/* WatchChanges. fs_watch_changes() hands the long poll to the watchers, and reply_to_poll() packs
+ * their events. A new client is first journaled as a namespace key, which is removed when the
+ * client leaves or times out.
  *
- * Both are proposed in the order in which the watchers learn of them, so a client that comes back just
- * then is in the journal afterwards. */
+ * Additions and removals are proposed in the order in which the watchers see them, so a client that
+ * reconnects just then stays in the journal. */
 #include "master/fs/fs_watch.h"
 
 #include <inttypes.h>
@@ -33,7 +33,7 @@ struct fs_watch {
 
 /* --- The journal --- */
 
-/* The key of a client, put or taken out. */
+/* Adds or removes a client's key. */
 struct key_change {
     Alluxd__Journal__SetKeys set;
     Alluxd__Journal__KeyValue key, *keys[1];
@@ -62,12 +62,12 @@ static void removed(struct proposal *proposal)
 {
     struct removal *removal = container_of(proposal, struct removal, proposal);
 
-    /* A key that stays makes the next leader wait a moment longer, once. */
+    /* Ignore errors: a stale key only delays the next leader briefly, once. */
     arena_free(removal->arena);
     free(removal);
 }
 
-static void take_out(void *context, uint64_t client)
+static void remove_client(void *context, uint64_t client)
 {
     struct master *master = context;
     struct removal *removal = calloc(1, sizeof(*removal));
@@ -89,30 +89,29 @@ static void take_out(void *context, uint64_t client)
     }
 }
 
-/* --- Questions --- */
+/* --- Long polls --- */
 
-struct asking {
+struct poll_state {
     struct fs_call *call;
     struct watch_question question;
-    struct conf_updates
-        conf; /* number 0: none. Found out before, since answers are given under a lock */
+    struct conf_updates conf; /* number 0: none. Computed early, as replies are sent under a lock */
     char path_hash[CONF_UPDATES_HASH_BYTES];
 };
 
-/* False: no memory. */
-static bool fill_changes(struct fs_call *call, const struct list_node *news,
+/* Returns false when memory runs out. */
+static bool fill_changes(struct fs_call *call, const struct list_node *events,
                          Alluxd__Posix__WatchChangesPResponse *out)
 {
     size_t count = 0;
 
-    list_for_each (at, news) {
+    list_for_each (at, events) {
         count++;
     }
     out->changes = arena_alloc(call->arena, (count + 1) * sizeof(out->changes[0]));
     if (out->changes == NULL) {
         return false;
     }
-    list_for_each (at, news) {
+    list_for_each (at, events) {
         const struct watch_event *one = container_of(at, struct watch_event, link);
         Alluxd__Posix__WatchedChange *change =
             message_new(call->arena, &alluxd__posix__watched_change__descriptor);
@@ -131,17 +130,17 @@ static bool fill_changes(struct fs_call *call, const struct list_node *news,
     return true;
 }
 
-static void answer(struct watch_question *question, const struct list_node *news)
+static void reply_to_poll(struct watch_question *question, const struct list_node *events)
 {
-    const struct asking *asking = container_of(question, struct asking, question);
-    struct fs_call *call = asking->call;
+    const struct poll_state *poll_state = container_of(question, struct poll_state, question);
+    struct fs_call *call = poll_state->call;
     Alluxd__Posix__WatchChangesPResponse reply = ALLUXD__POSIX__WATCH_CHANGES_PRESPONSE__INIT;
 
     if (question->replaced) {
-        (void)alx_fail(&call->err, ALX_ABORTED, "the client asked again");
+        (void)alx_fail(&call->err, ALX_ABORTED, "superseded by a newer poll");
         fs_fail(call);
-    } else if (!fill_changes(call, news, &reply)) {
-        fs_fail_memory(call); /* it asks again, and is told to forget all */
+    } else if (!fill_changes(call, events, &reply)) {
+        fs_fail_memory(call); /* the client polls again and drops its whole cache */
     } else {
         reply.has_number = reply.has_trust_ms = reply.has_everything = 1;
         reply.number = question->number;
@@ -150,25 +149,25 @@ static void answer(struct watch_question *question, const struct list_node *news
         reply.has_may_keep = 1;
         reply.may_keep = question->keeps && !ufs_sync_waits_for_questions(call->master->sync);
         reply.path_config_hash =
-            (char *)(uintptr_t)asking->path_hash; /* protobuf-c knows no const */
-        if (asking->conf.number != 0) {
+            (char *)(uintptr_t)poll_state->path_hash; /* protobuf-c has no const fields */
+        if (poll_state->conf.number != 0) {
             reply.has_configuration = 1;
-            reply.configuration = asking->conf.number;
-            reply.updates = asking->conf.list;
-            reply.n_updates = asking->conf.count;
+            reply.configuration = poll_state->conf.number;
+            reply.updates = poll_state->conf.list;
+            reply.n_updates = poll_state->conf.count;
         }
         fs_reply(call, &reply.base);
     }
 }
 
-static void written(struct fs_call *call)
+static void on_client_journaled(struct fs_call *call)
 {
-    struct asking *asking = call->state;
+    struct poll_state *poll_state = call->state;
 
-    watchers_add(call->master->watchers, &asking->question);
+    watchers_add(call->master->watchers, &poll_state->question);
 }
 
-static void write_client(struct fs_call *call, uint64_t client)
+static void journal_client(struct fs_call *call, uint64_t client)
 {
     Alluxd__Journal__Command command =
         fs_command(call, ALLUXD__JOURNAL__COMMAND__CHANGE_SET_KEYS, NULL);
@@ -176,38 +175,40 @@ static void write_client(struct fs_call *call, uint64_t client)
 
     fill_key_change(&change, client, true);
     command.set_keys = &change.set;
-    fs_propose(call, &command, written);
+    fs_propose(call, &command, on_client_journaled);
 }
 
 void fs_watch_changes(struct fs_call *call)
 {
     const Alluxd__Posix__WatchChangesPRequest *request = call->request;
     uint64_t client = (uint64_t)request->client_id;
-    struct asking *asking = arena_zalloc(call->arena, sizeof(*asking));
+    struct poll_state *poll_state = arena_zalloc(call->arena, sizeof(*poll_state));
 
-    if (asking == NULL) {
+    if (poll_state == NULL) {
         fs_fail_memory(call);
     } else if (client == 0) {
         (void)alx_fail(&call->err, ALX_INVALID_ARGUMENT, "WatchChanges: client_id is missing");
         fs_fail(call);
     } else if (request->leaves) {
         watchers_leave(call->master->watchers, client);
-        take_out(call->master, client);
+        remove_client(call->master, client);
         fs_reply_empty(call);
     } else {
-        asking->call = call;
-        asking->question = (struct watch_question){
-            .client = client, .known = request->known, .keeps = request->keeps, .answer = answer};
-        call->state = asking;
+        poll_state->call = call;
+        poll_state->question = (struct watch_question){.client = client,
+                                                       .known = request->known,
+                                                       .keeps = request->keeps,
+                                                       .answer = reply_to_poll};
+        call->state = poll_state;
         if (!conf_updates_since(call->master->ns, request->configuration, call->arena,
-                                &asking->conf)) {
-            asking->conf.number = 0;
+                                &poll_state->conf)) {
+            poll_state->conf.number = 0;
         }
         namespace_rdlock(call->master->ns);
-        conf_updates_hash_paths(call->master->ns, asking->path_hash);
+        conf_updates_hash_paths(call->master->ns, poll_state->path_hash);
         namespace_rdunlock(call->master->ns);
-        if (!watchers_ask(call->master->watchers, &asking->question)) {
-            write_client(call, client);
+        if (!watchers_ask(call->master->watchers, &poll_state->question)) {
+            journal_client(call, client);
         }
     }
 }
@@ -224,7 +225,7 @@ void fs_find_client(struct fs_call *call)
 
 /* --- Upkeep --- */
 
-static void *look_after(void *context)
+static void *run_upkeep(void *context)
 {
     struct fs_watch *watch = context;
 
@@ -233,7 +234,7 @@ static void *look_after(void *context)
     while (!watch->stopping) {
         (void)cond_wait_ms(&watch->stop, &watch->lock, TICK_MS);
         (void)pthread_mutex_unlock(&watch->lock);
-        watchers_tick(watch->master->watchers, take_out, watch->master);
+        watchers_tick(watch->master->watchers, remove_client, watch->master);
         (void)pthread_mutex_lock(&watch->lock);
     }
     (void)pthread_mutex_unlock(&watch->lock);
@@ -252,10 +253,10 @@ enum alx_code fs_watch_start(struct master *master, struct fs_watch **out_watch,
     watch->master = master;
     (void)pthread_mutex_init(&watch->lock, NULL);
     (void)pthread_cond_init(&watch->stop, NULL);
-    error = pthread_create(&watch->thread, NULL, look_after, watch);
+    error = pthread_create(&watch->thread, NULL, run_upkeep, watch);
     if (error != 0) {
         free(watch);
-        return alx_from_errno(err, error, "starting the thread that looks after watching clients");
+        return alx_from_errno(err, error, "starting the thread for watching clients");
     }
     *out_watch = watch;
     return ALX_OK;
@@ -291,7 +292,7 @@ static void note_client(void *context, const char *space, const char *key, const
         size_t capacity = clients->capacity * 2 + 64;
         uint64_t *ids = realloc(clients->ids, capacity * sizeof(*ids));
 
-        ALX_ASSERT(ids != NULL); /* else their files would change behind their backs */
+        ALX_ASSERT(ids != NULL); /* a dropped client would miss invalidations */
         clients->ids = ids;
         clients->capacity = capacity;
     }

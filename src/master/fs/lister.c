@@ -1,7 +1,7 @@
-/* The way down the tree is a stack of frames: a directory, and the last name given of it.
- * lister_fill() takes a page of the top one under the lock and packs each child. A recursive
- * listing pushes a child directory as soon as it is given, and goes on behind it later. So a
- * listing never goes back, whatever changes meanwhile. */
+/* The walk is a stack of frames, each a directory and the last name returned from it. lister_fill()
+ * reads a page of the top frame under the lock and packs each child. A recursive listing pushes a
+ * subdirectory right after returning it, and later resumes after its name. A listing therefore
+ * never goes backwards, whatever changes. */
 #include "master/fs/lister.h"
 
 #include <stdio.h>
@@ -13,15 +13,15 @@
 #include "master/fs/fs_call.h"
 #include "master/namespace/memory_read.h"
 
-#define PAGE 128u                 /* inodes under one lock */
-#define SCRATCH_BYTES (64u << 20) /* of one page: rare attributes */
+#define PAGE 128u                 /* inodes read per lock hold */
+#define SCRATCH_BYTES (64u << 20) /* for the optional attributes of one page */
 
-/* A directory on the way down, and how far its children were given. */
+/* A directory and the position in it. */
 struct frame {
     uint64_t id;
     char *path; /* owned */
     char after[LIMIT_NAME_BYTES + 1];
-    size_t page; /* children to look at: few where the last ones were directories to go down into */
+    size_t page; /* children to read next; small after a run of subdirectories */
 };
 
 struct lister {
@@ -29,23 +29,23 @@ struct lister {
     const struct caller *caller;
     struct arena *scratch;
     char *root;        /* the listed path */
-    char *shown_root;  /* what is said instead; NULL: the same */
-    size_t root_bytes; /* of "root/", what is before the path below it */
+    char *shown_root;  /* the path reported instead; NULL: the same */
+    size_t root_bytes; /* length of the prefix "root/" */
     char *prefix;
     struct frame *frames;
     size_t depth, capacity;
     uint64_t skip, child_count, client;
     int64_t begun_ms;
     bool torn;               /* is_torn() */
-    struct memory_read read; /* listings take the lock again and again */
+    struct memory_read read; /* reused for each page */
     const char *limit;       /* lister_limit() */
     bool held;
     bool recursive, leave_out_mount, show_links, file;
     struct inode_view views[PAGE];
 };
 
-static bool push(struct lister *lister, uint64_t id, const char *path, const char *after,
-                 size_t after_bytes)
+static bool push_frame(struct lister *lister, uint64_t id, const char *path, const char *after,
+                       size_t after_bytes)
 {
     if (lister->depth == lister->capacity) {
         size_t capacity = lister->capacity * 2 + 4;
@@ -71,13 +71,13 @@ static bool push(struct lister *lister, uint64_t id, const char *path, const cha
     return true;
 }
 
-static void pop(struct lister *lister)
+static void pop_frame(struct lister *lister)
 {
     free(lister->frames[--lister->depth].path);
 }
 
-/* Frames for "a/b/c": the root behind a, a behind b, a/b behind c; and c itself from its start,
- * when it is a directory whose children come next. Under the lock. */
+/* Push the frames to resume after "a/b/c": the root after a, a after b, a/b after c, and c from its
+ * start if it is a directory to descend into. Under the lock. */
 static bool push_start(struct lister *lister, uint64_t root_id, const char *start_after)
 {
     char path[PATH_BUFFER_BYTES], child_path[PATH_BUFFER_BYTES];
@@ -89,7 +89,7 @@ static bool push_start(struct lister *lister, uint64_t root_id, const char *star
         struct inode_view child;
         char text[LIMIT_NAME_BYTES + 1];
 
-        if (!push(lister, id, path, name, bytes)) {
+        if (!push_frame(lister, id, path, name, bytes)) {
             return false;
         }
         memcpy(text, name, bytes);
@@ -103,14 +103,14 @@ static bool push_start(struct lister *lister, uint64_t root_id, const char *star
         id = child.id;
         memcpy(path, child_path, sizeof(path));
         if (name[bytes] == '\0') {
-            return push(lister, id, path, "", 0);
+            return push_frame(lister, id, path, "", 0);
         }
         name += bytes + 1;
     }
 }
 
-static enum alx_code begin(struct lister *lister, const struct lister_options *options,
-                           struct alx_error *err)
+static enum alx_code start_listing(struct lister *lister, const struct lister_options *options,
+                                   struct alx_error *err)
 {
     struct namespace *ns = lister->master->ns;
     struct namespace_lookup found;
@@ -171,10 +171,10 @@ enum alx_code lister_new(struct master *master, const struct caller *caller,
     lister->begun_ms = clock_wall_ms(master->clock);
     do {
         while (lister->depth > 0) {
-            pop(lister);
+            pop_frame(lister);
         }
         memory_read_begin(&lister->read, master->ns);
-        code = begin(lister, options, err);
+        code = start_listing(lister, options, err);
     } while (memory_read_retry(&lister->read));
     if (lister->read.unread) {
         code = namespace_fail_unread(err);
@@ -193,7 +193,7 @@ void lister_free(struct lister *lister)
         return;
     }
     while (lister->depth > 0) {
-        pop(lister);
+        pop_frame(lister);
     }
     free(lister->frames);
     free(lister->root);
@@ -219,7 +219,7 @@ uint64_t lister_child_count(const struct lister *lister)
     return lister->child_count;
 }
 
-/* What one call has to fill. */
+/* The output and limits of one lister_fill(). */
 struct filling {
     struct buf *out;
     uint8_t tag;
@@ -238,7 +238,7 @@ static bool matches_prefix(const struct lister *lister, const char *path)
            strncmp(path + lister->root_bytes, lister->prefix, strlen(lister->prefix)) == 0;
 }
 
-/* Could something below this directory match? */
+/* Return true if a path below this directory could match the prefix. */
 static bool may_match_below(const struct lister *lister, const char *path)
 {
     const char *below = path + lister->root_bytes;
@@ -252,17 +252,17 @@ struct entry {
     const struct inode_view *inode;
     const struct mount_view *mount;
     const char *path;      /* of the name */
-    const char *real_path; /* of the inode: another one behind a link */
+    const char *real_path; /* of the inode; differs for a followed link */
 };
 
-/* What a link leads to, under the link's name. */
+/* A link's target, under the link's name. */
 struct link_end {
     struct namespace_route route;
     struct inode_view inode;
     struct mount_view mount;
 };
 
-/* The path below the listed one as the caller knows it. */
+/* Translate @path to the path that the caller used. */
 static bool show_path(const struct lister *lister, const char *path, char *out)
 {
     if (strlen(path) < lister->root_bytes) {
@@ -273,7 +273,7 @@ static bool show_path(const struct lister *lister, const char *path, char *out)
 }
 
 /* Under the lock. False: out of memory. */
-static bool emit(struct lister *lister, struct filling *filling, const struct entry *entry)
+static bool emit_entry(struct lister *lister, struct filling *filling, const struct entry *entry)
 {
     const char *path = entry->path;
     char shown[PATH_BUFFER_BYTES];
@@ -293,7 +293,7 @@ static bool emit(struct lister *lister, struct filling *filling, const struct en
     }
     if (lister->shown_root != NULL) {
         if (!show_path(lister, path, shown)) {
-            return true; /* too long for anybody to ask for */
+            return true; /* too long to be accessed */
         }
         source.path = shown;
     }
@@ -302,8 +302,8 @@ static bool emit(struct lister *lister, struct filling *filling, const struct en
     return file_info_append(filling->out, filling->tag, &source);
 }
 
-/* Put what the link @entry leads to in its place. False: leave it out. */
-static bool see_through(const struct lister *lister, struct link_end *end, struct entry *entry)
+/* Replace the link @entry by its target. Returns false if the entry should be omitted. */
+static bool resolve_link(const struct lister *lister, struct link_end *end, struct entry *entry)
 {
     const struct namespace *ns = lister->master->ns;
     const char *to = end->route.path;
@@ -327,8 +327,9 @@ static bool see_through(const struct lister *lister, struct link_end *end, struc
              (lister->shown_root != NULL && path_has_prefix(lister->shown_root, to)));
 }
 
-/* The directory has gone since the under file system has it no more. That may have renamed it: then the names that were
- * not given yet exist, and this is no end. What clients remove is gone. Under the lock. */
+/* Return true if a sync dropped the directory during the listing. It may have been renamed in the
+ * UFS, so the remaining names may still exist. Removal by a client does not count. Under the
+ * lock. */
 static bool is_torn(const struct lister *lister, const struct frame *frame)
 {
     const struct namespace *ns = lister->master->ns;
@@ -338,7 +339,7 @@ static bool is_torn(const struct lister *lister, const struct frame *frame)
            !namespace_path(ns, frame->id, path);
 }
 
-/* A page of the directory on top of the stack. Under the lock. False: out of memory, or lister->torn. */
+/* List a page of the top frame. Returns false if out of memory or lister->torn. Under the lock. */
 static bool fill_page(struct lister *lister, struct filling *filling)
 {
     struct namespace *ns = lister->master->ns;
@@ -358,19 +359,20 @@ static bool fill_page(struct lister *lister, struct filling *filling)
         return false;
     }
     if (count == 0 || !namespace_mount_of(ns, frame->path, &mount, NULL)) {
-        pop(lister);
+        pop_frame(lister);
         return true;
     }
     for (size_t i = 0; i < count && !filled(filling); i++) {
         const struct inode_view *inode = &lister->views[i];
         struct entry entry = {.inode = inode, .mount = &mount, .path = path, .real_path = path};
-        bool listed = path_join(frame->path, inode->name, path); /* else nobody could reach it */
+        /* false: too long to be accessed */
+        bool listed = path_join(frame->path, inode->name, path);
 
         if (listed && inode->mount_point && namespace_mount_of(ns, path, &own, NULL)) {
             entry.mount = &own;
         }
         if (listed && inode->link && !lister->show_links) {
-            listed = see_through(lister, &end, &entry);
+            listed = resolve_link(lister, &end, &entry);
             if (memory_read_missed(&lister->read)) {
                 return true;
             }
@@ -384,19 +386,19 @@ static bool fill_page(struct lister *lister, struct filling *filling)
         if (!listed) {
             continue;
         }
-        if (!emit(lister, filling, &entry)) {
+        if (!emit_entry(lister, filling, &entry)) {
             return false;
         }
-        /* What may not be read is named and not entered. */
+        /* An unreadable directory is listed but not entered. */
         if (lister->recursive && inode->directory && may_match_below(lister, path) &&
             permission_has(lister->caller, inode, PERMISSION_READ | PERMISSION_EXECUTE)) {
             frame->page = i + 2 < PAGE ? i + 2 : PAGE;
-            return push(lister, inode->id, path, "", 0);
+            return push_frame(lister, inode->id, path, "", 0);
         }
     }
     frame->page = page * 2 < PAGE ? page * 2 : PAGE;
     if (count < page && !filled(filling) && lister->depth == depth) {
-        pop(lister);
+        pop_frame(lister);
     }
     return true;
 }
@@ -414,7 +416,7 @@ static bool fill_file(struct lister *lister, struct filling *filling)
         found.inode.name = path_name(lister->shown_root);
         found.inode.name_bytes = (uint8_t)strlen(found.inode.name);
     }
-    return !found.found || emit(lister, filling, &entry);
+    return !found.found || emit_entry(lister, filling, &entry);
 }
 
 enum alx_code lister_fill(struct lister *lister, uint8_t tag, size_t items_max, size_t bytes_max,
@@ -442,14 +444,14 @@ enum alx_code lister_fill(struct lister *lister, uint8_t tag, size_t items_max, 
         return alx_fail(
             err, ALX_UNAVAILABLE,
             "%.400s was removed or renamed in its under file system while it was listed: "
-            "list it anew",
+            "list it again",
             lister->frames[lister->depth - 1].path);
     }
     if (!whole) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory for a listing");
     }
     if (lister->file && filling.items_max > 0) {
-        lister->file = false; /* given: nothing more comes */
+        lister->file = false; /* the single entry was returned */
     }
     *out_items = filling.items;
     *out_end = lister->depth == 0 && !lister->file;
