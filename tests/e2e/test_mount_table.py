@@ -33,7 +33,7 @@ def test_a_mount_gets_other_options_when_they_work(ceph, make_node):
         node.alluxio("fs", "mount", *words([*good, f"{more}=9"]), f"/{name}", f"s3://{bucket}/{name}")
         assert node.alluxio("fs", "ls", "-f", f"/{name}").stdout == ""
     done = node.alluxio("fs", "updateMount", *words(bad), "/a", check=False)
-    assert done.returncode != 0 and "the secret is not that of the access key" in done.stdout + done.stderr
+    assert done.returncode != 0 and "the secret does not match the access key" in done.stdout + done.stderr
     left_out = f"these were not given again: {more}"
     assert left_out in done.stdout + done.stderr
     write = ["fs", "-Dalluxio.user.file.writetype.default=CACHE_THROUGH", "copyFromLocal", "/etc/hostname"]

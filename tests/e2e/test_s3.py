@@ -208,7 +208,7 @@ def test_a_wrong_key_or_bucket_is_told_and_no_secret_is(ceph, node):
         assert done.returncode != 0
         return done.stdout + done.stderr
 
-    assert "the secret is not that of the access key" in refused(other, endpoint, key_id,
+    assert "the secret does not match the access key" in refused(other, endpoint, key_id,
                                                                  "s3a.secretKey=wrong")
     assert "does not know the access key" in refused(other, endpoint, "s3a.accessKeyId=x", secret)
     assert "there is no such bucket" in refused("s3://absent-bucket", endpoint, key_id, secret)

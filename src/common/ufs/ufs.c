@@ -1,6 +1,5 @@
-/* The registry of drivers by scheme, and the one gate through which every call passes: what comes
- * from outside (a client names UFS paths in its requests) is checked here, so that no driver can be
- * talked out of its root. */
+/* Driver registry and dispatch. Every call passes through this file, which validates untrusted
+ * input (clients send UFS paths in requests) so that no driver can escape its root. */
 #include "common/ufs/ufs.h"
 
 #include <inttypes.h>
@@ -16,7 +15,7 @@
 #include "common/http/http.h"
 #include "common/ufs/ufs_driver.h"
 
-static const struct store {
+static const struct registry_entry {
     const char *scheme; /* "" : a plain path */
     const char *type;   /* Alluxio's name for it: see ufs_type_of_uri() */
     const struct ufs_driver *driver;
@@ -75,8 +74,8 @@ static const char *split_uri(const char *uri, char scheme[SCHEME_BYTES_MAX])
     return strncmp(uri, "//", 2) == 0 ? uri + 2 : uri;
 }
 
-/* NULL: no driver has the URI's scheme. *out_root: what the driver is given. */
-static const struct store *find_store(const char *uri, const char **out_root)
+/* Return the registry entry for @uri, or NULL. *out_root is the root to pass to the driver. */
+static const struct registry_entry *find_registry_entry(const char *uri, const char **out_root)
 {
     char scheme[SCHEME_BYTES_MAX];
 
@@ -92,17 +91,17 @@ static const struct store *find_store(const char *uri, const char **out_root)
 const char *ufs_type_of_uri(const char *uri)
 {
     const char *root;
-    const struct store *store = find_store(uri, &root);
+    const struct registry_entry *entry = find_registry_entry(uri, &root);
 
-    return store == NULL ? "unknown" : store->type;
+    return entry == NULL ? "unknown" : entry->type;
 }
 
 const struct ufs_abilities *ufs_abilities_of_uri(const char *uri)
 {
     const char *root;
-    const struct store *store = find_store(uri, &root);
+    const struct registry_entry *entry = find_registry_entry(uri, &root);
 
-    return store == NULL ? NULL : &store->driver->can;
+    return entry == NULL ? NULL : &entry->driver->can;
 }
 
 static enum alx_code fail_unknown_scheme(const char *uri, struct alx_error *err)
@@ -115,7 +114,7 @@ static enum alx_code fail_unknown_scheme(const char *uri, struct alx_error *err)
         int n = scheme[0] == '\0' ? snprintf(known + used, sizeof(known) - used, "an absolute path")
                                   : snprintf(known + used, sizeof(known) - used, ", %s://", scheme);
 
-        ALX_ASSERT(n > 0 && (size_t)n < sizeof(known) - used); /* the registry is ours */
+        ALX_ASSERT(n > 0 && (size_t)n < sizeof(known) - used); /* the registry is static */
         used += (size_t)n;
     }
     return alx_fail(err, ALX_INVALID_ARGUMENT,
@@ -125,38 +124,38 @@ static enum alx_code fail_unknown_scheme(const char *uri, struct alx_error *err)
 enum alx_code ufs_check_uri(const char *uri, struct alx_error *err)
 {
     const char *root;
-    const struct store *store = find_store(uri, &root);
+    const struct registry_entry *entry = find_registry_entry(uri, &root);
 
-    if (store == NULL) {
+    if (entry == NULL) {
         return fail_unknown_scheme(uri, err);
     }
-    return store->driver->check_root == NULL ? ALX_OK
-                                             : store->driver->check_root(store->scheme, root, err);
+    return entry->driver->check_root == NULL ? ALX_OK
+                                             : entry->driver->check_root(entry->scheme, root, err);
 }
 
 enum alx_code ufs_open(const char *uri, const struct ufs_option *options, size_t option_count,
                        struct ufs **out_ufs, struct alx_error *err)
 {
     const char *root;
-    const struct store *store = find_store(uri, &root);
+    const struct registry_entry *entry = find_registry_entry(uri, &root);
     struct ufs *ufs = NULL;
     enum alx_code code;
     char *copy;
 
-    if (store == NULL) {
+    if (entry == NULL) {
         return fail_unknown_scheme(uri, err);
     }
     copy = strdup(uri);
     if (copy == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "opening %.200s: out of memory", uri);
     }
-    code = alx_blame_ufs(store->driver->open(store->scheme, root, options, option_count, &ufs, err),
+    code = alx_blame_ufs(entry->driver->open(entry->scheme, root, options, option_count, &ufs, err),
                          err);
     if (code != ALX_OK) {
         free(copy);
         return code;
     }
-    ufs->driver = store->driver;
+    ufs->driver = entry->driver;
     ufs->uri = copy;
     *out_ufs = ufs;
     return ALX_OK;
@@ -198,7 +197,7 @@ bool ufs_full_path(const char *root_uri, const char *path, char *out, size_t out
 {
     size_t length = strlen(root_uri), path_bytes;
 
-    /* Without its trailing slashes, but never into the "://". */
+    /* Strip trailing slashes, but not those of "://". */
     while (length > 0 && root_uri[length - 1] == '/' &&
            !(length >= 3 && memcmp(root_uri + length - 3, "://", 3) == 0)) {
         length--;
@@ -207,18 +206,18 @@ bool ufs_full_path(const char *root_uri, const char *path, char *out, size_t out
         return false;
     }
     if (strcmp(path, "/") == 0 && length > 0 && root_uri[length - 1] != '/') {
-        path = ""; /* the root itself, and it is not the root of everything */
+        path = ""; /* no trailing slash, unless the root is "/" */
     }
     path_bytes = strlen(path);
     if (length + path_bytes >= out_bytes) {
         return false;
     }
-    memcpy(out, root_uri, length); /* no printf: this is done for every status and listed child */
+    memcpy(out, root_uri, length); /* avoid printf: this runs for every status and listed child */
     memcpy(out + length, path, path_bytes + 1);
     return true;
 }
 
-/* See the promise in ufs_driver.h. */
+/* Enforce the path guarantees of ufs_driver.h. */
 static enum alx_code check_path(const char *path, struct alx_error *err)
 {
     size_t length = strnlen(path, (size_t)LIMIT_PATH_BYTES + 1);
@@ -267,7 +266,7 @@ static enum alx_code check_not_root(const char *path, const char *verb, struct a
     return ALX_OK;
 }
 
-/* Of everything that changes the store. */
+/* Validate @path for an operation that modifies the UFS. */
 static enum alx_code check_change(const struct ufs *ufs, const char *path, struct alx_error *err)
 {
     return ufs->driver->can.changes ? check_path(path, err)
@@ -275,9 +274,10 @@ static enum alx_code check_change(const struct ufs *ufs, const char *path, struc
                                                      "%.200s can only be read", ufs->uri);
 }
 
-/* *out: what the store keeps of them. @attributes may be NULL. */
-static enum alx_code take_attributes(const struct ufs *ufs, const struct ufs_attributes *attributes,
-                                     struct ufs_attributes *out, struct alx_error *err)
+/* Copy to @out those @attributes (may be NULL) that the UFS can store. */
+static enum alx_code filter_attributes(const struct ufs *ufs,
+                                       const struct ufs_attributes *attributes,
+                                       struct ufs_attributes *out, struct alx_error *err)
 {
     const struct ufs_abilities *can = &ufs->driver->can;
 
@@ -300,7 +300,7 @@ static enum alx_code take_attributes(const struct ufs *ufs, const struct ufs_att
     return ALX_OK;
 }
 
-/* --- Asking the store --- */
+/* --- Driver calls --- */
 
 static uint64_t now_ms(void)
 {
@@ -328,18 +328,20 @@ static enum alx_code end_call(struct ufs *ufs, enum ufs_work work, enum alx_code
     return alx_blame_ufs(code, err);
 }
 
-/* @call: of the driver. */
-#define ASK(ufs, work, call, err) (begin_call(ufs), end_call(ufs, UFS_WORK_##work, call, err))
+/* Run the driver call @call with metering and liveness tracking. */
+#define CALL_DRIVER(ufs, work, call, err)                                                          \
+    (begin_call(ufs), end_call(ufs, UFS_WORK_##work, call, err))
 
-/* The same of a reader or writer, which says nothing about the life of the store. The call may free it. */
-static enum alx_code end_part(enum ufs_work work, enum alx_code code, struct alx_error *err)
+/* Reader and writer calls are metered but do not count for liveness. The call may free the reader
+ * or writer. */
+static enum alx_code end_stream_call(enum ufs_work work, enum alx_code code, struct alx_error *err)
 {
     ufs_meter_end(work, code);
     return alx_blame_ufs(code, err);
 }
 
-#define ASK_PART(part, work, call, err)                                                            \
-    (ufs_meter_begin((part)->meter), end_part(UFS_WORK_##work, call, err))
+#define CALL_STREAM(stream, work, call, err)                                                       \
+    (ufs_meter_begin((stream)->meter), end_stream_call(UFS_WORK_##work, call, err))
 
 uint64_t ufs_silent_ms(struct ufs *ufs)
 {
@@ -374,7 +376,8 @@ enum alx_code ufs_stat(struct ufs *ufs, const char *path, struct ufs_status *out
 {
     enum alx_code code = check_path(path, err);
 
-    return code != ALX_OK ? code : ASK(ufs, STATUS, ufs->driver->stat(ufs, path, out, err), err);
+    return code != ALX_OK ? code
+                          : CALL_DRIVER(ufs, STATUS, ufs->driver->stat(ufs, path, out, err), err);
 }
 
 enum alx_code ufs_read_link(struct ufs *ufs, const char *path, char out[LIMIT_PATH_BYTES + 1],
@@ -385,8 +388,9 @@ enum alx_code ufs_read_link(struct ufs *ufs, const char *path, char out[LIMIT_PA
     if (code == ALX_OK && !ufs->driver->can.links) {
         code = alx_fail(err, ALX_NOT_FOUND, "%.200s has no symbolic links", ufs->uri);
     }
-    return code != ALX_OK ? code
-                          : ASK(ufs, STATUS, ufs->driver->read_link(ufs, path, out, err), err);
+    return code != ALX_OK
+               ? code
+               : CALL_DRIVER(ufs, STATUS, ufs->driver->read_link(ufs, path, out, err), err);
 }
 
 struct visit {
@@ -395,8 +399,9 @@ struct visit {
     void *context;
 };
 
-/* Each name is a sign of life. */
-static bool visit_heard(void *context, const char *name, const struct ufs_status *status)
+/* Count each listed entry as a sign that the UFS is responsive. */
+static bool visit_and_note_progress(void *context, const char *name,
+                                    const struct ufs_status *status)
 {
     struct visit *visit = context;
 
@@ -412,7 +417,9 @@ enum alx_code ufs_list(struct ufs *ufs, const char *path, ufs_visit_fn visit, vo
 
     return code != ALX_OK
                ? code
-               : ASK(ufs, LIST, ufs->driver->list(ufs, path, visit_heard, &each, err), err);
+               : CALL_DRIVER(ufs, LIST,
+                             ufs->driver->list(ufs, path, visit_and_note_progress, &each, err),
+                             err);
 }
 
 static bool stop_visit(void *context, const char *name, const struct ufs_status *status)
@@ -426,7 +433,7 @@ static bool stop_visit(void *context, const char *name, const struct ufs_status 
 enum alx_code ufs_check(struct ufs *ufs, struct alx_error *err)
 {
     return ufs->driver->check == NULL ? ufs_list(ufs, "/", stop_visit, NULL, err)
-                                      : ASK(ufs, LIST, ufs->driver->check(ufs, err), err);
+                                      : CALL_DRIVER(ufs, LIST, ufs->driver->check(ufs, err), err);
 }
 
 bool ufs_lists_trees(const struct ufs *ufs)
@@ -438,7 +445,8 @@ enum alx_code ufs_list_trees(struct ufs *ufs, const struct ufs_trees *trees, str
 {
     enum alx_code code = check_path(trees->path, err);
 
-    return code != ALX_OK ? code : ASK(ufs, LIST, ufs->driver->list_trees(ufs, trees, err), err);
+    return code != ALX_OK ? code
+                          : CALL_DRIVER(ufs, LIST, ufs->driver->list_trees(ufs, trees, err), err);
 }
 
 enum alx_code ufs_watch_open(struct ufs *ufs, const char *path, struct ufs_watch **out_watch,
@@ -447,11 +455,11 @@ enum alx_code ufs_watch_open(struct ufs *ufs, const char *path, struct ufs_watch
     enum alx_code code = check_path(path, err);
 
     if (code == ALX_OK && ufs->driver->watch == NULL) {
-        return alx_fail(err, ALX_UNIMPLEMENTED, "%.300s does not tell what others change",
+        return alx_fail(err, ALX_UNIMPLEMENTED, "%.300s does not report external changes",
                         ufs->uri);
     }
     if (code == ALX_OK) {
-        code = ASK(ufs, LIST, ufs->driver->watch(ufs, path, out_watch, err), err);
+        code = CALL_DRIVER(ufs, LIST, ufs->driver->watch(ufs, path, out_watch, err), err);
     }
     if (code == ALX_OK) {
         (*out_watch)->driver = ufs->driver;
@@ -478,7 +486,7 @@ enum alx_code ufs_open_reader(struct ufs *ufs, const char *path, struct ufs_read
     enum alx_code code = check_path(path, err);
 
     if (code == ALX_OK) {
-        code = ASK(ufs, OPEN, ufs->driver->open_reader(ufs, path, out_reader, err), err);
+        code = CALL_DRIVER(ufs, OPEN, ufs->driver->open_reader(ufs, path, out_reader, err), err);
     }
     if (code == ALX_OK) {
         (*out_reader)->driver = ufs->driver;
@@ -569,8 +577,8 @@ enum alx_code ufs_pread(struct ufs_reader *reader, void *data, size_t length_byt
     if (driver->pread == NULL) {
         return read_and_wait(reader, data, length_bytes, offset_bytes, out_bytes, err);
     }
-    return ASK_PART(reader, READ,
-                    driver->pread(reader, data, length_bytes, offset_bytes, out_bytes, err), err);
+    return CALL_STREAM(
+        reader, READ, driver->pread(reader, data, length_bytes, offset_bytes, out_bytes, err), err);
 }
 
 enum alx_code ufs_pread_once(struct ufs_reader *reader, void *data, size_t length_bytes,
@@ -582,10 +590,10 @@ enum alx_code ufs_pread_once(struct ufs_reader *reader, void *data, size_t lengt
         return ufs_pread(reader, data, length_bytes, offset_bytes, out_bytes, err);
     }
     return code != ALX_OK ? code
-                          : ASK_PART(reader, READ,
-                                     reader->driver->pread_once(reader, data, length_bytes,
-                                                                offset_bytes, out_bytes, err),
-                                     err);
+                          : CALL_STREAM(reader, READ,
+                                        reader->driver->pread_once(reader, data, length_bytes,
+                                                                   offset_bytes, out_bytes, err),
+                                        err);
 }
 
 enum alx_code ufs_reader_stat(struct ufs_reader *reader, struct ufs_status *out,
@@ -616,10 +624,10 @@ enum alx_code ufs_create(struct ufs *ufs, const char *path, const struct ufs_att
         code = check_not_root(path, "create a file as", err);
     }
     if (code == ALX_OK) {
-        code = take_attributes(ufs, attributes, &kept, err);
+        code = filter_attributes(ufs, attributes, &kept, err);
     }
     if (code == ALX_OK) {
-        code = ASK(ufs, WRITE, ufs->driver->create(ufs, path, &kept, out_writer, err), err);
+        code = CALL_DRIVER(ufs, WRITE, ufs->driver->create(ufs, path, &kept, out_writer, err), err);
     }
     if (code == ALX_OK) {
         (*out_writer)->driver = ufs->driver;
@@ -631,12 +639,12 @@ enum alx_code ufs_create(struct ufs *ufs, const char *path, const struct ufs_att
 enum alx_code ufs_write(struct ufs_writer *writer, const void *data, size_t length_bytes,
                         struct alx_error *err)
 {
-    return ASK_PART(writer, WRITE, writer->driver->write(writer, data, length_bytes, err), err);
+    return CALL_STREAM(writer, WRITE, writer->driver->write(writer, data, length_bytes, err), err);
 }
 
 enum alx_code ufs_commit(struct ufs_writer *writer, struct ufs_status *out, struct alx_error *err)
 {
-    return ASK_PART(writer, WRITE, writer->driver->commit(writer, out, err), err);
+    return CALL_STREAM(writer, WRITE, writer->driver->commit(writer, out, err), err);
 }
 
 void ufs_abort(struct ufs_writer *writer)
@@ -655,21 +663,21 @@ enum alx_code ufs_append(struct ufs *ufs, const char *path, const struct ufs_sta
     if (code == ALX_OK && !ufs->driver->can.grows) {
         code = alx_fail(err, ALX_UNIMPLEMENTED, "files of %.200s cannot grow in place", ufs->uri);
     }
-    return code != ALX_OK
-               ? code
-               : ASK(ufs, WRITE,
-                     ufs->driver->append(ufs, path, known, data, length_bytes, mtime_ns, out, err),
-                     err);
+    return code != ALX_OK ? code
+                          : CALL_DRIVER(ufs, WRITE,
+                                        ufs->driver->append(ufs, path, known, data, length_bytes,
+                                                            mtime_ns, out, err),
+                                        err);
 }
 
-/* --- Files that somebody else puts in their place --- */
+/* --- Hidden files --- */
 
 void ufs_temporary_name(uint64_t key, char out[UFS_TEMPORARY_BYTES])
 {
     (void)snprintf(out, UFS_TEMPORARY_BYTES, UFS_TEMPORARY_PREFIX "%016" PRIx64, key);
 }
 
-static bool uploads(const struct ufs *ufs)
+static bool uses_uploads(const struct ufs *ufs)
 {
     return ufs->driver->create_hidden != NULL;
 }
@@ -681,7 +689,7 @@ enum alx_code ufs_create_hidden(struct ufs *ufs, const struct ufs_hidden *file,
     struct ufs_attributes kept;
     enum alx_code code;
 
-    if (!uploads(ufs)) {
+    if (!uses_uploads(ufs)) {
         return ufs_create(ufs, file->hidden, attributes, out_writer, err);
     }
     code = check_change(ufs, file->path, err);
@@ -689,11 +697,11 @@ enum alx_code ufs_create_hidden(struct ufs *ufs, const struct ufs_hidden *file,
         code = check_not_root(file->path, "create a file as", err);
     }
     if (code == ALX_OK) {
-        code = take_attributes(ufs, attributes, &kept, err);
+        code = filter_attributes(ufs, attributes, &kept, err);
     }
     if (code == ALX_OK) {
-        code = ASK(ufs, WRITE, ufs->driver->create_hidden(ufs, file->path, &kept, out_writer, err),
-                   err);
+        code = CALL_DRIVER(
+            ufs, WRITE, ufs->driver->create_hidden(ufs, file->path, &kept, out_writer, err), err);
     }
     if (code == ALX_OK) {
         (*out_writer)->driver = ufs->driver;
@@ -706,17 +714,17 @@ enum alx_code ufs_commit_hidden(struct ufs_writer *writer, struct ufs_status *ou
                                 char out_ticket[UFS_TICKET_BYTES], struct alx_error *err)
 {
     out_ticket[0] = '\0';
-    return ASK_PART(writer, WRITE,
-                    writer->driver->commit_hidden == NULL
-                        ? writer->driver->commit(writer, out, err)
-                        : writer->driver->commit_hidden(writer, out, out_ticket, err),
-                    err);
+    return CALL_STREAM(writer, WRITE,
+                       writer->driver->commit_hidden == NULL
+                           ? writer->driver->commit(writer, out, err)
+                           : writer->driver->commit_hidden(writer, out, out_ticket, err),
+                       err);
 }
 
-/* A ticket comes from outside, too. */
+/* Validate a ticket, which is untrusted input. */
 static enum alx_code check_ticket(const struct ufs *ufs, const char *ticket, struct alx_error *err)
 {
-    return (ticket[0] != '\0') == uploads(ufs) && strlen(ticket) < UFS_TICKET_BYTES
+    return (ticket[0] != '\0') == uses_uploads(ufs) && strlen(ticket) < UFS_TICKET_BYTES
                ? ALX_OK
                : alx_fail(err, ALX_INVALID_ARGUMENT, "not a ticket of %.200s: \"%.100s\"", ufs->uri,
                           ticket);
@@ -726,7 +734,7 @@ enum alx_code ufs_publish(struct ufs *ufs, const struct ufs_hidden *file, struct
 {
     enum alx_code code = check_ticket(ufs, file->ticket, err);
 
-    if (code != ALX_OK || !uploads(ufs)) {
+    if (code != ALX_OK || !uses_uploads(ufs)) {
         return code != ALX_OK ? code : ufs_rename(ufs, file->hidden, file->path, err);
     }
     code = check_change(ufs, file->path, err);
@@ -735,21 +743,22 @@ enum alx_code ufs_publish(struct ufs *ufs, const struct ufs_hidden *file, struct
     }
     return code != ALX_OK
                ? code
-               : ASK(ufs, WRITE, ufs->driver->publish(ufs, file->ticket, file->path, err), err);
+               : CALL_DRIVER(ufs, WRITE, ufs->driver->publish(ufs, file->ticket, file->path, err),
+                             err);
 }
 
 void ufs_discard(struct ufs *ufs, const struct ufs_hidden *file)
 {
     struct alx_error ignored;
 
-    if (!uploads(ufs)) {
+    if (!uses_uploads(ufs)) {
         (void)!ufs_delete_in_tree(ufs, file->hidden, UFS_FILE, &ignored);
     } else if (file->ticket[0] != '\0' && check_ticket(ufs, file->ticket, &ignored) == ALX_OK) {
         ufs->driver->discard(ufs, file->ticket);
     }
 }
 
-/* --- Names --- */
+/* --- Namespace operations --- */
 
 enum alx_code ufs_mkdir(struct ufs *ufs, const char *path, const struct ufs_attributes *attributes,
                         struct alx_error *err)
@@ -758,9 +767,11 @@ enum alx_code ufs_mkdir(struct ufs *ufs, const char *path, const struct ufs_attr
     enum alx_code code = check_change(ufs, path, err);
 
     if (code == ALX_OK) {
-        code = take_attributes(ufs, attributes, &kept, err);
+        code = filter_attributes(ufs, attributes, &kept, err);
     }
-    return code != ALX_OK ? code : ASK(ufs, CHANGE, ufs->driver->mkdir(ufs, path, &kept, err), err);
+    return code != ALX_OK
+               ? code
+               : CALL_DRIVER(ufs, CHANGE, ufs->driver->mkdir(ufs, path, &kept, err), err);
 }
 
 enum alx_code ufs_symlink(struct ufs *ufs, const char *target, const char *path,
@@ -773,14 +784,14 @@ enum alx_code ufs_symlink(struct ufs *ufs, const char *target, const char *path,
         code = check_not_root(path, "create a link as", err);
     }
     if (code == ALX_OK) {
-        code = take_attributes(ufs, attributes, &kept, err);
+        code = filter_attributes(ufs, attributes, &kept, err);
     }
     if (code == ALX_OK && !ufs->driver->can.links) {
         code = alx_fail(err, ALX_UNIMPLEMENTED, "%.200s has no symbolic links", ufs->uri);
     }
     return code != ALX_OK
                ? code
-               : ASK(ufs, CHANGE, ufs->driver->symlink(ufs, target, path, &kept, err), err);
+               : CALL_DRIVER(ufs, CHANGE, ufs->driver->symlink(ufs, target, path, &kept, err), err);
 }
 
 static enum alx_code remove_checked(struct ufs *ufs, const char *path, enum ufs_type type,
@@ -793,7 +804,7 @@ static enum alx_code remove_checked(struct ufs *ufs, const char *path, enum ufs_
     }
     return code != ALX_OK
                ? code
-               : ASK(ufs, CHANGE, ufs->driver->remove(ufs, path, type, lasting, err), err);
+               : CALL_DRIVER(ufs, CHANGE, ufs->driver->remove(ufs, path, type, lasting, err), err);
 }
 
 enum alx_code ufs_delete(struct ufs *ufs, const char *path, enum ufs_type type,
@@ -814,10 +825,11 @@ static enum alx_code delete_paths(struct ufs *ufs, const char *const *paths, siz
     enum alx_code code = ALX_OK;
 
     if (ufs->driver->remove_files != NULL) {
-        return ASK(ufs, CHANGE, ufs->driver->remove_files(ufs, paths, count, err), err);
+        return CALL_DRIVER(ufs, CHANGE, ufs->driver->remove_files(ufs, paths, count, err), err);
     }
     for (size_t i = 0; i < count && (code == ALX_OK || code == ALX_NOT_FOUND); i++) {
-        code = ASK(ufs, CHANGE, ufs->driver->remove(ufs, paths[i], UFS_FILE, false, err), err);
+        code =
+            CALL_DRIVER(ufs, CHANGE, ufs->driver->remove(ufs, paths[i], UFS_FILE, false, err), err);
     }
     if (code == ALX_NOT_FOUND) {
         alx_error_clear(err);
@@ -874,14 +886,16 @@ enum alx_code ufs_rename(struct ufs *ufs, const char *from, const char *to, stru
 {
     enum alx_code code = check_rename(ufs, from, to, err);
 
-    return code != ALX_OK ? code : ASK(ufs, CHANGE, ufs->driver->rename(ufs, from, to, err), err);
+    return code != ALX_OK ? code
+                          : CALL_DRIVER(ufs, CHANGE, ufs->driver->rename(ufs, from, to, err), err);
 }
 
 enum alx_code ufs_copy(struct ufs *ufs, const char *from, const char *to, struct alx_error *err)
 {
     enum alx_code code = check_rename(ufs, from, to, err);
 
-    return code != ALX_OK ? code : ASK(ufs, CHANGE, ufs->driver->copy(ufs, from, to, err), err);
+    return code != ALX_OK ? code
+                          : CALL_DRIVER(ufs, CHANGE, ufs->driver->copy(ufs, from, to, err), err);
 }
 
 enum alx_code ufs_end_copy(struct ufs *ufs, const char *from, const char *to, bool moved,
@@ -889,8 +903,9 @@ enum alx_code ufs_end_copy(struct ufs *ufs, const char *from, const char *to, bo
 {
     enum alx_code code = check_rename(ufs, from, to, err);
 
-    return code != ALX_OK ? code
-                          : ASK(ufs, CHANGE, ufs->driver->end_copy(ufs, from, to, moved, err), err);
+    return code != ALX_OK
+               ? code
+               : CALL_DRIVER(ufs, CHANGE, ufs->driver->end_copy(ufs, from, to, moved, err), err);
 }
 
 bool ufs_keeps(const struct ufs *ufs, const struct ufs_attributes *attributes)
@@ -909,12 +924,12 @@ enum alx_code ufs_set_attributes(struct ufs *ufs, const char *path,
     enum alx_code code = check_change(ufs, path, err);
 
     if (code == ALX_OK) {
-        code = take_attributes(ufs, attributes, &kept, err);
+        code = filter_attributes(ufs, attributes, &kept, err);
     }
     if (code != ALX_OK || !ufs_keeps(ufs, &kept)) {
         return code;
     }
-    return ASK(ufs, CHANGE, ufs->driver->set_attributes(ufs, path, &kept, err), err);
+    return CALL_DRIVER(ufs, CHANGE, ufs->driver->set_attributes(ufs, path, &kept, err), err);
 }
 
 enum alx_code ufs_check_writable(struct ufs *ufs, const char *path, struct alx_error *err)
@@ -923,13 +938,14 @@ enum alx_code ufs_check_writable(struct ufs *ufs, const char *path, struct alx_e
 
     return code != ALX_OK || ufs->driver->check_writable == NULL
                ? code
-               : ASK(ufs, STATUS, ufs->driver->check_writable(ufs, path, err), err);
+               : CALL_DRIVER(ufs, STATUS, ufs->driver->check_writable(ufs, path, err), err);
 }
 
 enum alx_code ufs_space(struct ufs *ufs, int64_t *out_total_bytes, int64_t *out_used_bytes,
                         struct alx_error *err)
 {
-    return ASK(ufs, STATUS, ufs->driver->space(ufs, out_total_bytes, out_used_bytes, err), err);
+    return CALL_DRIVER(ufs, STATUS, ufs->driver->space(ufs, out_total_bytes, out_used_bytes, err),
+                       err);
 }
 
 enum alx_code ufs_clean_up(struct ufs *ufs, struct alx_error *err)

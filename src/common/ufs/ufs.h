@@ -1,13 +1,21 @@
-/* Under file systems: one interface, a driver per scheme. Blocking; call it from a pool.
- * Thread: a ufs, and a reader of it, may be used by any number of threads at once; a writer by one.
- * Paths are relative to the mount's root: "/" or "/a/b". One that is not normalised, has ".." or
- * is too long (posix ENAMETOOLONG) is INVALID_ARGUMENT everywhere. Nothing leaves the root: no
- * symbolic link below it is ever followed, so what lies behind one is NOT_FOUND (posix ENOTDIR). A
- * failing disk or network, and a root that is away, are UNAVAILABLE, a full disk or quota is
- * RESOURCE_EXHAUSTED, refused access PERMISSION_DENIED (posix EPERM for a file under retention).
- * A conflict that the server reports is UNKNOWN. Reading or copying an archived file is
- * FAILED_PRECONDITION (posix ENODATA). Only the functions that say so return ABORTED: callers take
- * it for a race and restart without a backoff. */
+/* Under file system (UFS) interface, with one driver per URI scheme. Calls block; make them from a
+ * thread pool.
+ *
+ * Thread: any number of threads may share a ufs or a reader. A writer is single-threaded.
+ *
+ * Paths are relative to the mount's root: "/" or "/a/b". A path that is not normalised, contains
+ * ".." or is too long (posix ENAMETOOLONG) fails with INVALID_ARGUMENT. No call escapes the root:
+ * symbolic links below it are never followed, and a path through one is NOT_FOUND (posix ENOTDIR).
+ *
+ * Errors common to all calls:
+ * UNAVAILABLE          disk or network failure, or the root is missing
+ * RESOURCE_EXHAUSTED   the disk or quota is full
+ * PERMISSION_DENIED    access refused (posix EPERM for a file under retention)
+ * UNKNOWN              the server reported a conflict
+ * FAILED_PRECONDITION  reading or copying an archived file (posix ENODATA)
+ *
+ * Only functions that document it return ABORTED, because callers treat it as a race and restart
+ * without backoff. */
 #ifndef ALX_UFS_UFS_H
 #define ALX_UFS_UFS_H
 
@@ -32,15 +40,16 @@ enum ufs_type { UFS_FILE, UFS_DIRECTORY, UFS_LINK };
 
 struct ufs_status {
     enum ufs_type type;
-    uint64_t length_bytes; /* of a file, else 0 */
-    int64_t mtime_ns; /* times.h; UFS_TIME_LEAVE: a directory of which the store does not tell */
-    uint32_t mode;    /* permission bits, with set-id and sticky */
-    char owner[UFS_USER_BYTES]; /* "": a store without owners does not say */
+    uint64_t length_bytes; /* 0 unless a file */
+    /* See times.h. UFS_TIME_LEAVE for a directory whose mtime the UFS does not report. */
+    int64_t mtime_ns;
+    uint32_t mode;              /* permission bits, with set-id and sticky */
+    char owner[UFS_USER_BYTES]; /* "" if the UFS has no owners */
     char group[UFS_USER_BYTES];
-    /* Changes whenever the content may have changed; local: length, mtime in ns, ctime in ns,
-     * inode; object stores: the ETag. "" for a directory. */
+    /* Changes whenever the content may have changed. Local: length, mtime and ctime in ns, and
+     * inode number. Object stores: the ETag. "" for a directory. */
     char content_hash[UFS_CONTENT_HASH_BYTES];
-    /* Where a link leads, borrowed. ufs_list() sets it; after ufs_stat() ask ufs_read_link(). */
+    /* Symlink target, borrowed. Set by ufs_list(); after ufs_stat(), use ufs_read_link(). */
     const char *link;
 };
 
@@ -49,301 +58,314 @@ struct ufs_option {
     const char *key, *value;
 };
 
-/* What a mount's options leave open, the site's properties say. Called once, before the first
- * ufs_open(); @site outlives every ufs. Without it the defaults count. */
+/* Set the site configuration, which supplies the properties that a mount's options do not set. Call
+ * once, before the first ufs_open(); otherwise the defaults apply. @site must outlive every ufs. */
 void ufs_set_site(const struct conf *site);
 
 /* Open the root @uri: "/data", "file:///data", "s3://bucket/prefix" ...
- * INVALID_ARGUMENT: unknown scheme (the message names the known ones). NOT_FOUND: no such root.
- * FAILED_PRECONDITION: not a directory. */
+ * INVALID_ARGUMENT     unknown scheme (the message lists the known ones)
+ * NOT_FOUND            the root does not exist
+ * FAILED_PRECONDITION  the root is not a directory */
 ALX_MUST_USE enum alx_code ufs_open(const char *uri, const struct ufs_option *options,
                                     size_t option_count, struct ufs **out_ufs,
                                     struct alx_error *err);
-/* The process ends, and waits no longer for stores that are asked over HTTP: calls that run, and all later
- * ones, fail soon. Others go on. */
+/* Make running and future calls to HTTP-based UFSs fail promptly, for process shutdown. Other
+ * drivers are unaffected. */
 void ufs_stop_all(void);
-void ufs_close(struct ufs *ufs); /* no reader or writer may be left; NULL is a no-op */
+void ufs_close(struct ufs *ufs); /* Close all readers and writers first. NULL is a no-op. */
 const char *ufs_uri(const struct ufs *ufs);
-/* For who may change the store. From now on ufs_list() removes hidden files that nobody has written to for
- * @after_ms: their writers died. A store that has no such files has its own ways. */
+/* Make ufs_list() remove temporary files that have not been written for @after_ms, whose writers
+ * are presumed dead. Only for callers that may modify the UFS. Drivers without temporary files
+ * clean up by other means. */
 void ufs_remove_leftovers(struct ufs *ufs, uint32_t after_ms);
 
-/* For how long has the store answered none of the calls that wait for it? They cannot be ended: the server
- * of a share that is mounted `hard` may be gone for good. 0: it answers, or is not asked, or its driver
- * gives up by itself. Calls of readers and writers do not count. */
+/* Return how long calls have been pending without any reply from the UFS. Such calls cannot be
+ * cancelled, and the server of a `hard` NFS mount may never return. Returns 0 if the UFS responds,
+ * is idle, or has a driver with its own timeouts. Reader and writer calls do not count. */
 uint64_t ufs_silent_ms(struct ufs *ufs);
-/* Does such a call wait for it at the moment, whatever its driver? */
+/* Return true if a call is in progress, with any driver. Reader and writer calls do not count. */
 bool ufs_is_asked(struct ufs *ufs);
-/* Server.UfsErrors of its URI: it changes with each call that fails, of readers and writers too. */
+/* Return Server.UfsErrors for this URI. It counts every failed call, including those of readers and
+ * writers. */
 int64_t ufs_failure_count(struct ufs *ufs);
-/* Has a call failed within the last @within_ms since the store is read-only or full? Not those of writers. */
+/* Return true if a call failed within the last @within_ms because the UFS is read-only or full.
+ * Writer calls do not count. */
 bool ufs_has_refused(struct ufs *ufs, uint64_t within_ms);
 
-/* What a store can do, so that nobody has to try. Owners, modes and times that it does not keep are the
- * namespace's alone: the calls below leave them out, and its statuses always say the same of them. */
+/* Capabilities of a UFS. Owners, modes and times that it cannot store exist only in the namespace:
+ * the calls below ignore them, and statuses report constant values. */
 struct ufs_abilities {
-    bool changes; /* false: it is only read, and every change is refused (FAILED_PRECONDITION) */
-    /* There is ufs_rename(). It takes a moment, whatever the size, and is done wholly or not at all. Else
-     * there is ufs_copy(). */
+    bool changes; /* false: read-only; every change fails with FAILED_PRECONDITION */
+    /* ufs_rename() is supported; it is atomic and takes constant time. If false, use ufs_copy(). */
     bool renames;
-    /* The store itself has directories, and lets nothing lie below a file. Else names alone make them. */
+    /* The UFS has real directories, and allows nothing below a file. If false, directories are
+     * implied by name prefixes. */
     bool directories;
-    bool owners; /* with their groups */
+    bool owners; /* and groups */
     bool modes;
-    bool times; /* of modification, as they are set */
+    bool times; /* mtimes can be set */
     bool links;
     bool grows; /* ufs_append() */
     bool async; /* ufs_read_start() */
-    bool trees; /* ufs_list_trees(), if ufs_lists_trees() says so of the single store */
-    /* Who may read it may often not write, and ufs_check_writable() finds out. */
+    bool trees; /* ufs_list_trees(), if ufs_lists_trees() is true for the instance */
+    /* Read-only access is common, and ufs_check_writable() detects it. */
     bool refuses;
     bool charges; /* each request may cost money */
 };
 const struct ufs_abilities *ufs_abilities(const struct ufs *ufs);
 
-/* The kind of store as Alluxio names it, in mount tables and fingerprints: "local", "s3", "hdfs" ...
- * "unknown": no driver has the URI's scheme. */
+/* Return Alluxio's name for the UFS type, as used in mount tables and fingerprints: "local", "s3",
+ * "hdfs" ... Returns "unknown" if no driver handles the scheme. */
 const char *ufs_type_of_uri(const char *uri);
-/* What stores of this kind can do; NULL: no driver has the URI's scheme. */
+/* Return the capabilities of the driver for @uri, or NULL if no driver handles the scheme. */
 const struct ufs_abilities *ufs_abilities_of_uri(const char *uri);
-/* INVALID_ARGUMENT, as of ufs_open(): no driver has the URI's scheme. */
+/* Validate @uri without opening it. INVALID_ARGUMENT as for ufs_open(). */
 ALX_MUST_USE enum alx_code ufs_check_uri(const char *uri, struct alx_error *err);
 
-/* A path under the root as the full URI text the wire carries (FileInfo.ufsPath): root + path.
- * False when it does not fit. */
+/* Join @root_uri and @path into the full URI sent on the wire (FileInfo.ufsPath). Returns false if
+ * it does not fit. */
 ALX_MUST_USE bool ufs_full_path(const char *root_uri, const char *path, char *out,
                                 size_t out_bytes);
 
-/* NOT_FOUND: absent, or a parent is not a directory (posix ENOTDIR). What is neither file nor
- * directory nor link (device, socket, FIFO) is FAILED_PRECONDITION, and is left out of listings. */
+/* Get the status of @path. NOT_FOUND: it is absent, or a parent is not a directory (posix ENOTDIR).
+ * Devices, sockets and FIFOs fail with FAILED_PRECONDITION and are omitted from listings. */
 ALX_MUST_USE enum alx_code ufs_stat(struct ufs *ufs, const char *path, struct ufs_status *out,
                                     struct alx_error *err);
 
-/* The text of a symbolic link, whatever it leads to. NOT_FOUND: there is none. */
+/* Read the target of a symbolic link, which need not exist. NOT_FOUND: @path is not a link. */
 ALX_MUST_USE enum alx_code ufs_read_link(struct ufs *ufs, const char *path,
                                          char out[LIMIT_PATH_BYTES + 1], struct alx_error *err);
 
-/* Children of a directory, each once, in no order. @visit returns false to stop early (the call is still OK).
- * A child that vanishes meanwhile is left out; one that cannot be read is an error.
- * PERMISSION_DENIED with UFS_ERRNO_UNLISTED: the store shows nobody what is in it, so no right would mend that. */
+/* List the children of a directory, each once, unordered. @visit returns false to stop early; the
+ * call still returns OK. A child that vanishes during the listing is omitted; an unreadable one is
+ * an error. PERMISSION_DENIED with UFS_ERRNO_UNLISTED: the UFS does not list this directory for any
+ * user. */
 #define UFS_ERRNO_UNLISTED EOPNOTSUPP
 typedef bool (*ufs_visit_fn)(void *context, const char *name, const struct ufs_status *status);
 ALX_MUST_USE enum alx_code ufs_list(struct ufs *ufs, const char *path, ufs_visit_fn visit,
                                     void *context, struct alx_error *err);
 
-/* Some directories of @path, each with all that lies below it. Of each directory is told what ufs_list() would
- * tell of it. Where a store has all names in one order (ufs_lists_trees()) that takes a request for some
- * thousand names, instead of one for each directory. */
+/* A recursive listing of some subdirectories of @path. Each directory yields the same entries as
+ * with ufs_list(). On a UFS with a flat, ordered key space (ufs_lists_trees()), this takes one
+ * request per few thousand names instead of one per directory. */
 struct ufs_trees {
     const char *path;
-    const char *const *names; /* of the directories, in any order, each once */
+    const char *const *names; /* subdirectories, unordered, no duplicates */
     size_t count;             /* 1 or more */
     void *context;
-    /* A directory: one of @names, or a child of the one entered last, which was visited before. False stops. */
+    /* Enter a directory: one of @names, or an already visited child of the current directory.
+     * Return false to stop. */
     bool (*enter)(void *context, const char *name);
-    ufs_visit_fn visit;           /* a child of the one entered last; false stops */
-    void (*leave)(void *context); /* that one: all of its children were visited */
+    ufs_visit_fn visit;           /* a child of the current directory; false stops */
+    void (*leave)(void *context); /* all children of the current directory were visited */
 };
-/* Some stores of a kind that can do so turn out not to do it well: then never again. */
+/* Return true if ufs_list_trees() can be used. A driver disables it permanently for a server that
+ * turns out to handle it badly. */
 bool ufs_lists_trees(const struct ufs *ufs);
-/* OK also when it was stopped. Of a directory that was not left by then ask ufs_list(): not all of it was
- * visited, or nothing seems to lie in it. */
+/* List @trees. Returns OK even if stopped early. Use ufs_list() for any directory that did not get
+ * a leave() call: it was visited only in part, or appears to be empty. */
 ALX_MUST_USE enum alx_code ufs_list_trees(struct ufs *ufs, const struct ufs_trees *trees,
                                           struct alx_error *err);
 
-/* Was another file system mounted over a directory in which this process had found something? That lies hidden, and is
- * absent until it is unmounted. False: no, or that was dealt with. */
+/* Return true and the path if a file system was mounted over a directory in which this process had
+ * found entries. Those entries are hidden until it is unmounted. ufs_end_cover() acknowledges the
+ * report. */
 bool ufs_covered(struct ufs *ufs, char out_path[LIMIT_PATH_BYTES + 1]);
 void ufs_end_cover(struct ufs *ufs, const char *path);
 
-/* Hears what others change in a directory, and in all directories below it. Thread: one at a time. */
+/* Watches a directory tree for external changes. Thread: one at a time. */
 struct ufs_watch;
 struct ufs_event {
-    const char *directory; /* in which something is new, changed or gone */
-    const char *name;      /* of it; "": the watched directory itself */
-    bool tree;             /* a directory has come. What happened in it before this nobody heard */
+    const char *directory; /* parent of the created, changed or deleted entry */
+    const char *name;      /* entry name; "" for the watched directory itself */
+    bool tree;             /* A directory appeared. Earlier changes inside it were not observed. */
 };
-typedef void (*ufs_event_fn)(void *context, const struct ufs_event *news);
-/* From now on everything is heard. The ufs must stay until the watch is closed.
- * UNIMPLEMENTED: the store tells nothing, or not all. RESOURCE_EXHAUSTED: the system does not let us watch
- * so many directories. */
+typedef void (*ufs_event_fn)(void *context, const struct ufs_event *event);
+/* Start watching @path; every later change is reported. @ufs must outlive the watch.
+ * UNIMPLEMENTED       the UFS does not report changes, or not all of them
+ * RESOURCE_EXHAUSTED  the system limit on watched directories was reached */
 ALX_MUST_USE enum alx_code ufs_watch_open(struct ufs *ufs, const char *path,
                                           struct ufs_watch **out_watch, struct alx_error *err);
-/* Hand on all news, for which it waits @timeout_ms at most. After any error close the watch, open another
- * one, and compare everything; ABORTED: something may have been missed. */
+/* Wait up to @timeout_ms for events and pass them to @visit. ABORTED: events may have been lost.
+ * After any error, close the watch, open a new one and run a full metadata sync. */
 ALX_MUST_USE enum alx_code ufs_watch_wait(struct ufs_watch *watch, uint32_t timeout_ms,
                                           ufs_event_fn visit, void *context, struct alx_error *err);
 void ufs_watch_close(struct ufs_watch *watch); /* NULL is a no-op */
 
-/* A store far away may be asked only when the first byte is read, to save a journey: that there is no
- * such file is NOT_FOUND then. */
+/* Open a file for reading. To save a round trip, a remote driver may defer the request until the
+ * first read, which then returns NOT_FOUND for a missing file. */
 ALX_MUST_USE enum alx_code ufs_open_reader(struct ufs *ufs, const char *path,
                                            struct ufs_reader **out_reader, struct alx_error *err);
-/* Exactly @length_bytes unless the file ends before; *out_bytes tells. When the file was replaced since it
- * was opened, this reads the old content, or is ABORTED. A store that can do neither reads the new one,
- * and ufs_reader_stat() tells: so ask it after reading. */
+/* Read exactly @length_bytes, or fewer at end of file; *out_bytes is the count. If the file was
+ * replaced since it was opened, this reads the old version or fails with ABORTED. A UFS that can do
+ * neither returns the new version, so check ufs_reader_stat() after reading. */
 ALX_MUST_USE enum alx_code ufs_pread(struct ufs_reader *reader, void *data, size_t length_bytes,
                                      uint64_t offset_bytes, size_t *out_bytes,
                                      struct alx_error *err);
-/* As ufs_pread(), for callers that keep what they read in a cache of their own. It reads past the
- * page cache, so that memory does not hold the bytes twice, unless something of the file is there
- * already. For a small file that takes a third less time and work; a large one misses the kernel's
- * readahead. @data is of io_memory_new(): the rest of its last page may be written to. */
+/* Like ufs_pread(), for callers that cache the data themselves. Bypasses the page cache to avoid
+ * double caching, unless part of the file is already there. This saves a third of the time and CPU
+ * for a small file; a large file loses the kernel's readahead. @data must come from
+ * io_memory_new(), because the rest of its last page may be overwritten. */
 ALX_MUST_USE enum alx_code ufs_pread_once(struct ufs_reader *reader, void *data,
                                           size_t length_bytes, uint64_t offset_bytes,
                                           size_t *out_bytes, struct alx_error *err);
-/* A read that keeps no thread waiting, so that hundreds run at a time. Only where the store can do that
- * (ufs_abilities.async). Embedded. From a successful ufs_read_start() until @done it belongs to the store,
- * with @data, and must not move; the reader stays open. */
+/* An asynchronous read, embedded in the caller's struct. Requires ufs_abilities.async. From a
+ * successful ufs_read_start() until @done, the driver owns this struct and @data, the struct must
+ * not move, and the reader must stay open. */
 struct ufs_read {
     /* Set by the caller. */
     struct ufs_reader *reader;
-    void *data;          /* NULL: the bytes go to @sink, on a thread of the store */
+    void *data;          /* NULL: write to @sink, on a driver thread */
     struct sink *sink;   /* borrowed until @done */
     size_t length_bytes; /* 1 or more */
     uint64_t offset_bytes;
-    /* Runs once, on a thread of the store, and must not block; never from within ufs_read_start(). */
+    /* Called once, on a driver thread, never from within ufs_read_start(). Must not block. */
     void (*done)(struct ufs_read *read);
-    /* Valid in @done: as *out_bytes and the errors of ufs_pread(). */
+    /* Valid in @done. Same meaning as *out_bytes and the error of ufs_pread(). */
     size_t read_bytes;
     struct alx_error error;
     /* Private to ufs.c and to the driver. */
     uint64_t began_ns;
     void *context;
 };
-/* On an error @done never runs. */
+/* Start @read. If this fails, @done is never called. */
 ALX_MUST_USE enum alx_code ufs_read_start(struct ufs_read *read, struct alx_error *err);
-/* The status of what was read (fstat), to see that the file is still what it was. A store whose answers
- * say which version they are of is not asked again. */
+/* Get the status of the open file (fstat), to detect a change during the read. Sends no request if
+ * the read replies already identified the version. */
 ALX_MUST_USE enum alx_code ufs_reader_stat(struct ufs_reader *reader, struct ufs_status *out,
                                            struct alx_error *err);
-/* The descriptor of a local file for copy_file_range/sendfile, or -1. Owned by the reader. */
+/* Return the descriptor of a local file for copy_file_range/sendfile, or -1. The reader owns it. */
 int ufs_reader_fd(const struct ufs_reader *reader);
 void ufs_reader_close(struct ufs_reader *reader);
 
 struct ufs_attributes {
-    const char *owner, *group; /* NULL: leave; set best effort (needs privilege) */
-    /* Permission bits, with set-id and sticky; -1: leave, new files get 0644, directories 0755. The
-     * set-id bits act for owner and group: they are set only where both are given and can be set. */
+    const char *owner, *group; /* NULL: unchanged; best effort (needs privilege) */
+    /* Permission bits, with set-id and sticky. -1: unchanged; new files get 0644, directories 0755.
+     * Set-id bits are applied only if both owner and group are given and can be set. */
     int32_t mode;
-    int64_t mtime_ns; /* UFS_TIME_LEAVE: leave */
-    /* ufs_set_attributes(): PERMISSION_DENIED when owner or group cannot be set, and nothing changes. */
+    int64_t mtime_ns; /* UFS_TIME_LEAVE: unchanged */
+    /* Make ufs_set_attributes() fail with PERMISSION_DENIED, and change nothing, if the owner or
+     * group cannot be set. */
     bool owner_required;
 };
 
-/* A writer's file appears whole at commit, or not at all: local writes to a temporary name in the
- * same directory (".alluxio_tmp.<random>", hidden from ufs_list), syncs, renames. Missing parents
- * are made. An existing file is replaced. */
+/* Create a file, which appears atomically at commit and replaces any existing file. Creates missing
+ * parents. The local driver writes to ".alluxio_tmp.<random>" in the same directory (hidden from
+ * ufs_list), syncs and renames. */
 ALX_MUST_USE enum alx_code ufs_create(struct ufs *ufs, const char *path,
                                       const struct ufs_attributes *attributes,
                                       struct ufs_writer **out_writer, struct alx_error *err);
-/* @data NULL: zeros, which take no room where the store can have holes. */
+/* Append to the file. If @data is NULL, write zeros, as a hole where the UFS supports that. */
 ALX_MUST_USE enum alx_code ufs_write(struct ufs_writer *writer, const void *data,
                                      size_t length_bytes, struct alx_error *err);
-/* Frees the writer whatever happens; on an error nothing is left behind. @out (may be NULL): the
- * status of the new file. */
+/* Commit the file. Always frees the writer; an error leaves nothing behind. @out (may be NULL)
+ * receives the status of the new file. */
 ALX_MUST_USE enum alx_code ufs_commit(struct ufs_writer *writer, struct ufs_status *out,
                                       struct alx_error *err);
 void ufs_abort(struct ufs_writer *writer);
 
-/* Only where ufs_abilities.grows. Put @data at the end of a file, in place: who has it open sees it grow, and all
- * its names have the new content. It survives a power cut when this returns. @known: what ufs_stat() said of the file.
- * @mtime_ns: UFS_TIME_LEAVE: now.
- * @out: what it would say now; longer than expected when somebody else has appended in that very moment.
- * FAILED_PRECONDITION: it is another file by now, or was changed. After any error it ends where it did before, unless
- * the store did not answer, or somebody else has appended since. */
+/* Append @data to a file in place, durably. Open descriptors and hard links see the new data.
+ * Requires ufs_abilities.grows.
+ * @known     the file's status from ufs_stat()
+ * @mtime_ns  UFS_TIME_LEAVE means the current time
+ * @out       the new status; longer than expected after a concurrent append
+ *
+ * FAILED_PRECONDITION: the file was replaced or modified. After any error the file has its old
+ * length, unless the UFS did not reply or another process has appended since. */
 ALX_MUST_USE enum alx_code ufs_append(struct ufs *ufs, const char *path,
                                       const struct ufs_status *known, const void *data,
                                       size_t length_bytes, int64_t mtime_ns, struct ufs_status *out,
                                       struct alx_error *err);
 
-/* A file that one process writes and another puts in its place. Only the leading master knows where a
- * file belongs by the time a worker has written it. So the worker writes it where nobody sees it, and the
- * master publishes it in its turn. Until then a store that renames has it under a hidden name. Another
- * one has an upload that waits to be completed: the ticket says which. */
+/* Hidden files: written by one process, published by another. Only the leader knows a file's path
+ * once a worker has finished writing it, so the worker writes it invisibly and the master publishes
+ * it under the path lock. Until then it has a hidden name if the UFS can rename; otherwise it is a
+ * pending upload, identified by a ticket. */
 #define UFS_TEMPORARY_BYTES 32u
-/* A name for such a file. The same @key gives the same name. */
+/* Make a name for a hidden file. The same @key gives the same name. */
 void ufs_temporary_name(uint64_t key, char out[UFS_TEMPORARY_BYTES]);
 
 #define UFS_TICKET_BYTES 2048u
 struct ufs_hidden {
-    const char *hidden; /* a path with a name of ufs_temporary_name() */
-    const char *path;   /* where the file belongs, as far as is known */
-    const char *ticket; /* of ufs_commit_hidden(); not needed to create */
+    const char *hidden; /* path whose name comes from ufs_temporary_name() */
+    const char *path;   /* final path, as currently known */
+    const char *ticket; /* from ufs_commit_hidden(); not needed to create */
 };
 
-/* As ufs_create(), but missing parents are not made: NOT_FOUND. Whoever discards the file while it is
- * written has the commit fail. */
+/* Like ufs_create(), but a missing parent is NOT_FOUND. Discarding the file while it is being
+ * written makes the commit fail. */
 ALX_MUST_USE enum alx_code ufs_create_hidden(struct ufs *ufs, const struct ufs_hidden *file,
                                              const struct ufs_attributes *attributes,
                                              struct ufs_writer **out_writer, struct alx_error *err);
-/* As ufs_commit(), of such a writer. @out_ticket is text, "" where the store renames. The time and the
- * content hash of @out may be known only later: then they are 0 and "". */
+/* Like ufs_commit(), for a hidden file. @out_ticket is a string, "" if the UFS can rename. The
+ * mtime and content hash in @out are 0 and "" if not known yet. */
 ALX_MUST_USE enum alx_code ufs_commit_hidden(struct ufs_writer *writer, struct ufs_status *out,
                                              char out_ticket[UFS_TICKET_BYTES],
                                              struct alx_error *err);
-/* Replaces an existing file or link; the parent must exist.
- * NOT_FOUND: there is no such file; with a ticket only when none was published by it.
- * ABORTED: the ticket is for another path than file->path: write it again. */
+/* Move a hidden file to file->path, replacing an existing file or link. The parent must exist.
+ * NOT_FOUND  no such hidden file; with a ticket, only if it was never published
+ * ABORTED    the ticket is for a path other than file->path; write the file again */
 ALX_MUST_USE enum alx_code ufs_publish(struct ufs *ufs, const struct ufs_hidden *file,
                                        struct alx_error *err);
-/* Nobody wants it any more. Best effort: what stays is hidden, and goes with its directory, or after a
- * time. */
+/* Delete a hidden file, best effort. A leftover stays hidden and is removed with its directory or
+ * after a timeout. */
 void ufs_discard(struct ufs *ufs, const struct ufs_hidden *file);
 
-/* Missing parents are made; an existing directory is OK and left as it is. ALREADY_EXISTS: a file
- * has the name. @attributes may be NULL, as in ufs_create(). A directory stays until it is deleted
- * itself, also when the last file in it is deleted or renamed. */
+/* Create a directory and its missing parents. An existing directory is OK and left unchanged.
+ * ALREADY_EXISTS: a file has the name. @attributes may be NULL, as in ufs_create(). The directory
+ * remains when its last file is deleted or renamed. */
 ALX_MUST_USE enum alx_code ufs_mkdir(struct ufs *ufs, const char *path,
                                      const struct ufs_attributes *attributes,
                                      struct alx_error *err);
-/* A symbolic link with the text @target, as ufs_create() and ufs_commit() make a file. UNIMPLEMENTED:
- * this under file system has no links; they are the namespace's alone. */
+/* Create a symbolic link to @target, with the semantics of ufs_create() plus ufs_commit().
+ * UNIMPLEMENTED: the UFS has no links, so they exist only in the namespace. */
 ALX_MUST_USE enum alx_code ufs_symlink(struct ufs *ufs, const char *target, const char *path,
                                        const struct ufs_attributes *attributes,
                                        struct alx_error *err);
-/* Files, links and empty directories; FAILED_PRECONDITION (ENOTEMPTY). NOT_FOUND when absent, or OK where
- * the store does not tell. A link is deleted, never what it leads to. */
+/* Delete a file, a link (never its target) or an empty directory. FAILED_PRECONDITION (ENOTEMPTY):
+ * the directory has entries. An absent path gives NOT_FOUND, or OK if the UFS does not report
+ * that. */
 ALX_MUST_USE enum alx_code ufs_delete(struct ufs *ufs, const char *path, enum ufs_type type,
                                       struct alx_error *err);
-/* The same for what lies in a directory that ufs_delete() removes afterwards. Only that last removal is
- * synced, so that a million files do not sync a million times. */
+/* Like ufs_delete(), but without a sync, for entries of a directory that ufs_delete() removes
+ * afterwards. A whole tree then costs one sync. */
 ALX_MUST_USE enum alx_code ufs_delete_in_tree(struct ufs *ufs, const char *path, enum ufs_type type,
                                               struct alx_error *err);
-/* The same for files of one directory, named without it; those that are not there are passed over. A store
- * far away takes a thousand with one request. */
+/* Like ufs_delete_in_tree(), for several files of @directory. Absent @names are skipped. A remote
+ * UFS deletes up to a thousand per request. */
 ALX_MUST_USE enum alx_code ufs_delete_files(struct ufs *ufs, const char *directory,
                                             const char *const *names, size_t count,
                                             struct alx_error *err);
-/* Replaces an existing file or link; within this ufs. The parent of @to must exist. As after
- * ufs_set_attributes(), the content hash may be another one. */
+/* Rename within this UFS, replacing an existing file or link. The parent of @to must exist. The
+ * content hash may change, as it may with ufs_set_attributes(). */
 ALX_MUST_USE enum alx_code ufs_rename(struct ufs *ufs, const char *from, const char *to,
                                       struct alx_error *err);
-/* Where the store does not rename: a file, or a directory with all that is in it, is at @from and @to
- * afterwards. Replaces a file. After an error some of it may be at @to. */
+/* Copy a file or a directory tree, on a UFS that cannot rename. Replaces an existing file. An error
+ * may leave a partial copy at @to. */
 ALX_MUST_USE enum alx_code ufs_copy(struct ufs *ufs, const char *from, const char *to,
                                     struct alx_error *err);
-/* Also in another process, and again: deletes the originals at @from when it @moved, else the copies at @to.
- * Only what is at both goes, so what others have put or changed there stays. OK when nothing is there. */
+/* Finish a ufs_copy(): delete the originals at @from if @moved, otherwise the copies at @to.
+ * Idempotent, and may run in another process. Only files present at both paths are deleted, so
+ * external additions and changes survive. OK if nothing exists. */
 ALX_MUST_USE enum alx_code ufs_end_copy(struct ufs *ufs, const char *from, const char *to,
                                         bool moved, struct alx_error *err);
-/* Of a link: its own, but for the mode, which it has not. Where the store keeps nothing of what is set,
- * it is not even asked. */
+/* Set attributes. For a link, set those of the link itself and ignore the mode. Sends no request if
+ * the UFS stores none of them. */
 ALX_MUST_USE enum alx_code ufs_set_attributes(struct ufs *ufs, const char *path,
                                               const struct ufs_attributes *attributes,
                                               struct alx_error *err);
-/* Does the store let us write at @path? It is asked without changing anything, so OK only means that it has not
- * said no. PERMISSION_DENIED: it has. Only buckets and local directories are asked. */
+/* Check for write access at @path without changing anything. PERMISSION_DENIED: the UFS refused. OK
+ * is no guarantee. Only buckets and local directories are checked. */
 ALX_MUST_USE enum alx_code ufs_check_writable(struct ufs *ufs, const char *path,
                                               struct alx_error *err);
-/* Does the store keep anything of them? */
+/* Return true if the UFS stores any of @attributes. */
 bool ufs_keeps(const struct ufs *ufs, const struct ufs_attributes *attributes);
-/* Can the root be listed? Costs the same however much is in it, as far as the store allows. */
+/* Check that the root can be listed, in constant time where the UFS allows. */
 ALX_MUST_USE enum alx_code ufs_check(struct ufs *ufs, struct alx_error *err);
-/* Of the file system that holds the root; -1 where unknown. */
+/* Get the size and usage of the file system that holds the root; -1 if unknown. */
 ALX_MUST_USE enum alx_code ufs_space(struct ufs *ufs, int64_t *out_total_bytes,
                                      int64_t *out_used_bytes, struct alx_error *err);
-/* Remove what killed writers left, if it is as old as the store's options say. May take long. */
+/* Remove leftovers of killed writers that are older than the UFS options allow. May be slow. */
 ALX_MUST_USE enum alx_code ufs_clean_up(struct ufs *ufs, struct alx_error *err);
 
 #endif

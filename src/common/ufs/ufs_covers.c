@@ -1,4 +1,4 @@
-/* What is mounted over what a store has. */
+/* Reports file systems mounted over directories of a UFS. */
 #include "common/ufs/ufs_driver.h"
 
 bool ufs_covered(struct ufs *ufs, char out_path[LIMIT_PATH_BYTES + 1])

@@ -1,9 +1,10 @@
-/* What a driver of an under file system provides. Only ufs.c and the drivers include this.
+/* UFS driver interface. Only ufs.c and the drivers include this.
  *
- * Each function has the contract of its namesake in ufs.h. ufs.c guarantees what a driver may
- * rely on: paths begin with "/", have no empty, "." or ".." component, no trailing slash and at
- * most LIMIT_PATH_BYTES bytes, each name at most LIMIT_NAME_BYTES; pointers are not NULL unless
- * ufs.h allows it; lengths fit in int64_t; modes are permission bits. */
+ * Each function has the contract of its namesake in ufs.h. ufs.c guarantees that:
+ * - paths begin with "/", have no empty, "." or ".." component and no trailing slash;
+ * - paths have at most LIMIT_PATH_BYTES, and names at most LIMIT_NAME_BYTES;
+ * - pointers are not NULL unless ufs.h allows it;
+ * - lengths fit in int64_t, and modes contain only permission bits. */
 #ifndef ALX_UFS_UFS_DRIVER_H
 #define ALX_UFS_UFS_DRIVER_H
 
@@ -13,19 +14,19 @@
 #include "common/ufs/ufs.h"
 #include "common/ufs/ufs_meter.h"
 
-/* Names of files being written begin like this; drivers hide them from listings. A file that is created
- * under such a name is one of ufs_create_hidden(): it keeps the name, and missing parents are not made. */
+/* Name prefix of files being written; drivers hide them from listings. A create() with such a name
+ * comes from ufs_create_hidden(): the file keeps the name, and missing parents are not created. */
 #define UFS_TEMPORARY_PREFIX ".alluxio_tmp."
 
 #define UFS_DELETE_MAX 1000u
 
 struct ufs_driver {
-    struct ufs_abilities can; /* what it cannot do may be NULL below, and is never asked of it */
-    bool may_hang;            /* its calls have no time limit: see ufs_silent_ms() */
+    struct ufs_abilities can; /* unsupported operations may be NULL and are never called */
+    bool may_hang;            /* calls have no timeout; see ufs_silent_ms() */
 
-    /* @scheme is that of the URI, such as "s3a", since a driver may serve several. @root is what follows
-     * "scheme://" (or "scheme:"), "/data" or "bucket/prefix". On success ufs.c fills (*out_ufs)->driver
-     * and ->uri. */
+    /* @scheme is the URI's scheme, such as "s3a"; a driver may serve several. @root is what follows
+     * "scheme://" (or "scheme:"), such as "/data" or "bucket/prefix". On success ufs.c sets
+     * (*out_ufs)->driver and ->uri. */
     enum alx_code (*open)(const char *scheme, const char *root, const struct ufs_option *options,
                           size_t option_count, struct ufs **out_ufs, struct alx_error *err);
     /* Check the syntax of @root, as open() does, without contacting the UFS. May be NULL. */
@@ -36,37 +37,37 @@ struct ufs_driver {
                           struct alx_error *err);
     enum alx_code (*list)(struct ufs *ufs, const char *path, ufs_visit_fn visit, void *context,
                           struct alx_error *err);
-    /* NULL: list() costs little when it is stopped at the first child. */
+    /* May be NULL if list() is cheap when stopped at the first child. */
     enum alx_code (*check)(struct ufs *ufs, struct alx_error *err);
     enum alx_code (*list_trees)(struct ufs *ufs, const struct ufs_trees *trees,
                                 struct alx_error *err);
     enum alx_code (*read_link)(struct ufs *ufs, const char *path, char *out, struct alx_error *err);
 
-    /* NULL: nothing can be mounted over what the store has. */
+    /* NULL if nothing can be mounted over the UFS's directories. */
     bool (*covered)(struct ufs *ufs, char *out_path);
     void (*end_cover)(struct ufs *ufs, const char *path);
 
-    /* NULL: the store tells nobody what was changed. ufs.c fills ->driver. */
+    /* NULL if the UFS does not report changes. ufs.c sets ->driver. */
     enum alx_code (*watch)(struct ufs *ufs, const char *path, struct ufs_watch **out_watch,
                            struct alx_error *err);
     enum alx_code (*watch_wait)(struct ufs_watch *watch, uint32_t timeout_ms, ufs_event_fn visit,
                                 void *context, struct alx_error *err);
     void (*watch_close)(struct ufs_watch *watch);
 
-    /* ufs.c fills ->driver of a reader and a writer. */
+    /* ufs.c sets ->driver of readers and writers. */
     enum alx_code (*open_reader)(struct ufs *ufs, const char *path, struct ufs_reader **out_reader,
                                  struct alx_error *err);
-    /* NULL where there is read_start(): that is waited for. */
+    /* May be NULL if read_start() is set; ufs.c then starts a read and waits. */
     enum alx_code (*pread)(struct ufs_reader *reader, void *data, size_t length_bytes,
                            uint64_t offset_bytes, size_t *out_bytes, struct alx_error *err);
-    /* It ends with ufs_read_done(). */
+    /* Completes by calling ufs_read_done(). */
     enum alx_code (*read_start)(struct ufs_read *read, struct alx_error *err);
-    /* NULL: as pread(). */
+    /* If NULL, pread() is used. */
     enum alx_code (*pread_once)(struct ufs_reader *reader, void *data, size_t length_bytes,
                                 uint64_t offset_bytes, size_t *out_bytes, struct alx_error *err);
     enum alx_code (*reader_stat)(struct ufs_reader *reader, struct ufs_status *out,
                                  struct alx_error *err);
-    int (*reader_fd)(const struct ufs_reader *reader); /* NULL: there is none */
+    int (*reader_fd)(const struct ufs_reader *reader); /* NULL if there is no descriptor */
     void (*reader_close)(struct ufs_reader *reader);
 
     enum alx_code (*create)(struct ufs *ufs, const char *path,
@@ -77,13 +78,13 @@ struct ufs_driver {
     enum alx_code (*commit)(struct ufs_writer *writer, struct ufs_status *out,
                             struct alx_error *err);
     void (*abort)(struct ufs_writer *writer);
-    /* Only where can.grows. */
+    /* Only if can.grows. */
     enum alx_code (*append)(struct ufs *ufs, const char *path, const struct ufs_status *known,
                             const void *data, size_t length_bytes, int64_t mtime_ns,
                             struct ufs_status *out, struct alx_error *err);
 
-    /* Without a cheap rename: an upload for @path that publish() completes. All four NULL: create() makes
-     * the file under a hidden name, and rename() puts it in its place. */
+    /* For a UFS without a cheap rename: start an upload for @path that publish() completes. If all
+     * four are NULL, create() makes the file under a hidden name and rename() publishes it. */
     enum alx_code (*create_hidden)(struct ufs *ufs, const char *path,
                                    const struct ufs_attributes *attributes,
                                    struct ufs_writer **out_writer, struct alx_error *err);
@@ -97,13 +98,14 @@ struct ufs_driver {
                            const struct ufs_attributes *attributes, struct alx_error *err);
     enum alx_code (*symlink)(struct ufs *ufs, const char *target, const char *path,
                              const struct ufs_attributes *attributes, struct alx_error *err);
-    /* @lasting: it must survive a power cut when this returns. */
+    /* @durable: the removal must be durable on return. */
     enum alx_code (*remove)(struct ufs *ufs, const char *path, enum ufs_type type, bool lasting,
                             struct alx_error *err);
-    /* @paths: at most UFS_DELETE_MAX; one that is absent is no error. NULL: remove() takes each. */
+    /* At most UFS_DELETE_MAX @paths; absent ones are not an error. If NULL, remove() is called for
+     * each. */
     enum alx_code (*remove_files)(struct ufs *ufs, const char *const *paths, size_t count,
                                   struct alx_error *err);
-    /* NULL where there are the two below, and the other way round: ufs_abilities.renames. */
+    /* A driver has either rename() or copy() and end_copy(); see ufs_abilities.renames. */
     enum alx_code (*rename)(struct ufs *ufs, const char *from, const char *to,
                             struct alx_error *err);
     enum alx_code (*copy)(struct ufs *ufs, const char *from, const char *to, struct alx_error *err);
@@ -111,28 +113,29 @@ struct ufs_driver {
                               struct alx_error *err);
     enum alx_code (*set_attributes)(struct ufs *ufs, const char *path,
                                     const struct ufs_attributes *attributes, struct alx_error *err);
-    /* Required where can.refuses, else optional. */
+    /* Required if can.refuses, otherwise optional. */
     enum alx_code (*check_writable)(struct ufs *ufs, const char *path, struct alx_error *err);
     enum alx_code (*space)(struct ufs *ufs, int64_t *out_total_bytes, int64_t *out_used_bytes,
                            struct alx_error *err);
-    enum alx_code (*clean_up)(struct ufs *ufs, struct alx_error *err); /* NULL: nothing is left */
+    /* NULL if the driver leaves nothing behind */
+    enum alx_code (*clean_up)(struct ufs *ufs, struct alx_error *err);
 };
 
-/* A driver's own structs embed these; it finds its way back with container_of. */
+/* Base structs. Drivers embed them and use container_of. */
 struct ufs {
     const struct ufs_driver *driver;
     char *uri; /* owned by ufs.c */
     struct ufs_meter meter;
-    uint32_t leftovers_ms; /* ufs_remove_leftovers(); 0: they stay */
-    /* ufs_silent_ms() */
+    uint32_t leftovers_ms; /* see ufs_remove_leftovers(); 0: keep them */
+    /* For ufs_silent_ms(). */
     _Atomic unsigned calls;
     _Atomic uint64_t heard_ms;
     _Atomic uint64_t refused_ms; /* see ufs_has_refused(); 0: never */
-    atomic_bool no_trees;        /* set by a driver that can: ufs_lists_trees() */
+    atomic_bool no_trees;        /* set by the driver to disable ufs_lists_trees() */
 };
 struct ufs_reader {
     const struct ufs_driver *driver;
-    struct ufs_meter *meter; /* of the ufs */
+    struct ufs_meter *meter; /* the ufs's meter */
 };
 struct ufs_writer {
     const struct ufs_driver *driver;
@@ -142,12 +145,11 @@ struct ufs_watch {
     const struct ufs_driver *driver;
 };
 
-/* The read of read_start() has ended: @read says how. On a thread of the store. */
+/* Complete a read begun by read_start(), with the result in @read. Called on a driver thread. */
 void ufs_read_done(struct ufs_read *read);
 
-/* For a driver's open(): the site's properties with the mount's options over them. So a driver reads
- * both by conf_string(), conf_ms() ... The caller frees it. INVALID_ARGUMENT: an option's value is not
- * of its property's type. */
+/* Build a driver's configuration: the site properties, overridden by the mount's options. The
+ * caller frees it. INVALID_ARGUMENT: an option's value does not match its property's type. */
 ALX_MUST_USE enum alx_code ufs_configure(const struct ufs_option *options, size_t option_count,
                                          struct conf **out_conf, struct alx_error *err);
 

@@ -1,12 +1,13 @@
-/* The local driver, namespace part: any path of a POSIX file system (disk, NFS, a FUSE mount).
+/* Local driver: namespace operations on any POSIX file system (disk, NFS, FUSE).
  *
- * Everything is done relative to a descriptor of the root, so that the root's own length does not
- * count against PATH_MAX. Each call opens the root anew: a file system that is mounted there late, or
- * again, is the one that is used, and nobody who unmounts it is told that it is busy. Below the root no
- * symbolic link is followed: whoever deletes a tree deletes no other. Changes are
- * synced to their directory before they are reported, since the master's journal will rely on
- * them. Ways to fail: the root is away (all calls say UNAVAILABLE until it is back), names without
- * permission, a full disk, and files that come and go while a directory is read. */
+ * All paths are resolved relative to a descriptor of the root, so the root's length does not count
+ * against PATH_MAX. Each call reopens the root. This picks up a late mount or a remount, and does
+ * not keep the file system busy. Symbolic links below the root are never followed, so a recursive
+ * delete stays inside its tree. Changes are synced to their directory before returning, because the
+ * master's journal relies on them.
+ *
+ * Failure modes: a missing root (every call is UNAVAILABLE until it returns), denied permissions, a
+ * full disk, and entries that appear or vanish during a listing. */
 #include "common/ufs/ufs_local_internal.h"
 
 #include <assert.h>
@@ -31,14 +32,14 @@
 #include "common/ufs/ufs_posix.h"
 #include "common/ufs/ufs_users.h"
 
-#define LISTING_BYTES 32768u /* of directory entries, read at once */
+#define LISTING_BYTES 32768u /* getdents64 buffer size */
 
 static struct local_ufs *local_of(struct ufs *ufs)
 {
     return container_of(ufs, struct local_ufs, base);
 }
 
-/* Leaves errno alone; -1 is a no-op. */
+/* Close @fd, preserving errno. -1 is a no-op. */
 static void close_quietly(int fd)
 {
     int error = errno;
@@ -90,7 +91,7 @@ int local_open_root(struct local_ufs *ufs)
     return fd;
 }
 
-/* Leaves errno alone, but for a root that an NFS server does not know any more. */
+/* Close the root, preserving errno, except that ESTALE (NFS) becomes LOCAL_ROOT_MISSING. */
 static void close_root(int root_fd)
 {
     close_quietly(root_fd);
@@ -99,7 +100,7 @@ static void close_root(int root_fd)
     }
 }
 
-/* local_open_plain() step by step. */
+/* Fallback for local_open_plain(): open one component at a time. */
 static int walk_plain(int dir_fd, const char *relative, int flags)
 {
     char name[LIMIT_NAME_BYTES + 1];
@@ -132,10 +133,10 @@ int local_open_plain(int dir_fd, const char *relative, int flags)
 {
     const struct open_how how = {.flags = (uint64_t)(unsigned)flags,
                                  .resolve = RESOLVE_NO_SYMLINKS};
-    /* glibc has no function for it. */
+    /* glibc has no wrapper. */
     int fd = (int)syscall(SYS_openat2, dir_fd, relative, &how, sizeof(how));
 
-    /* Before Linux 5.6 there is no such call, and container runtimes of that time refuse it (EPERM). */
+    /* openat2 needs Linux 5.6, and older container runtimes reject it with EPERM. */
     return fd < 0 && (errno == ENOSYS || errno == EPERM) ? walk_plain(dir_fd, relative, flags) : fd;
 }
 
@@ -151,7 +152,7 @@ int local_openat(struct local_ufs *ufs, const char *path, int flags)
 
     fd = root_fd < 0 ? -1 : local_check_place(ufs, root_fd, fd, path);
     if (fd < 0 && errno == LOCAL_UNMOUNTED && (flags & (O_PATH | O_DIRECTORY)) == O_PATH) {
-        /* The kernel unmounts what it mounts on demand, and only who asks for a directory has it back. */
+        /* An automount may have expired. Only opening it as a directory remounts it. */
         fd = local_open_plain(root_fd, local_relative(path), flags | O_DIRECTORY);
         fd = local_check_place(ufs, root_fd, fd, path);
     }
@@ -231,7 +232,7 @@ static enum alx_code local_open(const char *scheme, const char *root,
     int fd;
 
     (void)scheme;
-    /* A mount hands every driver all its properties; a directory needs none of them. */
+    /* The local driver uses no mount options. */
     (void)options;
     (void)option_count;
     while (length > 1 && root[length - 1] == '/') {
@@ -280,8 +281,8 @@ static void local_close(struct ufs *base)
     free(ufs);
 }
 
-/* lstat(2): 0, or -1 with errno. */
-static int look(struct local_ufs *ufs, const char *path, struct stat *out)
+/* Call lstat(2) on @path. Returns 0, or -1 with errno. */
+static int stat_path(struct local_ufs *ufs, const char *path, struct stat *out)
 {
     int fd = local_openat(ufs, path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     int result = fd < 0 ? -1 : fstat(fd, out);
@@ -290,8 +291,8 @@ static int look(struct local_ufs *ufs, const char *path, struct stat *out)
     return result;
 }
 
-/* NFS may only remember that there was nothing: opening the directory makes it ask. */
-static int look_again(struct local_ufs *ufs, const char *path, struct stat *out)
+/* Retry the lookup after opening the parent, which makes NFS revalidate a cached negative entry. */
+static int stat_via_parent(struct local_ufs *ufs, const char *path, struct stat *out)
 {
     const char *name;
     int fd = local_open_parent(ufs, local_relative(path), false, &name);
@@ -307,7 +308,8 @@ static enum alx_code local_stat(struct ufs *base, const char *path, struct ufs_s
     struct local_ufs *ufs = local_of(base);
     struct stat st;
 
-    if (look(ufs, path, &st) != 0 && (errno != ENOENT || look_again(ufs, path, &st) != 0)) {
+    if (stat_path(ufs, path, &st) != 0 &&
+        (errno != ENOENT || stat_via_parent(ufs, path, &st) != 0)) {
         return local_fail(ufs, errno, "looking up", path, err);
     }
     if (!ufs_posix_status(&st, out)) {
@@ -324,7 +326,7 @@ static enum alx_code local_read_link(struct ufs *base, const char *path, char *o
     ssize_t bytes = fd < 0 ? -1 : readlinkat(fd, "", out, LIMIT_PATH_BYTES);
 
     close_quietly(fd);
-    if (bytes < 0) { /* ENOENT also where there is another thing */
+    if (bytes < 0) { /* also ENOENT if it is not a link */
         return local_fail(ufs, errno, "reading the link", path, err);
     }
     out[bytes] = '\0';
@@ -334,12 +336,12 @@ static enum alx_code local_read_link(struct ufs *base, const char *path, char *o
 struct listing {
     ufs_visit_fn visit;
     void *context;
-    int64_t leftovers_ns; /* what did not change since is one */
-    struct local_away *away;
-    bool found; /* anything */
+    int64_t leftovers_ns; /* temporary files unchanged since this time are leftovers */
+    struct local_away *unmounted;
+    bool found; /* at least one entry was listed */
     int error;  /* errno of the child that could not be read, or 0 */
     char failed_name[LIMIT_NAME_BYTES + 1];
-    char link[LIMIT_PATH_BYTES + 1]; /* of the entry */
+    char link[LIMIT_PATH_BYTES + 1]; /* target of the current entry */
 };
 
 bool local_is_temporary(const char *name)
@@ -347,8 +349,8 @@ bool local_is_temporary(const char *name)
     return strncmp(name, UFS_TEMPORARY_PREFIX, strlen(UFS_TEMPORARY_PREFIX)) == 0;
 }
 
-/* lstat(2), and the text of a link. */
-static int look_at_entry(struct listing *listing, int dir_fd, const char *name, struct stat *out)
+/* Call lstat(2) on an entry and, if it is a link, read its target. */
+static int stat_entry(struct listing *listing, int dir_fd, const char *name, struct stat *out)
 {
     ssize_t bytes;
 
@@ -358,7 +360,7 @@ static int look_at_entry(struct listing *listing, int dir_fd, const char *name, 
     if (S_ISLNK(out->st_mode)) {
         bytes = readlinkat(dir_fd, name, listing->link, LIMIT_PATH_BYTES);
         if (bytes < 0) {
-            errno = errno == EINVAL ? ENOENT : errno; /* another thing by now */
+            errno = errno == EINVAL ? ENOENT : errno; /* no longer a link */
             return -1;
         }
         listing->link[bytes] = '\0';
@@ -374,15 +376,15 @@ static bool sweep_entry(void *context, int dir_fd, const struct dirent64 *entry)
     if (!local_is_temporary(entry->d_name)) {
         return true;
     }
-    /* A living writer holds the lock; one that died does not. (NFS wants a descriptor that can write for
-     * LOCK_EX.) */
+    /* A live writer holds the lock. Use LOCK_SH, because NFS requires a writable descriptor for
+     * LOCK_EX. */
     fd = openat(dir_fd, entry->d_name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     if (fd >= 0) {
         if (flock(fd, LOCK_SH | LOCK_NB) == 0) {
-            (void)unlinkat(dir_fd, entry->d_name, 0); /* failing, rmdir(2) will say so */
+            (void)unlinkat(dir_fd, entry->d_name, 0); /* rmdir(2) will report a failure */
         }
         (void)close(fd);
-    } else if (errno == ELOOP) { /* a link that was being made: nothing can lock it */
+    } else if (errno == ELOOP) { /* a temporary link, which cannot be locked */
         (void)unlinkat(dir_fd, entry->d_name, 0);
     }
     return true;
@@ -398,22 +400,24 @@ static void sweep_old(const struct listing *listing, int dir_fd, const struct di
     }
 }
 
-/* File systems that are away are listed as they were. */
-static bool is_away(const struct listing *listing, const char *name)
+/* Return true if @name is an unmounted file system. These are listed with their last known
+ * status. */
+static bool is_unmounted(const struct listing *listing, const char *name)
 {
-    const struct local_away *away = listing->away;
+    const struct local_away *unmounted = listing->unmounted;
 
-    while (away != NULL && strcmp(away->name, name) != 0) {
-        away = away->next;
+    while (unmounted != NULL && strcmp(unmounted->name, name) != 0) {
+        unmounted = unmounted->next;
     }
-    return away != NULL;
+    return unmounted != NULL;
 }
 
-static void list_away(struct listing *listing, bool go_on)
+static void list_unmounted(struct listing *listing, bool keep_going)
 {
-    for (struct local_away *away; (away = listing->away) != NULL; free(away)) {
-        listing->away = away->next;
-        go_on = go_on && listing->visit(listing->context, away->name, &away->status);
+    for (struct local_away *unmounted; (unmounted = listing->unmounted) != NULL; free(unmounted)) {
+        listing->unmounted = unmounted->next;
+        keep_going =
+            keep_going && listing->visit(listing->context, unmounted->name, &unmounted->status);
     }
 }
 
@@ -423,7 +427,7 @@ static bool list_entry(void *context, int dir_fd, const struct dirent64 *entry)
     struct ufs_status status;
     struct stat st;
 
-    if (is_away(listing, entry->d_name)) {
+    if (is_unmounted(listing, entry->d_name)) {
         return true;
     }
     if (local_is_temporary(entry->d_name)) {
@@ -434,7 +438,7 @@ static bool list_entry(void *context, int dir_fd, const struct dirent64 *entry)
          entry->d_type != DT_UNKNOWN)) {
         return true;
     }
-    if (look_at_entry(listing, dir_fd, entry->d_name, &st) != 0) {
+    if (stat_entry(listing, dir_fd, entry->d_name, &st) != 0) {
         if (errno == ENOENT) { /* vanished meanwhile */
             return true;
         }
@@ -464,14 +468,14 @@ static enum alx_code local_list(struct ufs *base, const char *path, ufs_visit_fn
     if (base->leftovers_ms > 0) {
         listing.leftovers_ns = times_from_ms(clock_wall_ms(clock_real()) - base->leftovers_ms, 0);
     }
-    listing.away = local_find_away(ufs, path);
+    listing.unmounted = local_find_away(ufs, path);
     if (local_for_each_entry(fd, list_entry, &listing) != 0) {
         code = local_fail(ufs, errno, "listing", path, err);
     } else if (listing.error != 0) {
         code = alx_from_errno(err, listing.error, "listing %.200s: looking up the entry %.200s",
                               path, listing.failed_name);
     }
-    list_away(&listing, code == ALX_OK);
+    list_unmounted(&listing, code == ALX_OK);
     if (listing.found) {
         local_mount_found(ufs, path);
     }
@@ -481,11 +485,11 @@ static enum alx_code local_list(struct ufs *base, const char *path, ufs_visit_fn
 
 int local_sync_dir(int dir_fd)
 {
-    /* EINVAL: this file system has nothing to sync for a directory (fsync(2)). */
+    /* EINVAL: the file system does not support fsync(2) on directories. */
     return fsync(dir_fd) == 0 || errno == EINVAL ? 0 : -1;
 }
 
-/* Make the directory unless the name exists, and sync the one it is in; 0 or -1 with errno. */
+/* Create the directory unless the name exists, and sync its parent. Returns 0, or -1 with errno. */
 static int make_dir(int dir_fd, const char *name, bool *out_made)
 {
     *out_made = mkdirat(dir_fd, name, UFS_LOCAL_PARENT_MODE) == 0;
@@ -495,8 +499,8 @@ static int make_dir(int dir_fd, const char *name, bool *out_made)
     return local_sync_dir(dir_fd);
 }
 
-/* Make every directory above the last component of @relative, and open the last one: -1 with errno
- * where something else is in the way. */
+/* Create all ancestors of @relative and open its parent. Returns -1 with errno if a non-directory
+ * is in the way. */
 static int make_parents(int root_fd, const char *relative)
 {
     char name[LIMIT_NAME_BYTES + 1];
@@ -539,7 +543,7 @@ int local_open_parent(struct local_ufs *ufs, const char *relative, bool make, co
     return fd;
 }
 
-/* 0, or -1 with errno; EPERM: the owner cannot be set here, and *out_why says why. */
+/* Set owner and group. Returns 0, or -1 with errno. On EPERM, *out_why is the reason. */
 static int apply_owner(int dir_fd, const char *name, const struct ufs_attributes *attributes,
                        const char **out_why)
 {
@@ -555,7 +559,7 @@ static int apply_owner(int dir_fd, const char *name, const struct ufs_attributes
     }
     if ((uid != (uid_t)-1 || gid != (gid_t)-1) &&
         fchownat(dir_fd, name, uid, gid, AT_SYMLINK_NOFOLLOW) != 0) {
-        *out_why = "giving files away needs privileges, and a file system with owners";
+        *out_why = "chown needs privileges and a file system with owners";
         errno = errno == EINVAL || errno == EOPNOTSUPP ? EPERM : errno;
         return -1;
     }
@@ -568,7 +572,7 @@ int local_apply(int dir_fd, const char *name, const struct ufs_attributes *attri
     bool owned = attributes->owner != NULL && attributes->group != NULL;
     const char *why;
 
-    /* Before the mode, for chown(2) clears set-user-ID. */
+    /* Set the owner before the mode, because chown(2) clears set-user-ID. */
     if (apply_owner(dir_fd, name, attributes, &why) != 0) {
         static _Atomic long long last_ms;
 
@@ -584,7 +588,7 @@ int local_apply(int dir_fd, const char *name, const struct ufs_attributes *attri
         }
     }
     if (attributes->mode != -1) {
-        mode_t set_ids = owned ? 0 : S_ISUID | S_ISGID; /* else it would run as our own user */
+        mode_t set_ids = owned ? 0 : S_ISUID | S_ISGID; /* or it would run as the daemon's user */
 
         if (fchmodat(dir_fd, name, (mode_t)attributes->mode & ~set_ids, AT_SYMLINK_NOFOLLOW) != 0) {
             return -1;
@@ -625,7 +629,8 @@ static enum alx_code local_mkdir(struct ufs *base, const char *path,
     return code;
 }
 
-/* Under a temporary name until it is as it shall be; 0, or -1 with errno. */
+/* Create a link under a temporary name, set its attributes and rename it. Returns 0, or -1 with
+ * errno. */
 static int make_link(int dir_fd, const char *target, const char *name,
                      const struct ufs_attributes *attributes)
 {
@@ -641,7 +646,7 @@ static int make_link(int dir_fd, const char *target, const char *name,
     if (local_apply(dir_fd, temporary, attributes) != 0 ||
         renameat(dir_fd, temporary, dir_fd, name) != 0) {
         error = errno;
-        (void)unlinkat(dir_fd, temporary, 0); /* failing, a later sweep removes it */
+        (void)unlinkat(dir_fd, temporary, 0); /* on failure, a later sweep removes it */
     }
     errno = error;
     return error == 0 ? local_sync_dir(dir_fd) : -1;
@@ -674,14 +679,14 @@ static int remove_directory(int parent_fd, const char *name)
     }
     if (errno == ENOTDIR && fstatat(parent_fd, name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
         S_ISLNK(st.st_mode)) {
-        return unlinkat(parent_fd, name, 0); /* it has taken the directory's place */
+        return unlinkat(parent_fd, name, 0); /* a link has replaced the directory */
     }
     if (errno != ENOTEMPTY && errno != EEXIST) {
         return -1;
     }
     fd = openat(parent_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd >= 0) {
-        /* What writers that died left there; failing, rmdir(2) will say so. */
+        /* Remove leftovers of dead writers. rmdir(2) will report a failure. */
         (void)local_for_each_entry(fd, sweep_entry, NULL);
         (void)close(fd);
     }
@@ -740,7 +745,8 @@ static enum alx_code local_rename(struct ufs *base, const char *from, const char
         goto out;
     }
     local_mount_renamed(ufs, from, to);
-    /* The new name first: a power cut between the two may show both names, never none. */
+    /* Sync the destination first, so that a power failure may leave both names but never
+     * neither. */
     if (local_sync_dir(to_fd) != 0 || (!same_dir && local_sync_dir(from_fd) != 0)) {
         code = local_fail(ufs, errno, "syncing the directories of", to, err);
     }
@@ -761,7 +767,7 @@ static enum alx_code set_attributes_at(struct local_ufs *ufs, int dir_fd, const 
     struct ufs_attributes own = *attributes;
     struct stat st;
 
-    /* With nothing to change, absence is told all the same. */
+    /* Report a missing path even if there is nothing to change. */
     if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
         return local_fail(ufs, errno, "looking up", path, err);
     }
@@ -800,8 +806,8 @@ static enum alx_code local_set_attributes(struct ufs *base, const char *path,
     return code;
 }
 
-/* -1 where it does not fit: some network file systems report sizes near 2^64. */
-static int64_t times_bytes(uint64_t blocks, uint64_t block_bytes)
+/* Multiply, returning -1 on overflow. Some network file systems report sizes near 2^64. */
+static int64_t blocks_to_bytes(uint64_t blocks, uint64_t block_bytes)
 {
     int64_t bytes;
 
@@ -820,11 +826,11 @@ static enum alx_code local_space(struct ufs *base, int64_t *out_total_bytes,
     } while (result != 0 && errno == EINTR);
     close_root(fd);
     if (result != 0) {
-        return local_fail(ufs, errno, "asking for the space of", "/", err);
+        return local_fail(ufs, errno, "getting the free space of", "/", err);
     }
-    *out_total_bytes = times_bytes(space.f_blocks, space.f_frsize);
+    *out_total_bytes = blocks_to_bytes(space.f_blocks, space.f_frsize);
     *out_used_bytes = space.f_blocks >= space.f_bfree
-                          ? times_bytes(space.f_blocks - space.f_bfree, space.f_frsize)
+                          ? blocks_to_bytes(space.f_blocks - space.f_bfree, space.f_frsize)
                           : -1;
     return ALX_OK;
 }
@@ -845,7 +851,7 @@ static enum alx_code local_check_writable(struct ufs *base, const char *path, st
         return alx_fail(err, ALX_PERMISSION_DENIED, "writing to %.300s: %s", ufs->root,
                         strerror(error));
     }
-    return error == 0 ? ALX_OK : local_fail(ufs, error, "checking the rights to", "/", err);
+    return error == 0 ? ALX_OK : local_fail(ufs, error, "checking access to", "/", err);
 }
 
 const struct ufs_driver ufs_local_driver = {

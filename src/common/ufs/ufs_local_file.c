@@ -1,10 +1,12 @@
-/* The local driver, contents part: readers and writers.
+/* Local driver: readers and writers.
  *
- * A writer's file has a temporary name beside its target until everything in it is on the disk;
- * rename(2) then makes it appear at once. The writer holds a flock(2) on it, by which a later
- * clean-up tells a file in the making from one whose writer died. A file that is asked for under a
- * temporary name keeps it, without a lock: the caller renames or removes it. Ways to fail: the disk
- * fills, the directory goes away, a directory has taken the target's name; each leaves no file. */
+ * A writer uses a temporary name next to its target until the data is on disk, then renames it
+ * atomically. It holds flock(2) on the file, so that cleanup can distinguish a live writer's file
+ * from a dead one's. A file created explicitly under a temporary name keeps that name and is not
+ * locked; the caller renames or removes it.
+ *
+ * Failure modes: the disk fills up, the directory disappears, or a directory takes the target's
+ * name. None leaves a file behind. */
 #include "common/base/io.h"
 #include "common/ufs/ufs_local_internal.h"
 #include "common/ufs/ufs_posix.h"
@@ -25,7 +27,7 @@
 #include "common/base/random.h"
 #include "common/base/times.h"
 
-#define TEMPORARY_TRIES 16u /* a name taken, or swept in the instant before it was locked */
+#define TEMPORARY_TRIES 16u /* the name may exist, or be swept just before it is locked */
 #define DEFAULT_FILE_MODE 0644
 #define SYS_CACHESTAT                                                                              \
     451 /* on every architecture but Alpha; headers older than the call lack it  \
@@ -35,7 +37,7 @@ struct local_reader {
     struct ufs_reader base;
     struct local_ufs *ufs;
     int fd;
-    atomic_bool once; /* local_pread_once() has looked how to read */
+    atomic_bool once; /* local_pread_once() has chosen the read mode */
     char path[];      /* for messages */
 };
 
@@ -44,9 +46,9 @@ struct local_writer {
     struct local_ufs *ufs;
     int dir_fd, fd;
     int failed;                          /* errno of the first write that failed, or 0 */
-    struct ufs_attributes attributes;    /* its names are ours */
-    char temporary[UFS_TEMPORARY_BYTES]; /* the same as the name: it stays */
-    const char *name;                    /* inside path */
+    struct ufs_attributes attributes;    /* owns the owner and group strings */
+    char temporary[UFS_TEMPORARY_BYTES]; /* equal to @name if no rename is needed */
+    const char *name;                    /* points into @path */
     char path[];
 };
 
@@ -100,8 +102,8 @@ enum alx_code local_open_reader(struct ufs *base, const char *path, struct ufs_r
     return ALX_OK;
 }
 
-/* True: the descriptor read past the page cache, and does not any more. */
-static bool leave_direct(struct local_reader *reader)
+/* Clear O_DIRECT. Returns true if it was set. */
+static bool clear_direct(struct local_reader *reader)
 {
     int flags = fcntl(reader->fd, F_GETFL);
 
@@ -109,8 +111,8 @@ static bool leave_direct(struct local_reader *reader)
            fcntl(reader->fd, F_SETFL, flags & ~O_DIRECT) == 0;
 }
 
-/* Best effort: a file system without O_DIRECT, or a kernel that cannot tell what is in memory
- * (before 6.5), reads as ever. */
+/* Set O_DIRECT if no page of the file is cached. Best effort: reads stay buffered if the file
+ * system lacks O_DIRECT or the kernel lacks cachestat (before 6.5). */
 static void try_direct(struct local_reader *reader)
 {
     struct {
@@ -127,20 +129,19 @@ static void try_direct(struct local_reader *reader)
     }
 }
 
-/* @room_bytes: what may be written to at @data. */
+/* Read @length_bytes into @data, which has space for @capacity_bytes. */
 static enum alx_code read_file(struct local_reader *reader, void *data, size_t length_bytes,
-                               size_t room_bytes, uint64_t offset_bytes, size_t *out_bytes,
+                               size_t capacity_bytes, uint64_t offset_bytes, size_t *out_bytes,
                                struct alx_error *err)
 {
     size_t done = 0;
 
     while (done < length_bytes) {
-        ssize_t bytes =
-            pread(reader->fd, (char *)data + done, room_bytes - done, (off_t)(offset_bytes + done));
+        ssize_t bytes = pread(reader->fd, (char *)data + done, capacity_bytes - done,
+                              (off_t)(offset_bytes + done));
 
-        /* Direct reads want whole sectors: not every caller's, nor what follows the end of a file.
-         */
-        if (bytes < 0 && (errno == EINTR || (errno == EINVAL && leave_direct(reader)))) {
+        /* O_DIRECT needs sector alignment, which a caller or the file's tail may violate. */
+        if (bytes < 0 && (errno == EINTR || (errno == EINVAL && clear_direct(reader)))) {
             continue;
         }
         if (bytes < 0) {
@@ -166,12 +167,13 @@ enum alx_code local_pread_once(struct ufs_reader *base, void *data, size_t lengt
                                uint64_t offset_bytes, size_t *out_bytes, struct alx_error *err)
 {
     struct local_reader *reader = reader_of(base);
-    size_t room_bytes = (length_bytes + IO_MEMORY_ALIGN - 1) / IO_MEMORY_ALIGN * IO_MEMORY_ALIGN;
+    size_t capacity_bytes =
+        (length_bytes + IO_MEMORY_ALIGN - 1) / IO_MEMORY_ALIGN * IO_MEMORY_ALIGN;
 
     if (!atomic_exchange(&reader->once, true)) {
         try_direct(reader);
     }
-    return read_file(reader, data, length_bytes, room_bytes, offset_bytes, out_bytes, err);
+    return read_file(reader, data, length_bytes, capacity_bytes, offset_bytes, out_bytes, err);
 }
 
 enum alx_code local_file_stat(struct ufs_reader *base, struct ufs_status *out,
@@ -219,7 +221,7 @@ static void writer_free(struct local_writer *writer)
     free(writer);
 }
 
-/* The temporary file, created and locked; 0 or -1 with errno. */
+/* Create and lock the temporary file. Returns 0, or -1 with errno. */
 static int open_temporary(struct local_writer *writer)
 {
     for (unsigned i = 0; i < TEMPORARY_TRIES; i++) {
@@ -236,7 +238,7 @@ static int open_temporary(struct local_writer *writer)
             }
             return -1;
         }
-        /* A file system without locks keeps its leftovers: the sweep cannot lock them either. */
+        /* On a file system without locks, leftovers remain: the sweep cannot lock them either. */
         if ((flock(writer->fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK) &&
             fstat(writer->fd, &st) == 0 && st.st_nlink > 0) {
             return 0;
@@ -310,7 +312,7 @@ enum alx_code local_create(struct ufs *base, const char *path,
         code = local_fail(ufs, errno, "opening the directory of", path, err);
         goto out;
     }
-    /* Said now rather than after gigabytes were written; commit has the last word. */
+    /* Fail early, before any data is written. The commit makes the final check. */
     if (fstatat(writer->dir_fd, writer->name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
         S_ISDIR(st.st_mode)) {
         code = alx_fail_posix(err, ALX_ALREADY_EXISTS, EISDIR,
@@ -331,8 +333,8 @@ out:
     return code;
 }
 
-/* A hole. The file ends behind it, whatever comes next. */
-static bool skip(int fd, size_t bytes)
+/* Append a hole, and extend the file in case no data follows. */
+static bool append_hole(int fd, size_t bytes)
 {
     off_t end = lseek(fd, (off_t)bytes, SEEK_CUR);
 
@@ -346,7 +348,7 @@ enum alx_code local_write(struct ufs_writer *base, const void *data, size_t leng
     bool written;
 
     if (writer->failed == 0) {
-        written = data == NULL ? skip(writer->fd, length_bytes)
+        written = data == NULL ? append_hole(writer->fd, length_bytes)
                                : io_write(writer->fd, data, length_bytes, IO_NEXT);
         writer->failed = written ? 0 : errno;
     }
@@ -355,7 +357,7 @@ enum alx_code local_write(struct ufs_writer *base, const void *data, size_t leng
                : local_fail(writer->ufs, writer->failed, "writing", writer->path, err);
 }
 
-/* Nothing changes under the target's name until the rename; 0 or -1 with errno. */
+/* Set attributes, sync and rename into place. Returns 0, or -1 with errno. */
 static int publish(struct local_writer *writer, const char **out_verb)
 {
     *out_verb = "setting the attributes of";
@@ -388,11 +390,11 @@ enum alx_code local_commit(struct ufs_writer *base, struct ufs_status *out, stru
         local_abort(base);
         return code;
     }
-    /* From here the file is there. If the directory cannot be synced the caller must know that a
-     * power cut may bring the old content back; removing the new one would help nobody. The
-     * status comes last, since the rename changed the ctime. */
+    /* The file is now visible. If the directory sync fails, keep the file but report the error,
+     * since a power failure may restore the old version. Get the status last, because the rename
+     * changed the ctime. */
     if (!is_in_place(writer) &&
-        local_sync_dir(writer->dir_fd) != 0) { /* else ufs_rename() does it */
+        local_sync_dir(writer->dir_fd) != 0) { /* for a hidden file, ufs_rename() syncs */
         code = local_fail(writer->ufs, errno, "syncing the directory of", writer->path, err);
     } else if (fstat(writer->fd, &st) != 0) {
         code = local_fail(writer->ufs, errno, "looking up", writer->path, err);
@@ -409,15 +411,15 @@ void local_abort(struct ufs_writer *base)
 {
     struct local_writer *writer = writer_of(base);
 
-    (void)unlinkat(writer->dir_fd, writer->temporary, 0); /* failing, a later sweep removes it */
+    (void)unlinkat(writer->dir_fd, writer->temporary, 0); /* on failure, a later sweep removes it */
     writer_free(writer);
 }
 
-/* --- Growing in place --- */
+/* --- Appending in place --- */
 
-/* A local program may append in the same moment: O_APPEND keeps what both write. */
-static int write_end(int fd, const uint8_t *data, size_t length_bytes, int64_t mtime_ns,
-                     size_t *out_written)
+/* Append and sync. O_APPEND preserves a concurrent append by a local program. */
+static int append_and_sync(int fd, const uint8_t *data, size_t length_bytes, int64_t mtime_ns,
+                           size_t *out_written)
 {
     struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}};
 
@@ -435,11 +437,11 @@ static int write_end(int fd, const uint8_t *data, size_t length_bytes, int64_t m
             return -1;
         }
     }
-    return fdatasync(fd); /* a network's file system may find no room only now */
+    return fdatasync(fd); /* a network file system may report ENOSPC only now */
 }
 
-/* Unless somebody else has appended since. */
-static void take_back(int fd, uint64_t length_bytes, size_t written_bytes)
+/* Truncate a failed append, unless another process has appended since. */
+static void undo_append(int fd, uint64_t length_bytes, size_t written_bytes)
 {
     struct stat st;
 
@@ -467,9 +469,9 @@ enum alx_code local_append(struct ufs *base, const char *path, const struct ufs_
     } else if (!ufs_posix_status(&st, &status) || status.type != UFS_FILE ||
                strcmp(status.content_hash, known->content_hash) != 0) {
         code = alx_fail(err, ALX_FAILED_PRECONDITION, "appending to %.300s: it was changed", path);
-    } else if (write_end(fd, data, length_bytes, mtime_ns, &written_bytes) != 0) {
+    } else if (append_and_sync(fd, data, length_bytes, mtime_ns, &written_bytes) != 0) {
         code = local_fail(ufs, errno, "appending to", path, err);
-        take_back(fd, status.length_bytes, written_bytes);
+        undo_append(fd, status.length_bytes, written_bytes);
     } else if (fstat(fd, &st) != 0 || !ufs_posix_status(&st, out)) {
         code = local_fail(ufs, errno, "looking up", path, err);
     }

@@ -1,5 +1,5 @@
-/* Shared by the files of the local driver: ufs_local.c (the namespace), ufs_local_file.c
- * (contents), ufs_local_mounts.c (of which file systems it consists), ufs_local_watch.c (what others change). */
+/* Shared by the local driver's files: ufs_local.c (namespace), ufs_local_file.c (file data),
+ * ufs_local_mounts.c (mount tracking) and ufs_local_watch.c (change notification). */
 #ifndef ALX_UFS_UFS_LOCAL_INTERNAL_H
 #define ALX_UFS_UFS_LOCAL_INTERNAL_H
 
@@ -14,19 +14,19 @@
 #include "common/base/path.h"
 #include "common/ufs/ufs_driver.h"
 
-#define UFS_LOCAL_PARENT_MODE 0755 /* of directories made on the way; less the umask */
+#define UFS_LOCAL_PARENT_MODE 0755 /* for implicitly created parents, before the umask */
 
 #define LOCAL_FOUND_LEVELS 16u
 
 struct local_mounts {
     pthread_rwlock_t lock;
     struct list_node list; /* of struct local_mount */
-    /* Directories in which something was found, and all above them: the hashes of their paths, by their depth. What lies
-     * deeper than @found_levels counts as what is above it. */
+    /* Path hashes, by depth, of the directories in which entries were found and of their ancestors.
+     * A directory deeper than @found_levels is represented by its ancestor. */
     struct map found[LOCAL_FOUND_LEVELS];
     size_t found_levels, found_count;
     pthread_mutex_t list_lock;
-    int list_fd; /* under that lock: the kernel's list, which tells when it changes; -1: not open yet */
+    int list_fd; /* under list_lock: mountinfo, polled for changes; -1 if not open yet */
 };
 
 struct local_ufs {
@@ -35,33 +35,35 @@ struct local_ufs {
     char root[LIMIT_PATH_BYTES + 1];
 };
 
-/* What errno is, for local_fail(), when the root cannot be used, or a file system of the store is away. */
+/* Private errno values for local_fail(): the root is unusable, or a file system of the UFS was
+ * unmounted. */
 enum { LOCAL_ROOT_MISSING = 0x10000, LOCAL_UNMOUNTED };
 
-/* The root as it is now, for *at() calls: the caller closes it. -1 with errno. Whether it is the right one is
- * asked for what lies below it: local_check_place(). */
+/* Open the root for *at() calls. The caller closes it. Returns -1 with errno. Does not verify the
+ * mount; local_check_place() does that for each path. */
 int local_open_root(struct local_ufs *ufs);
-/* openat(2) of @path, which begins with "/", below the root. No part of it may be a symbolic link
- * (ELOOP or ENOTDIR); only with O_PATH | O_NOFOLLOW the last one may: then it is the link that is
- * opened. */
+/* Call openat(2) on @path, which begins with "/", below the root. No component may be a symbolic
+ * link (ELOOP or ENOTDIR), except that O_PATH | O_NOFOLLOW opens a final link itself. */
 int local_openat(struct local_ufs *ufs, const char *path, int flags);
 
-/* The same below any directory. */
+/* Like local_openat(), relative to any directory. */
 int local_open_plain(int dir_fd, const char *relative, int flags);
 
 void local_mounts_init(struct local_mounts *mounts);
 void local_mounts_deinit(struct local_mounts *mounts);
-/* @fd is @path, or -1 where that could not be opened: then what exists of the way to it tells whether it is absent, or
- * lies on a file system that is away. What that one's mount point hides is not the store. Returns @fd, and leaves errno
- * alone; or -1 with errno. */
+/* Verify that @path is on the expected mount; the directory under a mount point is not part of the
+ * UFS. @fd is the opened @path, or -1 if the open failed. In that case the nearest existing
+ * ancestor shows whether @path is absent or its file system is unmounted. Returns @fd and preserves
+ * errno, or returns -1 with errno. */
 int local_check_place(struct local_ufs *ufs, int root_fd, int fd, const char *path);
-/* Something lies in @directory: what is mounted over it from now on hides that. */
+/* Record that @directory has entries, which a later mount over it would hide. */
 void local_mount_found(struct local_ufs *ufs, const char *directory);
 void local_mount_renamed(struct local_ufs *ufs, const char *from, const char *to);
-/* The mount point, in the store, of what belongs at @path. */
+/* Get the UFS-relative mount point of the file system expected at @path. */
 void local_mount_path(struct local_ufs *ufs, const char *path, char out[PATH_BUFFER_BYTES]);
 
-/* File systems that are away and belong into a directory, as they were. Each is to be freed. */
+/* A currently unmounted file system in a directory, with its last known status. The caller of
+ * local_find_away() frees each element. */
 struct local_away {
     struct local_away *next;
     struct ufs_status status;
@@ -72,32 +74,31 @@ struct local_away *local_find_away(struct local_ufs *ufs, const char *directory)
 bool local_covered(struct ufs *ufs, char *out_path);
 void local_end_cover(struct ufs *ufs, const char *path);
 
-/* One run through the entries of an open directory; @visit returns false to stop. Returns 0, or -1
- * with errno. */
+/* Iterate once over an open directory; @visit returns false to stop. Returns 0, or -1 with
+ * errno. */
 typedef bool (*local_entry_fn)(void *context, int dir_fd, const struct dirent64 *entry);
 int local_for_each_entry(int dir_fd, local_entry_fn visit, void *context);
 
-/* @path relative to the root: "." for "/", "a/b" for "/a/b". */
+/* Return @path relative to the root: "." for "/", "a/b" for "/a/b". */
 const char *local_relative(const char *path);
 
-/* "reading /data/a/b: <reason of @error>". ENOTDIR and ELOOP on the way are NOT_FOUND, as the path is
- * absent. */
+/* Fail with a message like "reading /data/a/b: <text of @error>". ENOTDIR and ELOOP map to
+ * NOT_FOUND, because the path does not exist. */
 enum alx_code local_fail(struct local_ufs *ufs, int error, const char *verb, const char *path,
                          struct alx_error *err);
 
 enum alx_code local_fail_special(const struct local_ufs *ufs, const struct stat *st,
                                  const char *path, struct alx_error *err);
 
-/* The parent directory of @relative, opened for *at() calls and fsync(2); parents are made when
- * @make. Returns the descriptor, or -1 with errno; *out_name is the last component, inside
- * @relative. */
+/* Open the parent of @relative for *at() calls and fsync(2), creating missing parents if @make.
+ * *out_name points to the last component of @relative. Returns the descriptor, or -1 with errno. */
 int local_open_parent(struct local_ufs *ufs, const char *relative, bool make,
                       const char **out_name);
 
-/* Set what @attributes ask for, of a link its own; 0 or -1 with errno. */
+/* Apply @attributes without following a link. Returns 0, or -1 with errno. */
 int local_apply(int dir_fd, const char *name, const struct ufs_attributes *attributes);
 
-/* fsync(2) of a directory; 0 or -1 with errno. */
+/* Sync a directory. Returns 0, or -1 with errno. */
 int local_sync_dir(int dir_fd);
 
 bool local_is_temporary(const char *name);

@@ -1,17 +1,15 @@
-/* The local driver, mounts: the file systems that a store consists of. One has its root, others may be mounted
- * below.
+/* Local driver: tracks the file systems that make up a UFS. One holds the root, and others may be
+ * mounted below it.
  *
- * A call opens what it needs by its path, and then asks here whether that lies where it should. Mostly it does:
- * local_check_place() finds the mount that was there the last time. Else the list of the kernel tells which of
- * these has happened:
+ * After opening a path, each call checks with local_check_place() that it is on the same mount as
+ * last time. If not, /proc/self/mountinfo distinguishes three cases:
+ * - Unmounted: the call reached the directory under the mount point, which is not part of the UFS.
+ * - Remounted, possibly with a different mount id.
+ * - Newly mounted: if this process had found entries in the directory now hidden, local_covered()
+ *   reports that to the master. Older namespace entries may belong to the new mount, because
+ *   automounted or late shares appear after every start.
  *
- *   it is away    the call has reached the directory below its mount point, which is not the store
- *   it is back    perhaps by another number
- *   it is new     if this process has found anything in the directory that it hides, the master hears of that by
- *                 local_covered(). What the namespace knows there from before may as well lie in the new one: each start
- *                 meets shares that are mounted on demand, or late
- *
- * Ways to fail: before Linux 5.8 nobody says on which mount a file lies. Then all are taken as they are. */
+ * Before Linux 5.8 statx(2) reports no mount id, and every mount is accepted. */
 #include "common/ufs/ufs_local_internal.h"
 
 #include <errno.h>
@@ -28,19 +26,19 @@
 #include "common/ufs/ufs_posix.h"
 
 #ifndef STATX_MNT_ID_UNIQUE
-#define STATX_MNT_ID_UNIQUE 0x4000u /* from Linux 6.8 on: a number that is never given out again */
+#define STATX_MNT_ID_UNIQUE 0x4000u /* since Linux 6.8: an id that is never reused */
 #endif
 
 struct local_mount {
     struct list_node link;
-    uint64_t key;      /* what statx(2) says of files on it; 0: nobody has asked yet */
-    uint32_t id, over; /* as the kernel's list numbers it, and the one that it was mounted on */
-    bool used;         /* a call has reached it */
-    bool covers;       /* it hides what was found before, and nobody has dealt with that */
-    char *what;        /* the same again: the same file system */
-    char *point;       /* where this process sees it */
-    char *path;        /* the same in the store; "/": its root lies on it */
-    /* Of @path: once the mount is away, another directory has the name, or none. */
+    uint64_t key;           /* mount id from statx(2); 0 if not known yet */
+    uint32_t id, parent_id; /* mountinfo ids of this mount and its parent */
+    bool used;              /* a call has accessed it */
+    bool covers;            /* hides entries found earlier; not yet acknowledged */
+    char *identity;         /* identifies the file system across remounts */
+    char *point;            /* mount point as seen by this process */
+    char *path;             /* mount point within the UFS; "/" if it holds the root */
+    /* Status of @path, saved for use while the file system is unmounted. */
     bool has_status;
     struct ufs_status status;
 };
@@ -48,7 +46,7 @@ struct local_mount {
 static void mount_free(struct local_mount *mount)
 {
     if (mount != NULL) {
-        free(mount->what);
+        free(mount->identity);
         free(mount->point);
         free(mount->path);
         free(mount);
@@ -79,9 +77,9 @@ void local_mounts_deinit(struct local_mounts *mounts)
     pthread_rwlock_destroy(&mounts->lock);
 }
 
-/* --- The kernel's list --- */
+/* --- Parsing mountinfo --- */
 
-/* "\040" is a space. */
+/* Decode octal escapes such as "\040" in place. */
 static void unescape(char *text)
 {
     char *to = text;
@@ -96,23 +94,25 @@ static void unescape(char *text)
     *to = '\0';
 }
 
-/* The path in the store of what is mounted at @point: "/" where that is the root or above it; NULL: elsewhere. */
-static const char *path_in_store(const char *root, const char *point)
+/* Return the UFS path of mount point @point: "/" if it is at or above the root, NULL if it is
+ * unrelated. */
+static const char *path_in_ufs(const char *root, const char *point)
 {
     size_t bytes = strcmp(root, "/") == 0 ? 0 : strlen(root);
 
     return path_has_prefix(root, point) ? "/" : path_has_prefix(point, root) ? point + bytes : NULL;
 }
 
-/* One line of /proc/self/mountinfo (proc(5)), which is changed. NULL: not of this store, or no memory. */
-static struct local_mount *mount_from(char *line, const char *root)
+/* Parse and modify one line of /proc/self/mountinfo (proc(5)). Returns NULL if the mount is
+ * unrelated to this UFS or memory runs out. */
+static struct local_mount *parse_mount_line(char *line, const char *root)
 {
     char *rest = strstr(line, " - "), *device, *top, *point, *type, *source, *save = NULL;
     struct local_mount *mount = calloc(1, sizeof(*mount));
     const char *path = NULL;
 
     if (mount == NULL || rest == NULL ||
-        sscanf(line, "%" SCNu32 " %" SCNu32, &mount->id, &mount->over) != 2) {
+        sscanf(line, "%" SCNu32 " %" SCNu32, &mount->id, &mount->parent_id) != 2) {
         mount_free(mount);
         return NULL;
     }
@@ -126,26 +126,27 @@ static struct local_mount *mount_from(char *line, const char *root)
     source = strtok_r(NULL, " ", &save);
     if (point != NULL && source != NULL) {
         unescape(point);
-        path = path_in_store(root, point);
+        path = path_in_ufs(root, point);
     }
     if (path != NULL) {
-        /* Memory is another one each time. The numbers of other devices change, as those of shares. */
+        /* Identify a tmpfs or ramfs by device number, since each mount is a new file system.
+         * Identify others by source, since their device numbers can change. */
         bool memory = strcmp(type, "tmpfs") == 0 || strcmp(type, "ramfs") == 0;
 
         mount->point = strdup(point);
         mount->path = strdup(path);
-        if (asprintf(&mount->what, "%s %s %s", type, memory ? device : source, top) < 0) {
-            mount->what = NULL;
+        if (asprintf(&mount->identity, "%s %s %s", type, memory ? device : source, top) < 0) {
+            mount->identity = NULL;
         }
     }
-    if (mount->point == NULL || mount->path == NULL || mount->what == NULL) {
+    if (mount->point == NULL || mount->path == NULL || mount->identity == NULL) {
         mount_free(mount);
         return NULL;
     }
     return mount;
 }
 
-/* All mounts at, above and below @root. */
+/* Read all mounts at, above and below @root. */
 static void read_mounts(const char *root, struct list_node *out)
 {
     FILE *file = fopen("/proc/self/mountinfo", "re");
@@ -154,7 +155,7 @@ static void read_mounts(const char *root, struct list_node *out)
 
     list_init(out);
     while (file != NULL && getline(&line, &capacity, file) > 0) {
-        struct local_mount *mount = mount_from(line, root);
+        struct local_mount *mount = parse_mount_line(line, root);
 
         if (mount != NULL) {
             list_push_back(out, &mount->link);
@@ -162,11 +163,11 @@ static void read_mounts(const char *root, struct list_node *out)
     }
     free(line);
     if (file != NULL) {
-        (void)fclose(file); /* only read */
+        (void)fclose(file); /* read-only */
     }
 }
 
-/* The store's root without links, as the kernel's list has it. */
+/* Get the root's path with links resolved, as it appears in mountinfo. */
 static bool find_root(const struct local_ufs *ufs, char out[PATH_MAX])
 {
     char self[40];
@@ -182,11 +183,12 @@ static bool find_root(const struct local_ufs *ufs, char out[PATH_MAX])
     return out[0] == '/';
 }
 
-/* --- What was found --- */
+/* --- Directories known to have entries --- */
 
-#define FOUND_MAX 65536u /* directories: some 4 MB */
+#define FOUND_MAX 65536u /* directories; about 4 MB */
 
-/* How many bytes of @directory are kept; *out_depth: of what they name. None are the root. */
+/* Return the length of the tracked prefix of @directory (0 for the root), and its depth in
+ * *out_depth. */
 static size_t found_bytes(const struct local_mounts *mounts, const char *directory,
                           size_t *out_depth)
 {
@@ -208,7 +210,7 @@ static bool was_found(const struct local_mounts *mounts, const char *directory)
            map_get(&mounts->found[depth], hash_bytes(directory, bytes)) != NULL;
 }
 
-/* False: there is no room. */
+/* Record @directory and its ancestors. Returns false if the table is full. */
 static bool add_found(struct local_mounts *mounts, const char *directory)
 {
     size_t depth, bytes = found_bytes(mounts, directory, &depth);
@@ -243,7 +245,7 @@ void local_mount_found(struct local_ufs *ufs, const char *directory)
     pthread_rwlock_wrlock(&mounts->lock);
     while (mounts->found_levels > 0 && !add_found(mounts, directory)) {
         struct map *deepest =
-            &mounts->found[--mounts->found_levels]; /* few mount points lie there */
+            &mounts->found[--mounts->found_levels]; /* deep mount points are rare */
 
         mounts->found_count -= deepest->count;
         map_deinit(deepest);
@@ -261,10 +263,10 @@ void local_mount_renamed(struct local_ufs *ufs, const char *from, const char *to
     }
 }
 
-/* --- What is known --- */
+/* --- Known mounts --- */
 
-/* The used one that @path should lie on; NULL: none was used yet. */
-static struct local_mount *expected(const struct local_mounts *mounts, const char *path)
+/* Return the used mount that should hold @path, or NULL if there is none yet. */
+static struct local_mount *find_expected_mount(const struct local_mounts *mounts, const char *path)
 {
     struct local_mount *deepest = NULL;
 
@@ -293,10 +295,10 @@ static struct local_mount *find_mount(const struct list_node *list, uint32_t id)
 
 static bool is_same(const struct local_mount *mount, const struct local_mount *other)
 {
-    return strcmp(mount->point, other->point) == 0 && strcmp(mount->what, other->what) == 0;
+    return strcmp(mount->point, other->point) == 0 && strcmp(mount->identity, other->identity) == 0;
 }
 
-/* The same, as it is known; NULL: it is new. */
+/* Return the known mount that matches @mount, or NULL if it is new. */
 static struct local_mount *find_same(const struct local_mounts *mounts,
                                      const struct local_mount *mount)
 {
@@ -310,7 +312,7 @@ static struct local_mount *find_same(const struct local_mounts *mounts,
     return NULL;
 }
 
-/* What was used at the place of @mount and below it, and what was known of itself. */
+/* Forget the used mounts at or below @mount, and any earlier record of @mount. */
 static void forget_hidden(struct local_mounts *mounts, const struct local_mount *mount)
 {
     list_for_each_safe (node, &mounts->list) {
@@ -337,31 +339,33 @@ static void note_status(const struct local_ufs *ufs, struct local_mount *mount)
     }
 }
 
-/* @now, of the kernel's list, is reached by @path. False: what should be there is away. */
-static bool take(struct local_ufs *ufs, struct local_mount *now, const char *path, uint64_t key)
+/* Record that @path resolved to mountinfo entry @now. Returns false if the expected file system is
+ * unmounted. */
+static bool accept_mount(struct local_ufs *ufs, struct local_mount *now, const char *path,
+                         uint64_t key)
 {
     struct local_mounts *mounts = &ufs->mounts;
-    struct local_mount *should = expected(mounts, path);
+    struct local_mount *expected = find_expected_mount(mounts, path);
 
-    if (should != NULL && is_same(should, now)) { /* it is back */
-        should->id = now->id;
-        should->over = now->over;
-        should->key = key;
+    if (expected != NULL && is_same(expected, now)) { /* remounted */
+        expected->id = now->id;
+        expected->parent_id = now->parent_id;
+        expected->key = key;
         return true;
     }
-    if (should != NULL &&
-        (should->over == now->id ||
-         (strcmp(should->point, now->point) != 0 && path_has_prefix(should->point, now->point)))) {
+    if (expected != NULL &&
+        (expected->parent_id == now->id || (strcmp(expected->point, now->point) != 0 &&
+                                            path_has_prefix(expected->point, now->point)))) {
         return false;
     }
-    const struct local_mount *early = find_same(mounts, now);
+    const struct local_mount *recorded = find_same(mounts, now);
 
-    now->covers = early == NULL ? was_found(mounts, now->path) : early->covers;
+    now->covers = recorded == NULL ? was_found(mounts, now->path) : recorded->covers;
     if (now->covers) {
-        LOG_INFO("event=ufs_mounted root=%s path=%s action=use_it", log_text(ufs->root),
+        LOG_INFO("event=ufs_mounted root=%s path=%s action=use_new_mount", log_text(ufs->root),
                  log_text(now->path));
     }
-    if (should != NULL) {
+    if (expected != NULL) {
         forget_hidden(mounts, now);
     }
     list_remove(&now->link);
@@ -372,20 +376,20 @@ static bool take(struct local_ufs *ufs, struct local_mount *now, const char *pat
     return true;
 }
 
-/* What has the root directory of a process is missing from the list where that is a plain directory: chroot(2).
- * NULL: no memory. */
+/* Add an entry for the mount that holds the process root, which mountinfo omits after chroot(2)
+ * into a plain directory. Returns NULL if out of memory. */
 static struct local_mount *add_unlisted(struct list_node *list, uint32_t id)
 {
     struct local_mount *mount = calloc(1, sizeof(*mount));
 
     if (mount != NULL) {
         mount->id = id;
-        mount->over = UINT32_MAX;
-        mount->what = strdup("");
+        mount->parent_id = UINT32_MAX;
+        mount->identity = strdup("");
         mount->point = strdup("/");
         mount->path = strdup("/");
     }
-    if (mount == NULL || mount->what == NULL || mount->point == NULL || mount->path == NULL) {
+    if (mount == NULL || mount->identity == NULL || mount->point == NULL || mount->path == NULL) {
         mount_free(mount);
         return NULL;
     }
@@ -393,18 +397,18 @@ static struct local_mount *add_unlisted(struct list_node *list, uint32_t id)
     return mount;
 }
 
-/* What else the kernel has in its list, which is emptied. What is new covers what was found there, and may never be
- * used. What was not used and is gone is forgotten. */
-static void take_others(struct local_mounts *mounts, struct list_node *now)
+/* Merge and empty the remaining mountinfo entries. A new mount covers entries found there even if
+ * it is never used. Unused mounts that have disappeared are forgotten. */
+static void merge_other_mounts(struct local_mounts *mounts, struct list_node *now)
 {
     list_for_each_safe (node, &mounts->list) {
         struct local_mount *old = container_of(node, struct local_mount, link);
-        bool there = old->used;
+        bool present = old->used;
 
         list_for_each (other, now) {
-            there = there || is_same(container_of(other, struct local_mount, link), old);
+            present = present || is_same(container_of(other, struct local_mount, link), old);
         }
-        if (!there) {
+        if (!present) {
             list_remove(node);
             mount_free(old);
         }
@@ -421,37 +425,37 @@ static void take_others(struct local_mounts *mounts, struct list_node *now)
     }
 }
 
-static bool judge(struct local_ufs *ufs, uint32_t id, const char *path, uint64_t key)
+static bool revalidate_mount(struct local_ufs *ufs, uint32_t id, const char *path, uint64_t key)
 {
     struct list_node now;
     char root[PATH_MAX];
     bool known;
 
     if (!find_root(ufs, root)) {
-        return true; /* the next call says what is wrong */
+        return true; /* the next call reports the error */
     }
     read_mounts(root, &now);
     pthread_rwlock_wrlock(&ufs->mounts.lock);
     struct local_mount *mount = find_mount(&now, id);
     bool listed = mount != NULL;
     mount = listed ? mount : add_unlisted(&now, id);
-    known = mount == NULL || take(ufs, mount, path, key);
-    if (!listed && !known) { /* it was there before what is away */
+    known = mount == NULL || accept_mount(ufs, mount, path, key);
+    if (!listed && !known) { /* it lies under the unmounted file system */
         list_remove(&mount->link);
         mount_free(mount);
     }
-    /* Now, before anything is found in them. */
-    take_others(&ufs->mounts, &now);
+    /* Record the other mounts before any entry is found in them. */
+    merge_other_mounts(&ufs->mounts, &now);
     pthread_rwlock_unlock(&ufs->mounts.lock);
     return known;
 }
 
-/* Does @fd, opened by @path or by what exists of it, lie on the file system that belongs there? True leaves errno
- * alone. */
+/* Return true, preserving errno, if @fd is on the file system expected at @path. @fd is @path or
+ * its nearest existing ancestor. */
 static bool check_mount(struct local_ufs *ufs, int fd, const char *path)
 {
     struct local_mounts *mounts = &ufs->mounts;
-    const int quick = AT_EMPTY_PATH | AT_STATX_DONT_SYNC; /* what no server has to confirm */
+    const int quick = AT_EMPTY_PATH | AT_STATX_DONT_SYNC; /* needs no server round trip */
     const struct local_mount *mount;
     int error = errno;
     struct statx st;
@@ -462,23 +466,24 @@ static bool check_mount(struct local_ufs *ufs, int fd, const char *path)
         uint64_t key = st.stx_mnt_id;
 
         pthread_rwlock_rdlock(&mounts->lock);
-        mount = expected(mounts, path);
+        mount = find_expected_mount(mounts, path);
         good = mount != NULL && mount->key == key;
         pthread_rwlock_unlock(&mounts->lock);
         if (!good) {
             good = statx(fd, "", quick, STATX_MNT_ID, &st) != 0 ||
-                   judge(ufs, (uint32_t)st.stx_mnt_id, path, key);
+                   revalidate_mount(ufs, (uint32_t)st.stx_mnt_id, path, key);
         }
     }
     errno = good ? error : LOCAL_UNMOUNTED;
     return good;
 }
 
-/* What exists of the way to @path, which is absent as errno says; -1: not even the root. */
+/* Open the nearest existing ancestor of @path, whose open failed with errno. Returns -1 if even the
+ * root fails. */
 static int open_nearest(int root_fd, const char *path)
 {
     char at[PATH_BUFFER_BYTES], above[PATH_BUFFER_BYTES];
-    bool itself = errno == ENOTDIR; /* perhaps: files may be mounted, too */
+    bool itself = errno == ENOTDIR; /* @path may be a bind-mounted file */
 
     for (;; path = at) {
         if (itself) {
@@ -529,16 +534,16 @@ int local_check_place(struct local_ufs *ufs, int root_fd, int fd, const char *pa
 void local_mount_path(struct local_ufs *ufs, const char *path, char out[PATH_BUFFER_BYTES])
 {
     pthread_rwlock_rdlock(&ufs->mounts.lock);
-    const struct local_mount *mount = expected(&ufs->mounts, path);
+    const struct local_mount *mount = find_expected_mount(&ufs->mounts, path);
     (void)snprintf(out, PATH_BUFFER_BYTES, "%s", mount == NULL ? "/" : mount->path);
     pthread_rwlock_unlock(&ufs->mounts.lock);
 }
 
-/* --- For listings --- */
+/* --- Listings --- */
 
 struct local_away *local_find_away(struct local_ufs *ufs, const char *directory)
 {
-    struct local_away *first = NULL, *away;
+    struct local_away *first = NULL, *unmounted;
     char parent[PATH_BUFFER_BYTES];
 
     pthread_rwlock_rdlock(&ufs->mounts.lock);
@@ -549,34 +554,34 @@ struct local_away *local_find_away(struct local_ufs *ufs, const char *directory)
         if (!mount->has_status || mount->path[1] == '\0' || strcmp(parent, directory) != 0) {
             continue;
         }
-        away = malloc(sizeof(*away));
-        if (away != NULL) { /* else it is what lies there now */
-            away->next = first;
-            away->status = mount->status;
-            (void)snprintf(away->name, sizeof(away->name), "%s", path_name(mount->path));
-            first = away;
+        unmounted = malloc(sizeof(*unmounted));
+        if (unmounted != NULL) { /* if out of memory, list the underlying directory */
+            unmounted->next = first;
+            unmounted->status = mount->status;
+            (void)snprintf(unmounted->name, sizeof(unmounted->name), "%s", path_name(mount->path));
+            first = unmounted;
         }
     }
     pthread_rwlock_unlock(&ufs->mounts.lock);
-    for (struct local_away **at = &first; (away = *at) != NULL;) {
-        int fd = path_join(directory, away->name, parent)
+    for (struct local_away **at = &first; (unmounted = *at) != NULL;) {
+        int fd = path_join(directory, unmounted->name, parent)
                      ? local_openat(ufs, parent, O_PATH | O_NOFOLLOW | O_CLOEXEC)
                      : -1;
 
         if (fd < 0 && errno == LOCAL_UNMOUNTED) {
-            at = &away->next;
+            at = &unmounted->next;
             continue;
         }
         if (fd >= 0) {
             (void)close(fd);
         }
-        *at = away->next;
-        free(away);
+        *at = unmounted->next;
+        free(unmounted);
     }
     return first;
 }
 
-/* --- For the master --- */
+/* --- Reporting new mounts --- */
 
 static void note_new_mounts(struct local_ufs *ufs)
 {
@@ -589,11 +594,11 @@ static void note_new_mounts(struct local_ufs *ufs)
     }
     read_mounts(root, &now);
     pthread_rwlock_wrlock(&mounts->lock);
-    take_others(mounts, &now);
+    merge_other_mounts(mounts, &now);
     pthread_rwlock_unlock(&mounts->lock);
 }
 
-/* Has anything been mounted or unmounted on this host since the last time? */
+/* Return true if the mount table has changed since the last call. */
 static bool have_mounts_changed(struct local_mounts *mounts)
 {
     struct pollfd list = {.fd = mounts->list_fd, .events = POLLPRI};

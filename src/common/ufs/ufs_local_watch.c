@@ -1,10 +1,12 @@
-/* The local driver, what others change: inotify(7).
+/* Local driver: change notification with inotify(7).
  *
- * The kernel tells of one directory at a time, so each one has a watch, and a node that knows its path.
- * A directory is watched first and read then: what comes into it later is told. One that moves is
- * forgotten where it was, and watched anew where it is. Ways to fail: more happens than the kernel
- * keeps, the user has no watches left, something is mounted over what is watched; and file systems of
- * which other hosts have a part, since the kernel tells of this host's changes alone. */
+ * inotify is not recursive, so each directory has a watch and a node that holds its path. A
+ * directory is watched before it is read, so no new entry is missed. A moved directory is dropped
+ * at its old path and watched again at the new one.
+ *
+ * Failure modes: the event queue overflows, the user runs out of watches, or a mount hides a
+ * watched directory. Shared file systems are unsupported, because the kernel reports only this
+ * host's changes. */
 #include "common/ufs/ufs_local_internal.h"
 
 #include <errno.h>
@@ -27,36 +29,36 @@
     (IN_ATTRIB | IN_CLOSE_WRITE | IN_CREATE | IN_DELETE | IN_DELETE_SELF | IN_MODIFY |             \
      IN_MOVED_FROM | IN_MOVED_TO | IN_MOVE_SELF | IN_ONLYDIR)
 #define EVENT_BYTES 65536u
-#define READS_MAX 16u /* then the news are dealt with */
-#define LOOK_MS 5000u /* is the watched directory still the one at its path? */
+#define READS_MAX 16u    /* per wait, so that the caller can process the events */
+#define RECHECK_MS 5000u /* interval between checks that the top directory was not replaced */
 
 struct node {
-    struct list_node sibling;  /* in the children of the one above */
-    struct list_node children; /* directories in it */
+    struct list_node sibling;  /* in the parent's children */
+    struct list_node children; /* subdirectories */
     struct list_node todo;     /* to be watched */
     int wd;                    /* -1: not watched */
     size_t path_bytes;
-    char path[]; /* in the ufs */
+    char path[]; /* relative to the UFS root */
 };
 
 struct local_watch {
     struct ufs_watch base;
     struct local_ufs *ufs;
     int events_fd, mounts_fd;
-    bool open; /* all that was there is watched */
+    bool open; /* the initial tree is fully watched */
     struct map by_wd, by_path;
     struct list_node todo;
-    struct node *top; /* NULL: it is gone */
+    struct node *top; /* NULL if removed */
     dev_t device;
     ino_t inode;
-    uint64_t mounts; /* hash of those that may hide something watched */
-    uint64_t looked_ms;
+    uint64_t mounts; /* hash of the mounts that could hide a watched directory */
+    uint64_t checked_ms;
     _Alignas(struct inotify_event) char events[EVENT_BYTES];
 };
 
 /* --- Nodes --- */
 
-static struct node *add_node(struct local_watch *watch, struct node *above, const char *path)
+static struct node *add_node(struct local_watch *watch, struct node *parent, const char *path)
 {
     size_t bytes = strlen(path);
     struct node *node = malloc(sizeof(*node) + bytes + 1);
@@ -74,8 +76,8 @@ static struct node *add_node(struct local_watch *watch, struct node *above, cons
         free(node);
         return NULL;
     }
-    if (above != NULL) {
-        list_push_back(&above->children, &node->sibling);
+    if (parent != NULL) {
+        list_push_back(&parent->children, &node->sibling);
     }
     list_push_back(&watch->todo, &node->todo);
     return node;
@@ -85,7 +87,7 @@ static void remove_leaf(struct local_watch *watch, struct node *node)
 {
     if (node->wd >= 0 && watch->events_fd >= 0) {
         (void)map_remove(&watch->by_wd, (uint64_t)node->wd);
-        (void)inotify_rm_watch(watch->events_fd, node->wd); /* it may be gone with its directory */
+        (void)inotify_rm_watch(watch->events_fd, node->wd); /* fails if the directory is gone */
     }
     (void)map_remove_text(&watch->by_path, node->path, node->path_bytes);
     list_remove(&node->sibling);
@@ -94,7 +96,7 @@ static void remove_leaf(struct local_watch *watch, struct node *node)
     free(node);
 }
 
-/* With all below it; NULL is a no-op. */
+/* Remove @top and its descendants. NULL is a no-op. */
 static void remove_tree(struct local_watch *watch, struct node *top)
 {
     bool more = top != NULL;
@@ -117,8 +119,9 @@ static enum alx_code fail_missed(struct alx_error *err, const char *why)
 
 /* --- Watching --- */
 
-/* Of other file systems another host may have a part, or nobody knows. */
-static bool tells_all(int fd)
+/* Return true if @fd is on a known local file system. Any other type may be changed by other
+ * hosts. */
+static bool reports_all_changes(int fd)
 {
     static const uint32_t types[] = {
         BTRFS_SUPER_MAGIC,    EXFAT_SUPER_MAGIC,     EXT4_SUPER_MAGIC,
@@ -147,13 +150,13 @@ static enum alx_code add_watch(struct local_watch *watch, struct node *node, int
     struct node *other;
 
     (void)snprintf(self, sizeof(self), "/proc/self/fd/%d",
-                   fd); /* no link is followed below the root */
+                   fd); /* watch by descriptor, so that no link is followed */
     node->wd = inotify_add_watch(watch->events_fd, self, EVENTS);
     if (node->wd < 0 && errno == ENOSPC) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED,
-                        "more than %zu directories cannot be watched: fs.inotify.max_user_watches "
-                        "says how many",
-                        watch->by_wd.count);
+        return alx_fail(
+            err, ALX_RESOURCE_EXHAUSTED,
+            "more than %zu directories cannot be watched: raise fs.inotify.max_user_watches",
+            watch->by_wd.count);
     }
     if (node->wd < 0) {
         return alx_from_errno(err, errno, "watching %.200s%.200s", watch->ufs->root, node->path);
@@ -171,7 +174,7 @@ static enum alx_code add_watch(struct local_watch *watch, struct node *node, int
     if (!map_put(&watch->by_wd, (uint64_t)node->wd, node)) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory to watch directories");
     }
-    if (other != NULL) { /* it has moved, and that will be told */
+    if (other != NULL) { /* the directory moved; an event will follow */
         other->wd = -1;
         remove_tree(watch, other);
     }
@@ -209,18 +212,18 @@ static enum alx_code watch_one(struct local_watch *watch, struct node *node, str
     enum alx_code code;
 
     if (fd < 0 && errno == EACCES && node != watch->top) {
-        return ALX_OK; /* nor can it be compared. Another mode will be told */
+        return ALX_OK; /* it cannot be synced either; a chmod will raise an event */
     }
     if (fd < 0 && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP) && node != watch->top) {
-        remove_tree(watch, node); /* gone already, and that will be told */
+        remove_tree(watch, node); /* already gone; an event will follow */
         return ALX_OK;
     }
     if (fd < 0) {
         return local_fail(watch->ufs, errno, "watching", node->path, err);
     }
-    if (!tells_all(fd)) {
+    if (!reports_all_changes(fd)) {
         code = alx_fail(err, ALX_UNIMPLEMENTED,
-                        "%.200s%.200s lies on a file system that does not tell what others change",
+                        "%.200s%.200s is on a file system that does not report external changes",
                         watch->ufs->root, node->path);
     } else {
         code = add_watch(watch, node, fd, err);
@@ -245,9 +248,9 @@ static enum alx_code watch_todo(struct local_watch *watch, struct alx_error *err
     return code;
 }
 
-/* --- What may hide the watched --- */
+/* --- Mount changes --- */
 
-/* A path of /proc/self/mountinfo, in which some bytes are \NNN. */
+/* Decode the \NNN escapes of a mountinfo path in place. */
 static void unescape(char *path)
 {
     char *out = path;
@@ -263,7 +266,7 @@ static void unescape(char *path)
     *out = '\0';
 }
 
-/* Of all that is mounted above the root, at it and below. */
+/* Hash all mounts above, at and below the root. */
 static uint64_t hash_mounts(const struct local_ufs *ufs)
 {
     FILE *mounts = fopen("/proc/self/mountinfo", "re");
@@ -280,14 +283,14 @@ static uint64_t hash_mounts(const struct local_ufs *ufs)
         }
     }
     if (mounts != NULL) {
-        (void)fclose(mounts); /* only read */
+        (void)fclose(mounts); /* read-only */
     }
     free(line);
     free(root);
     return hash;
 }
 
-/* Is the watched directory still the one at its path? */
+/* Return true if the top path still names the watched directory. */
 static bool is_in_place(struct local_watch *watch)
 {
     struct stat st;
@@ -303,12 +306,12 @@ static bool is_in_place(struct local_watch *watch)
 
 /* --- Events --- */
 
-/* Of something in the directory. */
-static enum alx_code take_event(struct local_watch *watch, struct node *node,
-                                const struct inotify_event *event, ufs_event_fn visit,
-                                void *context, struct alx_error *err)
+/* Handle an event for an entry of directory @node. */
+static enum alx_code handle_event(struct local_watch *watch, struct node *node,
+                                  const struct inotify_event *event, ufs_event_fn visit,
+                                  void *context, struct alx_error *err)
 {
-    struct ufs_event news = {.directory = node->path, .name = event->name};
+    struct ufs_event change = {.directory = node->path, .name = event->name};
     char path[PATH_BUFFER_BYTES];
 
     if (local_is_temporary(event->name) || !path_join(node->path, event->name, path)) {
@@ -317,12 +320,12 @@ static enum alx_code take_event(struct local_watch *watch, struct node *node,
     if ((event->mask & IN_ISDIR) != 0) {
         struct node *old = map_get_text(&watch->by_path, path, strlen(path));
 
-        news.tree = (event->mask & (IN_CREATE | IN_MOVED_TO)) != 0 ||
-                    ((event->mask & IN_ATTRIB) != 0 && old != NULL && old->wd < 0);
-        if (news.tree || (event->mask & (IN_DELETE | IN_MOVED_FROM)) != 0) {
+        change.tree = (event->mask & (IN_CREATE | IN_MOVED_TO)) != 0 ||
+                      ((event->mask & IN_ATTRIB) != 0 && old != NULL && old->wd < 0);
+        if (change.tree || (event->mask & (IN_DELETE | IN_MOVED_FROM)) != 0) {
             remove_tree(watch, old);
         }
-        if (news.tree) {
+        if (change.tree) {
             if (add_node(watch, node, path) == NULL) {
                 return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory to watch directories");
             }
@@ -331,12 +334,12 @@ static enum alx_code take_event(struct local_watch *watch, struct node *node,
             }
         }
     }
-    visit(context, &news);
+    visit(context, &change);
     return ALX_OK;
 }
 
-static enum alx_code take_events(struct local_watch *watch, size_t bytes, ufs_event_fn visit,
-                                 void *context, struct alx_error *err)
+static enum alx_code handle_events(struct local_watch *watch, size_t bytes, ufs_event_fn visit,
+                                   void *context, struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
 
@@ -351,9 +354,9 @@ static enum alx_code take_events(struct local_watch *watch, size_t bytes, ufs_ev
         } else if ((event->mask & IN_UNMOUNT) != 0) {
             code = fail_missed(err, "a file system was unmounted");
         } else if (node == NULL) {
-            continue; /* of a directory that moved, or is gone */
+            continue; /* the directory moved or was removed */
         } else if (event->len > 0) {
-            code = take_event(watch, node, event, visit, context, err);
+            code = handle_event(watch, node, event, visit, context, err);
         } else if (node == watch->top && (event->mask & (IN_DELETE_SELF | IN_MOVE_SELF)) != 0) {
             code = fail_missed(err, "the directory was moved or removed");
         } else if (node == watch->top) {
@@ -379,26 +382,26 @@ enum alx_code local_watch_wait(struct ufs_watch *base, uint32_t timeout_ms, ufs_
     for (unsigned i = 0; code == ALX_OK && i < READS_MAX; i++) {
         ssize_t bytes = read(watch->events_fd, watch->events, sizeof(watch->events));
 
-        if (bytes <= 0) { /* EAGAIN: that was all */
+        if (bytes <= 0) { /* EAGAIN: no more events */
             break;
         }
-        code = take_events(watch, (size_t)bytes, visit, context, err);
+        code = handle_events(watch, (size_t)bytes, visit, context, err);
     }
-    if (code == ALX_OK && now_ms - watch->looked_ms >= LOOK_MS) {
-        watch->looked_ms = now_ms;
-        code = is_in_place(watch) ? ALX_OK : fail_missed(err, "the directory is another one now");
+    if (code == ALX_OK && now_ms - watch->checked_ms >= RECHECK_MS) {
+        watch->checked_ms = now_ms;
+        code = is_in_place(watch) ? ALX_OK : fail_missed(err, "the directory was replaced");
     }
     return code;
 }
 
-/* --- Life --- */
+/* --- Open and close --- */
 
 void local_watch_close(struct ufs_watch *base)
 {
     struct local_watch *watch = container_of(base, struct local_watch, base);
 
     if (watch->events_fd >= 0) {
-        (void)close(watch->events_fd); /* first: so no watch has to be removed by itself */
+        (void)close(watch->events_fd); /* drops all watches at once */
     }
     watch->events_fd = -1;
     remove_tree(watch, watch->top);
@@ -410,7 +413,7 @@ void local_watch_close(struct ufs_watch *base)
     free(watch);
 }
 
-static enum alx_code begin(struct local_watch *watch, const char *path, struct alx_error *err)
+static enum alx_code init_watch(struct local_watch *watch, const char *path, struct alx_error *err)
 {
     struct stat st;
     int fd;
@@ -450,9 +453,9 @@ enum alx_code local_watch_open(struct ufs *ufs, const char *path, struct ufs_wat
     }
     watch->ufs = container_of(ufs, struct local_ufs, base);
     watch->events_fd = watch->mounts_fd = -1;
-    watch->looked_ms = clock_mono_ms(clock_real());
+    watch->checked_ms = clock_mono_ms(clock_real());
     list_init(&watch->todo);
-    code = begin(watch, path, err);
+    code = init_watch(watch, path, err);
     if (code != ALX_OK) {
         local_watch_close(&watch->base);
         return code;

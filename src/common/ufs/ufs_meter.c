@@ -6,7 +6,7 @@
 #include "common/base/trace.h"
 #include "common/ufs/ufs_driver.h"
 
-#define NESTED_MAX 16u /* what a visitor asks within visitors of this depth is not measured */
+#define NESTED_MAX 16u /* calls nested deeper are not measured */
 
 static _Thread_local struct {
     struct ufs_meter *meter;
@@ -25,7 +25,7 @@ static const char *uri_of(struct ufs_meter *meter)
     return container_of(meter, struct ufs, meter)->uri;
 }
 
-/* Two threads may make it at once: it is the same one. */
+/* Return the timer for @work, creating it on first use. Racing threads get the same metric. */
 static struct metric *time_of(struct ufs_meter *meter, enum ufs_work work)
 {
     struct metric *time = atomic_load_explicit(&meter->times[work], memory_order_acquire);
@@ -34,14 +34,14 @@ static struct metric *time_of(struct ufs_meter *meter, enum ufs_work work)
         const struct metric_tag tags[] = {
             {"UFS", uri_of(meter)}, {"Operation", works[work]}, {NULL, NULL}};
 
-        time = metric_timer_part(metric_timer("Server.UfsTime", "Calls of under file systems"),
-                                 NULL, tags);
+        time =
+            metric_timer_part(metric_timer("Server.UfsTime", "Duration of UFS calls"), NULL, tags);
         atomic_store_explicit(&meter->times[work], time, memory_order_release);
     }
     return time;
 }
 
-/* Not what only says how things are: that there is no such file, or that it was replaced. */
+/* Return true for real failures, as opposed to results such as "not found" or "replaced". */
 static bool is_failure(enum alx_code code)
 {
     return code == ALX_UNAVAILABLE || code == ALX_DEADLINE_EXCEEDED || code == ALX_INTERNAL ||
@@ -49,15 +49,15 @@ static bool is_failure(enum alx_code code)
            code == ALX_UNAUTHENTICATED || code == ALX_DATA_LOSS || code == ALX_UNKNOWN;
 }
 
-/* Made with the first call: a counter that begins with its first error hides that one from who looks at rates. NULL:
- * there is no memory for its name. */
+/* Return the error counter, or NULL if out of memory. It is created on the first call, because a
+ * counter that starts at 1 hides that error from rate queries. */
 static struct metric *errors_of(struct ufs_meter *meter)
 {
     struct metric *errors = atomic_load_explicit(&meter->errors, memory_order_acquire);
 
     if (errors == NULL) {
-        errors = metric_counter_of("Server.UfsErrors", "UFS", uri_of(meter),
-                                   "Calls of under file systems that failed");
+        errors =
+            metric_counter_of("Server.UfsErrors", "UFS", uri_of(meter), "UFS calls that failed");
         atomic_store_explicit(&meter->errors, errors, memory_order_release);
     }
     return errors;
@@ -67,9 +67,9 @@ static void count_write_error(struct ufs_meter *meter)
 {
     struct metric *errors =
         metric_counter_of("Server.UfsWriteErrors", "UFS", uri_of(meter),
-                          "Those of Server.UfsErrors that were to write a file");
+                          "UFS file writes that failed (subset of Server.UfsErrors)");
 
-    if (errors != NULL) { /* else there is no memory for its name */
+    if (errors != NULL) { /* NULL if out of memory */
         metric_add(errors, 1);
     }
 }
@@ -95,7 +95,7 @@ void ufs_meter_record(struct ufs_meter *meter, enum ufs_work work, enum alx_code
     }
     if (site_conf != NULL && conf_is_slow(site_conf, CONF_ALLUXIO_UNDERFS_LOGGING_THRESHOLD, ns) &&
         log_some(&slow_rate)) {
-        LOG_WARN("event=slow_store ufs=%s operation=%s code=%s ms=%llu", log_text(uri_of(meter)),
+        LOG_WARN("event=slow_ufs ufs=%s operation=%s code=%s ms=%llu", log_text(uri_of(meter)),
                  works[work], alx_code_name(code), (unsigned long long)(ns / 1000000u));
     }
 }
@@ -105,11 +105,10 @@ void ufs_meter_count(struct ufs_meter *meter)
     struct metric *calls = atomic_load_explicit(&meter->calls, memory_order_acquire);
 
     if (calls == NULL) {
-        calls = metric_counter_of("Server.UfsCalls", "UFS", uri_of(meter),
-                                  "Calls of under file systems that were begun");
+        calls = metric_counter_of("Server.UfsCalls", "UFS", uri_of(meter), "UFS calls started");
         atomic_store_explicit(&meter->calls, calls, memory_order_release);
     }
-    if (calls != NULL) { /* else there is no memory for its name */
+    if (calls != NULL) { /* NULL if out of memory */
         metric_add(calls, 1);
     }
 }

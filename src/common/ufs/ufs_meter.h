@@ -1,5 +1,5 @@
-/* How long each store takes, and how often it fails: Server.UfsTime, Server.UfsCalls, Server.UfsErrors and
- * Server.UfsWriteErrors, by the URI of the mount. Private to common/ufs. Thread: any. */
+/* Latency and error metrics per UFS URI: Server.UfsTime, Server.UfsCalls, Server.UfsErrors and
+ * Server.UfsWriteErrors. Private to common/ufs. Thread: any. */
 #ifndef ALX_UFS_UFS_METER_H
 #define ALX_UFS_UFS_METER_H
 
@@ -16,7 +16,7 @@
     X(OPEN, "Open")                                                                                \
     X(READ, "Read")                                                                                \
     X(WRITE, "Write")                                                                              \
-    X(CHANGE, "Change") /* of names and attributes */
+    X(CHANGE, "Change") /* namespace and attribute changes */
 
 enum ufs_work {
 #define UFS_WORK_ENUM(name, text) UFS_WORK_##name,
@@ -25,19 +25,19 @@ enum ufs_work {
         UFS_WORKS,
 };
 
-/* Part of a struct ufs; begins as zeros. Its metrics are made when they are needed. */
+/* Embedded in struct ufs, zero-initialised. The metrics are created on first use. */
 struct ufs_meter {
     struct metric *_Atomic times[UFS_WORKS];
     struct metric *_Atomic calls, *_Atomic errors;
 };
 
-/* Borrowed: says how long a call may take before it is logged. Before the first call. */
+/* Set the configuration (borrowed) that holds the slow-call threshold. Call before any UFS call. */
 void ufs_meter_set_site(const struct conf *site);
 
-/* Around a call of the driver, on one thread. Calls may be nested: a listing tells of its names meanwhile. */
+/* Bracket a driver call, on one thread. Calls may nest, as in a listing's callback. */
 void ufs_meter_begin(struct ufs_meter *meter);
 void ufs_meter_end(enum ufs_work work, enum alx_code code);
-/* The same two of what ends on another thread. */
+/* Like the two above, for a call that completes on another thread. */
 void ufs_meter_count(struct ufs_meter *meter);
 void ufs_meter_record(struct ufs_meter *meter, enum ufs_work work, enum alx_code code, uint64_t ns);
 

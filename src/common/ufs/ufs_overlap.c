@@ -1,4 +1,5 @@
-/* Schemes of one kind of store are spellings of each other. Where a URI does not name the server, a property does. */
+/* Schemes of the same UFS type are aliases. If the URI does not name the server, a property
+ * does. */
 #include "common/ufs/ufs_overlap.h"
 
 #include <stdio.h>
@@ -10,7 +11,7 @@
 
 #define SERVER_BYTES 512u
 
-/* The buckets of the other clouds have names that are unique there, whatever the endpoint. */
+/* Other clouds need no entry: their bucket names are unique across endpoints. */
 static const struct {
     const char *type, *key;
 } servers[] = {
@@ -35,7 +36,7 @@ static bool is_at_or_above(const char *upper, const char *lower)
     return strncmp(upper, lower, bytes) == 0 && (lower[bytes] == '\0' || lower[bytes] == '/');
 }
 
-static void cut_end(char *text, const char *end)
+static void strip_suffix(char *text, const char *end)
 {
     size_t bytes = strlen(text), end_bytes = strlen(end);
 
@@ -44,11 +45,12 @@ static void cut_end(char *text, const char *end)
     }
 }
 
-/* "": the usual one, which all of Amazon's endpoints are. False: the options are wrong, and it is not known. */
+/* Get the server named by property @key; "" for the default, which includes all Amazon endpoints.
+ * Returns false if the options are invalid. */
 static bool find_server(const struct ufs_place *place, const char *key, char out[SERVER_BYTES])
 {
     struct conf *conf = NULL;
-    struct alx_error ignored; /* who opens it will hear */
+    struct alx_error ignored; /* ufs_open() will report it */
     const char *text, *host;
 
     if (ufs_configure(place->options, place->option_count, &conf, &ignored) != ALX_OK) {
@@ -59,8 +61,8 @@ static bool find_server(const struct ufs_place *place, const char *key, char out
     host = strstr(text, "://");
     host = host != NULL ? host + 3 : text;
     (void)snprintf(out, SERVER_BYTES, "%.*s", (int)strcspn(host, "/"), host);
-    cut_end(out, ":80");
-    cut_end(out, ":443");
+    strip_suffix(out, ":80");
+    strip_suffix(out, ":443");
     conf_free(conf);
     return true;
 }

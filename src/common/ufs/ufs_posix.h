@@ -1,4 +1,4 @@
-/* For drivers of stores that are POSIX file systems: local ones, CephFS. */
+/* Helpers for the drivers of POSIX file systems: local and CephFS. */
 #ifndef ALX_UFS_UFS_POSIX_H
 #define ALX_UFS_UFS_POSIX_H
 
@@ -7,7 +7,7 @@
 
 #include "common/ufs/ufs.h"
 
-/* False for what is neither a file, a directory nor a link; @out is not written then. */
+/* Convert @st. Returns false and leaves @out untouched unless it is a file, directory or link. */
 bool ufs_posix_status(const struct stat *st, struct ufs_status *out);
 
 #endif

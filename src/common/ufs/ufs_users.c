@@ -1,6 +1,6 @@
-/* A cache per thread instead of one with a lock: look-ups come in runs (the entries of a directory
- * mostly have one owner), and no lock may be held while a directory service is asked. A service
- * that fails is treated like an unknown user, since a listing must not fail for a name's sake. */
+/* The cache is per thread and needs no lock: lookups come in runs (a directory's entries mostly
+ * share an owner), and no lock may be held while querying a directory service. A service failure is
+ * treated as an unknown user, so that it cannot fail a listing. */
 #include "common/ufs/ufs_users.h"
 
 #include <assert.h>
@@ -15,7 +15,7 @@
 #include "common/base/clock.h"
 #include "common/base/numbers.h"
 
-#define CACHE_SLOTS 64u             /* a power of two; 5 KiB a thread and kind */
+#define CACHE_SLOTS 64u             /* a power of two; 5 KiB per thread and kind */
 #define CACHE_AGE_MS 60000u         /* a renamed user shows after a minute */
 #define RECORD_BYTES_FIRST 1024u    /* of one passwd or group record */
 #define RECORD_BYTES_MAX (4u << 20) /* a group with some 100,000 members */
@@ -34,8 +34,7 @@ struct slot {
 
 static _Thread_local struct slot cache[2][CACHE_SLOTS];
 
-/* One look-up in the system's databases, by number (@name NULL) or by name. Its text lies in the
- * buffer that came with it. */
+/* Result of a passwd or group lookup. @name points into the lookup's buffer. */
 struct record {
     uint32_t id;
     const char *name;
@@ -66,7 +65,8 @@ static int query(enum kind kind, const char *name, uint32_t id, char *buffer, si
     return error;
 }
 
-/* *out_buffer holds what out->name points to, and is the caller's to free in any case. */
+/* Look up by @name, or by @id if @name is NULL. out->name points into *out_buffer, which the caller
+ * frees even on failure. */
 static bool look_up(enum kind kind, const char *name, uint32_t id, struct record *out,
                     char **out_buffer)
 {

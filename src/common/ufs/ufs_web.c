@@ -1,9 +1,9 @@
-/* Directories of a web server, which are only read: http://host/path and https://host/path. A directory
- * is the page that lists it, and each file is asked for its length by HEAD, many at a time. A server says
- * which paths are directories by sending who asks without a slash at the end to the path with one.
+/* Read-only driver for web servers: http://host/path and https://host/path. A directory is listed
+ * by parsing its index page and sending concurrent HEAD requests for the file lengths. A path is a
+ * directory if the server redirects it to the same path with a trailing slash.
  *
- * A reader asks for nothing before its first byte. What the answer says then is the version that it reads;
- * another one later is ABORTED. */
+ * A reader sends no request before its first read. The first reply fixes the version; a later reply
+ * with another version is ABORTED. */
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -19,15 +19,15 @@
 #include "common/ufs/ufs_web_page.h"
 
 #define REDIRECTS_MAX 5u
-#define HEADS_AT_ONCE 1000u /* of a listing; the connections are fewer */
+#define HEADS_AT_ONCE 1000u /* per listing, over fewer connections */
 
 struct web_ufs {
     struct ufs base;
     struct http *http;
     struct http_retry retry;
-    struct conf *conf; /* of the mount; owns the texts of @marks */
+    struct conf *conf; /* mount configuration; owns the strings in @marks */
     struct web_page_marks marks;
-    char *url; /* of the root, without a slash at its end */
+    char *url; /* root URL, without a trailing slash */
 };
 
 static struct web_ufs *web_of(struct ufs *ufs)
@@ -35,14 +35,14 @@ static struct web_ufs *web_of(struct ufs *ufs)
     return container_of(ufs, struct web_ufs, base);
 }
 
-/* --- Requests, with their redirects --- */
+/* --- Requests and redirects --- */
 
 struct web_request {
-    struct http_request http; /* method, where the content goes */
+    struct http_request http; /* the caller sets method and destination */
     struct web_ufs *ufs;
-    void (*done)(struct web_request *request); /* http.error: no answer, or redirects without end */
-    bool is_directory;                         /* the server wants a slash at the end */
-    bool any_length;                           /* of a HEAD: the status is all that counts */
+    void (*done)(struct web_request *request); /* http.error: no reply, or too many redirects */
+    bool is_directory;                         /* redirected to add a trailing slash */
+    bool any_length;                           /* HEAD: only the status code matters */
     unsigned redirects;
     struct buf url;
     char first_byte;
@@ -54,8 +54,8 @@ static void deinit_request(struct web_request *request)
     buf_deinit(&request->url);
 }
 
-/* Does @location only add a slash to @url? Servers escape differently, and may call themselves by another
- * name: so the last name counts alone. */
+/* Return true if @location only appends a slash to @url. Compare just the last component,
+ * unescaped, because servers vary in escaping and may use another host name. */
 static bool adds_slash(const char *url, const char *location)
 {
     const char *name = strrchr(url, '/') + 1;
@@ -77,17 +77,17 @@ static bool adds_slash(const char *url, const char *location)
     return same;
 }
 
-static enum alx_code start_again(struct web_request *request, const char *location,
-                                 struct alx_error *err)
+static enum alx_code follow_redirect(struct web_request *request, const char *location,
+                                     struct alx_error *err)
 {
     struct buf url = {0};
 
     if (request->redirects++ == REDIRECTS_MAX) {
-        return alx_fail(err, ALX_UNAVAILABLE, "the server redirects without end");
+        return alx_fail(err, ALX_UNAVAILABLE, "too many redirects");
     }
     if (!http_resolve(&url, request->http.url, location) || buf_text(&url) == NULL) {
         buf_deinit(&url);
-        return alx_fail(err, ALX_UNAVAILABLE, "the server redirects to no URL");
+        return alx_fail(err, ALX_UNAVAILABLE, "the server redirects to an invalid URL");
     }
     buf_deinit(&request->url);
     request->url = url;
@@ -95,8 +95,8 @@ static enum alx_code start_again(struct web_request *request, const char *locati
     return http_start(request->ufs->http, &request->http, err);
 }
 
-/* Apache does not say by HEAD that a file is empty. Its first byte says it. */
-static enum alx_code ask_for_first_byte(struct web_request *request, struct alx_error *err)
+/* Get the length with a one-byte GET. Apache's HEAD reply has no length for an empty file. */
+static enum alx_code request_first_byte(struct web_request *request, struct alx_error *err)
 {
     struct http_request *http = &request->http;
 
@@ -107,7 +107,7 @@ static enum alx_code ask_for_first_byte(struct web_request *request, struct alx_
     return http_start(request->ufs->http, http, err);
 }
 
-static void take_answer(struct http_request *http)
+static void handle_reply(struct http_request *http)
 {
     struct web_request *request = container_of(http, struct web_request, http);
     const char *location =
@@ -119,11 +119,11 @@ static void take_answer(struct http_request *http)
     if (code == ALX_OK && location != NULL) {
         request->is_directory = adds_slash(http->url, location);
         again = !request->is_directory;
-        code = again ? start_again(request, location, &err) : ALX_OK;
+        code = again ? follow_redirect(request, location, &err) : ALX_OK;
     } else if (code == ALX_OK && is_head && !request->any_length && http->status == 200 &&
                http->whole_bytes == HTTP_LENGTH_UNKNOWN) {
         again = true;
-        code = ask_for_first_byte(request, &err);
+        code = request_first_byte(request, &err);
     }
     if (again && code == ALX_OK) {
         return;
@@ -134,12 +134,13 @@ static void take_answer(struct http_request *http)
     request->done(request);
 }
 
-/* @path is one of the ufs; @suffix "/" for the page that lists it. On an error @done never runs. */
+/* Start a request for UFS path @path. @suffix is "/" to get its index page. If this fails, @done is
+ * never called. */
 static enum alx_code start_request(struct web_ufs *ufs, struct web_request *request,
                                    const char *path, const char *suffix, struct alx_error *err)
 {
     request->ufs = ufs;
-    request->http.done = take_answer;
+    request->http.done = handle_reply;
     request->http.retry = &ufs->retry;
     if (!buf_append_text(&request->url, ufs->url) || !http_escape(&request->url, path, "/") ||
         !buf_append_text(&request->url, suffix) || buf_text(&request->url) == NULL) {
@@ -149,7 +150,7 @@ static enum alx_code start_request(struct web_ufs *ufs, struct web_request *requ
     return http_start(ufs->http, &request->http, err);
 }
 
-/* --- Waiting for them --- */
+/* --- Synchronous requests --- */
 
 struct waiter {
     pthread_mutex_t lock;
@@ -207,11 +208,12 @@ static void wait_for_all(struct waiter *waiter)
         PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, 0                                     \
     }
 
-/* --- What is not there --- */
+/* --- Confirming a 404 --- */
 
-/* A proxy whose server is away says 404 of everything. So that is believed only while the root is there. @root: the
- * answer to a HEAD of it. NOT_FOUND: it is, and @err stays. */
-static enum alx_code judge_absence(const struct http_request *root, struct alx_error *err)
+/* Decide whether to trust a 404, given the reply @root to a HEAD of the root. A proxy whose backend
+ * is down returns 404 for everything. Returns NOT_FOUND, leaving @err unchanged, if the root
+ * exists. */
+static enum alx_code check_root_reply(const struct http_request *root, struct alx_error *err)
 {
     struct alx_error own = root->error;
     enum alx_code code = own.code != ALX_OK ? own.code : http_check(root, &own);
@@ -236,7 +238,7 @@ static enum alx_code confirm_absence(struct web_ufs *ufs, struct alx_error *err)
 
     if (code == ALX_OK) {
         wait_for_all(&waiter);
-        code = judge_absence(&request.web.http, err);
+        code = check_root_reply(&request.web.http, err);
     }
     deinit_request(&request.web);
     return code;
@@ -246,7 +248,7 @@ static enum alx_code confirm_absence(struct web_ufs *ufs, struct alx_error *err)
 
 static const struct ufs_status directory_status = {.type = UFS_DIRECTORY, .mode = 0555};
 
-/* What the headers of a file's answer say. FAILED_PRECONDITION: the file has no length. */
+/* Parse a file's status from the reply headers. FAILED_PRECONDITION: the reply has no length. */
 static enum alx_code read_status(const struct http_request *http, struct ufs_status *out,
                                  struct alx_error *err)
 {
@@ -255,15 +257,14 @@ static enum alx_code read_status(const struct http_request *http, struct ufs_sta
     int64_t modified_s = 0;
 
     if (http->whole_bytes > INT64_MAX) {
-        return alx_fail(err, ALX_FAILED_PRECONDITION,
-                        "the server does not say how long the file is");
+        return alx_fail(err, ALX_FAILED_PRECONDITION, "the server does not report the file length");
     }
     if (modified == NULL || !http_parse_date(modified, &modified_s)) {
         modified_s = 0;
     }
     version = version != NULL ? version : modified != NULL ? modified : "";
     if (strncmp(version, "W/", 2) == 0) {
-        version += 2; /* Apache's is weak in the first second, and the same otherwise */
+        version += 2; /* Apache marks the same ETag as weak for the first second */
     }
     *out = (struct ufs_status){
         .type = UFS_FILE,
@@ -276,9 +277,9 @@ static enum alx_code read_status(const struct http_request *http, struct ufs_sta
     return ALX_OK;
 }
 
-/* Of the answer to a HEAD. */
-static enum alx_code judge_head(const struct web_request *request, struct ufs_status *out,
-                                struct alx_error *err)
+/* Convert the reply to a HEAD into a status. */
+static enum alx_code parse_head_reply(const struct web_request *request, struct ufs_status *out,
+                                      struct alx_error *err)
 {
     if (request->http.error.code != ALX_OK) {
         *err = request->http.error;
@@ -301,13 +302,13 @@ static enum alx_code web_stat(struct ufs *base, const char *path, struct ufs_sta
     enum alx_code code;
 
     if (strcmp(path, "/") == 0) {
-        *out = directory_status; /* as it was when the store was opened */
+        *out = directory_status; /* checked when the UFS was opened */
         return ALX_OK;
     }
     code = start_waited(ufs, &waiter, &request, path, "", err);
     if (code == ALX_OK) {
         wait_for_all(&waiter);
-        code = judge_head(&request.web, out, err);
+        code = parse_head_reply(&request.web, out, err);
     }
     deinit_request(&request.web);
     if (code == ALX_NOT_FOUND) {
@@ -324,7 +325,7 @@ struct child {
 };
 
 struct listing {
-    struct map seen; /* the names, each as its own value */
+    struct map seen; /* set of names */
     struct child *children;
     size_t count, capacity;
     bool out_of_memory;
@@ -373,7 +374,7 @@ static bool note_name(void *context, const char *name, bool is_directory)
     return !listing->out_of_memory;
 }
 
-/* The names on the page of the directory. */
+/* Collect the names on an index page. */
 static enum alx_code read_page(struct web_ufs *ufs, struct http_request *http,
                                struct listing *listing, struct alx_error *err)
 {
@@ -389,7 +390,7 @@ static enum alx_code read_page(struct web_ufs *ufs, struct http_request *http,
         if (!http_unescape(plain) || !web_page_read(html, plain, &ufs->marks, note_name, listing)) {
             code = alx_fail(err, ALX_PERMISSION_DENIED,
                             "the server shows a page, but no listing "
-                            "(alluxio.underfs.web.titles says what the title of one begins with)");
+                            "(alluxio.underfs.web.titles sets the accepted title prefixes)");
         }
     }
     free(plain);
@@ -418,24 +419,23 @@ static enum alx_code list_names(struct web_ufs *ufs, const char *path, struct li
     if (code == ALX_OK) {
         code = read_page(ufs, http, listing, err);
     }
-    if (code ==
-        ALX_PERMISSION_DENIED) { /* a page of its own, or 403 where listings are turned off */
+    if (code == ALX_PERMISSION_DENIED) { /* a custom page, or 403 because indexes are disabled */
         err->posix = UFS_ERRNO_UNLISTED;
     }
     deinit_request(&request.web);
     return code;
 }
 
-/* Some children, and what the server says of them. */
+/* A batch of children and their HEAD requests. */
 struct heads {
     struct web_ufs *ufs;
-    const char *path; /* of the directory */
+    const char *path; /* the parent directory */
     const struct child *children;
     size_t count;
     struct waited_request *requests; /* one for each child */
 };
 
-static enum alx_code ask_for_heads(struct heads *heads, struct alx_error *err)
+static enum alx_code send_heads(struct heads *heads, struct alx_error *err)
 {
     struct waiter waiter = WAITER_INIT;
     enum alx_code code = ALX_OK;
@@ -455,7 +455,7 @@ static enum alx_code ask_for_heads(struct heads *heads, struct alx_error *err)
     return code;
 }
 
-/* The server may have gone since it sent the page. */
+/* Confirm any 404 in the batch. The server may have gone down since it sent the page. */
 static enum alx_code confirm_heads(const struct heads *heads, struct alx_error *err)
 {
     for (size_t i = 0; i < heads->count; i++) {
@@ -468,9 +468,9 @@ static enum alx_code confirm_heads(const struct heads *heads, struct alx_error *
     return ALX_OK;
 }
 
-/* NOT_FOUND: it is left out. */
-static enum alx_code judge_child(const struct heads *heads, size_t i, struct ufs_status *out,
-                                 struct alx_error *err)
+/* Get the status of child @i. NOT_FOUND means omit it from the listing. */
+static enum alx_code get_child_status(const struct heads *heads, size_t i, struct ufs_status *out,
+                                      struct alx_error *err)
 {
     static _Atomic long long last_ms;
     enum alx_code code;
@@ -479,25 +479,25 @@ static enum alx_code judge_child(const struct heads *heads, size_t i, struct ufs
         *out = directory_status;
         return ALX_OK;
     }
-    code = judge_head(&heads->requests[i].web, out, err);
+    code = parse_head_reply(&heads->requests[i].web, out, err);
     if (code != ALX_PERMISSION_DENIED && code != ALX_FAILED_PRECONDITION) {
         return code;
     }
     if (log_every(&last_ms, 60000)) {
-        LOG_WARN("event=web_name_left_out ufs=\"%s\" path=\"%s\" name=\"%s\" reason=\"%s\"",
+        LOG_WARN("event=web_entry_skipped ufs=\"%s\" path=\"%s\" name=\"%s\" reason=\"%s\"",
                  log_text(heads->ufs->url), log_text(heads->path),
                  log_text(heads->children[i].name), log_text(err->message));
     }
     return ALX_NOT_FOUND;
 }
 
-/* *stopped: @visit wants no more. */
+/* Visit the batch. Sets *stopped if @visit returns false. */
 static enum alx_code visit_heads(const struct heads *heads, ufs_visit_fn visit, void *context,
                                  bool *stopped, struct alx_error *err)
 {
     for (size_t i = 0; i < heads->count && !*stopped; i++) {
         struct ufs_status status;
-        enum alx_code code = judge_child(heads, i, &status, err);
+        enum alx_code code = get_child_status(heads, i, &status, err);
 
         if (code == ALX_OK) {
             *stopped = !visit(context, heads->children[i].name, &status);
@@ -529,7 +529,7 @@ static enum alx_code visit_children(struct web_ufs *ufs, const char *path,
             .requests = requests,
         };
 
-        code = ask_for_heads(&heads, err);
+        code = send_heads(&heads, err);
         if (code == ALX_OK) {
             code = confirm_heads(&heads, err);
         }
@@ -560,7 +560,7 @@ static enum alx_code web_list(struct ufs *base, const char *path, ufs_visit_fn v
     return code == ALX_OK ? ALX_OK : alx_wrap(err, "listing %.200s", path);
 }
 
-/* The page that lists the root; no file on it is asked for. */
+/* Fetch only the root's index page, without any HEAD requests. */
 static enum alx_code web_check(struct ufs *base, struct alx_error *err)
 {
     struct listing listing = {0};
@@ -576,7 +576,7 @@ struct web_reader {
     struct ufs_reader base;
     struct web_ufs *ufs;
     pthread_mutex_t lock;
-    bool seen; /* @status is that of what was read */
+    bool seen; /* @status is set from a read reply */
     struct ufs_status status;
     char path[];
 };
@@ -623,7 +623,7 @@ static enum alx_code web_reader_stat(struct ufs_reader *base, struct ufs_status 
     return seen ? ALX_OK : web_stat(&reader->ufs->base, reader->path, out, err);
 }
 
-/* The first answer says which version this reader reads. */
+/* Record the version from the first reply, and check later replies against it. */
 static enum alx_code check_version(struct web_reader *reader, const struct http_request *http,
                                    struct alx_error *err)
 {
@@ -665,7 +665,7 @@ static void end_absent_read(struct web_request *request)
 {
     struct web_read *own = container_of(request, struct web_read, web);
 
-    (void)judge_absence(&request->http, &own->read->error); /* an error in either case */
+    (void)check_root_reply(&request->http, &own->read->error); /* always sets an error */
     finish_read(own);
 }
 
@@ -681,7 +681,7 @@ static void end_read(struct web_request *request)
         *err = http->error;
     } else if (request->is_directory) {
         (void)alx_fail_posix(err, ALX_FAILED_PRECONDITION, EISDIR, "it is a directory");
-    } else if (http->status != 416 && /* which reads nothing: the file ends before */
+    } else if (http->status != 416 && /* 416: the offset is past the end of the file */
                http_check(http, err) == ALX_OK && check_version(reader, http, err) == ALX_OK) {
         read->read_bytes = (size_t)http->received_bytes;
     }
@@ -723,7 +723,7 @@ static enum alx_code web_read_start(struct ufs_read *read, struct alx_error *err
     return code;
 }
 
-/* --- The store --- */
+/* --- Open and close --- */
 
 static void web_close(struct ufs *base)
 {

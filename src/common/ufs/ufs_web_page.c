@@ -1,5 +1,4 @@
-/* Only two kinds of elements matter: the title, and the links. Nothing is expected of the rest, which
- * each server writes in its own way. */
+/* Only the title and the links are parsed. The rest of the page differs between servers. */
 #include "common/ufs/ufs_web_page.h"
 
 #include <ctype.h>
@@ -9,7 +8,7 @@
 
 #include "common/http/text.h"
 
-/* --- Texts of HTML --- */
+/* --- HTML text --- */
 
 /* Write a character as UTF-8, which is never longer than its entity. */
 static char *put_utf8(char *to, unsigned long code)
@@ -32,8 +31,9 @@ static char *put_utf8(char *to, unsigned long code)
     return to;
 }
 
-/* The character of "&amp;" or "&#39;", and how long that is; 0: it is none that names need. */
-static unsigned long entity(const char *text, size_t *out_bytes)
+/* Decode an entity such as "&amp;" or "&#39;" and set *out_bytes to its length. Returns 0 if it is
+ * not one that file names need. */
+static unsigned long parse_entity(const char *text, size_t *out_bytes)
 {
     static const struct {
         const char *text;
@@ -56,14 +56,14 @@ static unsigned long entity(const char *text, size_t *out_bytes)
     return *end == ';' && code < 0x110000 ? code : 0;
 }
 
-/* In place, without the blanks around it. */
+/* Decode entities and trim whitespace, in place. */
 static char *decode(char *text)
 {
     char *begin = text + strspn(text, " \t\r\n"), *from = begin, *to = begin;
 
     while (*from != '\0') {
         size_t bytes = 0;
-        unsigned long code = *from == '&' ? entity(from, &bytes) : 0;
+        unsigned long code = *from == '&' ? parse_entity(from, &bytes) : 0;
 
         if (code != 0) {
             to = put_utf8(to, code);
@@ -79,7 +79,7 @@ static char *decode(char *text)
     return begin;
 }
 
-/* Cut off at the next tag. Returns what follows the "<", or the end. */
+/* Terminate @text at the next tag. Returns the position after the "<", or the end. */
 static char *end_text(char *text)
 {
     char *end = text + strcspn(text, "<");
@@ -111,8 +111,8 @@ static bool is_listing(char *html, const struct web_page_marks *marks, char **ou
 
 /* --- Links --- */
 
-/* The value of an attribute, which ends there; *text moves behind it. */
-static char *take_value(char **text)
+/* Parse and terminate an attribute value, advancing *text past it. */
+static char *parse_value(char **text)
 {
     char quote = **text, *value = *text, *end;
 
@@ -125,7 +125,7 @@ static char *take_value(char **text)
     *text = end;
     if (*end != '\0' && *end != '>') {
         *(*text)++ = '\0';
-    } else if (*end == '>') { /* it still has to end the tag */
+    } else if (*end == '>') { /* keep the '>' that ends the tag */
         memmove(value - 1, value, (size_t)(end - value));
         end[-1] = '\0';
         value--;
@@ -133,8 +133,8 @@ static char *take_value(char **text)
     return value;
 }
 
-/* From behind the "<a" to behind its ">". NULL: no href. */
-static char *take_href(char **text)
+/* Parse a tag from after "<a" to after ">". Returns its href, or NULL. */
+static char *parse_href(char **text)
 {
     char *href = NULL, *at = *text;
 
@@ -150,7 +150,7 @@ static char *take_href(char **text)
             char *value;
 
             at++;
-            value = take_value(&at);
+            value = parse_value(&at);
             href = is_href ? value : href;
         }
     }
@@ -158,8 +158,8 @@ static char *take_href(char **text)
     return href;
 }
 
-/* The part of a link below the directory; NULL: it leads elsewhere. */
-static char *below(char *href, const char *path)
+/* Return @href relative to directory @path, or NULL if it points elsewhere. */
+static char *relative_href(char *href, const char *path)
 {
     char *host = strstr(href, "://");
 
@@ -169,7 +169,7 @@ static char *below(char *href, const char *path)
         href += 2 + strcspn(href + 2, "/");
     }
     if (strchr(href, '?') != NULL) {
-        return NULL; /* the same page in another order */
+        return NULL; /* a link that re-sorts the page */
     }
     href[strcspn(href, "#")] = '\0';
     if (!http_unescape(href)) {
@@ -193,7 +193,7 @@ static bool is_parent(const char *text, const struct web_page_marks *marks)
 
 static bool visit_link(char *href, const char *path, web_page_fn visit, void *context)
 {
-    char *name = below(href, path);
+    char *name = relative_href(href, path);
     size_t length = name != NULL ? strcspn(name, "/") : 0;
     bool is_directory = length > 0 && name[length] == '/';
 
@@ -216,11 +216,11 @@ bool web_page_read(char *html, const char *path, const struct web_page_marks *ma
         char *tag = rest, *text, *href;
 
         if (strncasecmp(tag, "a", 1) != 0 || !isspace((unsigned char)tag[1])) {
-            rest = end_text(tag); /* of no interest, and what follows it */
+            rest = end_text(tag); /* skip other tags and their text */
             continue;
         }
         text = tag + 1;
-        href = take_href(&text);
+        href = parse_href(&text);
         rest = end_text(text);
         if (href != NULL && !is_parent(decode(text), marks) &&
             !visit_link(decode(href), path, visit, context)) {

@@ -1,9 +1,9 @@
-/* The driver of CephFS, namespace part. Ceph's client library (cephfs_library.h) makes it a POSIX file
- * system. No link is followed: each path is walked name by name. Its cache is coherent, so what other
- * clients change is seen at once.
+/* CephFS driver: namespace operations through libcephfs (cephfs_library.h). Paths are resolved one
+ * component at a time, so links are never followed. The library's cache is coherent, so other
+ * clients' changes are visible at once.
  *
- * Ways to fail: a cluster that is away or stands still. Each operation is given up after a time
- * (cephfs_operation.c), and the next one makes a new connection. */
+ * If the cluster is unreachable or hangs, the operation times out (cephfs_operation.c) and the next
+ * one reconnects. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,9 +19,9 @@
 #include "common/ufs/ufs_posix.h"
 #include "common/ufs/ufs_users.h"
 
-#define LISTED_MAX 512u         /* entries that are fetched in one call */
-#define LINKS_BYTES (64u << 10) /* and the texts of the links among them */
-#define VANISHED_MAX 1000u      /* entries in a row that were removed while they were listed */
+#define LISTED_MAX 512u         /* entries per batch */
+#define LINKS_BYTES (64u << 10) /* space for link targets per batch */
+#define VANISHED_MAX 1000u      /* consecutive entries that may vanish during a listing */
 
 static struct cephfs_ufs *cephfs_of(struct ufs *ufs)
 {
@@ -83,7 +83,7 @@ enum alx_code cephfs_change(const struct ufs_attributes *attributes, struct ceph
                  log_text(attributes->group == NULL ? "" : attributes->group));
     }
     if (attributes->mode != -1) {
-        /* The set-id bits act for both. */
+        /* Keep set-id bits only if both owner and group are set. */
         bool owned = (change.mask & CEPHFS_SET_UID) != 0 && (change.mask & CEPHFS_SET_GID) != 0;
 
         change.mask |= CEPHFS_SET_MODE;
@@ -110,7 +110,7 @@ static void free_ufs(struct cephfs_ufs *ufs)
     free(ufs);
 }
 
-/* Appends the names of @path, each after one slash: Ceph refuses paths with more. */
+/* Append the components of @path, each after a single slash. Ceph rejects repeated slashes. */
 static char *append_names(char *at, const char *path)
 {
     while (*(path += strspn(path, "/")) != '\0') {
@@ -197,14 +197,14 @@ static enum alx_code cephfs_space(struct ufs *base, int64_t *out_total_bytes,
     enum alx_code code =
         cephfs_operate(cephfs_of(base),
                        &(struct cephfs_operation){.run = run_space,
-                                                  .verb = "asking for the space of",
+                                                  .verb = "getting the free space of",
                                                   .path = "/",
                                                   .data_bytes = sizeof(struct statvfs)},
                        &done, err);
 
     if (code == ALX_OK) {
         const struct statvfs *space = done->data;
-        /* 0 blocks: the cluster has no manager, who would count them. */
+        /* 0 blocks: the cluster has no manager daemon to report usage. */
         bool known = space->f_blocks > 0 && space->f_blocks >= space->f_bfree;
 
         *out_total_bytes = known ? (int64_t)(space->f_blocks * space->f_frsize) : -1;
@@ -215,7 +215,7 @@ static enum alx_code cephfs_space(struct ufs *base, int64_t *out_total_bytes,
     return code;
 }
 
-/* --- Looking --- */
+/* --- Lookups --- */
 
 static int run_stat(struct cephfs_operation *operation)
 {
@@ -245,8 +245,8 @@ static enum alx_code cephfs_stat(struct ufs *base, const char *path, struct ufs_
     return code;
 }
 
-/* @out has room for LIMIT_PATH_BYTES and a NUL. */
-static int read_text(struct cephfs_connection *connection, struct Inode *link, char *out)
+/* Read a link's target. @out holds LIMIT_PATH_BYTES plus a NUL. */
+static int read_link_target(struct cephfs_connection *connection, struct Inode *link, char *out)
 {
     int bytes = connection->ceph->ll_readlink(connection->mount, link, out, LIMIT_PATH_BYTES,
                                               connection->user);
@@ -264,8 +264,9 @@ static int run_read_link(struct cephfs_operation *operation)
     int result = cephfs_walk(connection, operation->path, &inode, &operation->status);
 
     if (result == 0) {
-        result = S_ISLNK(operation->status.stx_mode) ? read_text(connection, inode, operation->data)
-                                                     : -ENOENT;
+        result = S_ISLNK(operation->status.stx_mode)
+                     ? read_link_target(connection, inode, operation->data)
+                     : -ENOENT;
         cephfs_put(connection, inode);
     }
     return result;
@@ -294,11 +295,11 @@ static enum alx_code cephfs_read_link(struct ufs *base, const char *path, char *
 
 struct listed {
     struct ceph_statx status;
-    const char *link; /* in links[] */
+    const char *link; /* points into links[] */
     char name[LIMIT_NAME_BYTES + 1];
 };
 
-/* What one call brings. */
+/* The entries fetched by one call. */
 struct batch {
     bool last;
     size_t count, links_bytes;
@@ -311,11 +312,12 @@ static bool is_hidden(const char *name)
     return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || cephfs_is_temporary(name);
 }
 
-/* 1: there is one more, and the caller puts its inode; 0: there is none. */
+/* Read the next entry. Returns 1 with an inode for the caller to put, 0 at the end, or a negative
+ * errno. */
 static int next_entry(struct cephfs_connection *connection, struct ceph_dir_result *directory,
                       struct dirent *entry, struct Inode **out_inode)
 {
-    struct ceph_statx status; /* not sure: see cephfs_look() */
+    struct ceph_statx status; /* may be stale; see cephfs_look() */
     int result = -ENOENT;
 
     for (unsigned i = 0; i < VANISHED_MAX && result == -ENOENT; i++) {
@@ -343,7 +345,7 @@ static int open_directory(struct cephfs_operation *operation)
     return result;
 }
 
-/* Adds it, unless it vanishes just now. */
+/* Add an entry to @batch, unless it has just vanished. */
 static int add_entry(struct cephfs_connection *connection, struct batch *batch, const char *name,
                      struct Inode *inode)
 {
@@ -354,7 +356,7 @@ static int add_entry(struct cephfs_connection *connection, struct batch *batch, 
     to->link = NULL;
     if (result == 0 && S_ISLNK(to->status.stx_mode)) {
         to->link = link;
-        result = read_text(connection, inode, link);
+        result = read_link_target(connection, inode, link);
         batch->links_bytes += result == 0 ? strlen(link) + 1 : 0;
     }
     if (result == 0) {
@@ -364,7 +366,8 @@ static int add_entry(struct cephfs_connection *connection, struct batch *batch, 
     return result == -ENOENT ? 0 : result;
 }
 
-/* By its ctime: the mtime is that of the file which it is to become. Failing, the next listing tries again. */
+/* Remove an old temporary file. Use its ctime, because its mtime is that of the final file. On
+ * failure, the next listing retries. */
 static void sweep_old(const struct cephfs_operation *operation, struct Inode *directory,
                       const char *name, struct Inode *inode)
 {
@@ -405,7 +408,7 @@ static int run_list(struct cephfs_operation *operation)
     return result;
 }
 
-/* False: @visit has seen enough. */
+/* Visit the batch. Returns false if @visit stopped the listing. */
 static bool visit_all(const struct batch *batch, ufs_visit_fn visit, void *context)
 {
     struct ufs_status status;
@@ -457,7 +460,7 @@ static enum alx_code cephfs_list(struct ufs *base, const char *path, ufs_visit_f
     return code;
 }
 
-/* --- Changing --- */
+/* --- Changes --- */
 
 static int run_mkdir(struct cephfs_operation *operation)
 {
@@ -501,11 +504,11 @@ static enum alx_code cephfs_mkdir(struct ufs *base, const char *path,
     struct cephfs_operation wanted = {
         .run = run_mkdir, .verb = "making the directory", .path = path};
 
-    /* The root is there. */
+    /* The root always exists. */
     return path[1] == '\0' ? ALX_OK : change(base, &wanted, attributes, err);
 }
 
-/* Under a temporary name until it is as it shall be. */
+/* Create the link under a temporary name, set its attributes and rename it. */
 static int run_symlink(struct cephfs_operation *operation)
 {
     struct cephfs_connection *connection = operation->connection;
@@ -551,8 +554,9 @@ static enum alx_code cephfs_symlink(struct ufs *base, const char *target, const 
     return change(base, &wanted, &own, err);
 }
 
-/* Files in the making, or what writers that died left of them: whoever deletes the directory wants none. */
-static int sweep(struct cephfs_connection *connection, struct Inode *parent, const char *name)
+/* Remove all temporary files, even those being written, from a directory that is being deleted. */
+static int remove_temporaries(struct cephfs_connection *connection, struct Inode *parent,
+                              const char *name)
 {
     const struct cephfs_library *ceph = connection->ceph;
     struct ceph_mount_info *mount = connection->mount;
@@ -594,7 +598,7 @@ static int run_remove(struct cephfs_operation *operation)
     if (operation->type == UFS_DIRECTORY) {
         result = ceph->ll_rmdir(mount, parent, name, connection->user);
         if (result == -ENOTEMPTY) {
-            result = sweep(connection, parent, name);
+            result = remove_temporaries(connection, parent, name);
             result = result == 0 ? ceph->ll_rmdir(mount, parent, name, connection->user) : result;
         }
     } else {
@@ -632,7 +636,7 @@ static int run_rename(struct cephfs_operation *operation)
         result = connection->ceph->ll_rename(connection->mount, from, from_name, to, to_name,
                                              connection->user);
     }
-    /* The new name first: whatever fails between the two, one of them is there. */
+    /* Sync the destination first, so that at least one name survives a failure. */
     if (result == 0) {
         result = cephfs_sync(connection, to);
     }

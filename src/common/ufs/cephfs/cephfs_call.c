@@ -3,10 +3,10 @@
 #include "common/base/assert.h"
 #include "common/base/cond.h"
 
-#define THREADS_MAX 4096u /* as many as callers wait at a time, and as calls were given up */
+#define THREADS_MAX 4096u /* one per waiting caller and per abandoned call */
 
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* of the state of all calls */
-static struct pool *pool;                                /* never closed: that would wait for all */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* protects the state of all calls */
+static struct pool *pool; /* never freed: that would wait for hung calls */
 
 static void make_pool(void)
 {

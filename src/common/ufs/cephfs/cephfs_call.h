@@ -1,6 +1,6 @@
-/* A call that lasts as long as somebody else wants, and cannot be ended. It runs on a thread of its own, and
- * whoever waits for it can give it up. So it may use nothing of its caller's: it is embedded in a struct that
- * has copies of all that it needs, and what it brings. Thread: any. */
+/* Runs an uninterruptible libcephfs call on its own thread, so that the caller can abandon it after
+ * a timeout. The call must not reference the caller's memory: embed it in a struct that holds
+ * copies of its inputs and space for its results. Thread: any. */
 #ifndef ALX_UFS_CEPHFS_CALL_H
 #define ALX_UFS_CEPHFS_CALL_H
 
@@ -12,15 +12,15 @@
 struct cephfs_call {
     /* Set by the caller. */
     void (*run)(struct cephfs_call *call);
-    void (*free)(struct cephfs_call *call); /* the struct that embeds it, with all that this has */
+    void (*free)(struct cephfs_call *call); /* frees the embedding struct and its resources */
     /* Private to cephfs_call.c. */
     struct pool_job job;
     pthread_cond_t ended_cond;
     bool ended, given_up;
 };
 
-/* True: it has run, and is the caller's again, to be freed. False: it has not within @timeout_ms, and frees
- * itself when it has. 0: nobody waits for it. */
+/* Run @call. Returns true if it completed; the caller then frees it. Returns false if it did not
+ * complete within @timeout_ms; it then frees itself when done. A timeout of 0 does not wait. */
 bool cephfs_call_run(struct cephfs_call *call, uint64_t timeout_ms);
 
 #endif

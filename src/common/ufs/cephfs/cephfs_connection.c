@@ -1,8 +1,8 @@
-/* Settings come from four places. Later ones win: ours (read_settings()), Ceph's own configuration file,
- * alluxio.underfs.cephfs.conf.options, and the other properties.
+/* Settings come from four sources, in increasing precedence: our defaults (read_settings()), Ceph's
+ * configuration file, alluxio.underfs.cephfs.conf.options, and the other properties.
  *
- * libcephfs returns ETIMEDOUT for a wrong key as for a monitor that is away. What it logs tells them
- * apart, so its log is a file in memory. */
+ * libcephfs returns ETIMEDOUT both for a wrong key and for an unreachable monitor. Only its log
+ * distinguishes them, so the log is captured in a memfd. */
 #include "common/ufs/cephfs/cephfs_connection.h"
 
 #include <fcntl.h>
@@ -17,15 +17,15 @@
 #include "common/base/log.h"
 #include "common/ufs/cephfs/cephfs_walk.h"
 
-#define MONITORS_S 10u     /* they answer at once, or are away */
-#define SAID_BYTES 8192u   /* of what libcephfs logs: the end is looked at */
-#define SAID_MAX (1 << 20) /* and no more is kept */
-#define OPTION_BYTES 4096u /* of one option of Ceph's */
-#define END_MS 10000u /* for a last word to the cluster: else it keeps our place for a minute */
+#define MONITORS_S 10u          /* a reachable monitor replies at once */
+#define LOG_TAIL_BYTES 8192u    /* tail of the libcephfs log that is searched */
+#define LOG_BYTES_MAX (1 << 20) /* the log is truncated beyond this size */
+#define OPTION_BYTES 4096u      /* maximum size of one Ceph option */
+#define END_MS 10000u /* wait for a clean unmount, or the cluster keeps the session for a minute */
 
 /* --- Settings --- */
 
-/* Data are cached by our worker, not once more by libcephfs. */
+/* The worker caches file data, so libcephfs should not cache it again. */
 static const char settings[] = "[global]\n"
                                "log file = /proc/self/fd/%d\n"
                                "log to stderr = false\n"
@@ -38,7 +38,7 @@ static const char settings[] = "[global]\n"
                                "client oc size = 67108864\n"
                                "client oc max dirty = 33554432\n";
 
-/* libcephfs takes some of them from a file alone. */
+/* Apply our defaults through a file, because libcephfs accepts some of them only that way. */
 static enum alx_code read_settings(struct cephfs_connection *connection, uint64_t timeout_s,
                                    struct alx_error *err)
 {
@@ -55,22 +55,21 @@ static enum alx_code read_settings(struct cephfs_connection *connection, uint64_
     if (fd >= 0) {
         (void)close(fd);
     }
-    return result == 0
-               ? ALX_OK
-               : alx_fail(err, ALX_INTERNAL, "libcephfs does not take our settings: %d", result);
+    return result == 0 ? ALX_OK
+                       : alx_fail(err, ALX_INTERNAL, "libcephfs rejects our settings: %d", result);
 }
 
-static enum alx_code set(struct cephfs_connection *connection, const char *option,
-                         const char *value, struct alx_error *err)
+static enum alx_code set_option(struct cephfs_connection *connection, const char *option,
+                                const char *value, struct alx_error *err)
 {
     int result = connection->ceph->conf_set(connection->mount, option, value);
 
     return result == 0 ? ALX_OK
-                       : alx_fail(err, ALX_INVALID_ARGUMENT, "Ceph does not take the option %s: %s",
+                       : alx_fail(err, ALX_INVALID_ARGUMENT, "Ceph rejects the option %s: %s",
                                   option, strerror(-result));
 }
 
-/* "KEY=VALUE;KEY=VALUE" */
+/* Apply options of the form "KEY=VALUE;KEY=VALUE". */
 static enum alx_code set_options(struct cephfs_connection *connection, const char *options,
                                  struct alx_error *err)
 {
@@ -84,17 +83,18 @@ static enum alx_code set_options(struct cephfs_connection *connection, const cha
         (void)snprintf(option, sizeof(option), "%.*s", (int)bytes, options);
         value = strchr(option, '=');
         if (value == NULL || bytes >= sizeof(option)) {
+            /* do not print the value, which may hold a secret */
             return alx_fail(err, ALX_INVALID_ARGUMENT, "%s is not KEY=VALUE;KEY=VALUE",
-                            CONF_ALLUXIO_UNDERFS_CEPHFS_CONF_OPTIONS); /* the text may be a key */
+                            CONF_ALLUXIO_UNDERFS_CEPHFS_CONF_OPTIONS);
         }
         *value = '\0';
-        code = set(connection, option, value + 1, err);
+        code = set_option(connection, option, value + 1, err);
         options += bytes + (options[bytes] == ';');
     }
     return code;
 }
 
-/* Ceph's own file, where there is one. */
+/* Read Ceph's configuration file, if there is one. */
 static enum alx_code read_conf_file(struct cephfs_connection *connection, const struct conf *conf,
                                     struct alx_error *err)
 {
@@ -115,7 +115,7 @@ static enum alx_code configure(struct cephfs_connection *connection,
 {
     static const struct {
         const char *property, *option;
-        bool by_default; /* also if nobody has set it */
+        bool by_default; /* apply the property's default too */
     } names[] = {
         {CONF_ALLUXIO_UNDERFS_CEPHFS_AUTH_KEY, "key", false},
         {CONF_ALLUXIO_UNDERFS_CEPHFS_AUTH_KEYFILE, "keyfile", false},
@@ -141,15 +141,15 @@ static enum alx_code configure(struct cephfs_connection *connection,
 
         if (value != NULL && value[0] != '\0' &&
             (names[i].by_default || conf_is_set(conf, names[i].property))) {
-            code = set(connection, names[i].option, value, err);
+            code = set_option(connection, names[i].option, value, err);
         }
     }
     if (code == ALX_OK && target->monitors[0] != '\0') {
-        code = set(connection, "mon_host", target->monitors, err);
+        code = set_option(connection, "mon_host", target->monitors, err);
     }
     if (code == ALX_OK && name != NULL && name[0] != '\0' &&
         connection->ceph->select_filesystem(connection->mount, name) != 0) {
-        code = alx_fail(err, ALX_INTERNAL, "libcephfs does not take the CephFS %.100s", name);
+        code = alx_fail(err, ALX_INTERNAL, "libcephfs rejects the CephFS %.100s", name);
     }
     if (code == ALX_OK && (connection->ceph->conf_get(connection->mount, "mon_host", monitors,
                                                       sizeof(monitors)) < 0 ||
@@ -166,7 +166,7 @@ static enum alx_code configure(struct cephfs_connection *connection,
 
 struct mounting {
     struct cephfs_call call;
-    struct cephfs_connection *connection; /* NULL once it has been taken */
+    struct cephfs_connection *connection; /* NULL once the caller has taken ownership */
     bool localize;
     int result;
     char root[];
@@ -194,8 +194,8 @@ static void connection_free(struct cephfs_connection *connection)
     free(connection);
 }
 
-/* From the top, so that the directory is found by its name each time. Who may not do that gets the
- * directory alone. */
+/* Mount the file system's root, so that the UFS root is resolved by name each time. If that is
+ * denied, mount the UFS root directly. */
 static int mount_top(struct mounting *mounting)
 {
     struct cephfs_connection *connection = mounting->connection;
@@ -240,7 +240,7 @@ static void free_mounting(struct cephfs_call *call)
     struct mounting *mounting = container_of(call, struct mounting, call);
 
     if (mounting->connection != NULL) {
-        if (mounting->result == 0) { /* nobody has waited for it */
+        if (mounting->result == 0) { /* mounted after the caller timed out */
             unmount(mounting->connection);
         }
         connection_free(mounting->connection);
@@ -248,20 +248,21 @@ static void free_mounting(struct cephfs_call *call)
     free(mounting);
 }
 
-/* Does libcephfs say this in its log? */
-static bool has_said(const struct cephfs_connection *connection, const char *what)
+/* Return true if the tail of the libcephfs log contains @what. */
+static bool log_contains(const struct cephfs_connection *connection, const char *what)
 {
-    char said[SAID_BYTES + 1];
+    char tail[LOG_TAIL_BYTES + 1];
     off_t end = lseek(connection->said_fd, 0, SEEK_END);
-    ssize_t bytes =
-        pread(connection->said_fd, said, SAID_BYTES, end > SAID_BYTES ? end - SAID_BYTES : 0);
+    ssize_t bytes = pread(connection->said_fd, tail, LOG_TAIL_BYTES,
+                          end > LOG_TAIL_BYTES ? end - LOG_TAIL_BYTES : 0);
 
-    said[bytes < 0 ? 0 : bytes] = '\0';
-    return strstr(said, what) != NULL;
+    tail[bytes < 0 ? 0 : bytes] = '\0';
+    return strstr(tail, what) != NULL;
 }
 
-static enum alx_code explain(const struct cephfs_connection *connection,
-                             const struct cephfs_target *target, int error, struct alx_error *err)
+static enum alx_code explain_mount_error(const struct cephfs_connection *connection,
+                                         const struct cephfs_target *target, int error,
+                                         struct alx_error *err)
 {
     const char *user = conf_string(target->conf, CONF_ALLUXIO_UNDERFS_CEPHFS_AUTH_ID);
     char monitors[256] = "";
@@ -269,16 +270,16 @@ static enum alx_code explain(const struct cephfs_connection *connection,
     (void)connection->ceph->conf_get(connection->mount, "mon_host", monitors, sizeof(monitors));
     switch (error) {
     case ETIMEDOUT:
-        if (has_said(connection, "no keyring found")) {
+        if (log_contains(connection, "no keyring found")) {
             return alx_fail(err, ALX_PERMISSION_DENIED,
                             "there is no key for Ceph's user client.%s: name its keyring in %s",
                             user, CONF_ALLUXIO_UNDERFS_CEPHFS_AUTH_KEYRING);
         }
-        if (has_said(connection, "handle_auth_bad_method")) {
+        if (log_contains(connection, "handle_auth_bad_method")) {
             return alx_fail(
                 err, ALX_PERMISSION_DENIED,
                 "Ceph's monitors at %s refuse client.%s: they know no such user (%s), or "
-                "another key for him (%s)",
+                "its key is different (%s)",
                 monitors, user, CONF_ALLUXIO_UNDERFS_CEPHFS_AUTH_ID,
                 CONF_ALLUXIO_UNDERFS_CEPHFS_AUTH_KEYRING);
         }
@@ -299,7 +300,7 @@ static enum alx_code explain(const struct cephfs_connection *connection,
         return alx_fail(
             err, ALX_PERMISSION_DENIED,
             "Ceph's user client.%s may not mount %.300s: `ceph auth get client.%s` shows "
-            "what he may do",
+            "its capabilities",
             user, target->root, user);
     default:
         return alx_from_errno(err, error, "mounting the CephFS %.300s at %s", target->root,
@@ -307,8 +308,8 @@ static enum alx_code explain(const struct cephfs_connection *connection,
     }
 }
 
-static enum alx_code mount_it(struct cephfs_connection *connection,
-                              const struct cephfs_target *target, struct alx_error *err)
+static enum alx_code mount_with_timeout(struct cephfs_connection *connection,
+                                        const struct cephfs_target *target, struct alx_error *err)
 {
     size_t bytes = strlen(target->root) + 1;
     struct mounting *mounting = malloc(sizeof(*mounting) + bytes);
@@ -330,13 +331,13 @@ static enum alx_code mount_it(struct cephfs_connection *connection,
     if (mounting->result == 0) {
         mounting->connection = NULL;
     } else {
-        code = explain(connection, target, -mounting->result, err);
+        code = explain_mount_error(connection, target, -mounting->result, err);
     }
     free_mounting(&mounting->call);
     return code;
 }
 
-/* --- The life of a connection --- */
+/* --- Connection lifetime --- */
 
 static void run_end(struct cephfs_call *call)
 {
@@ -370,7 +371,7 @@ enum alx_code cephfs_connect(const struct cephfs_target *target,
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "mounting a CephFS: out of memory");
     }
     connection->ceph = ceph;
-    /* It may ask several servers in turn, each of which has the time that is set. */
+    /* A call may contact several servers in sequence, each with the configured timeout. */
     connection->limit_ms = 2 * (uint64_t)conf_ms(target->conf, CONF_ALLUXD_UNDERFS_CEPHFS_TIMEOUT);
     connection->end = (struct cephfs_call){.run = run_end, .free = free_end};
     (void)pthread_mutex_init(&connection->lock, NULL); /* cannot fail with default attributes */
@@ -389,7 +390,7 @@ enum alx_code cephfs_connect(const struct cephfs_target *target,
         connection_free(connection);
         return code;
     }
-    code = mount_it(connection, target, err);
+    code = mount_with_timeout(connection, target, err);
     if (code == ALX_OK) {
         *out_connection = connection;
     }
@@ -398,7 +399,7 @@ enum alx_code cephfs_connect(const struct cephfs_target *target,
 
 struct cephfs_connection *cephfs_connection_ref(struct cephfs_connection *connection)
 {
-    if (lseek(connection->said_fd, 0, SEEK_END) > SAID_MAX &&
+    if (lseek(connection->said_fd, 0, SEEK_END) > LOG_BYTES_MAX &&
         ftruncate(connection->said_fd, 0) != 0) {
         LOG_DEBUG("event=ceph_log_kept reason=%s", strerror(errno));
     }

@@ -1,5 +1,5 @@
-/* A connection to a CephFS, as Ceph's client library makes it. One that a call was given up on, or that the
- * cluster cut off, is of no more use: who has it lets it go, and makes another. Thread: any. */
+/* A libcephfs connection. It becomes unusable when a call times out or the cluster evicts the
+ * client; the owner then drops it and reconnects. Thread: any. */
 #ifndef ALX_UFS_CEPHFS_CONNECTION_H
 #define ALX_UFS_CEPHFS_CONNECTION_H
 
@@ -9,39 +9,42 @@
 #include "common/ufs/cephfs/cephfs_call.h"
 #include "common/ufs/cephfs/cephfs_library.h"
 
-/* Where to. Borrowed during cephfs_connect(). */
+/* What to connect to. Borrowed during cephfs_connect(). */
 struct cephfs_target {
     const struct conf *conf; /* alluxio.underfs.cephfs.*, with the mount's options */
-    const char *monitors;    /* "": those of the configuration */
+    const char *monitors;    /* "": use the configured monitors */
     const char *root;        /* a directory of the CephFS */
 };
 
 struct cephfs_connection {
     const struct cephfs_library *ceph;
     struct ceph_mount_info *mount;
-    struct Inode *root;    /* of what the library has mounted */
-    char *below;           /* the directory that is meant, from there: "" or "/a/b" */
-    struct UserPerm *user; /* as whom everything is done */
-    uint64_t limit_ms;     /* after which a call is given up */
-    atomic_bool useless;   /* set by whoever finds it so */
+    struct Inode *root;    /* root of the libcephfs mount */
+    char *below;           /* the UFS root relative to @root: "" or "/a/b" */
+    struct UserPerm *user; /* credentials for all operations */
+    uint64_t limit_ms;     /* call timeout */
+    atomic_bool useless;   /* set by any thread that finds the connection broken */
     /* Private to cephfs_connection.c. */
     struct cephfs_call end;
     pthread_mutex_t lock;
     pthread_cond_t unused;
     unsigned users;
-    int said_fd; /* what libcephfs logs */
+    int said_fd; /* memfd that holds the libcephfs log */
 };
 
-/* NOT_FOUND: no such directory, or CephFS. PERMISSION_DENIED: the key is wrong, or may not do this.
- * UNAVAILABLE: no monitor answers. FAILED_PRECONDITION: no library, no monitors, no directory. */
+/* Connect to @target.
+ * NOT_FOUND            no such file system or directory
+ * PERMISSION_DENIED    the key is wrong or lacks the capability
+ * UNAVAILABLE          no monitor replies
+ * FAILED_PRECONDITION  no library, no monitors, or the root is not a directory */
 ALX_MUST_USE enum alx_code cephfs_connect(const struct cephfs_target *target,
                                           struct cephfs_connection **out_connection,
                                           struct alx_error *err);
-/* Whoever uses it, or has something open there. */
+/* Every running operation and open file holds a reference. */
 struct cephfs_connection *cephfs_connection_ref(struct cephfs_connection *connection);
 void cephfs_connection_unref(struct cephfs_connection *connection);
-/* Once, by who connected: it ends when nobody uses it any more. Waits some seconds for that, unless it is
- * useless. */
+/* Close the connection once its last reference is dropped. The owner calls this once. Waits a few
+ * seconds for the close, unless the connection is broken. */
 void cephfs_disconnect(struct cephfs_connection *connection);
 
 #endif

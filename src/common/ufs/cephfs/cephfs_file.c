@@ -1,8 +1,8 @@
-/* The driver of CephFS, contents part: readers and writers.
+/* CephFS driver: readers and writers.
  *
- * A reader outlives its connection: it opens the same file again on the next one. A writer does not: what
- * it had not yet brought to the cluster is lost, so its commit fails. Its file has a temporary name beside
- * its target until all of it is there; one that is asked for under a temporary name keeps that. */
+ * A reader survives a reconnect by reopening the same file. A writer does not: its unflushed data
+ * is lost, so its commit fails. A writer uses a temporary name next to its target until the commit.
+ * A file created explicitly under a temporary name keeps that name. */
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,13 +13,13 @@
 #include "common/base/random.h"
 #include "common/ufs/cephfs/cephfs_internal.h"
 
-#define PIECE_BYTES (4u << 20) /* of a file in one call: an object of Ceph's */
+#define PIECE_BYTES (4u << 20) /* per call; the size of a RADOS object */
 #define FILE_MODE 0644
 
 struct cephfs_reader {
     struct ufs_reader base;
     struct cephfs_ufs *ufs;
-    pthread_mutex_t lock; /* of the file */
+    pthread_mutex_t lock; /* protects @file */
     struct cephfs_file *file;
     uint64_t inode;
     char path[];
@@ -32,8 +32,8 @@ struct cephfs_writer {
     struct cephfs_change change;
     uint64_t length_bytes;
     bool ends_with_hole;
-    struct alx_error failed;             /* of the first write that did */
-    char temporary[UFS_TEMPORARY_BYTES]; /* "": it has its name already */
+    struct alx_error failed;             /* first write error */
+    char temporary[UFS_TEMPORARY_BYTES]; /* "" if no rename is needed */
     char path[];
 };
 
@@ -49,7 +49,7 @@ static struct cephfs_writer *writer_of(struct ufs_writer *writer)
 
 /* --- Reading --- */
 
-/* Leaves @opened NULL where it is no file. */
+/* Open the file. Leaves @opened NULL if it is not a regular file. */
 static int run_open(struct cephfs_operation *operation)
 {
     struct cephfs_connection *connection = operation->connection;
@@ -69,7 +69,7 @@ static int run_open(struct cephfs_operation *operation)
                                      connection->user);
 }
 
-/* A reference to the file and, where it is asked for, its inode's number. */
+/* Open @path, returning a reference to the file and its inode number. */
 static enum alx_code open_file(struct cephfs_ufs *ufs, const char *path,
                                struct cephfs_file **out_file, uint64_t *out_inode,
                                struct alx_error *err)
@@ -120,8 +120,8 @@ enum alx_code cephfs_open_reader(struct ufs *base, const char *path, struct ufs_
     return ALX_OK;
 }
 
-/* With the reader's lock. */
-static enum alx_code open_again(struct cephfs_reader *reader, struct alx_error *err)
+/* Reopen the file on a new connection. The caller holds the reader's lock. */
+static enum alx_code reopen_file(struct cephfs_reader *reader, struct alx_error *err)
 {
     struct cephfs_file *file;
     uint64_t inode;
@@ -141,15 +141,15 @@ static enum alx_code open_again(struct cephfs_reader *reader, struct alx_error *
     return code;
 }
 
-/* A reference to its file, on a connection that works. */
-static enum alx_code take_file(struct cephfs_reader *reader, struct cephfs_file **out_file,
-                               struct alx_error *err)
+/* Get a reference to the reader's file, reopening it if its connection is broken. */
+static enum alx_code acquire_file(struct cephfs_reader *reader, struct cephfs_file **out_file,
+                                  struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
 
     (void)pthread_mutex_lock(&reader->lock);
     if (atomic_load(&reader->file->connection->useless)) {
-        code = open_again(reader, err);
+        code = reopen_file(reader, err);
     }
     if (code == ALX_OK) {
         *out_file = cephfs_file_ref(reader->file);
@@ -179,7 +179,7 @@ enum alx_code cephfs_pread(struct ufs_reader *base, void *data, size_t length_by
 {
     struct cephfs_reader *reader = reader_of(base);
     struct cephfs_file *file;
-    enum alx_code code = take_file(reader, &file, err);
+    enum alx_code code = acquire_file(reader, &file, err);
     size_t done_bytes = 0;
     bool ended = false;
 
@@ -212,7 +212,7 @@ enum alx_code cephfs_pread(struct ufs_reader *base, void *data, size_t length_by
     return code;
 }
 
-static int run_look(struct cephfs_operation *operation)
+static int run_getattr(struct cephfs_operation *operation)
 {
     return cephfs_look(operation->connection, operation->file->inode, &operation->status);
 }
@@ -223,7 +223,7 @@ enum alx_code cephfs_reader_stat(struct ufs_reader *base, struct ufs_status *out
     struct cephfs_reader *reader = reader_of(base);
     struct cephfs_operation *done;
     struct cephfs_file *file;
-    enum alx_code code = take_file(reader, &file, err);
+    enum alx_code code = acquire_file(reader, &file, err);
 
     if (code != ALX_OK) {
         return code;
@@ -231,7 +231,7 @@ enum alx_code cephfs_reader_stat(struct ufs_reader *base, struct ufs_status *out
     code = cephfs_operate(
         reader->ufs,
         &(struct cephfs_operation){
-            .run = run_look, .verb = "looking up", .path = reader->path, .file = file},
+            .run = run_getattr, .verb = "looking up", .path = reader->path, .file = file},
         &done, err);
     if (code == ALX_OK) {
         code = cephfs_status(&done->status, out)
@@ -254,14 +254,15 @@ void cephfs_reader_close(struct ufs_reader *base)
 
 /* --- Writing --- */
 
-/* @text is the name until it is finished, "" the one of @path. Leaves @opened NULL where a directory has the name. */
+/* Create the file under the temporary name @text, or at @path if @text is "". Leaves @opened NULL
+ * if @path is a directory. */
 static int run_create(struct cephfs_operation *operation)
 {
     struct cephfs_connection *connection = operation->connection;
     const struct cephfs_library *ceph = connection->ceph;
     struct cephfs_file *file = cephfs_file_new(connection);
     bool in_place = operation->text[0] == '\0';
-    struct Inode *there;
+    struct Inode *existing;
     const char *name;
     int result;
 
@@ -273,10 +274,10 @@ static int run_create(struct cephfs_operation *operation)
     if (result != 0) {
         return result;
     }
-    /* Said now rather than after gigabytes were written; the rename has the last word. */
-    if (ceph->ll_lookup(connection->mount, file->parent, name, &there, &operation->status, 0, 0,
+    /* Fail early, before any data is written. The rename makes the final check. */
+    if (ceph->ll_lookup(connection->mount, file->parent, name, &existing, &operation->status, 0, 0,
                         connection->user) == 0) {
-        cephfs_put(connection, there);
+        cephfs_put(connection, existing);
         if (S_ISDIR(operation->status.stx_mode)) {
             cephfs_file_unref(file);
             operation->opened = NULL;
@@ -386,7 +387,7 @@ enum alx_code cephfs_write(struct ufs_writer *base, const void *data, size_t len
     return code;
 }
 
-/* Nothing changes under the target's name until the rename. */
+/* Set attributes, sync and rename into place. */
 static int run_commit(struct cephfs_operation *operation)
 {
     struct cephfs_connection *connection = operation->connection;
@@ -403,11 +404,11 @@ static int run_commit(struct cephfs_operation *operation)
         result = ceph->ll_rename(connection->mount, file->parent, operation->text, file->parent,
                                  name, connection->user);
     }
-    if (result == 0 && !in_place) { /* else whoever renames it does it */
+    if (result == 0 && !in_place) { /* for a hidden file, ufs_rename() syncs */
         result = cephfs_sync(connection, file->parent);
     }
     if (result == 0) {
-        result = run_look(operation);
+        result = run_getattr(operation);
     }
     return result == 0 && operation->status.stx_nlink == 0 && in_place ? -ENOENT : result;
 }
@@ -465,12 +466,12 @@ void cephfs_abort(struct ufs_writer *base)
 
     if (cephfs_operate(writer->ufs,
                        &(struct cephfs_operation){.run = run_abort,
-                                                  .verb = "removing what was written of",
+                                                  .verb = "removing the partial file",
                                                   .path = writer->path,
                                                   .text = name,
                                                   .file = writer->file},
                        NULL, &err) != ALX_OK) {
-        LOG_DEBUG("event=temporary_file_left file=%s reason=\"%s\" action=goes_with_its_directory",
+        LOG_DEBUG("event=temporary_file_left file=%s reason=\"%s\" action=remove_with_directory",
                   log_text(writer->path), log_text(err.message));
     }
     cephfs_file_unref(writer->file);

@@ -1,5 +1,5 @@
-/* Shared by the files of the driver: cephfs.c (the namespace), cephfs_file.c (contents), and
- * cephfs_operation.c, by which both ask Ceph. */
+/* Shared by the CephFS driver's files: cephfs.c (namespace), cephfs_file.c (file data) and
+ * cephfs_operation.c (running operations). */
 #ifndef ALX_UFS_CEPHFS_INTERNAL_H
 #define ALX_UFS_CEPHFS_INTERNAL_H
 
@@ -12,46 +12,46 @@ struct cephfs_ufs {
     struct ufs base;
     struct conf *conf;
     char *monitors, *root;                /* as in struct cephfs_target */
-    pthread_mutex_t lock;                 /* of all below; whoever connects has it meanwhile */
-    struct cephfs_connection *connection; /* NULL: there is none now */
-    struct alx_error failed;              /* why not */
-    uint64_t failed_ms;                   /* when connecting came to nothing; 0: it did not */
+    pthread_mutex_t lock;                 /* protects the fields below; held while connecting */
+    struct cephfs_connection *connection; /* NULL if disconnected */
+    struct alx_error failed;              /* last connection error */
+    uint64_t failed_ms;                   /* time of that error; 0 if none */
 };
 
-/* What is open on a connection. Counted, since operations on it may go on after they were given up. */
+/* An open file or directory. Reference counted, because abandoned operations may still use it. */
 struct cephfs_file {
     atomic_uint refs;
-    struct cephfs_connection *connection; /* in use as long */
+    struct cephfs_connection *connection; /* holds a reference */
     struct Inode *inode;
-    struct Inode *parent;              /* of one that is being written, else NULL */
-    struct Fh *handle;                 /* of a file, else NULL */
-    struct ceph_dir_result *directory; /* of a directory, else NULL */
+    struct Inode *parent;              /* for a file being written, else NULL */
+    struct Fh *handle;                 /* for a file, else NULL */
+    struct ceph_dir_result *directory; /* for a directory, else NULL */
     struct cephfs_call closing;        /* private to cephfs_operation.c */
 };
 
-/* What is to be set, in the terms of libcephfs. */
+/* An attribute change in libcephfs form. */
 struct cephfs_change {
     struct ceph_statx to;
     int mask;
     bool owner_required;
 };
 
-/* All that an operation needs, and what it brings. It is wholly done in one call (cephfs_call.h), which
- * has copies of all that @path, @text and @source point to. */
+/* Inputs and results of an operation. It runs as one call (cephfs_call.h), on copies of @path,
+ * @text and @source. */
 struct cephfs_operation {
-    /* 0, or a negative errno. */
+    /* Returns 0 or a negative errno. */
     int (*run)(struct cephfs_operation *operation);
     const char *verb; /* "looking up", for messages; static */
     const char *path;
-    const char *text;         /* another path, a name, or what a link says */
-    struct cephfs_file *file; /* borrowed; NULL: it begins at the root */
+    const char *text;         /* a second path, a name or a link target */
+    struct cephfs_file *file; /* borrowed; NULL: resolve @path from the root */
     struct cephfs_change change;
     enum ufs_type type;
-    bool lasting; /* it must survive a power cut when it returns */
+    bool lasting; /* must be durable on return */
     uint64_t offset_bytes;
-    int64_t
-        leftovers_ns; /* listing: a hidden file that did not change since is removed; 0: none is */
-    const void *source; /* copied to @data; NULL: @data is room for results */
+    /* For listings: remove hidden files unchanged since this time. 0: remove none. */
+    int64_t leftovers_ns;
+    const void *source; /* copied to @data; NULL: @data is an output buffer */
     size_t data_bytes;  /* 0: no data */
     /* Results. */
     void *data;
@@ -62,15 +62,16 @@ struct cephfs_operation {
     struct cephfs_connection *connection;
 };
 
-/* Runs a copy of @wanted. On success *out_done is the copy, with its results: cephfs_operation_free().
- * @out_done may be NULL. UNAVAILABLE: the cluster is away, or does not answer in time. */
+/* Run a copy of @wanted. On success *out_done (if not NULL) is the copy with its results; free it
+ * with cephfs_operation_free(). UNAVAILABLE: the cluster is unreachable or timed out. */
 ALX_MUST_USE enum alx_code cephfs_operate(struct cephfs_ufs *ufs,
                                           const struct cephfs_operation *wanted,
                                           struct cephfs_operation **out_done,
                                           struct alx_error *err);
 void cephfs_operation_free(struct cephfs_operation *done);
 
-/* Opens the connection. Only ufs_open() needs to. */
+/* Get a reference to the connection, connecting if necessary. Only ufs_open() needs to call this
+ * directly. */
 ALX_MUST_USE enum alx_code cephfs_use(struct cephfs_ufs *ufs,
                                       struct cephfs_connection **out_connection,
                                       struct alx_error *err);
@@ -82,21 +83,23 @@ static inline bool cephfs_is_temporary(const char *name)
 
 struct cephfs_file *cephfs_file_new(struct cephfs_connection *connection);
 struct cephfs_file *cephfs_file_ref(struct cephfs_file *file);
-/* The last one closes it, and waits for nothing. NULL is a no-op. */
+/* Drop a reference. The last one closes the file asynchronously. NULL is a no-op. */
 void cephfs_file_unref(struct cephfs_file *file);
 
-/* "reading /a/b in cephfs://mon/: <reason>", of a negative errno. */
+/* Fail with a message like "reading /a/b in cephfs://mon/: <reason>". @result is a negative
+ * errno. */
 enum alx_code cephfs_fail(const struct cephfs_ufs *ufs, int result, const char *verb,
                           const char *path, struct alx_error *err);
 
-/* For run(): 0 or a negative errno. */
+/* Apply @change, from within run(). Returns 0 or a negative errno. */
 int cephfs_apply(struct cephfs_connection *connection, struct Inode *inode,
                  const struct cephfs_change *change);
 
-/* What @attributes ask for. PERMISSION_DENIED: an owner that is required is unknown on this host. */
+/* Convert @attributes. PERMISSION_DENIED: a required owner is unknown on this host. */
 ALX_MUST_USE enum alx_code cephfs_change(const struct ufs_attributes *attributes,
                                          struct cephfs_change *out, struct alx_error *err);
-/* False for what is neither a file, a directory nor a link; @out is not written then. */
+/* Convert @status. Returns false and leaves @out untouched unless it is a file, directory or
+ * link. */
 bool cephfs_status(const struct ceph_statx *status, struct ufs_status *out);
 enum alx_code cephfs_fail_special(const struct cephfs_ufs *ufs, const char *path,
                                   struct alx_error *err);

@@ -8,30 +8,31 @@
 #define LIBRARY "libcephfs.so.2"
 
 static struct cephfs_library library;
-static char why_not[256]; /* "" once it is loaded */
+static char load_error[256]; /* "" once it is loaded */
 
-static void *find(void *handle, const char *name)
+static void *find_symbol(void *handle, const char *name)
 {
     void *found = dlsym(handle, name);
 
-    if (found == NULL && why_not[0] == '\0') {
-        (void)snprintf(why_not, sizeof(why_not), "%s has no %s()", LIBRARY, name);
+    if (found == NULL && load_error[0] == '\0') {
+        (void)snprintf(load_error, sizeof(load_error), "%s has no %s()", LIBRARY, name);
     }
     return found;
 }
 
-static void load(void)
+static void load_library(void)
 {
     void *handle = dlopen(LIBRARY, RTLD_NOW | RTLD_LOCAL);
 
     if (handle == NULL) {
-        (void)snprintf(why_not, sizeof(why_not), "%s", dlerror());
+        (void)snprintf(load_error, sizeof(load_error), "%s", dlerror());
         return;
     }
-    /* POSIX wants a function's address to fit in a void pointer, ISO C has no cast for it. */
+    /* POSIX guarantees that a function pointer fits in a void pointer, but ISO C has no cast for
+     * it. */
 #define CEPHFS_FIND(result, name, parameters)                                                      \
     {                                                                                              \
-        void *found = find(handle, "ceph_" #name);                                                 \
+        void *found = find_symbol(handle, "ceph_" #name);                                          \
         memcpy(&library.name, &found, sizeof(found));                                              \
     }
     CEPHFS_FUNCTIONS(CEPHFS_FIND)
@@ -42,12 +43,12 @@ enum alx_code cephfs_library_load(const struct cephfs_library **out_library, str
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
 
-    (void)pthread_once(&once, load);
-    if (why_not[0] != '\0') {
+    (void)pthread_once(&once, load_library);
+    if (load_error[0] != '\0') {
         return alx_fail(err, ALX_FAILED_PRECONDITION,
                         "a CephFS needs Ceph's client library on each master and worker: install "
                         "the package libcephfs2 (%s)",
-                        why_not);
+                        load_error);
     }
     *out_library = &library;
     return ALX_OK;

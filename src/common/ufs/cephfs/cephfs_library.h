@@ -1,7 +1,7 @@
-/* What we use of libcephfs, of Ceph 16 and later. It is declared here and loaded when the first CephFS is
- * mounted, so that neither building nor running needs Ceph without one. Its functions return 0 or more, or
- * a negative errno. tests/unit/common/ufs/cephfs/test_cephfs_library.c compares this with the library's own header.
- * Thread: any. */
+/* The subset of libcephfs (Ceph 16 and later) that we use. It is declared here and loaded at the
+ * first CephFS mount, so Ceph is not needed otherwise, at build or run time. Its functions return a
+ * negative errno on failure. tests/unit/common/ufs/cephfs/test_cephfs_library.c checks these
+ * declarations against Ceph's header. Thread: any. */
 #ifndef ALX_UFS_CEPHFS_LIBRARY_H
 #define ALX_UFS_CEPHFS_LIBRARY_H
 
@@ -38,10 +38,10 @@ struct ceph_statx {
     uint64_t stx_version;
 };
 
-/* What is wanted of a status: all that stat(2) tells. */
+/* statx mask: all fields of stat(2). */
 #define CEPHFS_WANT_STATUS 0x7ffu
 
-/* What is to be set of it. */
+/* setattr mask. */
 #define CEPHFS_SET_MODE (1 << 0)
 #define CEPHFS_SET_UID (1 << 1)
 #define CEPHFS_SET_GID (1 << 2)
@@ -111,7 +111,8 @@ struct cephfs_library {
 #undef CEPHFS_MEMBER
 };
 
-/* It stays until the process ends. FAILED_PRECONDITION: it is not installed, and the message says how. */
+/* Load the library, which stays loaded until exit. FAILED_PRECONDITION: it is not installed; the
+ * message names the package. */
 ALX_MUST_USE enum alx_code cephfs_library_load(const struct cephfs_library **out_library,
                                                struct alx_error *err);
 

@@ -8,9 +8,9 @@
 #include "common/base/log.h"
 
 #define TRIES 2u
-#define FAILED_MS 1000u /* so long all who want a connection are told why there is none */
+#define FAILED_MS 1000u /* how long a connection error is cached */
 
-/* An operation, as it runs. */
+/* A running operation. */
 struct running {
     struct cephfs_operation operation;
     struct cephfs_call call;
@@ -20,14 +20,14 @@ struct running {
 
 /* --- Connections --- */
 
-/* Leaves in ufs->failed why it did not work. */
+/* Connect. On failure, record the error in ufs->failed. */
 static void reconnect(struct cephfs_ufs *ufs)
 {
     const struct cephfs_target target = {
         .conf = ufs->conf, .monitors = ufs->monitors, .root = ufs->root};
     enum alx_code code = cephfs_connect(&target, &ufs->connection, &ufs->failed);
 
-    if (code == ALX_NOT_FOUND && ufs->base.uri != NULL) { /* it was there when it was mounted */
+    if (code == ALX_NOT_FOUND && ufs->base.uri != NULL) { /* the root existed at mount time */
         ufs->failed.code = ALX_UNAVAILABLE;
     }
     ufs->failed_ms = code == ALX_OK ? 0 : clock_mono_ms(clock_real());
@@ -40,7 +40,7 @@ enum alx_code cephfs_use(struct cephfs_ufs *ufs, struct cephfs_connection **out_
 
     (void)pthread_mutex_lock(&ufs->lock);
     if (ufs->connection != NULL && atomic_load(&ufs->connection->useless)) {
-        LOG_WARN("event=cephfs_cut_off ufs=%s action=connect_again", log_text(ufs->root));
+        LOG_WARN("event=cephfs_disconnected ufs=%s action=reconnect", log_text(ufs->root));
         cephfs_disconnect(ufs->connection);
         ufs->connection = NULL;
     }
@@ -59,8 +59,9 @@ enum alx_code cephfs_use(struct cephfs_ufs *ufs, struct cephfs_connection **out_
 
 /* --- Operations --- */
 
-/* By the cluster, or since the directory that was mounted is gone: then there may be another one. */
-static bool is_cut_off(int result)
+/* Return true if the cluster evicted us or the UFS root is gone. A new connection may find a
+ * recreated root. */
+static bool is_disconnected(int result)
 {
     return result == -ESHUTDOWN || result == -ENOTCONN || result == -CEPHFS_ROOT_MISSING;
 }
@@ -89,8 +90,8 @@ void cephfs_operation_free(struct cephfs_operation *done)
     free_running(&container_of(done, struct running, operation)->call);
 }
 
-/* @at moves behind the copy. */
-static const char *copy(const char *text, char **at)
+/* Copy @text to *at and advance *at past it. */
+static const char *copy_text(const char *text, char **at)
 {
     char *to = *at;
 
@@ -101,9 +102,10 @@ static const char *copy(const char *text, char **at)
     return to;
 }
 
-/* Takes @connection, whatever happens. NULL: out of memory. */
-static struct running *prepare(const struct cephfs_operation *wanted,
-                               struct cephfs_connection *connection)
+/* Copy @wanted for running. Takes over the @connection reference even on failure. Returns NULL if
+ * out of memory. */
+static struct running *prepare_operation(const struct cephfs_operation *wanted,
+                                         struct cephfs_connection *connection)
 {
     size_t bytes = (wanted->path == NULL ? 0 : strlen(wanted->path) + 1) +
                    (wanted->text == NULL ? 0 : strlen(wanted->text) + 1);
@@ -119,8 +121,8 @@ static struct running *prepare(const struct cephfs_operation *wanted,
     }
     at = running->texts;
     running->operation = *wanted;
-    running->operation.path = copy(wanted->path, &at);
-    running->operation.text = copy(wanted->text, &at);
+    running->operation.path = copy_text(wanted->path, &at);
+    running->operation.text = copy_text(wanted->text, &at);
     running->operation.file = wanted->file == NULL ? NULL : cephfs_file_ref(wanted->file);
     running->operation.data = data;
     if (wanted->source != NULL) {
@@ -132,7 +134,7 @@ static struct running *prepare(const struct cephfs_operation *wanted,
     return running;
 }
 
-/* 0 or what cephfs_fail() takes. */
+/* Run @wanted once. Returns 0 or an error for cephfs_fail(). */
 static int operate(struct cephfs_connection *connection, const struct cephfs_operation *wanted,
                    struct cephfs_operation **out_done)
 {
@@ -142,7 +144,7 @@ static int operate(struct cephfs_connection *connection, const struct cephfs_ope
     if (atomic_load(&connection->useless)) {
         return -ENOTCONN;
     }
-    running = prepare(wanted, cephfs_connection_ref(connection));
+    running = prepare_operation(wanted, cephfs_connection_ref(connection));
     if (running == NULL) {
         return -ENOMEM;
     }
@@ -156,7 +158,7 @@ static int operate(struct cephfs_connection *connection, const struct cephfs_ope
     } else {
         free_running(&running->call);
     }
-    if (is_cut_off(result)) {
+    if (is_disconnected(result)) {
         atomic_store(&connection->useless, true);
     }
     return result;
@@ -167,8 +169,8 @@ enum alx_code cephfs_operate(struct cephfs_ufs *ufs, const struct cephfs_operati
 {
     int result = -ENOTCONN;
 
-    /* One that was cut off has done nothing: it begins again on another connection. */
-    for (unsigned i = 0; i < TRIES && is_cut_off(result); i++) {
+    /* An operation that was disconnected had no effect, so retry it on a new connection. */
+    for (unsigned i = 0; i < TRIES && is_disconnected(result); i++) {
         struct cephfs_connection *connection;
         enum alx_code code = ALX_OK;
 
@@ -217,7 +219,7 @@ enum alx_code cephfs_fail(const struct cephfs_ufs *ufs, int result, const char *
     }
 }
 
-/* --- What is open --- */
+/* --- Open files --- */
 
 static void run_closing(struct cephfs_call *call)
 {
@@ -226,7 +228,7 @@ static void run_closing(struct cephfs_call *call)
     struct ceph_mount_info *mount = file->connection->mount;
 
     if (file->handle != NULL) {
-        (void)ceph->ll_close(mount, file->handle); /* what was written is synced before */
+        (void)ceph->ll_close(mount, file->handle); /* written data was already synced */
     }
     if (file->directory != NULL) {
         (void)ceph->ll_releasedir(mount, file->directory);
@@ -282,10 +284,10 @@ int cephfs_apply(struct cephfs_connection *connection, struct Inode *inode,
         return result;
     }
     if (log_every(&last_ms, 10000)) {
-        LOG_WARN("event=owner_not_in_ufs reason=\"Ceph's user may not give files away\" "
+        LOG_WARN("event=owner_not_in_ufs reason=\"the Ceph user may not change owners\" "
                  "action=kept_in_namespace");
     }
-    /* The rest without the owner. Set-id bits would make programs run as somebody else. */
+    /* Retry without the owner. Drop set-id bits, which would run programs as the wrong user. */
     to = change->to;
     to.stx_mode &= (uint16_t) ~(S_ISUID | S_ISGID);
     mask &= ~owner;

@@ -24,7 +24,7 @@ int cephfs_sync(struct cephfs_connection *connection, struct Inode *directory)
     return connection->ceph->ll_sync_inode(connection->mount, directory, 0);
 }
 
-/* Of the status only the type is sure. */
+/* Look up @name. Only the type in *out_status is reliable. */
 static int look_up(struct cephfs_connection *connection, struct Inode *parent, const char *name,
                    struct Inode **out_inode, struct ceph_statx *out_status)
 {
@@ -32,7 +32,7 @@ static int look_up(struct cephfs_connection *connection, struct Inode *parent, c
                                        connection->user);
 }
 
-/* Also where somebody else has just made it. */
+/* Create a directory, or look it up if another client has just created it. */
 static int make_directory(struct cephfs_connection *connection, struct Inode *parent,
                           const char *name, struct Inode **out_inode, struct ceph_statx *out_status)
 {
@@ -51,7 +51,8 @@ static int make_directory(struct cephfs_connection *connection, struct Inode *pa
     return result;
 }
 
-/* From *inode down the names from @at to @end. It is put, and replaced by the last one if all goes well. */
+/* Resolve the components from @at to @end, starting at *inode. Puts *inode, and on success replaces
+ * it with the final inode. */
 static int descend(struct cephfs_connection *connection, const char *at, const char *end, bool make,
                    struct Inode **inode, struct ceph_statx *status)
 {
@@ -78,9 +79,10 @@ static int descend(struct cephfs_connection *connection, const char *at, const c
     return result;
 }
 
-/* The directory that is mounted. It is looked for each time: another one may have its name by now. */
-static int enter(struct cephfs_connection *connection, struct Inode **out_inode,
-                 struct ceph_statx *out_status)
+/* Resolve the UFS root. This is done on every call, because the directory may have been
+ * replaced. */
+static int resolve_root(struct cephfs_connection *connection, struct Inode **out_inode,
+                        struct ceph_statx *out_status)
 {
     const char *below = connection->below;
     int result = look_up(connection, connection->root, ".", out_inode, out_status);
@@ -98,11 +100,11 @@ static int enter(struct cephfs_connection *connection, struct Inode **out_inode,
     return result == -ENOENT || result == -ENOTDIR ? -CEPHFS_ROOT_MISSING : result;
 }
 
-/* Down the first @bytes of @path, "/a/b". Of the status only the type is sure. */
+/* Resolve the first @bytes of @path ("/a/b"). Only the type in *out_status is reliable. */
 static int walk(struct cephfs_connection *connection, const char *path, size_t bytes, bool make,
                 struct Inode **out_inode, struct ceph_statx *out_status)
 {
-    int result = enter(connection, out_inode, out_status);
+    int result = resolve_root(connection, out_inode, out_status);
 
     return result != 0 ? result
                        : descend(connection, path, path + bytes, make, out_inode, out_status);

@@ -1,5 +1,5 @@
-/* hdfs:// names a name node by the port of its RPCs, or a name service with several of them; WebHDFS is
- * on another port of the same hosts, which only Hadoop's configuration knows. */
+/* An hdfs:// URI names a name node by its RPC port, or a name service with several name nodes.
+ * WebHDFS listens on another port of the same hosts, which only Hadoop's configuration gives. */
 #include "common/ufs/hdfs/address.h"
 
 #include <stdbool.h>
@@ -13,9 +13,9 @@
 
 struct scheme {
     const char *name;
-    bool rpc; /* the URI's port is the one of the RPCs */
+    bool rpc; /* the URI's port is the RPC port */
     bool tls;
-    const char *port; /* where the URI has none */
+    const char *port; /* default port */
 };
 
 static const struct scheme schemes[] = {
@@ -36,7 +36,7 @@ static const struct scheme *scheme_of(const char *name)
     return &schemes[0];
 }
 
-/* ":8020" in "nn1:8020" and "[::1]:8020", or the end. */
+/* Return the ":8020" of "nn1:8020" or "[::1]:8020", or the end of the string. */
 static const char *port_of(const char *authority)
 {
     const char *closing = strchr(authority, ']');
@@ -45,7 +45,7 @@ static const char *port_of(const char *authority)
     return authority + strcspn(authority, ":");
 }
 
-/* Is @wanted, "nn1:8020", the address @known? Without a port it is that of the RPCs. */
+/* Return true if two RPC addresses such as "nn1:8020" are equal. The port defaults to 8020. */
 static bool same_rpc_address(const char *wanted, const char *known)
 {
     const char *a = port_of(wanted), *b = port_of(known);
@@ -58,7 +58,7 @@ struct finding {
     const struct hadoop_conf *hadoop;
     const struct scheme *scheme;
     struct hdfs_address *out;
-    const char *web_key; /* dfs.namenode.http-address, or that of TLS */
+    const char *web_key; /* dfs.namenode.http-address or https-address */
     const char *web_port;
     bool tls;
 };
@@ -73,8 +73,8 @@ static void add_node(struct finding *finding, const char *host, size_t host_byte
     }
 }
 
-/* The web address of name node @node (NULL: the only one) of @service. Where it is written as that of
- * every interface, its host is that of the RPCs. */
+/* Add the web address of name node @node (NULL: the only one) of @service. For a wildcard address,
+ * use the host of the RPC address. */
 static void add_configured(struct finding *finding, const char *service, const char *node)
 {
     const char *web = hadoop_conf_get_of(finding->hadoop, finding->web_key, service, node);
@@ -92,7 +92,7 @@ static void add_configured(struct finding *finding, const char *service, const c
 typedef bool (*name_fn)(struct finding *finding, const char *service, const char *node,
                         const char *authority);
 
-/* Each name node of @service that @wanted wants. */
+/* Add each name node of @service that @wanted accepts. */
 static void add_nodes(struct finding *finding, const char *service, name_fn wanted,
                       const char *authority)
 {
@@ -127,7 +127,7 @@ static bool has_rpc_address(struct finding *finding, const char *service, const 
     return finding->scheme->rpc && rpc != NULL && same_rpc_address(authority, rpc);
 }
 
-/* Look through the name services for @authority as one of them, then as a name node of one. */
+/* Match @authority against the name services, then against their name nodes. */
 static void find_in_services(struct finding *finding, const char *authority)
 {
     static const name_fn ways[] = {is_service, has_rpc_address};
@@ -145,7 +145,7 @@ static void find_in_services(struct finding *finding, const char *authority)
     }
 }
 
-/* "nn1:8020" of "nn1:8020/a", or of fs.defaultFS; false: there is none. */
+/* Get "nn1:8020" from "nn1:8020/a" or from fs.defaultFS. Returns false if there is no host. */
 static bool authority_of(const char *root, const struct hadoop_conf *hadoop, char out[HOST_BYTES])
 {
     const char *other = hadoop == NULL ? NULL : hadoop_conf_get(hadoop, "fs.defaultFS");
@@ -162,8 +162,8 @@ static bool authority_of(const char *root, const struct hadoop_conf *hadoop, cha
     return port_of(out) != out;
 }
 
-static enum alx_code take_root(const struct hdfs_uri *uri, struct hdfs_address *out,
-                               struct alx_error *err)
+static enum alx_code parse_root(const struct hdfs_uri *uri, struct hdfs_address *out,
+                                struct alx_error *err)
 {
     const char *root = uri->root + strcspn(uri->root, "/");
     size_t bytes = strlen(root);
@@ -181,14 +181,14 @@ static enum alx_code take_root(const struct hdfs_uri *uri, struct hdfs_address *
     return ALX_OK;
 }
 
-/* Where no configuration knows the host: the web address is on it, too. */
+/* Add a host that is not in the configuration, assuming that it serves WebHDFS too. */
 static void add_unknown(struct finding *finding, const char *authority)
 {
     const char *port = port_of(authority);
     const char *web = hadoop_conf_get(finding->hadoop, finding->web_key);
     size_t host_bytes = (size_t)(port - authority);
 
-    if (finding->scheme->rpc) { /* its port is another one */
+    if (finding->scheme->rpc) { /* the URI's port is not the web port */
         port = web == NULL ? "" : port_of(web);
         finding->out->guessed = web == NULL;
     }
@@ -226,5 +226,5 @@ enum alx_code hdfs_address_find(const struct hdfs_uri *uri, const struct hadoop_
             "that is in hdfs-site.xml",
             uri->scheme, uri->root, uri->scheme);
     }
-    return take_root(uri, out, err);
+    return parse_root(uri, out, err);
 }

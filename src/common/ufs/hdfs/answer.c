@@ -1,5 +1,5 @@
-/* The answers are read by jansson. A listing can be long (HttpFS has no pages), so its entries are read
- * one by one, and never all of them are in memory as objects. */
+/* Replies are parsed with jansson. A listing can be long (HttpFS does not paginate), so its entries
+ * are parsed one at a time. */
 #include "common/ufs/hdfs/answer.h"
 
 #include <inttypes.h>
@@ -12,16 +12,15 @@
 
 #define LIST_KEY "\"FileStatus\""
 
-static enum alx_code fail_strange(struct hdfs_answer answer, struct alx_error *err)
+static enum alx_code fail_malformed(struct hdfs_answer answer, struct alx_error *err)
 {
     int bytes = answer.bytes < 100 ? (int)answer.bytes : 100;
 
-    return alx_fail(err, ALX_UNAVAILABLE,
-                    "the server's answer was cut, or is none of WebHDFS: \"%.*s\"", bytes,
-                    answer.bytes == 0 ? "" : answer.text);
+    return alx_fail(err, ALX_UNAVAILABLE, "the reply is truncated or not from WebHDFS: \"%.*s\"",
+                    bytes, answer.bytes == 0 ? "" : answer.text);
 }
 
-/* The object under @key, which the caller gives back with the whole; NULL: there is none. */
+/* Parse the reply and return the value of @key, or NULL. The caller releases *out_whole. */
 static json_t *parse(struct hdfs_answer answer, const char *key, json_t **out_whole)
 {
     *out_whole = answer.bytes == 0 ? NULL : json_loadb(answer.text, answer.bytes, 0, NULL);
@@ -55,7 +54,7 @@ void hdfs_status_set_time(struct ufs_status *status, int64_t mtime_ms)
     set_time(status, mtime_ms, strtoull(status->content_hash, NULL, 16));
 }
 
-/* False: it is none of what is shown. */
+/* Parse a status. Returns false unless it is a file or directory. */
 static bool read_status(const json_t *object, struct ufs_status *out)
 {
     const char *type = text_at(object, "type");
@@ -78,7 +77,7 @@ enum alx_code hdfs_answer_status(struct hdfs_answer answer, struct ufs_status *o
     enum alx_code code = ALX_OK;
 
     if (!json_is_object(object)) {
-        code = fail_strange(answer, err);
+        code = fail_malformed(answer, err);
     } else if (!read_status(object, out)) {
         code = alx_fail(err, ALX_FAILED_PRECONDITION,
                         "it is a %.40s: only files and directories can be used",
@@ -91,7 +90,7 @@ enum alx_code hdfs_answer_status(struct hdfs_answer answer, struct ufs_status *o
 enum alx_code hdfs_answer_boolean(struct hdfs_answer answer, bool *out, struct alx_error *err)
 {
     json_t *whole, *value = parse(answer, "boolean", &whole);
-    enum alx_code code = json_is_boolean(value) ? ALX_OK : fail_strange(answer, err);
+    enum alx_code code = json_is_boolean(value) ? ALX_OK : fail_malformed(answer, err);
 
     if (code == ALX_OK) {
         *out = json_is_true(value);
@@ -104,7 +103,7 @@ enum alx_code hdfs_answer_space(struct hdfs_answer answer, int64_t *out_total_by
                                 int64_t *out_used_bytes, struct alx_error *err)
 {
     json_t *whole, *object = parse(answer, "FsStatus", &whole);
-    enum alx_code code = json_is_object(object) ? ALX_OK : fail_strange(answer, err);
+    enum alx_code code = json_is_object(object) ? ALX_OK : fail_malformed(answer, err);
 
     if (code == ALX_OK) {
         *out_total_bytes = number_at(object, "capacity");
@@ -116,7 +115,7 @@ enum alx_code hdfs_answer_space(struct hdfs_answer answer, int64_t *out_total_by
 
 /* --- Listings --- */
 
-/* Where the first entry, or the end of the array, is; NULL: there is no array. */
+/* Return the position just inside the array of entries, or NULL if there is no array. */
 static const char *find_entries(struct hdfs_answer answer)
 {
     const char *end = answer.text + answer.bytes;
@@ -124,7 +123,7 @@ static const char *find_entries(struct hdfs_answer answer)
                          ? NULL
                          : memmem(answer.text, answer.bytes, LIST_KEY, sizeof(LIST_KEY) - 1);
 
-    /* Before it there is no text of a user. */
+    /* No user-supplied text precedes the key. */
     for (at = at == NULL ? end : at + sizeof(LIST_KEY) - 1; at < end; at++) {
         if (*at == '[') {
             return at + 1;
@@ -136,9 +135,9 @@ static const char *find_entries(struct hdfs_answer answer)
     return NULL;
 }
 
-/* "remainingEntries", from the answer without its entries. */
-static bool read_left(struct hdfs_answer answer, const char *entries, const char *rest,
-                      uint64_t *out_left)
+/* Read "remainingEntries" by parsing the reply with its entries removed. */
+static bool read_remaining(struct hdfs_answer answer, const char *entries, const char *rest,
+                           uint64_t *out_remaining)
 {
     struct buf text = {0};
     json_t *whole = NULL, *left = NULL;
@@ -150,7 +149,7 @@ static bool read_left(struct hdfs_answer answer, const char *entries, const char
                                   "DirectoryListing", &whole),
                             "remainingEntries");
     }
-    *out_left = (uint64_t)json_integer_value(left);
+    *out_remaining = (uint64_t)json_integer_value(left);
     bool found = json_is_integer(left) && json_integer_value(left) >= 0;
     json_decref(whole);
     buf_deinit(&text);
@@ -165,8 +164,8 @@ static bool is_name(const char *name)
            strcmp(name, "..") != 0;
 }
 
-static enum alx_code take_entry(const json_t *object, ufs_visit_fn visit, void *context,
-                                struct hdfs_page *page, struct alx_error *err)
+static enum alx_code visit_entry(const json_t *object, ufs_visit_fn visit, void *context,
+                                 struct hdfs_page *page, struct alx_error *err)
 {
     const char *name = text_at(object, "pathSuffix");
     struct ufs_status status;
@@ -175,8 +174,8 @@ static enum alx_code take_entry(const json_t *object, ufs_visit_fn visit, void *
         return alx_fail_posix(err, ALX_NOT_FOUND, ENOTDIR, "it is a file");
     }
     if (name[0] == '\0' || !is_name(name)) {
-        return alx_fail(err, ALX_UNAVAILABLE, "the server lists \"%.300s\", which is no name",
-                        name);
+        return alx_fail(err, ALX_UNAVAILABLE,
+                        "the server lists \"%.300s\", which is not a valid name", name);
     }
     page->count++;
     (void)snprintf(page->last, sizeof(page->last), "%s", name);
@@ -204,26 +203,26 @@ enum alx_code hdfs_answer_page(struct hdfs_answer answer, ufs_visit_fn visit, vo
         object = json_loadb(at, (size_t)(end - at), JSON_DISABLE_EOF_CHECK, &parsed);
         at = object == NULL ? NULL : at + parsed.position;
         if (object != NULL) {
-            code = take_entry(object, visit, context, out, err);
+            code = visit_entry(object, visit, context, out, err);
         }
         json_decref(object);
     }
     if (code != ALX_OK || out->stopped) {
         return code;
     }
-    return at != NULL && at < end && read_left(answer, entries, at, &out->left)
+    return at != NULL && at < end && read_remaining(answer, entries, at, &out->left)
                ? ALX_OK
-               : fail_strange(answer, err);
+               : fail_malformed(answer, err);
 }
 
 /* --- Errors --- */
 
 static const struct {
     const char *exception;
-    const char *message; /* a part of it, or NULL: any */
+    const char *message; /* substring to match; NULL: any message */
     enum alx_code code;
     int posix;
-} meanings[] = {
+} exceptions[] = {
     {"AccessControlException", "is not a directory", ALX_NOT_FOUND, ENOTDIR},
     {"AccessControlException", NULL, ALX_PERMISSION_DENIED, 0},
     {"AuthorizationException", NULL, ALX_PERMISSION_DENIED, 0},
@@ -256,8 +255,8 @@ static enum alx_code fail_without_exception(int http_status, struct alx_error *e
 {
     if (http_status == 401) {
         return alx_fail(err, ALX_PERMISSION_DENIED,
-                        "the server wants to know who asks (HTTP 401): a cluster with Kerberos "
-                        "takes a delegation token, set as alluxd.underfs.hdfs.token");
+                        "the server requires authentication (HTTP 401): a cluster with Kerberos "
+                        "needs a delegation token, set as alluxd.underfs.hdfs.token");
     }
     return alx_fail(err, http_status == 403 ? ALX_PERMISSION_DENIED : ALX_UNAVAILABLE,
                     "the server answered HTTP %d without a reason", http_status);
@@ -284,8 +283,8 @@ void hdfs_answer_exclude(struct hdfs_answer answer, const char *node, unsigned f
         const json_t *location = json_array_get(locations, i);
 
         if (is_at(location, "infoPort", node) || is_at(location, "infoSecurePort", node)) {
-            (void)!buf_printf(out, "%s,",
-                              text_at(location, "name")); /* failing, it is named again */
+            /* on failure, the node may be chosen again */
+            (void)!buf_printf(out, "%s,", text_at(location, "name"));
         }
     }
     json_decref(whole);
@@ -295,7 +294,7 @@ enum alx_code hdfs_answer_fail(int http_status, struct hdfs_answer answer, struc
 {
     json_t *whole, *reason = parse(answer, "RemoteException", &whole);
     const char *exception = text_at(reason, "exception"), *message = text_at(reason, "message");
-    enum alx_code code = ALX_UNAVAILABLE; /* another trouble of the server */
+    enum alx_code code = ALX_UNAVAILABLE; /* default for unknown exceptions */
     int posix = 0;
     size_t line_bytes;
 
@@ -303,15 +302,15 @@ enum alx_code hdfs_answer_fail(int http_status, struct hdfs_answer answer, struc
         json_decref(whole);
         return fail_without_exception(http_status, err);
     }
-    for (size_t i = 0; i < sizeof(meanings) / sizeof(meanings[0]); i++) {
-        if (strcmp(meanings[i].exception, exception) == 0 &&
-            (meanings[i].message == NULL || strstr(message, meanings[i].message) != NULL)) {
-            code = meanings[i].code;
-            posix = meanings[i].posix;
+    for (size_t i = 0; i < sizeof(exceptions) / sizeof(exceptions[0]); i++) {
+        if (strcmp(exceptions[i].exception, exception) == 0 &&
+            (exceptions[i].message == NULL || strstr(message, exceptions[i].message) != NULL)) {
+            code = exceptions[i].code;
+            posix = exceptions[i].posix;
             break;
         }
     }
-    /* A data node hands on what the name node said with all its stack, from the second line on. */
+    /* Keep only the first line. A data node appends the name node's stack trace. */
     line_bytes = strcspn(message, "\r\n");
     (void)alx_fail_posix(err, code, posix, "%.*s (%.60s)", line_bytes < 300 ? (int)line_bytes : 300,
                          message, exception);

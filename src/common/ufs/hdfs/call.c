@@ -1,5 +1,6 @@
-/* A call goes to the name node that answered last. One that is away or a standby has the call repeated at
- * the next; so a fail-over costs the calls some time, and fails none that is over within it. */
+/* A call goes to the name node that replied last. If that node is unavailable or a standby, the
+ * call is retried on the next. A failover thus delays calls, but fails none if it ends within the
+ * retry period. */
 #include <stdio.h>
 #include <string.h>
 
@@ -8,16 +9,17 @@
 
 #define PREFIX "/webhdfs/v1"
 
-/* Another name node takes over within seconds. What lasts longer is for the callers, who have limits of
- * their own. */
-static const struct http_retry patience = {.first_ms = 50, .most_ms = 1000, .total_ms = 20000};
+/* A failover takes seconds. Longer outages are left to the callers, which have their own
+ * timeouts. */
+static const struct http_retry failover_retry = {
+    .first_ms = 50, .most_ms = 1000, .total_ms = 20000};
 
 static struct hdfs_call *call_of(const struct http_request *request)
 {
     return container_of((struct http_request *)(uintptr_t)request, struct hdfs_call, request);
 }
 
-/* What follows the root in the path of HDFS: the root itself has no slash at its end. */
+/* Return the part of the HDFS path after the root, so that the root has no trailing slash. */
 static const char *below_root(const struct hdfs_ufs *ufs, const char *path)
 {
     return strcmp(path, "/") == 0 && ufs->address.root[0] != '\0' ? "" : path;
@@ -30,7 +32,7 @@ static bool add_path(struct buf *out, const struct hdfs_ufs *ufs, const char *pa
            http_escape(out, below_root(ufs, path), kept);
 }
 
-static enum alx_code prepare(struct http_request *request, struct alx_error *err)
+static enum alx_code prepare_request(struct http_request *request, struct alx_error *err)
 {
     struct hdfs_call *call = call_of(request);
     struct hdfs_ufs *ufs = call->ufs;
@@ -60,8 +62,8 @@ void hdfs_call_init(struct hdfs_call *call, struct hdfs_ufs *ufs, const char *me
 {
     *call = (struct hdfs_call){
         .request = {.method = method,
-                    .retry = &patience,
-                    .prepare = prepare,
+                    .retry = &failover_retry,
+                    .prepare = prepare_request,
                     .is_transient = is_transient,
                     .keeps_trying = ufs->address.node_count > 1},
         .ufs = ufs,
@@ -79,14 +81,14 @@ void hdfs_call_add(struct hdfs_call *call, const char *key, const char *value)
 
 void hdfs_call_add_destination(struct hdfs_call *call, const char *path)
 {
-    /* With a slash at its end, else HttpFS takes away the blanks there. */
+    /* Add a trailing slash, or HttpFS strips trailing spaces. */
     call->full = call->full || !buf_append_text(&call->query, "&destination=") ||
                  !add_path(&call->query, call->ufs, path, "/") ||
                  !buf_append_text(&call->query, "/");
 }
 
-static enum alx_code check(const struct hdfs_ufs *ufs, const struct http_request *request,
-                           const char *verb, const char *path, struct alx_error *err)
+static enum alx_code check_reply(const struct hdfs_ufs *ufs, const struct http_request *request,
+                                 const char *verb, const char *path, struct alx_error *err)
 {
     struct hdfs_answer answer = {(const char *)request->answer.data, request->answer.length_bytes};
 
@@ -103,16 +105,17 @@ static enum alx_code check(const struct hdfs_ufs *ufs, const struct http_request
 enum alx_code hdfs_check(const struct hdfs_ufs *ufs, const struct http_request *request,
                          const char *verb, const char *path, struct alx_error *err)
 {
-    enum alx_code code = check(ufs, request, verb, path, err);
+    enum alx_code code = check_reply(ufs, request, verb, path, err);
 
     if (code != ALX_OK && err->posix == ALX_ERRNO_UFS_UNAVAILABLE) {
-        err->posix = ALX_ERRNO_UFS; /* the next try may be sent to another data node */
+        err->posix = ALX_ERRNO_UFS; /* the next attempt may use another data node */
     }
     return code;
 }
 
-/* The name node makes one character of "e" and an accent after it: that is another file. So the path is
- * written anew; a gateway's is left as it is. */
+/* Get the redirect URL, restoring our own path in it. The name node normalises Unicode (it composes
+ * "e" and a combining accent), which would name another file. A gateway's path is left
+ * unchanged. */
 static enum alx_code find_location(struct hdfs_call *call, struct alx_error *err)
 {
     const char *given = http_headers_get(&call->request.answer_headers, "Location");
@@ -137,7 +140,7 @@ static enum alx_code find_location(struct hdfs_call *call, struct alx_error *err
 enum alx_code hdfs_call_end(struct hdfs_call *call, const char *verb, struct alx_error *err)
 {
     struct hdfs_ufs *ufs = call->ufs;
-    enum alx_code code = check(ufs, &call->request, verb, call->path, err);
+    enum alx_code code = check_reply(ufs, &call->request, verb, call->path, err);
     unsigned next = code == ALX_UNAVAILABLE ? call->node + 1 : call->node;
 
     atomic_store(&ufs->active, next % (unsigned)ufs->address.node_count);
@@ -148,9 +151,9 @@ enum alx_code hdfs_call_run(struct hdfs_call *call, const char *verb, struct alx
 {
     enum alx_code code;
 
-    do { /* a name node that is known to be silent ends the request; then the next one is asked */
+    do { /* a request to a name node known to be unresponsive fails at once; try the next */
         if (http_run(call->ufs->names, &call->request, err) != ALX_OK) {
-            call->request.error = *err; /* also when it was not even started */
+            call->request.error = *err; /* even if the request was never started */
         }
         call->sent += call->request.sent;
         code = hdfs_call_end(call, verb, err);

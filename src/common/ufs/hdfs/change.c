@@ -1,4 +1,4 @@
-/* Directories and attributes of HDFS. */
+/* HDFS directory creation and attribute changes. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -11,8 +11,8 @@
 
 /* --- Attributes --- */
 
-/* One change of attributes: @call has everything but its path. */
-static enum alx_code set(struct hdfs_call *call, struct alx_error *err)
+/* Run and free @call, which changes one attribute. */
+static enum alx_code run_attribute_call(struct hdfs_call *call, struct alx_error *err)
 {
     enum alx_code code = hdfs_call_run(call, "setting the attributes of", err);
 
@@ -45,7 +45,7 @@ static enum alx_code apply_owner(struct hdfs_ufs *ufs, const char *path,
     if (group != NULL) {
         hdfs_call_add(&call, "group", group);
     }
-    code = set(&call, err);
+    code = run_attribute_call(&call, err);
     if (code == ALX_OK && owner != NULL) {
         (void)snprintf(status->owner, sizeof(status->owner), "%s", owner);
     }
@@ -57,7 +57,7 @@ static enum alx_code apply_owner(struct hdfs_ufs *ufs, const char *path,
     }
     if (log_every(&last_ms, 10000)) {
         LOG_WARN("event=owner_not_in_ufs file=%s reason=\"%s\" action=kept_in_namespace "
-                 "hint=\"only HDFS's superuser gives files away\"",
+                 "hint=\"only the HDFS superuser can change owners\"",
                  log_text(path), log_text(err->message));
     }
     return ALX_OK;
@@ -77,16 +77,16 @@ enum alx_code hdfs_apply(struct hdfs_ufs *ufs, const char *path,
         (void)snprintf(text, sizeof(text), "%" PRIo32, mode);
         hdfs_call_init(&call, ufs, "PUT", "op=SETPERMISSION", path);
         hdfs_call_add(&call, "permission", text);
-        code = set(&call, err);
+        code = run_attribute_call(&call, err);
         status->mode = mode;
     }
     if (code == ALX_OK && attributes->mtime_ns != UFS_TIME_LEAVE &&
         mtime_ms != times_to_ms(status->mtime_ns)) {
-        mtime_ms = mtime_ms < 0 ? 0 : mtime_ms; /* HDFS takes a negative one for "leave it" */
+        mtime_ms = mtime_ms < 0 ? 0 : mtime_ms; /* HDFS treats a negative time as "unchanged" */
         (void)snprintf(text, sizeof(text), "%" PRId64, mtime_ms);
         hdfs_call_init(&call, ufs, "PUT", "op=SETTIMES&accesstime=-1", path);
         hdfs_call_add(&call, "modificationtime", text);
-        code = set(&call, err);
+        code = run_attribute_call(&call, err);
         hdfs_status_set_time(status, mtime_ms);
     }
     return code;
@@ -118,7 +118,8 @@ static enum alx_code make_directory(struct hdfs_ufs *ufs, const char *path, uint
     hdfs_call_deinit(&call);
     return code != ALX_OK || done
                ? code
-               : alx_fail(err, ALX_UNAVAILABLE, "making the directory %.300s: HDFS did not", path);
+               : alx_fail(err, ALX_UNAVAILABLE, "making the directory %.300s: HDFS returned false",
+                          path);
 }
 
 enum alx_code hdfs_mkdir(struct ufs *base, const char *path,
@@ -141,7 +142,7 @@ enum alx_code hdfs_mkdir(struct ufs *base, const char *path,
     }
     hdfs_parent_of(path, parent);
     code = mode == PARENT_MODE ? ALX_OK : make_directory(ufs, parent, PARENT_MODE, err);
-    if (code == ALX_OK) { /* with missing parents of the same mode */
+    if (code == ALX_OK) { /* MKDIRS gives missing parents the same mode */
         code = make_directory(ufs, path, mode, err);
     }
     if (code == ALX_OK) {

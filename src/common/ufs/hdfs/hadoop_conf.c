@@ -1,5 +1,5 @@
-/* <configuration><property><name>, <value>, <final>, read by expat. What is not understood in a file
- * (descriptions, sources) is passed over, as Hadoop does. */
+/* Parses <configuration><property> with <name>, <value> and <final>, using expat. Other elements
+ * (descriptions, sources) are ignored, as in Hadoop. */
 #include "common/ufs/hdfs/hadoop_conf.h"
 
 #include <expat.h>
@@ -13,9 +13,9 @@
 #include "common/base/map.h"
 
 #define ARENA_BYTES_MAX (16u << 20)
-#define FILE_BYTES_MAX (4 << 20) /* hdfs-default.xml, with all of Hadoop's own, has 0.3 MB */
+#define FILE_BYTES_MAX (4 << 20) /* hdfs-default.xml, with every property, is 0.3 MB */
 #define KEY_BYTES_MAX 512u
-#define REPLACEMENTS_MAX 20u /* in one value: Hadoop's own limit, which ends circles */
+#define REPLACEMENTS_MAX 20u /* per value; Hadoop's limit, which breaks cycles */
 
 struct property {
     const char *value;
@@ -30,13 +30,13 @@ struct hadoop_conf {
 struct parsing {
     struct hadoop_conf *conf;
     const char *file;
-    struct buf text; /* of the innermost element, so far */
+    struct buf text; /* text of the innermost element so far */
     const char *name, *value;
     bool final, in_configuration;
-    bool full; /* out of memory */
+    bool out_of_memory; /* out of memory */
 };
 
-static void element_begins(void *context, const XML_Char *element, const XML_Char **attributes)
+static void on_element_start(void *context, const XML_Char *element, const XML_Char **attributes)
 {
     struct parsing *parsing = context;
 
@@ -54,14 +54,15 @@ static void element_begins(void *context, const XML_Char *element, const XML_Cha
     }
 }
 
-static void text_comes(void *context, const XML_Char *text, int bytes)
+static void on_text(void *context, const XML_Char *text, int bytes)
 {
     struct parsing *parsing = context;
 
-    parsing->full = parsing->full || !buf_append(&parsing->text, text, (size_t)bytes);
+    parsing->out_of_memory =
+        parsing->out_of_memory || !buf_append(&parsing->text, text, (size_t)bytes);
 }
 
-/* A copy without the blanks around it; NULL, and noted, when memory runs out. */
+/* Return a trimmed copy of the text. If out of memory, record that and return NULL. */
 static const char *trimmed(struct parsing *parsing)
 {
     const char *text = buf_text(&parsing->text);
@@ -76,11 +77,11 @@ static const char *trimmed(struct parsing *parsing)
         }
         copy = arena_strndup(parsing->conf->arena, text, length);
     }
-    parsing->full = parsing->full || copy == NULL;
+    parsing->out_of_memory = parsing->out_of_memory || copy == NULL;
     return copy;
 }
 
-static void property_ends(struct parsing *parsing)
+static void add_property(struct parsing *parsing)
 {
     struct map *by_name = &parsing->conf->by_name;
     const struct property *known;
@@ -95,16 +96,16 @@ static void property_ends(struct parsing *parsing)
     }
     property = arena_alloc(parsing->conf->arena, sizeof(*property));
     if (property == NULL) {
-        parsing->full = true;
+        parsing->out_of_memory = true;
         return;
     }
     *property = (struct property){.value = parsing->value, .final = parsing->final};
     if (!map_put_text(by_name, parsing->name, strlen(parsing->name), property)) {
-        parsing->full = true;
+        parsing->out_of_memory = true;
     }
 }
 
-static void element_ends(void *context, const XML_Char *element)
+static void on_element_end(void *context, const XML_Char *element)
 {
     struct parsing *parsing = context;
     const char *text;
@@ -117,12 +118,12 @@ static void element_ends(void *context, const XML_Char *element)
         text = trimmed(parsing);
         parsing->final = text != NULL && strcmp(text, "true") == 0;
     } else if (strcmp(element, "property") == 0) {
-        property_ends(parsing);
+        add_property(parsing);
     }
     buf_clear(&parsing->text);
 }
 
-/* All of @file in one piece: Hadoop's are small. */
+/* Parse @file in one piece; Hadoop's files are small. */
 static enum alx_code parse(struct parsing *parsing, XML_Parser parser, FILE *file,
                            struct alx_error *err)
 {
@@ -143,14 +144,14 @@ static enum alx_code parse(struct parsing *parsing, XML_Parser parser, FILE *fil
                         (unsigned long)XML_GetCurrentLineNumber(parser),
                         XML_ErrorString(XML_GetErrorCode(parser)));
     }
-    if (parsing->full) {
+    if (parsing->out_of_memory) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "reading %.300s: out of memory",
                         parsing->file);
     }
     return parsing->in_configuration
                ? ALX_OK
                : alx_fail(err, ALX_INVALID_ARGUMENT,
-                          "%.300s has no <configuration>: it is none of Hadoop's files",
+                          "%.300s has no <configuration>: it is not a Hadoop configuration file",
                           parsing->file);
 }
 
@@ -172,17 +173,17 @@ static enum alx_code load_file(struct hadoop_conf *conf, const char *path, bool 
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "reading %.300s: out of memory", path);
     } else {
         XML_SetUserData(parser, &parsing);
-        XML_SetElementHandler(parser, element_begins, element_ends);
-        XML_SetCharacterDataHandler(parser, text_comes);
+        XML_SetElementHandler(parser, on_element_start, on_element_end);
+        XML_SetCharacterDataHandler(parser, on_text);
         code = parse(&parsing, parser, file, err);
         XML_ParserFree(parser);
     }
     buf_deinit(&parsing.text);
-    (void)fclose(file); /* only read */
+    (void)fclose(file); /* read-only */
     return code;
 }
 
-/* What ${@name} stands for; NULL: nothing, and it stays as it is. */
+/* Return the value of ${@name}, or NULL to leave it unexpanded. */
 static const char *replacement(const struct hadoop_conf *conf, const char *name)
 {
     const struct property *property;
@@ -194,8 +195,7 @@ static const char *replacement(const struct hadoop_conf *conf, const char *name)
     return property == NULL ? NULL : property->value;
 }
 
-/* Replace the first ${...} of @value from @from on that stands for something. False: there is none, or
- * no memory for it. */
+/* Expand the first defined ${...} in *value. Returns false if there is none or memory runs out. */
 static bool replace_one(struct hadoop_conf *conf, const char **value)
 {
     const char *begin = *value;

@@ -9,18 +9,18 @@
 
 struct hadoop_conf;
 
-/* @files: paths with a colon between them; a later one counts more, but for what an earlier one calls
- * final. Files that are not there are left out, unless @required. INVALID_ARGUMENT: a file is not XML
- * (the message says where), or none of Hadoop's. NOT_FOUND: a @required one is missing. */
+/* Load the colon-separated @files. Later files override earlier ones, except for final properties.
+ * Missing files are skipped unless @required.
+ * INVALID_ARGUMENT  malformed XML (the message has the line), or not a Hadoop file
+ * NOT_FOUND         a @required file is missing */
 ALX_MUST_USE enum alx_code hadoop_conf_load(const char *files, bool required,
                                             struct hadoop_conf **out_conf, struct alx_error *err);
 void hadoop_conf_free(struct hadoop_conf *conf); /* NULL is a no-op */
 
-/* The value, with every ${other.key} and ${env.NAME} in it replaced; NULL: it is not set. It lives as
- * long as @conf. */
+/* Return the value with ${other.key} and ${env.NAME} expanded, or NULL if unset. @conf owns it. */
 const char *hadoop_conf_get(const struct hadoop_conf *conf, const char *key);
-/* Of the key "FIRST.SECOND.THIRD", where NULL ends it before: as Hadoop names the keys of a name service
- * and of one name node. */
+/* Look up "FIRST.SECOND.THIRD", omitting NULL parts. Hadoop names the keys of a name service and of
+ * a name node this way. */
 const char *hadoop_conf_get_of(const struct hadoop_conf *conf, const char *first,
                                const char *second, const char *third);
 

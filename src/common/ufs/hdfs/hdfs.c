@@ -1,6 +1,6 @@
-/* HDFS over WebHDFS, and over HttpFS, which speaks the same but for details. One driver serves both. This part
- * opens it; what it does is in the files beside. What the two refuse differs most in its HTTP status, which is
- * why errors are judged by what the server calls them (answer.h). */
+/* Driver for HDFS over WebHDFS or HttpFS, which differ only in details. This file opens the mount;
+ * the operations are in the other files. The two servers differ most in their HTTP statuses, so
+ * errors are classified by exception name (answer.h). */
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,9 +13,9 @@
 #include "common/ufs/ufs_users.h"
 
 #define NAMES_CONNECTIONS 128u
-#define NAMES_IDLE_MS 60000u /* HttpFS says nothing until a listing is complete */
-#define OTHER_IDLE_MS 15000u /* where another name node can be asked */
-/* Data nodes that lose one of their own while a file is written go on without it after a minute. */
+#define NAMES_IDLE_MS 60000u /* HttpFS sends nothing until a listing is complete */
+#define OTHER_IDLE_MS 15000u /* if there is another name node to try */
+/* During a write, a pipeline takes a minute to drop a failed data node. */
 #define DATA_CONNECTIONS 512u
 #define DATA_IDLE_MS 90000u
 #define CONNECT_MS 5000u
@@ -58,7 +58,7 @@ static void hdfs_close(struct ufs *base)
     free(ufs);
 }
 
-/* "&key=value", escaped; NULL when memory runs out. */
+/* Return "&key=value", escaped, or NULL if out of memory. */
 static char *parameter(const char *key, const char *value)
 {
     struct buf text = {0};
@@ -71,7 +71,8 @@ static char *parameter(const char *key, const char *value)
     return copy;
 }
 
-/* As Hadoop's own clients do: by a token, or as whom the environment or the process says. */
+/* Build the identity parameter as Hadoop clients do: a token, else the user from the configuration,
+ * the environment or the process. */
 static char *identity_of(const struct conf *conf)
 {
     const char *token = conf_string(conf, CONF_ALLUXD_UNDERFS_HDFS_TOKEN);
@@ -89,7 +90,7 @@ static char *identity_of(const struct conf *conf)
     return parameter("user.name", user);
 }
 
-/* What Hadoop's configuration says of new files. Without it the servers decide. */
+/* Build the parameters for new files from Hadoop's configuration. By default the servers decide. */
 static char *creation_of(const struct hadoop_conf *hadoop)
 {
     const char *replication = hadoop_conf_get(hadoop, "dfs.replication");
@@ -136,7 +137,7 @@ static enum alx_code configure(struct hdfs_ufs *ufs, const struct hdfs_uri *uri,
     return code;
 }
 
-/* Each name node is tried once: who mounts waits for the answer. */
+/* Check the root. Try each name node only once, because the mount command is waiting. */
 static enum alx_code check_root(struct hdfs_ufs *ufs, struct alx_error *err)
 {
     const struct http_retry once = {.tries_max = (unsigned)ufs->address.node_count};
@@ -200,7 +201,7 @@ static enum alx_code hdfs_space(struct ufs *base, int64_t *out_total_bytes, int6
     enum alx_code code;
 
     hdfs_call_init(&call, hdfs_of(base), "GET", "op=GETSTATUS", "/");
-    code = hdfs_call_run(&call, "asking for the space of", err);
+    code = hdfs_call_run(&call, "getting the free space of", err);
     if (code == ALX_OK) {
         code = hdfs_answer_space(hdfs_call_answer(&call), out_total_bytes, out_used_bytes, err);
     } else if (call.request.status == 400 || call.request.status == 500) { /* before Hadoop 3.4 */

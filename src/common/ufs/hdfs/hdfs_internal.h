@@ -1,4 +1,4 @@
-/* What the parts of the driver share: a mounted HDFS, and one operation of WebHDFS on it. */
+/* Shared by the files of the HDFS driver: the mount's state and single WebHDFS calls. */
 #ifndef ALX_UFS_HDFS_HDFS_INTERNAL_H
 #define ALX_UFS_HDFS_HDFS_INTERNAL_H
 
@@ -13,27 +13,27 @@
 enum hdfs_renames {
     HDFS_RENAMES_UNKNOWN,
     HDFS_RENAMES_REPLACE, /* HDFS itself */
-    HDFS_RENAMES_REFUSE,  /* HttpFS, where something has the name */
+    HDFS_RENAMES_REFUSE,  /* HttpFS, which fails if the destination exists */
 };
 
 #define HDFS_SIGHTINGS 256u
 
-/* A hidden file as it was first seen like this. */
+/* Records when a hidden file was first seen in its current state. */
 struct hdfs_sighting {
-    uint64_t hash; /* of its name, length and time */
+    uint64_t hash; /* hash of name, length and mtime */
     uint64_t first_ms;
 };
 
 struct hdfs_ufs {
     struct ufs base;
-    struct http *names; /* to the name nodes, and to HttpFS */
-    struct http *data;  /* to the data nodes, which may take their time */
+    struct http *names; /* client for name nodes and HttpFS */
+    struct http *data;  /* client for data nodes, with a longer timeout */
     struct hdfs_address address;
-    char *identity;          /* "&user.name=root", or a token: who asks */
-    char *creation;          /* "&replication=2", for new files; "": as the servers have it */
-    _Atomic unsigned active; /* the name node that answered last */
+    char *identity;          /* "&user.name=root", or a delegation token */
+    char *creation;          /* "&replication=2", for new files; "": server default */
+    _Atomic unsigned active; /* index of the name node that replied last */
     _Atomic int renames;     /* enum hdfs_renames */
-    struct hdfs_sighting sightings[HDFS_SIGHTINGS]; /* of look.c, under its lock */
+    struct hdfs_sighting sightings[HDFS_SIGHTINGS]; /* used by is_leftover(), under its lock */
 };
 
 static inline struct hdfs_ufs *hdfs_of(struct ufs *ufs)
@@ -41,41 +41,44 @@ static inline struct hdfs_ufs *hdfs_of(struct ufs *ufs)
     return container_of(ufs, struct hdfs_ufs, base);
 }
 
-/* One operation at the name node that is active, or at HttpFS. */
+/* One operation on the active name node or on HttpFS. */
 struct hdfs_call {
-    struct http_request request; /* more may be set in it before hdfs_call_run(), such as .data */
+    /* the caller may set fields such as .data before hdfs_call_run() */
+    struct http_request request;
     struct hdfs_ufs *ufs;
     const char *path;
     struct buf query, url;
     unsigned node, tries, sent;
     bool full; /* out of memory */
-    /* Afterwards: where the data are, or go to; NULL: this was all. */
+    /* Result: the redirect URL for reading or writing the data, or NULL. */
     const char *location;
 };
 
-/* @operation: "op=DELETE&recursive=false". @path: below the root; borrowed. */
+/* Prepare a call. @operation is like "op=DELETE&recursive=false". @path is borrowed, and relative
+ * to the root. */
 void hdfs_call_init(struct hdfs_call *call, struct hdfs_ufs *ufs, const char *method,
                     const char *operation, const char *path);
-/* "&@key=", and the value, escaped. */
+/* Append "&@key=@value" to the query, escaping the value. */
 void hdfs_call_add(struct hdfs_call *call, const char *key, const char *value);
 void hdfs_call_add_destination(struct hdfs_call *call, const char *path);
-/* Errors say why, and begin with @verb and the path ("renaming /a: ..."). UNAVAILABLE after some tries at
- * all name nodes. */
+/* Run the call. Error messages begin with @verb and the path ("renaming /a: ..."). Returns
+ * UNAVAILABLE after retrying all name nodes. */
 ALX_MUST_USE enum alx_code hdfs_call_run(struct hdfs_call *call, const char *verb,
                                          struct alx_error *err);
-/* The same for who has started call->request himself, once it is done. */
+/* Check the result as hdfs_call_run() does, for a caller that started call->request itself. */
 ALX_MUST_USE enum alx_code hdfs_call_end(struct hdfs_call *call, const char *verb,
                                          struct alx_error *err);
-/* Of an operation that answers whether it did something. */
+/* Run an operation that returns a boolean. */
 ALX_MUST_USE enum alx_code hdfs_call_run_boolean(struct hdfs_call *call, const char *verb,
                                                  bool *out_done, struct alx_error *err);
 struct hdfs_answer hdfs_call_answer(const struct hdfs_call *call);
-/* An earlier try may have got through, though no answer came. */
+/* Return true if the request was sent more than once, so an earlier attempt may have taken
+ * effect. */
 bool hdfs_call_was_repeated(const struct hdfs_call *call);
 void hdfs_call_deinit(struct hdfs_call *call);
 
-/* What came of a request to hdfs_call.location: as hdfs_call_run(), but that it is away is not said of the
- * store. */
+/* Check a request to hdfs_call.location. Like hdfs_call_run(), except that an unavailable node does
+ * not mark the whole UFS unavailable. */
 ALX_MUST_USE enum alx_code hdfs_check(const struct hdfs_ufs *ufs,
                                       const struct http_request *request, const char *verb,
                                       const char *path, struct alx_error *err);
@@ -84,28 +87,28 @@ ALX_MUST_USE enum alx_code hdfs_check(const struct hdfs_ufs *ufs,
 
 bool hdfs_is_temporary(const char *name);
 #define HDFS_HIDDEN_BYTES (LIMIT_PATH_BYTES + UFS_TEMPORARY_BYTES + 2)
-/* A new temporary name in the directory of @path. */
+/* Make a new temporary name in the directory of @path. */
 void hdfs_hidden_path(const char *path, char out[HDFS_HIDDEN_BYTES]);
 void hdfs_parent_of(const char *path, char out[LIMIT_PATH_BYTES + 1]);
 
-/* --- What the driver does with them (look.c, change.c, remove.c, rename.c) --- */
+/* --- Namespace operations --- */
 
 enum alx_code hdfs_stat(struct ufs *ufs, const char *path, struct ufs_status *out,
                         struct alx_error *err);
 enum alx_code hdfs_list(struct ufs *ufs, const char *path, ufs_visit_fn visit, void *context,
                         struct alx_error *err);
-/* With the hidden files. */
+/* List a directory, including hidden files. */
 ALX_MUST_USE enum alx_code hdfs_list_all(struct hdfs_ufs *ufs, const char *path, ufs_visit_fn visit,
                                          void *context, struct alx_error *err);
 enum alx_code hdfs_set_attributes(struct ufs *ufs, const char *path,
                                   const struct ufs_attributes *attributes, struct alx_error *err);
-/* Set what differs from *status, and note it there. */
+/* Set the attributes that differ from *status, and update *status. */
 ALX_MUST_USE enum alx_code hdfs_apply(struct hdfs_ufs *ufs, const char *path,
                                       const struct ufs_attributes *attributes,
                                       struct ufs_status *status, struct alx_error *err);
 enum alx_code hdfs_mkdir(struct ufs *ufs, const char *path, const struct ufs_attributes *attributes,
                          struct alx_error *err);
-/* Without looking what it is; a directory must be empty. */
+/* Delete @path without checking its type. A directory must be empty. */
 ALX_MUST_USE enum alx_code hdfs_delete(struct hdfs_ufs *ufs, const char *path,
                                        struct alx_error *err);
 enum alx_code hdfs_remove(struct ufs *ufs, const char *path, enum ufs_type type, bool lasting,
@@ -114,7 +117,7 @@ enum alx_code hdfs_remove_files(struct ufs *ufs, const char *const *paths, size_
                                 struct alx_error *err);
 enum alx_code hdfs_rename(struct ufs *ufs, const char *from, const char *to, struct alx_error *err);
 
-/* --- Contents (reader.c, writer.c) --- */
+/* --- File data (reader.c, writer.c) --- */
 
 enum alx_code hdfs_open_reader(struct ufs *ufs, const char *path, struct ufs_reader **out_reader,
                                struct alx_error *err);

@@ -1,4 +1,4 @@
-/* Looking up and listing what is in HDFS. */
+/* HDFS lookups and listings. */
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
@@ -7,8 +7,7 @@
 #include "common/base/map.h"
 #include "common/ufs/hdfs/hdfs_internal.h"
 
-#define LISTING_BYTES_MAX                                                                          \
-    (512u << 20) /* HttpFS gives a directory in one piece: two million files */
+#define LISTING_BYTES_MAX (512u << 20) /* HttpFS does not paginate; about two million files */
 
 enum alx_code hdfs_stat(struct ufs *base, const char *path, struct ufs_status *out,
                         struct alx_error *err)
@@ -36,22 +35,22 @@ struct listing {
     struct buf page;
 };
 
-static bool take_listing(struct sink *sink, uint64_t at, const void *data, size_t bytes)
+static bool append_listing(struct sink *sink, uint64_t at, const void *data, size_t bytes)
 {
     struct listing *listing = container_of(sink, struct listing, sink);
 
-    if (at == 0) { /* an earlier try was cut */
+    if (at == 0) { /* discard a truncated earlier attempt */
         buf_clear(&listing->page);
     }
     return listing->page.length_bytes + bytes <= LISTING_BYTES_MAX &&
            buf_append(&listing->page, data, bytes);
 }
 
-/* One page, of what comes after the name @out->last. */
+/* List the page that follows the name @out->last. */
 static enum alx_code list_page(struct hdfs_ufs *ufs, const char *path, ufs_visit_fn visit,
                                void *context, struct hdfs_page *out, struct alx_error *err)
 {
-    struct listing listing = {.sink = {take_listing}};
+    struct listing listing = {.sink = {append_listing}};
     enum alx_code code;
 
     hdfs_call_init(&listing.call, ufs, "GET", "op=LISTSTATUS_BATCH", path);
@@ -60,11 +59,10 @@ static enum alx_code list_page(struct hdfs_ufs *ufs, const char *path, ufs_visit
         hdfs_call_add(&listing.call, "startafter", out->last);
     }
     code = hdfs_call_run(&listing.call, "listing", err);
-    if (code == ALX_CANCELLED) { /* by take_listing() */
-        code = alx_fail(err, ALX_RESOURCE_EXHAUSTED,
-                        "listing %.300s: too long for the memory; HttpFS gives it in one piece, "
-                        "WebHDFS in pages",
-                        path);
+    if (code == ALX_CANCELLED) { /* by append_listing() */
+        code = alx_fail(
+            err, ALX_RESOURCE_EXHAUSTED,
+            "listing %.300s: too large for memory; unlike WebHDFS, HttpFS does not paginate", path);
     }
     if (code == ALX_OK) {
         struct hdfs_answer answer = {(const char *)listing.page.data, listing.page.length_bytes};
@@ -112,8 +110,9 @@ enum alx_code hdfs_list_all(struct hdfs_ufs *ufs, const char *path, ufs_visit_fn
     return code;
 }
 
-/* HDFS has no ctime, and the mtime of a hidden file is that of the file which it was, or is to become. So a leftover is
- * what has stayed the same since we first saw it. A sighting takes the place of another one with a like hash. */
+/* Return true if a hidden file has not changed for leftovers_ms since it was first seen. HDFS has
+ * no ctime, and a hidden file's mtime is that of the file it was or will become. On a slot
+ * collision the newer sighting wins. */
 static bool is_leftover(struct hdfs_ufs *ufs, const char *name, const struct ufs_status *status)
 {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -131,27 +130,27 @@ static bool is_leftover(struct hdfs_ufs *ufs, const char *name, const struct ufs
     return old;
 }
 
-struct shown {
+struct filter {
     struct hdfs_ufs *ufs;
     const char *path;
     ufs_visit_fn visit;
     void *context;
 };
 
-static bool show(void *context, const char *name, const struct ufs_status *status)
+static bool filter_entry(void *context, const char *name, const struct ufs_status *status)
 {
-    const struct shown *shown = context;
+    const struct filter *filter = context;
     char file[LIMIT_PATH_BYTES + LIMIT_NAME_BYTES + 2];
     struct alx_error ignored; /* the next listing tries again */
 
     if (!hdfs_is_temporary(name)) {
-        return shown->visit(shown->context, name, status);
+        return filter->visit(filter->context, name, status);
     }
-    if (shown->ufs->base.leftovers_ms > 0 && status->type == UFS_FILE &&
-        is_leftover(shown->ufs, name, status)) {
-        (void)snprintf(file, sizeof(file), "%s/%s", shown->path[1] == '\0' ? "" : shown->path,
+    if (filter->ufs->base.leftovers_ms > 0 && status->type == UFS_FILE &&
+        is_leftover(filter->ufs, name, status)) {
+        (void)snprintf(file, sizeof(file), "%s/%s", filter->path[1] == '\0' ? "" : filter->path,
                        name);
-        (void)!hdfs_delete(shown->ufs, file, &ignored);
+        (void)!hdfs_delete(filter->ufs, file, &ignored);
     }
     return true;
 }
@@ -159,7 +158,7 @@ static bool show(void *context, const char *name, const struct ufs_status *statu
 enum alx_code hdfs_list(struct ufs *base, const char *path, ufs_visit_fn visit, void *context,
                         struct alx_error *err)
 {
-    struct shown shown = {hdfs_of(base), path, visit, context};
+    struct filter filter = {hdfs_of(base), path, visit, context};
 
-    return hdfs_list_all(hdfs_of(base), path, show, &shown, err);
+    return hdfs_list_all(hdfs_of(base), path, filter_entry, &filter, err);
 }

@@ -1,11 +1,10 @@
-/* Reading files of HDFS, without a thread that waits. The name node names a data node, which has the bytes;
- * HttpFS sends them itself.
+/* Asynchronous HDFS reads. The name node redirects to a data node; HttpFS sends the data itself.
  *
- * A read is of a path, not of an open file. So the file is looked up when it is opened and after each read:
- * if it is still the same, the bytes are its own.
+ * WebHDFS reads a path, not an open file. The file is therefore looked up at open and after each
+ * read, and the data is valid only if the file is unchanged.
  *
- * A data node that fails is no reason to give up: others have the same. But the name node would name the nearest
- * one again, for ten minutes after it died. So it is told which one not to name. */
+ * If a data node fails, the read is retried on another replica. The failed node must be excluded
+ * explicitly, because the name node keeps choosing it for ten minutes after it dies. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,11 +17,11 @@
 struct hdfs_reader {
     struct ufs_reader base;
     struct hdfs_ufs *ufs;
-    struct ufs_status status; /* when it was opened */
+    struct ufs_status status; /* status at open */
     char path[];
 };
 
-/* One read. Its callbacks run on threads of the two struct http, one after the other. */
+/* One read. Its callbacks run sequentially, on the threads of the two HTTP clients. */
 struct fetch {
     struct ufs_read *read;
     struct hdfs_reader *reader;
@@ -30,9 +29,9 @@ struct fetch {
     unsigned tries;
     struct hdfs_call call;    /* OPEN, then GETFILESTATUS */
     struct http_request data; /* to the data node */
-    struct alx_error error;   /* of the data */
-    char node[256];           /* the data node that was asked last; "": none */
-    struct buf excluded;      /* those that failed */
+    struct alx_error error;   /* result of the data transfer */
+    char node[256];           /* the last data node tried, or "" */
+    struct buf excluded;      /* data nodes that failed */
 };
 
 static struct hdfs_reader *reader_of(struct ufs_reader *reader)
@@ -46,7 +45,7 @@ static void end_requests(struct fetch *fetch)
     hdfs_call_deinit(&fetch->call);
 }
 
-static void finish(struct fetch *fetch, const struct alx_error *err)
+static void finish_fetch(struct fetch *fetch, const struct alx_error *err)
 {
     struct ufs_read *read = fetch->read;
 
@@ -58,11 +57,11 @@ static void finish(struct fetch *fetch, const struct alx_error *err)
     ufs_read_done(read);
 }
 
-/* --- Is it still the same? --- */
+/* --- Verifying the version --- */
 
-static enum alx_code look(struct fetch *fetch, struct alx_error *err);
+static enum alx_code start_stat(struct fetch *fetch, struct alx_error *err);
 
-static void looked(struct http_request *request)
+static void on_stat_done(struct http_request *request)
 {
     struct fetch *fetch = container_of(request, struct fetch, call.request);
     struct hdfs_reader *reader = fetch->reader;
@@ -73,7 +72,7 @@ static void looked(struct http_request *request)
     if (code == ALX_OK) {
         code = hdfs_answer_status(hdfs_call_answer(&fetch->call), &now, &err);
     }
-    if (code == ALX_UNAVAILABLE && ++fetch->tries < TRIES && look(fetch, &err) == ALX_OK) {
+    if (code == ALX_UNAVAILABLE && ++fetch->tries < TRIES && start_stat(fetch, &err) == ALX_OK) {
         return;
     }
     if (code == ALX_NOT_FOUND ||
@@ -81,39 +80,41 @@ static void looked(struct http_request *request)
         code =
             alx_fail(&err, ALX_ABORTED, "reading %.300s: it was replaced meanwhile", reader->path);
     }
-    finish(fetch, code == ALX_OK ? &fetch->error : &err);
+    finish_fetch(fetch, code == ALX_OK ? &fetch->error : &err);
 }
 
-static enum alx_code look(struct fetch *fetch, struct alx_error *err)
+static enum alx_code start_stat(struct fetch *fetch, struct alx_error *err)
 {
     struct hdfs_reader *reader = fetch->reader;
 
     end_requests(fetch);
     hdfs_call_init(&fetch->call, reader->ufs, "GET", "op=GETFILESTATUS", reader->path);
-    fetch->call.request.done = looked;
+    fetch->call.request.done = on_stat_done;
     return http_start(reader->ufs->names, &fetch->call.request, err);
 }
 
 /* --- The data --- */
 
-static enum alx_code ask(struct fetch *fetch, struct alx_error *err);
+static enum alx_code start_open(struct fetch *fetch, struct alx_error *err);
 
-static void located(struct http_request *request)
+static void on_locate_done(struct http_request *request)
 {
     struct fetch *fetch = container_of(request, struct fetch, call.request);
     struct alx_error err = {0};
 
-    if (hdfs_call_end(&fetch->call, "finding", &err) == ALX_OK) { /* else any may be named again */
+    /* on failure, no node is excluded */
+    if (hdfs_call_end(&fetch->call, "finding", &err) == ALX_OK) {
         hdfs_answer_exclude(hdfs_call_answer(&fetch->call), fetch->node, fetch->tries,
                             &fetch->excluded);
     }
-    if (ask(fetch, &err) != ALX_OK) {
-        finish(fetch, &err);
+    if (start_open(fetch, &err) != ALX_OK) {
+        finish_fetch(fetch, &err);
     }
 }
 
-/* Find out how the name node calls the data node that failed, and whether others have the block. */
-static enum alx_code locate(struct fetch *fetch, struct alx_error *err)
+/* Request the block locations, to get the failed data node's id and see whether other replicas
+ * exist. */
+static enum alx_code start_locate(struct fetch *fetch, struct alx_error *err)
 {
     struct hdfs_reader *reader = fetch->reader;
     char offset[24];
@@ -123,31 +124,31 @@ static enum alx_code locate(struct fetch *fetch, struct alx_error *err)
                    reader->path);
     (void)snprintf(offset, sizeof(offset), "%" PRIu64, fetch->read->offset_bytes);
     hdfs_call_add(&fetch->call, "offset", offset);
-    fetch->call.request.done = located;
+    fetch->call.request.done = on_locate_done;
     return http_start(reader->ufs->names, &fetch->call.request, err);
 }
 
-/* One try has ended, with @request if @code is OK. */
+/* Finish one attempt. @request is valid if @code is OK. */
 static void end_try(struct fetch *fetch, const struct http_request *request, enum alx_code code)
 {
     struct alx_error err = {0};
 
     if (code == ALX_OK && request->received_bytes != fetch->want_bytes) {
         code = alx_fail(&fetch->error, ALX_UNAVAILABLE,
-                        "reading %.300s: %" PRIu64 " bytes came, %zu were asked for",
+                        "reading %.300s: %" PRIu64 " bytes received, %zu requested",
                         fetch->reader->path, request->received_bytes, fetch->want_bytes);
     }
     if (code != ALX_UNAVAILABLE || ++fetch->tries == TRIES) {
-        code = look(fetch, &err);
+        code = start_stat(fetch, &err);
     } else {
-        code = fetch->node[0] != '\0' ? locate(fetch, &err) : ask(fetch, &err);
+        code = fetch->node[0] != '\0' ? start_locate(fetch, &err) : start_open(fetch, &err);
     }
     if (code != ALX_OK) {
-        finish(fetch, &err);
+        finish_fetch(fetch, &err);
     }
 }
 
-static void data_came(struct http_request *request)
+static void on_data_done(struct http_request *request)
 {
     struct fetch *fetch = container_of(request, struct fetch, data);
     struct hdfs_reader *reader = fetch->reader;
@@ -156,8 +157,8 @@ static void data_came(struct http_request *request)
             hdfs_check(reader->ufs, request, "reading", reader->path, &fetch->error));
 }
 
-/* The name node has answered, or HttpFS, with the data. */
-static void opened(struct http_request *request)
+/* Handle the reply to OPEN: a redirect from the name node, or the data from HttpFS. */
+static void on_open_done(struct http_request *request)
 {
     struct fetch *fetch = container_of(request, struct fetch, call.request);
     enum alx_code code = hdfs_call_end(&fetch->call, "reading", &fetch->error);
@@ -176,14 +177,14 @@ static void opened(struct http_request *request)
         .data = fetch->read->data,
         .sink = fetch->read->sink,
         .data_bytes = fetch->want_bytes,
-        .done = data_came,
+        .done = on_data_done,
     };
     if (http_start(fetch->reader->ufs->data, &fetch->data, &fetch->error) != ALX_OK) {
-        finish(fetch, &fetch->error);
+        finish_fetch(fetch, &fetch->error);
     }
 }
 
-static enum alx_code ask(struct fetch *fetch, struct alx_error *err)
+static enum alx_code start_open(struct fetch *fetch, struct alx_error *err)
 {
     struct hdfs_reader *reader = fetch->reader;
     struct hdfs_call *call = &fetch->call;
@@ -203,7 +204,7 @@ static enum alx_code ask(struct fetch *fetch, struct alx_error *err)
     call->request.data = fetch->read->data;
     call->request.sink = fetch->read->sink;
     call->request.data_bytes = fetch->want_bytes;
-    call->request.done = opened;
+    call->request.done = on_open_done;
     return http_start(reader->ufs->names, &call->request, err);
 }
 
@@ -221,8 +222,8 @@ enum alx_code hdfs_read_start(struct ufs_read *read, struct alx_error *err)
     fetch->read = read;
     fetch->reader = reader;
     fetch->want_bytes = left < read->length_bytes ? (size_t)left : read->length_bytes;
-    /* To ask for what is behind the end is an error. */
-    code = fetch->want_bytes > 0 ? ask(fetch, err) : look(fetch, err);
+    /* HDFS rejects a read past the end of the file. */
+    code = fetch->want_bytes > 0 ? start_open(fetch, err) : start_stat(fetch, err);
     if (code != ALX_OK) {
         end_requests(fetch);
         free(fetch);

@@ -1,7 +1,5 @@
-/* Removing from HDFS.
- *
- * An answer can get lost after the work was done, and the repeated call then finds it done: what is gone was
- * removed. */
+/* HDFS deletes. A reply can be lost after the delete took effect, so a retry that finds the path
+ * gone counts as success. */
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,8 +23,8 @@ enum alx_code hdfs_delete(struct hdfs_ufs *ufs, const char *path, struct alx_err
 }
 
 struct leftovers {
-    struct buf names; /* each with its NUL */
-    bool others;      /* the directory is not empty */
+    struct buf names; /* NUL-separated */
+    bool others;      /* the directory has other entries */
 };
 
 static bool note_leftover(void *context, const char *name, const struct ufs_status *status)
@@ -39,7 +37,7 @@ static bool note_leftover(void *context, const char *name, const struct ufs_stat
     return !leftovers->others;
 }
 
-/* Files that were being written there belong to nobody when their directory is removed. */
+/* Remove the temporary files of a directory that is being deleted, if it has nothing else. */
 static enum alx_code remove_leftovers(struct hdfs_ufs *ufs, const char *path, struct alx_error *err)
 {
     struct leftovers leftovers = {0};
@@ -65,7 +63,7 @@ enum alx_code hdfs_remove(struct ufs *base, const char *path, enum ufs_type type
     struct ufs_status status;
     enum alx_code code = hdfs_stat(base, path, &status, err);
 
-    (void)lasting; /* the name nodes' journal has it before they answer */
+    (void)lasting; /* the name node journals the change before it replies */
     if (code != ALX_OK) {
         return code;
     }
@@ -82,7 +80,7 @@ enum alx_code hdfs_remove(struct ufs *base, const char *path, enum ufs_type type
     return code;
 }
 
-/* --- Many files --- */
+/* --- Bulk deletes --- */
 
 struct removal {
     struct hdfs_call call;
@@ -93,7 +91,7 @@ struct removals {
     pthread_mutex_t lock;
     pthread_cond_t done;
     size_t left;
-    struct alx_error error; /* of one that failed */
+    struct alx_error error; /* error of any failed call */
 };
 
 static void count_removal(struct removals *all, const struct alx_error *err)
@@ -113,11 +111,12 @@ static void removal_done(struct http_request *request)
     struct removal *removal = container_of(request, struct removal, call.request);
     struct alx_error err = {0};
 
-    (void)!hdfs_call_end(&removal->call, "deleting", &err); /* false: it was not there */
+    /* ignore the boolean: false means already gone */
+    (void)!hdfs_call_end(&removal->call, "deleting", &err);
     count_removal(removal->all, &err);
 }
 
-/* All at a time: the names' connections are the limit. */
+/* Start all deletes at once. The name node connection limit bounds the concurrency. */
 enum alx_code hdfs_remove_files(struct ufs *base, const char *const *paths, size_t count,
                                 struct alx_error *err)
 {

@@ -1,12 +1,13 @@
-/* Renaming in HDFS, and by HttpFS, which cannot replace what has the name.
+/* Renames over WebHDFS and over HttpFS, which cannot replace an existing destination.
  *
- * An answer can get lost after the work was done, and the repeated call then finds it done: what has gone
- * from its old name and is at the new one was renamed. */
+ * A reply can be lost after the rename took effect, so a retry that finds the source gone and the
+ * destination present counts as success. */
 #include <string.h>
 
 #include "common/ufs/hdfs/hdfs_internal.h"
 
-/* *out_done: it was done, or an earlier try did it. With renameoptions HDFS says nothing in that case. */
+/* Send one rename. *out_done is true if this or an earlier attempt succeeded. With renameoptions,
+ * HDFS signals success by an empty reply. */
 static enum alx_code rename_once(struct hdfs_ufs *ufs, const char *from, const char *to,
                                  bool *out_done, struct alx_error *err)
 {
@@ -33,9 +34,11 @@ static enum alx_code rename_once(struct hdfs_ufs *ufs, const char *from, const c
     return code;
 }
 
-/* HttpFS passes over renameoptions: it says false where something has the name, and moves into a directory
- * that has it. Asked once, with a name that nobody has. */
-static enum alx_code learn_renames(struct hdfs_ufs *ufs, const char *beside, struct alx_error *err)
+/* Detect, once, whether the server can replace, by renaming a nonexistent path. HttpFS ignores
+ * renameoptions: it returns false if the destination is a file, and moves into it if it is a
+ * directory. */
+static enum alx_code detect_rename_mode(struct hdfs_ufs *ufs, const char *beside,
+                                        struct alx_error *err)
 {
     char from[HDFS_HIDDEN_BYTES], to[HDFS_HIDDEN_BYTES];
     bool done = true;
@@ -54,39 +57,39 @@ static enum alx_code learn_renames(struct hdfs_ufs *ufs, const char *beside, str
     return code;
 }
 
-/* Where the server replaces nothing. What has the name steps aside first, so that it can come back. */
-static enum alx_code replace(struct hdfs_ufs *ufs, const char *from, const char *to,
-                             struct alx_error *err)
+/* Emulate a replacing rename. Move the destination aside first, so that it can be restored. */
+static enum alx_code emulate_replace(struct hdfs_ufs *ufs, const char *from, const char *to,
+                                     struct alx_error *err)
 {
     char aside[HDFS_HIDDEN_BYTES];
     struct ufs_status source, target;
     struct alx_error ignored;
     enum alx_code code = hdfs_stat(&ufs->base, from, &source, err);
-    enum alx_code there = hdfs_stat(&ufs->base, to, &target, &ignored);
+    enum alx_code target_code = hdfs_stat(&ufs->base, to, &target, &ignored);
     bool done = false;
 
     if (code != ALX_OK || strcmp(from, to) == 0) {
         return code;
     }
-    if (there != ALX_OK && there != ALX_NOT_FOUND) {
+    if (target_code != ALX_OK && target_code != ALX_NOT_FOUND) {
         *err = ignored;
-        return there;
+        return target_code;
     }
-    if (there == ALX_OK && (source.type == UFS_DIRECTORY || target.type == UFS_DIRECTORY)) {
+    if (target_code == ALX_OK && (source.type == UFS_DIRECTORY || target.type == UFS_DIRECTORY)) {
         if (source.type != target.type) {
             return alx_fail_posix(err, ALX_INVALID_ARGUMENT,
                                   source.type == UFS_DIRECTORY ? ENOTDIR : EISDIR,
                                   "renaming %.200s: %.200s is %s", from, to,
                                   source.type == UFS_DIRECTORY ? "a file" : "a directory");
         }
-        there = hdfs_delete(ufs, to, err);
-        if (there != ALX_OK) {
-            return there;
+        target_code = hdfs_delete(ufs, to, err);
+        if (target_code != ALX_OK) {
+            return target_code;
         }
-        there = ALX_NOT_FOUND;
+        target_code = ALX_NOT_FOUND;
     }
     hdfs_hidden_path(to, aside);
-    if (there == ALX_OK) {
+    if (target_code == ALX_OK) {
         code = rename_once(ufs, to, aside, &done, err);
     }
     if (code == ALX_OK) {
@@ -94,14 +97,13 @@ static enum alx_code replace(struct hdfs_ufs *ufs, const char *from, const char 
     }
     if (code == ALX_OK && !done) {
         code = alx_fail(err, ALX_NOT_FOUND,
-                        "renaming %.200s to %.200s: HDFS refuses it, as where "
-                        "the directory is missing",
+                        "renaming %.200s to %.200s: HDFS refused; the directory may be missing",
                         from, to);
     }
-    if (there == ALX_OK && code != ALX_OK) {
+    if (target_code == ALX_OK && code != ALX_OK) {
         (void)!rename_once(ufs, aside, to, &done, &ignored);
-    } else if (there == ALX_OK) {
-        (void)!hdfs_delete(ufs, aside, &ignored); /* failing, it stays hidden */
+    } else if (target_code == ALX_OK) {
+        (void)!hdfs_delete(ufs, aside, &ignored); /* on failure, it stays hidden */
     }
     return code;
 }
@@ -109,13 +111,13 @@ static enum alx_code replace(struct hdfs_ufs *ufs, const char *from, const char 
 enum alx_code hdfs_rename(struct ufs *base, const char *from, const char *to, struct alx_error *err)
 {
     struct hdfs_ufs *ufs = hdfs_of(base);
-    enum alx_code code = learn_renames(ufs, from, err);
+    enum alx_code code = detect_rename_mode(ufs, from, err);
     bool done;
 
     if (code != ALX_OK) {
         return code;
     }
     return atomic_load(&ufs->renames) == HDFS_RENAMES_REFUSE
-               ? replace(ufs, from, to, err)
+               ? emulate_replace(ufs, from, to, err)
                : rename_once(ufs, from, to, &done, err);
 }

@@ -1,6 +1,6 @@
-/* Writing files of HDFS. The name node names a data node, which takes the bytes; HttpFS takes them itself.
- * They go to a hidden name, since a connection that breaks is taken for the end of the file. It gets its
- * place when all has arrived. */
+/* HDFS writes. The name node redirects to a data node; HttpFS receives the data itself. Data goes
+ * to a hidden name, because HDFS treats a broken connection as the end of the file. The file is
+ * renamed once all data has arrived. */
 #include <arpa/inet.h>
 #include <inttypes.h>
 #include <netdb.h>
@@ -12,25 +12,25 @@
 #include "common/ufs/hdfs/hdfs_internal.h"
 
 #define FILE_MODE 0644
-#define TRIES 4u /* of data nodes that cannot be reached */
+#define TRIES 4u /* attempts to find a reachable data node */
 
 struct hdfs_writer {
     struct ufs_writer base;
     struct hdfs_ufs *ufs;
-    struct ufs_attributes attributes; /* its names are ours */
+    struct ufs_attributes attributes; /* owns the owner and group strings */
     struct http_request upload;
     char *url;
-    struct buf excluded; /* data nodes that could not be reached, as the name node knows them */
+    struct buf excluded; /* unreachable data nodes, by IP address */
     uint64_t length_bytes;
 
-    pthread_mutex_t lock; /* of what follows, which the thread of @upload shares */
+    pthread_mutex_t lock; /* protects the fields below, shared with the upload thread */
     pthread_cond_t moved;
-    const uint8_t *data; /* of the hdfs_write() that waits; NULL: zeros */
-    size_t left_bytes;   /* of it */
-    bool whole;          /* nothing follows */
-    bool finished;       /* @upload is */
+    const uint8_t *data; /* buffer of the pending hdfs_write(); NULL: zeros */
+    size_t left_bytes;   /* unsent bytes of @data */
+    bool at_eof;         /* no more data follows */
+    bool finished;       /* @upload has completed */
 
-    char hidden[HDFS_HIDDEN_BYTES]; /* the same as @path: it stays */
+    char hidden[HDFS_HIDDEN_BYTES]; /* equal to @path if no rename is needed */
     char path[];
 };
 
@@ -39,7 +39,7 @@ static struct hdfs_writer *writer_of(struct ufs_writer *writer)
     return container_of(writer, struct hdfs_writer, base);
 }
 
-/* On the thread of the upload. */
+/* Supply body data. Called on the upload thread. */
 static size_t send_data(struct http_request *request, void *data, size_t capacity_bytes)
 {
     struct hdfs_writer *writer = container_of(request, struct hdfs_writer, upload);
@@ -48,7 +48,7 @@ static size_t send_data(struct http_request *request, void *data, size_t capacit
     (void)pthread_mutex_lock(&writer->lock);
     bytes = writer->left_bytes < capacity_bytes ? writer->left_bytes : capacity_bytes;
     if (bytes == 0) {
-        bytes = writer->whole ? 0 : HTTP_WAIT;
+        bytes = writer->at_eof ? 0 : HTTP_WAIT;
     } else if (writer->data == NULL) {
         memset(data, 0, bytes);
         writer->left_bytes -= bytes;
@@ -94,7 +94,7 @@ static bool copy_name(const char **name)
     return text == NULL || *name != NULL;
 }
 
-/* NULL when memory runs out. */
+/* Returns NULL if out of memory. */
 static struct hdfs_writer *writer_new(struct hdfs_ufs *ufs, const char *path,
                                       const struct ufs_attributes *attributes)
 {
@@ -130,8 +130,8 @@ static bool is_in_place(const struct hdfs_writer *writer)
     return strcmp(writer->hidden, writer->path) == 0;
 }
 
-/* Said now rather than after gigabytes were written; the end has the last word. */
-static enum alx_code check_place(const struct hdfs_writer *writer, struct alx_error *err)
+/* Check the target early, before any data is written. The commit makes the final check. */
+static enum alx_code check_target(const struct hdfs_writer *writer, struct alx_error *err)
 {
     char parent[LIMIT_PATH_BYTES + 1];
     struct ufs_status status;
@@ -153,10 +153,11 @@ static enum alx_code check_place(const struct hdfs_writer *writer, struct alx_er
         return alx_fail_posix(err, ALX_NOT_FOUND, ENOTDIR,
                               "creating %.300s: a parent is not a directory", writer->path);
     }
-    return code == ALX_NOT_FOUND && !is_in_place(writer) ? ALX_OK : code; /* missing: made */
+    /* missing parents are created */
+    return code == ALX_NOT_FOUND && !is_in_place(writer) ? ALX_OK : code;
 }
 
-/* Ask who takes the bytes. */
+/* Get the upload URL from the name node. */
 static enum alx_code find_node(struct hdfs_writer *writer, struct alx_error *err)
 {
     struct hdfs_call call;
@@ -208,7 +209,7 @@ enum alx_code hdfs_create(struct ufs *base, const char *path,
     if (writer == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "creating %.300s: out of memory", path);
     }
-    code = check_place(writer, err);
+    code = check_target(writer, err);
     if (code == ALX_OK) {
         writer->upload.method = "PUT";
         writer->upload.body_bytes = HTTP_LENGTH_UNKNOWN;
@@ -226,7 +227,7 @@ enum alx_code hdfs_create(struct ufs *base, const char *path,
     return ALX_OK;
 }
 
-/* The name node knows its data nodes by IP address. */
+/* Exclude the current data node, by IP address as the name node requires. */
 static void exclude_node(struct hdfs_writer *writer)
 {
     const struct addrinfo hints = {.ai_family = AF_INET, .ai_socktype = SOCK_STREAM};
@@ -237,18 +238,19 @@ static void exclude_node(struct hdfs_writer *writer)
     start = start != NULL ? start + 3 : writer->url;
     (void)snprintf(host, sizeof(host), "%.*s", (int)strcspn(start, ":/"), start);
     if (getaddrinfo(host, NULL, &hints, &found) != 0) {
-        return; /* it may be named again */
+        return; /* the node may be chosen again */
     }
     for (const struct addrinfo *one = found; one != NULL; one = one->ai_next) {
         if (getnameinfo(one->ai_addr, one->ai_addrlen, address, sizeof(address), NULL, 0,
                         NI_NUMERICHOST) == 0) {
-            (void)!buf_printf(&writer->excluded, "%s,", address); /* failing, the same */
+            (void)!buf_printf(&writer->excluded, "%s,", address); /* best effort */
         }
     }
     freeaddrinfo(found);
 }
 
-/* Until the piece is on its way, or the upload has ended. With the lock held. */
+/* Wait until the pending data is consumed or, if @ended, until the upload completes. The caller
+ * holds the lock. */
 static void wait_until_taken(struct hdfs_writer *writer, bool ended)
 {
     if (!writer->finished) {
@@ -259,21 +261,21 @@ static void wait_until_taken(struct hdfs_writer *writer, bool ended)
     }
 }
 
-/* The same, with another data node for one that cannot be reached. A name node goes on to name a dead one
- * for ten minutes. */
-static void hand_over(struct hdfs_writer *writer, bool ended)
+/* Like wait_until_taken(), but switch to another data node if this one is unreachable. The name
+ * node keeps choosing a dead node for ten minutes. */
+static void send_with_failover(struct hdfs_writer *writer, bool ended)
 {
-    struct alx_error ignored; /* who could not be reached says more */
+    struct alx_error ignored; /* the original connection error is more useful */
     bool begun = true;
 
     wait_until_taken(writer, ended);
     for (unsigned tries = 1; tries < TRIES && writer->finished && writer->upload.sent == 0 &&
                              writer->upload.error.code == ALX_UNAVAILABLE;
          tries++) {
-        (void)pthread_mutex_unlock(&writer->lock); /* nobody else uses it between two uploads */
+        (void)pthread_mutex_unlock(&writer->lock); /* no other thread uses it between uploads */
         if (begun) {
             exclude_node(writer);
-        } else { /* there is no other: the same may be back */
+        } else { /* no other node is left; an excluded one may have recovered */
             buf_clear(&writer->excluded);
         }
         begun = begin_upload(writer, &ignored) == ALX_OK;
@@ -292,8 +294,8 @@ enum alx_code hdfs_write(struct ufs_writer *base, const void *data, size_t lengt
     (void)pthread_mutex_lock(&writer->lock);
     writer->data = data;
     writer->left_bytes = length_bytes;
-    hand_over(writer, false);
-    if (writer->finished) { /* before its end: it was refused */
+    send_with_failover(writer, false);
+    if (writer->finished) { /* the upload ended early, so it failed */
         code = hdfs_check(writer->ufs, &writer->upload, "writing", writer->path, err);
         code = code != ALX_OK ? code
                               : alx_fail(err, ALX_UNAVAILABLE,
@@ -304,9 +306,9 @@ enum alx_code hdfs_write(struct ufs_writer *base, const void *data, size_t lengt
     return code;
 }
 
-/* All has arrived, as it shall be. */
-static enum alx_code finish(struct hdfs_writer *writer, struct ufs_status *out,
-                            struct alx_error *err)
+/* Verify the length, set the attributes and rename into place. */
+static enum alx_code finish_file(struct hdfs_writer *writer, struct ufs_status *out,
+                                 struct alx_error *err)
 {
     enum alx_code code = hdfs_check(writer->ufs, &writer->upload, "writing", writer->path, err);
 
@@ -334,12 +336,12 @@ enum alx_code hdfs_commit(struct ufs_writer *base, struct ufs_status *out, struc
     enum alx_code code;
 
     (void)pthread_mutex_lock(&writer->lock);
-    writer->whole = true;
-    hand_over(writer, true);
+    writer->at_eof = true;
+    send_with_failover(writer, true);
     (void)pthread_mutex_unlock(&writer->lock);
-    code = finish(writer, &status, err);
+    code = finish_file(writer, &status, err);
     if (code != ALX_OK) {
-        (void)!hdfs_delete(writer->ufs, writer->hidden, &ignored); /* failing, it stays hidden */
+        (void)!hdfs_delete(writer->ufs, writer->hidden, &ignored); /* on failure, it stays hidden */
     } else if (out != NULL) {
         *out = status;
     }
@@ -358,6 +360,6 @@ void hdfs_abort(struct ufs_writer *base)
     }
     wait_until_taken(writer, true);
     (void)pthread_mutex_unlock(&writer->lock);
-    (void)!hdfs_delete(writer->ufs, writer->hidden, &ignored); /* failing, it stays hidden */
+    (void)!hdfs_delete(writer->ufs, writer->hidden, &ignored); /* on failure, it stays hidden */
     writer_free(writer);
 }

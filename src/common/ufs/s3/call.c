@@ -1,5 +1,5 @@
-/* One request to a bucket: made and signed anew for each try, since the time, the keys and the region may be
- * others by then. What the server says is wrong is translated here, in one table. */
+/* A single request to a bucket. Each attempt is rebuilt and signed again, because the time, keys
+ * and region may have changed. Server errors are translated here, by one table. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +13,7 @@
 #include "common/ufs/s3/s3_internal.h"
 
 #define NO_BODY_SHA256 "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
-#define MOVES_MAX 3u         /* to another region */
+#define MOVES_MAX 3u         /* region redirects */
 #define SHORT_RETRIES_MAX 3u /* after a conflict or a damaged body: more would not help */
 
 /* --- The request --- */
@@ -41,7 +41,7 @@ static bool add_headers(struct s3_call *call)
            http_headers_add(headers, "x-amz-content-sha256", "%s", call->payload);
 }
 
-static enum alx_code prepare(struct http_request *request, struct alx_error *err)
+static enum alx_code prepare_request(struct http_request *request, struct alx_error *err)
 {
     struct s3_call *call = call_of(request);
     struct s3_place *place = &call->s3->place;
@@ -65,12 +65,13 @@ static enum alx_code prepare(struct http_request *request, struct alx_error *err
     request->url = (const char *)call->url.data;
     buf_deinit(&host);
     buf_deinit(&path);
-    return ok ? ALX_OK : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "asking S3: out of memory");
+    return ok ? ALX_OK : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "S3 request: out of memory");
 }
 
-/* --- The answer --- */
+/* --- The reply --- */
 
-/* "" where there is none: an answer to HEAD has no body. Copying and completing may fail with status 200. */
+/* Return true if the reply is an error, and copy its code to @out ("" if none, as for HEAD). A copy
+ * or an upload completion can fail with status 200. */
 static bool error_code_of(const struct http_request *request, char *out, size_t out_bytes)
 {
     out[0] = '\0';
@@ -83,8 +84,9 @@ static bool error_code_of(const struct http_request *request, char *out, size_t 
     return true;
 }
 
-/* Where the bucket lies, if the server says it: Amazon does when it was asked in a wrong region. */
-static bool take_region(struct s3_call *call)
+/* Adopt the region in the reply, which Amazon sends after a request to the wrong one. Returns true
+ * if the request should be retried there. */
+static bool adopt_region(struct s3_call *call)
 {
     const char *header = http_headers_get(&call->http.answer_headers, "x-amz-bucket-region");
     char region[S3_REGION_BYTES];
@@ -143,7 +145,7 @@ static bool is_transient(const struct http_request *request)
     static const char *const later[] = {"InternalError",  "SlowDown",         "ServiceUnavailable",
                                         "RequestTimeout", "OperationAborted", NULL};
     struct s3_call *call = call_of(request);
-    bool refused, too_old;
+    bool refused, expired;
     char name[64];
 
     if (http_is_transient(request)) {
@@ -162,17 +164,17 @@ static bool is_transient(const struct http_request *request)
         return call->short_retries++ < SHORT_RETRIES_MAX;
     }
     refused = request->status == 400 || request->status == 403;
-    too_old = is_expired(name);
-    if ((refused || request->status / 100 == 3) && take_region(call)) {
+    expired = is_expired(name);
+    if ((refused || request->status / 100 == 3) && adopt_region(call)) {
         return true;
     }
-    if (too_old && strstr(call->query, "upload") != NULL) {
+    if (expired && strstr(call->query, "upload") != NULL) {
         /* A streamed file cannot be sent again, so wait for new keys until the request timeout. */
         call->http.keeps_trying = true;
     }
-    /* Servers have many names for keys that have run out, and an answer to HEAD has none. */
-    return (refused || too_old) &&
-           s3_credentials_renew(call->s3->credentials, &call->keys, too_old);
+    /* Servers use many codes for expired keys, and a HEAD reply has no code at all. */
+    return (refused || expired) &&
+           s3_credentials_renew(call->s3->credentials, &call->keys, expired);
 }
 
 /* --- Errors --- */
@@ -181,14 +183,14 @@ static const struct {
     const char *name;
     enum alx_code code;
     int posix;
-    const char *advice; /* %s: the property of the key's name; NULL: what the server says */
+    const char *advice; /* NULL: use the server's message */
 } known[] = {
     {"NoSuchKey", ALX_NOT_FOUND, 0, NULL},
     {"NoSuchUpload", ALX_NOT_FOUND, 0, NULL},
     {"NoSuchBucket", ALX_UNAVAILABLE, ENODEV, "there is no such bucket"},
     {"InvalidBucketName", ALX_INVALID_ARGUMENT, 0, "no bucket can have this name"},
     {"InvalidAccessKeyId", ALX_PERMISSION_DENIED, 0, "the server does not know the access key"},
-    {"SignatureDoesNotMatch", ALX_PERMISSION_DENIED, 0, "the secret is not that of the access key"},
+    {"SignatureDoesNotMatch", ALX_PERMISSION_DENIED, 0, "the secret does not match the access key"},
     {"AccessDenied", ALX_PERMISSION_DENIED, 0, "access is refused"},
     {"ExpiredToken", ALX_PERMISSION_DENIED, 0, "the session token has expired"},
     {"InvalidToken", ALX_PERMISSION_DENIED, 0, "the session token is wrong"},
@@ -197,10 +199,11 @@ static const struct {
     {"AuthorizationHeaderMalformed", ALX_PERMISSION_DENIED, 0, NULL},
     {"PermanentRedirect", ALX_UNAVAILABLE, 0, "the bucket is reached by another endpoint"},
     {"KeyTooLongError", ALX_INVALID_ARGUMENT, ENAMETOOLONG, "the name is too long for the server"},
+    /* seen on MinIO with a full disk */
     {"XMinioInvalidObjectName", ALX_INVALID_ARGUMENT, 0,
      "the name is too long for the server, or not UTF-8"},
     {"IncompleteBody", ALX_UNAVAILABLE, 0,
-     "the server did not take all that was sent: its disk may be full"}, /* MinIO's was */
+     "the server did not accept the whole body: its disk may be full"},
     {"QuotaExceeded", ALX_RESOURCE_EXHAUSTED, 0, NULL},
     {"PreconditionFailed", ALX_UNAVAILABLE, 0, "the object was replaced meanwhile"},
     {"InvalidObjectState", ALX_FAILED_PRECONDITION, ENODATA,
@@ -209,8 +212,8 @@ static const struct {
     {"NotImplemented", ALX_UNIMPLEMENTED, 0, NULL},
 };
 
-static enum alx_code fail_as_said(const struct s3_call *call, const char *name,
-                                  struct alx_error *err)
+static enum alx_code fail_from_reply(const struct s3_call *call, const char *name,
+                                     struct alx_error *err)
 {
     char message[300];
 
@@ -224,7 +227,7 @@ static enum alx_code fail_as_said(const struct s3_call *call, const char *name,
                                   name);
         }
     }
-    if (http_check(&call->http, err) == ALX_OK) { /* an error in an answer with status 200 */
+    if (http_check(&call->http, err) == ALX_OK) { /* an error reply with status 200 */
         (void)alx_fail(err, ALX_UNAVAILABLE, "the server failed");
     }
     return s3_xml_text(&call->http.answer, "Message", message, sizeof(message))
@@ -232,31 +235,32 @@ static enum alx_code fail_as_said(const struct s3_call *call, const char *name,
                : err->code;
 }
 
-/* A proxy whose server is away says 404, too. That something is not there is believed only of a store: it names the
- * error, or at least the request. Nor does a store say so of anything but a key. */
+/* Return true if a "not found" can be trusted. A proxy whose backend is down also returns 404, so
+ * require an S3 error code or request id. It must also concern a key. */
 static bool is_absent(const struct s3_call *call, const char *name)
 {
     static const char *const ids[] = {"x-amz-request-id", "x-guploader-uploadid",
                                       "x-oss-request-id", "x-cos-request-id", "x-obs-request-id"};
-    bool of_store = strcmp(name, "NoSuchKey") == 0 || strcmp(name, "NoSuchUpload") == 0;
+    bool from_s3 = strcmp(name, "NoSuchKey") == 0 || strcmp(name, "NoSuchUpload") == 0;
 
-    for (size_t i = 0; !of_store && i < sizeof(ids) / sizeof(ids[0]); i++) {
-        of_store = http_headers_get(&call->http.answer_headers, ids[i]) != NULL;
+    for (size_t i = 0; !from_s3 && i < sizeof(ids) / sizeof(ids[0]); i++) {
+        from_s3 = http_headers_get(&call->http.answer_headers, ids[i]) != NULL;
     }
-    return of_store && (call->key != NULL || call->http.status / 100 == 2); /* or one of many */
+    /* 2xx: a key in a bulk delete */
+    return from_s3 && (call->key != NULL || call->http.status / 100 == 2);
 }
 
-/* Whose keys were refused, and which property holds them. */
+/* Append the source of the refused keys, or the properties to set. */
 static void add_advice(const struct s3_call *call, struct alx_error *err)
 {
     const struct s3_dialect *dialect = call->s3->place.dialect;
     const char *source = s3_credentials_source(call->s3->credentials);
-    size_t used = strlen(err->message), room = sizeof(err->message) - used;
+    size_t used = strlen(err->message), free_bytes = sizeof(err->message) - used;
 
     if (source != NULL) {
-        (void)snprintf(err->message + used, room, "; the keys come from %s", source);
+        (void)snprintf(err->message + used, free_bytes, "; the keys come from %s", source);
     } else {
-        (void)snprintf(err->message + used, room, "; no keys were given: set %s and %s",
+        (void)snprintf(err->message + used, free_bytes, "; no keys were given: set %s and %s",
                        dialect->key_id, dialect->secret);
     }
 }
@@ -274,7 +278,7 @@ static void translate_error(const struct s3_call *call, const char *name, struct
                              log_text(name));
         return;
     }
-    (void)fail_as_said(call, name, err);
+    (void)fail_from_reply(call, name, err);
     if (is_expired(name) && s3_credentials_are_renewable(call->s3->credentials)) {
         err->code = ALX_UNAVAILABLE; /* callers wait for new keys as for the end of an outage */
         add_advice(call, err);
@@ -285,10 +289,10 @@ static void translate_error(const struct s3_call *call, const char *name, struct
     } else if (err->code == ALX_PERMISSION_DENIED) {
         add_advice(call, err);
     } else if (err->code == ALX_NOT_FOUND && !is_absent(call, name)) {
-        (void)alx_fail(err, ALX_UNAVAILABLE,
-                       "%s was answered with status %d, but not as a store does: a proxy may "
-                       "have lost its server",
-                       http->method, http->status);
+        (void)alx_fail(
+            err, ALX_UNAVAILABLE,
+            "%s returned status %d, but not from an object store: a proxy may have lost its server",
+            http->method, http->status);
     }
 }
 
@@ -346,12 +350,12 @@ void s3_call_status(const struct s3_call *call, struct ufs_status *out)
     s3_entry_status(call->s3, &entry, out);
 }
 
-/* --- Begin and end --- */
+/* --- Lifetime --- */
 
 void s3_call_init(struct s3_call *call, struct s3 *s3, const char *method, const char *key)
 {
     *call = (struct s3_call){
-        .http = {.method = method, .prepare = prepare, .is_transient = is_transient},
+        .http = {.method = method, .prepare = prepare_request, .is_transient = is_transient},
         .key = key,
         .query = "",
         .retry = &s3->retry,
@@ -371,7 +375,7 @@ static void hash_payload(struct s3_call *call)
     if (call->http.body_bytes == 0) {
         memcpy(call->payload, NO_BODY_SHA256, sizeof(NO_BODY_SHA256));
     } else if (call->s3->place.tls || http_headers_get(&call->headers, "Content-MD5") != NULL) {
-        /* TLS guards it, or the MD5, which is signed. */
+        /* TLS or the signed MD5 protects the body. */
         (void)snprintf(call->payload, sizeof(call->payload), "UNSIGNED-PAYLOAD");
     } else {
         s3_sha256_hex(call->http.body, call->http.body_bytes, call->payload);
@@ -403,7 +407,7 @@ enum alx_code s3_call_start(struct s3_call *call, struct alx_error *err)
     return http_start(call->s3->http, &call->http, err);
 }
 
-/* --- Several at a time --- */
+/* --- Batches --- */
 
 void s3_batch_init(struct s3_batch *batch, unsigned running_max)
 {
@@ -444,10 +448,10 @@ static void end_batch_call(struct s3_call *ended)
     s3_batch_call_free(call);
     batch->running--;
     (void)pthread_cond_signal(&batch->wake);
-    (void)pthread_mutex_unlock(&batch->lock); /* last: then the batch may be gone */
+    (void)pthread_mutex_unlock(&batch->lock); /* last access: the waiter may free the batch */
 }
 
-/* Wait until at most @running calls run. */
+/* Wait until at most @running calls are running. */
 static enum alx_code wait_for(struct s3_batch *batch, unsigned running, struct alx_error *err)
 {
     enum alx_code code;

@@ -1,5 +1,5 @@
-/* Of what an answer offers, the cheapest is taken. Checksums and ETags of uploads in parts are made of those of the
- * parts and end in "-N": their length tells, and they are passed over. */
+/* Uses the cheapest checksum that the reply offers. Checksums and ETags of multipart uploads are
+ * composites ending in "-N"; they are recognised by their length and ignored. */
 #include "common/ufs/s3/checksum.h"
 
 #include <ctype.h>
@@ -17,8 +17,8 @@
 
 /* --- CRCs --- */
 
-/* CRC-64/NVME, which no library of ours has. [n][b]: what the byte b with n zeros behind it does to it. So eight bytes
- * take one step. */
+/* CRC-64/NVME, which none of our libraries provides. Slicing-by-8: table entry [n][b] is the effect
+ * of byte b followed by n zero bytes. */
 #define CRC64_REFLECTED UINT64_C(0x9a6c9329ac4bc9b5)
 static uint64_t crc64_steps[8][256];
 
@@ -65,15 +65,16 @@ static uint64_t add_crc32c(uint64_t crc, const void *data, size_t bytes)
 
 static uint64_t add_crc32(uint64_t crc, const void *data, size_t bytes)
 {
-    return bytes == 0 ? crc : crc32_z(crc, data, bytes); /* without data zlib begins anew */
+    return bytes == 0 ? crc : crc32_z(crc, data, bytes); /* zlib resets the CRC if data is NULL */
 }
 
-/* --- What an answer offers --- */
+/* --- Choosing a checksum --- */
 
 struct s3_checksum_kind {
     const char *header;
     unsigned bytes;
-    uint64_t (*add_crc)(uint64_t crc, const void *data, size_t bytes); /* one of the two */
+    /* either this or @digest is set */
+    uint64_t (*add_crc)(uint64_t crc, const void *data, size_t bytes);
     const EVP_MD *(*digest)(void);
 };
 
@@ -95,17 +96,17 @@ static const struct s3_checksum_kind *find_checksum(const struct http_headers *h
         return NULL;
     }
     for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
-        const char *said = http_headers_get(headers, kinds[i].header);
+        const char *expected = http_headers_get(headers, kinds[i].header);
 
-        if (said != NULL && strlen(said) == (kinds[i].bytes + 2) / 3 * 4) {
-            (void)snprintf(out, S3_CHECKSUM_BYTES, "%s", said);
+        if (expected != NULL && strlen(expected) == (kinds[i].bytes + 2) / 3 * 4) {
+            (void)snprintf(out, S3_CHECKSUM_BYTES, "%s", expected);
             return &kinds[i];
         }
     }
     return NULL;
 }
 
-/* Under a key of KMS or of the customer it looks like an MD5, and is none. */
+/* Use the ETag as an MD5, except with SSE-KMS or SSE-C, where it only looks like one. */
 static const struct s3_checksum_kind *find_etag(const struct http_headers *headers,
                                                 char out[S3_CHECKSUM_BYTES])
 {
@@ -128,7 +129,7 @@ static const struct s3_checksum_kind *find_etag(const struct http_headers *heade
     return &md5_etag;
 }
 
-/* --- The content --- */
+/* --- Computing it --- */
 
 void s3_checksum_begin(struct s3_checksum *checksum, const struct http_headers *headers, bool etag)
 {
@@ -141,7 +142,7 @@ void s3_checksum_begin(struct s3_checksum *checksum, const struct http_headers *
         checksum->digest = EVP_MD_CTX_new();
         if (checksum->digest == NULL ||
             EVP_DigestInit_ex(checksum->digest, checksum->kind->digest(), NULL) != 1) {
-            s3_checksum_deinit(checksum); /* OpenSSL may be set to refuse MD5 */
+            s3_checksum_deinit(checksum); /* OpenSSL may be configured to refuse MD5 */
         }
     }
 }
@@ -149,7 +150,8 @@ void s3_checksum_begin(struct s3_checksum *checksum, const struct http_headers *
 void s3_checksum_add(struct s3_checksum *checksum, const void *data, size_t bytes)
 {
     if (checksum->digest != NULL) {
-        (void)EVP_DigestUpdate(checksum->digest, data, bytes); /* failing, it does not match */
+        /* a failure shows up as a mismatch */
+        (void)EVP_DigestUpdate(checksum->digest, data, bytes);
     } else if (checksum->kind != NULL) {
         checksum->crc = checksum->kind->add_crc(checksum->crc, data, bytes);
     }
@@ -162,7 +164,8 @@ void s3_checksum_end(struct s3_checksum *checksum, char out[S3_CHECKSUM_BYTES])
 
     ALX_ASSERT(kind != NULL);
     if (checksum->digest != NULL) {
-        (void)EVP_DigestFinal_ex(checksum->digest, sum, NULL); /* likewise */
+        /* a failure shows up as a mismatch */
+        (void)EVP_DigestFinal_ex(checksum->digest, sum, NULL);
     } else {
         uint64_t big = htobe64(checksum->crc << (64 - 8 * kind->bytes));
 

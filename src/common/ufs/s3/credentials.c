@@ -1,6 +1,7 @@
-/* Each source is asked in turn, until one has keys. That one is asked again, on a thread of its own, when
- * its keys have less than five minutes left, or a server has refused them; until it answers the old ones are used.
- * A profile does not say when its keys end, and others write new ones into it: it is read again each minute. */
+/* The sources are tried in order until one has keys. A background thread queries that source again
+ * when the keys have under five minutes left or a server refuses them; the old keys are used
+ * meanwhile. A profile has no expiry time and may be rewritten externally, so it is reread every
+ * minute. */
 #include "common/ufs/s3/credentials.h"
 
 #include <inttypes.h>
@@ -20,11 +21,11 @@
 #include "common/ufs/s3/xml.h"
 
 #define RENEW_BEFORE_S 300
-#define RENEW_AGAIN_S 10 /* after the last try */
+#define RENEW_AGAIN_S 10 /* minimum interval between attempts */
 #define REREAD_S 60
-#define REFUSED_WAITS_MAX 4u /* of one request, for keys that may turn out to be the same */
+#define REFUSED_WAITS_MAX 4u /* per request, waiting for keys that may turn out unchanged */
 #define FILE_BYTES_MAX (1u << 20)
-#define KEY_BYTES 8192u /* session tokens have some 1,000 */
+#define KEY_BYTES 8192u /* session tokens are about 1,000 bytes */
 #define METADATA_CONNECT_MS 1000u
 
 struct keys {
@@ -34,25 +35,25 @@ struct keys {
 };
 
 struct source {
-    /* NOT_FOUND: this machine has none. */
-    enum alx_code (*ask)(const struct s3_credentials *credentials, struct keys *out,
-                         struct alx_error *err);
+    /* Returns NOT_FOUND if the source is not available on this host. */
+    enum alx_code (*fetch)(const struct s3_credentials *credentials, struct keys *out,
+                           struct alx_error *err);
     const char *name;
-    bool file; /* it costs nothing to ask, and may have other keys at any time */
+    bool file; /* cheap to query, and may change at any time */
 };
 
 struct s3_credentials {
     char region[64];
     const struct source *source; /* NULL: keys from the configuration, or none */
     const char *name;            /* for messages; NULL: anonymous */
-    struct pool *pool;           /* renews; NULL: the keys stay */
+    struct pool *pool;           /* runs renewals; NULL if the keys are static */
     struct pool_job job;
-    pthread_mutex_t lock; /* of what follows */
+    pthread_mutex_t lock; /* protects the fields below */
     struct keys keys;
-    unsigned generation; /* grows when they are others */
+    unsigned generation; /* incremented when the keys change */
     bool renewing;
     pthread_cond_t renewed;
-    int64_t renewed_s; /* when it was last tried */
+    int64_t renewed_s; /* time of the last attempt */
 };
 
 static int64_t now_s(void)
@@ -60,15 +61,15 @@ static int64_t now_s(void)
     return clock_wall_ms(clock_real()) / 1000;
 }
 
-/* NULL: unset or empty. */
-static const char *variable(const char *name)
+/* Return an environment variable, or NULL if it is unset or empty. */
+static const char *get_variable(const char *name)
 {
     const char *value = getenv(name);
 
     return value != NULL && value[0] != '\0' ? value : NULL;
 }
 
-static bool copy(char *out, size_t out_bytes, const char *text)
+static bool copy_text(char *out, size_t out_bytes, const char *text)
 {
     size_t bytes = text != NULL ? strlen(text) : 0;
 
@@ -79,28 +80,30 @@ static bool copy(char *out, size_t out_bytes, const char *text)
     return true;
 }
 
-/* --- Variables --- */
+/* --- Environment variables --- */
 
-static enum alx_code ask_variables(const struct s3_credentials *credentials, struct keys *out,
-                                   struct alx_error *err)
+static enum alx_code fetch_from_environment(const struct s3_credentials *credentials,
+                                            struct keys *out, struct alx_error *err)
 {
-    const char *id = variable("AWS_ACCESS_KEY_ID"), *secret = variable("AWS_SECRET_ACCESS_KEY");
+    const char *id = get_variable("AWS_ACCESS_KEY_ID"),
+               *secret = get_variable("AWS_SECRET_ACCESS_KEY");
 
     (void)credentials;
-    id = id != NULL ? id : variable("AWS_ACCESS_KEY");
-    secret = secret != NULL ? secret : variable("AWS_SECRET_KEY");
+    id = id != NULL ? id : get_variable("AWS_ACCESS_KEY");
+    secret = secret != NULL ? secret : get_variable("AWS_SECRET_KEY");
     if (id == NULL || secret == NULL) {
         return alx_fail(err, ALX_NOT_FOUND, "not set");
     }
-    (void)copy(out->token, sizeof(out->token), variable("AWS_SESSION_TOKEN"));
-    return copy(out->id, sizeof(out->id), id) && copy(out->secret, sizeof(out->secret), secret)
+    (void)copy_text(out->token, sizeof(out->token), get_variable("AWS_SESSION_TOKEN"));
+    return copy_text(out->id, sizeof(out->id), id) &&
+                   copy_text(out->secret, sizeof(out->secret), secret)
                ? ALX_OK
                : alx_fail(err, ALX_PERMISSION_DENIED, "too long");
 }
 
 /* --- Profiles --- */
 
-/* The value of @key in [@section] of an INI file. */
+/* Read the value of @key in [@section] of an INI file. */
 static bool read_profile(const char *path, const char *section, const char *key, char *out,
                          size_t out_bytes)
 {
@@ -120,7 +123,7 @@ static bool read_profile(const char *path, const char *section, const char *key,
             value += strspn(value, " \t");
             value[strcspn(value, " \t")] = '\0';
             text[strcspn(text, " \t")] = '\0';
-            found = strcasecmp(text, key) == 0 && copy(out, out_bytes, value);
+            found = strcasecmp(text, key) == 0 && copy_text(out, out_bytes, value);
         }
     }
     free(line);
@@ -137,22 +140,22 @@ struct profile {
 
 static void find_file(const char *set_by, const char *name, char *out, size_t out_bytes)
 {
-    const char *home = variable("HOME");
+    const char *home = get_variable("HOME");
 
-    if (!copy(out, out_bytes, variable(set_by))) {
+    if (!copy_text(out, out_bytes, get_variable(set_by))) {
         (void)snprintf(out, out_bytes, "%s/.aws/%s", home != NULL ? home : "/root", name);
     }
 }
 
 static void find_profile(struct profile *out)
 {
-    out->name = variable("AWS_PROFILE") != NULL ? variable("AWS_PROFILE") : "default";
+    out->name = get_variable("AWS_PROFILE") != NULL ? get_variable("AWS_PROFILE") : "default";
     find_file("AWS_SHARED_CREDENTIALS_FILE", "credentials", out->credentials,
               sizeof(out->credentials));
     find_file("AWS_CONFIG_FILE", "config", out->config, sizeof(out->config));
 }
 
-/* In the file for credentials, or else in that for all settings. */
+/* Look up @key in the credentials file, then in the config file. */
 static bool profile_value(const struct profile *profile, const char *key, char *out,
                           size_t out_bytes)
 {
@@ -164,28 +167,29 @@ static bool profile_value(const struct profile *profile, const char *key, char *
            read_profile(profile->config, section, key, out, out_bytes);
 }
 
-/* A way to keys that we do not go; NULL: the profile has none. To pass over it would be to ask as somebody else. A
- * credential_process is a command that may wait for a human, which a server must not. */
-static const char *find_other_way(const struct profile *profile)
+/* Return the profile's unsupported credential method, or NULL. Ignoring it would send requests
+ * under another identity. A credential_process may prompt a human, which a server must not wait
+ * for. */
+static const char *find_unsupported_method(const struct profile *profile)
 {
-    static const char *const ways[] = {"credential_process", "source_profile",
-                                       "credential_source",  "web_identity_token_file",
-                                       "sso_session",        "sso_start_url"};
+    static const char *const methods[] = {"credential_process", "source_profile",
+                                          "credential_source",  "web_identity_token_file",
+                                          "sso_session",        "sso_start_url"};
     char value[4096];
 
-    for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++) {
-        if (profile_value(profile, ways[i], value, sizeof(value))) {
-            return ways[i];
+    for (size_t i = 0; i < sizeof(methods) / sizeof(methods[0]); i++) {
+        if (profile_value(profile, methods[i], value, sizeof(value))) {
+            return methods[i];
         }
     }
     return NULL;
 }
 
-static enum alx_code ask_profile(const struct s3_credentials *credentials, struct keys *out,
-                                 struct alx_error *err)
+static enum alx_code fetch_from_profile(const struct s3_credentials *credentials, struct keys *out,
+                                        struct alx_error *err)
 {
     struct profile profile;
-    const char *way;
+    const char *unsupported;
 
     (void)credentials;
     find_profile(&profile);
@@ -194,15 +198,15 @@ static enum alx_code ask_profile(const struct s3_credentials *credentials, struc
         (void)profile_value(&profile, "aws_session_token", out->token, sizeof(out->token));
         return ALX_OK;
     }
-    way = find_other_way(&profile);
-    if (way != NULL) {
+    unsupported = find_unsupported_method(&profile);
+    if (unsupported != NULL) {
         return alx_fail(
             err, ALX_PERMISSION_DENIED,
             "\"%.60s\" gets its keys by %s, which is not supported: write them into %.150s, or set "
             "s3a.accessKeyId and s3a.secretKey",
-            profile.name, way, profile.credentials);
+            profile.name, unsupported, profile.credentials);
     }
-    return variable("AWS_PROFILE") == NULL
+    return get_variable("AWS_PROFILE") == NULL
                ? alx_fail(err, ALX_NOT_FOUND, "no profile")
                : alx_fail(err, ALX_PERMISSION_DENIED,
                           "AWS_PROFILE is \"%.100s\", and %.150s has no aws_access_key_id and "
@@ -212,15 +216,15 @@ static enum alx_code ask_profile(const struct s3_credentials *credentials, struc
 
 const char *s3_endpoint_variable(const char *of_service)
 {
-    const char *ignore = variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS");
+    const char *ignore = get_variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS");
 
     if (ignore != NULL && strcasecmp(ignore, "true") == 0) {
         return NULL;
     }
-    if (variable(of_service) != NULL) {
+    if (get_variable(of_service) != NULL) {
         return of_service;
     }
-    return variable("AWS_ENDPOINT_URL") != NULL ? "AWS_ENDPOINT_URL" : NULL;
+    return get_variable("AWS_ENDPOINT_URL") != NULL ? "AWS_ENDPOINT_URL" : NULL;
 }
 
 bool s3_region_of_environment(char *out, size_t out_bytes)
@@ -228,23 +232,23 @@ bool s3_region_of_environment(char *out, size_t out_bytes)
     struct profile profile;
 
     find_profile(&profile);
-    return copy(out, out_bytes, variable("AWS_REGION")) ||
-           copy(out, out_bytes, variable("AWS_DEFAULT_REGION")) ||
+    return copy_text(out, out_bytes, get_variable("AWS_REGION")) ||
+           copy_text(out, out_bytes, get_variable("AWS_DEFAULT_REGION")) ||
            profile_value(&profile, "region", out, out_bytes);
 }
 
-/* --- Services --- */
+/* --- Credential services --- */
 
-/* One request; what it answers is in request->answer, which the caller frees. */
-static enum alx_code ask_service(struct http_request *request, uint32_t connect_ms,
-                                 struct alx_error *err)
+/* Send one request. The caller frees the reply in request->answer. */
+static enum alx_code query_service(struct http_request *request, uint32_t connect_ms,
+                                   struct alx_error *err)
 {
     const struct http_retry retry = {.tries_max = 3, .first_ms = 100, .most_ms = 1000};
     const struct http_options options = {
         .name = "s3-keys",
         .connect_ms = connect_ms,
         .idle_ms = 5000,
-        /* What answers for a machine alone is not behind a proxy. */
+        /* Link-local metadata services bypass the proxy. */
         .proxy = connect_ms == METADATA_CONNECT_MS ? "" : NULL,
     };
     struct http *http = NULL;
@@ -259,22 +263,24 @@ static enum alx_code ask_service(struct http_request *request, uint32_t connect_
 }
 
 /* {"AccessKeyId": .., "SecretAccessKey": .., "Token": .., "Expiration": ..} */
-static enum alx_code take_json(const struct buf *answer, struct keys *out, struct alx_error *err)
+static enum alx_code parse_json_keys(const struct buf *answer, struct keys *out,
+                                     struct alx_error *err)
 {
     json_t *json = json_loadb((const char *)answer->data, answer->length_bytes, 0, NULL);
     const char *expires = json_string_value(json_object_get(json, "Expiration"));
-    bool ok =
-        copy(out->id, sizeof(out->id), json_string_value(json_object_get(json, "AccessKeyId"))) &&
-        copy(out->secret, sizeof(out->secret),
-             json_string_value(json_object_get(json, "SecretAccessKey")));
+    bool ok = copy_text(out->id, sizeof(out->id),
+                        json_string_value(json_object_get(json, "AccessKeyId"))) &&
+              copy_text(out->secret, sizeof(out->secret),
+                        json_string_value(json_object_get(json, "SecretAccessKey")));
 
-    (void)copy(out->token, sizeof(out->token), json_string_value(json_object_get(json, "Token")));
+    (void)copy_text(out->token, sizeof(out->token),
+                    json_string_value(json_object_get(json, "Token")));
     out->expires_s = expires != NULL ? s3_parse_time(expires) : 0;
     json_decref(json);
-    return ok ? ALX_OK : alx_fail(err, ALX_UNAVAILABLE, "its answer has no keys");
+    return ok ? ALX_OK : alx_fail(err, ALX_UNAVAILABLE, "the reply has no keys");
 }
 
-/* The whole of a small file, without the end of its line. */
+/* Read a small file and strip trailing whitespace. */
 static bool read_token(const char *path, struct buf *out)
 {
     FILE *file = fopen(path, "re");
@@ -294,7 +300,7 @@ static bool read_token(const char *path, struct buf *out)
 
 static bool identity_form(const char *role, const char *token, struct buf *out)
 {
-    const char *session = variable("AWS_ROLE_SESSION_NAME");
+    const char *session = get_variable("AWS_ROLE_SESSION_NAME");
 
     return buf_append_text(out, "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn=") &&
            http_escape(out, role, "") && buf_append_text(out, "&RoleSessionName=") &&
@@ -302,8 +308,8 @@ static bool identity_form(const char *role, const char *token, struct buf *out)
            buf_append_text(out, "&WebIdentityToken=") && http_escape(out, token, "");
 }
 
-static enum alx_code change_identity(const char *url, const char *role, const struct buf *token,
-                                     struct keys *out, struct alx_error *err)
+static enum alx_code exchange_identity(const char *url, const char *role, const struct buf *token,
+                                       struct keys *out, struct alx_error *err)
 {
     struct http_request request = {.method = "POST", .url = url};
     struct buf form = {0};
@@ -316,7 +322,7 @@ static enum alx_code change_identity(const char *url, const char *role, const st
     } else {
         request.body = form.data;
         request.body_bytes = form.length_bytes;
-        code = ask_service(&request, 0, err);
+        code = query_service(&request, 0, err);
     }
     if (code != ALX_OK && s3_xml_text(&request.answer, "Message", message, sizeof(message))) {
         code = alx_wrap(err, "%s", log_text(message));
@@ -327,7 +333,7 @@ static enum alx_code change_identity(const char *url, const char *role, const st
         }
         if (!s3_xml_text(&request.answer, "AccessKeyId", out->id, sizeof(out->id)) ||
             !s3_xml_text(&request.answer, "SecretAccessKey", out->secret, sizeof(out->secret))) {
-            code = alx_fail(err, ALX_UNAVAILABLE, "its answer has no keys");
+            code = alx_fail(err, ALX_UNAVAILABLE, "the reply has no keys");
         }
     }
     http_request_deinit(&request);
@@ -335,10 +341,11 @@ static enum alx_code change_identity(const char *url, const char *role, const st
     return code;
 }
 
-static enum alx_code ask_web_identity(const struct s3_credentials *credentials, struct keys *out,
-                                      struct alx_error *err)
+static enum alx_code fetch_from_web_identity(const struct s3_credentials *credentials,
+                                             struct keys *out, struct alx_error *err)
 {
-    const char *path = variable("AWS_WEB_IDENTITY_TOKEN_FILE"), *role = variable("AWS_ROLE_ARN");
+    const char *path = get_variable("AWS_WEB_IDENTITY_TOKEN_FILE"),
+               *role = get_variable("AWS_ROLE_ARN");
     const char *endpoint = s3_endpoint_variable("AWS_ENDPOINT_URL_STS");
     struct buf token = {0};
     char url[512];
@@ -348,26 +355,26 @@ static enum alx_code ask_web_identity(const struct s3_credentials *credentials, 
         return alx_fail(err, ALX_NOT_FOUND, "not set");
     }
     if (endpoint != NULL) {
-        (void)snprintf(url, sizeof(url), "%s/", variable(endpoint));
+        (void)snprintf(url, sizeof(url), "%s/", get_variable(endpoint));
     } else {
         (void)snprintf(url, sizeof(url), "https://sts.%s.amazonaws.com%s/", credentials->region,
                        strncmp(credentials->region, "cn-", 3) == 0 ? ".cn" : "");
     }
     code = read_token(path, &token)
-               ? change_identity(url, role, &token, out, err)
+               ? exchange_identity(url, role, &token, out, err)
                : alx_fail(err, ALX_PERMISSION_DENIED,
                           "AWS_WEB_IDENTITY_TOKEN_FILE names %.200s, which cannot be read", path);
     buf_deinit(&token);
     return code;
 }
 
-static enum alx_code ask_container(const struct s3_credentials *credentials, struct keys *out,
-                                   struct alx_error *err)
+static enum alx_code fetch_from_container(const struct s3_credentials *credentials,
+                                          struct keys *out, struct alx_error *err)
 {
-    const char *relative = variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
-    const char *full = variable("AWS_CONTAINER_CREDENTIALS_FULL_URI");
-    const char *path = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE");
-    const char *secret = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN");
+    const char *relative = get_variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
+    const char *full = get_variable("AWS_CONTAINER_CREDENTIALS_FULL_URI");
+    const char *path = get_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE");
+    const char *secret = get_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN");
     struct http_request request = {.method = "GET"};
     struct buf token = {0};
     char url[1024];
@@ -387,21 +394,22 @@ static enum alx_code ask_container(const struct s3_credentials *credentials, str
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
     if (code == ALX_OK) {
-        code = ask_service(&request, METADATA_CONNECT_MS, err);
+        code = query_service(&request, METADATA_CONNECT_MS, err);
     }
     if (code == ALX_OK) {
-        code = take_json(&request.answer, out, err);
+        code = parse_json_keys(&request.answer, out, err);
     }
     http_request_deinit(&request);
     buf_deinit(&token);
     return code;
 }
 
-/* @token "": the older way, without one. */
-static enum alx_code ask_machine_for(const char *method, const char *path, const char *token,
-                                     struct buf *out, struct alx_error *err)
+/* Query the EC2 metadata service. An empty @token selects IMDSv1. */
+static enum alx_code query_instance_metadata(const char *method, const char *path,
+                                             const char *token, struct buf *out,
+                                             struct alx_error *err)
 {
-    const char *endpoint = variable("AWS_EC2_METADATA_SERVICE_ENDPOINT");
+    const char *endpoint = get_variable("AWS_EC2_METADATA_SERVICE_ENDPOINT");
     struct http_request request = {.method = method};
     char url[1024];
     bool ok =
@@ -415,7 +423,7 @@ static enum alx_code ask_machine_for(const char *method, const char *path, const
                    endpoint != NULL ? endpoint : "http://169.254.169.254", path);
     request.url = url;
     if (code == ALX_OK) {
-        code = ask_service(&request, METADATA_CONNECT_MS, err);
+        code = query_service(&request, METADATA_CONNECT_MS, err);
     }
     if (code == ALX_OK) {
         buf_clear(out);
@@ -428,44 +436,44 @@ static enum alx_code ask_machine_for(const char *method, const char *path, const
     return code;
 }
 
-static enum alx_code ask_machine(const struct s3_credentials *credentials, struct keys *out,
-                                 struct alx_error *err)
+static enum alx_code fetch_from_instance(const struct s3_credentials *credentials, struct keys *out,
+                                         struct alx_error *err)
 {
     static const char roles[] = "meta-data/iam/security-credentials/";
-    const char *disabled = variable("AWS_EC2_METADATA_DISABLED");
+    const char *disabled = get_variable("AWS_EC2_METADATA_DISABLED");
     char token[512] = "", path[512];
     struct buf answer = {0};
     enum alx_code code = disabled != NULL && strcmp(disabled, "true") == 0
                              ? alx_fail(err, ALX_NOT_FOUND, "disabled")
-                             : ask_machine_for("PUT", "api/token", "", &answer, err);
+                             : query_instance_metadata("PUT", "api/token", "", &answer, err);
 
     (void)credentials;
     if (code == ALX_OK) {
-        (void)copy(token, sizeof(token), (const char *)answer.data);
+        (void)copy_text(token, sizeof(token), (const char *)answer.data);
     }
-    if (code != ALX_NOT_FOUND && code != ALX_UNAVAILABLE) { /* older ones give no token */
-        code = ask_machine_for("GET", roles, token, &answer, err);
+    if (code != ALX_NOT_FOUND && code != ALX_UNAVAILABLE) { /* IMDSv1 issues no token */
+        code = query_instance_metadata("GET", roles, token, &answer, err);
     }
-    if (code != ALX_OK) { /* no machine of AWS, whoever answers there */
+    if (code != ALX_OK) { /* not an EC2 instance with a role */
         code = alx_fail(err, ALX_NOT_FOUND, "no role");
     } else {
         (void)snprintf(path, sizeof(path), "%s%.*s", roles,
                        (int)strcspn((const char *)answer.data, "\r\n"), (const char *)answer.data);
-        code = ask_machine_for("GET", path, token, &answer, err);
+        code = query_instance_metadata("GET", path, token, &answer, err);
     }
     if (code == ALX_OK) {
-        code = take_json(&answer, out, err);
+        code = parse_json_keys(&answer, out, err);
     }
     buf_deinit(&answer);
     return code;
 }
 
 static const struct source sources[] = {
-    {ask_variables, "the variable AWS_ACCESS_KEY_ID"},
-    {ask_web_identity, "the web identity of AWS_ROLE_ARN"},
-    {ask_profile, "the AWS profile", true},
-    {ask_container, "the container's role"},
-    {ask_machine, "the machine's role"},
+    {fetch_from_environment, "the variable AWS_ACCESS_KEY_ID"},
+    {fetch_from_web_identity, "the web identity of AWS_ROLE_ARN"},
+    {fetch_from_profile, "the AWS profile", true},
+    {fetch_from_container, "the container's role"},
+    {fetch_from_instance, "the machine's role"},
 };
 
 /* --- Keys --- */
@@ -481,15 +489,15 @@ static bool have_expired(const struct keys *keys)
     return keys->expires_s != 0 && keys->expires_s <= now_s();
 }
 
-static void renew(struct pool_job *job)
+static void renew_keys(struct pool_job *job)
 {
     struct s3_credentials *credentials = container_of(job, struct s3_credentials, job);
     struct alx_error err = {0};
     struct keys keys = {0};
-    enum alx_code code = credentials->source->ask(credentials, &keys, &err);
+    enum alx_code code = credentials->source->fetch(credentials, &keys, &err);
 
     if (code != ALX_OK) {
-        LOG_WARN("event=keys_not_renewed source=\"%s\" error=\"%s\" action=use_the_old_ones",
+        LOG_WARN("event=keys_not_renewed source=\"%s\" error=\"%s\" action=keep_old_keys",
                  credentials->source->name, log_text(err.message));
     }
     (void)pthread_mutex_lock(&credentials->lock);
@@ -503,7 +511,7 @@ static void renew(struct pool_job *job)
     (void)pthread_mutex_unlock(&credentials->lock);
 }
 
-/* Unless that was tried within @pause_s. The caller locks. */
+/* Start a renewal, unless one was attempted within @pause_s. The caller holds the lock. */
 static void start_renewing(struct s3_credentials *credentials, int64_t pause_s)
 {
     if (!credentials->renewing && now_s() - credentials->renewed_s >= pause_s) {
@@ -519,7 +527,7 @@ void s3_credentials_await(struct s3_credentials *credentials)
     (void)pthread_mutex_lock(&credentials->lock);
     if (have_expired(&credentials->keys)) {
         start_renewing(credentials, RENEW_AGAIN_S);
-        while (credentials->renewing) { /* its requests have time limits */
+        while (credentials->renewing) { /* bounded by the request timeouts */
             (void)pthread_cond_wait(&credentials->renewed, &credentials->lock);
         }
     }
@@ -541,7 +549,7 @@ bool s3_credentials_renew(struct s3_credentials *credentials, struct s3_keys_use
     (void)pthread_mutex_lock(&credentials->lock);
     too_old = too_old || have_expired(&credentials->keys);
     again = use->generation != credentials->generation;
-    if (!again && (too_old || !use->refused)) { /* most refusals are meant: once is enough */
+    if (!again && (too_old || !use->refused)) { /* most refusals are genuine, so renew only once */
         start_renewing(credentials, credentials->source->file ? 0 : RENEW_AGAIN_S);
         use->refused = true;
     }
@@ -553,7 +561,7 @@ bool s3_credentials_renew(struct s3_credentials *credentials, struct s3_keys_use
 static enum alx_code find_keys(struct s3_credentials *credentials, struct alx_error *err)
 {
     for (size_t i = 0; i < sizeof(sources) / sizeof(sources[0]); i++) {
-        enum alx_code code = sources[i].ask(credentials, &credentials->keys, err);
+        enum alx_code code = sources[i].fetch(credentials, &credentials->keys, err);
 
         if (code == ALX_OK) {
             credentials->source = &sources[i];
@@ -584,12 +592,13 @@ enum alx_code s3_credentials_open(const struct s3_credentials_options *options,
     }
     (void)pthread_mutex_init(&credentials->lock, NULL); /* cannot fail with default attributes */
     (void)pthread_cond_init(&credentials->renewed, NULL);
-    credentials->job.run = renew;
+    credentials->job.run = renew_keys;
     (void)snprintf(credentials->region, sizeof(credentials->region), "%s", options->region);
     if (options->key_id != NULL) {
         credentials->name = options->name;
-        if (!copy(credentials->keys.id, sizeof(credentials->keys.id), options->key_id) ||
-            !copy(credentials->keys.secret, sizeof(credentials->keys.secret), options->secret)) {
+        if (!copy_text(credentials->keys.id, sizeof(credentials->keys.id), options->key_id) ||
+            !copy_text(credentials->keys.secret, sizeof(credentials->keys.secret),
+                       options->secret)) {
             code = alx_fail(&reason, ALX_INVALID_ARGUMENT, "%s or its secret is too long",
                             options->name);
         }

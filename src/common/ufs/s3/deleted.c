@@ -1,5 +1,5 @@
-/* Where a bucket keeps versions, MinIO goes on listing directories in which everything was deleted. Each of a listing
- * is therefore asked for its first key. */
+/* In a versioned bucket, MinIO keeps listing directories whose objects were all deleted. Each
+ * listed directory is therefore probed for its first key. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,12 +8,12 @@
 #include "common/http/text.h"
 #include "common/ufs/s3/s3_internal.h"
 
-#define VERSIONS_MS 60000u /* for so long a bucket is taken to keep versions, or none, as it did */
+#define VERSIONS_MS 60000u /* how long the versioning state is cached */
 
 struct first_key {
     struct s3_batch_call call;
     struct buf query;
-    const char **directory; /* NULL afterwards: nothing is in it */
+    const char **directory; /* set to NULL if the directory is empty */
 };
 
 static enum alx_code out_of_memory(struct alx_error *err)
@@ -21,17 +21,18 @@ static enum alx_code out_of_memory(struct alx_error *err)
     return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "listing directories: out of memory");
 }
 
-/* Who may not ask is answered as if there were versions: that costs time, and is right in either case. */
+/* Find out whether the bucket is versioned. If the query is denied, assume it is: that is slower
+ * but always correct. */
 static enum alx_code keeps_versions(struct s3 *s3, bool *out, struct alx_error *err)
 {
     uint64_t now_ms = clock_mono_ms(clock_real());
-    uint64_t asked_ms = atomic_load(&s3->versions_asked_ms);
+    uint64_t checked_ms = atomic_load(&s3->versions_asked_ms);
     struct alx_error refused = {0};
     struct s3_call call;
     enum alx_code code;
     char status[16];
 
-    if (asked_ms != 0 && now_ms - asked_ms < VERSIONS_MS) {
+    if (checked_ms != 0 && now_ms - checked_ms < VERSIONS_MS) {
         *out = atomic_load(&s3->versions);
         return ALX_OK;
     }
@@ -39,8 +40,8 @@ static enum alx_code keeps_versions(struct s3 *s3, bool *out, struct alx_error *
     call.query = "versioning=";
     code = s3_call_run(&call, &refused);
     if (code == ALX_OK || code == ALX_PERMISSION_DENIED) {
-        *out = code != ALX_OK ||
-               s3_xml_text(&call.http.answer, "Status", status, sizeof(status)); /* or Suspended */
+        /* Enabled or Suspended */
+        *out = code != ALX_OK || s3_xml_text(&call.http.answer, "Status", status, sizeof(status));
         atomic_store(&s3->versions, *out);
         atomic_store(&s3->versions_asked_ms, now_ms);
         code = ALX_OK;
@@ -51,7 +52,7 @@ static enum alx_code keeps_versions(struct s3 *s3, bool *out, struct alx_error *
     return code;
 }
 
-/* Under the batch's lock. */
+/* Called under the batch's lock. */
 static void note_first_key(struct s3_batch_call *call)
 {
     struct first_key *first = container_of(call, struct first_key, call);
@@ -67,8 +68,8 @@ static void release_query(struct s3_batch_call *call)
     buf_deinit(&container_of(call, struct first_key, call)->query);
 }
 
-static enum alx_code ask_first_key(struct s3 *s3, struct s3_batch *batch, const char **directory,
-                                   struct alx_error *err)
+static enum alx_code request_first_key(struct s3 *s3, struct s3_batch *batch,
+                                       const char **directory, struct alx_error *err)
 {
     struct first_key *first = calloc(1, sizeof(*first));
 
@@ -108,7 +109,7 @@ enum alx_code s3_leave_out_deleted(struct s3 *s3, struct s3_page *page, struct a
     s3_batch_init(&batch, s3->parallel);
     for (size_t i = 0; code == ALX_OK && i < page->count; i++) {
         if (page->entries[i].prefix) {
-            code = ask_first_key(s3, &batch, &page->entries[i].key, err);
+            code = request_first_key(s3, &batch, &page->entries[i].key, err);
         }
     }
     ended = s3_batch_end(&batch, code == ALX_OK ? err : NULL);

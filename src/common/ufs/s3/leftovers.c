@@ -1,5 +1,5 @@
-/* Uploads whose writers were killed: nobody sees them, and they are paid for. Those of a mount that are older
- * than the configured age are given up. */
+/* Aborts a mount's multipart uploads that exceed the configured age. Killed writers leave such
+ * uploads behind; they are invisible but still billed. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,23 +12,23 @@
 
 #define PAGE_BYTES_MAX (32u << 20)
 
-struct left {
-    struct left *next;
+struct upload {
+    struct upload *next;
     const char *key, *id;
     int64_t begun_s;
 };
 
-struct left_page {
+struct upload_page {
     struct arena *arena;
-    struct left *first;
-    struct left now;
+    struct upload *first;
+    struct upload now;
     const char *next_key, *next_id;
     bool truncated, escaped;
 };
 
-static bool take_left(void *context, const char *parent, const char *name, char *text)
+static bool parse_upload_element(void *context, const char *parent, const char *name, char *text)
 {
-    struct left_page *page = context;
+    struct upload_page *page = context;
     const char **out = NULL;
 
     if (strcmp(parent, "Upload") == 0) {
@@ -39,15 +39,15 @@ static bool take_left(void *context, const char *parent, const char *name, char 
               : strcmp(name, "UploadId") == 0 ? &page->now.id
                                               : NULL;
     } else if (strcmp(name, "Upload") == 0) {
-        struct left *left = arena_alloc(page->arena, sizeof(*left));
+        struct upload *upload = arena_alloc(page->arena, sizeof(*upload));
 
-        if (left == NULL) {
+        if (upload == NULL) {
             return false;
         }
-        *left = page->now;
-        left->next = page->first;
-        page->first = left;
-        page->now = (struct left){0};
+        *upload = page->now;
+        upload->next = page->first;
+        page->first = upload;
+        page->now = (struct upload){0};
     } else if (strcmp(name, "IsTruncated") == 0) {
         page->truncated = strcmp(text, "true") == 0;
     } else if (strcmp(name, "EncodingType") == 0) {
@@ -64,9 +64,9 @@ static bool take_left(void *context, const char *parent, const char *name, char 
     return true;
 }
 
-/* @from: the page before, or NULL. */
-static enum alx_code ask_left(struct s3 *s3, const struct left_page *from, struct left_page *out,
-                              struct alx_error *err)
+/* Fetch the page of uploads that follows @from, or the first if @from is NULL. */
+static enum alx_code list_uploads(struct s3 *s3, const struct upload_page *from,
+                                  struct upload_page *out, struct alx_error *err)
 {
     struct buf query = {0};
     struct s3_call call;
@@ -83,24 +83,25 @@ static enum alx_code ask_left(struct s3 *s3, const struct left_page *from, struc
     call.query = (const char *)query.data;
     code = ok ? s3_call_run(&call, err) : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     if (code == ALX_OK) {
-        code = s3_xml_parse(&call.http.answer, take_left, out, err);
+        code = s3_xml_parse(&call.http.answer, parse_upload_element, out, err);
     }
     s3_call_deinit(&call);
     buf_deinit(&query);
     return code;
 }
 
-static enum alx_code give_up_old(struct s3 *s3, const struct left_page *page, int64_t before_s,
-                                 unsigned *count, struct alx_error *err)
+static enum alx_code abort_old_uploads(struct s3 *s3, const struct upload_page *page,
+                                       int64_t before_s, unsigned *count, struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
 
-    for (const struct left *left = page->first; code == ALX_OK && left != NULL; left = left->next) {
+    for (const struct upload *upload = page->first; code == ALX_OK && upload != NULL;
+         upload = upload->next) {
         struct s3_upload_facts facts = {0};
-        char *key = (char *)(uintptr_t)left->key; /* in the arena, and ours */
+        char *key = (char *)(uintptr_t)upload->key; /* our copy in the arena */
 
-        if (left->key == NULL || left->id == NULL || left->begun_s == 0 ||
-            left->begun_s >= before_s || !s3_escape_id(left->id, facts.id) ||
+        if (upload->key == NULL || upload->id == NULL || upload->begun_s == 0 ||
+            upload->begun_s >= before_s || !s3_escape_id(upload->id, facts.id) ||
             (page->escaped && !s3_unescape_key(key))) {
             continue;
         }
@@ -115,16 +116,17 @@ enum alx_code s3_clean_up(struct ufs *ufs, struct alx_error *err)
     struct s3 *s3 = container_of(ufs, struct s3, base);
     int64_t age_ms = conf_ms(s3->conf, CONF_ALLUXIO_UNDERFS_S3_INTERMEDIATE_UPLOAD_CLEAN_AGE);
     int64_t before_s = (clock_wall_ms(clock_real()) - age_ms) / 1000;
-    struct left_page before = {0}, page = {0};
+    struct upload_page before = {0}, page = {0};
     unsigned count = 0;
     enum alx_code code;
 
     do {
-        page = (struct left_page){.arena = arena_new(PAGE_BYTES_MAX)};
-        code = page.arena != NULL ? ask_left(s3, before.arena != NULL ? &before : NULL, &page, err)
-                                  : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
+        page = (struct upload_page){.arena = arena_new(PAGE_BYTES_MAX)};
+        code = page.arena != NULL
+                   ? list_uploads(s3, before.arena != NULL ? &before : NULL, &page, err)
+                   : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
         if (code == ALX_OK) {
-            code = give_up_old(s3, &page, before_s, &count, err);
+            code = abort_old_uploads(s3, &page, before_s, &count, err);
         }
         arena_free(before.arena);
         before = page;

@@ -1,6 +1,6 @@
-/* What a bucket has in a directory, or in several with all that lies below them. Both take the keys in their
- * order. With a delimiter S3 makes one entry of what lies deeper. Without it come all keys of a tree, a
- * thousand with each answer, and the directories are made out of them here, by the same rules. */
+/* Single-directory and recursive listings. Both consume keys in sorted order. With a delimiter, S3
+ * collapses deeper keys into one entry. Without one it returns all keys of the tree, a thousand per
+ * reply, and this file derives the directories by the same rules. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,11 +10,11 @@
 
 #define WARNED_MAX 10000u
 
-/* A name that may come once more: "a" is followed by "a-b", and then by "a/". They are kept as long as what
- * is listed begins with them, which bounds them by the length of a name. */
+/* A name that may occur again: "a" is followed by "a-b" and then by "a/". A name stays on the stack
+ * while it is a prefix of the current key, so the name length bounds the depth. */
 struct name {
     struct name *below;
-    bool told;
+    bool reported;
     struct ufs_status status;
     char text[];
 };
@@ -26,54 +26,55 @@ struct names {
     void *context;
     struct name *top;
     bool any, stopped, no_memory;
-    unsigned left_out;
-    char first[LIMIT_NAME_BYTES + 1]; /* that was left out */
+    unsigned skipped;
+    char first[LIMIT_NAME_BYTES + 1]; /* first skipped name */
 };
 
-static void leave_out(struct names *names, const char *text)
+static void skip_name(struct names *names, const char *text)
 {
-    if (names->left_out++ == 0) {
+    if (names->skipped++ == 0) {
         (void)snprintf(names->first, sizeof(names->first), "%.*s", (int)LIMIT_NAME_BYTES, text);
     }
 }
 
-static void tell(struct names *names, struct name *name)
+static void report_name(struct names *names, struct name *name)
 {
-    if (!name->told && !names->stopped) {
+    if (!name->reported && !names->stopped) {
         names->stopped = !names->visit(names->context, name->text, &name->status);
     }
-    name->told = true;
+    name->reported = true;
 }
 
-/* Forget those with which @text does not begin; NULL: all. */
+/* Pop and report the names that are not a prefix of @text, or all if @text is NULL. */
 static void pop_names(struct names *names, const char *text)
 {
     while (names->top != NULL &&
            (text == NULL || strncmp(text, names->top->text, strlen(names->top->text)) != 0)) {
         struct name *top = names->top;
 
-        tell(names, top);
+        report_name(names, top);
         names->top = top->below;
         free(top);
     }
 }
 
-/* The name is there already. An empty object beside a directory is some tool's marker of it; any other one
- * hides the directory, as for ufs_stat(). */
-static void meet_again(struct names *names, struct name *known, const struct ufs_status *status)
+/* Resolve a duplicate name. An empty object with a directory's name is another tool's marker. A
+ * non-empty one hides the directory, as in ufs_stat(). */
+static void merge_duplicate(struct names *names, struct name *known,
+                            const struct ufs_status *status)
 {
     if (known->status.type == status->type) {
-        return; /* a prefix that two pages have */
+        return; /* a prefix repeated on two pages */
     }
-    if (known->status.type == UFS_FILE && known->told) {
-        leave_out(names, known->text);
+    if (known->status.type == UFS_FILE && known->reported) {
+        skip_name(names, known->text);
     } else if (known->status.type == UFS_FILE) {
         known->status = *status;
-        tell(names, known);
+        report_name(names, known);
     }
 }
 
-/* Where a name of @bytes is, or belongs, among those with which the same text begins. */
+/* Return the stack position for a name of length @bytes. */
 static struct name **find_name(struct names *names, size_t bytes)
 {
     struct name **at = &names->top;
@@ -84,7 +85,7 @@ static struct name **find_name(struct names *names, size_t bytes)
     return at;
 }
 
-/* The name is the first @bytes of @text: all of it, but for a marker. */
+/* Push the first @bytes of @text, which is all of it except for a marker's suffix. */
 static bool push_name(struct names *names, const char *text, size_t bytes,
                       const struct ufs_status *status)
 {
@@ -93,7 +94,7 @@ static bool push_name(struct names *names, const char *text, size_t bytes,
     pop_names(names, text);
     at = find_name(names, bytes);
     if (*at != NULL && strlen((*at)->text) == bytes) {
-        meet_again(names, *at, status);
+        merge_duplicate(names, *at, status);
         return true;
     }
     name = malloc(sizeof(*name) + bytes + 1);
@@ -105,7 +106,7 @@ static bool push_name(struct names *names, const char *text, size_t bytes,
     name->text[bytes] = '\0';
     *at = name;
     if (status->type == UFS_DIRECTORY || status->length_bytes > 0) {
-        tell(names, name);
+        report_name(names, name);
     }
     return true;
 }
@@ -116,7 +117,7 @@ static bool is_name(const char *text, size_t bytes)
            (bytes > 2 || strspn(text, ".") < bytes); /* not "", "." or ".." */
 }
 
-/* The bytes of the name of the directory that @text marks with @suffix; 0: it is no such marker. */
+/* If @text is a marker with @suffix, return the length of its directory's name, else 0. */
 static size_t marked_bytes(const char *text, const struct ufs_status *status, const char *suffix)
 {
     size_t bytes = strlen(text);
@@ -127,7 +128,8 @@ static size_t marked_bytes(const char *text, const struct ufs_status *status, co
                : 0;
 }
 
-/* What Hadoop's older drivers leave beside a directory. It is hidden; who loses an empty directory by that is told. */
+/* Hide a "_$folder$" marker left by older Hadoop drivers. If that hides an empty directory, count
+ * it for a warning. */
 static bool hide_hadoop_marker(struct names *names, const char *text,
                                const struct ufs_status *status)
 {
@@ -140,13 +142,13 @@ static bool hide_hadoop_marker(struct names *names, const char *text,
     pop_names(names, text);
     known = *find_name(names, bytes); /* "a/" comes before "a_" */
     if (known == NULL || strlen(known->text) != bytes) {
-        leave_out(names, text);
+        skip_name(names, text);
     }
     return true;
 }
 
-/* What @key has below the directory: a name, or the beginning of what lies in a directory of it. True: that
- * directory is to be seen. */
+/* Add the first component of the key below the listed directory. Returns true if it is a visible
+ * subdirectory. */
 static bool add_key(struct names *names, const struct s3_entry *entry)
 {
     const char *rest = entry->key + names->prefix_bytes;
@@ -156,7 +158,7 @@ static bool add_key(struct names *names, const struct s3_entry *entry)
     char text[S3_KEY_BYTES_MAX + 2];
 
     if (rest[0] == '\0') {
-        return false; /* its own marker */
+        return false; /* the directory's own marker */
     }
     memcpy(text, rest, bytes);
     text[bytes] = '\0';
@@ -171,7 +173,7 @@ static bool add_key(struct names *names, const struct s3_entry *entry)
         s3_directory_status(names->s3, &status);
     }
     if (!is_name(text, bytes)) {
-        leave_out(names, entry->key);
+        skip_name(names, entry->key);
         return false;
     }
     if (strncmp(text, UFS_TEMPORARY_PREFIX, strlen(UFS_TEMPORARY_PREFIX)) == 0 ||
@@ -182,29 +184,29 @@ static bool add_key(struct names *names, const struct s3_entry *entry)
     return directory && !names->no_memory && names->top->status.type == UFS_DIRECTORY;
 }
 
-/* Is it news that so many are left out there? Of more than WARNED_MAX directories nobody wants to read. */
-static bool is_news(const struct names *names, const char *path)
+/* Return true if this warning has not been logged yet. At most WARNED_MAX are logged. */
+static bool is_new_warning(const struct names *names, const char *path)
 {
     struct s3 *s3 = names->s3;
-    uint64_t hash = hash_u64(hash_bytes(path, strlen(path)) + names->left_out) ^
+    uint64_t hash = hash_u64(hash_bytes(path, strlen(path)) + names->skipped) ^
                     hash_bytes(names->first, strlen(names->first));
-    bool news;
+    bool is_new;
 
     (void)pthread_mutex_lock(&s3->lock);
-    news = s3->warned.count < WARNED_MAX && map_get(&s3->warned, hash) == NULL &&
-           map_put(&s3->warned, hash, s3);
+    is_new = s3->warned.count < WARNED_MAX && map_get(&s3->warned, hash) == NULL &&
+             map_put(&s3->warned, hash, s3);
     (void)pthread_mutex_unlock(&s3->lock);
-    return news;
+    return is_new;
 }
 
-static void warn_left_out(const struct names *names, const char *path)
+static void warn_skipped(const struct names *names, const char *path)
 {
-    if (names->left_out > 0 && is_news(names, path)) {
-        LOG_WARN("event=objects_left_out directory=\"%s%s\" count=%u first=\"%s\" "
-                 "reason=\"no path can name them, a file has the name, or they are markers with "
-                 "another suffix than %s\"",
-                 log_text(names->s3->base.uri), log_text(path), names->left_out,
-                 log_text(names->first), names->s3->place.dialect->suffix);
+    if (names->skipped > 0 && is_new_warning(names, path)) {
+        LOG_WARN(
+            "event=objects_skipped directory=\"%s%s\" count=%u first=\"%s\" "
+            "reason=\"invalid path, name taken by a file, or marker with a suffix other than %s\"",
+            log_text(names->s3->base.uri), log_text(path), names->skipped, log_text(names->first),
+            names->s3->place.dialect->suffix);
     }
 }
 
@@ -215,7 +217,7 @@ static bool add_names(void *context, const struct s3_entry *entries, size_t coun
     for (size_t i = 0; i < count && !names->stopped && !names->no_memory; i++) {
         names->any = true;
         if (strlen(entries[i].key) > S3_KEY_BYTES_MAX) {
-            leave_out(names, entries[i].key);
+            skip_name(names, entries[i].key);
         } else {
             (void)add_key(names, &entries[i]);
         }
@@ -243,16 +245,16 @@ enum alx_code s3_list(struct ufs *ufs, const char *path, ufs_visit_fn visit, voi
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "listing %.300s: out of memory", path);
     }
     if (code == ALX_OK) {
-        warn_left_out(&names, path);
+        warn_skipped(&names, path);
     }
     return code != ALX_OK || names.any || strcmp(path, "/") == 0
                ? code
                : s3_find_directory(s3, key.text, err);
 }
 
-/* --- Directories with all that lies below them --- */
+/* --- Recursive listings --- */
 
-/* A directory whose keys are coming. */
+/* A directory whose keys are being received. */
 struct level {
     struct level *above;
     struct names names;
@@ -261,16 +263,16 @@ struct level {
 struct trees {
     struct s3 *s3;
     const struct ufs_trees *wanted;
-    const char **names; /* of the wanted directories, in the order of their keys */
-    size_t next;        /* the first whose keys have not all come */
-    size_t base_bytes;  /* of the beginning that all their keys have */
+    const char **names; /* the wanted directories, in key order */
+    size_t next;        /* index of the first one not yet fully listed */
+    size_t base_bytes;  /* length of their common key prefix */
     struct level *top;
-    struct s3_key at;   /* begins with what the keys of all levels begin with */
-    struct s3_key skip; /* "", or how keys begin that are hidden */
+    struct s3_key at;   /* starts with the key prefix of every open level */
+    struct s3_key skip; /* prefix of hidden keys, or "" */
     bool stopped, no_memory, paused;
 };
 
-/* As the keys below two directories are ordered. */
+/* Compare directory names in the order of the keys below them. */
 static int by_directory_key(const void *a, const void *b)
 {
     const char *x = *(const char *const *)a, *y = *(const char *const *)b;
@@ -282,7 +284,7 @@ static int by_directory_key(const void *a, const void *b)
     return (*x == '\0' ? '/' : (unsigned char)*x) - (*y == '\0' ? '/' : (unsigned char)*y);
 }
 
-/* 0: what @rest names lies in the directory @name. */
+/* Compare directory @name with key suffix @rest. Returns 0 if the key is inside the directory. */
 static int compare_key(const char *name, const char *rest)
 {
     size_t bytes = strlen(name);
@@ -310,7 +312,7 @@ static bool enter(struct trees *trees, const char *key, size_t prefix_bytes, con
     return !trees->stopped;
 }
 
-/* @whole: all of its keys have come. */
+/* Leave the current directory. @whole: all its keys were received. */
 static void leave(struct trees *trees, bool whole)
 {
     struct level *level = trees->top;
@@ -323,14 +325,14 @@ static void leave(struct trees *trees, bool whole)
         (void)snprintf(path, sizeof(path), "/%.*s",
                        (int)(level->names.prefix_bytes - strlen(trees->s3->place.prefix) - 1),
                        trees->at.text + strlen(trees->s3->place.prefix));
-        warn_left_out(&level->names, path);
+        warn_skipped(&level->names, path);
         trees->wanted->leave(trees->wanted->context);
     }
     trees->top = level->above;
     free(level);
 }
 
-/* Is it in one of the wanted directories? */
+/* Advance to the wanted directory that could hold @key. Returns true if it does. */
 static bool find_wanted(struct trees *trees, const char *key)
 {
     const char *rest = key + trees->base_bytes;
@@ -383,8 +385,8 @@ static void add_deep_key(struct trees *trees, const struct s3_entry *entry)
     }
 }
 
-/* The last directory on the way to @key that has a path. */
-static void cut_key(const char *key, struct s3_key *out)
+/* Truncate an overlong @key to its deepest directory that fits. */
+static void truncate_key(const char *key, struct s3_key *out)
 {
     size_t bytes = S3_KEY_BYTES_MAX;
 
@@ -403,24 +405,24 @@ static bool add_deep_keys(void *context, const struct s3_entry *entries, size_t 
         struct s3_entry entry = entries[i];
         struct s3_key directory;
 
-        if (strlen(entry.key) > S3_KEY_BYTES_MAX) { /* only those above it have a path */
-            cut_key(entry.key, &directory);
+        if (strlen(entry.key) > S3_KEY_BYTES_MAX) { /* only its ancestors are representable */
+            truncate_key(entry.key, &directory);
             entry.key = directory.text;
         }
         add_deep_key(trees, &entry);
         if (entry.key == directory.text && trees->top != NULL) {
-            leave_out(&trees->top->names, entries[i].key);
+            skip_name(&trees->top->names, entries[i].key);
         }
-        if (trees->top == NULL) { /* a key that was cut may not say how far the listing is */
+        if (trees->top == NULL) { /* advance by the full key, not the truncated one */
             (void)find_wanted(trees, entries[i].key);
         }
     }
-    /* Between two of the directories may lie any number of other names. */
+    /* Any number of other keys may lie between two wanted directories, so restart at the next. */
     trees->paused = count > 0 && trees->top == NULL;
     return !trees->stopped && !trees->no_memory && !trees->paused;
 }
 
-/* From the next wanted directory on. */
+/* List keys, starting at the next wanted directory. */
 static enum alx_code list_deep(struct trees *trees, const char *base, struct alx_error *err)
 {
     const char *name = trees->names[trees->next];
@@ -428,7 +430,7 @@ static enum alx_code list_deep(struct trees *trees, const char *base, struct alx
     struct s3_key key;
 
     if (snprintf(key.text, sizeof(key.text), "%s%s/", base, name) > (int)S3_KEY_BYTES_MAX) {
-        trees->next++; /* nothing can lie there */
+        trees->next++; /* too long to hold any key */
         trees->paused = true;
         return ALX_OK;
     }

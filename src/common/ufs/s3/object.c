@@ -1,4 +1,4 @@
-/* What one object, or a listing of them, takes: small requests that wait for their answer. */
+/* Synchronous requests on single objects, bulk deletes and key listings. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,14 +9,14 @@
 #include "common/http/text.h"
 #include "common/ufs/s3/s3_internal.h"
 
-/* Larger ones are copied in parts: many at a time. */
+/* Larger objects are copied in concurrent parts. */
 #define COPY_WHOLE_BYTES (UINT64_C(1) << 30)
 #define COPY_PART_BYTES (UINT64_C(256) << 20)
 #define PARTS_MAX 10000u
 
 static enum alx_code out_of_memory(struct alx_error *err)
 {
-    return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "asking S3: out of memory");
+    return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "S3 request: out of memory");
 }
 
 enum alx_code s3_key_of(const struct s3 *s3, const char *path, bool directory, struct s3_key *out,
@@ -46,7 +46,7 @@ void s3_entry_status(const struct s3 *s3, const struct s3_entry *entry, struct u
     *out = (struct ufs_status){
         .type = UFS_FILE,
         .length_bytes = entry->length_bytes,
-        /* Whole seconds: a HEAD says no more than that, where a listing does. */
+        /* Use whole seconds: HEAD has no more precision, although a listing does. */
         .mtime_ns = entry->mtime_s * TIMES_S_NS,
         .mode = s3->mode,
     };
@@ -58,9 +58,9 @@ void s3_entry_status(const struct s3 *s3, const struct s3_entry *entry, struct u
     }
 }
 
-/* As HEAD, but an error comes with its name. */
-static enum alx_code ask_first_byte(struct s3 *s3, const char *key, struct ufs_status *out,
-                                    struct alx_error *err)
+/* Get the status with a one-byte GET. Unlike HEAD, an error reply has a code. */
+static enum alx_code stat_by_first_byte(struct s3 *s3, const char *key, struct ufs_status *out,
+                                        struct alx_error *err)
 {
     struct s3_call call;
     enum alx_code code;
@@ -71,7 +71,7 @@ static enum alx_code ask_first_byte(struct s3 *s3, const char *key, struct ufs_s
     code = s3_call_run(&call, err);
     if (code == ALX_OK) {
         s3_call_status(&call, out);
-    } else if (call.http.status == 416) { /* it is empty, and its version is not told */
+    } else if (call.http.status == 416) { /* empty object; the reply has no version */
         code = alx_fail(err, ALX_UNAVAILABLE, "%.300s: GET finds it, and HEAD does not", key);
     }
     s3_call_deinit(&call);
@@ -95,7 +95,7 @@ enum alx_code s3_head(struct s3 *s3, const char *key, struct ufs_status *out, st
     s3_call_deinit(&call);
     if (doubtful) {
         alx_error_clear(err);
-        code = ask_first_byte(s3, key, out, err);
+        code = stat_by_first_byte(s3, key, out, err);
     }
     return code;
 }
@@ -138,7 +138,7 @@ enum alx_code s3_delete(struct s3 *s3, const char *key, struct alx_error *err)
     s3_call_init(&call, s3, "DELETE", key);
     code = s3_call_run(&call, err);
     s3_call_deinit(&call);
-    if (code == ALX_NOT_FOUND) { /* most servers do not say so */
+    if (code == ALX_NOT_FOUND) { /* most servers report success instead */
         alx_error_clear(err);
         return ALX_OK;
     }
@@ -228,9 +228,9 @@ enum alx_code s3_copy(struct s3 *s3, const char *from, const char *to,
                                        : copy_parts(s3, from, to, status, err);
 }
 
-/* --- Deleting many --- */
+/* --- Bulk deletes --- */
 
-/* False: XML cannot carry such a key. */
+/* Return true if XML can represent @key. */
 static bool is_xml(const char *key)
 {
     for (; *key != '\0'; key++) {
@@ -341,7 +341,7 @@ static bool add_parameter(struct buf *query, const char *name, const char *value
            http_escape(query, value, "");
 }
 
-/* In the order of names, as signatures want it. */
+/* Build the query, with parameters sorted by name as signing requires. */
 static bool make_query(const struct s3 *s3, const struct s3_listing *listing, const char *from,
                        struct buf *out)
 {
@@ -363,8 +363,8 @@ static bool make_query(const struct s3 *s3, const struct s3_listing *listing, co
            buf_text(out) != NULL;
 }
 
-/* Some answer with more than was asked for. */
-static void leave_out_others(const char *prefix, struct s3_page *page)
+/* Drop keys outside @prefix, which some servers return. */
+static void drop_foreign_keys(const char *prefix, struct s3_page *page)
 {
     size_t bytes = strlen(prefix), kept = 0;
 
@@ -376,7 +376,8 @@ static void leave_out_others(const char *prefix, struct s3_page *page)
     page->count = kept;
 }
 
-/* Many versions of SeaweedFS leave empty directories out where no delimiter is given, and some whole trees. */
+/* Detect the server type. Without a delimiter, many SeaweedFS versions omit empty directories, and
+ * some omit whole trees. */
 static void note_server(struct s3 *s3, const struct s3_call *call)
 {
     const char *server = http_headers_get(&call->http.answer_headers, "Server");
@@ -389,16 +390,16 @@ static void note_server(struct s3 *s3, const struct s3_call *call)
     }
 }
 
-static void name_listing(const struct s3 *s3, const struct s3_listing *listing,
-                         struct alx_error *err)
+static void wrap_listing_error(const struct s3 *s3, const struct s3_listing *listing,
+                               struct alx_error *err)
 {
     (void)alx_wrap(err, "listing %s://%s/%.200s", s3->place.dialect->scheme, s3->place.bucket,
                    listing->prefix);
 }
 
-/* @from NULL: the first page. */
-static enum alx_code ask_page(struct s3 *s3, const struct s3_listing *listing, const char *from,
-                              struct arena *arena, struct s3_page *out, struct alx_error *err)
+/* Fetch one page, the first if @from is NULL. */
+static enum alx_code fetch_page(struct s3 *s3, const struct s3_listing *listing, const char *from,
+                                struct arena *arena, struct s3_page *out, struct alx_error *err)
 {
     struct buf query = {0};
     struct s3_call call;
@@ -415,9 +416,9 @@ static enum alx_code ask_page(struct s3 *s3, const struct s3_listing *listing, c
         note_server(s3, &call);
         code = s3_parse_page(&call.http.answer, arena, out, err);
         if (code == ALX_OK) {
-            leave_out_others(listing->prefix, out);
+            drop_foreign_keys(listing->prefix, out);
         } else {
-            name_listing(s3, listing, err);
+            wrap_listing_error(s3, listing, err);
         }
     }
     s3_call_deinit(&call);
@@ -425,9 +426,9 @@ static enum alx_code ask_page(struct s3 *s3, const struct s3_listing *listing, c
     return code;
 }
 
-/* Does the page go on behind @last, which is then that of the page? A server that goes through directories has
- * "a/b" before "a.b/c", and one may send a page again, or begin anywhere. */
-static bool goes_on(const struct s3_page *page, struct s3_key *last)
+/* Return true if @page is sorted and starts after @last, and update @last. A server that walks real
+ * directories sorts "a/b" before "a.b/c". Others repeat a page or start at the wrong key. */
+static bool continues_in_order(const struct s3_page *page, struct s3_key *last)
 {
     if (page->count == 0) {
         return true;
@@ -447,7 +448,7 @@ static enum alx_code fail_unordered(struct s3 *s3, const struct s3_listing *list
                  log_text(s3->base.uri));
     }
     (void)alx_fail(err, ALX_UNAVAILABLE, "the server sends keys out of their order");
-    name_listing(s3, listing, err);
+    wrap_listing_error(s3, listing, err);
     return ALX_UNAVAILABLE;
 }
 
@@ -468,9 +469,9 @@ enum alx_code s3_list_keys(struct s3 *s3, const struct s3_listing *listing, s3_p
     }
     do {
         arena_reset(arena);
-        code = ask_page(s3, listing, from.length_bytes > 0 ? (const char *)from.data : NULL, arena,
-                        &page, err);
-        if (code == ALX_OK && listing->ordered && !goes_on(&page, &last)) {
+        code = fetch_page(s3, listing, from.length_bytes > 0 ? (const char *)from.data : NULL,
+                          arena, &page, err);
+        if (code == ALX_OK && listing->ordered && !continues_in_order(&page, &last)) {
             code = fail_unordered(s3, listing, err);
         }
         if (code == ALX_OK && listing->flat) {
@@ -482,7 +483,7 @@ enum alx_code s3_list_keys(struct s3 *s3, const struct s3_listing *listing, s3_p
         if (page.next[0] == '\0' ||
             (from.length_bytes > 0 && strcmp(page.next, (const char *)from.data) == 0)) {
             code = alx_fail(err, ALX_UNAVAILABLE, "the server sends the same page again");
-            name_listing(s3, listing, err);
+            wrap_listing_error(s3, listing, err);
             break;
         }
         buf_clear(&from);

@@ -1,5 +1,5 @@
-/* Where a bucket is reached, from its URI and the properties: Amazon's own names with the region in them, or
- * an endpoint that is configured. */
+/* Derives a bucket's address from its URI and properties: either the provider's regional host name
+ * or a configured endpoint. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -54,7 +54,7 @@ static const struct s3_dialect dialects[] = {
      .host = "storage.googleapis.com"},
 };
 
-/* Clouds whose buckets have host names, so that an endpoint there is asked by these. */
+/* Providers that use virtual-hosted-style addressing. */
 static const char *const clouds[] = {
     "amazonaws.com",  "amazonaws.com.cn",  "aliyuncs.com",   "myqcloud.com",
     "myhwclouds.com", "myhuaweicloud.com", "googleapis.com",
@@ -68,7 +68,7 @@ static bool ends_with(const char *text, size_t bytes, const char *end)
            memcmp(text + bytes - end_bytes, end, end_bytes) == 0;
 }
 
-/* The length of what stands before a cloud's own name; 0: the host is none of theirs. */
+/* Return the length of @host before a known provider's domain, or 0 if it has none. */
 static size_t before_cloud(const char *host)
 {
     size_t bytes = strcspn(host, ":");
@@ -81,7 +81,7 @@ static size_t before_cloud(const char *host)
     return 0;
 }
 
-/* "s3.us-west-2", "s3-us-west-2" and "oss-cn-hangzhou" name a region, "s3" does not. */
+/* Extract the region from hosts like "s3.us-west-2", "s3-us-west-2" or "oss-cn-hangzhou". */
 static void region_of_host(const char *host, char out[S3_REGION_BYTES])
 {
     static const char *const services[] = {"s3-", "oss-"};
@@ -131,8 +131,8 @@ enum alx_code s3_check_root(const char *scheme, const char *root, struct alx_err
     return ALX_OK;
 }
 
-static enum alx_code take_root(struct s3_place *place, const char *root, const char *app_id,
-                               struct alx_error *err)
+static enum alx_code parse_root(struct s3_place *place, const char *root, const char *app_id,
+                                struct alx_error *err)
 {
     size_t bytes = strcspn(root, "/"), rest;
     const char *prefix = find_prefix(root, &rest);
@@ -141,7 +141,7 @@ static enum alx_code take_root(struct s3_place *place, const char *root, const c
     if (code != ALX_OK) {
         return code;
     }
-    /* Tencent's buckets have the number of their owner at the end. */
+    /* Tencent bucket names end in the owner's app id. */
     if (asprintf(&place->bucket, "%.*s%s%s", (int)bytes, root, app_id != NULL ? "-" : "",
                  app_id != NULL ? app_id : "") < 0) {
         place->bucket = NULL;
@@ -156,7 +156,8 @@ static enum alx_code take_root(struct s3_place *place, const char *root, const c
 
 /* --- The endpoint --- */
 
-/* Amazon's plain host names: theirs follow from the region, which the server may correct. */
+/* Return true for a standard Amazon host. It is derived from the region, which the server may
+ * correct. */
 static bool is_regional(const char *endpoint)
 {
     return (strncmp(endpoint, "s3.", 3) == 0 || strncmp(endpoint, "s3-", 3) == 0) &&
@@ -164,12 +165,12 @@ static bool is_regional(const char *endpoint)
            strstr(endpoint, "dualstack") == NULL && strstr(endpoint, "vpce") == NULL;
 }
 
-static enum alx_code take_endpoint(struct s3_place *place, const char *text, struct alx_error *err)
+static enum alx_code parse_endpoint(struct s3_place *place, const char *text, struct alx_error *err)
 {
     const char *host = strstr(text, "://"), *port;
     size_t bytes;
 
-    if (strchr(text, '@') != NULL) { /* errors and logs name the endpoint */
+    if (strchr(text, '@') != NULL) { /* the endpoint appears in errors and logs */
         return alx_fail(err, ALX_INVALID_ARGUMENT, "%s: an endpoint has no user and no password",
                         place->dialect->endpoint);
     }
@@ -192,11 +193,11 @@ static enum alx_code take_endpoint(struct s3_place *place, const char *text, str
     if (place->dialect->aws && is_regional(host)) {
         return ALX_OK;
     }
-    port = place->tls ? ":443" : ":80"; /* nobody sends it */
+    port = place->tls ? ":443" : ":80"; /* the default port is not sent in Host */
     if (bytes > strlen(port) && strncmp(host + bytes - strlen(port), port, strlen(port)) == 0) {
         bytes -= strlen(port);
     }
-    /* Alibaba has its S3 API beside its own. */
+    /* Alibaba serves its S3 API under an "s3." host. */
     if (asprintf(&place->endpoint, "%s%.*s", strncmp(host, "oss-", 4) == 0 ? "s3." : "", (int)bytes,
                  host) < 0) {
         place->endpoint = NULL;
@@ -205,7 +206,7 @@ static enum alx_code take_endpoint(struct s3_place *place, const char *text, str
     return ALX_OK;
 }
 
-/* NULL: nobody names one. */
+/* Return the configured endpoint, or NULL. */
 static const char *find_endpoint(struct s3_place *place, const struct conf *conf)
 {
     const char *property = place->dialect->endpoint;
@@ -220,7 +221,7 @@ static const char *find_endpoint(struct s3_place *place, const struct conf *conf
     return place->endpoint_source != NULL ? getenv(place->endpoint_source) : NULL;
 }
 
-static void take_region(struct s3_place *place, const struct conf *conf)
+static void choose_region(struct s3_place *place, const struct conf *conf)
 {
     const char *names[] = {
         place->dialect->aws ? CONF_ALLUXIO_UNDERFS_S3_ENDPOINT_REGION : NULL,
@@ -242,14 +243,15 @@ static void take_region(struct s3_place *place, const struct conf *conf)
     }
 }
 
-/* Servers of one's own are mostly reached by one name, and take the bucket from the path. */
-static bool wants_path(const struct s3_place *place, const struct conf *conf)
+/* Return true for path-style addressing, which self-hosted servers usually need. */
+static bool wants_path_style(const struct s3_place *place, const struct conf *conf)
 {
     if (conf_is_set(conf, CONF_ALLUXIO_UNDERFS_S3_DISABLE_DNS_BUCKETS)) {
         return conf_bool(conf, CONF_ALLUXIO_UNDERFS_S3_DISABLE_DNS_BUCKETS);
     }
+    /* no certificate matches a dotted bucket */
     return (place->endpoint != NULL && before_cloud(place->endpoint) == 0) ||
-           (place->tls && strchr(place->bucket, '.') != NULL); /* no certificate has such a name */
+           (place->tls && strchr(place->bucket, '.') != NULL);
 }
 
 enum alx_code s3_place_init(struct s3_place *place, const char *scheme, const char *root,
@@ -260,24 +262,25 @@ enum alx_code s3_place_init(struct s3_place *place, const char *scheme, const ch
     enum alx_code code;
 
     while (strcmp(dialect->scheme, scheme) != 0) {
-        dialect++; /* ufs.c knows no other schemes */
+        dialect++; /* ufs.c passes only these schemes */
     }
     *place = (struct s3_place){.dialect = dialect};
     (void)pthread_mutex_init(&place->lock, NULL); /* cannot fail with default attributes */
     endpoint = find_endpoint(place, conf);
-    /* Alluxio talks to Amazon in the clear, too, unless it is told otherwise. */
+    /* Unless configured, use TLS for known providers only. Alluxio defaults to plain HTTP even for
+     * Amazon. */
     place->tls = conf_is_set(conf, CONF_ALLUXIO_UNDERFS_S3_SECURE_HTTP_ENABLED)
                      ? conf_bool(conf, CONF_ALLUXIO_UNDERFS_S3_SECURE_HTTP_ENABLED)
                      : endpoint == NULL || before_cloud(endpoint) > 0;
     code =
-        take_root(place, root,
-                  strcmp(scheme, "cos") == 0 ? conf_string(conf, CONF_FS_COS_APP_ID) : NULL, err);
+        parse_root(place, root,
+                   strcmp(scheme, "cos") == 0 ? conf_string(conf, CONF_FS_COS_APP_ID) : NULL, err);
     if (code == ALX_OK && endpoint != NULL) {
-        code = take_endpoint(place, endpoint, err);
+        code = parse_endpoint(place, endpoint, err);
     }
     if (code == ALX_OK) {
-        take_region(place, conf);
-        place->path_style = wants_path(place, conf);
+        choose_region(place, conf);
+        place->path_style = wants_path_style(place, conf);
     }
     if (code == ALX_OK && place->endpoint == NULL && dialect->host == NULL) {
         code = alx_fail(err, ALX_INVALID_ARGUMENT, "set %s", dialect->endpoint);
@@ -321,14 +324,14 @@ bool s3_place_locate(struct s3_place *place, const char *key, struct buf *out_ho
 
 bool s3_place_correct(struct s3_place *place, const char *region)
 {
-    bool news;
+    bool changed;
 
     (void)pthread_mutex_lock(&place->lock);
-    news =
+    changed =
         region[0] != '\0' && strlen(region) < S3_REGION_BYTES && strcmp(region, place->region) != 0;
-    if (news) {
+    if (changed) {
         (void)snprintf(place->region, sizeof(place->region), "%s", region);
     }
     (void)pthread_mutex_unlock(&place->lock);
-    return news;
+    return changed;
 }

@@ -1,7 +1,7 @@
-/* The first answer says which version of the object a reader reads, so that opening asks nothing. Later
- * requests want that version, and each answer is compared with it: some servers ignore If-Match.
+/* Opening sends no request; the first reply fixes the version that a reader reads. Later requests
+ * send If-Match, and each reply's version is checked too, because some servers ignore that header.
  *
- * An answer that has a whole object is compared with its checksum, and fetched again if that is another. */
+ * A reply with a whole object is verified against its checksum and fetched again on a mismatch. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,15 +10,15 @@
 #include "common/ufs/s3/checksum.h"
 #include "common/ufs/s3/s3_internal.h"
 
-#define FETCHES_MAX 4u /* of an object that does not match its checksum */
-/* After so many objects in a row whose ETags are no MD5, those of the store are taken to be none: each is fetched
- * twice to find that out. */
+#define FETCHES_MAX 4u /* attempts after a checksum mismatch */
+/* Stop verifying ETags after this many consecutive ones that are not an MD5. Detecting each costs a
+ * second fetch. */
 #define ODD_ETAGS_MAX 16u
 
 struct reader {
     struct ufs_reader base;
     struct s3 *s3;
-    pthread_mutex_t lock; /* of what follows */
+    pthread_mutex_t lock; /* protects the fields below */
     bool known;
     struct ufs_status version;
     struct s3_key key;
@@ -28,10 +28,10 @@ struct object_read {
     struct s3_call call;
     struct reader *reader;
     struct ufs_read *read;
-    struct sink sink; /* before that of @read */
+    struct sink sink; /* checksums the data, then passes it to @read's sink */
     struct s3_checksum checksum;
     unsigned mismatches;
-    char last_sum[S3_CHECKSUM_BYTES]; /* of what came the last time */
+    char last_sum[S3_CHECKSUM_BYTES]; /* checksum of the previous attempt */
 };
 
 static struct reader *reader_of(struct ufs_reader *reader)
@@ -67,9 +67,9 @@ void s3_reader_close(struct ufs_reader *base)
     free(reader);
 }
 
-/* The first who sees the object says what the reader reads. */
-static enum alx_code take_version(struct reader *reader, const struct ufs_status *seen,
-                                  struct alx_error *err)
+/* Record the version from the first reply, and check later replies against it. */
+static enum alx_code check_version(struct reader *reader, const struct ufs_status *seen,
+                                   struct alx_error *err)
 {
     bool same;
 
@@ -88,7 +88,7 @@ static enum alx_code take_version(struct reader *reader, const struct ufs_status
 
 /* --- Checksums --- */
 
-/* The headers have come. */
+/* Start the checksum, once the headers have arrived. */
 static void begin_checksum(struct object_read *own)
 {
     const struct http_request *http = &own->call.http;
@@ -96,13 +96,13 @@ static void begin_checksum(struct object_read *own)
 
     s3_checksum_deinit(&own->checksum);
     if (s3->verifies && http->offset_bytes == 0 && http->whole_bytes <= http->data_bytes) {
-        /* An ETag can only tell of damage on the way, which TLS finds at a fraction of the cost. */
+        /* An ETag only detects corruption in transit, which TLS does far more cheaply. */
         s3_checksum_begin(&own->checksum, &http->answer_headers,
                           !s3->place.tls && atomic_load(&s3->odd_etags) < ODD_ETAGS_MAX);
     }
 }
 
-static bool take_bytes(struct sink *sink, uint64_t at, const void *data, size_t bytes)
+static bool checksum_and_forward(struct sink *sink, uint64_t at, const void *data, size_t bytes)
 {
     struct object_read *own = container_of(sink, struct object_read, sink);
 
@@ -119,25 +119,25 @@ static void note_odd_etag(const struct reader *reader)
     struct s3 *s3 = reader->s3;
 
     if (log_every(&last_ms, 60000)) {
-        LOG_WARN("event=etag_differs ufs=%s key=\"%s\" reason=\"it is no MD5, or the object is "
-                 "damaged\" "
-                 "action=take_what_came_twice",
-                 log_text(s3->base.uri), log_text(reader->key.text));
+        LOG_WARN(
+            "event=etag_differs ufs=%s key=\"%s\" reason=\"not an MD5, or the object is damaged\" "
+            "action=accept_identical_refetch",
+            log_text(s3->base.uri), log_text(reader->key.text));
     }
     if (atomic_fetch_add(&s3->odd_etags, 1) + 1 == ODD_ETAGS_MAX) {
-        LOG_INFO("event=etags_no_md5 ufs=%s action=compare_no_more", log_text(s3->base.uri));
+        LOG_INFO("event=etags_not_md5 ufs=%s action=stop_verifying_etags", log_text(s3->base.uri));
     }
 }
 
-/* UNAVAILABLE: it may have been damaged on the way. */
-static enum alx_code verify(struct object_read *own, struct alx_error *err)
+/* Verify the received data. UNAVAILABLE: it may have been corrupted in transit. */
+static enum alx_code verify_checksum(struct object_read *own, struct alx_error *err)
 {
     struct s3_checksum *checksum = &own->checksum;
     char sum[S3_CHECKSUM_BYTES];
     bool again;
 
     if (own->read->data != NULL ||
-        own->call.http.received_bytes == 0) { /* else it was taken on the way */
+        own->call.http.received_bytes == 0) { /* otherwise the sink has checksummed it */
         begin_checksum(own);
         s3_checksum_add(checksum, own->read->data, own->call.http.received_bytes);
     }
@@ -151,18 +151,17 @@ static enum alx_code verify(struct object_read *own, struct alx_error *err)
         }
         return ALX_OK;
     }
-    again = strcmp(sum, own->last_sum) == 0; /* so that is what the store has */
+    again = strcmp(sum, own->last_sum) == 0; /* same data twice: that is what is stored */
     if (again && s3_checksum_is_etag(checksum)) {
         note_odd_etag(own->reader);
         return ALX_OK;
     }
     memcpy(own->last_sum, sum, sizeof(sum));
-    return alx_fail_posix(err, again ? ALX_FAILED_PRECONDITION : ALX_UNAVAILABLE, EIO,
-                          "%.200s is damaged %s: its %s is %s, and what came has %s "
-                          "(%s=false takes it as it is)",
-                          own->reader->key.text, again ? "in the store" : "on the way",
-                          s3_checksum_name(checksum), log_text(checksum->said), sum,
-                          CONF_ALLUXD_UNDERFS_S3_CHECKSUM_ENABLED);
+    return alx_fail_posix(
+        err, again ? ALX_FAILED_PRECONDITION : ALX_UNAVAILABLE, EIO,
+        "%.200s is damaged %s: its %s is %s, but the data has %s (%s=false disables this check)",
+        own->reader->key.text, again ? "in the UFS" : "in transit", s3_checksum_name(checksum),
+        log_text(checksum->said), sum, CONF_ALLUXD_UNDERFS_S3_CHECKSUM_ENABLED);
 }
 
 /* --- Reading --- */
@@ -174,11 +173,11 @@ static void free_read(struct object_read *own)
     free(own);
 }
 
-/* True: it is on its way once more. */
-static bool take_content(struct object_read *own)
+/* Verify and accept the data. Returns true if the request was restarted instead. */
+static bool accept_or_refetch(struct object_read *own)
 {
     struct ufs_read *read = own->read;
-    enum alx_code code = verify(own, &read->error);
+    enum alx_code code = verify_checksum(own, &read->error);
 
     if (code == ALX_UNAVAILABLE && ++own->mismatches < FETCHES_MAX) {
         alx_error_clear(&read->error);
@@ -196,10 +195,10 @@ static void end_read(struct s3_call *call)
     struct ufs_read *read = own->read;
     struct ufs_status status;
 
-    /* 416: there is nothing from there on. */
+    /* 416: the offset is past the end of the object. */
     if (call->http.status != 416 && s3_call_check(call, &read->error) == ALX_OK) {
         s3_call_status(call, &status);
-        if (take_version(own->reader, &status, &read->error) == ALX_OK && take_content(own)) {
+        if (check_version(own->reader, &status, &read->error) == ALX_OK && accept_or_refetch(own)) {
             return;
         }
     }
@@ -207,7 +206,7 @@ static void end_read(struct s3_call *call)
     ufs_read_done(read);
 }
 
-/* False when memory runs out. */
+/* Returns false if out of memory. */
 static bool add_headers(struct object_read *own, const char *etag)
 {
     struct http_headers *headers = &own->call.headers;
@@ -233,7 +232,7 @@ enum alx_code s3_read_start(struct ufs_read *read, struct alx_error *err)
     own->read = read;
     s3_call_init(&own->call, reader->s3, "GET", reader->key.text);
     own->call.http.data = read->data;
-    own->sink.take = take_bytes;
+    own->sink.take = checksum_and_forward;
     own->call.http.sink = read->sink != NULL ? &own->sink : NULL;
     own->call.http.data_bytes = read->length_bytes;
     own->call.http.ranged = true;
@@ -266,7 +265,7 @@ enum alx_code s3_reader_stat(struct ufs_reader *base, struct ufs_status *out, st
         enum alx_code code = s3_head(reader->s3, reader->key.text, &seen, err);
 
         if (code == ALX_OK) {
-            code = take_version(reader, &seen, err);
+            code = check_version(reader, &seen, err);
         }
         if (code != ALX_OK) {
             return code;

@@ -1,17 +1,17 @@
-/* A rename in two halves: copying, and deleting what there is too much of by then. The halves have nothing
- * in common but what the store has, so that another process can do the second. */
+/* Rename in two phases: copy, then delete the redundant side. The phases share no state outside the
+ * bucket, so another process can run the second. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/ufs/s3/s3_internal.h"
 
-#define DELETED_MAX 1000u /* at a time */
+#define DELETED_MAX 1000u /* keys per request */
 
-/* Two servers of a store may have clocks that differ by so much. */
+/* Tolerated clock skew between the servers of an object store. */
 #define CLOCKS_APART_S 5
 
-/* Where a name is, and where the same one is or shall be; both with their '/'. */
+/* The key prefixes of a tree and of its copy, both with a trailing '/'. */
 struct trees {
     struct s3_key of, twin;
 };
@@ -29,9 +29,9 @@ static enum alx_code out_of_memory(const char *key, struct alx_error *err)
     return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "renaming %s: out of memory", key);
 }
 
-/* --- All that is in a tree --- */
+/* --- Walking a tree --- */
 
-/* A directory that is to be listed. */
+/* A directory waiting to be listed. */
 struct folder {
     struct folder *next;
     char key[];
@@ -72,7 +72,8 @@ static bool visit_folder(void *context, const struct s3_entry *entries, size_t c
     return !walk->stopped;
 }
 
-/* SeaweedFS lists a directory that nobody marked only in the one above it. Each comes as if it had a marker. */
+/* Walk one directory at a time, reporting each as a marker. SeaweedFS shows an unmarked directory
+ * only in its parent's listing. */
 static enum alx_code walk_folders(struct s3 *s3, const char *root, s3_page_fn visit, void *context,
                                   struct alx_error *err)
 {
@@ -101,7 +102,7 @@ static enum alx_code walk_folders(struct s3 *s3, const char *root, s3_page_fn vi
     return code == ALX_OK && walk.no_memory ? out_of_memory(root, err) : code;
 }
 
-/* Markers of directories included. */
+/* Visit all keys below @root, including directory markers. */
 static enum alx_code walk_tree(struct s3 *s3, const struct s3_key *root, s3_page_fn visit,
                                void *context, struct alx_error *err)
 {
@@ -124,8 +125,8 @@ struct copying {
     struct s3_key to;
 };
 
-/* What a page's visitor has kept. */
-static enum alx_code tell(const struct alx_error *error, struct alx_error *err)
+/* Return the error that a page callback saved. */
+static enum alx_code return_error(const struct alx_error *error, struct alx_error *err)
 {
     if (err != NULL) {
         *err = *error;
@@ -162,7 +163,7 @@ static enum alx_code copy_entry(struct copies *copies, const struct s3_entry *en
         free(copying);
         return code;
     }
-    if (is_marker(entry)) { /* not every server copies one */
+    if (is_marker(entry)) { /* not every server can copy a marker */
         s3_call_init(&copying->call.call, copies->s3, "PUT", copying->to.text);
     } else if (!s3_call_init_copy(&copying->call.call, copies->s3, entry->key, copying->to.text)) {
         s3_batch_call_free(&copying->call);
@@ -198,7 +199,7 @@ static enum alx_code copy_tree(struct s3 *s3, const char *from, const char *to,
     }
     ended = s3_batch_end(&copies->batch, &copies->error);
     if (code == ALX_OK && (ended != ALX_OK || copies->error.code != ALX_OK)) {
-        code = tell(&copies->error, err);
+        code = return_error(&copies->error, err);
     }
     s3_batch_deinit(&copies->batch);
     free(copies);
@@ -224,17 +225,17 @@ enum alx_code s3_copy_all(struct ufs *ufs, const char *from, const char *to, str
 
 /* --- Deleting --- */
 
-/* An object that stays. */
+/* An object in the tree that is kept. */
 struct twin {
-    uint64_t hash; /* of its name in the tree, and its length */
+    uint64_t hash; /* hash of its relative name and length */
     int64_t mtime_s;
 };
 
 struct deletion {
     struct s3 *s3;
-    struct trees trees; /* what goes, and what stays */
-    bool originals;     /* go, unless somebody has written to them since */
-    struct twin *twins; /* in the order of their hashes */
+    struct trees trees; /* the tree to delete, and the one to keep */
+    bool originals;     /* deleting the originals: keep those modified since the copy */
+    struct twin *twins; /* sorted by hash */
     size_t count, capacity;
     struct alx_error error;
 };
@@ -274,7 +275,7 @@ static int compare_twins(const void *a, const void *b)
     return (left->hash > right->hash) - (left->hash < right->hash);
 }
 
-static bool goes(const struct deletion *deletion, const struct s3_entry *entry)
+static bool should_delete(const struct deletion *deletion, const struct s3_entry *entry)
 {
     const struct twin wanted = {.hash = hash_entry(entry, &deletion->trees.of)};
     const struct twin *twin = deletion->count == 0
@@ -286,8 +287,8 @@ static bool goes(const struct deletion *deletion, const struct s3_entry *entry)
            (!deletion->originals || entry->mtime_s <= twin->mtime_s + CLOCKS_APART_S);
 }
 
-/* SeaweedFS keeps directories that have become empty. So each goes after the last of @gone that is in it; what has
- * something else stays. */
+/* Delete @gone, and each directory after its last entry in @gone, because SeaweedFS keeps empty
+ * directories. A directory with other entries stays. */
 static enum alx_code delete_with_folders(struct deletion *deletion, const struct s3_entry *gone,
                                          size_t count)
 {
@@ -304,7 +305,7 @@ static enum alx_code delete_with_folders(struct deletion *deletion, const struct
 
         for (size_t bytes = whole; code == ALX_OK && bytes >= tree_bytes; bytes--) {
             if (bytes < whole && (key[bytes - 1] != '/' || strncmp(before, key, bytes) == 0)) {
-                continue; /* no directory, or one that comes again */
+                continue; /* not a directory, or one that is handled later */
             }
             (void)snprintf(keys[used].text, sizeof(keys[used].text), "%.*s", (int)bytes, key);
             entries[used].key = keys[used].text;
@@ -333,7 +334,7 @@ static bool delete_page(void *context, const struct s3_entry *entries, size_t co
         return out_of_memory(deletion->trees.of.text, &deletion->error) == ALX_OK;
     }
     for (size_t i = 0; i < count; i++) {
-        if (goes(deletion, &entries[i])) {
+        if (should_delete(deletion, &entries[i])) {
             gone[gone_count++] = entries[i];
         }
     }
@@ -349,7 +350,8 @@ static enum alx_code visit_all(struct deletion *deletion, const struct s3_key *t
 {
     enum alx_code code = walk_tree(deletion->s3, tree, visit, deletion, err);
 
-    return code == ALX_OK && deletion->error.code != ALX_OK ? tell(&deletion->error, err) : code;
+    return code == ALX_OK && deletion->error.code != ALX_OK ? return_error(&deletion->error, err)
+                                                            : code;
 }
 
 static enum alx_code delete_tree(struct s3 *s3, const char *path, const char *twin, bool originals,
@@ -372,7 +374,7 @@ static enum alx_code delete_tree(struct s3 *s3, const char *path, const char *tw
         s3_forget_marked(s3);
         code = visit_all(deletion, &deletion->trees.of, delete_page, err);
     }
-    if (code == ALX_OK && s3->suffix != NULL) { /* its own marker lies outside of the tree */
+    if (code == ALX_OK && s3->suffix != NULL) { /* the tree's own marker is its sibling */
         code = s3_find_directory(s3, deletion->trees.twin.text, err);
         code = code == ALX_OK ? s3_mark_beside(s3, path, false, err) : code;
     }
@@ -410,7 +412,7 @@ enum alx_code s3_end_copy(struct ufs *ufs, const char *from, const char *to, boo
         code = status.type == UFS_DIRECTORY ? delete_tree(s3, path, twin, moved, err)
                                             : delete_file(s3, path, twin, &status, err);
     }
-    if (code == ALX_NOT_FOUND) { /* one of the two is gone */
+    if (code == ALX_NOT_FOUND) { /* source or destination is already gone */
         alx_error_clear(err);
         code = ALX_OK;
     }

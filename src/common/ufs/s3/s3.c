@@ -1,8 +1,9 @@
-/* S3 and what speaks like it: a bucket, or the keys of one that begin alike, as a file system.
+/* Driver for S3 and compatible stores: presents a bucket, or a key prefix in it, as a file system.
  *
- * S3 has no directories. One is there when a key begins with its name and a '/'; the key that is just that,
- * an empty object, is its marker and keeps it when nothing is in it. Where another suffix is configured, the marker has that in place of the '/'. Owners, modes and times are the
- * namespace's alone. What happens with the odd keys that others may write is told at s3_list(). */
+ * S3 has no directories. A directory exists if some key begins with its name and a '/'. An empty
+ * object with exactly that key is its marker, and keeps an empty directory in existence. A
+ * configured suffix replaces the '/' in markers. Owners, modes and times exist only in the
+ * namespace. See list.c for the handling of unusual keys written by other tools. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,10 +12,10 @@
 #include "common/base/log.h"
 #include "common/ufs/s3/s3_internal.h"
 
-#define CONNECTIONS 256u /* where nobody says how many */
+#define CONNECTIONS 256u /* default limit */
 #define PART_BYTES (UINT64_C(8) << 20)
 #define MARKED_MAX 100000u
-#define MARKED_MS 1000u /* for so long a marker is taken to be there: others may remove it */
+#define MARKED_MS 1000u /* how long a marker is cached; other clients may remove it */
 
 static struct s3 *s3_of(struct ufs *ufs)
 {
@@ -29,7 +30,7 @@ static enum alx_code fail_as(const struct alx_error *own, struct alx_error *err)
     return own->code;
 }
 
-/* --- Is there a directory? --- */
+/* --- Directory existence --- */
 
 static bool note_any(void *context, const struct s3_entry *entries, size_t count)
 {
@@ -38,7 +39,7 @@ static bool note_any(void *context, const struct s3_entry *entries, size_t count
     return false;
 }
 
-/* OK: there is a key that begins with @prefix. NOT_FOUND: a whole listing has none. */
+/* Return OK if a key begins with @prefix, or NOT_FOUND if a complete listing has none. */
 static enum alx_code find_any(struct s3 *s3, const char *prefix, struct alx_error *err)
 {
     const struct s3_listing one = {.prefix = prefix, .page_entries = 1};
@@ -48,7 +49,7 @@ static enum alx_code find_any(struct s3 *s3, const char *prefix, struct alx_erro
     return code != ALX_OK || any ? code : alx_fail(err, ALX_NOT_FOUND, "%.300s: not found", prefix);
 }
 
-/* Of the key of a directory, with its '/': that of the marker that we write. */
+/* Convert a directory key with its trailing '/' into the key of its marker. */
 static enum alx_code to_marker(const struct s3 *s3, struct s3_key *key, struct alx_error *err)
 {
     size_t bytes = strlen(key->text) - 1;
@@ -110,7 +111,7 @@ static enum alx_code open_http(struct s3 *s3, struct alx_error *err)
                                : CONNECTIONS,
         .idle_ms = (uint32_t)conf_ms(conf, CONF_ALLUXIO_UNDERFS_S3_SOCKET_TIMEOUT),
         .connection_ttl_ms = ttl_ms > 0 ? (uint32_t)ttl_ms : 0,
-        .ca_file = getenv("AWS_CA_BUNDLE"), /* as AWS's own programs have it */
+        .ca_file = getenv("AWS_CA_BUNDLE"), /* as in the AWS tools */
     };
     char url[512];
 
@@ -144,7 +145,7 @@ static enum alx_code open_credentials(struct s3 *s3, struct alx_error *err)
     return s3_credentials_open(&options, &s3->credentials, err);
 }
 
-static void take_limits(struct s3 *s3)
+static void read_limits(struct s3 *s3)
 {
     const struct conf *conf = s3->conf;
     int64_t tries = conf_int(conf, CONF_ALLUXIO_UNDERFS_S3_MAX_ERROR_RETRY);
@@ -171,7 +172,7 @@ static void take_limits(struct s3 *s3)
             : PART_BYTES;
 }
 
-static enum alx_code take_suffix(struct s3 *s3, struct alx_error *err)
+static enum alx_code read_suffix(struct s3 *s3, struct alx_error *err)
 {
     const char *property = s3->place.dialect->suffix, *suffix = conf_string(s3->conf, property);
 
@@ -202,45 +203,44 @@ static void s3_close(struct ufs *ufs)
     free(s3);
 }
 
-/* Where a fault is told at once rather than after a minute. */
-static const struct http_retry brief = {.tries_max = 3, .first_ms = 100, .most_ms = 500};
+/* Retry policy for calls that should fail fast. */
+static const struct http_retry fail_fast = {.tries_max = 3, .first_ms = 100, .most_ms = 500};
 
-static enum alx_code probe(struct s3 *s3, struct alx_error *err)
+static enum alx_code probe_bucket(struct s3 *s3, struct alx_error *err)
 {
     const struct http_retry usual = s3->retry;
     enum alx_code code;
 
-    s3->retry = brief;
+    s3->retry = fail_fast;
     code = find_any(s3, s3->place.prefix, err);
     s3->retry = usual;
     if (code == ALX_UNAVAILABLE && err->posix == ENODEV) { /* no such bucket */
         err->code = ALX_NOT_FOUND;
         return ALX_NOT_FOUND;
     }
-    if (code ==
-        ALX_NOT_FOUND) { /* an empty bucket, or the beginning of names that are yet to come */
+    if (code == ALX_NOT_FOUND) { /* an empty bucket, or a prefix with no keys yet */
         alx_error_clear(err);
         return ALX_OK;
     }
     return code;
 }
 
-/* No bucket has answered. */
+/* Append a hint to the error for an unreachable bucket. */
 static void advise_endpoint(const struct s3_place *place, struct alx_error *err)
 {
-    size_t used = strlen(err->message), room = sizeof(err->message) - used;
+    size_t used = strlen(err->message), free_bytes = sizeof(err->message) - used;
 
     if (strstr(err->message, "certificate") != NULL) {
-        (void)snprintf(err->message + used, room,
-                       "; AWS_CA_BUNDLE may name a file of those to trust");
+        (void)snprintf(err->message + used, free_bytes,
+                       "; set AWS_CA_BUNDLE to a file of trusted certificates");
     } else if (strstr(err->message, "RequestTimeTooSkewed") != NULL ||
                strstr(err->message, "the keys come from") != NULL) {
-        return; /* it has, and the message says what to do */
+        return; /* the server replied, and the message already has a hint */
     } else if (place->endpoint_source != NULL) {
-        (void)snprintf(err->message + used, room, "; check %s, and that the server runs",
+        (void)snprintf(err->message + used, free_bytes, "; check %s, and that the server runs",
                        place->endpoint_source);
     } else if (place->dialect->aws) {
-        (void)snprintf(err->message + used, room, "; for a server other than Amazon's set %s",
+        (void)snprintf(err->message + used, free_bytes, "; for a server other than Amazon's set %s",
                        place->dialect->endpoint);
     }
 }
@@ -260,8 +260,8 @@ static enum alx_code s3_open(const char *scheme, const char *root, const struct 
         code = s3_place_init(&s3->place, scheme, root, s3->conf, err);
     }
     if (code == ALX_OK) {
-        take_limits(s3);
-        code = take_suffix(s3, err);
+        read_limits(s3);
+        code = read_suffix(s3, err);
     }
     if (code == ALX_OK) {
         code = open_credentials(s3, err);
@@ -270,7 +270,7 @@ static enum alx_code s3_open(const char *scheme, const char *root, const struct 
         code = open_http(s3, err);
     }
     if (code == ALX_OK) {
-        code = probe(s3, err);
+        code = probe_bucket(s3, err);
         if (code == ALX_UNAVAILABLE) {
             advise_endpoint(&s3->place, err);
         }
@@ -326,7 +326,7 @@ static bool is_marked(struct s3 *s3, const char *key)
     return marked;
 }
 
-/* Best effort: it saves a request. */
+/* Cache a marker's existence to save a request. Best effort. */
 static void note_marked(struct s3 *s3, const char *key)
 {
     size_t bytes = strlen(key);
@@ -363,16 +363,17 @@ static enum alx_code put_marker(struct s3 *s3, const char *key, struct alx_error
     return code;
 }
 
-/* MinIO has names of files that are too long for markers: such a directory goes with its last file. */
+/* Write a marker if possible. MinIO accepts some names for files that are too long for a marker;
+ * such a directory disappears with its last file. */
 static enum alx_code keep_marker(struct s3 *s3, const char *key, struct alx_error *err)
 {
     struct alx_error own = {0};
     enum alx_code code = put_marker(s3, key, &own);
 
     if (code == ALX_INVALID_ARGUMENT) {
-        LOG_WARN("event=directory_unmarked error=\"%s\" action=it_goes_with_its_last_file",
+        LOG_WARN("event=directory_unmarked error=\"%s\" action=leave_implicit",
                  log_text(own.message));
-        note_marked(s3, key); /* for a moment: not for each file */
+        note_marked(s3, key); /* avoid retrying for every file */
         return ALX_OK;
     }
     return code == ALX_OK ? ALX_OK : fail_as(&own, err);
@@ -392,7 +393,7 @@ enum alx_code s3_keep_parent(struct s3 *s3, const char *path, struct alx_error *
     }
     code = s3_key_of(s3, parent, true, &key, err);
     if (code == ALX_OK && to_marker(s3, &key, NULL) != ALX_OK) {
-        return ALX_OK; /* it can have none */
+        return ALX_OK; /* the name is too long for a marker */
     }
     if (code != ALX_OK || is_marked(s3, key.text)) {
         return code;
@@ -402,7 +403,7 @@ enum alx_code s3_keep_parent(struct s3 *s3, const char *path, struct alx_error *
         note_marked(s3, key.text);
         return ALX_OK;
     }
-    return code == ALX_NOT_FOUND || code == ALX_INVALID_ARGUMENT /* HEAD does not say why */
+    return code == ALX_NOT_FOUND || code == ALX_INVALID_ARGUMENT /* a HEAD reply gives no reason */
                ? keep_marker(s3, key.text, err)
                : code;
 }
@@ -413,7 +414,7 @@ enum alx_code s3_mark_beside(struct s3 *s3, const char *path, bool there, struct
     enum alx_code code = s3_key_of(s3, path, true, &key, err);
 
     if (code != ALX_OK || strcmp(path, "/") == 0 || to_marker(s3, &key, NULL) != ALX_OK) {
-        return code; /* it can have none */
+        return code; /* it cannot have a marker */
     }
     if (there) {
         return put_marker(s3, key.text, err);
@@ -445,7 +446,7 @@ enum alx_code s3_stat(struct ufs *ufs, const char *path, struct ufs_status *out,
     if (code != ALX_OK && code != ALX_NOT_FOUND && code != ALX_PERMISSION_DENIED) {
         return fail_as(&refused, err);
     }
-    /* An empty object may be some tool's marker of a directory. */
+    /* An empty object may be another tool's directory marker. */
     found = s3_key_of(s3, path, true, &key, err);
     if (found == ALX_OK) {
         found = s3_find_directory(s3, key.text, err);
@@ -471,7 +472,7 @@ static enum alx_code s3_mkdir(struct ufs *ufs, const char *path,
     struct s3_key key;
     enum alx_code code = s3_key_of(s3, path, true, &key, err);
 
-    (void)attributes; /* S3 keeps none */
+    (void)attributes; /* S3 stores none */
     if (code != ALX_OK || strcmp(path, "/") == 0) {
         return code;
     }
@@ -487,7 +488,7 @@ static enum alx_code s3_mkdir(struct ufs *ufs, const char *path,
 
 struct content {
     const char *marker;
-    bool marked, other; /* is there a marker, and something else? */
+    bool marked, other; /* found the marker; found another key */
 };
 
 static bool note_content(void *context, const struct s3_entry *entries, size_t count)
@@ -519,7 +520,8 @@ static enum alx_code remove_directory(struct s3 *s3, const char *path, struct al
     if (code == ALX_OK) {
         s3_forget_marked(s3);
         code = s3_delete(s3, key.text, err);
-        if (code == ALX_INVALID_ARGUMENT && !content.marked) { /* the name is none for a marker */
+        /* the name is invalid for a marker */
+        if (code == ALX_INVALID_ARGUMENT && !content.marked) {
             alx_error_clear(err);
             code = ALX_OK;
         }
@@ -531,7 +533,7 @@ static enum alx_code s3_remove(struct ufs *ufs, const char *path, enum ufs_type 
                                struct alx_error *err)
 {
     struct s3 *s3 = s3_of(ufs);
-    /* What lies in a tree that goes as a whole leaves no directory that has to stay. */
+    /* When a whole tree is being deleted, the parent need not be preserved. */
     enum alx_code code = lasting ? s3_keep_parent(s3, path, err) : ALX_OK;
     struct s3_key key;
 
@@ -565,7 +567,8 @@ static enum alx_code s3_remove_files(struct ufs *ufs, const char *const *paths, 
     return code;
 }
 
-/* A part of an upload that there is not: servers look at the rights first, and then for the upload. */
+/* Upload a part for a nonexistent upload. Servers check permissions before they look up the
+ * upload. */
 static enum alx_code s3_check_writable(struct ufs *ufs, const char *path, struct alx_error *err)
 {
     struct s3 *s3 = s3_of(ufs);
@@ -580,7 +583,7 @@ static enum alx_code s3_check_writable(struct ufs *ufs, const char *path, struct
     }
     s3_call_init(&call, s3, "PUT", key.text);
     call.query = "partNumber=1&uploadId=0";
-    call.retry = &brief;
+    call.retry = &fail_fast;
     code = s3_call_run(&call, &refused);
     s3_call_deinit(&call);
     return code == ALX_PERMISSION_DENIED ? fail_as(&refused, err) : ALX_OK;

@@ -1,4 +1,4 @@
-/* What the files of the S3 driver share. */
+/* Declarations shared by the files of the S3 driver. */
 #ifndef ALX_UFS_S3_INTERNAL_H
 #define ALX_UFS_S3_INTERNAL_H
 
@@ -14,42 +14,44 @@
 #define S3_REGION_BYTES 64u
 #define S3_KEY_BYTES_MAX 1024u
 
-/* --- One store (place.c) --- */
+/* --- Bucket location (place.c) --- */
 
-/* What a URI's scheme says of the store, beside its name. */
+/* The properties and features of the provider that a URI scheme selects. */
 struct s3_dialect {
     const char *scheme;
-    const char *endpoint; /* a property; NULL: it follows from the region */
-    const char *region;   /* likewise; NULL: it follows from the endpoint */
+    const char *endpoint; /* property name; NULL: derived from the region */
+    const char *region;   /* property name; NULL: derived from the endpoint */
     const char *key_id, *secret, *mode, *suffix;
-    const char *host; /* of a region: "cos.%s.myqcloud.com" */
-    bool aws;         /* keys and region may come from AWS's variables, files and roles */
+    const char *host; /* host pattern, where '*' stands for the region */
+    bool aws;         /* keys and region may come from AWS variables, files and roles */
     bool copies_parts, deletes_many;
 };
 
-/* Where a bucket is reached. Never changes, but for the region that the server may correct. */
+/* How to reach a bucket. Immutable, except for the region, which the server may correct. */
 struct s3_place {
     const struct s3_dialect *dialect;
     char *bucket;
-    char *prefix;                /* "", or keys' beginning with the '/' at its end */
+    char *prefix;                /* key prefix: "", or ends in '/' */
     char *endpoint;              /* "host" or "host:port"; NULL: dialect->host with the region */
-    const char *endpoint_source; /* the property or variable that names one; NULL: none does */
+    const char *endpoint_source; /* the property or variable that set the endpoint, or NULL */
     bool tls, path_style;
-    pthread_mutex_t lock;         /* of the region */
-    char region[S3_REGION_BYTES]; /* for signatures; "": nobody said, and the server has to */
+    pthread_mutex_t lock; /* protects @region */
+    /* for signatures; "" until configured or reported by the server */
+    char region[S3_REGION_BYTES];
 };
 
-/* @root: "bucket/prefix". INVALID_ARGUMENT: a bucket or an endpoint that is none. */
+/* Initialise @place from @root, "bucket/prefix". INVALID_ARGUMENT: invalid bucket or endpoint. */
 ALX_MUST_USE enum alx_code s3_place_init(struct s3_place *place, const char *scheme,
                                          const char *root, const struct conf *conf,
                                          struct alx_error *err);
 ALX_MUST_USE enum alx_code s3_check_root(const char *scheme, const char *root,
                                          struct alx_error *err);
 void s3_place_deinit(struct s3_place *place);
-/* Host, and path for @key (NULL: the bucket), as a signature needs them. False when memory runs out. */
+/* Build the host and path of @key (NULL: the bucket) in the form used for signing. Returns false if
+ * out of memory. */
 ALX_MUST_USE bool s3_place_locate(struct s3_place *place, const char *key, struct buf *out_host,
                                   struct buf *out_path, char out_region[S3_REGION_BYTES]);
-/* The server says where the bucket lies. True: that is news. */
+/* Set the region that the server reported. Returns true if it changed. */
 bool s3_place_correct(struct s3_place *place, const char *region);
 
 struct s3 {
@@ -60,25 +62,28 @@ struct s3 {
     struct http *http;
     struct http_retry retry;
     uint32_t mode;
-    const char *
-        suffix; /* of markers, which lie beside their directories then; NULL: it is the '/'. Of @conf */
+    /* Suffix of directory markers, owned by @conf. Such markers are siblings of their directories.
+     * NULL: '/'. */
+    const char *suffix;
     unsigned page_entries;
-    unsigned parallel, parallel_parts; /* requests for one rename or removal, and for one upload */
+    /* concurrent requests per rename or delete, and per upload */
+    unsigned parallel, parallel_parts;
     uint64_t part_bytes;
-    bool verifies;         /* whole objects that are read */
-    atomic_uint odd_etags; /* objects in a row whose ETags look like an MD5, and are none */
-    /* It has real directories: HEAD finds "a/" where only "a/b" was made, and for some time, or for good, after that
-     * was deleted. */
+    bool verifies;         /* verify checksums of whole-object reads */
+    atomic_uint odd_etags; /* consecutive objects whose ETag looks like an MD5 but is not */
+    /* SeaweedFS has real directories: HEAD finds "a/" if only "a/b" was created, and may keep
+     * finding it after "a/b" is deleted. */
     atomic_bool seaweedfs;
     atomic_bool minio;
-    atomic_bool versions; /* the bucket keeps them, when it was asked; only on MinIO */
+    atomic_bool versions; /* cached: the bucket is versioned; MinIO only */
     _Atomic uint64_t versions_asked_ms;
-    pthread_mutex_t lock; /* of the two below */
-    struct map marked;    /* by key: directories that had a marker a moment ago; owned */
-    struct map warned;    /* by a hash: what the log has of objects that are left out */
+    pthread_mutex_t lock; /* protects the two maps below */
+    struct map marked;    /* by key: recently seen directory markers; owned */
+    struct map warned;    /* by hash: skipped objects already logged */
 };
 
-/* The key of a path, without and with the '/' of a directory. INVALID_ARGUMENT: the server has none for it. */
+/* An object key. s3_key_of() derives it from a path, with a trailing '/' if @directory, and returns
+ * INVALID_ARGUMENT if the server cannot represent the path. */
 struct s3_key {
     char text[S3_KEY_BYTES_MAX + 2];
 };
@@ -92,109 +97,112 @@ struct s3_call {
     struct http_request http;    /* without URL and headers */
     const char *key;             /* borrowed; NULL: the bucket */
     const char *query;           /* as s3_signing.query; borrowed */
-    struct http_headers headers; /* beside those of every request */
+    struct http_headers headers; /* in addition to the standard headers */
     const struct http_retry *retry;
-    /* Of a call that was started by s3_call_start(): exactly once, may free the call. */
+    /* Called exactly once after s3_call_start(). May free the call. */
     void (*done)(struct s3_call *call);
     /* Private. */
     struct s3 *s3;
     struct buf url;
     char payload[S3_SHA256_HEX_BYTES];
     unsigned moves;
-    unsigned short_retries; /* made so far after a conflict or a damaged body */
+    unsigned short_retries; /* retries so far after a conflict or a damaged body */
     struct s3_keys_use keys;
 };
 
 void s3_call_init(struct s3_call *call, struct s3 *s3, const char *method, const char *key);
 void s3_call_deinit(struct s3_call *call);
-/* Wait for the answer. The errors are those of s3_call_check(). */
+/* Send the request and wait for the reply. Errors as for s3_call_check(). */
 ALX_MUST_USE enum alx_code s3_call_run(struct s3_call *call, struct alx_error *err);
-/* On an error @done never runs. */
+/* Start the request. If this fails, @done is never called. */
 ALX_MUST_USE enum alx_code s3_call_start(struct s3_call *call, struct alx_error *err);
-/* In @done: OK for a success, else what the server says, as ufs.h has its errors. A bucket that is not
- * there is UNAVAILABLE, and so is a 404 that may be a proxy's: NOT_FOUND is the store's own word. */
+/* Translate the reply into the error codes of ufs.h; call from @done. A missing bucket is
+ * UNAVAILABLE, as is a 404 that may come from a proxy. NOT_FOUND always comes from the object store
+ * itself. */
 ALX_MUST_USE enum alx_code s3_call_check(const struct s3_call *call, struct alx_error *err);
-/* What an answer to GET, HEAD or PUT says of the object. */
+/* Get the object's status from the reply to a GET, HEAD or PUT. */
 void s3_call_status(const struct s3_call *call, struct ufs_status *out);
 
-/* Several calls at a time. Each is of malloc(), and freed when it has ended. */
+/* A set of concurrent calls. Each is allocated with malloc() and freed when it completes. */
 struct s3_batch {
     unsigned running, running_max;
     pthread_mutex_t lock;
     pthread_cond_t wake;
-    struct alx_error error; /* of the first that failed */
+    struct alx_error error; /* first error */
 };
 struct s3_batch_call {
     struct s3_call call;
-    /* Before it is freed; under the batch's lock, and only after a success. May be NULL. */
+    /* Called on success, under the batch's lock, before the call is freed. May be NULL. */
     void (*succeeded)(struct s3_batch_call *call);
     void (*release)(
-        struct s3_batch_call *call); /* of what else the caller has in it; may be NULL */
+        struct s3_batch_call *call); /* Frees the caller's additional resources. May be NULL. */
     struct s3_batch *batch;
 };
 void s3_batch_init(struct s3_batch *batch, unsigned running_max);
-/* Takes @call, whatever happens. Waits while @running_max calls run. An error: of this or of one before. */
+/* Start @call, taking ownership even on failure. Blocks while @running_max calls are running. The
+ * error may be that of an earlier call. */
 ALX_MUST_USE enum alx_code s3_batch_start(struct s3_batch *batch, struct s3_batch_call *call,
                                           struct alx_error *err);
-/* Wait for all. */
+/* Wait for all calls. */
 ALX_MUST_USE enum alx_code s3_batch_end(struct s3_batch *batch, struct alx_error *err);
 void s3_batch_deinit(struct s3_batch *batch);
-/* One that was not started. */
+/* Free a call that was not started. */
 void s3_batch_call_free(struct s3_batch_call *call);
 
 /* --- Objects (object.c) --- */
 
 ALX_MUST_USE enum alx_code s3_head(struct s3 *s3, const char *key, struct ufs_status *out,
                                    struct alx_error *err);
-/* A small object from memory, in one request. *out (may be NULL): its ETag. */
+/* Upload a small object in one request. @out_etag may be NULL. */
 ALX_MUST_USE enum alx_code s3_put(struct s3 *s3, const char *key, const struct buf *data,
                                   char out_etag[UFS_CONTENT_HASH_BYTES], struct alx_error *err);
-/* @status: of @from. */
+/* Copy an object. @status is that of @from. */
 ALX_MUST_USE enum alx_code s3_copy(struct s3 *s3, const char *from, const char *to,
                                    const struct ufs_status *status, struct alx_error *err);
-/* Is one request enough for that? Then s3_call_init_copy() makes it; false when memory runs out. */
+/* Return true if the object can be copied in one request. s3_call_init_copy() prepares that
+ * request, and returns false if out of memory. */
 bool s3_copies_whole(const struct s3 *s3, const struct ufs_status *status);
 ALX_MUST_USE bool s3_call_init_copy(struct s3_call *call, struct s3 *s3, const char *from,
                                     const char *to);
-/* OK also when it is not there. */
+/* Delete an object. OK if it does not exist. */
 ALX_MUST_USE enum alx_code s3_delete(struct s3 *s3, const char *key, struct alx_error *err);
-/* At most 1,000, by their keys alone. */
+/* Delete up to 1,000 objects. Only the keys of @entries are used. */
 ALX_MUST_USE enum alx_code s3_delete_many(struct s3 *s3, const struct s3_entry *entries,
                                           size_t count, struct alx_error *err);
 void s3_entry_status(const struct s3 *s3, const struct s3_entry *entry, struct ufs_status *out);
 void s3_directory_status(const struct s3 *s3, struct ufs_status *out);
-/* Headers that ask for encryption, if that is configured. False when memory runs out. */
+/* Add the server-side encryption header, if configured. Returns false if out of memory. */
 ALX_MUST_USE bool s3_add_encryption(const struct s3 *s3, struct http_headers *headers);
 
-/* Keys that begin with @prefix, page by page. @visit returns false to stop. */
+/* Receives the keys that begin with @prefix, one page per call. Return false to stop. */
 typedef bool (*s3_page_fn)(void *context, const struct s3_entry *entries, size_t count);
 struct s3_listing {
     const char *prefix;
-    const char *after;     /* only keys behind this one; NULL: all */
-    bool flat;             /* keys with a further '/' come as one common prefix */
-    bool ordered;          /* over all pages; UNAVAILABLE: the server has another order */
+    const char *after;     /* start after this key; NULL: from the beginning */
+    bool flat;             /* group keys with a further '/' into common prefixes */
+    bool ordered;          /* require key order across pages, else UNAVAILABLE */
     unsigned page_entries; /* 0: as configured */
 };
 ALX_MUST_USE enum alx_code s3_list_keys(struct s3 *s3, const struct s3_listing *listing,
                                         s3_page_fn visit, void *context, struct alx_error *err);
 
-/* Directories in which nothing is any more (deleted.c). */
+/* Drop directories whose objects were all deleted from @page (deleted.c). */
 ALX_MUST_USE enum alx_code s3_leave_out_deleted(struct s3 *s3, struct s3_page *page,
                                                 struct alx_error *err);
 
-/* --- Uploads in parts (upload.c) --- */
+/* --- Multipart uploads (upload.c) --- */
 
 #define S3_UPLOAD_ID_BYTES 512u
 #define S3_ETAG_BYTES 80u
 
-/* By which an upload is completed or given up, also by another process. */
+/* The state needed to complete or abort an upload, even from another process. */
 struct s3_upload_facts {
-    char id[S3_UPLOAD_ID_BYTES]; /* escaped; "": there is none, the object is empty */
+    char id[S3_UPLOAD_ID_BYTES]; /* escaped; "" for an empty object, which needs no upload */
     unsigned part_count;
     uint64_t length_bytes;
     int64_t begun_s;           /* by the server's clock */
-    char etag[S3_ETAG_BYTES];  /* of the only part, else "" */
-    char whole[S3_ETAG_BYTES]; /* what most servers make of the parts' ETags; "": not known */
+    char etag[S3_ETAG_BYTES];  /* ETag of a single part, else "" */
+    char whole[S3_ETAG_BYTES]; /* predicted ETag of the object; "" if unknown */
 };
 
 struct s3_upload {
@@ -202,26 +210,25 @@ struct s3_upload {
     const char *key; /* borrowed */
     struct s3_upload_facts facts;
     struct s3_batch batch;
-    char (*etags)[S3_ETAG_BYTES]; /* of the parts, in their order; under the batch's lock */
+    char (*etags)[S3_ETAG_BYTES]; /* one per part, in order; under the batch's lock */
     unsigned etag_capacity;
 };
 
 ALX_MUST_USE enum alx_code s3_upload_begin(struct s3_upload *upload, struct s3 *s3, const char *key,
                                            struct alx_error *err);
-/* The next part, for s3_batch_start(): the caller adds what is in it, and @length_bytes to the facts.
- * NULL: out of memory. */
+/* Prepare the next part for s3_batch_start(). The caller sets its body and adds its size to
+ * facts.length_bytes. Returns NULL if out of memory. */
 struct s3_batch_call *s3_upload_part(struct s3_upload *upload);
-/* Wait for the parts. Then the facts are complete. */
+/* Wait for all parts and finalise upload->facts. */
 ALX_MUST_USE enum alx_code s3_upload_wait(struct s3_upload *upload, struct alx_error *err);
-/* @code OK: complete it. Else, and if that fails, give it up. Frees what it has; returns what went wrong
- * first. */
+/* Complete the upload if @code is OK. Otherwise, or if that fails, abort it. Frees its resources
+ * and returns the first error. */
 ALX_MUST_USE enum alx_code s3_upload_end(struct s3_upload *upload, enum alx_code code,
                                          struct alx_error *err);
-/* Frees what it has, and leaves the parts on the server. */
+/* Free the upload's resources, leaving its parts on the server. */
 void s3_upload_leave(struct s3_upload *upload);
 
-/* Complete the upload of another process, by its facts. OK also when it was completed before.
- * NOT_FOUND: it was given up. */
+/* Complete an upload begun by another process. Idempotent. NOT_FOUND: it was aborted. */
 ALX_MUST_USE enum alx_code s3_complete(struct s3 *s3, const char *key,
                                        const struct s3_upload_facts *facts, struct alx_error *err);
 ALX_MUST_USE enum alx_code s3_give_up(struct s3 *s3, const char *key,
@@ -229,7 +236,7 @@ ALX_MUST_USE enum alx_code s3_give_up(struct s3 *s3, const char *key,
 
 ALX_MUST_USE bool s3_escape_id(const char *id, char out[S3_UPLOAD_ID_BYTES]);
 
-/* --- The driver's functions --- */
+/* --- Driver operations --- */
 
 enum alx_code s3_list(struct ufs *ufs, const char *path, ufs_visit_fn visit, void *context,
                       struct alx_error *err);
@@ -259,12 +266,13 @@ enum alx_code s3_copy_all(struct ufs *ufs, const char *from, const char *to, str
 enum alx_code s3_end_copy(struct ufs *ufs, const char *from, const char *to, bool moved,
                           struct alx_error *err);
 
-/* Is there a directory? @key ends in '/'. NOT_FOUND: no. */
+/* Return OK if the directory exists, else NOT_FOUND. @key ends in '/'. */
 ALX_MUST_USE enum alx_code s3_find_directory(struct s3 *s3, const char *key, struct alx_error *err);
-/* Write or delete the marker that lies beside the directory at @path. Only with s3->suffix. */
+/* Create or delete the sibling marker of the directory @path. Requires s3->suffix. */
 ALX_MUST_USE enum alx_code s3_mark_beside(struct s3 *s3, const char *path, bool there,
                                           struct alx_error *err);
-/* A directory without a marker would go with its last file: see to it that the one around @path stays. */
+/* Ensure that the parent of @path has a marker, so that it survives the removal of its last
+ * file. */
 ALX_MUST_USE enum alx_code s3_keep_parent(struct s3 *s3, const char *path, struct alx_error *err);
 void s3_forget_marked(struct s3 *s3);
 enum alx_code s3_stat(struct ufs *ufs, const char *path, struct ufs_status *out,

@@ -1,5 +1,5 @@
-/* The canonical request is hashed, the hash is signed with a key made of secret, date, region and service
- * ("Authenticating Requests" in Amazon's S3 reference). */
+/* The canonical request is hashed, and the hash is signed with a key derived from the secret, date,
+ * region and service ("Authenticating Requests" in Amazon's S3 reference). */
 #include "common/ufs/s3/sign.h"
 
 #include <ctype.h>
@@ -13,7 +13,7 @@
 #include "common/base/assert.h"
 
 #define HEADERS_MAX 32u
-#define DATE_BYTES 8 /* of "20130524T000000Z" */
+#define DATE_BYTES 8 /* the date part of "20130524T000000Z" */
 
 static void digest(const EVP_MD *kind, const void *data, size_t bytes, uint8_t *out)
 {
@@ -22,7 +22,7 @@ static void digest(const EVP_MD *kind, const void *data, size_t bytes, uint8_t *
     ALX_ASSERT(done == 1); /* both digests are part of every OpenSSL */
 }
 
-/* Each request has 64 bytes to write so: printf() takes a tenth of its time. */
+/* Avoid printf(): for the 64 bytes of each request it would take a tenth of the request's time. */
 void s3_write_hex(const uint8_t *data, size_t bytes, char *out)
 {
     static const char digits[] = "0123456789abcdef";
@@ -62,7 +62,7 @@ static int by_name(const struct http_header *a, const struct http_header *b)
     return strcasecmp(a->name, b->name);
 }
 
-/* With the host among them. */
+/* Sort the headers, including Host, by name. Returns their count. */
 static size_t sort_headers(const struct s3_signing *signing, struct http_header *out)
 {
     size_t count = 0;
@@ -96,7 +96,7 @@ static bool append_lower(struct buf *out, const char *text)
     return true;
 }
 
-/* Without blanks at both ends, and with one where there are several. */
+/* Append @value, trimming spaces and collapsing runs of them. */
 static bool append_value(struct buf *out, const char *value)
 {
     bool ok = true;
@@ -164,8 +164,8 @@ static bool make_key(const struct s3_signing *signing, const char *date,
     return ok;
 }
 
-static bool take_key(const struct s3_signing *signing, const char *date,
-                     uint8_t out[S3_SHA256_BYTES])
+static bool get_day_key(const struct s3_signing *signing, const char *date,
+                        uint8_t out[S3_SHA256_BYTES])
 {
     struct s3_day_key *kept = signing->day_key;
     char scope[sizeof(kept->scope)];
@@ -191,7 +191,7 @@ bool s3_sign(const struct s3_signing *signing, struct buf *out)
     char hash[S3_SHA256_HEX_BYTES];
     uint8_t key[S3_SHA256_BYTES];
     struct buf text = {0};
-    bool ok = append_request(&text, signing, headers, count) && take_key(signing, time, key);
+    bool ok = append_request(&text, signing, headers, count) && get_day_key(signing, time, key);
 
     if (ok) {
         s3_sha256_hex(text.data, text.length_bytes, hash);

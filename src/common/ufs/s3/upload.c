@@ -1,5 +1,5 @@
-/* An upload in parts: several are on their way at a time, and the object appears when it is completed. Who
- * completes it needs only its facts, and may be another process than the one that sent the parts. */
+/* Multipart uploads. Parts are sent concurrently, and the object appears on completion. Completing
+ * needs only the upload's saved state, so another process can do it. */
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -66,7 +66,7 @@ enum alx_code s3_upload_begin(struct s3_upload *upload, struct s3 *s3, const cha
     return code;
 }
 
-/* Under the batch's lock. */
+/* Called under the batch's lock. */
 static void note_etag(struct s3_batch_call *call)
 {
     struct part *part = container_of(call, struct part, call);
@@ -75,7 +75,7 @@ static void note_etag(struct s3_batch_call *call)
 
     if (etag != NULL && strlen(etag) < S3_ETAG_BYTES) {
         memcpy(out, etag, strlen(etag) + 1);
-    } else { /* of a part that was copied */
+    } else { /* a copied part has its ETag in the body */
         (void)s3_xml_text(&call->call.http.answer, "ETag", out, S3_ETAG_BYTES);
     }
 }
@@ -112,7 +112,7 @@ struct s3_batch_call *s3_upload_part(struct s3_upload *upload)
     return &part->call;
 }
 
-/* --- What the whole object's ETag will be --- */
+/* --- Predicting the object's ETag --- */
 
 static bool parse_md5(const char *etag, uint8_t out[S3_MD5_BYTES])
 {
@@ -129,8 +129,8 @@ static bool parse_md5(const char *etag, uint8_t out[S3_MD5_BYTES])
     return etag[2 * S3_MD5_BYTES] == '\0' || etag[2 * S3_MD5_BYTES] == '"';
 }
 
-/* The MD5 of all MD5s, and how many they are. */
-static void foretell_etag(struct s3_upload *upload)
+/* Compute the usual multipart ETag: the MD5 of the parts' MD5s, then "-" and the part count. */
+static void predict_etag(struct s3_upload *upload)
 {
     struct s3_upload_facts *facts = &upload->facts;
     uint8_t *all = malloc((size_t)facts->part_count * S3_MD5_BYTES), one[S3_MD5_BYTES];
@@ -149,14 +149,14 @@ static void foretell_etag(struct s3_upload *upload)
     free(all);
 }
 
-/* --- The end --- */
+/* --- Completion --- */
 
 enum alx_code s3_upload_wait(struct s3_upload *upload, struct alx_error *err)
 {
     enum alx_code code = s3_batch_end(&upload->batch, err);
 
     if (code == ALX_OK) {
-        foretell_etag(upload);
+        predict_etag(upload);
         if (upload->facts.part_count == 1) {
             memcpy(upload->facts.etag, upload->etags[0], S3_ETAG_BYTES);
         }
@@ -172,12 +172,12 @@ static bool add_part(struct buf *parts, unsigned number, const char *etag)
 
 struct part_list {
     struct buf xml;
-    unsigned count, number; /* the last number */
+    unsigned count, number; /* @number is the last part number seen */
     char etag[S3_ETAG_BYTES];
     bool truncated;
 };
 
-static bool take_part(void *context, const char *parent, const char *name, char *text)
+static bool parse_part_element(void *context, const char *parent, const char *name, char *text)
 {
     struct part_list *list = context;
 
@@ -194,7 +194,7 @@ static bool take_part(void *context, const char *parent, const char *name, char 
     return true;
 }
 
-/* The server knows the parts, in pages of a thousand. */
+/* Fetch the list of parts from the server, a thousand per page. */
 static enum alx_code list_parts(struct s3 *s3, const char *key, const struct s3_upload_facts *facts,
                                 struct part_list *out, struct alx_error *err)
 {
@@ -211,14 +211,14 @@ static enum alx_code list_parts(struct s3 *s3, const char *key, const struct s3_
         call.query = query;
         code = s3_call_run(&call, err);
         if (code == ALX_OK) {
-            code = s3_xml_parse(&call.http.answer, take_part, out, err);
+            code = s3_xml_parse(&call.http.answer, parse_part_element, out, err);
         }
         s3_call_deinit(&call);
         if (out->count == before) {
             break;
         }
     } while (code == ALX_OK && out->truncated);
-    if (code == ALX_OK && out->count == 0) { /* SeaweedFS says this of an upload that is gone */
+    if (code == ALX_OK && out->count == 0) { /* SeaweedFS's reply for a nonexistent upload */
         return alx_fail(err, ALX_NOT_FOUND, "%s: the server has none of the upload's parts", key);
     }
     if (code == ALX_OK && out->count != facts->part_count) {
@@ -228,7 +228,7 @@ static enum alx_code list_parts(struct s3 *s3, const char *key, const struct s3_
     return code;
 }
 
-/* After an answer was lost the upload is gone, since it was completed (or since somebody gave it up). */
+/* Check whether a nonexistent upload was completed, with the reply lost, rather than aborted. */
 static enum alx_code check_completed(struct s3 *s3, const char *key,
                                      const struct s3_upload_facts *facts, struct alx_error *err)
 {
@@ -239,7 +239,7 @@ static enum alx_code check_completed(struct s3 *s3, const char *key,
     if (code != ALX_OK && code != ALX_NOT_FOUND) {
         return code;
     }
-    /* Few servers have ETags of another kind: there length and time have to do. */
+    /* A few servers compute ETags differently. For those, rely on length and mtime. */
     if (code == ALX_OK && status.length_bytes == facts->length_bytes &&
         (strcmp(status.content_hash, facts->whole) == 0 ||
          ((facts->whole[0] == '\0' || strchr(status.content_hash, '-') == NULL) &&
@@ -268,8 +268,9 @@ static enum alx_code try_to_complete(struct s3 *s3, const char *key, const char 
     return code;
 }
 
-static enum alx_code complete(struct s3 *s3, const char *key, const struct s3_upload_facts *facts,
-                              const struct buf *parts, struct alx_error *err)
+static enum alx_code complete_upload(struct s3 *s3, const char *key,
+                                     const struct s3_upload_facts *facts, const struct buf *parts,
+                                     struct alx_error *err)
 {
     static const struct http_retry soon = {.tries_max = 2, .first_ms = 100, .most_ms = 100};
     char query[S3_UPLOAD_ID_BYTES + 16];
@@ -287,7 +288,7 @@ static enum alx_code complete(struct s3 *s3, const char *key, const struct s3_up
         code = try_to_complete(s3, key, query, &body, &soon, &own);
     }
     if (code == ALX_UNAVAILABLE || code == ALX_UNKNOWN /* a conflict */) {
-        /* Ceph says this for ever of an upload that is gone. */
+        /* Ceph keeps returning this error for a nonexistent upload. */
         code = list_parts(s3, key, facts, &list, &own);
         if (code == ALX_OK) {
             code = try_to_complete(s3, key, query, &body, &s3->retry, &own);
@@ -338,9 +339,9 @@ enum alx_code s3_upload_end(struct s3_upload *upload, enum alx_code code, struct
         code = add_part(&parts, i + 1, upload->etags[i]) ? ALX_OK : out_of_memory(err);
     }
     if (code == ALX_OK) {
-        code = complete(upload->s3, upload->key, &upload->facts, &parts, err);
+        code = complete_upload(upload->s3, upload->key, &upload->facts, &parts, err);
     }
-    if (code != ALX_OK) { /* what stays goes after a time */
+    if (code != ALX_OK) { /* if the abort fails, periodic cleanup removes it */
         (void)!s3_give_up(upload->s3, upload->key, &upload->facts, NULL);
     }
     buf_deinit(&parts);
@@ -348,7 +349,7 @@ enum alx_code s3_upload_end(struct s3_upload *upload, enum alx_code code, struct
     return code;
 }
 
-/* --- By another process --- */
+/* --- Completion by another process --- */
 
 enum alx_code s3_complete(struct s3 *s3, const char *key, const struct s3_upload_facts *facts,
                           struct alx_error *err)
@@ -366,7 +367,7 @@ enum alx_code s3_complete(struct s3 *s3, const char *key, const struct s3_upload
         code = list_parts(s3, key, facts, &list, &own);
     }
     if (code == ALX_OK) {
-        code = complete(s3, key, facts, &list.xml, &own);
+        code = complete_upload(s3, key, facts, &list.xml, &own);
     } else if (code == ALX_NOT_FOUND) {
         code = check_completed(s3, key, facts, &own);
     }

@@ -1,5 +1,5 @@
-/* A writer collects one part in memory. What fits into it is one PUT; else parts are sent while the next is
- * written. */
+/* A writer buffers one part in memory. A file that fits is sent with one PUT. Otherwise each part
+ * is uploaded while the next is being filled. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,7 +7,8 @@
 
 #include "common/ufs/s3/s3_internal.h"
 
-/* S3 takes 10,000 parts. So they double every thousand: with 8 MiB at first that is enough for 8 TiB. */
+/* S3 allows 10,000 parts. The part size doubles every thousand parts, so starting at 8 MiB reaches
+ * 8 TiB. */
 #define PARTS_OF_ONE_SIZE 1000u
 
 struct writer {
@@ -16,7 +17,7 @@ struct writer {
     struct buf data;
     bool uploading;
     struct s3_upload upload;
-    struct alx_error error; /* of the first write that failed */
+    struct alx_error error; /* first write error */
     struct s3_key key;
     char path[];
 };
@@ -32,7 +33,7 @@ enum alx_code s3_create(struct ufs *ufs, const char *path, const struct ufs_attr
     struct writer *writer = calloc(1, sizeof(*writer) + strlen(path) + 1);
     enum alx_code code;
 
-    (void)attributes; /* S3 keeps none */
+    (void)attributes; /* S3 stores none */
     if (writer == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "creating %.300s: out of memory", path);
     }
@@ -77,7 +78,7 @@ static void release_data(struct s3_batch_call *call)
     free((void *)(uintptr_t)call->call.http.body);
 }
 
-/* Send what was collected, and begin anew. */
+/* Send the buffered data as a part and start a new buffer. */
 static enum alx_code send_part(struct writer *writer, struct alx_error *err)
 {
     char md5[S3_MD5_BASE64_BYTES];
@@ -111,10 +112,10 @@ static enum alx_code append(struct writer *writer, const void *data, size_t byte
                             struct alx_error *err)
 {
     while (bytes > 0) {
-        uint64_t room = part_bytes(writer) - writer->data.length_bytes;
-        size_t piece = bytes < room ? bytes : (size_t)room;
+        uint64_t free_bytes = part_bytes(writer) - writer->data.length_bytes;
+        size_t piece = bytes < free_bytes ? bytes : (size_t)free_bytes;
 
-        if (room == 0) {
+        if (free_bytes == 0) {
             enum alx_code code = send_part(writer, err);
 
             if (code != ALX_OK) {
@@ -154,7 +155,8 @@ enum alx_code s3_write(struct ufs_writer *base, const void *data, size_t length_
 
 /* --- Commit --- */
 
-/* *out: of what was written here, though somebody may have replaced it by now. */
+/* Upload with one PUT. *out describes the data written here, even if another client has since
+ * replaced the object. */
 static enum alx_code put_whole(struct writer *writer, struct ufs_status *out, struct alx_error *err)
 {
     char etag[UFS_CONTENT_HASH_BYTES];
@@ -163,7 +165,7 @@ static enum alx_code put_whole(struct writer *writer, struct ufs_status *out, st
     if (code == ALX_OK && out != NULL) {
         struct ufs_status status;
 
-        code = s3_head(writer->s3, writer->key.text, &status, err); /* knows the time */
+        code = s3_head(writer->s3, writer->key.text, &status, err); /* to get the mtime */
         if (code == ALX_OK) {
             *out = status;
             out->length_bytes = writer->data.length_bytes;
@@ -198,9 +200,10 @@ enum alx_code s3_commit(struct ufs_writer *base, struct ufs_status *out, struct 
     return code;
 }
 
-/* --- For another process to publish --- */
+/* --- Hidden files --- */
 
-/* "ID PARTS LENGTH BEGUN ETAG WHOLE PATH": the path ends the text, since it may have blanks. */
+/* Format a ticket: "ID PARTS LENGTH BEGUN ETAG WHOLE PATH". The path is last because it may contain
+ * spaces. */
 static bool write_ticket(const struct s3_upload_facts *facts, const char *path, char *out)
 {
 #define OR_DASH(text) ((text)[0] != '\0' ? (text) : "-")

@@ -1,8 +1,8 @@
-/* One walk through the answer by expat, which hands on each element as it ends: small enough to need no
- * tree.
+/* A single streaming pass with expat; no tree is built.
  *
- * Keys may have bytes that XML cannot carry, and Ceph writes them into tokens and prefixes all the same. Expat would
- * refuse the whole answer. So they pass it masked, as MASK and two hexadecimal digits. */
+ * Keys may contain bytes that are illegal in XML, and Ceph writes them unescaped into tokens and
+ * prefixes. Expat would reject the whole reply, so such bytes are masked as MASK plus two hex
+ * digits before parsing. */
 #include "common/ufs/s3/xml.h"
 
 #include <ctype.h>
@@ -17,10 +17,10 @@
 
 #define DEPTH_MAX 16u
 #define NAME_BYTES 64u
-#define MASK "\xef\xb7\x90" /* U+FDD0, which Unicode leaves to programs for their own use */
+#define MASK "\xef\xb7\x90" /* U+FDD0, a noncharacter reserved for internal use */
 #define MASK_BYTES (sizeof(MASK) - 1)
 
-/* --- What XML cannot carry --- */
+/* --- Masking illegal characters --- */
 
 static bool is_forbidden(unsigned long code)
 {
@@ -29,7 +29,8 @@ static bool is_forbidden(unsigned long code)
            code > 0x10ffff;
 }
 
-/* The bytes of the character of several at @text; 0: it is no UTF-8, or cannot stay. */
+/* Return the length of the multibyte character at @text, or 0 if it is invalid UTF-8 or must be
+ * masked. */
 static size_t measure_character(const uint8_t *text, size_t bytes)
 {
     static const unsigned long least[] = {0, 0, 0x80, 0x800, 0x10000};
@@ -48,7 +49,8 @@ static size_t measure_character(const uint8_t *text, size_t bytes)
     return code < least[count] || is_forbidden(code) || code == 0xfdd0 ? 0 : count;
 }
 
-/* The bytes of the "&#x01;" or "&#1;" at @text, if it names a control character that cannot stay; else 0. */
+/* Return the length of a reference such as "&#x01;" or "&#1;" to an illegal control character, else
+ * 0. */
 static size_t measure_reference(const uint8_t *text, size_t bytes, unsigned *out_byte)
 {
     char copy[12] = "", *end;
@@ -68,7 +70,8 @@ static size_t measure_reference(const uint8_t *text, size_t bytes, unsigned *out
     return (size_t)(end + 1 - copy);
 }
 
-/* @out stays empty where nothing has to be masked. A NUL stays the error that it is. False: out of memory. */
+/* Write a masked copy of @xml to @out, which stays empty if nothing needs masking. A NUL remains a
+ * parse error. Returns false if out of memory. */
 static bool mask(const struct buf *xml, struct buf *out)
 {
     const uint8_t *text = xml->data;
@@ -123,7 +126,7 @@ struct walk {
     void *context;
     XML_Parser parser;
     struct buf text;
-    struct buf masked; /* the answer, if anything in it had to be */
+    struct buf masked; /* masked copy of the reply, if needed */
     bool no_memory;
     unsigned depth;
     char names[DEPTH_MAX + 1][NAME_BYTES]; /* [0] is "" */
@@ -182,7 +185,7 @@ enum alx_code s3_xml_parse(const struct buf *xml, s3_xml_fn element, void *conte
     xml = walk.masked.length_bytes > 0 ? &walk.masked : xml;
     if (walk.parser == NULL) {
         buf_deinit(&walk.masked);
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "reading an answer: out of memory");
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "parsing a reply: out of memory");
     }
     XML_SetUserData(walk.parser, &walk);
     XML_SetElementHandler(walk.parser, begin_element, end_element);
@@ -190,9 +193,9 @@ enum alx_code s3_xml_parse(const struct buf *xml, s3_xml_fn element, void *conte
     if (XML_Parse(walk.parser, xml->data != NULL ? (const char *)xml->data : "",
                   (int)xml->length_bytes, XML_TRUE) != XML_STATUS_OK) {
         code = walk.no_memory
-                   ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "reading an answer: out of memory")
+                   ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "parsing a reply: out of memory")
                    : alx_fail(err, ALX_UNAVAILABLE,
-                              "its answer is no whole XML: %s at byte %ld of %zu",
+                              "the reply is not valid XML: %s at byte %ld of %zu",
                               XML_ErrorString(XML_GetErrorCode(walk.parser)),
                               (long)XML_GetCurrentByteIndex(walk.parser), xml->length_bytes);
     }
@@ -208,7 +211,7 @@ struct wanted {
     size_t out_bytes;
 };
 
-static bool take_wanted(void *context, const char *parent, const char *name, char *text)
+static bool copy_if_wanted(void *context, const char *parent, const char *name, char *text)
 {
     struct wanted *wanted = context;
 
@@ -223,10 +226,10 @@ static bool take_wanted(void *context, const char *parent, const char *name, cha
 bool s3_xml_text(const struct buf *xml, const char *name, char *out, size_t out_bytes)
 {
     struct wanted wanted = {name, out, out_bytes};
-    struct alx_error ignored; /* what came before a fault counts */
+    struct alx_error ignored; /* use what was parsed before an error */
 
     out[0] = '\0';
-    (void)!s3_xml_parse(xml, take_wanted, &wanted, &ignored);
+    (void)!s3_xml_parse(xml, copy_if_wanted, &wanted, &ignored);
     return out[0] != '\0';
 }
 
@@ -291,7 +294,7 @@ static bool copy_text(const struct reading *reading, const char *text, const cha
     return *out != NULL;
 }
 
-static bool take_content(struct reading *reading, const char *name, char *text)
+static bool parse_object_field(struct reading *reading, const char *name, char *text)
 {
     struct s3_entry *now = &reading->now;
 
@@ -309,12 +312,12 @@ static bool take_content(struct reading *reading, const char *name, char *text)
     return true;
 }
 
-static bool take_listed(void *context, const char *parent, const char *name, char *text)
+static bool parse_listing_element(void *context, const char *parent, const char *name, char *text)
 {
     struct reading *reading = context;
 
     if (strcmp(parent, "Contents") == 0) {
-        return take_content(reading, name, text);
+        return parse_object_field(reading, name, text);
     }
     if (strcmp(parent, "CommonPrefixes") == 0) {
         return strcmp(name, "Prefix") != 0 || copy_text(reading, text, &reading->now.key);
@@ -337,7 +340,7 @@ static bool take_listed(void *context, const char *parent, const char *name, cha
     return true;
 }
 
-/* As a form is written: a real '+' comes as %2B everywhere. */
+/* Keys are form-encoded: '+' is a space, and all servers send a literal '+' as %2B. */
 bool s3_unescape_key(char *key)
 {
     for (char *at = strchr(key, '+'); at != NULL; at = strchr(at, '+')) {
@@ -361,8 +364,8 @@ static bool is_ordered(const struct reading *reading)
     return i >= reading->count;
 }
 
-/* The texts lie in the arena, and are ours. A key with a NUL names nothing that a program could open: it is
- * left out. */
+/* Unescape the keys, which are our copies in the arena. Drop keys with a NUL, which no program
+ * could open. */
 static void unescape_all(struct reading *reading)
 {
     const char *last = "";
@@ -375,7 +378,7 @@ static void unescape_all(struct reading *reading)
         }
     }
     reading->count = kept;
-    /* Ceph leaves the marker plain: "a%7A" must not become "az", behind the keys between the two. */
+    /* Ceph does not escape the marker. Decoding "a%7A" to "az" would skip the keys in between. */
     if (reading->marker != NULL && strcmp(reading->marker, last) != 0) {
         (void)!s3_unescape_key((char *)(uintptr_t)reading->marker);
     }
@@ -385,10 +388,10 @@ enum alx_code s3_parse_page(const struct buf *xml, struct arena *arena, struct s
                             struct alx_error *err)
 {
     struct reading reading = {.arena = arena, .now = {.etag = ""}};
-    enum alx_code code = s3_xml_parse(xml, take_listed, &reading, err);
+    enum alx_code code = s3_xml_parse(xml, parse_listing_element, &reading, err);
 
     if (code == ALX_OK && !reading.whole) {
-        code = alx_fail(err, ALX_UNAVAILABLE, "its answer is no listing");
+        code = alx_fail(err, ALX_UNAVAILABLE, "the reply is not a listing");
     }
     if (code != ALX_OK) {
         free(reading.entries);
