@@ -109,7 +109,7 @@ def test_unknown_property_of_the_site_file(make_node):
 
 WITHOUT_EFFECT = {  # key: (value, how the reason begins, the program that it is for)
     "alluxio.master.audit.logging.queue.capacity": ("5", "unless alluxio.master.audit.logging.enabled=true", "master"),
-    "alluxio.master.journal.gc.period": ("2min", "no journal lies in", "master"),
+    "alluxio.master.journal.gc.period": ("2min", "the journal is never stored in", "master"),
     "alluxio.master.metastore.dir": ("/rocks", "unless alluxio.master.metastore.inode=ROCKS", "master"),
     "alluxio.master.throttle.enabled": ("true", "throttling is not built yet", "master"),
     "alluxio.network.tls.ssl.context.provider.classname": ("a.B", "TLS is not built yet", "master worker fuse"),

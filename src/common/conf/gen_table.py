@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""properties.tsv and no_effect.tsv -> keys.h (one macro a property) and table.c (the table conf.c reads).
+"""Generate keys.h (one macro per property) and table.c (the table that conf.c reads).
 
 Usage: gen_table.py properties.tsv no_effect.tsv keys.h table.c
-Fails with file:line on a row it does not understand, so that a mistake stops the build.
+A malformed row is reported with file:line and stops the build.
 """
 import re
 import sys
@@ -30,7 +30,7 @@ def macro(name):
 
 
 def computed(text):
-    """max(4,cores*3) -> (text without bounds, lowest, highest), None for a plain default."""
+    """Return the C initializer for a default like max(4,cores*3), or None for a plain one."""
     low, high = 0, 2**63 - 1
     while True:
         bound = re.match(r"(min|max)\((\d+),(.+)\)$", text)
@@ -48,15 +48,15 @@ def computed(text):
     return "{%s, %s, %s, %d, %d}" % (base, found.group(2) or 1, found.group(3) or 1, low, high)
 
 
-def read_fields(path, count, take):
+def read_fields(path, count, handle_row):
     for number, line in enumerate(open(path, encoding="utf-8"), 1):
         if line.startswith("#") or not line.strip():
             continue
         fields = line.rstrip("\n").split("\t")
         try:
             if len(fields) != count:
-                raise ValueError("%d fields, %d are needed" % (len(fields), count))
-            take(*fields)
+                raise ValueError("%d fields, expected %d" % (len(fields), count))
+            handle_row(*fields)
         except (ValueError, KeyError, re.error) as error:
             sys.exit("%s:%d: %s" % (path, number, error))
 
@@ -66,15 +66,15 @@ def read_rows(properties, no_effect):
 
     def add(name, *fields):
         if rows and name <= rows[-1]["name"]:
-            raise ValueError("not in the order of names, or there twice")
+            raise ValueError("name is out of order or duplicated")
         rows.append(row_of(name, *fields))
 
     def explain(names, kind, why):
         found = [row for row in rows if not row["no_effect"] and re.fullmatch(names, row["name"])]
         if not found:
-            raise ValueError("fits no property that has no reason yet")
+            raise ValueError("matches no property that still lacks a reason")
         if kind == "unless" and re.split("[=> ]", why)[0] not in [row["name"] for row in rows]:
-            raise ValueError("there is no such property as in " + why)
+            raise ValueError("unknown property in condition: " + why)
         for row in found:
             row["no_effect"] = NO_EFFECT[kind] % why
 
@@ -92,7 +92,7 @@ def row_of(name, default, kind, scope, dynamic, level, aliases, flags, descripti
         raise ValueError("no description")
     return {
         "name": name, "macro": macro(name), "description": description, "no_effect": None,
-        # "unless": it depends on the value
+        # The "unless" prefix marks a reason that depends on the value.
         "of_other_classes": "unless it is one of Alluxio's classes" + (
             ": %s is used" % default.split(".")[-1] if default != "-" else "") if classes else None,
         "sum": computed(default),
