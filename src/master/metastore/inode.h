@@ -14,39 +14,39 @@ enum inode_persistence {
     INODE_LOST = 3,
 };
 
-#define INODE_USER_BYTES_MAX 255u /* of an owner's or group's name */
+#define INODE_USER_BYTES_MAX 255u /* of an owner or group name */
 
 #define INODE_ROOT_CONTAINER 1u
 #define INODE_ROOT_ID ((uint64_t)INODE_ROOT_CONTAINER << 24)
 
-/* Texts are NUL-terminated, borrowed from the namespace: valid until its lock is given up. */
+/* Strings are NUL-terminated and borrowed from the namespace: valid until its lock is released. */
 struct inode_view {
     uint64_t id;
     uint64_t parent_id; /* 0 for the root */
     const char *name;   /* "" for the root */
     const char *owner;
     const char *group;
-    uint64_t length_bytes; /* of a completed file; 0 for other files; children of a directory */
+    uint64_t length_bytes; /* completed file: length; other file: 0; directory: child count */
     uint64_t block_bytes;  /* 0 for a directory */
     int64_t creation_ms;
-    int64_t modification_ns; /* these: times.h */
+    int64_t modification_ns; /* for the *_ns times see times.h */
     int64_t access_ns;
-    int64_t change_ns;    /* of the inode itself, as st_ctime: whole ms, or modification_ns */
+    int64_t change_ns;    /* st_ctime: whole ms, or equal to modification_ns */
     uint32_t mode;        /* permission bits, with set-id and sticky */
-    uint32_t block_count; /* completed: what the length takes; incomplete: given out so far */
+    uint32_t block_count; /* completed: derived from the length; incomplete: allocated so far */
     uint8_t name_bytes;   /* without the NUL */
     uint8_t persistence;  /* enum inode_persistence */
     bool directory;
-    bool link; /* a symbolic one: a completed file without blocks; its rare says where it leads */
+    bool link;      /* symlink: a completed file without blocks; opt_attrs has the target */
     bool completed; /* true for a directory */
     bool pinned;
     bool mount_point;
-    bool children_loaded; /* of a directory: all its UFS children are in the namespace */
-    bool written;         /* made here, not loaded from the UFS */
+    bool children_loaded; /* directory: all its UFS children are in the namespace */
+    bool written;         /* created here, not loaded from the UFS */
     bool has_fingerprint; /* text: namespace_fingerprint() */
     bool has_opt_attrs;   /* message: namespace_opt_attrs() */
-    bool has_ttl;         /* its rare says so */
-    bool has_replication; /* its rare has replication_min > 0 or replication_max >= 0 */
+    bool has_ttl;         /* opt_attrs has a TTL */
+    bool has_replication; /* opt_attrs has replication_min > 0 or replication_max >= 0 */
     /* Packed alluxd.journal.OptionalAttrs, and the fingerprint in two pieces; borrowed as well. */
     const uint8_t *opt_attrs;
     uint32_t opt_attrs_bytes;
@@ -55,8 +55,8 @@ struct inode_view {
     const char *fingerprint; /* not NUL-terminated */
 };
 
-/* Return true if the UFS may have something at the inode's path. A file that has a fingerprint but is
- * not PERSISTED has an older version there, until it is persisted or deleted. */
+/* Return true if the UFS may have something at the inode's path. A file that has a fingerprint but
+ * is not PERSISTED has an older version there, until it is persisted or deleted. */
 static inline bool inode_is_in_ufs(const struct inode_view *inode)
 {
     return inode->persistence == INODE_PERSISTED || inode->has_fingerprint;

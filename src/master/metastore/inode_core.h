@@ -1,5 +1,5 @@
-/* The part of an inode's record that all metastores have alike: lengths, times and flags in 28
- * bytes. It lies on the disks of ROCKS metastores as it is in memory: bits keep their meaning. */
+/* The part of an inode record common to all metastores: lengths, times and flags in 28 bytes. ROCKS
+ * metastores write it to disk as is, so the bits must keep their meaning. */
 #ifndef ALX_MASTER_INODE_CORE_H
 #define ALX_MASTER_INODE_CORE_H
 
@@ -20,14 +20,14 @@ enum {
     CORE_PERSISTENCE_SHIFT = 5, /* two bits */
     CORE_FINGERPRINT = 1 << 7,
     CORE_OPT_ATTRS = 1 << 8,
-    CORE_OPT_ATTRS_OUTSIDE = 1 << 9, /* the heap's: of a rare that lies elsewhere */
+    CORE_OPT_ATTRS_OUTSIDE = 1 << 9, /* heap only: optional attributes are out of line */
     CORE_TTL = 1 << 10,
     CORE_REPLICATION = 1 << 11,
-    CORE_BLOCK_ODD = 1 << 12, /* the block size is no power of two: the record has it */
+    CORE_BLOCK_ODD = 1 << 12, /* the block size is not a power of two and is stored in the record */
     CORE_LINK = 1 << 13,
-    CORE_RESTS = 1 << 14,  /* times are not whole ms: RESTS_BYTES of the record say what is left */
-    CORE_CHANGE = 1 << 15, /* not modified last, but changed otherwise: CHANGE_BYTES say when */
-    /* That it was made here is said by a bit that means nothing else of its kind. */
+    CORE_RESTS = 1 << 14,  /* the record has RESTS_BYTES of sub-millisecond times */
+    CORE_CHANGE = 1 << 15, /* ctime differs from mtime: the record has CHANGE_BYTES */
+    /* The "written" flag reuses a bit that the inode type does not otherwise need. */
     CORE_DIRECTORY_WRITTEN = CORE_LINK,
     CORE_FILE_WRITTEN = CORE_CHILDREN_LOADED,
 };
@@ -38,17 +38,17 @@ static_assert(LIMIT_FILE_BYTES - 1 <= CORE_LENGTH_MASK, "a length fits its bits"
 static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "records on disk are little-endian");
 
 struct inode_core {
-    uint64_t length; /* bytes; of a directory: children; of an incomplete file: blocks given out */
+    uint64_t length; /* bytes; directory: children; incomplete file: allocated blocks */
     uint16_t flags;
     uint8_t creation_ms[6];
     uint8_t modification_ms[6];
     uint8_t access_ms[6];
 } __attribute__((packed));
-static_assert(sizeof(struct inode_core) == 28, "what records are counted by");
+static_assert(sizeof(struct inode_core) == 28, "record sizes depend on this");
 
-/* What follows in a record that needs it. Most do not, and each 8 bytes count. */
-#define RESTS_BYTES 5u  /* ns beyond the ms: of the modification 20 bits, of the access 20 */
-#define CHANGE_BYTES 5u /* ms since the creation, up to 34 years */
+/* Optional time fields. Most records omit them, and every 8 bytes count. */
+#define RESTS_BYTES 5u  /* sub-millisecond ns: 20 bits each for mtime and atime */
+#define CHANGE_BYTES 5u /* ms since creation, up to 34 years */
 #define TIMES_BYTES_MAX (RESTS_BYTES + CHANGE_BYTES)
 
 static inline size_t inode_core_times_bytes(unsigned flags)
@@ -57,24 +57,23 @@ static inline size_t inode_core_times_bytes(unsigned flags)
            ((flags & CORE_CHANGE) != 0 ? CHANGE_BYTES : 0u);
 }
 
-/* The record has to hold such a block size itself. */
+/* Return true if the record must store this block size explicitly. */
 static inline bool inode_core_is_odd(uint64_t block_bytes)
 {
-    return (block_bytes & (block_bytes - 1)) != 0; /* 0 and powers of two are not */
+    return (block_bytes & (block_bytes - 1)) != 0; /* false for 0 and powers of two */
 }
 
-/* CORE_RESTS and CORE_CHANGE, where it needs them. */
+/* Return CORE_RESTS and CORE_CHANGE as @inode needs them. */
 unsigned inode_core_times_flags(const struct inode_view *inode);
-/* @children: of a directory; not read for a file. @times: inode_core_times_bytes() of its flags are
- * written there. */
+/* Pack @inode. @children applies to directories. Writes inode_core_times_bytes() to @times. */
 void inode_core_write(struct inode_core *core, uint8_t *times, const struct inode_view *inode,
                       uint64_t children);
-/* Sets what it holds and leaves the rest of @out zero; block_bytes and block_count of a
- * CORE_BLOCK_ODD come with inode_core_set_block_bytes(). */
+/* Unpack @core and zero the rest of @out. With CORE_BLOCK_ODD, the caller sets block_bytes and
+ * block_count with inode_core_set_block_bytes(). */
 void inode_core_read(const struct inode_core *core, const uint8_t *times, struct inode_view *out);
 void inode_core_set_block_bytes(struct inode_view *inode, uint64_t block_bytes);
 
-/* It was modified at @now_ms. */
+/* Set the modification time. */
 void inode_core_touch(struct inode_core *core, uint8_t *times, int64_t now_ms);
 
 #endif

@@ -58,7 +58,7 @@ void *radix_leaf(const struct radix *radix, uint64_t container)
     return node == NULL ? NULL : node->child[slot_of(container, 0)];
 }
 
-/* Applying may not fail for memory: masters would differ. Stopping is what is left. */
+/* Allocate or abort. If applying a change could fail for memory, the masters would diverge. */
 static void *must_calloc(struct radix *radix, size_t bytes)
 {
     void *memory = calloc(1, bytes);
@@ -126,7 +126,7 @@ void radix_unuse(struct radix *radix, uint64_t container)
     }
 }
 
-/* The first leaf at or after @container below @node; *first is the container of its first slot. */
+/* Return the first leaf below @node at or after @container. *@first is its first container. */
 static void *next_below(const struct radix_node *node, unsigned level, uint64_t container,
                         uint64_t base, uint64_t *first)
 {

@@ -1,6 +1,8 @@
-/* Containers (39 bits) -> leaves of 512 containers each, made and freed as they fill and empty:
- * what the index by id and the sets of inodes have in common. Containers are given out in rising
- * order, so leaves are dense. Thread: one writer, or any number of readers. */
+/* A radix tree from containers (39 bits) to leaves of 512 containers, allocated and freed on
+ * demand. It backs the index by id and the inode sets. Containers are allocated in increasing
+ * order, so leaves are dense.
+ *
+ * Thread: one writer, or any number of readers. */
 #ifndef ALX_MASTER_INODE_RADIX_H
 #define ALX_MASTER_INODE_RADIX_H
 
@@ -12,7 +14,7 @@
 #define RADIX_LEAF_SLOTS (1u << RADIX_LEAF_BITS)
 #define RADIX_NODE_BITS 10
 #define RADIX_NODE_SLOTS (1u << RADIX_NODE_BITS)
-#define RADIX_LEVELS 3 /* of nodes: 3 x 10 + 9 = 39 bits */
+#define RADIX_LEVELS 3 /* node levels: 3 x 10 + 9 = 39 bits */
 
 struct radix_node;
 struct radix {
@@ -24,14 +26,14 @@ struct radix {
 void radix_init(struct radix *radix, size_t leaf_bytes);
 void radix_deinit(struct radix *radix);
 
-/* The leaf that holds @container, NULL when nothing near it was ever used. */
+/* Return the leaf that covers @container, or NULL. */
 void *radix_leaf(const struct radix *radix, uint64_t container);
-/* The same, made (zeroed) if need be; counts @count more used slots in it. */
+/* Return that leaf, creating it zeroed if needed, and add @count to its used slots. */
 void *radix_use(struct radix *radix, uint64_t container, unsigned count);
-/* One used slot less; the leaf is freed with its last one. */
+/* Release one used slot. The last one frees the leaf. */
 void radix_unuse(struct radix *radix, uint64_t container);
-/* The first leaf that holds containers >= *container: its first container in *out_first. NULL: no
- * more. */
+/* Return the first leaf that covers containers >= @container, or NULL. *@out_first is the leaf's
+ * first container. */
 void *radix_next_leaf(const struct radix *radix, uint64_t container, uint64_t *out_first);
 
 /* A set of containers: one bit each. */
@@ -42,15 +44,15 @@ struct inode_set {
 void inode_set_init(struct inode_set *set);
 void inode_set_deinit(struct inode_set *set);
 bool inode_set_has(const struct inode_set *set, uint64_t container);
-/* Adding twice, removing what is not there: harmless. */
+/* Both are idempotent. */
 void inode_set_add(struct inode_set *set, uint64_t container);
 void inode_set_remove(struct inode_set *set, uint64_t container);
-/* The members among the RADIX_LEAF_SLOTS containers around @container, one bit each; NULL: none. */
+/* Return the bitmap of the RADIX_LEAF_SLOTS containers around @container, or NULL if empty. */
 #define INODE_SET_LEAF_BYTES (RADIX_LEAF_SLOTS / 8)
 const void *inode_set_leaf(const struct inode_set *set, uint64_t container);
-/* Fill them, which were empty. */
+/* Load such a bitmap into an empty leaf. */
 void inode_set_load_leaf(struct inode_set *set, uint64_t container, const void *leaf);
-/* The smallest member >= @container; false: none. */
+/* Find the smallest member >= @container. Returns false if there is none. */
 bool inode_set_next(const struct inode_set *set, uint64_t container, uint64_t *out);
 
 #endif

@@ -1,16 +1,16 @@
-/* Where inodes and the edges of the tree lie. It knows nothing of paths, mounts or rules: the
- * namespace sees to those. Two implementations: on the heap, and on disk for namespaces larger than
- * the memory (metastore_rocks.h says what that one does besides).
+/* Storage for inodes and the edges of the tree. Paths, mounts and rules belong to the namespace.
+ * There are two implementations: on the heap, and on disk for namespaces larger than memory (see
+ * also metastore_rocks.h).
  *
- * Names are unique below a parent. An inode with parent_id 0 is the root (name "") or the top of a
- * deleted tree that is given back in steps. A directory's length_bytes is the number of its
- * children, kept by the metastore.
+ * Names are unique within a parent. An inode with parent_id 0 is the root (name "") or the top of a
+ * deleted tree that is freed incrementally. A directory's length_bytes is its child count,
+ * maintained by the metastore.
  *
- * A store on disk may fail to read. What it cannot read seems not to exist, and who watches is told
- * (metastore_watch()): whoever acts on an absence must watch.
+ * Reads of an on-disk metastore may fail. An unreadable inode appears absent, so a caller that acts
+ * on an absence must use metastore_watch().
  *
- * Thread: one writer, or any number of readers. Texts in views are valid until the next write or
- * metastore_release(), whichever comes first. */
+ * Thread: one writer, or any number of readers. Strings in views are valid until the next write or
+ * metastore_release(). */
 #ifndef ALX_MASTER_METASTORE_H
 #define ALX_MASTER_METASTORE_H
 
@@ -27,11 +27,11 @@
 
 struct metastore;
 
-/* What a thread wanted to read that lies on the disk: see metastore_use_memory_only(). */
+/* The first miss of a memory-only read; see metastore_use_memory_only(). */
 struct metastore_misses {
     bool any;
     /* Private to the metastore. */
-    bool row; /* the records from the key on */
+    bool row; /* a range of records starting at the key */
     uint8_t table;
     uint16_t key_bytes;
     char key[LIMIT_NAME_BYTES + 5];
@@ -53,8 +53,9 @@ struct metastore_ops {
                  bool (*visit)(void *context, const struct inode_view *inode), void *context);
     bool (*has_room)(const struct metastore *store);
     uint64_t (*bytes)(const struct metastore *store);
-    void (*release)(void); /* NULL: views lie in the store itself */
-    void (*fetch)(struct metastore *store, const struct metastore_misses *far); /* not NULL then */
+    void (*release)(void); /* NULL: views point into the metastore itself */
+    /* set if @release is */
+    void (*fetch)(struct metastore *store, const struct metastore_misses *misses);
 };
 struct metastore {
     const struct metastore_ops *ops;
@@ -68,7 +69,7 @@ static inline void metastore_free(struct metastore *store)
         store->ops->free(store);
     }
 }
-/* The inode of a container, whether file or directory. */
+/* Find the inode of a container, whether file or directory. */
 static inline bool metastore_find(const struct metastore *store, uint64_t container,
                                   struct inode_view *out)
 {
@@ -83,58 +84,58 @@ static inline bool metastore_child(const struct metastore *store, uint64_t paren
 {
     return store->ops->child(store, parent_id, name, name_bytes, out);
 }
-/* In the order of names (bytes), those after @start_after ("": all with a name that is not
- * empty). Returns how many were written; fewer than @max: the end. */
+/* List the children after @start_after in byte order ("": all with a non-empty name). Returns the
+ * count; fewer than @max means the end. */
 static inline size_t metastore_children(const struct metastore *store, uint64_t parent_id,
                                         const char *start_after, struct inode_view *out, size_t max)
 {
     return store->ops->children(store, parent_id, start_after, out, max);
 }
-/* Add a new inode (@before is NULL), or replace all of an old one that was read as @before, parent
- * and name too: so this may move it. The parent exists (or is 0) and the name there is free. Texts
- * of @inode may be borrowed from this store. length_bytes of a directory and block_count of a
- * completed file are not read. */
+/* Add a new inode (@before is NULL), or replace the one that was read as @before. A new parent or
+ * name moves it. The parent must exist (or be 0) and the name must be free. The strings of @inode
+ * may be borrowed from this metastore. length_bytes of a directory and block_count of a completed
+ * file are ignored. */
 static inline void metastore_put(struct metastore *store, const struct inode_view *before,
                                  const struct inode_view *inode)
 {
     store->ops->put(store, before, inode);
 }
-/* An existing directory was modified at @now_ms; cheaper than putting it. */
+/* Set an existing directory's modification time; cheaper than metastore_put(). */
 static inline void metastore_touch(struct metastore *store, uint64_t directory_id, int64_t now_ms)
 {
     store->ops->touch(store, directory_id, now_ms);
 }
-/* While loading a whole store, in the order of metastore_scan(): @inode is new, its parent may come
- * later, a directory's length_bytes is believed. NULL ends it: only then may the store be read. */
+/* Bulk-load a new inode, in the order of metastore_scan(). Its parent may come later, and a
+ * directory's length_bytes is trusted. NULL ends the load; only then may the metastore be read. */
 static inline void metastore_load(struct metastore *store, const struct inode_view *inode)
 {
     store->ops->load(store, inode);
 }
-/* Remove @inode, which has no children. It may have been read before others were removed. */
+/* Remove @inode, which has no children. The view may predate other removals. */
 static inline void metastore_remove(struct metastore *store, const struct inode_view *inode)
 {
     store->ops->remove(store, inode);
 }
-/* All inodes, by rising parent_id, then name; each view is valid while it is visited. False: @visit
- * returned false, or reading failed. */
+/* Visit all inodes by parent_id, then name. A view is valid only during its visit. Returns false if
+ * @visit did, or if a read failed. */
 static inline bool metastore_scan(const struct metastore *store,
                                   bool (*visit)(void *context, const struct inode_view *inode),
                                   void *context)
 {
     return store->ops->scan(store, visit, context);
 }
-/* Room for many thousand more inodes; asked before a change is proposed, since applying one may
- * not fail for memory. */
+/* Return true if many thousands more inodes fit. Check this before proposing a change, since
+ * applying it must not run out of memory. */
 static inline bool metastore_has_room(const struct metastore *store)
 {
     return store->ops->has_room(store);
 }
-/* Memory held. */
+/* Return the memory in use. */
 static inline uint64_t metastore_bytes(const struct metastore *store)
 {
     return store->ops->bytes(store);
 }
-/* This thread no longer needs the views that it has got so far, from any store. */
+/* Release all views that this thread has obtained, from any metastore. */
 static inline void metastore_release(const struct metastore *store)
 {
     if (store->ops->release != NULL) {
@@ -142,18 +143,19 @@ static inline void metastore_release(const struct metastore *store)
     }
 }
 
-/* From now on *@unread becomes true when this thread fails to read something. NULL: stop watching.
- * Returns the @unread of before. */
+/* Set *@unread whenever a read fails on this thread. NULL stops watching. Returns the previous
+ * pointer. */
 bool *metastore_watch(bool *unread);
 
-/* From now on this thread reads memory alone, of any store. What is not in memory seems not to
- * exist: metastore_watch() tells of it, and *@far says what it was. NULL: read the disk, too. */
-void metastore_use_memory_only(struct metastore_misses *far);
-/* Bring what @far names to memory, where it stays for a while. On any thread, without the lock that
- * readers share with the writer: so nobody waits meanwhile. */
-static inline void metastore_fetch(struct metastore *store, const struct metastore_misses *far)
+/* Restrict this thread to memory-only reads, in all metastores. A record that is not in memory
+ * appears absent, sets the metastore_watch() flag and is recorded in *@misses. NULL allows disk
+ * reads again. */
+void metastore_use_memory_only(struct metastore_misses *misses);
+/* Read the missed records into the cache. Call on any thread, without the namespace lock, so that
+ * other threads do not wait for the disk. */
+static inline void metastore_fetch(struct metastore *store, const struct metastore_misses *misses)
 {
-    store->ops->fetch(store, far);
+    store->ops->fetch(store, misses);
 }
 
 #endif

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* In RocksDB's numbers. */
+/* Return RocksDB's number for an index type, or -1. */
 static int index_of(const char *name)
 {
     static const char *const names[] = {"kBinarySearch", "kHashSearch", "kTwoLevelIndexSearch",
@@ -54,7 +54,7 @@ enum alx_code metastore_conf_read(const struct conf *conf, struct metastore_conf
     if (dir == NULL || dir[0] != '/' ||
         snprintf(out->folder, sizeof(out->folder), "%s/namespace", dir) >=
             (int)sizeof(out->folder)) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "%s=%.200s is no absolute path",
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "%s=%.200s is not an absolute path",
                         CONF_ALLUXIO_MASTER_METASTORE_DIR_INODE, dir == NULL ? "" : dir);
     }
     rocks->folder = out->folder;

@@ -1,4 +1,4 @@
-/* alluxio.master.metastore and its like. */
+/* The alluxio.master.metastore* properties. */
 #ifndef ALX_MASTER_METASTORE_CONF_H
 #define ALX_MASTER_METASTORE_CONF_H
 
@@ -9,11 +9,11 @@
 
 struct metastore_conf {
     bool on_disk;
-    struct metastore_rocks_options rocks; /* borrows @folder: keep them together */
+    struct metastore_rocks_options rocks; /* points into @folder: do not copy separately */
     char folder[PATH_MAX];
 };
 
-/* INVALID_ARGUMENT: what does not fit together. */
+/* Read the properties. INVALID_ARGUMENT: they are inconsistent. */
 ALX_MUST_USE enum alx_code metastore_conf_read(const struct conf *conf, struct metastore_conf *out,
                                                struct alx_error *err);
 

@@ -1,13 +1,13 @@
-/* Inodes as packed records in slabs: 42 bytes, the name, and what few inodes have behind it; found
- * by id through a table of 4-byte references, by parent and name through a B+tree of the same. A
- * file with a name of 16 characters takes 64 + 4 + 4.1 to 6 bytes.
+/* Inodes as packed records in slabs: 42 bytes, the name, then optional fields. A table of 4-byte
+ * references indexes them by id, and a B+tree by parent and name. A file with a 16-character name
+ * takes 64 + 4 + 4.1 to 6 bytes.
  *
  *   struct record | name NUL | [times] | [block size u64]
  *                 | [fingerprint: head u24, length u8, bytes]
- *                 | [rare: length u16, bytes  or  struct opt_attrs_outside]
+ *                 | [optional attributes: length u16, bytes  or  struct opt_attrs_outside]
  *
- * Nothing here fails for memory: has_room() is asked before changes are proposed; a change that is
- * in the log must be applied. */
+ * Nothing here fails for lack of memory, because a logged change must be applied. has_room() is
+ * checked before a change is proposed. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,13 +29,13 @@ struct record {
     uint32_t parent_low;
     uint8_t container_high;
     uint8_t parent_high;
-    uint16_t ownership_low; /* number of owner, group and mode together */
+    uint16_t ownership_low; /* interned (owner, group, mode) */
     uint8_t ownership_high;
     uint8_t name_bytes;
     struct inode_core core;
     char name[];
 } __attribute__((packed));
-static_assert(sizeof(struct record) == 42, "what the memory of a file is counted by");
+static_assert(sizeof(struct record) == 42, "memory use per file depends on this");
 
 struct opt_attrs_outside {
     uint8_t *data; /* owned by the record */
@@ -117,13 +117,13 @@ static uint8_t *record_times(struct record *record)
     return (uint8_t *)record->name + record->name_bytes + 1;
 }
 
-/* What comes after the times. */
+/* Return the fields after the times. */
 static char *record_tail(struct record *record)
 {
     return (char *)record_times(record) + inode_core_times_bytes(record->core.flags);
 }
 
-/* How long an existing record is. */
+/* Return the size of an existing record. */
 static size_t record_bytes(struct record *record)
 {
     const char *at = record_tail(record);
@@ -217,7 +217,7 @@ static uint32_t ownership_number(struct heap *heap, const struct inode_view *ino
     char text[sizeof(inode->mode) + 2 * (INODE_USER_BYTES_MAX + 1)];
     size_t bytes = sizeof(inode->mode) + owner_bytes + 1 + group_bytes + 1;
 
-    /* Files come in rows of one owner. */
+    /* Consecutive files usually have the same owner. */
     if (ownership_is(heap, heap->last_ownership, inode)) {
         return heap->last_ownership;
     }
@@ -262,7 +262,7 @@ static void tail_write(struct heap *heap, const struct inode_view *inode, uint16
     }
 }
 
-/* @record has record_bytes_for(@inode). @children: of a directory. */
+/* Fill @record, which has record_bytes_for(@inode) bytes. @children applies to directories. */
 static void record_write(struct heap *heap, const struct inode_view *inode, uint64_t children,
                          struct record *record)
 {
@@ -287,7 +287,7 @@ static void record_write(struct heap *heap, const struct inode_view *inode, uint
     tail_write(heap, inode, record->core.flags, record_tail(record));
 }
 
-/* Memory that a record holds outside; NULL: none. */
+/* Return the record's out-of-line attributes, or NULL. */
 static uint8_t *record_outside(struct record *record, uint32_t *out_bytes)
 {
     struct opt_attrs_outside outside;
@@ -406,7 +406,7 @@ static void count_child(struct heap *heap, uint64_t parent_id, int64_t change)
     record->core.length = (uint64_t)((int64_t)record->core.length + change);
 }
 
-/* A record of its own, found by id; not by name yet. */
+/* Allocate a record and index it by id, but not yet by name. */
 static uint32_t add_record(struct heap *heap, const struct inode_view *inode, uint64_t children)
 {
     uint64_t container = id_container(inode->id);
@@ -419,7 +419,7 @@ static uint32_t add_record(struct heap *heap, const struct inode_view *inode, ui
     return ref;
 }
 
-static void insert(struct heap *heap, const struct inode_view *inode)
+static void insert_inode(struct heap *heap, const struct inode_view *inode)
 {
     struct tree_key key = {.parent = id_container(inode->parent_id),
                            .name = inode->name,
@@ -437,7 +437,8 @@ static void heap_load(struct metastore *store, const struct inode_view *inode)
     }
 }
 
-/* Texts of @inode may lie in the old record, so the new one is written beside it first. */
+/* The strings of @inode may point into the old record, so the new one is built in a buffer
+ * first. */
 static void heap_put(struct metastore *store, const struct inode_view *before,
                      const struct inode_view *inode)
 {
@@ -460,7 +461,7 @@ static void heap_put(struct metastore *store, const struct inode_view *before,
     ALX_ASSERT((before != NULL) == (slot != NULL && *slot != 0));
     ALX_ASSERT(new_bytes <= sizeof(scratch));
     if (before == NULL) {
-        insert(heap, inode);
+        insert_inode(heap, inode);
         count_child(heap, inode->parent_id, 1);
         return;
     }
@@ -530,7 +531,7 @@ static void heap_remove(struct metastore *store, const struct inode_view *inode)
     slab_release(heap->space, ref, record_bytes(record));
 }
 
-/* ---------------------------------------------------------------- the store */
+/* ---------------------------------------------------------------- the metastore */
 
 static bool heap_has_room(const struct metastore *store)
 {

@@ -1,4 +1,4 @@
-/* Shards with a lock each; in a shard, chains of records. The hand goes around the chains. */
+/* A sharded, chained hash table with one lock per shard. The CLOCK hand sweeps the chains. */
 #include "master/metastore/metastore_hot.h"
 
 #include <assert.h>
@@ -13,14 +13,14 @@
 
 #define SHARDS 64u
 #define CHAINS_MIN 64u
-#define VALUE_BYTES_MAX 4096u /* a giant is read from the disk again rather than drive out many */
+#define VALUE_BYTES_MAX 4096u /* larger values are not cached: they would evict many */
 
 struct record {
     struct record *next;
     uint32_t hash;
     uint16_t value_bytes;
     uint16_t key_bytes;
-    bool used;   /* since the hand came by */
+    bool used;   /* since the hand last passed */
     char data[]; /* value, key, NUL */
 };
 
@@ -35,7 +35,7 @@ struct shard {
 
 struct hot {
     struct hot_options options;
-    uint64_t high, low; /* records of a shard */
+    uint64_t high, low; /* records per shard */
     struct shard shards[SHARDS];
 };
 
@@ -109,8 +109,9 @@ static void shard_unlock(struct shard *shard)
     (void)pthread_mutex_unlock(&shard->lock);
 }
 
-/* Where the record hangs, or NULL. */
-static struct record **find(struct shard *shard, uint64_t hash, const void *key, size_t key_bytes)
+/* Return the link that points to the record, or NULL. */
+static struct record **find_record(struct shard *shard, uint64_t hash, const void *key,
+                                   size_t key_bytes)
 {
     struct record **at;
 
@@ -133,7 +134,7 @@ const char *hot_get(struct hot *hot, const void *key, size_t key_bytes, size_t *
 {
     uint64_t hash = hash_bytes(key, key_bytes);
     struct shard *shard = shard_lock(hot, hash);
-    struct record **at = find(shard, hash, key, key_bytes);
+    struct record **at = find_record(shard, hash, key, key_bytes);
     char *copy = NULL;
 
     if (at != NULL) {
@@ -150,8 +151,8 @@ const char *hot_get(struct hot *hot, const void *key, size_t key_bytes, size_t *
     return copy;
 }
 
-/* Twice as many chains; without memory they only get longer. */
-static void grow(struct shard *shard)
+/* Double the number of chains. If out of memory, the chains just get longer. */
+static void grow_shard(struct shard *shard)
 {
     uint32_t count = shard->chain_count == 0 ? CHAINS_MIN : shard->chain_count * 2;
     struct record **chains = calloc(count, sizeof(struct record *));
@@ -177,7 +178,7 @@ static void grow(struct shard *shard)
     shard->chain_count = count;
 }
 
-static void evict(struct hot *hot, struct shard *shard)
+static void evict_records(struct hot *hot, struct shard *shard)
 {
     uint32_t left = hot->options.evict_batch;
 
@@ -219,12 +220,12 @@ void hot_put(struct hot *hot, const void *key, size_t key_bytes, const void *val
         record->data[value_bytes + key_bytes] = '\0';
     }
     shard = shard_lock(hot, hash);
-    at = find(shard, hash, key, key_bytes);
+    at = find_record(shard, hash, key, key_bytes);
     if (at != NULL) {
         unlink_record(shard, at);
     }
     if (record != NULL && shard->count >= shard->chain_count) {
-        grow(shard);
+        grow_shard(shard);
     }
     if (record != NULL && shard->chain_count > 0) {
         at = &shard->chains[record->hash & (shard->chain_count - 1)];
@@ -234,7 +235,7 @@ void hot_put(struct hot *hot, const void *key, size_t key_bytes, const void *val
         shard->bytes += record_bytes(record);
         record = NULL;
         if (shard->count > hot->high) {
-            evict(hot, shard);
+            evict_records(hot, shard);
         }
     }
     shard_unlock(shard);
@@ -245,7 +246,7 @@ void hot_remove(struct hot *hot, const void *key, size_t key_bytes)
 {
     uint64_t hash = hash_bytes(key, key_bytes);
     struct shard *shard = shard_lock(hot, hash);
-    struct record **at = find(shard, hash, key, key_bytes);
+    struct record **at = find_record(shard, hash, key, key_bytes);
 
     if (at != NULL) {
         unlink_record(shard, at);

@@ -1,5 +1,7 @@
-/* Texts that many inodes share, each kept once and named by a small number: owner, group and mode
- * together; the head of a fingerprint. Never given back: there are few, however many inodes.
+/* Interned strings that many inodes share, each identified by a small number: (owner, group, mode)
+ * triples and fingerprint heads. Entries are never freed; there are few, whatever the number of
+ * inodes.
+ *
  * Thread: as the metastore. */
 #ifndef ALX_MASTER_METASTORE_INTERN_H
 #define ALX_MASTER_METASTORE_INTERN_H
@@ -19,8 +21,8 @@ struct intern {
     uint64_t bytes; /* memory held */
 };
 
-void intern_deinit(struct intern *intern); /* a zeroed one is empty */
-/* The text may hold NULs. */
+void intern_deinit(struct intern *intern); /* a zeroed table is empty */
+/* Intern @text, which may contain NULs, and return its number. */
 uint32_t intern_put(struct intern *intern, const char *text, size_t bytes);
 static inline const char *intern_at(const struct intern *intern, uint32_t number)
 {

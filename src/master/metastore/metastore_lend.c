@@ -6,82 +6,82 @@
 #include "common/base/assert.h"
 #include "master/metastore/metastore.h"
 
-#define LENT_BYTES_MAX ((size_t)4 << 30) /* a bound for our own mistakes only */
+#define ARENA_BYTES_MAX ((size_t)4 << 30) /* sanity limit */
 
-static _Thread_local struct arena *lent;
-static _Thread_local bool *watcher;
-static _Thread_local struct metastore_misses *far_away; /* NULL: all may be read */
-static pthread_key_t lent_key;                          /* only to free it at the thread's end */
+static _Thread_local struct arena *thread_arena;
+static _Thread_local bool *unread_flag;
+static _Thread_local struct metastore_misses *thread_misses; /* NULL: disk reads are allowed */
+static pthread_key_t arena_key;                              /* frees the arena at thread exit */
 
-static void free_lent(void *arena)
+static void free_thread_arena(void *arena)
 {
     arena_free(arena);
 }
 
 static void make_key(void)
 {
-    int error = pthread_key_create(&lent_key, free_lent);
+    int error = pthread_key_create(&arena_key, free_thread_arena);
 
-    ALX_ASSERT(error == 0); /* a process has 1024 */
+    ALX_ASSERT(error == 0); /* a process has 1024 keys */
 }
 
-static struct arena *make_lent(void)
+static struct arena *make_thread_arena(void)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
 
     (void)pthread_once(&once, make_key);
-    lent = arena_new(LENT_BYTES_MAX);
-    if (lent != NULL && pthread_setspecific(lent_key, lent) != 0) {
-        arena_free(lent);
-        lent = NULL;
+    thread_arena = arena_new(ARENA_BYTES_MAX);
+    if (thread_arena != NULL && pthread_setspecific(arena_key, thread_arena) != 0) {
+        arena_free(thread_arena);
+        thread_arena = NULL;
     }
-    return lent;
+    return thread_arena;
 }
 
 void *metastore_lend(size_t bytes)
 {
-    if (lent == NULL && make_lent() == NULL) {
+    if (thread_arena == NULL && make_thread_arena() == NULL) {
         return NULL;
     }
-    return arena_alloc(lent, bytes);
+    return arena_alloc(thread_arena, bytes);
 }
 
 void metastore_lend_release(void)
 {
 #ifdef ALLUXD_SANITIZED
-    /* So that whoever keeps a text for too long is found. */
-    if (lent != NULL && pthread_setspecific(lent_key, NULL) == 0) {
-        arena_free(lent);
-        lent = NULL;
+    /* Free the arena, so that the sanitizer detects use after release. */
+    if (thread_arena != NULL && pthread_setspecific(arena_key, NULL) == 0) {
+        arena_free(thread_arena);
+        thread_arena = NULL;
     }
 #else
-    if (lent != NULL) {
-        arena_reset(lent);
+    if (thread_arena != NULL) {
+        arena_reset(thread_arena);
     }
 #endif
 }
 
 void metastore_lend_unread(void)
 {
-    if (watcher != NULL) {
-        *watcher = true;
+    if (unread_flag != NULL) {
+        *unread_flag = true;
     }
 }
 
 bool *metastore_watch(bool *unread)
 {
-    bool *before = watcher;
+    bool *before = unread_flag;
 
-    watcher = unread;
+    unread_flag = unread;
     return before;
 }
 
-void metastore_use_memory_only(struct metastore_misses *far)
+void metastore_use_memory_only(struct metastore_misses *misses)
 {
-    far_away = far;
+    thread_misses = misses;
 }
 
 struct metastore_misses *metastore_lend_far(void)
 {
-    return far_away;
+    return thread_misses;
 }

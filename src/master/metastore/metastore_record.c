@@ -1,5 +1,8 @@
-/* struct head | owner NUL | group NUL | [times] | [block size u64]
- *   | [fingerprint: head's length u16, head NUL, length u8, bytes] | [rare: all that follows] */
+/* Value layout:
+ *
+ *   struct head | owner NUL | group NUL | [times] | [block size u64]
+ *   | [fingerprint: head's length u16, head NUL, length u8, bytes]
+ *   | [optional attributes: the rest] */
 #include "master/metastore/metastore_record.h"
 
 #include <string.h>
@@ -15,7 +18,7 @@ struct head {
     uint16_t mode;
     uint8_t owner_bytes, group_bytes;
 } __attribute__((packed));
-static_assert(sizeof(struct head) == 37, "what lies on disks");
+static_assert(sizeof(struct head) == 37, "on-disk format");
 
 /* ---------------------------------------------------------------- keys */
 
@@ -45,7 +48,7 @@ void record_key_make(uint64_t parent_id, const char *name, size_t name_bytes,
 
 /* ---------------------------------------------------------------- writing */
 
-static char *put(char *at, const void *data, size_t bytes)
+static char *put_bytes(char *at, const void *data, size_t bytes)
 {
     memcpy(at, data, bytes);
     return at + bytes;
@@ -72,25 +75,25 @@ bool record_pack(const struct inode_view *inode, uint64_t children, struct buf *
     }
     container_write(id_container(inode->id), head.container);
     inode_core_write(&head.core, times, inode, children);
-    at = put((char *)out->data, &head, sizeof(head));
-    at = put(at, inode->owner, owner_bytes + 1);
-    at = put(at, inode->group, group_bytes + 1);
-    at = put(at, times, inode_core_times_bytes(head.core.flags));
+    at = put_bytes((char *)out->data, &head, sizeof(head));
+    at = put_bytes(at, inode->owner, owner_bytes + 1);
+    at = put_bytes(at, inode->group, group_bytes + 1);
+    at = put_bytes(at, times, inode_core_times_bytes(head.core.flags));
     if ((head.core.flags & CORE_BLOCK_ODD) != 0) {
-        at = put(at, &inode->block_bytes, sizeof(inode->block_bytes));
+        at = put_bytes(at, &inode->block_bytes, sizeof(inode->block_bytes));
     }
     if (inode->has_fingerprint) {
         uint16_t head_bytes = (uint16_t)fingerprint_head_bytes;
         uint8_t bytes = (uint8_t)inode->fingerprint_bytes;
 
         ALX_ASSERT(inode->fingerprint_bytes <= METASTORE_FINGERPRINT_MAX);
-        at = put(at, &head_bytes, sizeof(head_bytes));
-        at = put(at, inode->fingerprint_head, fingerprint_head_bytes + 1);
-        at = put(at, &bytes, 1);
-        at = put(at, inode->fingerprint, bytes);
+        at = put_bytes(at, &head_bytes, sizeof(head_bytes));
+        at = put_bytes(at, inode->fingerprint_head, fingerprint_head_bytes + 1);
+        at = put_bytes(at, &bytes, 1);
+        at = put_bytes(at, inode->fingerprint, bytes);
     }
     if (inode->has_opt_attrs) {
-        at = put(at, inode->opt_attrs, inode->opt_attrs_bytes);
+        at = put_bytes(at, inode->opt_attrs, inode->opt_attrs_bytes);
     }
     out->length_bytes = (size_t)(at - (char *)out->data);
     ALX_ASSERT(out->length_bytes <= out->capacity_bytes);
@@ -120,8 +123,8 @@ struct reader {
     size_t left;
 };
 
-/* NULL: there are not so many, or the last of them, where it is to be a NUL, is none. */
-static const char *take(struct reader *reader, size_t bytes, bool text)
+/* Consume @bytes. Returns NULL if too few are left, or if @text is set and the last is not NUL. */
+static const char *read_bytes(struct reader *reader, size_t bytes, bool text)
 {
     const char *data = reader->at;
 
@@ -135,20 +138,20 @@ static const char *take(struct reader *reader, size_t bytes, bool text)
 
 static bool read_fingerprint(struct reader *reader, struct inode_view *out)
 {
-    const char *field = take(reader, sizeof(uint16_t), false);
+    const char *field = read_bytes(reader, sizeof(uint16_t), false);
     uint16_t head_bytes;
 
     if (field == NULL) {
         return false;
     }
     memcpy(&head_bytes, field, sizeof(head_bytes));
-    out->fingerprint_head = take(reader, head_bytes + 1u, true);
-    field = out->fingerprint_head == NULL ? NULL : take(reader, 1, false);
+    out->fingerprint_head = read_bytes(reader, head_bytes + 1u, true);
+    field = out->fingerprint_head == NULL ? NULL : read_bytes(reader, 1, false);
     if (field == NULL) {
         return false;
     }
     out->fingerprint_bytes = (uint8_t)*field;
-    out->fingerprint = take(reader, out->fingerprint_bytes, false);
+    out->fingerprint = read_bytes(reader, out->fingerprint_bytes, false);
     return out->fingerprint != NULL;
 }
 
@@ -156,18 +159,18 @@ bool record_unpack(const char *value, size_t value_bytes, const char *key, size_
                    struct inode_view *out)
 {
     struct reader reader = {.at = value, .left = value_bytes};
-    const struct head *head = (const void *)take(&reader, sizeof(*head), false);
+    const struct head *head = (const void *)read_bytes(&reader, sizeof(*head), false);
     const char *owner, *group, *times;
 
     if (head == NULL || key_bytes < CONTAINER_BYTES || key_bytes > RECORD_KEY_MAX) {
         return false;
     }
-    owner = take(&reader, head->owner_bytes + 1u, true);
-    group = owner == NULL ? NULL : take(&reader, head->group_bytes + 1u, true);
+    owner = read_bytes(&reader, head->owner_bytes + 1u, true);
+    group = owner == NULL ? NULL : read_bytes(&reader, head->group_bytes + 1u, true);
     if (group == NULL) {
         return false;
     }
-    times = take(&reader, inode_core_times_bytes(head->core.flags), false);
+    times = read_bytes(&reader, inode_core_times_bytes(head->core.flags), false);
     if (times == NULL) {
         return false;
     }
@@ -181,7 +184,7 @@ bool record_unpack(const char *value, size_t value_bytes, const char *key, size_
     out->name_bytes = (uint8_t)(key_bytes - CONTAINER_BYTES);
     out->mode = head->mode;
     if ((head->core.flags & CORE_BLOCK_ODD) != 0) {
-        const char *field = take(&reader, sizeof(out->block_bytes), false);
+        const char *field = read_bytes(&reader, sizeof(out->block_bytes), false);
         uint64_t block_bytes;
 
         if (field == NULL) {

@@ -1,11 +1,14 @@
-/* Inodes in RocksDB. Reading: the hot records in memory first, then RocksDB; what is found is lent
- * to the thread. Writing: into a batch that reads see through while it grows;
- * metastore_rocks_commit() gives it to RocksDB. What changes of a directory with each of its
- * children (their number, the times) is gathered beside the batch and written once.
+/* Inodes in RocksDB.
  *
- * Ways to fail: reading (the inode seems absent, who watches is told, and a change that met this is
- * rolled back), committing (rolled back), writing to disk in the background (RocksDB tries again;
- * metastore_rocks_settle() sees that memory fills meanwhile). */
+ * Reads try the hot-record cache, then RocksDB, and copy the result to the thread's arena. Writes
+ * go to an indexed batch, which reads see; metastore_rocks_commit() writes it. A directory's child
+ * count and times are accumulated beside the batch and written once.
+ *
+ * Failures:
+ * - Read: the inode appears absent, the metastore_watch() flag is set, and an affected change is
+ *   rolled back.
+ * - Commit: the changes are rolled back.
+ * - Background flush: RocksDB retries; metastore_rocks_settle() detects the growing backlog. */
 #include "master/metastore/metastore_rocks.h"
 
 #include <stdlib.h>
@@ -18,15 +21,15 @@
 #include "master/metastore/metastore_lend.h"
 #include "master/metastore/metastore_rocks_internal.h"
 
-#define LOAD_INODES 5000u /* written at a time */
+#define LOAD_INODES 5000u /* per write batch */
 #define UNREAD_LOG_MS 10000
-#define INCOMPLETE "Result incomplete" /* as RocksDB's Status::ToString() begins */
-#define FETCH_RECORDS 1024u            /* no page of a listing is longer */
+#define INCOMPLETE "Result incomplete" /* prefix of RocksDB's Status::ToString() */
+#define FETCH_RECORDS 1024u            /* covers the longest page of a listing */
 
 /* ---------------------------------------------------------------- reading */
 
-/* The caller goes on as if nothing were there. */
-static void say_unread(const struct rocks *rocks, const struct alx_error *error)
+/* Report a failed read. The caller continues as if the record were absent. */
+static void report_read_error(const struct rocks *rocks, const struct alx_error *error)
 {
     static _Atomic long long last_ms;
 
@@ -38,49 +41,49 @@ static void say_unread(const struct rocks *rocks, const struct alx_error *error)
     }
 }
 
-static void say_no_memory(const struct rocks *rocks)
+static void report_no_memory(const struct rocks *rocks)
 {
     struct alx_error error;
 
     (void)alx_fail(&error, ALX_RESOURCE_EXHAUSTED, "no memory to read an inode");
-    say_unread(rocks, &error);
+    report_read_error(rocks, &error);
 }
 
-static void say_damaged(const struct rocks *rocks)
+static void report_damaged(const struct rocks *rocks)
 {
     struct alx_error error;
 
     (void)alx_fail(&error, ALX_DATA_LOSS, "a record is damaged");
-    say_unread(rocks, &error);
+    report_read_error(rocks, &error);
 }
 
-static void note_far(unsigned table, const char *key, size_t key_bytes, bool row)
+static void record_miss(unsigned table, const char *key, size_t key_bytes, bool row)
 {
-    struct metastore_misses *far = metastore_lend_far();
+    struct metastore_misses *misses = metastore_lend_far();
 
     metastore_lend_unread();
-    if (!far->any) {
-        far->any = true;
-        far->row = row;
-        far->table = (uint8_t)table;
-        far->key_bytes = (uint16_t)key_bytes;
-        memcpy(far->key, key, key_bytes);
+    if (!misses->any) {
+        misses->any = true;
+        misses->row = row;
+        misses->table = (uint8_t)table;
+        misses->key_bytes = (uint16_t)key_bytes;
+        memcpy(misses->key, key, key_bytes);
     }
 }
 
-/* RocksDB's @text (freed then) says that it would have to read the disk, which this thread leaves to
- * metastore_fetch(). */
-static bool is_far(unsigned table, const char *key, size_t key_bytes, bool row, char *text)
+/* Return true if RocksDB's error @text means that a memory-only read needs the disk. If so, free
+ * @text and record the miss for metastore_fetch(). */
+static bool check_miss(unsigned table, const char *key, size_t key_bytes, bool row, char *text)
 {
     if (metastore_lend_far() == NULL || strncmp(text, INCOMPLETE, strlen(INCOMPLETE)) != 0) {
         return false;
     }
     free(text);
-    note_far(table, key, key_bytes, row);
+    record_miss(table, key, key_bytes, row);
     return true;
 }
 
-/* What RocksDB returned: one of the two is set. */
+/* A value from RocksDB. Either @pinned or @copy is set. */
 struct value {
     rocksdb_pinnableslice_t *pinned;
     char *copy;
@@ -96,7 +99,7 @@ static void value_free(struct value *value)
     free(value->copy);
 }
 
-/* False: not there, or not readable. */
+/* Read a value. Returns false if it is absent or unreadable. */
 static bool value_get(const struct rocks *rocks, unsigned table, const char *key, size_t key_bytes,
                       struct value *out)
 {
@@ -106,7 +109,7 @@ static bool value_get(const struct rocks *rocks, unsigned table, const char *key
     *out = (struct value){0};
     if (rocks->db.db == NULL) {
         (void)alx_fail(&error, ALX_UNAVAILABLE, "the metastore is not open");
-        say_unread(rocks, &error);
+        report_read_error(rocks, &error);
         return false;
     }
     if (rocks->changed) {
@@ -122,21 +125,21 @@ static bool value_get(const struct rocks *rocks, unsigned table, const char *key
             out->pinned == NULL ? NULL : rocksdb_pinnableslice_value(out->pinned, &out->bytes);
     }
     if (out->pinned != NULL && out->bytes == 0 && metastore_lend_far() != NULL) {
-        /* RocksDB before 9.1 says so of a table that is not open. No record is empty. */
+        /* RocksDB before 9.1 returns an empty value for an unopened table. No record is empty. */
         value_free(out);
         *out = (struct value){0};
-        note_far(table, key, key_bytes, false);
+        record_miss(table, key, key_bytes, false);
         return false;
     }
-    if (text != NULL && !is_far(table, key, key_bytes, false, text)) {
+    if (text != NULL && !check_miss(table, key, key_bytes, false, text)) {
         (void)alx_from_rocksdb(&error, text, "reading the metastore");
-        say_unread(rocks, &error);
+        report_read_error(rocks, &error);
     }
     return text == NULL && out->data != NULL;
 }
 
-/* What changed of a directory since the last commit is not in its record yet. */
-static void see_pending(const struct rocks *rocks, struct inode_view *inode)
+/* Apply a directory's uncommitted child count and times to @inode. */
+static void apply_pending(const struct rocks *rocks, struct inode_view *inode)
 {
     const struct pending *pending;
 
@@ -152,43 +155,43 @@ static void see_pending(const struct rocks *rocks, struct inode_view *inode)
     }
 }
 
-/* @lent: value, key, NUL. */
-static bool view_lent(const struct rocks *rocks, const char *lent, size_t value_bytes,
-                      size_t key_bytes, struct inode_view *out)
+/* Unpack @copied, which holds the value, the key and a NUL. */
+static bool unpack_copy(const struct rocks *rocks, const char *copied, size_t value_bytes,
+                        size_t key_bytes, struct inode_view *out)
 {
-    if (!record_unpack(lent, value_bytes, lent + value_bytes, key_bytes, out)) {
-        say_damaged(rocks);
+    if (!record_unpack(copied, value_bytes, copied + value_bytes, key_bytes, out)) {
+        report_damaged(rocks);
         return false;
     }
-    see_pending(rocks, out);
+    apply_pending(rocks, out);
     return true;
 }
 
 static bool view_copy(const struct rocks *rocks, const char *value, size_t value_bytes,
                       const char *key, size_t key_bytes, struct inode_view *out)
 {
-    char *lent = metastore_lend(value_bytes + key_bytes + 1);
+    char *copied = metastore_lend(value_bytes + key_bytes + 1);
 
-    if (lent == NULL) {
-        say_no_memory(rocks);
+    if (copied == NULL) {
+        report_no_memory(rocks);
         return false;
     }
-    memcpy(lent, value, value_bytes);
-    memcpy(lent + value_bytes, key, key_bytes);
-    lent[value_bytes + key_bytes] = '\0';
-    return view_lent(rocks, lent, value_bytes, key_bytes, out);
+    memcpy(copied, value, value_bytes);
+    memcpy(copied + value_bytes, key, key_bytes);
+    copied[value_bytes + key_bytes] = '\0';
+    return unpack_copy(rocks, copied, value_bytes, key_bytes, out);
 }
 
 static bool find_by_key(const struct rocks *rocks, const char *key, size_t key_bytes,
                         struct inode_view *out)
 {
     size_t value_bytes = 0;
-    const char *lent = hot_get(rocks->inodes, key, key_bytes, &value_bytes);
+    const char *copied = hot_get(rocks->inodes, key, key_bytes, &value_bytes);
     struct value value;
     bool found;
 
-    if (lent != NULL) {
-        return view_lent(rocks, lent, value_bytes, key_bytes, out);
+    if (copied != NULL) {
+        return unpack_copy(rocks, copied, value_bytes, key_bytes, out);
     }
     found = value_get(rocks, TABLE_INODES, key, key_bytes, &value);
     if (found) {
@@ -211,25 +214,25 @@ static bool rocks_child(const struct metastore *store, uint64_t parent_id, const
     return find_by_key(rocks_of_const(store), key.data, key.bytes, out);
 }
 
-/* The key of a container's inode. */
+/* Look up the key of a container's inode. */
 static bool find_edge(const struct rocks *rocks, uint64_t container, struct record_key *out)
 {
     char key[CONTAINER_BYTES];
     size_t bytes = 0;
-    const char *lent;
+    const char *copied;
     struct value value;
     bool found;
 
     container_write(container, key);
-    lent = hot_get(rocks->edges, key, sizeof(key), &bytes);
-    if (lent != NULL) {
+    copied = hot_get(rocks->edges, key, sizeof(key), &bytes);
+    if (copied != NULL) {
         out->bytes = (uint16_t)bytes;
-        memcpy(out->data, lent, bytes);
+        memcpy(out->data, copied, bytes);
         return true;
     }
     found = value_get(rocks, TABLE_EDGES, key, sizeof(key), &value);
     if (found && (value.bytes < CONTAINER_BYTES || value.bytes > RECORD_KEY_MAX)) {
-        say_damaged(rocks);
+        report_damaged(rocks);
         found = false;
     }
     if (found) {
@@ -254,7 +257,7 @@ static bool rocks_find(const struct metastore *store, uint64_t container, struct
 
 /* ---------------------------------------------------------------- iterating */
 
-/* Through the batch, where it holds something. */
+/* Create an iterator that also sees the uncommitted batch. */
 static rocksdb_iterator_t *iterate(const struct rocks *rocks, unsigned table,
                                    const rocksdb_readoptions_t *options)
 {
@@ -266,7 +269,7 @@ static rocksdb_iterator_t *iterate(const struct rocks *rocks, unsigned table,
                           : at;
 }
 
-/* False, and said, when the iterator stopped for another reason than the end. It began at @seek. */
+/* Destroy an iterator that began at @seek. If it failed, report that and return false. */
 static bool iterate_end(const struct rocks *rocks, rocksdb_iterator_t *at,
                         const struct record_key *seek)
 {
@@ -275,9 +278,9 @@ static bool iterate_end(const struct rocks *rocks, rocksdb_iterator_t *at,
 
     rocksdb_iter_get_error(at, &text);
     rocksdb_iter_destroy(at);
-    if (text != NULL && !is_far(TABLE_INODES, seek->data, seek->bytes, true, text)) {
+    if (text != NULL && !check_miss(TABLE_INODES, seek->data, seek->bytes, true, text)) {
         (void)alx_from_rocksdb(&error, text, "reading the metastore");
-        say_unread(rocks, &error);
+        report_read_error(rocks, &error);
     }
     return text == NULL;
 }
@@ -300,7 +303,7 @@ static size_t rocks_children(const struct metastore *store, uint64_t parent_id,
     if (rocks->db.db == NULL || name_bytes > LIMIT_NAME_BYTES) {
         struct value none;
 
-        (void)value_get(rocks, TABLE_INODES, "", 0, &none); /* says so */
+        (void)value_get(rocks, TABLE_INODES, "", 0, &none); /* reports the error */
         return 0;
     }
     record_key_make(parent_id, start_after, name_bytes, &from);
@@ -319,12 +322,12 @@ static size_t rocks_children(const struct metastore *store, uint64_t parent_id,
             break;
         }
         if (key_bytes == from.bytes && memcmp(key, from.data, key_bytes) == 0) {
-            continue; /* those after it */
+            continue; /* @start_after is exclusive */
         }
         if (!view_copy(rocks, value, value_bytes, key, key_bytes, &out[count])) {
             break;
         }
-        if (count++ == 0 && name_bytes == 0 && rocks->changed) { /* only the writer comes here */
+        if (count++ == 0 && name_bytes == 0 && rocks->changed) { /* only the writer gets here */
             rocks->drained->bytes = (uint16_t)key_bytes;
             memcpy(rocks->drained->data, key, key_bytes);
         }
@@ -337,7 +340,7 @@ static bool rocks_scan(const struct metastore *store,
 {
     const struct rocks *rocks = rocks_of_const(store);
     rocksdb_iterator_t *at;
-    bool whole = true;
+    bool ok = true;
 
     if (rocks->db.db == NULL) {
         struct value none;
@@ -345,7 +348,7 @@ static bool rocks_scan(const struct metastore *store,
         return value_get(rocks, TABLE_INODES, "", 0, &none);
     }
     at = iterate(rocks, TABLE_INODES, rocks->db.scan);
-    for (rocksdb_iter_seek_to_first(at); whole && rocksdb_iter_valid(at); rocksdb_iter_next(at)) {
+    for (rocksdb_iter_seek_to_first(at); ok && rocksdb_iter_valid(at); rocksdb_iter_next(at)) {
         char named[RECORD_KEY_MAX + 1]; /* the key and a NUL */
         size_t key_bytes, value_bytes;
         const char *key = rocksdb_iter_key(at, &key_bytes);
@@ -354,36 +357,36 @@ static bool rocks_scan(const struct metastore *store,
 
         memcpy(named, key, key_bytes <= RECORD_KEY_MAX ? key_bytes : 0);
         named[key_bytes <= RECORD_KEY_MAX ? key_bytes : 0] = '\0';
-        whole = record_unpack(value, value_bytes, named, key_bytes, &view);
-        if (!whole) {
-            say_damaged(rocks);
+        ok = record_unpack(value, value_bytes, named, key_bytes, &view);
+        if (!ok) {
+            report_damaged(rocks);
         } else {
-            see_pending(rocks, &view);
-            whole = visit(context, &view) && !rocks_is_thawing(rocks);
+            apply_pending(rocks, &view);
+            ok = visit(context, &view) && !rocks_is_thawing(rocks);
         }
     }
-    return iterate_end(rocks, at, &(struct record_key){0}) && whole;
+    return iterate_end(rocks, at, &(struct record_key){0}) && ok;
 }
 
-static void rocks_fetch(struct metastore *store, const struct metastore_misses *far)
+static void rocks_fetch(struct metastore *store, const struct metastore_misses *misses)
 {
     struct rocks *rocks = rocks_of(store);
-    char *text = NULL; /* who reads next meets the same */
+    char *text = NULL; /* ignored: the next reader gets the same error */
 
     pthread_rwlock_rdlock(&rocks->open);
-    if (rocks->db.db != NULL && !far->row) {
+    if (rocks->db.db != NULL && !misses->row) {
         rocksdb_pinnableslice_t *value =
-            rocksdb_get_pinned_cf(rocks->db.db, rocks->db.get, rocks->db.tables[far->table],
-                                  far->key, far->key_bytes, &text);
+            rocksdb_get_pinned_cf(rocks->db.db, rocks->db.get, rocks->db.tables[misses->table],
+                                  misses->key, misses->key_bytes, &text);
 
         if (value != NULL) {
             rocksdb_pinnableslice_destroy(value);
         }
     } else if (rocks->db.db != NULL) {
-        rocksdb_iterator_t *at =
-            rocksdb_create_iterator_cf(rocks->db.db, rocks->db.list, rocks->db.tables[far->table]);
+        rocksdb_iterator_t *at = rocksdb_create_iterator_cf(rocks->db.db, rocks->db.list,
+                                                            rocks->db.tables[misses->table]);
 
-        rocksdb_iter_seek(at, far->key, far->key_bytes);
+        rocksdb_iter_seek(at, misses->key, misses->key_bytes);
         for (unsigned i = 0; i < FETCH_RECORDS && rocksdb_iter_valid(at); i++) {
             rocksdb_iter_next(at);
         }
@@ -409,20 +412,20 @@ static void batch_delete(struct rocks *rocks, unsigned table, const void *key, s
     rocks->changed = true;
 }
 
-/* The commit will fail with the first of them. */
-static void spoil(struct rocks *rocks, const struct alx_error *error)
+/* Make the next commit fail. The first error is kept. */
+static void fail_commit(struct rocks *rocks, const struct alx_error *error)
 {
     if (rocks->error.code == ALX_OK) {
         rocks->error = *error;
     }
 }
 
-static void spoil_memory(struct rocks *rocks)
+static void fail_commit_no_memory(struct rocks *rocks)
 {
     struct alx_error error;
 
     (void)alx_fail(&error, ALX_RESOURCE_EXHAUSTED, "no memory for a change of the metastore");
-    spoil(rocks, &error);
+    fail_commit(rocks, &error);
 }
 
 static void put_record(struct rocks *rocks, const struct record_key *key, const char *value,
@@ -432,7 +435,8 @@ static void put_record(struct rocks *rocks, const struct record_key *key, const 
     hot_put(rocks->inodes, key->data, key->bytes, value, value_bytes);
 }
 
-/* NULL: it could not be read, or there is no memory; the commit will fail. */
+/* Return a directory's pending entry. Returns NULL and fails the commit on a read error or if out
+ * of memory. */
 static struct pending *pending_of(struct rocks *rocks, uint64_t container)
 {
     struct pending *pending = map_get(&rocks->pending, container);
@@ -445,7 +449,7 @@ static struct pending *pending_of(struct rocks *rocks, uint64_t container)
         struct alx_error error;
 
         (void)alx_fail(&error, ALX_UNAVAILABLE, "a directory cannot be read");
-        spoil(rocks, &error);
+        fail_commit(rocks, &error);
         return NULL;
     }
     ALX_ASSERT(inode.directory);
@@ -453,7 +457,7 @@ static struct pending *pending_of(struct rocks *rocks, uint64_t container)
         pending = arena_alloc(rocks->section, sizeof(*pending) + rocks->packed.length_bytes);
     }
     if (pending == NULL || !map_put(&rocks->pending, container, pending)) {
-        spoil_memory(rocks);
+        fail_commit_no_memory(rocks);
         return NULL;
     }
     record_key_make(inode.parent_id, inode.name, inode.name_bytes, &pending->key);
@@ -505,14 +509,14 @@ static void rocks_put(struct metastore *store, const struct inode_view *before,
     struct record_key key;
 
     if (!record_pack(inode, children, &rocks->packed)) {
-        spoil_memory(rocks);
+        fail_commit_no_memory(rocks);
         return;
     }
     record_key_make(inode->parent_id, inode->name, inode->name_bytes, &key);
     if (before != NULL) {
         record_key_make(before->parent_id, before->name, before->name_bytes, &old_key);
     }
-    (void)map_remove(&rocks->pending, container); /* all of it is in the new record */
+    (void)map_remove(&rocks->pending, container); /* the new record includes it */
     put_record(rocks, &key, (const char *)rocks->packed.data, rocks->packed.length_bytes);
     if (key.bytes == old_key.bytes && memcmp(key.data, old_key.data, key.bytes) == 0) {
         return;
@@ -604,14 +608,13 @@ static void load_write(struct rocks *rocks)
     rocksdb_writebatch_clear(rocks->load);
     if (text != NULL) {
         (void)alx_from_rocksdb(&error, text, "writing the metastore in %s", rocks->folder);
-        spoil(rocks, &error);
+        fail_commit(rocks, &error);
     } else if (metastore_rocks_settle(&rocks->base, &error) != ALX_OK) {
-        spoil(rocks, &error);
+        fail_commit(rocks, &error);
     }
 }
 
-/* Half a load on the disk is harmless: the notes that say what the store is come with the commit.
- */
+/* A partial load is harmless: the notes that make the metastore valid are written by the commit. */
 static void rocks_load(struct metastore *store, const struct inode_view *inode)
 {
     struct rocks *rocks = rocks_of(store);
@@ -624,7 +627,7 @@ static void rocks_load(struct metastore *store, const struct inode_view *inode)
         return;
     }
     if (!record_pack(inode, inode->length_bytes, &rocks->packed)) {
-        spoil_memory(rocks);
+        fail_commit_no_memory(rocks);
         return;
     }
     record_key_make(inode->parent_id, inode->name, inode->name_bytes, &key);
@@ -643,7 +646,7 @@ static void rocks_load(struct metastore *store, const struct inode_view *inode)
 
 /* ---------------------------------------------------------------- committing */
 
-static void forget_section(struct rocks *rocks)
+static void reset_section(struct rocks *rocks)
 {
     rocksdb_writebatch_wi_clear(rocks->batch);
     rocks->changed = false;
@@ -656,7 +659,7 @@ void metastore_rocks_roll_back(struct metastore *store)
 {
     struct rocks *rocks = rocks_of(store);
 
-    forget_section(rocks);
+    reset_section(rocks);
     hot_clear(rocks->inodes);
     hot_clear(rocks->edges);
     rocks->drained->bytes = 0;
@@ -687,7 +690,7 @@ enum alx_code metastore_rocks_commit(struct metastore *store, struct alx_error *
         put_pending(rocks);
         rocksdb_write_writebatch_wi(rocks->db.db, rocks->db.write, rocks->batch, &text);
         if (text == NULL) {
-            forget_section(rocks);
+            reset_section(rocks);
             return ALX_OK;
         }
         rocks_note_damage(rocks, alx_from_rocksdb(&rocks->error, text,

@@ -1,11 +1,10 @@
-/* The metastore on disk (RocksDB), for namespaces larger than the memory: what it does besides
- * metastore.h. Its write-ahead log is off: the journal is the log.
+/* The on-disk metastore (RocksDB), for namespaces larger than memory. This header adds to
+ * metastore.h. The write-ahead log is off, because the journal serves as the log.
  *
- * The writer sees its changes at once. The disk and the readers get them with
- * metastore_rocks_commit(): all since the last commit, notes included, or none. After a crash the
- * store is as some commit left it, so the writer notes with each how far the journal is.
- *
- * The folder is a working copy: the truth is the journal with its checkpoints.
+ * The writer sees its changes at once. metastore_rocks_commit() atomically publishes all changes
+ * and notes since the last commit to the disk and to readers. A crash leaves the state of some
+ * commit, so the writer records the journal position in each. The folder is only a working copy;
+ * the journal and its checkpoints are authoritative.
  *
  * Thread: as metastore.h; metastore_rocks_checkpoint() on any thread. */
 #ifndef ALX_MASTER_METASTORE_ROCKS_H
@@ -24,34 +23,34 @@ struct rocks_table_options {
     bool bloom;
     uint64_t cache_bytes;
     bool data_block_hash;
-    int index; /* RocksDB's number of the index type; -1: the one that suits large tables */
+    int index; /* RocksDB index type; -1: the one that suits large tables */
 };
 
 struct metastore_rocks_options {
-    const char *folder; /* made if need be; nothing else may lie in it */
-    bool read_only;     /* a checkpoint: only for reading */
-    bool temporary;     /* begins empty, and the folder goes with the store */
+    const char *folder; /* created if needed; must contain nothing else */
+    bool read_only;     /* for opening a checkpoint */
+    bool temporary;     /* starts empty; the folder is removed on free */
     struct hot_options hot;
     struct rocks_table_options inodes, edges;
-    uint64_t readahead_bytes;    /* of scans */
-    uint64_t write_buffer_bytes; /* of each table: what a crash makes the journal repeat, too */
-    uint64_t free_bytes_min;     /* on the folder's disk: below, there is no room for more inodes */
+    uint64_t readahead_bytes;    /* for scans */
+    uint64_t write_buffer_bytes; /* per table; also bounds journal replay after a crash */
+    uint64_t free_bytes_min;     /* new inodes are refused with less free disk space */
 };
-/* The defaults of all but the folder. */
+/* Set the defaults for everything but the folder. */
 void metastore_rocks_options_init(struct metastore_rocks_options *options);
 
-/* Opens what is in the folder, or makes it. DATA_LOSS: it is damaged. ALREADY_EXISTS (posix EBUSY):
- * another process has it open. */
+/* Open or create the metastore. DATA_LOSS: it is damaged. ALREADY_EXISTS (posix EBUSY): another
+ * process has it open. */
 ALX_MUST_USE enum alx_code metastore_rocks_new(const struct metastore_rocks_options *options,
                                                struct metastore **out, struct alx_error *err);
 
 /* ---------------------------------------------------------------- notes */
 
-/* Small values beside the inodes. @value NULL: removes it. */
+/* Put a note, a small value stored beside the inodes. A NULL @value removes it. */
 void metastore_rocks_note(struct metastore *store, const void *key, size_t key_bytes,
                           const void *value, size_t value_bytes);
-/* Those committed whose keys begin with @kind, in order. @visit returns false to stop: then so does
- * this, with DATA_LOSS. */
+/* Visit, in order, the committed notes whose keys begin with @kind. If @visit returns false, stop
+ * and fail with DATA_LOSS. */
 typedef bool (*metastore_rocks_note_fn)(void *context, const char *key, size_t key_bytes,
                                         const char *value, size_t value_bytes);
 ALX_MUST_USE enum alx_code metastore_rocks_notes(struct metastore *store, char kind,
@@ -60,48 +59,48 @@ ALX_MUST_USE enum alx_code metastore_rocks_notes(struct metastore *store, char k
 
 /* ---------------------------------------------------------------- changes */
 
-/* When it fails, nothing has changed since the last commit. */
+/* Commit the pending changes. On failure they are rolled back. */
 ALX_MUST_USE enum alx_code metastore_rocks_commit(struct metastore *store, struct alx_error *err);
-/* Forget what changed since the last commit. */
+/* Discard the changes since the last commit. */
 void metastore_rocks_roll_back(struct metastore *store);
-/* Before a change, without a lock: waits while the disk is behind with what was committed.
- * UNAVAILABLE, RESOURCE_EXHAUSTED: it takes nothing any more. */
+/* Wait while the disk lags behind the commits. Call before a change, without a lock. UNAVAILABLE,
+ * RESOURCE_EXHAUSTED: the disk no longer accepts writes. */
 ALX_MUST_USE enum alx_code metastore_rocks_settle(struct metastore *store, struct alx_error *err);
 
-/* ---------------------------------------------------------------- the whole store */
+/* ---------------------------------------------------------------- the whole metastore */
 
-/* Close and open again, as the disk has it: what it refused to take in is lost. On an error the
- * store reads nothing until this succeeds. */
+/* Close and reopen. Changes that could not be flushed are lost. After an error, all reads fail
+ * until a reopen succeeds. */
 ALX_MUST_USE enum alx_code metastore_rocks_reopen(struct metastore *store, struct alx_error *err);
-/* Something was damaged when it was read or written, and stays so until the store is cleared, or
- * adopts another content. Any thread. */
+/* Return true if a read or write found corruption since the last clear or adopt. Any thread. */
 bool metastore_rocks_is_damaged(const struct metastore *store);
-/* Make it empty. Errors as above. */
+/* Empty the metastore. Errors as above. */
 ALX_MUST_USE enum alx_code metastore_rocks_clear(struct metastore *store, struct alx_error *err);
 
-/* What was committed so far, and perhaps more, in a folder of its own, which must not exist: hard
- * links where it lies on the same file system. Synced. */
+/* Copy at least all committed changes to the new folder @path and sync it. Uses hard links on the
+ * same file system. */
 ALX_MUST_USE enum alx_code metastore_rocks_checkpoint(struct metastore *store, const char *path,
                                                       struct alx_error *err);
-/* Bytes and a checksum of the names and sizes of a checkpoint's files, to find what is missing. */
+/* Return a checkpoint's size and a checksum of its file names and sizes, to detect missing
+ * files. */
 ALX_MUST_USE enum alx_code metastore_rocks_sum(const char *path, uint64_t *out_bytes,
                                                uint32_t *out_crc, struct alx_error *err);
-/* The state as it was committed last, to be read while @store goes on. Writer's thread. */
+/* Create a read-only view of the last commit; @store stays writable. Writer's thread. */
 ALX_MUST_USE enum alx_code metastore_rocks_freeze(struct metastore *store, struct metastore **out,
                                                   struct alx_error *err);
-/* Whoever scans a frozen view stops. Any thread. */
+/* Make scans of frozen views stop. */
 void metastore_rocks_thaw(struct metastore *store);
-/* Read all of a checkpoint: each block has a checksum. DATA_LOSS: one is wrong, or a file is missing.
+/* Verify all block checksums of a checkpoint. DATA_LOSS: one is wrong, or a file is missing.
  * CANCELLED: *@give_up (may be NULL) became true. */
 ALX_MUST_USE enum alx_code metastore_rocks_verify(const char *path, const _Atomic bool *give_up,
                                                   struct alx_error *err);
-/* Replace all by the content of a checkpoint, which stays as it is. Errors as of reopening. */
+/* Replace the content by that of a checkpoint, which is not modified. Errors as for reopening. */
 ALX_MUST_USE enum alx_code metastore_rocks_adopt(struct metastore *store, const char *path,
                                                  struct alx_error *err);
 
-/* Remove a checkpoint; missing: nothing. */
+/* Remove a checkpoint if it exists. */
 enum alx_code metastore_rocks_remove(const char *path, struct alx_error *err);
-/* How @store was opened; lives as long as it. */
+/* Return the options that @store was opened with; valid as long as @store. */
 const struct metastore_rocks_options *metastore_rocks_options(const struct metastore *store);
 
 #endif

@@ -14,11 +14,11 @@
 #define OPEN_FILES_MAX 2000
 #define READ_MEMORY 1 /* RocksDB's kBlockCacheTier */
 #define COMPRESSION_LZ4 rocksdb_lz4_compression
-/* Files full of deletions (of so many records in a row so many) are compacted: listings would have
- * to step over them. */
+/* Compact files with DELETION_TRIGGER tombstones among DELETION_WINDOW consecutive records.
+ * Listings would have to skip them. */
 #define DELETION_WINDOW 10000u
 #define DELETION_TRIGGER 5000u
-/* Never reached: the metastore waits before that, where no lock is held. */
+/* Never reached: the metastore throttles earlier, while no lock is held. */
 #define STALL_NEVER (1 << 20)
 
 static int background_jobs(void)
@@ -44,15 +44,14 @@ static void set_table(rocksdb_options_t *options, const struct rocks_table_optio
         table, wanted->data_block_hash
                    ? rocksdb_block_based_table_data_block_index_type_binary_search_and_hash
                    : rocksdb_block_based_table_data_block_index_type_binary_search);
-    /* Indexes and filters grow with the namespace: they have their place in the cache, in pieces.
-     */
+    /* Indexes and filters grow with the namespace, so partition them and put them in the cache. */
     rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, 1);
     rocksdb_block_based_options_set_cache_index_and_filter_blocks_with_high_priority(table, 1);
     rocksdb_block_based_options_set_pin_top_level_index_and_filter(table, 1);
     rocksdb_block_based_options_set_metadata_block_size(table, METADATA_BLOCK_BYTES);
     if (wanted->bloom) {
         rocksdb_block_based_options_set_filter_policy(
-            table, rocksdb_filterpolicy_create_bloom_full(BLOOM_BITS)); /* taken */
+            table, rocksdb_filterpolicy_create_bloom_full(BLOOM_BITS)); /* takes ownership */
         rocksdb_block_based_options_set_partition_filters(
             table, index == rocksdb_block_based_table_index_type_two_level_index_search);
     }
@@ -95,10 +94,10 @@ static rocksdb_options_t *make_options(const struct metastore_rocks_options *wan
     return options;
 }
 
-/* Requests go before compactions. */
+/* Give compactions a lower CPU priority than requests. */
 static void lower_background(void)
 {
-    rocksdb_env_t *env = rocksdb_create_default_env(); /* the one of the process */
+    rocksdb_env_t *env = rocksdb_create_default_env(); /* process-wide */
 
     rocksdb_env_lower_thread_pool_cpu_priority(env);
     rocksdb_env_destroy(env);
@@ -121,7 +120,7 @@ void rocks_db_init(struct rocks_db *db, const struct metastore_rocks_options *op
     lower_background();
     rocksdb_options_set_prefix_extractor(
         db->options[TABLE_INODES],
-        rocksdb_slicetransform_create_fixed_prefix(CONTAINER_BYTES)); /* taken */
+        rocksdb_slicetransform_create_fixed_prefix(CONTAINER_BYTES)); /* takes ownership */
     rocksdb_readoptions_set_prefix_same_as_start(db->list, 1);
     rocksdb_readoptions_set_read_tier(db->get_near, READ_MEMORY);
     rocksdb_readoptions_set_read_tier(db->list_near, READ_MEMORY);
@@ -181,7 +180,7 @@ void rocks_db_close(struct rocks_db *db)
     for (unsigned i = 0; i < TABLES; i++) {
         rocksdb_column_family_handle_destroy(db->tables[i]);
     }
-    rocksdb_close(db->db); /* writes what is only in memory, if it can */
+    rocksdb_close(db->db); /* flushes the write buffers if it can */
     db->db = NULL;
 }
 

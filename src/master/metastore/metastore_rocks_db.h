@@ -1,5 +1,5 @@
-/* RocksDB as the metastore wants it: three column families that reach the disk together, no
- * write-ahead log, no write that waits inside RocksDB (see metastore_rocks_settle()). */
+/* RocksDB configuration of the metastore: three column families flushed atomically, no write-ahead
+ * log, and no write stalls inside RocksDB (see metastore_rocks_settle()). */
 #ifndef ALX_MASTER_METASTORE_ROCKS_DB_H
 #define ALX_MASTER_METASTORE_ROCKS_DB_H
 
@@ -18,26 +18,26 @@ enum {
 struct rocks_db {
     rocksdb_t *db; /* NULL: not open */
     rocksdb_column_family_handle_t *tables[TABLES];
-    rocksdb_options_t *options[TABLES]; /* the first has those of the whole, too */
+    rocksdb_options_t *options[TABLES]; /* the first also holds the database-wide options */
     rocksdb_readoptions_t *get;
-    rocksdb_readoptions_t *list;                 /* iterators that stay below one parent */
-    rocksdb_readoptions_t *scan;                 /* over all */
-    rocksdb_readoptions_t *get_near, *list_near; /* the same as far as memory goes */
+    rocksdb_readoptions_t *list;                 /* for iterators over one parent's children */
+    rocksdb_readoptions_t *scan;                 /* for full scans */
+    rocksdb_readoptions_t *get_near, *list_near; /* memory-only variants */
     rocksdb_writeoptions_t *write;
 };
 
-/* Settles the options; opens nothing. */
+/* Set up the options without opening the database. */
 void rocks_db_init(struct rocks_db *db, const struct metastore_rocks_options *options);
 void rocks_db_deinit(struct rocks_db *db); /* closes it first */
 
-/* Makes what is missing. Errors as metastore_rocks_new(). */
+/* Open the database, creating it if needed. Errors as metastore_rocks_new(). */
 ALX_MUST_USE enum alx_code rocks_db_open(struct rocks_db *db, const char *folder, bool read_only,
                                          struct alx_error *err);
-void rocks_db_close(struct rocks_db *db); /* not open: nothing */
-/* Remove RocksDB's files of a folder, and the folder if it is empty then. Missing: nothing. */
+void rocks_db_close(struct rocks_db *db); /* no-op if not open */
+/* Remove RocksDB's files from @folder, and then the folder if empty. It need not exist. */
 enum alx_code rocks_db_destroy(const char *folder, struct alx_error *err);
 
-/* A number that RocksDB tells of itself; 0 where it does not. */
+/* Return an integer property of RocksDB, or 0 if unavailable. */
 uint64_t rocks_db_number(const struct rocks_db *db, unsigned table, const char *property);
 
 #endif

@@ -1,7 +1,7 @@
-/* What the files of the metastore on disk share.
+/* Internals of the on-disk metastore.
  *
  *   metastore_rocks.c        reading and changing inodes
- *   metastore_rocks_whole.c  opening, checkpoints, room
+ *   metastore_rocks_whole.c  opening, checkpoints, disk space
  *   metastore_rocks_db.c     RocksDB's options */
 #ifndef ALX_MASTER_METASTORE_ROCKS_INTERNAL_H
 #define ALX_MASTER_METASTORE_ROCKS_INTERNAL_H
@@ -22,43 +22,43 @@ struct pending {
     bool touched;
     int64_t touched_ms;
     size_t value_bytes;
-    char value[]; /* all else of it */
+    char value[]; /* the rest of the record */
 };
 
 struct rocks {
     struct metastore base;
     struct metastore_rocks_options options;
     char *folder;
-    pthread_mutex_t whole; /* held by who opens, closes or copies the store, not by who uses it */
-    pthread_rwlock_t open; /* shared by metastore_fetch(); whole is held for longer */
-    pthread_mutex_t views; /* of @frozen, and held while the store is closed; after @whole */
-    pthread_cond_t thawed; /* one less is frozen */
-    unsigned frozen;       /* views of metastore_rocks_freeze() */
-    _Atomic bool thawing;  /* these need not read to the end */
-    struct rocks *live;    /* of a view: what it was frozen from */
+    pthread_mutex_t whole; /* held to open, close or copy the metastore, not to use it */
+    pthread_rwlock_t open; /* read-locked by metastore_fetch(); held more briefly than @whole */
+    pthread_mutex_t views; /* guards @frozen; held during close; taken after @whole */
+    pthread_cond_t thawed; /* signalled when a frozen view is freed */
+    unsigned frozen;       /* open views from metastore_rocks_freeze() */
+    _Atomic bool thawing;  /* scans of frozen views should stop early */
+    struct rocks *live;    /* in a view: the metastore it was taken from */
     const rocksdb_snapshot_t *snapshot;
     struct rocks_db db;
     struct hot *inodes; /* hot records of TABLE_INODES */
     struct hot *edges;
-    uint64_t last_container; /* the highest ever used: above it nothing need be looked for */
+    uint64_t last_container; /* highest ever used; lookups above it are skipped */
 
-    /* The writer's, since the last commit. */
+    /* Writer state since the last commit. */
     rocksdb_writebatch_wi_t *batch;
-    bool changed;       /* the batch holds something */
+    bool changed;       /* the batch is not empty */
     struct map pending; /* container -> struct pending */
     struct arena *section;
-    struct alx_error error; /* what will fail the commit */
+    struct alx_error error; /* error that will fail the commit */
     struct buf packed;
-    /* No child of this parent comes before this key: a large directory is emptied from its front,
-     * and each look for the next one would step over all that are gone. Owned. */
+    /* No child of this key's parent sorts before it. A large directory is deleted from the front,
+     * and each seek would otherwise scan all the tombstones. Owned. */
     struct record_key *drained;
 
-    rocksdb_writebatch_t *load; /* of metastore_load() */
+    rocksdb_writebatch_t *load; /* for metastore_load() */
 
-    _Atomic bool damaged; /* until it gets another content; of a view: see @live */
+    _Atomic bool damaged; /* set until the content is replaced; a view uses @live's */
     _Atomic uint64_t room_checked_ms;
     _Atomic bool full;
-    unsigned commits; /* since settling was last thought of */
+    unsigned commits; /* since the last backlog check */
 };
 
 static inline struct rocks *rocks_of(struct metastore *store)
@@ -76,7 +76,7 @@ static inline bool rocks_is_thawing(const struct rocks *rocks)
     return rocks->live != NULL && atomic_load_explicit(&rocks->live->thawing, memory_order_relaxed);
 }
 
-/* RocksDB said @code: the wrong checksum of a block does not mend itself. */
+/* Mark the metastore damaged if @code is DATA_LOSS. A bad block checksum is permanent. */
 static inline void rocks_note_damage(const struct rocks *rocks, enum alx_code code)
 {
     struct rocks *store = (struct rocks *)(uintptr_t)(rocks->live != NULL ? rocks->live : rocks);

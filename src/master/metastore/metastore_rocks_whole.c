@@ -1,6 +1,7 @@
-/* The store as a whole: opening it, giving it another content, copies, room on its disk. To clear
- * it, or to adopt a checkpoint, the store is closed, its files are replaced, and it is opened
- * again. close_store() first waits for whoever reads a frozen view. */
+/* Operations on the whole metastore: open, replace, checkpoint and free-space checks.
+ *
+ * To clear the metastore or adopt a checkpoint, we close it, replace its files and reopen it.
+ * close_store() first waits for the readers of frozen views. */
 #include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -19,15 +20,15 @@
 #include "common/base/rocksdb_error.h"
 #include "master/metastore/metastore_rocks_internal.h"
 
-#define SECTION_BYTES_MAX ((size_t)1 << 30) /* between two commits: a bound for our mistakes */
+#define SECTION_BYTES_MAX ((size_t)1 << 30) /* sanity limit between two commits */
 #define BATCH_BYTES (64u << 10)
-#define OPEN_BYTES (512u << 10) /* RocksDB's new manifest, its options and their like */
-#define ROOM_CHECK_MS 500u
+#define OPEN_BYTES (512u << 10) /* for RocksDB's new manifest, options and similar files */
+#define SPACE_CHECK_MS 500u
 #define COMMITS_UNCHECKED 64u
-/* Full write buffers that wait for the disk: memory, and what a crash makes the journal repeat. */
+/* Limit on unflushed write buffers. Bounds memory use and journal replay after a crash. */
 #define BUFFERS_WAITING_MAX 3u
 #define BUFFERS_WAIT_MS 5000u
-/* New files that reads must look into, each of them. */
+/* Limit on level-0 files. A read must search each of them. */
 #define FILES_WAITING_MAX 24
 #define FILES_WAIT_MS 2u
 
@@ -65,19 +66,19 @@ static enum alx_code find_last_container(struct rocks *rocks, struct alx_error *
                         : alx_from_rocksdb(err, text, "reading the metastore in %s", rocks->folder);
 }
 
-static bool has_bytes(const char *folder, uint64_t bytes)
+static bool has_free_bytes(const char *folder, uint64_t bytes)
 {
     struct statvfs disk;
 
-    return statvfs(folder, &disk) != 0 || /* then writing will tell */
+    return statvfs(folder, &disk) != 0 || /* a write will report the error */
            (uint64_t)disk.f_bavail * disk.f_frsize >= bytes;
 }
 
-/* RocksDB ends the process (an assertion) where it finds no room for the files that opening makes. */
-static enum alx_code make_room(const struct rocks *rocks, struct alx_error *err)
+/* Ensure there is disk space to open the metastore. RocksDB aborts on an assertion otherwise. */
+static enum alx_code ensure_open_space(const struct rocks *rocks, struct alx_error *err)
 {
-    if (rocks->options.read_only || has_bytes(rocks->folder, OPEN_BYTES) ||
-        (disk_reserve_use(rocks->folder) && has_bytes(rocks->folder, OPEN_BYTES))) {
+    if (rocks->options.read_only || has_free_bytes(rocks->folder, OPEN_BYTES) ||
+        (disk_reserve_use(rocks->folder) && has_free_bytes(rocks->folder, OPEN_BYTES))) {
         return ALX_OK;
     }
     return alx_fail_posix(err, ALX_RESOURCE_EXHAUSTED, ENOSPC,
@@ -87,7 +88,7 @@ static enum alx_code make_room(const struct rocks *rocks, struct alx_error *err)
 
 static enum alx_code open_store(struct rocks *rocks, struct alx_error *err)
 {
-    enum alx_code code = make_room(rocks, err);
+    enum alx_code code = ensure_open_space(rocks, err);
 
     if (code != ALX_OK) {
         return code;
@@ -110,7 +111,7 @@ static enum alx_code open_store(struct rocks *rocks, struct alx_error *err)
     return code;
 }
 
-/* Everything in memory belonged to the old content. Holding @whole. */
+/* Close the metastore and drop all cached state. The caller holds @whole. */
 static void close_store(struct rocks *rocks)
 {
     pthread_mutex_lock(&rocks->views);
@@ -163,7 +164,7 @@ void rocks_free(struct metastore *store)
     pthread_mutex_lock(&rocks->whole); /* a checkpoint may be under way */
     close_store(rocks);
     if (rocks->options.temporary) {
-        (void)rocks_db_destroy(rocks->folder, NULL); /* the next one begins by that */
+        (void)rocks_db_destroy(rocks->folder, NULL); /* the next open retries this */
     }
     pthread_mutex_unlock(&rocks->whole);
     rocks_db_deinit(&rocks->db);
@@ -176,7 +177,7 @@ void rocks_free(struct metastore *store)
     free_memory(rocks);
 }
 
-/* All but RocksDB. NULL: out of memory. */
+/* Allocate everything but the RocksDB objects. Returns NULL if out of memory. */
 static struct rocks *rocks_new(const struct metastore_rocks_options *options,
                                const struct hot_options *hot)
 {
@@ -344,7 +345,7 @@ static enum alx_code copy_file(int from_folder, int to_folder, const char *name,
     enum alx_code code = copied ? ALX_OK : alx_from_errno(err, errno, "copying %s", name);
 
     if (from >= 0) {
-        (void)close(from); /* only read */
+        (void)close(from); /* read-only */
     }
     if (to >= 0) {
         (void)close(to); /* synced */
@@ -365,9 +366,9 @@ static bool belongs_to_store(const char *name)
            strncmp(name, "OPTIONS-", 8) == 0;
 }
 
-/* Tables never change, so that the store may share them with the checkpoint. The others do; CURRENT
- * makes a folder of files a store, so it comes last. */
-static enum alx_code take_files(DIR *from, int to, struct alx_error *err)
+/* Link or copy a checkpoint's files. SST files are immutable and can be hard-linked; the others are
+ * copied. CURRENT makes the folder a valid database, so it comes last. */
+static enum alx_code import_files(DIR *from, int to, struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
     const struct dirent *entry;
@@ -390,7 +391,8 @@ static enum alx_code take_files(DIR *from, int to, struct alx_error *err)
     return code;
 }
 
-static enum alx_code take_folder(const char *from_path, const char *to_path, struct alx_error *err)
+static enum alx_code import_folder(const char *from_path, const char *to_path,
+                                   struct alx_error *err)
 {
     DIR *from = opendir(from_path);
     enum alx_code code;
@@ -408,10 +410,10 @@ static enum alx_code take_folder(const char *from_path, const char *to_path, str
     if (to < 0) {
         code = alx_from_errno(err, errno, "opening %s", to_path);
     } else {
-        code = take_files(from, to, err);
+        code = import_files(from, to, err);
         (void)close(to); /* synced */
     }
-    (void)closedir(from); /* only read */
+    (void)closedir(from); /* read-only */
     return code;
 }
 
@@ -426,13 +428,13 @@ enum alx_code metastore_rocks_adopt(struct metastore *store, const char *path,
     code = rocks_db_destroy(rocks->folder, err);
     atomic_store(&rocks->damaged, false);
     if (code == ALX_OK) {
-        code = take_folder(path, rocks->folder, err);
+        code = import_folder(path, rocks->folder, err);
     }
     if (code == ALX_OK) {
         code = open_store(rocks, err);
     }
     pthread_mutex_unlock(&rocks->whole);
-    return code == ALX_OK ? ALX_OK : alx_wrap(err, "taking the metastore's content from %s", path);
+    return code == ALX_OK ? ALX_OK : alx_wrap(err, "restoring the metastore from %s", path);
 }
 
 enum alx_code metastore_rocks_sum(const char *path, uint64_t *out_bytes, uint32_t *out_crc,
@@ -455,16 +457,16 @@ enum alx_code metastore_rocks_sum(const char *path, uint64_t *out_bytes, uint32_
             continue;
         }
         if (fstatat(dirfd(folder), entry->d_name, &status, 0) != 0) {
-            code = alx_from_errno(err, errno, "looking at %s/%s", path, entry->d_name);
+            code = alx_from_errno(err, errno, "stat of %s/%s", path, entry->d_name);
         } else {
             uint64_t size = (uint64_t)status.st_size;
 
             bytes += size;
-            /* Added up, since a folder has no order. */
+            /* Use a sum, since directory order is undefined. */
             crc += crc32c(crc32c(0, entry->d_name, strlen(entry->d_name)), &size, sizeof(size));
         }
     }
-    (void)closedir(folder); /* only read */
+    (void)closedir(folder); /* read-only */
     if (code == ALX_OK) {
         *out_bytes = bytes;
         *out_crc = crc;
@@ -519,11 +521,11 @@ const struct metastore_rocks_options *metastore_rocks_options(const struct metas
     return &rocks_of_const(store)->options;
 }
 
-/* ---------------------------------------------------------------- room */
+/* ---------------------------------------------------------------- disk space */
 
-static bool disk_has_room(const struct rocks *rocks)
+static bool disk_has_space(const struct rocks *rocks)
 {
-    return has_bytes(rocks->folder, rocks->options.free_bytes_min);
+    return has_free_bytes(rocks->folder, rocks->options.free_bytes_min);
 }
 
 bool rocks_has_room(const struct metastore *store)
@@ -532,9 +534,9 @@ bool rocks_has_room(const struct metastore *store)
     uint64_t now = clock_mono_ms(clock_real());
     uint64_t checked = atomic_load_explicit(&rocks->room_checked_ms, memory_order_relaxed);
 
-    if (checked == 0 || clock_elapsed(now, checked) >= ROOM_CHECK_MS) {
+    if (checked == 0 || clock_elapsed(now, checked) >= SPACE_CHECK_MS) {
         atomic_store_explicit(&rocks->room_checked_ms, now, memory_order_relaxed);
-        atomic_store_explicit(&rocks->full, !disk_has_room(rocks), memory_order_relaxed);
+        atomic_store_explicit(&rocks->full, !disk_has_space(rocks), memory_order_relaxed);
     }
     return !atomic_load_explicit(&rocks->full, memory_order_relaxed);
 }
@@ -574,17 +576,17 @@ enum alx_code metastore_rocks_settle(struct metastore *store, struct alx_error *
     }
     while (buffers_waiting(rocks) >= BUFFERS_WAITING_MAX) {
         if (waited_ms++ >= BUFFERS_WAIT_MS) {
-            return disk_has_room(rocks)
+            return disk_has_space(rocks)
                        ? alx_fail(err, ALX_UNAVAILABLE,
-                                  "the disk of the metastore (%s) takes nothing any more",
+                                  "the disk of the metastore (%s) no longer accepts writes",
                                   rocks->folder)
                        : alx_fail_posix(err, ALX_RESOURCE_EXHAUSTED, ENOSPC,
-                                        "the disk of the metastore (%s) is full: make room",
+                                        "the disk of the metastore (%s) is full: free some space",
                                         rocks->folder);
         }
         (void)usleep(1000);
     }
-    /* Compaction is behind: go at its pace. */
+    /* Compaction is behind: throttle writes. */
     if (files_waiting(rocks) > FILES_WAITING_MAX) {
         (void)usleep(FILES_WAIT_MS * 1000);
     } else {

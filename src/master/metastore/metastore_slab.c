@@ -1,7 +1,6 @@
-/* Happy path: a slab with a free piece of the size is at the head of its class's list; the piece
- * comes from the slab's own chain of freed pieces, or from what was never used. A slab that fills
- * leaves the list, one that empties goes back to the system and to the list of free slabs, unless it
- * is the only one of its class. */
+/* Each size class has a list of slabs with free pieces. An allocation uses the first slab, and
+ * takes a freed piece or else a never-used one. A full slab leaves the list. An empty slab is
+ * returned to the system and put on the free list, unless it is the last of its class. */
 #include "master/metastore/metastore_slab.h"
 
 #include <pthread.h>
@@ -17,90 +16,90 @@
 #define SLAB_CLASSES (SLAB_PIECE_MAX / SLAB_UNIT_BYTES + 1)
 #define HUGE_PAGE_BYTES (2u << 20)
 #define SLAB_GROW (HUGE_PAGE_BYTES / SLAB_BYTES) /* slabs made usable at a time */
-#define SLAB_AHEAD_FROM (8 * SLAB_GROW)          /* a small store needs no thread */
+#define SLAB_PREFAULT_FROM (8 * SLAB_GROW)       /* a small metastore needs no prefault thread */
 #define SLAB_NONE UINT32_MAX
-#define SLAB_RESERVE 1024u /* slabs that slab_space_has_room() keeps back */
+#define SLAB_RESERVE 1024u /* slabs that slab_space_has_room() keeps in reserve */
 
 struct slab {
-    uint32_t next, previous; /* of its class's list, or of the free list */
-    uint16_t class;          /* units of a piece; 0: the slab is free */
+    uint32_t next, previous; /* in its class's list or the free list */
+    uint16_t class;          /* piece size in units; 0: the slab is free */
     uint16_t live;           /* pieces in use */
-    uint16_t fresh;          /* unit from which on nothing was ever used */
+    uint16_t fresh;          /* first never-used unit */
     uint16_t freed;          /* unit of the first freed piece; 0xFFFF: none */
 };
 
-/* A thread that has the system clear the next pages while the ones before fill: on a virtual machine
- * that takes as long as filling them, and a change would wait for it under the lock. */
-struct ahead {
+/* A thread that prefaults the next pages while the current ones fill. On a virtual machine,
+ * faulting takes as long as filling, and a change would wait for it under the lock. */
+struct prefault {
     pthread_t thread;
     bool running;
     pthread_mutex_t mutex;
     pthread_cond_t changed;
-    void *wanted; /* HUGE_PAGE_BYTES from here; NULL: nothing */
+    void *wanted; /* start of HUGE_PAGE_BYTES to prefault; NULL: none */
     bool ending;
 };
 
 struct slab_space {
     struct slab_space_head head;
-    uint8_t *mapping;   /* head.base lies in it, aligned for huge pages */
+    uint8_t *mapping;   /* contains head.base, which is aligned for huge pages */
     struct slab *slabs; /* SLAB_COUNT, touched as they come into use */
-    uint32_t usable;    /* slabs whose pages may be touched */
+    uint32_t usable;    /* slabs whose pages are accessible */
     uint32_t in_use;    /* not free */
-    uint32_t free_list; /* given back */
+    uint32_t free_list; /* released slabs */
     uint32_t partial[SLAB_CLASSES];
-    struct ahead ahead;
+    struct prefault prefault;
 };
 
 /* ---------------------------------------------------------------- memory from the system */
 
-static void *make_ahead(void *context)
+static void *run_prefault(void *context)
 {
-    struct ahead *ahead = context;
+    struct prefault *prefault = context;
 
     (void)pthread_setname_np(pthread_self(), "metastore");
-    pthread_mutex_lock(&ahead->mutex);
-    while (!ahead->ending) {
-        void *wanted = ahead->wanted;
+    pthread_mutex_lock(&prefault->mutex);
+    while (!prefault->ending) {
+        void *wanted = prefault->wanted;
 
-        ahead->wanted = NULL;
+        prefault->wanted = NULL;
         if (wanted == NULL) {
-            pthread_cond_wait(&ahead->changed, &ahead->mutex);
+            pthread_cond_wait(&prefault->changed, &prefault->mutex);
             continue;
         }
-        pthread_mutex_unlock(&ahead->mutex);
-        /* What fails here is made when it is touched. */
+        pthread_mutex_unlock(&prefault->mutex);
+        /* On failure the pages are faulted in on first use. */
         (void)madvise(wanted, HUGE_PAGE_BYTES, MADV_POPULATE_WRITE);
-        pthread_mutex_lock(&ahead->mutex);
+        pthread_mutex_lock(&prefault->mutex);
     }
-    pthread_mutex_unlock(&ahead->mutex);
+    pthread_mutex_unlock(&prefault->mutex);
     return NULL;
 }
 
-static void want_ahead(struct ahead *ahead, void *memory)
+static void request_prefault(struct prefault *prefault, void *memory)
 {
-    if (!ahead->running) { /* without a thread it is only slower */
-        ahead->running = pthread_create(&ahead->thread, NULL, make_ahead, ahead) == 0;
+    if (!prefault->running) { /* the thread is only an optimisation */
+        prefault->running = pthread_create(&prefault->thread, NULL, run_prefault, prefault) == 0;
     }
-    pthread_mutex_lock(&ahead->mutex);
-    ahead->wanted = memory;
-    pthread_cond_signal(&ahead->changed);
-    pthread_mutex_unlock(&ahead->mutex);
+    pthread_mutex_lock(&prefault->mutex);
+    prefault->wanted = memory;
+    pthread_cond_signal(&prefault->changed);
+    pthread_mutex_unlock(&prefault->mutex);
 }
 
-static void end_ahead(struct ahead *ahead)
+static void stop_prefault(struct prefault *prefault)
 {
-    pthread_mutex_lock(&ahead->mutex);
-    ahead->ending = true;
-    pthread_cond_signal(&ahead->changed);
-    pthread_mutex_unlock(&ahead->mutex);
-    if (ahead->running) {
-        (void)pthread_join(ahead->thread, NULL);
+    pthread_mutex_lock(&prefault->mutex);
+    prefault->ending = true;
+    pthread_cond_signal(&prefault->changed);
+    pthread_mutex_unlock(&prefault->mutex);
+    if (prefault->running) {
+        (void)pthread_join(prefault->thread, NULL);
     }
-    (void)pthread_cond_destroy(&ahead->changed);
-    (void)pthread_mutex_destroy(&ahead->mutex);
+    (void)pthread_cond_destroy(&prefault->changed);
+    (void)pthread_mutex_destroy(&prefault->mutex);
 }
 
-/* The slabs up to the one at @index may be touched, and those that come next. */
+/* Make the slabs up to @index accessible, and the next SLAB_GROW. */
 static void make_usable(struct slab_space *space, uint32_t index)
 {
     while (space->usable <= index + SLAB_GROW && space->usable < SLAB_COUNT) {
@@ -109,8 +108,8 @@ static void make_usable(struct slab_space *space, uint32_t index)
 
         ALX_ASSERT(failed == 0);
         space->usable += SLAB_GROW;
-        if (space->usable > SLAB_AHEAD_FROM) {
-            want_ahead(&space->ahead, memory);
+        if (space->usable > SLAB_PREFAULT_FROM) {
+            request_prefault(&space->prefault, memory);
         }
     }
 }
@@ -143,14 +142,14 @@ enum alx_code slab_space_new(struct slab_space **out, struct alx_error *err)
     }
     space->mapping = base;
     space->head.base = base + (HUGE_PAGE_BYTES - (uintptr_t)base % HUGE_PAGE_BYTES);
-    /* Looking up touches records all over: with small pages most of it would be misses of the TLB.
-     * A refusal costs no more than that. */
+    /* Lookups access records at random, so TLB misses dominate with small pages. Failure only costs
+     * speed. */
     (void)madvise(base, SLAB_SPACE_BYTES + HUGE_PAGE_BYTES, MADV_HUGEPAGE);
     space->slabs = slabs;
     space->free_list = SLAB_NONE;
     memset(space->partial, 0xFF, sizeof(space->partial));
-    (void)pthread_mutex_init(&space->ahead.mutex, NULL);
-    (void)pthread_cond_init(&space->ahead.changed, NULL);
+    (void)pthread_mutex_init(&space->prefault.mutex, NULL);
+    (void)pthread_cond_init(&space->prefault.changed, NULL);
     *out = space;
     return ALX_OK;
 }
@@ -160,7 +159,7 @@ void slab_space_free(struct slab_space *space)
     if (space == NULL) {
         return;
     }
-    end_ahead(&space->ahead);
+    stop_prefault(&space->prefault);
     (void)munmap(space->mapping, SLAB_SPACE_BYTES + HUGE_PAGE_BYTES);
     (void)munmap(space->slabs, SLAB_COUNT * sizeof(struct slab));
     free(space);
@@ -180,7 +179,7 @@ static void list_push(struct slab_space *space, uint32_t *head, uint32_t index)
     *head = index;
 }
 
-static void list_take(struct slab_space *space, uint32_t *head, uint32_t index)
+static void list_remove(struct slab_space *space, uint32_t *head, uint32_t index)
 {
     struct slab *slab = &space->slabs[index];
 
@@ -201,9 +200,9 @@ static void slab_new(struct slab_space *space, uint16_t class)
     struct slab *slab;
 
     if (index != SLAB_NONE) {
-        list_take(space, &space->free_list, index);
+        list_remove(space, &space->free_list, index);
     } else {
-        index = space->in_use; /* all usable ones below are in use when none is free */
+        index = space->in_use; /* the free list is empty, so all lower slabs are in use */
         ALX_ASSERT(index < SLAB_COUNT);
         make_usable(space, index);
     }
@@ -235,7 +234,7 @@ uint32_t slab_alloc(struct slab_space *space, size_t bytes)
     }
     slab->live++;
     if (slab->freed == UINT16_MAX && slab->fresh + class > SLAB_UNITS) {
-        list_take(space, &space->partial[class], index);
+        list_remove(space, &space->partial[class], index);
     }
     return index * SLAB_UNITS + unit;
 }
@@ -254,13 +253,13 @@ void slab_release(struct slab_space *space, uint32_t ref, size_t bytes)
     if (was_full) {
         list_push(space, &space->partial[class], index);
     }
-    /* The last partial slab of a class stays: files pass through some sizes only for a moment. */
+    /* Keep the last partial slab of a class: some record sizes are used only briefly. */
     if (slab->live == 0 && (slab->next != SLAB_NONE || slab->previous != SLAB_NONE)) {
-        list_take(space, &space->partial[class], index);
+        list_remove(space, &space->partial[class], index);
         slab->class = 0;
         list_push(space, &space->free_list, index);
         space->in_use--;
-        /* Keeping the pages would be harmless, so a refusal is too. */
+        /* Failure is harmless: the pages stay resident. */
         (void)madvise(space->head.base + (size_t)index * SLAB_BYTES, SLAB_BYTES, MADV_DONTNEED);
     }
 }

@@ -1,7 +1,9 @@
-/* Memory of the heap metastore: pieces of 8 to SLAB_PIECE_MAX bytes, named by 32-bit references so
- * that an index costs four bytes an inode. One range of addresses is reserved (SLAB_SPACE_BYTES)
- * and made usable as it fills; slabs of one size of piece each; an empty slab's memory goes back to
- * the system at once. Thread: as the metastore. */
+/* Slab allocator of the heap metastore. Pieces of 8 to SLAB_PIECE_MAX bytes are addressed by 32-bit
+ * references, so an index costs four bytes per inode. One address range (SLAB_SPACE_BYTES) is
+ * reserved and made accessible as it fills. Each slab holds pieces of one size. An empty slab's
+ * memory is returned to the system at once.
+ *
+ * Thread: as the metastore. */
 #ifndef ALX_MASTER_METASTORE_SLAB_H
 #define ALX_MASTER_METASTORE_SLAB_H
 
@@ -13,17 +15,17 @@
 
 #define SLAB_UNIT_BYTES 8u
 #define SLAB_PIECE_MAX 1024u
-#define SLAB_SPACE_BYTES (1ull << 35) /* what a 32-bit number of units reaches */
+#define SLAB_SPACE_BYTES (1ull << 35) /* the range of a 32-bit unit number */
 
 struct slab_space;
 
 ALX_MUST_USE enum alx_code slab_space_new(struct slab_space **out, struct alx_error *err);
 void slab_space_free(struct slab_space *space);
 
-/* Never 0. Pieces of @bytes (1..SLAB_PIECE_MAX), not zeroed. The caller has asked
- * slab_space_has_room() before it began to change anything; without room this stops the process. */
+/* Allocate @bytes (1..SLAB_PIECE_MAX), not zeroed. Never returns 0. Aborts when the space is full,
+ * so check slab_space_has_room() before starting a change. */
 uint32_t slab_alloc(struct slab_space *space, size_t bytes);
-/* @bytes as given to slab_alloc(), or another size that rounds to the same unit. */
+/* Free a piece. @bytes must round to the same size class as in slab_alloc(). */
 void slab_release(struct slab_space *space, uint32_t ref, size_t bytes);
 
 static inline bool slab_same_size(size_t a, size_t b)
@@ -32,7 +34,7 @@ static inline bool slab_same_size(size_t a, size_t b)
            (b + SLAB_UNIT_BYTES - 1) / SLAB_UNIT_BYTES;
 }
 
-/* Kept at the head of struct slab_space so that this is one addition. */
+/* First member of struct slab_space, so that slab_at() is one addition. */
 struct slab_space_head {
     uint8_t *base;
 };
@@ -42,9 +44,9 @@ static inline void *slab_at(const struct slab_space *space, uint32_t ref)
            (size_t)ref * SLAB_UNIT_BYTES;
 }
 
-/* Room for many more pieces is left. */
+/* Return true if there is space for many more pieces. */
 bool slab_space_has_room(const struct slab_space *space);
-/* Memory held from the system. */
+/* Return the memory in use. */
 uint64_t slab_space_bytes(const struct slab_space *space);
 
 #endif

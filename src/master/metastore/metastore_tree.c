@@ -1,6 +1,6 @@
-/* Each entry of an inner node is a child and the smallest record below it. Descending takes the
- * last entry whose smallest record is not greater than the key, or the first one. Whatever changes
- * the first record of a node tells the entries above it. */
+/* Each entry of an inner node holds a child and the smallest record below it. A descent takes the
+ * last entry whose smallest record is not greater than the key, or else the first entry. A change
+ * to a node's first record is propagated to its ancestors. */
 #include "master/metastore/metastore_tree.h"
 
 #include <assert.h>
@@ -10,8 +10,8 @@
 
 #define LEAF_MAX 126u
 #define INNER_MAX 63u
-#define LEAF_LOW 31u   /* below, a leaf is joined with its neighbour ... */
-#define LEAF_JOIN 100u /* ... if both together have at most so many */
+#define LEAF_LOW 31u   /* a smaller leaf is merged with its neighbour ... */
+#define LEAF_JOIN 100u /* ... if the result has at most this many records */
 #define INNER_LOW 15u
 #define INNER_JOIN 50u
 
@@ -56,8 +56,8 @@ static uint32_t node_least(const struct tree_node *node)
     return node->level == 0 ? node->refs[0] : node->entries[0].least;
 }
 
-/* < 0: @key comes before the record. */
-static int compare(const struct tree *tree, const struct tree_key *key, uint32_t ref)
+/* Compare @key with a record; negative if @key sorts first. */
+static int compare_key(const struct tree *tree, const struct tree_key *key, uint32_t ref)
 {
     struct tree_key other;
     size_t common;
@@ -85,7 +85,7 @@ static unsigned leaf_position(const struct tree *tree, const struct tree_node *l
     *out_equal = false;
     while (low < high) {
         unsigned middle = (low + high) / 2;
-        int order = compare(tree, key, leaf->refs[middle]);
+        int order = compare_key(tree, key, leaf->refs[middle]);
 
         if (order == 0) {
             *out_equal = true;
@@ -109,7 +109,7 @@ static unsigned inner_position(const struct tree *tree, const struct tree_node *
     while (low < high) {
         unsigned middle = (low + high) / 2;
 
-        if (compare(tree, key, node->entries[middle].least) >= 0) {
+        if (compare_key(tree, key, node->entries[middle].least) >= 0) {
             low = middle + 1;
         } else {
             high = middle;
@@ -121,7 +121,7 @@ static unsigned inner_position(const struct tree *tree, const struct tree_node *
 /* The path to the leaf where @key is or would be; path[0] is the leaf. */
 struct path {
     uint32_t ref[TREE_LEVELS_MAX];
-    unsigned index[TREE_LEVELS_MAX]; /* of inner nodes: the entry taken; of the leaf: not set */
+    unsigned index[TREE_LEVELS_MAX]; /* entry taken in each inner node; unset for the leaf */
     unsigned levels;
 };
 
@@ -161,7 +161,7 @@ uint32_t tree_find(const struct tree *tree, const struct tree_key *key)
     return equal ? node->refs[position] : 0;
 }
 
-/* The first record of path->ref[level] is another one now. */
+/* Update the ancestors after the first record of path->ref[level] changed. */
 static void least_changed(struct tree *tree, const struct path *path, unsigned level)
 {
     while (level + 1 < path->levels) {
@@ -212,7 +212,7 @@ static void inner_insert(struct tree *tree, struct path *path, unsigned level, u
     node = node_at(tree, path->ref[level]);
     position = path->index[level] + 1;
     if (node->count == INNER_MAX) {
-        /* Splitting at the place of insertion keeps nodes full when names come in order. */
+        /* Splitting at the insertion point keeps nodes full for sorted input. */
         unsigned keep = position >= INNER_MAX - 4 ? position : INNER_MAX / 2;
         uint32_t other_ref = node_new(tree, (uint16_t)level);
         struct tree_node *other = node_at(tree, other_ref);
@@ -311,7 +311,7 @@ void tree_append(struct tree *tree, uint32_t ref)
 
 static void inner_erase(struct tree *tree, struct path *path, unsigned level, unsigned index);
 
-/* path->ref[level] has become small: join it with a neighbour under the same parent if they fit. */
+/* Merge the underfull node path->ref[level] with a sibling if both fit in one node. */
 static void node_join(struct tree *tree, struct path *path, unsigned level)
 {
     struct tree_node *parent;
@@ -347,7 +347,7 @@ static void node_join(struct tree *tree, struct path *path, unsigned level)
     inner_erase(tree, path, level + 1, index + 1);
 }
 
-/* Take entry @index out of the inner node of @level; its child is freed already. */
+/* Remove entry @index from the inner node at @level. Its child is already freed. */
 static void inner_erase(struct tree *tree, struct path *path, unsigned level, unsigned index)
 {
     struct tree_node *node = node_at(tree, path->ref[level]);

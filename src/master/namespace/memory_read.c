@@ -2,7 +2,7 @@
 
 #include "master/metastore/metastore_lend.h"
 
-#define FETCHES_MAX 64u /* then memory is too small to hold all that is looked at */
+#define FETCHES_MAX 64u /* beyond this, the cache is too small for the read */
 
 void memory_read_begin(struct memory_read *read, struct namespace *ns)
 {

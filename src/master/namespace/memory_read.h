@@ -1,15 +1,14 @@
-/* Reading the namespace without keeping others waiting for the disk that it may lie on; for threads
- * that may wait themselves.
+/* Memory-only reads of the namespace, so that the lock is not held during disk I/O. For threads
+ * that may block.
  *
  *     struct memory_read read = {0};
- *
  *     do {
  *         memory_read_begin(&read, ns);
  *         ... from the start each time ...
  *     } while (memory_read_retry(&read));
  *
- * The lock is held between the two, and memory alone is looked at. What was missed there is read before
- * the next try, without the lock; so whatever is done beside looking waits until nothing was missed. */
+ * The loop body runs under the lock and reads only from memory. A miss is fetched without the lock
+ * before the next attempt. Defer side effects until an attempt has no miss. */
 #ifndef ALX_MASTER_MEMORY_READ_H
 #define ALX_MASTER_MEMORY_READ_H
 
@@ -19,23 +18,23 @@
 #include "master/namespace/namespace.h"
 
 struct memory_read {
-    /* When it is over: something cannot be read at all; what seems to be absent may be there. Who
-     * watches (namespace_watch()) was told. */
+    /* Set after the loop if a read failed, so an inode that appeared absent may exist. The
+     * namespace_watch() flag is set too. */
     bool unread;
     /* Private. */
     struct namespace *ns;
     bool *watcher;
-    struct metastore_misses far, *before; /* what was missed; of whoever stays near anyway */
-    unsigned fetches;                     /* in a row */
+    struct metastore_misses far, *before; /* our miss; that of an enclosing memory-only read */
+    unsigned fetches;                     /* consecutive */
 };
 
 void memory_read_begin(struct memory_read *read, struct namespace *ns);
-/* Not all that was looked at is in memory: it seems to be absent, and there will be another try. */
+/* Return true if this attempt missed a record, which appeared absent. A retry will follow. */
 static inline bool memory_read_missed(const struct memory_read *read)
 {
     return read->far.any;
 }
-/* False: it is over. The same struct may be used for the next one. */
+/* Unlock. Returns true if the caller must retry; otherwise @read may be reused. */
 bool memory_read_retry(struct memory_read *read);
 
 #endif

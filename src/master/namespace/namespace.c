@@ -1,7 +1,8 @@
-/* Reading the namespace, and the few functions through which every change of an inode goes.
- * namespace_lookup() walks a path name by name and notes the innermost mount. namespace_put() and
- * namespace_remove() keep the sets and counters right; the commands (apply_*) change inodes through
- * them alone, but for a directory's times. */
+/* Namespace reads, and the primitives that change inodes.
+ *
+ * namespace_lookup() walks a path and tracks the innermost mount. namespace_put() and
+ * namespace_remove() maintain the sets and counters. The commands (apply_*) change inodes only
+ * through them, except for directory times. */
 #include "master/namespace/namespace.h"
 
 #include <stdlib.h>
@@ -32,7 +33,7 @@ enum alx_code namespace_init_tables(struct namespace *ns, struct alx_error *err)
     ns->mount_by_root = (struct map){0};
     ns->keys = NULL;
     ns->key_count = ns->key_capacity = 0;
-    ns->keys_version++; /* what was derived of the old ones is wrong */
+    ns->keys_version++; /* invalidates derived state */
     return operations_init(&ns->operations, err);
 }
 
@@ -70,17 +71,17 @@ enum alx_code namespace_new_over(struct metastore *store, const struct namespace
     }
     ns->store = store;
     ns->on_disk = options != NULL && options->rocks != NULL;
-    /* Readers come without end; a writer that waits for a gap would wait for ever. */
+    /* Prefer writers, or a steady stream of readers would starve them. */
     (void)pthread_rwlockattr_init(&attributes);
     (void)pthread_rwlockattr_setkind_np(&attributes, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
     (void)pthread_rwlock_init(&ns->lock, &attributes);
-    ns->lock_waits =
-        metric_timer("Master.NamespaceLockWaitTime",
-                     "Waits for the lock of the namespace; who gets it at once is not counted");
+    ns->lock_waits = metric_timer(
+        "Master.NamespaceLockWaitTime",
+        "Time spent waiting for the namespace lock; uncontended locking is not counted");
     (void)pthread_rwlockattr_destroy(&attributes);
     if (options != NULL) {
         ns->options = *options;
-        ns->options.rocks = NULL; /* the caller's */
+        ns->options.rocks = NULL; /* owned by the caller */
     }
     code = namespace_init_tables(ns, err);
     if (code != ALX_OK) {
@@ -115,8 +116,8 @@ void namespace_free(struct namespace *ns)
     free(ns);
 }
 
-/* Who gets the lock at once, as nearly all do, looks at no clock. */
-static int wait_for(struct namespace *ns, int (*take)(pthread_rwlock_t *lock))
+/* Take the contended lock and record the wait. The uncontended path reads no clock. */
+static int lock_timed(struct namespace *ns, int (*take)(pthread_rwlock_t *lock))
 {
     uint64_t began_ns = clock_mono_ns(clock_real()), ns_waited;
     int error = take(&ns->lock);
@@ -132,9 +133,9 @@ void namespace_rdlock(struct namespace *ns)
     int error = pthread_rwlock_tryrdlock(&ns->lock);
 
     if (error != 0) {
-        error = wait_for(ns, pthread_rwlock_rdlock);
+        error = lock_timed(ns, pthread_rwlock_rdlock);
     }
-    ALX_ASSERT(error == 0); /* EDEADLK: this thread has it already */
+    ALX_ASSERT(error == 0); /* EDEADLK: this thread already holds it */
     if (ns->behind) {
         metastore_lend_unread();
     }
@@ -151,9 +152,9 @@ void namespace_wrlock(struct namespace *ns)
     int error = pthread_rwlock_trywrlock(&ns->lock);
 
     if (error != 0) {
-        error = wait_for(ns, pthread_rwlock_wrlock);
+        error = lock_timed(ns, pthread_rwlock_wrlock);
     }
-    ALX_ASSERT(error == 0); /* EDEADLK: this thread has it already */
+    ALX_ASSERT(error == 0); /* EDEADLK: this thread already holds it */
     (void)metastore_watch(&ns->unread);
 }
 
@@ -170,20 +171,20 @@ bool *namespace_watch(bool *unread)
     return metastore_watch(unread);
 }
 
-void namespace_use_memory_only(struct metastore_misses *far)
+void namespace_use_memory_only(struct metastore_misses *misses)
 {
-    metastore_use_memory_only(far);
+    metastore_use_memory_only(misses);
 }
 
-void namespace_fetch(struct namespace *ns, const struct metastore_misses *far)
+void namespace_fetch(struct namespace *ns, const struct metastore_misses *misses)
 {
-    metastore_fetch(ns->store, far);
+    metastore_fetch(ns->store, misses);
 }
 
 enum alx_code namespace_fail_unread(struct alx_error *err)
 {
     return alx_fail(err, ALX_UNAVAILABLE,
-                    "the master cannot read its metastore at the moment: its log says why");
+                    "the master cannot read its metastore at the moment: see its log");
 }
 
 /* ---------------------------------------------------------------- reading */
@@ -204,13 +205,13 @@ void namespace_get_known(const struct namespace *ns, uint64_t id, struct inode_v
     }
 }
 
-/* False for what lies in a deleted tree. */
+/* Return false if @inode is in a deleted tree. */
 static bool is_live(const struct namespace *ns, const struct inode_view *inode)
 {
     struct inode_view at = *inode;
 
     if (ns->detached == 0) {
-        return true; /* nothing is cut off, so nothing can lie in what is */
+        return true; /* there are no detached trees */
     }
     while (at.parent_id != 0) {
         namespace_get_known(ns, at.parent_id, &at);
@@ -243,8 +244,8 @@ void mount_view_of(const Alluxd__Journal__MountInfo *info, struct mount_view *ou
     };
 }
 
-static void see_mount(const struct namespace *ns, const struct inode_view *inode,
-                      struct mount_view *out)
+static void update_mount_view(const struct namespace *ns, const struct inode_view *inode,
+                              struct mount_view *out)
 {
     if (inode->mount_point) {
         const Alluxd__Journal__MountInfo *info =
@@ -259,7 +260,7 @@ static void see_mount(const struct namespace *ns, const struct inode_view *inode
 void namespace_lookup(const struct namespace *ns, const char *path, namespace_visit_fn visit,
                       void *context, struct namespace_lookup *out)
 {
-    /* Only of a root that cannot be read. */
+    /* Used only if the root is unreadable. */
     static const Alluxd__Journal__MountInfo no_mount = ALLUXD__JOURNAL__MOUNT_INFO__INIT;
     const char *cursor = path;
     const char *name;
@@ -267,7 +268,7 @@ void namespace_lookup(const struct namespace *ns, const char *path, namespace_vi
 
     *out = (struct namespace_lookup){.mount = {.path = "/", .ufs_uri = "", .info = &no_mount}};
     namespace_get_known(ns, INODE_ROOT_ID, &out->inode);
-    see_mount(ns, &out->inode, &out->mount);
+    update_mount_view(ns, &out->inode, &out->mount);
     while ((name = path_next(&cursor, &name_bytes)) != NULL) {
         struct inode_view child;
 
@@ -285,7 +286,7 @@ void namespace_lookup(const struct namespace *ns, const char *path, namespace_vi
         }
         out->inode = child;
         out->depth++;
-        see_mount(ns, &out->inode, &out->mount);
+        update_mount_view(ns, &out->inode, &out->mount);
     }
     out->found = true;
 }
@@ -412,8 +413,7 @@ void namespace_find_unknown(struct namespace *ns, const uint64_t *block_ids, siz
                             bool *unknown)
 {
     struct memory_read read = {0};
-    uint64_t file_id = 0,
-             known_blocks = 0; /* of the newest file: most blocks follow another one of theirs */
+    uint64_t file_id = 0, known_blocks = 0; /* cached: consecutive blocks usually share a file */
     struct inode_view inode;
     bool empty = false;
 
@@ -424,7 +424,7 @@ void namespace_find_unknown(struct namespace *ns, const uint64_t *block_ids, siz
         if (!same) {
             do {
                 memory_read_begin(&read, ns);
-                /* One that is still to come, from a backup or the leader, condemns nothing. */
+                /* An empty namespace awaits a backup or the leader's state: keep all blocks. */
                 empty = namespace_is_empty(ns);
                 known_blocks = empty                                 ? UINT64_MAX
                                : !namespace_get(ns, file_id, &inode) ? 0
@@ -443,15 +443,15 @@ size_t namespace_set_ids(const struct namespace *ns, enum namespace_set set, uin
                          uint64_t *out_ids, size_t max)
 {
     uint64_t container = after_id == 0 ? 0 : id_container(after_id) + 1;
-    const struct metastore_misses *far = metastore_lend_far();
+    const struct metastore_misses *misses = metastore_lend_far();
     size_t count = 0;
 
-    /* Who stays near looks again anyway after the first that it missed. */
-    while (count < max && (far == NULL || !far->any) &&
+    /* Stop at the first miss: a memory-only reader retries anyway. */
+    while (count < max && (misses == NULL || !misses->any) &&
            inode_set_next(&ns->sets[set], container, &container)) {
         struct inode_view inode;
 
-        /* Only one set has both files and directories: which it is, their records know. */
+        /* Only the TTL set mixes files and directories, so only it needs the records. */
         if (set != NAMESPACE_TTL) {
             out_ids[count++] = set == NAMESPACE_DIRECTORIES_TO_BE_PERSISTED
                                    ? id_directory(container)
@@ -520,12 +520,13 @@ bool namespace_is_allocated(const struct namespace *ns, uint64_t container)
 
 enum alx_code namespace_fail_full(const struct namespace *ns, struct alx_error *err)
 {
-    return ns->on_disk ? alx_fail_posix(err, ALX_RESOURCE_EXHAUSTED, ENOSPC,
-                                        "the disk of the master's metastore "
-                                        "(alluxio.master.metastore.dir.inode) is full: make room")
-                       : alx_fail(err, ALX_RESOURCE_EXHAUSTED,
-                                  "the master's HEAP metastore is full: delete files, or use "
-                                  "alluxio.master.metastore=ROCKS");
+    return ns->on_disk
+               ? alx_fail_posix(err, ALX_RESOURCE_EXHAUSTED, ENOSPC,
+                                "the disk of the master's metastore "
+                                "(alluxio.master.metastore.dir.inode) is full: free some space")
+               : alx_fail(err, ALX_RESOURCE_EXHAUSTED,
+                          "the master's HEAP metastore is full: delete files, or use "
+                          "alluxio.master.metastore=ROCKS");
 }
 
 enum alx_code namespace_admit(const struct namespace *ns, struct alx_error *err)
@@ -589,8 +590,8 @@ static void change_sets(struct namespace *ns, uint64_t container, unsigned befor
     }
 }
 
-static void give_notice(struct namespace *ns, const struct inode_view *before,
-                        const struct inode_view *after)
+static void notify_change(struct namespace *ns, const struct inode_view *before,
+                          const struct inode_view *after)
 {
     if (ns->options.changed != NULL) {
         struct namespace_notice notice = {.change = ns->change,
@@ -610,7 +611,7 @@ void namespace_touch(struct namespace *ns, uint64_t directory_id, int64_t wall_m
     if (ns->options.changed != NULL && metastore_get(ns->store, directory_id, &before)) {
         after = before;
         after.modification_ns = after.change_ns = times_from_ms(wall_ms, 0);
-        give_notice(ns, &before, &after);
+        notify_change(ns, &before, &after);
     }
     metastore_touch(ns->store, directory_id, wall_ms);
 }
@@ -621,7 +622,7 @@ void namespace_put(struct namespace *ns, const struct inode_view *before,
     uint64_t container = id_container(after->id);
 
     ALX_ASSERT(before == NULL || before->id == after->id);
-    give_notice(ns, before, after);
+    notify_change(ns, before, after);
     change_sets(ns, container, before == NULL ? 0 : sets_of(before), sets_of(after));
     if (before == NULL) {
         namespace_use_container(ns, container);
@@ -650,9 +651,9 @@ void namespace_note_loaded(struct namespace *ns, const struct inode_view *inode)
 
 void namespace_remove(struct namespace *ns, const struct inode_view *inode)
 {
-    give_notice(ns, inode, NULL);
+    notify_change(ns, inode, NULL);
     change_sets(ns, id_container(inode->id), sets_of(inode), 0);
-    /* A damaged disk may have lost some that are counted here, or counts. */
+    /* A damaged disk may have lost inodes or counts. */
     ALX_ASSERT(ns->on_disk || (inode->directory ? ns->directories : ns->files) > 0);
     if (inode->directory) {
         ns->directories--;

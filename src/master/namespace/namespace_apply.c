@@ -1,8 +1,9 @@
-/* One command: known already? Then its change, then its operation id is remembered. Only changes
- * that were made are remembered: one that failed changed nothing, so doing it again is safe. */
+/* Applying a command: skip it if its operation id is known, otherwise make the change and record
+ * the id. Only successes are recorded. A failed command changed nothing, so it is safe to retry. */
 #include "master/namespace/namespace_internal.h"
 
-/* Each change a sync found stands alone: what does not fit the tree any more is passed over. */
+/* Apply each change of a metadata sync independently, skipping those that no longer fit the
+ * tree. */
 static enum alx_code apply_update_from_ufs(struct change *change,
                                            const Alluxd__Journal__UpdateFromUfs *update)
 {
@@ -45,7 +46,7 @@ static enum alx_code apply_use_containers(struct change *change,
     ns->next_container = end;
     while (first < end && !atomic_compare_exchange_weak(&ns->next_allocated, &first, end)) {
     }
-    /* For the leader alone: those before are for inodes that it is creating. */
+    /* Only the leader uses this result. Lower containers belong to inodes it is creating. */
     change->result->id = first;
     change->result->count = first < end ? (uint32_t)(end - first) : 0;
     return ALX_OK;
@@ -85,7 +86,7 @@ static enum alx_code apply_change(struct change *change, const Alluxd__Journal__
     case ALLUXD__JOURNAL__COMMAND__CHANGE_USE_CONTAINERS:
         return apply_use_containers(change, command->use_containers);
     case ALLUXD__JOURNAL__COMMAND__CHANGE_BEGIN:
-        return ALX_OK; /* only its operation id counts */
+        return ALX_OK; /* only records its operation id */
     case ALLUXD__JOURNAL__COMMAND__CHANGE__NOT_SET:
     default:
         return alx_fail(change->err, ALX_UNIMPLEMENTED,

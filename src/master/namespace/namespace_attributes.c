@@ -1,6 +1,7 @@
-/* SetAttributes, and the attributes that few inodes have. apply_set_attributes() takes each inode
- * by itself: check what the leader relied on, change a copy, put it. One that is gone does not keep
- * the change from the others. */
+/* SetAttributes and optional attributes.
+ *
+ * apply_set_attributes() handles each inode independently: it checks the leader's preconditions,
+ * changes a copy and puts it. A missing inode does not affect the others. */
 #include <string.h>
 
 #include "common/base/aside.h"
@@ -127,7 +128,7 @@ enum alx_code namespace_copy_opt_attrs(struct change *change, const struct inode
     return ALX_OK;
 }
 
-/* @old is about to be removed, and its texts with it. */
+/* Copies the strings of @old, which is about to be removed. */
 enum alx_code namespace_take_over(struct change *change, const struct inode_view *old,
                                   const Alluxd__Journal__Rename *rename, struct inode_view *inode)
 {
@@ -167,7 +168,7 @@ enum alx_code namespace_take_over(struct change *change, const struct inode_view
     opt_attrs.xattrs = kept.xattrs;
     opt_attrs.n_acl = kept.n_acl;
     opt_attrs.acl = kept.acl;
-    /* Else what is written all the time would never be persisted. */
+    /* Keep the earlier deadline, or a file that is rewritten often would never be persisted. */
     if (old->persistence == INODE_TO_BE_PERSISTED && kept.persist_after_ms > change->wall_ms &&
         kept.persist_after_ms < opt_attrs.persist_after_ms) {
         opt_attrs.persist_after_ms = kept.persist_after_ms;
@@ -344,7 +345,7 @@ static enum alx_code check_set(struct change *change, const Alluxd__Journal__Set
     return ALX_OK;
 }
 
-/* A persist that comes back may find another file at its path, or the file written anew. */
+/* Check the preconditions. The file may have been moved or rewritten during a persist. */
 static enum alx_code check_expected(struct change *change,
                                     const Alluxd__Journal__SetAttributes *set,
                                     const struct inode_view *inode)
@@ -362,13 +363,13 @@ static enum alx_code check_expected(struct change *change,
     if (set->has_persistence && set->persistence == ALLUXD__JOURNAL__PERSISTENCE__PERSISTED &&
         !inode->directory && inode->persistence != INODE_TO_BE_PERSISTED &&
         inode->persistence != INODE_LOST) {
-        return alx_fail(change->err, ALX_ABORTED, "%s does not wait to be persisted",
+        return alx_fail(change->err, ALX_ABORTED, "%s is not waiting to be persisted",
                         set->expect_path);
     }
     return ALX_OK;
 }
 
-/* Of what stat(2) tells. */
+/* Return true if @set changes ctime. */
 static bool changes_inode(const Alluxd__Journal__SetAttributes *set)
 {
     return set->owner != NULL || set->group != NULL || set->has_mode || set->has_modification_ms ||
@@ -446,7 +447,7 @@ enum alx_code apply_set_attributes(struct change *change, const Alluxd__Journal_
         }
         first = first == ALX_OK ? code : first;
     }
-    /* One of many that is gone, or does not take the change, does not keep it from the others. */
+    /* A missing or failing inode does not fail the change for the others. */
     return change->result->count > 0                  ? ALX_OK
            : set->n_ids > 1 && first == ALX_NOT_FOUND ? ALX_OK
                                                       : first;

@@ -1,7 +1,7 @@
 /* Claims: which staging file may become the next version of a file (ClaimFilePRequest in
  * posix.proto). The claimed file records the staging file's directory and name, not its id, which
- * changes when the writer falls back to writing through. A claim ends when the staging file is renamed
- * or deleted, or when its data are known to be lost (upkeep/abandoned.h). */
+ * changes when the writer falls back to writing through. A claim ends when the staging file is
+ * renamed or deleted, or when its data are known to be lost (upkeep/abandoned.h). */
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
@@ -72,8 +72,7 @@ static enum alx_code record_claim(struct change *change, const struct inode_view
     }
     opt_attrs.has_claim_directory_id = 1;
     opt_attrs.claim_directory_id = staging->parent_id;
-    opt_attrs.claim_name =
-        (char *)(uintptr_t)staging->name; /* protobuf-c's structs know no const */
+    opt_attrs.claim_name = (char *)(uintptr_t)staging->name; /* protobuf-c fields are not const */
     code = namespace_pack_opt_attrs(change, &opt_attrs, &after);
     if (code == ALX_OK) {
         namespace_put(ns, file, &after);

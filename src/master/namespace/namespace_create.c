@@ -1,13 +1,13 @@
-/* CreateInodes. Two kinds: a chain (missing ancestors, then what was asked for), made as a whole or
- * not at all; and a load, children as a UFS listed them, where what exists already stays. */
+/* CreateInodes has two forms. A chain (the missing ancestors, then the requested inode) is created
+ * atomically. A load adds the children from a UFS listing and keeps existing inodes. */
 #include <string.h>
 
 #include "common/base/times.h"
 #include "master/namespace/namespace_internal.h"
 
-/* Where an inode of the command goes, or what it found there. */
+/* The outcome for one inode of the command. */
 struct place {
-    uint64_t id; /* of the inode: existing or new; 0: left out */
+    uint64_t id; /* existing or new inode; 0: skipped */
     bool exists;
 };
 
@@ -101,7 +101,7 @@ static enum alx_code view_of_wire(struct change *change, const Alluxd__Journal__
     return ALX_OK;
 }
 
-/* The parent of the command's first inode. */
+/* Get the parent of the command's first inode. */
 static enum alx_code find_parent(struct change *change, uint64_t id, struct inode_view *out)
 {
     if (!namespace_get(change->ns, id, out)) {
@@ -114,7 +114,7 @@ static enum alx_code find_parent(struct change *change, uint64_t id, struct inod
     return ALX_OK;
 }
 
-/* What stands where the last inode of a chain shall be. */
+/* Fail because the last inode of a chain already exists. */
 static enum alx_code refuse_existing(struct change *change, const struct inode_view *existing,
                                      const Alluxd__Journal__NewInode *wire, bool overwrite)
 {
@@ -135,7 +135,7 @@ static enum alx_code refuse_existing(struct change *change, const struct inode_v
                     path);
 }
 
-/* Which directories of the chain exist: they come first, then all is new. */
+/* Find which directories of the chain exist. They form a prefix; the rest are new. */
 static enum alx_code place_chain(struct change *change, const Alluxd__Journal__CreateInodes *create,
                                  struct place *places, struct inode_view *out_replaced)
 {
@@ -300,7 +300,7 @@ static enum alx_code create_chain(struct change *change,
     return ALX_OK;
 }
 
-/* One inode of a load; what does not fit is left out. */
+/* Add one inode of a load, or skip it if it does not fit the tree. */
 static enum alx_code load_inode(struct change *change, const Alluxd__Journal__CreateInodes *create,
                                 size_t index, struct place *places)
 {
@@ -323,7 +323,7 @@ static enum alx_code load_inode(struct change *change, const Alluxd__Journal__Cr
         }
     }
     if (!valid_name(wire->name)) {
-        return ALX_OK; /* a UFS may hold names that a path cannot */
+        return ALX_OK; /* a UFS may have names that are invalid in a path */
     }
     if (metastore_child(ns->store, parent_id, wire->name, strlen(wire->name), &view)) {
         places[index] = (struct place){.id = view.id, .exists = true};
@@ -339,7 +339,7 @@ static enum alx_code load_inode(struct change *change, const Alluxd__Journal__Cr
     return ALX_OK;
 }
 
-/* All is checked that could fail before the first inode is put. */
+/* Check everything that could fail, before the first inode is put. */
 static enum alx_code check_load(struct change *change, const Alluxd__Journal__CreateInodes *create)
 {
     char path[PATH_BUFFER_BYTES];
@@ -377,7 +377,7 @@ static enum alx_code create_load(struct change *change, const Alluxd__Journal__C
     struct place *places;
     enum alx_code code = ALX_OK;
 
-    if (create->n_inodes > 0) { /* none: an empty directory is loaded now */
+    if (create->n_inodes > 0) { /* zero when loading an empty directory */
         code = check_inodes(change, create);
     }
     if (code == ALX_OK) {

@@ -1,6 +1,6 @@
-/* Delete, Rename, and giving back what was cut off. A tree is cut off in one step, by hanging it
- * below parent 0, where no path leads; its inodes are removed at once if they are few, by Reap
- * commands otherwise, so that no lock is held for long. */
+/* Delete, Rename and Reap. A tree is detached in one step by moving it below parent 0, where no
+ * path reaches it. A small tree is freed at once. Reap commands free a large one, so that the lock
+ * is never held for long. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -11,7 +11,8 @@
 
 #define REAP_PAGE 64u
 
-/* Remove up to @budget inodes of the tree below @top, leaves first; true: @top is gone too. */
+/* Remove up to @budget inodes of the tree at @top_id, leaves first. Returns true if the top was
+ * removed too. */
 static bool reap_tree(struct namespace *ns, uint64_t top_id, uint32_t budget, uint32_t *out_count)
 {
     struct inode_view children[REAP_PAGE];
@@ -85,7 +86,7 @@ enum alx_code apply_reap(struct change *change, const Alluxd__Journal__Reap *rea
     return ALX_OK;
 }
 
-/* The inode, if it still lies where the leader saw it. */
+/* Get the inode, and check that it is still where the leader saw it. */
 static enum alx_code find_at(struct change *change, uint64_t id, uint64_t parent_id,
                              const char *name, struct inode_view *out)
 {
@@ -111,9 +112,9 @@ static enum alx_code refuse_mounts(struct change *change, const struct inode_vie
     return ALX_OK;
 }
 
-/* True when a file below (or @id itself) has content that only we hold, or when there are too many
- * inodes to tell. Depth first through parents, so that it needs no stack. *out_directories: how many are in
- * ns->unloading. */
+/* Return true if a file at or below @top is not persisted, or if there are too many inodes to
+ * check. Walks depth first using parent ids, so it needs no stack. *@out_directories is the number
+ * of directories put in ns->unloading. */
 static bool holds_unpersisted(struct namespace *ns, const struct inode_view *top,
                               size_t *out_directories)
 {
@@ -142,7 +143,7 @@ static bool holds_unpersisted(struct namespace *ns, const struct inode_view *top
         }
         while (metastore_children(ns->store, at.parent_id, at.name, &next, 1) == 0) {
             if (at.parent_id == top->id || at.parent_id == 0) {
-                return at.parent_id == 0; /* only where something could not be read */
+                return at.parent_id == 0; /* only after a read error */
             }
             namespace_get_known(ns, at.parent_id, &at);
         }
@@ -181,7 +182,7 @@ enum alx_code namespace_check_persistence(struct change *change, bool asked,
     if (!asked || (uint8_t)expected == inode->persistence) {
         return ALX_OK;
     }
-    return alx_fail(change->err, ALX_ABORTED, "%s is in the under file system by now, or no more",
+    return alx_fail(change->err, ALX_ABORTED, "the persistence state of %s changed meanwhile",
                     namespace_say(change->ns, inode->id));
 }
 
@@ -215,7 +216,7 @@ enum alx_code apply_delete(struct change *change, const Alluxd__Journal__Delete 
     }
     if (delete->unload && holds_unpersisted(change->ns, &inode, &below)) {
         return alx_fail(change->err, ALX_ABORTED,
-                        "%s holds files that are not persisted, or too many to tell",
+                        "%s holds files that are not persisted, or too many to check",
                         namespace_say(change->ns, inode.id));
     }
     change->result->id = inode.id;
@@ -232,7 +233,7 @@ enum alx_code apply_delete(struct change *change, const Alluxd__Journal__Delete 
     return ALX_OK;
 }
 
-/* rename(2): may @moved take the place of @existing? */
+/* Check that @moved may replace @existing, as in rename(2). */
 static enum alx_code check_replace(struct change *change, const Alluxd__Journal__Rename *rename,
                                    const struct inode_view *moved,
                                    const struct inode_view *existing)
@@ -331,11 +332,11 @@ enum alx_code apply_rename(struct change *change, const Alluxd__Journal__Rename 
                                     strlen(rename->to_name), &existing);
     if (rename->has_if_existing_id && (!replaces || existing.id != rename->if_existing_id)) {
         return alx_fail(change->err, ALX_ABORTED,
-                        "what %s was to replace was replaced or removed meanwhile",
+                        "the rename target of %s was replaced or removed meanwhile",
                         namespace_say(ns, before.id));
     }
     if (replaces && rename->if_existing_unfinished && existing.completed) {
-        return alx_fail(change->err, ALX_ABORTED, "what %s was to replace was completed meanwhile",
+        return alx_fail(change->err, ALX_ABORTED, "the rename target of %s was completed meanwhile",
                         namespace_say(ns, before.id));
     }
     if (replaces) {
@@ -374,7 +375,7 @@ enum alx_code apply_rename(struct change *change, const Alluxd__Journal__Rename 
     }
     namespace_touch(ns, before.parent_id, change->wall_ms);
     namespace_touch(ns, after.parent_id, change->wall_ms);
-    if (!rename->rewrite) { /* else it is the same file to everybody, with its times */
+    if (!rename->rewrite) { /* a rewrite is the same file to clients and keeps its times */
         after.change_ns = times_from_ms(change->wall_ms, 0);
     }
     namespace_put(ns, &before, &after);

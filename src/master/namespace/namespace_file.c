@@ -1,5 +1,5 @@
-/* The life of a file being written: blocks given out, blocks committed, completed. Every block but
- * the last has the block size, so that "committed" is one bit a block and one odd length. */
+/* Writing a file: allocate blocks, commit blocks, complete. All blocks but the last are full, so
+ * the committed state is one bit per block plus one partial length. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -117,7 +117,7 @@ enum alx_code apply_commit_block(struct change *change, const Alluxd__Journal__C
                         commit->block_id, namespace_say(change->ns, inode.id));
     }
     if (inode.completed) {
-        return ALX_OK; /* a copy made later: only its place is news, and that is not journaled */
+        return ALX_OK; /* a later replica: only its location is new, and that is not journaled */
     }
     if (commit->length_bytes > inode.block_bytes) {
         return alx_fail(change->err, ALX_INVALID_ARGUMENT,
@@ -127,7 +127,7 @@ enum alx_code apply_commit_block(struct change *change, const Alluxd__Journal__C
     return commit_first(change, &inode, index, commit->length_bytes);
 }
 
-/* The sum of the committed blocks. */
+/* Sum the lengths of the committed blocks. */
 static enum alx_code committed_length(struct change *change, const struct inode_view *inode,
                                       const Alluxd__Journal__OptionalAttrs *opt_attrs,
                                       uint64_t *out)
@@ -156,7 +156,7 @@ static enum alx_code committed_length(struct change *change, const struct inode_
     return ALX_OK;
 }
 
-/* Those of the last write. */
+/* Set the times of the last write. */
 static void set_times(const struct change *change, const Alluxd__Journal__CompleteFile *complete,
                       struct inode_view *inode)
 {
@@ -170,7 +170,7 @@ static void set_times(const struct change *change, const Alluxd__Journal__Comple
                            : inode->modification_ns;
     inode->change_ns =
         complete->has_change_ms ? times_from_ms(complete->change_ms, 0) : inode->modification_ns;
-    if (inode->change_ns < changed_ns) { /* its mode was changed since */
+    if (inode->change_ns < changed_ns) { /* its mode changed after the write */
         inode->change_ns = changed_ns;
     }
 }

@@ -1,4 +1,4 @@
-/* What the files of the namespace share. */
+/* Internals of the namespace. */
 #ifndef ALX_MASTER_NAMESPACE_INTERNAL_H
 #define ALX_MASTER_NAMESPACE_INTERNAL_H
 
@@ -14,77 +14,77 @@
 #include "master/namespace/namespace.h"
 #include "master/namespace/namespace_operations.h"
 
-#define FINGERPRINT_UNKNOWN "UNKNOWN" /* of a content of the UFS that will not be there for long */
+#define FINGERPRINT_UNKNOWN "UNKNOWN" /* of a UFS version that will soon be replaced */
 
 #define LIMIT_MOUNTS 10000u
 #define LIMIT_KEYS 100000u
 #define LIMIT_KEY_BYTES 65536u            /* of a key's space, name and value each */
 #define LIMIT_OPT_ATTRS_BYTES (1u << 20)  /* xattrs, ACLs and the like of one inode, packed */
 #define LIMIT_COMMAND_INODES 100000u      /* of one CreateInodes or SetAttributes */
-#define LIMIT_COMMAND_MEMORY (256u << 20) /* what applying one command may take for a moment */
+#define LIMIT_COMMAND_MEMORY (256u << 20) /* scratch memory for applying one command */
 
-/* Inodes that a Delete, Rename or Unmount gives back at once; the rest is left to Reap commands. */
+/* Inodes that a Delete, Rename or Unmount frees at once; Reap commands free the rest. */
 #define DELETE_INODES_AT_ONCE 500u
 #define REAP_INODES_MAX 10000u
 
 #define NAMESPACE_JOURNAL_ID_BYTES 40u
 
 struct mount {
-    Alluxd__Journal__MountInfo *info; /* owned; mount_id, root_id, path, ufs_uri are there */
+    Alluxd__Journal__MountInfo *info; /* owned; mount_id, root_id, path and ufs_uri are set */
 };
 
 struct key_value {
-    char *space, *key, *value; /* owned, one allocation behind space */
+    char *space, *key, *value; /* owned; one allocation, starting at @space */
 };
 
-/* What is not in its notes yet, of a metastore on disk: see namespace_keep.c. */
+/* State not yet written to the notes of an on-disk metastore; see namespace_keep.c. */
 struct unkept {
-    struct buf leaves;     /* of the sets: uint64_t each */
-    uint64_t operations;   /* total of those that are there */
-    uint64_t keys_version; /* of the keys and mounts that are there */
+    struct buf leaves;     /* dirty set leaves, uint64_t each */
+    uint64_t operations;   /* operations.total as last written */
+    uint64_t keys_version; /* keys_version as last written */
     bool everything;
 };
 
-/* A directory that went since its UFS had it no more. */
+/* A directory that was removed because it disappeared from its UFS. */
 struct unloaded {
     uint64_t id;
     int64_t ms;
 };
 #define UNLOADED_MAX 16384u
-#define UNLOAD_INODES_MAX 10000u /* looked through for unpersisted files before a tree goes */
+#define UNLOAD_INODES_MAX 10000u /* scanned for unpersisted files before unloading a tree */
 
 struct namespace
 {
     struct namespace_options options;
     pthread_rwlock_t lock;
-    struct metric *lock_waits; /* those for @lock */
+    struct metric *lock_waits; /* waits for @lock */
     struct metastore *store;
-    bool on_disk;      /* @store is one of metastore_rocks.h */
-    _Atomic bool full; /* the metastore has no room, as of the last change */
-    /* Of the command being applied. */
+    bool on_disk;      /* @store is a RocksDB metastore */
+    _Atomic bool full; /* the metastore was full after the last change */
+    /* State of the command being applied. */
     struct arena *scratch;
     uint64_t change, client; /* as in namespace_notice */
     bool grows;
 
     struct namespace_position position;
-    struct namespace_position reached; /* the furthest ever */
-    bool behind;                       /* it is not there: readers are refused */
-    bool unread;                       /* something could not be read while changing */
-    bool refused; /* the disk did not take a commit: the store is to be opened again */
+    struct namespace_position reached; /* highest position so far */
+    bool behind;                       /* @position < @reached: reads are refused */
+    bool unread;                       /* a read failed during a change */
+    bool refused;                      /* a commit failed: the metastore must be reopened */
     char journal_id[NAMESPACE_JOURNAL_ID_BYTES];
     struct unkept unkept;
 
     uint64_t files, directories, bytes;
     uint64_t detached;                      /* tops of deleted trees, below parent 0 */
-    struct unloaded unloaded[UNLOADED_MAX]; /* the last ones, in turn */
-    uint64_t unloaded_count;                /* of all */
-    int64_t unloaded_ms;                    /* when the last one went */
-    int64_t unloaded_forgotten_ms;          /* when the last one went that is not there any more */
-    uint64_t unloading[UNLOAD_INODES_MAX];  /* directories below the one that is about to go */
+    struct unloaded unloaded[UNLOADED_MAX]; /* ring of the most recent ones */
+    uint64_t unloaded_count;                /* total */
+    int64_t unloaded_ms;                    /* time of the latest */
+    int64_t unloaded_forgotten_ms;          /* time of the latest one dropped from the ring */
+    uint64_t unloading[UNLOAD_INODES_MAX];  /* directories below the one being unloaded */
     struct inode_set sets[NAMESPACE_SETS];
 
-    _Atomic uint64_t next_container; /* all that were ever used are smaller */
-    _Atomic uint64_t next_allocated; /* the same for those given out */
+    _Atomic uint64_t next_container; /* above all containers ever used */
+    _Atomic uint64_t next_allocated; /* above all containers ever allocated */
 
     struct mount *mounts; /* by path */
     size_t mount_count;
@@ -101,53 +101,54 @@ struct namespace
 
 /* ---------------------------------------------------------------- namespace.c */
 
-/* namespace_new() over a metastore. Takes @store, also when it fails. */
+/* Like namespace_new(), on an existing metastore. Takes ownership of @store, even on failure. */
 ALX_MUST_USE enum alx_code namespace_new_over(struct metastore *store,
                                               const struct namespace_options *options,
                                               struct namespace **out, struct alx_error *err);
-/* All but the inodes: empty. Keeps next_allocated, so that no container is given out twice. */
+/* Initialise all state but the inodes. Keeps next_allocated, so no container is allocated twice. */
 ALX_MUST_USE enum alx_code namespace_init_tables(struct namespace *ns, struct alx_error *err);
 void namespace_free_tables(struct namespace *ns);
-/* RESOURCE_EXHAUSTED, and what can be done. */
+/* Fail with RESOURCE_EXHAUSTED and a hint. */
 enum alx_code namespace_fail_full(const struct namespace *ns, struct alx_error *err);
-/* An inode that must be there: what is not readable looks like a directory that leads nowhere. */
+/* Get an inode that must exist. An unreadable one appears as an empty directory with no parent. */
 void namespace_get_known(const struct namespace *ns, uint64_t id, struct inode_view *out);
 
-/* Put an inode and keep sets and counters; @before is what it was, NULL when it is new. */
+/* Put an inode and update the sets and counters. @before is its old state, or NULL if it is new. */
 void namespace_put(struct namespace *ns, const struct inode_view *before,
                    const struct inode_view *after);
-/* A new inode from a checkpoint. */
+/* Add an inode from a checkpoint. */
 void namespace_note_loaded(struct namespace *ns, const struct inode_view *inode);
-/* Remove an inode without children; tells file_gone. */
+/* Remove an inode without children. Calls file_gone for a file. */
 void namespace_remove(struct namespace *ns, const struct inode_view *inode);
-/* A name came to the directory, or went. Nothing happens when it is not there. */
+/* Update a directory's times after an entry was added or removed. No-op if it does not exist. */
 void namespace_touch(struct namespace *ns, uint64_t directory_id, int64_t wall_ms);
-/* Note that this container is used. */
+/* Mark @container as used. */
 void namespace_use_container(struct namespace *ns, uint64_t container);
-/* The path of an inode for a message, in the scratch arena. */
+/* Return an inode's path for a message, in the scratch arena. */
 const char *namespace_say(struct namespace *ns, uint64_t id);
 void mount_view_of(const Alluxd__Journal__MountInfo *info, struct mount_view *out);
 
 /* ---------------------------------------------------------------- namespace_keep.c */
 
-/* Sets, keys, counters and the like from the notes of a metastore on disk. */
+/* Load the sets, keys, counters and so on from the notes of an on-disk metastore. */
 ALX_MUST_USE enum alx_code namespace_recall(struct namespace *ns, struct alx_error *err);
-/* The set changed around @container. */
+/* Mark the set's leaf for @container as dirty. */
 void namespace_keep_leaf(struct namespace *ns, unsigned set, uint64_t container);
 
 /* ---------------------------------------------------------------- namespace_save.c */
 
-/* Keys and mounts alone, into a namespace that has none. */
+/* Save or load only the keys and mounts. Loading requires a namespace that has none. */
 bool namespace_save_tables(const struct namespace *ns, namespace_sink_fn sink, void *context);
 ALX_MUST_USE enum alx_code namespace_load_tables(struct namespace *ns, namespace_source_fn source,
                                                  void *context, struct alx_error *err);
 
-/* Which file has grown into which is remembered as the operations are, with this for the upper half of the id. */
+/* Records of which file grew into which are kept in the retry cache, with this as the upper half of
+ * the operation id. */
 #define NAMESPACE_GROWN 1u
 
 /* ---------------------------------------------------------------- the commands */
 
-/* What every command is applied with. */
+/* Context for applying a command. */
 struct change {
     struct namespace *ns;
     int64_t wall_ms;
@@ -168,12 +169,12 @@ ALX_MUST_USE enum alx_code apply_delete(struct change *change,
 ALX_MUST_USE enum alx_code apply_rename(struct change *change,
                                         const Alluxd__Journal__Rename *rename);
 ALX_MUST_USE enum alx_code apply_reap(struct change *change, const Alluxd__Journal__Reap *reap);
-/* ABORTED: a persist came between, so the inode is not @expected any more. What the leader did in
- * the UFS, or saw of the workers, depended on that. */
+/* If @asked, fail with ABORTED unless the inode's persistence is still @expected. The leader's UFS
+ * operations and worker checks depended on it, and a persist may have intervened. */
 ALX_MUST_USE enum alx_code namespace_check_persistence(struct change *change, bool asked,
                                                        Alluxd__Journal__Persistence expected,
                                                        const struct inode_view *inode);
-/* Cut off the tree below @top with it, give back the first of its inodes. */
+/* Detach the tree at @top and free the first batch of its inodes. */
 void namespace_cut(struct change *change, const struct inode_view *top);
 
 /* namespace_file.c */
@@ -183,7 +184,7 @@ ALX_MUST_USE enum alx_code apply_commit_block(struct change *change,
                                               const Alluxd__Journal__CommitBlock *commit);
 ALX_MUST_USE enum alx_code apply_complete_file(struct change *change,
                                                const Alluxd__Journal__CompleteFile *complete);
-/* Make @inode complete, which is put by the caller. */
+/* Mark @inode complete. The caller puts it. */
 ALX_MUST_USE enum alx_code namespace_complete(struct change *change,
                                               const Alluxd__Journal__CompleteFile *complete,
                                               struct inode_view *inode);
@@ -191,16 +192,15 @@ ALX_MUST_USE enum alx_code namespace_complete(struct change *change,
 /* namespace_attributes.c */
 ALX_MUST_USE enum alx_code apply_set_attributes(struct change *change,
                                                 const Alluxd__Journal__SetAttributes *set);
-/* Give @inode the fingerprint @text (in two pieces), "" takes it away. INVALID_ARGUMENT: longer
- * than an inode takes. */
+/* Set the fingerprint of @inode, in two pieces; "" removes it. INVALID_ARGUMENT: too long. */
 ALX_MUST_USE enum alx_code namespace_split_fingerprint(struct change *change, const char *text,
                                                        struct inode_view *inode);
-/* Give @inode what @rare says, without what are defaults; packs into the scratch arena. */
+/* Set the optional attributes of @inode, omitting defaults. Packs into the scratch arena. */
 ALX_MUST_USE enum alx_code namespace_pack_opt_attrs(struct change *change,
                                                     const Alluxd__Journal__OptionalAttrs *opt_attrs,
                                                     struct inode_view *inode);
-/* @inode is to replace @old as the same file: give it what was set on that one. @rename says what it has of the old
- * content; NULL: nothing. */
+/* Copy the attributes of @old to @inode, which replaces it as the same file. @rename describes how
+ * the two versions are related; NULL: they are not. */
 ALX_MUST_USE enum alx_code namespace_take_over(struct change *change, const struct inode_view *old,
                                                const Alluxd__Journal__Rename *rename,
                                                struct inode_view *inode);
@@ -209,7 +209,7 @@ ALX_MUST_USE enum alx_code namespace_take_over(struct change *change, const stru
 ALX_MUST_USE enum alx_code namespace_keep_ufs_version(struct change *change,
                                                       const struct inode_view *old,
                                                       struct inode_view *inode);
-/* A changeable copy in the scratch arena. */
+/* Make a mutable copy in the scratch arena. */
 ALX_MUST_USE enum alx_code namespace_copy_opt_attrs(struct change *change,
                                                     const struct inode_view *inode,
                                                     Alluxd__Journal__OptionalAttrs *out);
@@ -224,20 +224,20 @@ ALX_MUST_USE enum alx_code apply_unmount(struct change *change,
                                          const Alluxd__Journal__Unmount *unmount);
 ALX_MUST_USE enum alx_code apply_update_mount(struct change *change,
                                               const Alluxd__Journal__UpdateMount *update);
-/* Takes @info, which lies on the heap (protobuf_c_message_free_unpacked). */
+/* Insert a mount. Takes ownership of @info (freed by protobuf_c_message_free_unpacked). */
 void namespace_insert_mount(struct namespace *ns, Alluxd__Journal__MountInfo *info);
-/* A mount's root is @inode or lies below it. */
+/* Return true if a mount point is at or below @inode. */
 bool namespace_covers_mount(const struct namespace *ns, const struct inode_view *inode);
 void namespace_free_mounts(struct namespace *ns);
 
 /* namespace_keys.c */
 ALX_MUST_USE enum alx_code apply_set_keys(struct change *change,
                                           const Alluxd__Journal__SetKeys *set);
-/* Replaces an old value. */
+/* Add or replace a key. */
 void namespace_put_key(struct namespace *ns, const char *space, const char *key, const char *value);
-/* Sync points at and below @path. */
+/* Remove the sync points at and below @path. */
 void namespace_drop_sync_points(struct namespace *ns, const char *path);
-/* A rename that was under way in a store is done (MOVING_SPACE). */
+/* Remove the record of a UFS rename in progress (MOVING_SPACE). */
 void namespace_end_move(struct namespace *ns, uint64_t id);
 void namespace_free_keys(struct namespace *ns);
 

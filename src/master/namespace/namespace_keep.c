@@ -1,10 +1,10 @@
-/* A namespace whose metastore is on disk: what it has beside inodes goes there too, as notes in the
- * same commit, so that the disk always holds one state as a whole, and says which.
+/* With an on-disk metastore, the namespace's other state is written as notes in the same commit as
+ * the inodes. The disk thus always holds one consistent state and its journal position.
  *
- *   'S'                     struct kept_state
+ *   'S'                     struct saved_state
  *   'T'                     keys and mounts, as namespace_save_tables() writes them
- *   'O' block u32           KEPT_OPERATIONS slots of the ring of operation ids
- *   's' set u8 container 5  a leaf of an inode set: who is in it of 512 containers
+ *   'O' block u32           NOTE_OPERATIONS slots of the ring of operation ids
+ *   's' set u8 container 5  a leaf of an inode set: a bitmap of 512 containers
  *
  * Numbers in keys are big-endian. */
 #include <endian.h>
@@ -20,11 +20,11 @@
 #include "master/metastore/metastore_rocks.h"
 #include "master/namespace/namespace_internal.h"
 
-#define KEPT_VERSION 1u
-#define KEPT_OPERATIONS 16u /* so many written for one that is new */
-static_assert(OPERATIONS_REMEMBERED % KEPT_OPERATIONS == 0, "blocks fill the ring");
+#define NOTE_VERSION 1u
+#define NOTE_OPERATIONS 16u /* per note; a new operation rewrites its whole note */
+static_assert(OPERATIONS_REMEMBERED % NOTE_OPERATIONS == 0, "blocks fill the ring");
 
-struct kept_state {
+struct saved_state {
     uint32_t version;
     uint32_t partial;
     uint64_t index;
@@ -32,13 +32,13 @@ struct kept_state {
     char journal_id[NAMESPACE_JOURNAL_ID_BYTES];
 };
 
-struct kept_operation {
+struct saved_operation {
     uint64_t high, low, inode_id;
 };
 
 /* ---------------------------------------------------------------- writing */
 
-/* A leaf's name in the list of those that changed. */
+/* Return a leaf's identifier in the list of dirty leaves. */
 static uint64_t leaf_name(unsigned set, uint64_t container)
 {
     return (uint64_t)set << 56 | container / RADIX_LEAF_SLOTS;
@@ -56,7 +56,7 @@ void namespace_keep_leaf(struct namespace *ns, unsigned set, uint64_t container)
     for (size_t back = 1; back <= 2 && back * sizeof(last) <= leaves->length_bytes; back++) {
         memcpy(&last, leaves->data + leaves->length_bytes - back * sizeof(last), sizeof(last));
         if (last == name) {
-            return; /* most often: files get their containers in order */
+            return; /* the common case: containers are allocated in order */
         }
     }
     if (!buf_append(leaves, &name, sizeof(name))) {
@@ -104,17 +104,18 @@ static void write_operations(struct namespace *ns, uint64_t from)
     if (operations->total - from > OPERATIONS_REMEMBERED) {
         from = operations->total - OPERATIONS_REMEMBERED;
     }
-    for (uint64_t at = from - from % KEPT_OPERATIONS; at < operations->total;
-         at += KEPT_OPERATIONS) {
+    for (uint64_t at = from - from % NOTE_OPERATIONS; at < operations->total;
+         at += NOTE_OPERATIONS) {
         uint32_t first = (uint32_t)(at % OPERATIONS_REMEMBERED);
-        struct kept_operation kept[KEPT_OPERATIONS];
+        struct saved_operation kept[NOTE_OPERATIONS];
         char key[1 + sizeof(uint32_t)] = {'O'};
-        uint32_t block = htobe32(first / KEPT_OPERATIONS);
+        uint32_t block = htobe32(first / NOTE_OPERATIONS);
 
-        for (unsigned i = 0; i < KEPT_OPERATIONS; i++) {
+        for (unsigned i = 0; i < NOTE_OPERATIONS; i++) {
             const struct operation *operation = &operations->ring[first + i];
 
-            kept[i] = (struct kept_operation){operation->high, operation->low, operation->inode_id};
+            kept[i] =
+                (struct saved_operation){operation->high, operation->low, operation->inode_id};
         }
         memcpy(key + 1, &block, sizeof(block));
         metastore_rocks_note(ns->store, key, sizeof(key), kept, sizeof(kept));
@@ -126,7 +127,7 @@ static bool append_sink(void *context, const void *data, size_t bytes)
     return buf_append(context, data, bytes);
 }
 
-/* False: out of memory. */
+/* Write the keys and mounts. Returns false if out of memory. */
 static bool write_tables(struct namespace *ns)
 {
     struct buf saved = {0};
@@ -141,8 +142,8 @@ static bool write_tables(struct namespace *ns)
 
 static void write_state(struct namespace *ns, struct namespace_position position)
 {
-    struct kept_state state = {
-        .version = KEPT_VERSION,
+    struct saved_state state = {
+        .version = NOTE_VERSION,
         .partial = position.partial,
         .index = position.index,
         .next_container = ns->next_container,
@@ -176,7 +177,7 @@ static enum alx_code write_notes(struct namespace *ns, struct namespace_position
     return ALX_OK;
 }
 
-static void note_kept(struct namespace *ns)
+static void mark_clean(struct namespace *ns)
 {
     buf_clear(&ns->unkept.leaves);
     ns->unkept.operations = ns->operations.total;
@@ -199,9 +200,9 @@ static enum alx_code read_bytes(void *context, void *data, size_t bytes, struct 
     return ALX_OK;
 }
 
-struct recall {
+struct notes {
     struct namespace *ns;
-    struct kept_state state;
+    struct saved_state state;
     bool found;
     struct buf tables;
 };
@@ -209,31 +210,31 @@ struct recall {
 static bool read_state(void *context, const char *key, size_t key_bytes, const char *value,
                        size_t value_bytes)
 {
-    struct recall *recall = context;
+    struct notes *notes = context;
 
-    if (key_bytes != 1 || key[0] != 'S' || value_bytes != sizeof(recall->state)) {
+    if (key_bytes != 1 || key[0] != 'S' || value_bytes != sizeof(notes->state)) {
         return false;
     }
-    memcpy(&recall->state, value, sizeof(recall->state));
-    recall->found = true;
-    return recall->state.version == KEPT_VERSION &&
-           recall->state.journal_id[sizeof(recall->state.journal_id) - 1] == '\0';
+    memcpy(&notes->state, value, sizeof(notes->state));
+    notes->found = true;
+    return notes->state.version == NOTE_VERSION &&
+           notes->state.journal_id[sizeof(notes->state.journal_id) - 1] == '\0';
 }
 
 static bool read_tables(void *context, const char *key, size_t key_bytes, const char *value,
                         size_t value_bytes)
 {
-    struct recall *recall = context;
+    struct notes *notes = context;
 
     (void)key;
-    return key_bytes == 1 && buf_append(&recall->tables, value, value_bytes);
+    return key_bytes == 1 && buf_append(&notes->tables, value, value_bytes);
 }
 
 static bool read_operations(void *context, const char *key, size_t key_bytes, const char *value,
                             size_t value_bytes)
 {
-    struct operation *ring = ((struct recall *)context)->ns->operations.ring;
-    struct kept_operation kept[KEPT_OPERATIONS];
+    struct operation *ring = ((struct notes *)context)->ns->operations.ring;
+    struct saved_operation kept[NOTE_OPERATIONS];
     uint32_t block;
 
     if (key_bytes != 1 + sizeof(block) || value_bytes != sizeof(kept)) {
@@ -241,12 +242,12 @@ static bool read_operations(void *context, const char *key, size_t key_bytes, co
     }
     memcpy(&block, key + 1, sizeof(block));
     block = be32toh(block);
-    if (block >= OPERATIONS_REMEMBERED / KEPT_OPERATIONS) {
+    if (block >= OPERATIONS_REMEMBERED / NOTE_OPERATIONS) {
         return false;
     }
     memcpy(kept, value, sizeof(kept));
-    for (unsigned i = 0; i < KEPT_OPERATIONS; i++) {
-        ring[block * KEPT_OPERATIONS + i] = (struct operation){
+    for (unsigned i = 0; i < NOTE_OPERATIONS; i++) {
+        ring[block * NOTE_OPERATIONS + i] = (struct operation){
             .high = kept[i].high, .low = kept[i].low, .inode_id = kept[i].inode_id};
     }
     return true;
@@ -255,7 +256,7 @@ static bool read_operations(void *context, const char *key, size_t key_bytes, co
 static bool read_leaf(void *context, const char *key, size_t key_bytes, const char *value,
                       size_t value_bytes)
 {
-    struct namespace *ns = ((struct recall *)context)->ns;
+    struct namespace *ns = ((struct notes *)context)->ns;
 
     if (key_bytes != 2 + CONTAINER_BYTES || value_bytes != INODE_SET_LEAF_BYTES ||
         (unsigned char)key[1] >= NAMESPACE_SETS || container_read(key + 2) > ID_CONTAINER_MAX) {
@@ -265,30 +266,31 @@ static bool read_leaf(void *context, const char *key, size_t key_bytes, const ch
     return true;
 }
 
-static enum alx_code recall_all(struct recall *recall, struct alx_error *err)
+static enum alx_code read_notes(struct notes *notes, struct alx_error *err)
 {
-    struct metastore *store = recall->ns->store;
-    enum alx_code code = metastore_rocks_notes(store, 'S', read_state, recall, err);
+    struct metastore *store = notes->ns->store;
+    enum alx_code code = metastore_rocks_notes(store, 'S', read_state, notes, err);
 
-    if (code != ALX_OK || !recall->found) {
+    if (code != ALX_OK || !notes->found) {
         return code;
     }
-    code = metastore_rocks_notes(store, 'T', read_tables, recall, err);
-    if (code == ALX_OK && recall->tables.length_bytes > 0) { /* not written before the first one */
-        code = namespace_load_tables(recall->ns, read_bytes, &recall->tables, err);
+    code = metastore_rocks_notes(store, 'T', read_tables, notes, err);
+    /* absent until the first key or mount */
+    if (code == ALX_OK && notes->tables.length_bytes > 0) {
+        code = namespace_load_tables(notes->ns, read_bytes, &notes->tables, err);
     }
     if (code == ALX_OK) {
-        code = metastore_rocks_notes(store, 'O', read_operations, recall, err);
+        code = metastore_rocks_notes(store, 'O', read_operations, notes, err);
     }
     if (code == ALX_OK) {
-        code = metastore_rocks_notes(store, 's', read_leaf, recall, err);
+        code = metastore_rocks_notes(store, 's', read_leaf, notes, err);
     }
     return code;
 }
 
-/* What @fresh has is @ns's from now on. */
-static void take_tables(struct namespace *ns, struct namespace *fresh,
-                        const struct kept_state *state)
+/* Move the tables of @fresh into @ns. */
+static void move_tables(struct namespace *ns, struct namespace *fresh,
+                        const struct saved_state *state)
 {
     uint64_t keys_version = ns->keys_version + 1;
 
@@ -313,16 +315,16 @@ static void take_tables(struct namespace *ns, struct namespace *fresh,
         namespace_use_container(ns, state->next_container - 1);
     }
     ns->position = (struct namespace_position){.index = state->index, .partial = state->partial};
-    if (ns->journal_id[0] == '\0') { /* a copy may come from elsewhere */
+    if (ns->journal_id[0] == '\0') { /* a copy may come from another journal */
         memcpy(ns->journal_id, state->journal_id, sizeof(ns->journal_id));
     }
 }
 
-/* All is read before anything of @ns changes: readers may still look at it when this fails. */
+/* Reads everything before changing @ns, so that @ns stays readable on failure. */
 enum alx_code namespace_recall(struct namespace *ns, struct alx_error *err)
 {
     struct namespace *fresh = calloc(1, sizeof(*fresh));
-    struct recall recall = {.ns = fresh};
+    struct notes notes = {.ns = fresh};
     enum alx_code code;
 
     if (fresh == NULL) {
@@ -331,18 +333,18 @@ enum alx_code namespace_recall(struct namespace *ns, struct alx_error *err)
     fresh->store = ns->store;
     code = namespace_init_tables(fresh, err);
     if (code == ALX_OK && ns->on_disk) {
-        code = recall_all(&recall, err);
+        code = read_notes(&notes, err);
     }
-    if (code == ALX_OK && ns->on_disk && !recall.found) {
-        code = metastore_rocks_clear(ns->store, err); /* a load that was not finished */
+    if (code == ALX_OK && ns->on_disk && !notes.found) {
+        code = metastore_rocks_clear(ns->store, err); /* discard an unfinished load */
     }
     if (code == ALX_OK) {
-        take_tables(ns, fresh, &recall.state);
-        note_kept(ns);
+        move_tables(ns, fresh, &notes.state);
+        mark_clean(ns);
     } else {
         namespace_free_tables(fresh);
     }
-    buf_deinit(&recall.tables);
+    buf_deinit(&notes.tables);
     free(fresh);
     return code;
 }
@@ -362,10 +364,10 @@ static void note_position(struct namespace *ns, struct namespace_position positi
 static enum alx_code commit_to_disk(struct namespace *ns, struct namespace_position position,
                                     struct alx_error *err)
 {
-    enum alx_code code = ns->unread ? alx_fail(err, ALX_UNAVAILABLE,
-                                               "what a change needs cannot be read from the "
-                                               "metastore")
-                                    : write_notes(ns, position, err);
+    enum alx_code code =
+        ns->unread ? alx_fail(err, ALX_UNAVAILABLE,
+                              "a change needs a record that cannot be read from the metastore")
+                   : write_notes(ns, position, err);
 
     if (code == ALX_OK) {
         code = metastore_rocks_commit(ns->store, err);
@@ -384,14 +386,14 @@ enum alx_code namespace_commit(struct namespace *ns, struct namespace_position p
     enum alx_code code = ns->on_disk ? commit_to_disk(ns, position, err) : ALX_OK;
 
     if (code == ALX_OK) {
-        note_kept(ns);
+        mark_clean(ns);
         note_position(ns, position);
         return ALX_OK;
     }
     if (namespace_recall(ns, &again) != ALX_OK) {
         LOG_ERROR("event=metastore_unreadable error=\"%s\" action=refuse_calls",
                   log_text(again.message));
-        ns->refused = true; /* resuming opens it again */
+        ns->refused = true; /* namespace_resume() reopens it */
         ns->behind = true;
     }
     return code;
@@ -402,9 +404,9 @@ enum alx_code namespace_settle(struct namespace *ns, struct alx_error *err)
     return ns->on_disk ? metastore_rocks_settle(ns->store, err) : ALX_OK;
 }
 
-/* ---------------------------------------------------------------- another content */
+/* ---------------------------------------------------------------- replacing the content */
 
-static enum alx_code clear(struct namespace *ns, struct alx_error *err)
+static enum alx_code clear_locked(struct namespace *ns, struct alx_error *err)
 {
     enum alx_code code;
 
@@ -427,7 +429,7 @@ enum alx_code namespace_clear(struct namespace *ns, struct namespace_position en
     enum alx_code code;
 
     namespace_wrlock(ns);
-    code = clear(ns, err);
+    code = clear_locked(ns, err);
     ns->refused = code != ALX_OK;
     ns->reached = end;
     note_position(ns, ns->position);
@@ -435,7 +437,8 @@ enum alx_code namespace_clear(struct namespace *ns, struct namespace_position en
     return code;
 }
 
-static enum alx_code resume(struct namespace *ns, const char *journal_id, struct alx_error *err)
+static enum alx_code resume_locked(struct namespace *ns, const char *journal_id,
+                                   struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
 
@@ -447,10 +450,10 @@ static enum alx_code resume(struct namespace *ns, const char *journal_id, struct
         ns->refused = code != ALX_OK;
     }
     if (code == ALX_OK && ns->journal_id[0] != '\0' && strcmp(ns->journal_id, journal_id) != 0) {
-        LOG_WARN("event=metastore_of_another_journal metastore=%s journal=%s action=begin_empty",
+        LOG_WARN("event=metastore_of_another_journal metastore=%s journal=%s action=start_empty",
                  log_text(ns->journal_id), journal_id);
         ns->reached = (struct namespace_position){0};
-        code = clear(ns, err);
+        code = clear_locked(ns, err);
     }
     return code;
 }
@@ -462,7 +465,7 @@ enum alx_code namespace_resume(struct namespace *ns, const char *journal_id,
 
     ALX_ASSERT(strlen(journal_id) < sizeof(ns->journal_id));
     namespace_wrlock(ns);
-    code = resume(ns, journal_id, err);
+    code = resume_locked(ns, journal_id, err);
     if (code == ALX_OK) {
         memcpy(ns->journal_id, journal_id, strlen(journal_id) + 1);
         note_position(ns, ns->position);
@@ -551,10 +554,10 @@ enum alx_code namespace_new_beside(struct namespace *ns, struct namespace **out,
     return namespace_new(&options, out, err);
 }
 
-/* All but the options and the lock. */
+/* The content is everything but the options and the lock. */
 #define CONTENT_OFFSET offsetof(struct namespace, store)
 
-static void exchange(struct namespace *ns, struct namespace *other)
+static void swap_content(struct namespace *ns, struct namespace *other)
 {
     struct namespace kept;
     size_t bytes = sizeof(*ns) - CONTENT_OFFSET;
@@ -565,22 +568,22 @@ static void exchange(struct namespace *ns, struct namespace *other)
     memcpy((char *)&kept + CONTENT_OFFSET, mine, bytes);
     memcpy(mine, its, bytes);
     memcpy(its, (char *)&kept + CONTENT_OFFSET, bytes);
-    /* Whoever derived something from the old ones looks again. */
+    /* Invalidate state derived from the old keys and mounts. */
     ns->keys_version = kept.keys_version > ns->keys_version ? kept.keys_version : ns->keys_version;
     ns->keys_version++;
     namespace_wrunlock(ns);
 }
 
-/* What reaches the disk of @ns says from the first moment which journal it belongs to, and where.
- */
-static enum alx_code sign(const struct namespace *ns, struct namespace *other,
-                          struct namespace_position position, struct alx_error *err)
+/* Commit the journal id of @ns and @position to @other, so that the copy has them from the
+ * start. */
+static enum alx_code stamp_position(const struct namespace *ns, struct namespace *other,
+                                    struct namespace_position position, struct alx_error *err)
 {
     enum alx_code code;
 
     namespace_wrlock(other);
     memcpy(other->journal_id, ns->journal_id, sizeof(other->journal_id));
-    other->reached = (struct namespace_position){0}; /* of another journal, perhaps */
+    other->reached = (struct namespace_position){0}; /* may refer to another journal */
     code = namespace_commit(other, position, err);
     namespace_wrunlock(other);
     return code;
@@ -590,26 +593,26 @@ enum alx_code namespace_replace(struct namespace *ns, struct namespace *other,
                                 struct namespace_position position, struct alx_error *err)
 {
     char path[PATH_MAX];
-    enum alx_code code = sign(ns, other, position, err);
+    enum alx_code code = stamp_position(ns, other, position, err);
 
     if (code != ALX_OK) {
         return code;
     }
     if (!ns->on_disk) {
-        exchange(ns, other);
+        swap_content(ns, other);
         return ALX_OK;
     }
     if (snprintf(path, sizeof(path), "%s.copy", metastore_rocks_options(other->store)->folder) >=
         (int)sizeof(path)) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "the metastore folder's path is too long");
     }
-    code = metastore_rocks_remove(path, err); /* of one that was killed */
+    code = metastore_rocks_remove(path, err); /* left over from a crash */
     if (code == ALX_OK) {
         code = metastore_rocks_checkpoint(other->store, path, err);
     }
     if (code == ALX_OK) {
         code = namespace_adopt_folder(ns, path, err);
     }
-    (void)metastore_rocks_remove(path, NULL); /* the next one tries again */
+    (void)metastore_rocks_remove(path, NULL); /* the next call retries */
     return code;
 }

@@ -1,4 +1,4 @@
-/* Small texts that all masters share, in order of space and key. */
+/* Small key-value strings replicated to all masters, sorted by space and key. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,14 +7,14 @@
 #include "common/base/assert.h"
 #include "master/namespace/namespace_internal.h"
 
-static int compare(const struct key_value *entry, const char *space, const char *key)
+static int compare_key(const struct key_value *entry, const char *space, const char *key)
 {
     int order = strcmp(entry->space, space);
 
     return order != 0 ? order : strcmp(entry->key, key);
 }
 
-/* The first entry that is not smaller. */
+/* Return the index of the first entry >= (@space, @key). */
 static size_t position_of(const struct namespace *ns, const char *space, const char *key)
 {
     size_t low = 0;
@@ -23,7 +23,7 @@ static size_t position_of(const struct namespace *ns, const char *space, const c
     while (low < high) {
         size_t middle = (low + high) / 2;
 
-        if (compare(&ns->keys[middle], space, key) < 0) {
+        if (compare_key(&ns->keys[middle], space, key) < 0) {
             low = middle + 1;
         } else {
             high = middle;
@@ -34,7 +34,7 @@ static size_t position_of(const struct namespace *ns, const char *space, const c
 
 static bool is_at(const struct namespace *ns, size_t at, const char *space, const char *key)
 {
-    return at < ns->key_count && compare(&ns->keys[at], space, key) == 0;
+    return at < ns->key_count && compare_key(&ns->keys[at], space, key) == 0;
 }
 
 const char *namespace_key(const struct namespace *ns, const char *space, const char *key)
@@ -60,7 +60,7 @@ uint64_t namespace_keys_version(const struct namespace *ns)
     return ns->keys_version;
 }
 
-static void take_key(struct namespace *ns, size_t at)
+static void remove_key(struct namespace *ns, size_t at)
 {
     ALX_ASSERT(at < ns->key_count);
     free(ns->keys[at].space);
@@ -81,7 +81,7 @@ void namespace_put_key(struct namespace *ns, const char *space, const char *key,
     memcpy(text + space_bytes, key, key_bytes);
     memcpy(text + space_bytes + key_bytes, value, value_bytes);
     if (is_at(ns, at, space, key)) {
-        take_key(ns, at);
+        remove_key(ns, at);
     }
     if (ns->key_count == ns->key_capacity) {
         size_t capacity = ns->key_capacity == 0 ? 16 : ns->key_capacity * 2;
@@ -118,7 +118,7 @@ void namespace_end_move(struct namespace *ns, uint64_t id)
     namespace_moving_key(id, key);
     at = position_of(ns, MOVING_SPACE, key);
     if (is_at(ns, at, MOVING_SPACE, key)) {
-        take_key(ns, at);
+        remove_key(ns, at);
         ns->keys_version++;
     }
 }
@@ -129,7 +129,7 @@ void namespace_drop_sync_points(struct namespace *ns, const char *path)
 
     while (at < ns->key_count && strcmp(ns->keys[at].space, SYNC_POINT_SPACE) == 0) {
         if (path_has_prefix(ns->keys[at].key, path)) {
-            take_key(ns, at);
+            remove_key(ns, at);
         } else {
             at++;
         }
@@ -165,7 +165,7 @@ enum alx_code apply_set_keys(struct change *change, const Alluxd__Journal__SetKe
         size_t at = position_of(ns, space, "");
 
         while (at < ns->key_count && strcmp(ns->keys[at].space, space) == 0) {
-            take_key(ns, at);
+            remove_key(ns, at);
             change->result->count++;
         }
     }
@@ -180,7 +180,7 @@ enum alx_code apply_set_keys(struct change *change, const Alluxd__Journal__SetKe
         if (key->value != NULL) {
             namespace_put_key(ns, key->space, key->key, key->value);
         } else if (is_at(ns, at, key->space, key->key)) {
-            take_key(ns, at);
+            remove_key(ns, at);
         }
         change->result->count++;
     }

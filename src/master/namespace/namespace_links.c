@@ -1,32 +1,33 @@
-/* Following symbolic links, for clients that know none; on a mount the kernel does it. One name after
- * the other moves from the rest to the path. The text of a link takes the place of its name in the
- * rest, so that ".." always goes up from where the links before it have led. */
+/* Symlink resolution for clients without symlink support. On a FUSE mount the kernel does it.
+ *
+ * Components move one by one from the unresolved rest to the resolved path. A link's target
+ * replaces its name in the rest, so ".." always applies after the preceding links are resolved. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "master/namespace/namespace_internal.h"
 
-#define LINKS_MAX 40u /* on one way, as Linux has it */
+#define LINKS_MAX 40u /* per resolution, as in Linux */
 
 struct walk {
     const struct namespace *ns;
     struct namespace_route *route;
     struct alx_error *err;
     size_t bytes;         /* of route->path */
-    struct inode_view at; /* the last inode of the path that there is */
-    unsigned missing;     /* names of the path behind it */
+    struct inode_view at; /* deepest existing inode of the path */
+    unsigned missing;     /* components after it */
     char rest[PATH_BUFFER_BYTES];
 };
 
-static void start(struct walk *walk)
+static void start_at_root(struct walk *walk)
 {
     namespace_get_known(walk->ns, INODE_ROOT_ID, &walk->at);
     walk->missing = 0;
     walk->bytes = 0;
 }
 
-/* False: there is nothing above. */
+/* Move to the parent. Returns false at the root. */
 static bool go_up(struct walk *walk)
 {
     if (walk->bytes == 0) {
@@ -42,7 +43,7 @@ static bool go_up(struct walk *walk)
     return true;
 }
 
-/* The directory of a local UFS; NULL: it is another one. */
+/* Return the directory of a local UFS, or NULL for other kinds. */
 static const char *local_root(const char *ufs_uri)
 {
     const char *root = ufs_uri + (strncmp(ufs_uri, "file:", 5) == 0 ? 5 : 0);
@@ -53,8 +54,8 @@ static const char *local_root(const char *ufs_uri)
     return root[0] == '/' ? root : NULL;
 }
 
-/* What lies in a local UFS by an absolute path is in the namespace, too: at @out_mount, then at what is
- * returned. NULL: it is in none. */
+/* Find the local UFS mount that contains the absolute path @text. Returns the path within
+ * *@out_mount, or NULL if there is none. */
 static const char *find_mounted(const struct namespace *ns, const char *text,
                                 struct mount_view *out_mount)
 {
@@ -71,7 +72,7 @@ static const char *find_mounted(const struct namespace *ns, const char *text,
     return NULL;
 }
 
-/* The way goes on by the text of @link, then by @left. */
+/* Continue the walk with the link's target @text, then @left. */
 static enum alx_code follow_link(struct walk *walk, const struct inode_view *link, const char *text,
                                  const char *left)
 {
@@ -82,17 +83,17 @@ static enum alx_code follow_link(struct walk *walk, const struct inode_view *lin
 
     if (++walk->route->links > LINKS_MAX) {
         return alx_fail_posix(walk->err, ALX_INVALID_ARGUMENT, ELOOP,
-                              "more than %u symbolic links on the way, the last is %s", LINKS_MAX,
+                              "more than %u symbolic links in the path, the last is %s", LINKS_MAX,
                               link->name);
     }
     if (text[0] == '/') {
         within = find_mounted(walk->ns, text, &mount);
-        start(walk);
+        start_at_root(walk);
     }
     if (within == NULL) {
         return alx_fail(walk->err, ALX_NOT_FOUND,
-                        "the symbolic link %s leads to %.300s, out of what is mounted here",
-                        link->name, text);
+                        "the symbolic link %s leads to %.300s, outside the namespace", link->name,
+                        text);
     }
     bytes = snprintf(rest, sizeof(rest), "%s/%s/%s", mount.path, within, left);
     if (bytes < 0 || (size_t)bytes >= sizeof(rest)) {
@@ -104,7 +105,8 @@ static enum alx_code follow_link(struct walk *walk, const struct inode_view *lin
     return ALX_OK;
 }
 
-static enum alx_code follow(struct walk *walk, const struct inode_view *link, const char *left)
+static enum alx_code read_and_follow_link(struct walk *walk, const struct inode_view *link,
+                                          const char *left)
 {
     Alluxd__Journal__OptionalAttrs *opt_attrs =
         alluxd__journal__optional_attrs__unpack(NULL, link->opt_attrs_bytes, link->opt_attrs);
@@ -119,7 +121,7 @@ static enum alx_code follow(struct walk *walk, const struct inode_view *link, co
     return code;
 }
 
-/* One name further; *cursor is behind it in walk->rest. */
+/* Descend one component. *@cursor points just after it in walk->rest. */
 static enum alx_code go_down(struct walk *walk, const char *name, size_t name_bytes, bool last,
                              const char **cursor)
 {
@@ -129,7 +131,7 @@ static enum alx_code go_down(struct walk *walk, const char *name, size_t name_by
     if (walk->missing == 0 && walk->at.directory &&
         metastore_child(walk->ns->store, walk->at.id, name, name_bytes, &child)) {
         if (child.link && (last || !ends)) {
-            enum alx_code code = follow(walk, &child, *cursor);
+            enum alx_code code = read_and_follow_link(walk, &child, *cursor);
 
             *cursor = walk->rest;
             return code;
@@ -159,7 +161,7 @@ enum alx_code namespace_follow(const struct namespace *ns, const char *path, boo
     size_t name_bytes;
 
     (void)snprintf(walk.rest, sizeof(walk.rest), "%s", path);
-    start(&walk);
+    start_at_root(&walk);
     while (code == ALX_OK && (name = path_next(&cursor, &name_bytes)) != NULL) {
         if (name_bytes == 1 && name[0] == '.') {
             continue;
@@ -172,7 +174,8 @@ enum alx_code namespace_follow(const struct namespace *ns, const char *path, boo
             continue;
         }
         if (walk.missing == 0 && walk.at.directory && visit != NULL && !visit(context, &walk.at)) {
-            return alx_fail(err, ALX_PERMISSION_DENIED, "a directory on the way is closed");
+            return alx_fail(err, ALX_PERMISSION_DENIED,
+                            "no search permission on a directory in the path");
         }
         code = go_down(&walk, name, name_bytes, last, &cursor);
     }

@@ -1,4 +1,4 @@
-/* The mount table. A mount's path never changes: what is or holds a mount point cannot be renamed
+/* The mount table. A mount's path never changes: mount points and their ancestors cannot be renamed
  * or deleted. */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -20,8 +20,8 @@ bool namespace_mount(const struct namespace *ns, int64_t mount_id, struct mount_
     return false;
 }
 
-/* A parent's path comes before its children's, but others may lie between ("/a", "/a.b", "/a/c"),
- * so every mount is looked at; there are few. */
+/* Scans all mounts; there are few. A parent sorts before its children, but other paths may sort
+ * between them ("/a", "/a.b", "/a/c"). */
 bool namespace_mount_of(const struct namespace *ns, const char *path, struct mount_view *out,
                         const char **out_rest)
 {
@@ -104,7 +104,7 @@ void namespace_free_mounts(struct namespace *ns)
     map_deinit(&ns->mount_by_root);
 }
 
-/* The position of the first mount whose path is not smaller. */
+/* Return the index of the first mount whose path is >= @path. */
 static size_t position_of(const struct namespace *ns, const char *path)
 {
     size_t i = 0;
@@ -135,7 +135,7 @@ void namespace_insert_mount(struct namespace *ns, Alluxd__Journal__MountInfo *in
     ALX_ASSERT(kept);
 }
 
-static void take_mount(struct namespace *ns, size_t at)
+static void remove_mount(struct namespace *ns, size_t at)
 {
     ALX_ASSERT(at < ns->mount_count);
     (void)map_remove(&ns->mount_by_root, id_container(ns->mounts[at].info->root_id));
@@ -155,7 +155,7 @@ static size_t find_mount(const struct namespace *ns, int64_t mount_id)
     return i;
 }
 
-/* A copy on the heap, made by packing. */
+/* Deep-copy @info to the heap by packing and unpacking it. */
 static Alluxd__Journal__MountInfo *info_copy(struct namespace *ns,
                                              const Alluxd__Journal__MountInfo *info)
 {
@@ -258,7 +258,7 @@ enum alx_code apply_unmount(struct change *change, const Alluxd__Journal__Unmoun
     }
     namespace_get_known(ns, ns->mounts[at].info->root_id, &root);
     namespace_drop_sync_points(ns, ns->mounts[at].info->path);
-    take_mount(ns, at);
+    remove_mount(ns, at);
     change->result->id = root.id;
     namespace_touch(ns, root.parent_id, change->wall_ms);
     namespace_cut(change, &root);
@@ -294,7 +294,7 @@ enum alx_code apply_update_mount(struct change *change, const Alluxd__Journal__U
     if (info == NULL) {
         return alx_fail(change->err, ALX_RESOURCE_EXHAUSTED, "UpdateMount: out of memory");
     }
-    take_mount(ns, at);
+    remove_mount(ns, at);
     namespace_insert_mount(ns, info);
     change->result->id = info->root_id;
     change->result->count = 1;

@@ -48,7 +48,7 @@ const struct operation *operations_find(const struct operations *operations, uin
     return NULL;
 }
 
-static void forget(struct operations *operations, const struct operation *old)
+static void unlink_operation(struct operations *operations, const struct operation *old)
 {
     uint32_t *at = chain_of(operations, old->high, old->low);
 
@@ -66,7 +66,7 @@ void operations_add(struct operations *operations, uint64_t high, uint64_t low, 
     uint32_t *chain = chain_of(operations, high, low);
 
     if (operations->total >= OPERATIONS_REMEMBERED) {
-        forget(operations, operation);
+        unlink_operation(operations, operation);
     }
     *operation = (struct operation){.high = high, .low = low, .inode_id = inode_id, .next = *chain};
     *chain = index + 1;

@@ -1,10 +1,10 @@
-/* The whole state as a stream, and back. Numbers are LEB128 varints, signed ones zigzag; an inode
- * says only what differs from the one before it, so that one of 16 characters takes about 35
- * bytes. Order is that of the metastore (parent, name): loading appends.
+/* Serialisation of the whole namespace. Numbers are LEB128 varints, zigzag if signed. Each inode is
+ * delta-encoded against the previous one, so one with a 16-character name takes about 35 bytes.
+ * Inodes are in metastore order (parent, name), so loading only appends.
  *
  *   "AXNS" version | next_container | keys | mounts | operations | inodes | 0 | counts
  *
- * Nothing here allocates while saving: a forked child runs it. */
+ * Saving does not allocate, because it runs in a forked child. */
 #include <endian.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,10 +17,10 @@
 
 #define SAVE_MAGIC "AXNS"
 #define SAVE_VERSION 1u
-#define SAVE_BUFFER_BYTES 65536u /* the stream comes in pieces: u32 bytes, then these */
+#define SAVE_BUFFER_BYTES 65536u /* the stream is framed: u32 length, then the data */
 #define SAVE_HEAD_BYTES 4u
 
-/* First varint of an inode: these bits; 0 ends the list, so SAVE_INODE is always set. */
+/* Flags in an inode's first varint. 0 ends the list, so SAVE_INODE is always set. */
 enum {
     SAVE_INODE = 1 << 0,
     SAVE_DIRECTORY = 1 << 1,
@@ -45,7 +45,7 @@ enum {
     SAVE_FILE_WRITTEN = SAVE_CHILDREN_LOADED,
 };
 
-/* What the next inode is compared with. */
+/* The base for delta-encoding the next inode. */
 struct previous {
     uint64_t container;
     uint64_t parent;
@@ -68,7 +68,7 @@ struct saver {
     uint8_t buffer[SAVE_BUFFER_BYTES];
 };
 
-static void flush(struct saver *saver)
+static void flush_piece(struct saver *saver)
 {
     uint32_t bytes = (uint32_t)(saver->used - SAVE_HEAD_BYTES);
 
@@ -93,7 +93,7 @@ static void put_bytes(struct saver *saver, const void *data, size_t bytes)
         from += piece;
         bytes -= piece;
         if (saver->used == sizeof(saver->buffer)) {
-            flush(saver);
+            flush_piece(saver);
         }
     }
 }
@@ -101,7 +101,7 @@ static void put_bytes(struct saver *saver, const void *data, size_t bytes)
 static void put_number(struct saver *saver, uint64_t value)
 {
     if (sizeof(saver->buffer) - saver->used < VARINT_BYTES_MAX) {
-        flush(saver);
+        flush_piece(saver);
     }
     saver->used += varint_put(saver->buffer + saver->used, value);
 }
@@ -268,7 +268,7 @@ bool namespace_save_tables(const struct namespace *ns, namespace_sink_fn sink, v
 
     saver_init(&saver, ns, sink, context);
     save_tables(&saver);
-    flush(&saver);
+    flush_piece(&saver);
     return !saver.failed;
 }
 
@@ -287,7 +287,7 @@ bool namespace_save(const struct namespace *ns, namespace_sink_fn sink, void *co
     put_number(&saver, ns->files);
     put_number(&saver, ns->directories);
     put_number(&saver, ns->bytes);
-    flush(&saver);
+    flush_piece(&saver);
     return !saver.failed;
 }
 
@@ -309,7 +309,7 @@ uint64_t namespace_hash(const struct namespace *ns)
 
 /* ---------------------------------------------------------------- loading */
 
-/* Inodes that came below one parent. */
+/* The number of inodes loaded below one parent. */
 struct family {
     uint64_t parent; /* container */
     uint64_t children;
@@ -320,24 +320,24 @@ struct loader {
     namespace_source_fn source;
     void *context;
     struct alx_error *err;
-    enum alx_code code; /* of the first failure; all getters return zeros from then on */
+    enum alx_code code; /* first failure; all getters return zeros after it */
     struct previous previous;
     struct inode_set seen; /* containers */
     char name[LIMIT_NAME_BYTES + 1];
     char last_name[LIMIT_NAME_BYTES + 1];
     size_t last_bytes;
     uint64_t last_parent;
-    bool any;            /* an inode came before */
+    bool any;            /* at least one inode was loaded */
     struct buf families; /* of struct family, by parent */
-    uint64_t parents;    /* directories that say that they have children */
+    uint64_t parents;    /* directories with a non-zero child count */
     char fingerprint[METASTORE_FINGERPRINT_MAX];
-    size_t at, filled; /* of piece */
+    size_t at, filled; /* within @piece */
     uint8_t piece[SAVE_BUFFER_BYTES];
     struct buf text; /* long texts */
     struct buf opt_attrs;
 };
 
-static void damaged(struct loader *loader, const char *what)
+static void fail_damaged(struct loader *loader, const char *what)
 {
     if (loader->code == ALX_OK) {
         loader->code = alx_fail(loader->err, ALX_DATA_LOSS,
@@ -352,7 +352,7 @@ static void next_piece(struct loader *loader)
     loader->code = loader->source(loader->context, &bytes, sizeof(bytes), loader->err);
     bytes = le32toh(bytes);
     if (loader->code == ALX_OK && (bytes == 0 || bytes > sizeof(loader->piece))) {
-        damaged(loader, "the length of a piece");
+        fail_damaged(loader, "the length of a piece");
     }
     if (loader->code == ALX_OK) {
         loader->code = loader->source(loader->context, loader->piece, bytes, loader->err);
@@ -409,7 +409,7 @@ static uint64_t get_number(struct loader *loader)
         shift += 7;
     } while ((byte & 0x80) != 0 && shift < 70);
     if ((byte & 0x80) != 0) {
-        damaged(loader, "a number");
+        fail_damaged(loader, "a number");
     }
     return value;
 }
@@ -421,19 +421,19 @@ static int64_t get_signed(struct loader *loader)
     return (int64_t)(value >> 1 ^ (~(value & 1) + 1));
 }
 
-/* Damaged differences may overflow: wrong, but not undefined. */
-static int64_t sum(int64_t a, int64_t b)
+/* Add with wraparound: corrupt deltas must not cause undefined behaviour. */
+static int64_t add_wrapping(int64_t a, int64_t b)
 {
     return (int64_t)((uint64_t)a + (uint64_t)b);
 }
 
-/* A text of at most @max bytes into @out, which has one more. */
+/* Read a string of at most @max bytes into @out, which holds @max + 1. */
 static size_t get_text(struct loader *loader, char *out, size_t max)
 {
     uint64_t bytes = get_number(loader);
 
     if (bytes > max) {
-        damaged(loader, "the length of a text");
+        fail_damaged(loader, "the length of a text");
         bytes = 0;
     }
     get_bytes(loader, out, (size_t)bytes);
@@ -441,18 +441,18 @@ static size_t get_text(struct loader *loader, char *out, size_t max)
     return (size_t)bytes;
 }
 
-/* A text of any length up to @max, appended with its NUL to loader->text; its offset. */
+/* Append a string of at most @max bytes and a NUL to loader->text. Returns its offset. */
 static size_t get_long_text(struct loader *loader, size_t max)
 {
     size_t offset = loader->text.length_bytes;
     uint64_t bytes = get_number(loader);
-    bool has_room;
+    bool reserved;
 
     if (bytes > max || !buf_reserve(&loader->text, (size_t)bytes + 1)) {
-        damaged(loader, "the length of a text");
+        fail_damaged(loader, "the length of a text");
         bytes = 0;
-        has_room = buf_reserve(&loader->text, 1);
-        ALX_ASSERT(has_room);
+        reserved = buf_reserve(&loader->text, 1);
+        ALX_ASSERT(reserved);
     }
     get_bytes(loader, loader->text.data + offset, (size_t)bytes);
     loader->text.data[offset + bytes] = '\0';
@@ -473,7 +473,7 @@ static void load_keys(struct loader *loader)
         size_t space, key, value;
 
         if (count > LIMIT_KEYS) {
-            damaged(loader, "the number of keys");
+            fail_damaged(loader, "the number of keys");
             return;
         }
         buf_clear(&loader->text);
@@ -487,7 +487,7 @@ static void load_keys(struct loader *loader)
     }
 }
 
-/* A message of its own memory, as the mount table wants it. */
+/* Build a heap-allocated message for the mount table. */
 static Alluxd__Journal__MountInfo *build_mount(struct loader *loader, int64_t mount_id,
                                                uint64_t root, const size_t *offsets,
                                                size_t option_count, uint64_t flags)
@@ -531,7 +531,7 @@ out:
     return out;
 }
 
-/* Options are bounded by the command that they came in alone: what was applied must be loaded. */
+/* Load the mounts. Options are limited only by the entry size: anything applied must load. */
 static void load_mounts(struct loader *loader)
 {
     uint64_t count = get_number(loader);
@@ -552,7 +552,7 @@ static void load_mounts(struct loader *loader)
         options = get_number(loader);
         if (count > LIMIT_MOUNTS || options > LIMIT_JOURNAL_ENTRY_BYTES ||
             root > ID_CONTAINER_MAX) {
-            damaged(loader, "a mount");
+            fail_damaged(loader, "a mount");
             return;
         }
         offsets = malloc((2 + 2 * (size_t)options) * sizeof(*offsets));
@@ -570,7 +570,7 @@ static void load_mounts(struct loader *loader)
                    : build_mount(loader, id, root, offsets, (size_t)options, flags);
         free(offsets);
         if (info == NULL) {
-            damaged(loader, "a mount");
+            fail_damaged(loader, "a mount");
             return;
         }
         namespace_insert_mount(loader->ns, info);
@@ -582,7 +582,7 @@ static void load_operations(struct loader *loader)
     uint64_t count = get_number(loader);
 
     if (count > OPERATIONS_REMEMBERED) {
-        damaged(loader, "the number of operations");
+        fail_damaged(loader, "the number of operations");
         return;
     }
     for (uint64_t i = 0; i < count && loader->code == ALX_OK; i++) {
@@ -606,7 +606,7 @@ static void load_texts(struct loader *loader, unsigned bits, struct inode_view *
         uint64_t bytes = get_number(loader);
 
         if (bytes > sizeof(loader->fingerprint)) {
-            damaged(loader, "a fingerprint");
+            fail_damaged(loader, "a fingerprint");
             return;
         }
         get_bytes(loader, loader->fingerprint, (size_t)bytes);
@@ -621,7 +621,7 @@ static void load_texts(struct loader *loader, unsigned bits, struct inode_view *
         buf_clear(&loader->opt_attrs);
         if (bytes == 0 || bytes > LIMIT_OPT_ATTRS_BYTES ||
             !buf_reserve(&loader->opt_attrs, (size_t)bytes)) {
-            damaged(loader, "the attributes of an inode");
+            fail_damaged(loader, "the attributes of an inode");
             return;
         }
         get_bytes(loader, loader->opt_attrs.data, (size_t)bytes);
@@ -633,15 +633,15 @@ static void load_texts(struct loader *loader, unsigned bits, struct inode_view *
 
 static void load_times(struct loader *loader, unsigned bits, struct inode_view *out)
 {
-    int64_t modification_ms = sum(out->creation_ms, get_signed(loader));
-    int64_t access_ms = sum(modification_ms, get_signed(loader));
+    int64_t modification_ms = add_wrapping(out->creation_ms, get_signed(loader));
+    int64_t access_ms = add_wrapping(modification_ms, get_signed(loader));
     uint32_t rests_ns[2] = {0};
     int64_t change_ms = modification_ms;
 
     if ((bits & SAVE_TIMES) != 0) {
         rests_ns[0] = (uint32_t)get_number(loader) % TIMES_MS_NS;
         rests_ns[1] = (uint32_t)get_number(loader) % TIMES_MS_NS;
-        change_ms = sum(modification_ms, get_signed(loader));
+        change_ms = add_wrapping(modification_ms, get_signed(loader));
     }
     out->modification_ns = times_from_ms(modification_ms, rests_ns[0]);
     out->access_ns = times_from_ms(access_ms, rests_ns[1]);
@@ -673,7 +673,7 @@ static void load_inode(struct loader *loader, unsigned bits, struct inode_view *
     }
     if (previous->container == 0 || previous->container > ID_CONTAINER_MAX ||
         previous->parent > ID_CONTAINER_MAX) {
-        damaged(loader, "a container id");
+        fail_damaged(loader, "a container id");
         return;
     }
     out->id = out->directory ? id_directory(previous->container) : id_file(previous->container);
@@ -688,7 +688,7 @@ static void load_inode(struct loader *loader, unsigned bits, struct inode_view *
     out->owner = previous->owner;
     out->group = previous->group;
     out->mode = previous->mode;
-    previous->creation_ms = sum(previous->creation_ms, get_signed(loader));
+    previous->creation_ms = add_wrapping(previous->creation_ms, get_signed(loader));
     out->creation_ms = previous->creation_ms;
     load_times(loader, bits, out);
     number = get_number(loader);
@@ -703,12 +703,13 @@ static void load_inode(struct loader *loader, unsigned bits, struct inode_view *
     }
     if (number >= LIMIT_FILE_BYTES || (!out->directory && out->block_bytes == 0) ||
         (!out->completed && (out->directory || number >= LIMIT_BLOCKS_PER_FILE))) {
-        damaged(loader, "the length of an inode");
+        fail_damaged(loader, "the length of an inode");
     }
     load_texts(loader, bits, out);
 }
 
-/* Inodes come by their parents, so the family at hand is the last one. False: out of memory. */
+/* Count a child. Inodes are sorted by parent, so only the last family can match. Returns false if
+ * out of memory. */
 static bool count_child(struct loader *loader, uint64_t parent)
 {
     struct family family = {.parent = parent, .children = 1};
@@ -723,9 +724,8 @@ static bool count_child(struct loader *loader, uint64_t parent)
     return buf_append(families, &family, sizeof(family));
 }
 
-/* @inode is whole and plausible by itself; does it come after the one before, with an id that is
- * new? */
-static bool fits(struct loader *loader, const struct inode_view *inode)
+/* Record @inode. Returns true if it sorts after the previous one and has a new id. */
+static bool accept_inode(struct loader *loader, const struct inode_view *inode)
 {
     uint64_t container = id_container(inode->id);
     uint64_t parent = id_container(inode->parent_id);
@@ -755,9 +755,9 @@ static bool fits(struct loader *loader, const struct inode_view *inode)
     return true;
 }
 
-/* The parent is there, has as many children as it says, and leads up to the root or to the top of a
- * deleted tree. */
-static bool is_whole(const struct namespace *ns, const struct family *family)
+/* Return true if the parent exists, its child count matches, and it descends from the root or the
+ * top of a deleted tree. */
+static bool is_family_consistent(const struct namespace *ns, const struct family *family)
 {
     struct inode_view at;
 
@@ -773,7 +773,7 @@ static bool is_whole(const struct namespace *ns, const struct family *family)
     return true;
 }
 
-/* Every inode lies in a whole family, and no directory says that it has one that did not come. */
+/* Return true if all families are consistent and no directory lacks its children. */
 static bool is_tree(const struct loader *loader)
 {
     const struct family *families = (const struct family *)(const void *)loader->families.data;
@@ -782,7 +782,7 @@ static bool is_tree(const struct loader *loader)
 
     for (size_t i = 0; i < count; i++) {
         if (families[i].parent != 0) {
-            if (!is_whole(loader->ns, &families[i])) {
+            if (!is_family_consistent(loader->ns, &families[i])) {
                 return false;
             }
             parents++;
@@ -799,12 +799,12 @@ static void load_inodes(struct loader *loader)
 
     while (loader->code == ALX_OK && (bits = get_number(loader)) != 0) {
         if (bits >= SAVE_BITS_END || (bits & SAVE_INODE) == 0) {
-            damaged(loader, "an inode");
+            fail_damaged(loader, "an inode");
             return;
         }
         load_inode(loader, (unsigned)bits, &inode);
-        if (loader->code == ALX_OK && !fits(loader, &inode)) {
-            damaged(loader, "an id or a name comes twice");
+        if (loader->code == ALX_OK && !accept_inode(loader, &inode)) {
+            fail_damaged(loader, "duplicate id or name");
         }
         if (loader->code != ALX_OK) {
             return;
@@ -819,10 +819,10 @@ static void load_inodes(struct loader *loader)
     if (loader->code == ALX_OK &&
         (get_number(loader) != ns->files || get_number(loader) != ns->directories ||
          get_number(loader) != ns->bytes || !is_tree(loader))) {
-        damaged(loader, "its parts do not fit together");
+        fail_damaged(loader, "inconsistent counts or tree");
     }
     if (loader->code == ALX_OK && loader->at != loader->filled) {
-        damaged(loader, "something follows its end");
+        fail_damaged(loader, "trailing data");
     }
 }
 
@@ -882,11 +882,11 @@ enum alx_code namespace_load(struct namespace *ns, namespace_source_fn source, v
     get_bytes(loader, magic, sizeof(magic));
     if (loader->code == ALX_OK &&
         (memcmp(magic, SAVE_MAGIC, sizeof(magic)) != 0 || get_number(loader) != SAVE_VERSION)) {
-        damaged(loader, "its first bytes");
+        fail_damaged(loader, "its first bytes");
     }
     next_container = get_number(loader);
     if (next_container == 0 || next_container > ID_CONTAINER_MAX) {
-        damaged(loader, "the next container");
+        fail_damaged(loader, "the next container");
     }
     load_keys(loader);
     load_mounts(loader);
