@@ -685,7 +685,7 @@ def test_masters_leave_and_come(masters):
     one.start_master()
     code, answer = raft("add", raft_address(one))
     # It may have joined by itself meanwhile: it is configured.
-    assert (code == 0 and "has a vote" in answer["message"]) or "is there already" in answer["message"]
+    assert (code == 0 and "has a vote" in answer["message"]) or "is already a member" in answer["message"]
     wait_until(lambda: raft("info")[0] == 0, "all are well")
     code, taken = raft("snapshot")
     assert code == 0 and len(taken) == 3 and all(each["checkpointBytes"] > 0 for each in taken)

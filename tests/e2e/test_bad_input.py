@@ -145,7 +145,7 @@ ELECTION = "alluxio.master.embedded.journal.election.timeout"
 @pytest.mark.parametrize("properties, named", [
     ({"alluxio.master.journal.type": "UFS"}, "alluxio.master.journal.type=UFS"),
     ({ADDRESSES: "a:19200,b:19200"}, f"not among {ADDRESSES}=a:19200,b:19200"),
-    ({ADDRESSES: "OWN,a:19200,a:19200"}, f"{ADDRESSES}: a:19200 is there already"),
+    ({ADDRESSES: "OWN,a:19200,a:19200"}, f"{ADDRESSES}: a:19200 is already a member"),
     ({ADDRESSES: "OWN,:19200"}, f'{ADDRESSES}: ":19200" is not host:port'),
     ({"alluxio.master.hostname": ""}, "alluxio.master.hostname"),
     ({f"{ELECTION}.min": "2s", f"{ELECTION}.max": "1s"}, f"{ELECTION}.min=2000ms"),

@@ -321,7 +321,7 @@ def test_a_master_starts_while_its_disk_is_full(make_node, store, stop):
             node.start_master()
             assert served(node) == paths
             reason = refusal(node, "/new")
-            assert reason is not None and str(journal) in reason and "full: make room" in reason
+            assert reason is not None and str(journal) in reason and "full: free some space" in reason
             assert served(node) == paths
             assert node.master.stop() == 0
         node.start_master()
@@ -348,5 +348,5 @@ def test_a_metastore_opens_where_little_is_left(make_node, kilobytes):
         os.truncate(filler, filler.stat().st_size - (kilobytes << 10))
         node.start_master()
         assert served(node) == paths
-        wait_until(lambda: "(alluxio.master.metastore.dir.inode) is full: make room" in (refusal(node, "/new") or ""),
+        wait_until(lambda: "(alluxio.master.metastore.dir.inode) is full: free some space" in (refusal(node, "/new") or ""),
                    "it says which disk is full")

@@ -257,7 +257,7 @@ def test_masters_say_once_whom_they_miss_and_whom_they_follow(masters):
     wait_until(lambda: f"Master {address(gone)} does not answer." in str(
         web_json(masters.wait_for_leader().web_port, "master/webui_overview")["problems"]), "the web page says so")
     gone.start_master()
-    wait_said(f"master_heard address={address(gone)}")
+    wait_said(f"master_reachable address={address(gone)}")
     leader = masters.wait_for_leader()
     leader.master.kill()
     wait_said(f"master_silent address={address(leader)}")

@@ -1,6 +1,6 @@
-/* Both ACLs of an inode are changed alike, as lists with all their entries. acl_change() adds the
- * base entries to the access ACL, from the mode; change_list() does what the request asks for;
- * settle_mask() works the mask out; then the base entries go back into the mode. */
+/* Both ACLs of an inode are edited as complete lists. acl_change() adds the base entries from the
+ * mode to the access ACL, change_list() applies the request, and update_mask() computes the mask.
+ * The base entries then go back into the mode. */
 #include "master/access/acl.h"
 
 #include <string.h>
@@ -16,15 +16,15 @@
 
 #define ENTRIES_MAX 1024u /* of one ACL */
 
-/* One ACL with all its entries, base ones included: what both kinds become to be worked on. */
+/* Working form of either kind of ACL: all entries, including the base ones. */
 struct list {
     Alluxd__Journal__AclEntry **entries;
     size_t count;
     bool has_mask_given; /* the request names a mask: it is not computed */
 };
 
-/* The entry of no named user or group. */
-static Alluxd__Journal__AclEntry *find(const struct list *list, uint32_t type)
+/* Find the entry of @type that has no subject. */
+static Alluxd__Journal__AclEntry *find_entry(const struct list *list, uint32_t type)
 {
     for (size_t i = 0; i < list->count; i++) {
         if (list->entries[i]->type == type && text_or_empty(list->entries[i]->subject)[0] == '\0') {
@@ -34,7 +34,7 @@ static Alluxd__Journal__AclEntry *find(const struct list *list, uint32_t type)
     return NULL;
 }
 
-static void drop(struct list *list, uint32_t type, const char *subject)
+static void drop_entry(struct list *list, uint32_t type, const char *subject)
 {
     size_t kept = 0;
 
@@ -47,9 +47,9 @@ static void drop(struct list *list, uint32_t type, const char *subject)
     list->count = kept;
 }
 
-/* Entries are never changed in place: they may belong to somebody else. */
-static bool set(struct list *list, uint32_t type, const char *subject, uint32_t actions,
-                struct arena *arena)
+/* Add or replace an entry. Entries may be shared, so they are never changed in place. */
+static bool set_entry(struct list *list, uint32_t type, const char *subject, uint32_t actions,
+                      struct arena *arena)
 {
     Alluxd__Journal__AclEntry *entry = message_new(arena, &alluxd__journal__acl_entry__descriptor);
 
@@ -62,7 +62,7 @@ static bool set(struct list *list, uint32_t type, const char *subject, uint32_t 
     if (subject[0] != '\0') {
         entry->subject = arena_strdup(arena, subject);
     }
-    drop(list, type, subject);
+    drop_entry(list, type, subject);
     list->entries[list->count++] = entry;
     return subject[0] == '\0' || entry->subject != NULL;
 }
@@ -79,18 +79,19 @@ static bool is_extended(const struct list *list)
 
 static uint32_t actions_of(const struct list *list, uint32_t type)
 {
-    const Alluxd__Journal__AclEntry *entry = find(list, type);
+    const Alluxd__Journal__AclEntry *entry = find_entry(list, type);
 
     return entry == NULL ? 0 : entry->actions & 7;
 }
 
-/* The mask: what any group or named user may have at most; nothing without named entries. */
-static bool settle_mask(struct list *list, struct arena *arena)
+/* Recompute the mask, the upper limit for groups and named users. Without named entries there is no
+ * mask. */
+static bool update_mask(struct list *list, struct arena *arena)
 {
     uint32_t mask = actions_of(list, OWNING_GROUP);
 
     if (!is_extended(list)) {
-        drop(list, MASK, "");
+        drop_entry(list, MASK, "");
         return true;
     }
     if (list->has_mask_given) {
@@ -101,7 +102,7 @@ static bool settle_mask(struct list *list, struct arena *arena)
             mask |= list->entries[i]->actions & 7;
         }
     }
-    return set(list, MASK, "", mask, arena);
+    return set_entry(list, MASK, "", mask, arena);
 }
 
 static bool list_init_of(struct list *list, Alluxd__Journal__AclEntry *const *entries, size_t count,
@@ -120,9 +121,9 @@ static bool list_init_of(struct list *list, Alluxd__Journal__AclEntry *const *en
 
 static bool set_base(struct list *list, uint32_t mode, struct arena *arena)
 {
-    return set(list, OWNER, "", mode >> 6 & 7, arena) &&
-           set(list, OWNING_GROUP, "", mode >> 3 & 7, arena) &&
-           set(list, OTHER, "", mode & 7, arena);
+    return set_entry(list, OWNER, "", mode >> 6 & 7, arena) &&
+           set_entry(list, OWNING_GROUP, "", mode >> 3 & 7, arena) &&
+           set_entry(list, OTHER, "", mode & 7, arena);
 }
 
 static uint32_t actions_from(const Alluxio__Grpc__File__PAclEntry *entry)
@@ -140,8 +141,8 @@ static bool is_named(const Alluxio__Grpc__File__PAclEntry *entry)
     return entry->type == NAMED_USER || entry->type == NAMED_GROUP;
 }
 
-/* Whom the entry is for. Alluxio's clients send entries back as a file's status has them, where that of
- * the owner names him. It is for whoever owns the file, all the same. */
+/* Return the entry's user or group name. Alluxio's clients send entries back as they appear in a
+ * file's status, where the owner entry has a name. It still applies to the current owner. */
 static const char *subject_of(const Alluxio__Grpc__File__PAclEntry *entry)
 {
     return is_named(entry) ? text_or_empty(entry->subject) : "";
@@ -151,7 +152,7 @@ static enum alx_code check_entries(bool directory, Alluxio__Grpc__File__PAclEntr
                                    size_t count, struct alx_error *err)
 {
     if (count > ENTRIES_MAX) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "%zu ACL entries, at most %u are taken", count,
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "%zu ACL entries, at most %u are allowed", count,
                         ENTRIES_MAX);
     }
     for (size_t i = 0; i < count; i++) {
@@ -160,7 +161,7 @@ static enum alx_code check_entries(bool directory, Alluxio__Grpc__File__PAclEntr
         if ((unsigned)entries[i]->type > OTHER || strlen(subject) > 255 ||
             (is_named(entries[i]) && subject[0] == '\0')) {
             return alx_fail(err, ALX_INVALID_ARGUMENT,
-                            "ACL entry %zu is not one: a named user or group needs a name", i + 1);
+                            "ACL entry %zu is invalid: a named user or group needs a name", i + 1);
         }
         if (entries[i]->isdefault && !directory) {
             return alx_fail(err, ALX_INVALID_ARGUMENT,
@@ -172,11 +173,11 @@ static enum alx_code check_entries(bool directory, Alluxio__Grpc__File__PAclEntr
 
 static bool has_base(const struct list *list)
 {
-    return find(list, OWNER) != NULL && find(list, OWNING_GROUP) != NULL &&
-           find(list, OTHER) != NULL;
+    return find_entry(list, OWNER) != NULL && find_entry(list, OWNING_GROUP) != NULL &&
+           find_entry(list, OTHER) != NULL;
 }
 
-/* The request's entries of one kind put into the list. *out_count: how many there were. */
+/* Add the request's access or default entries to the list. */
 static bool put_entries(struct list *list, bool defaults,
                         Alluxio__Grpc__File__PAclEntry *const *entries, size_t count,
                         struct arena *arena)
@@ -186,7 +187,8 @@ static bool put_entries(struct list *list, bool defaults,
             continue;
         }
         list->has_mask_given |= entries[i]->type == MASK;
-        if (!set(list, entries[i]->type, subject_of(entries[i]), actions_from(entries[i]), arena)) {
+        if (!set_entry(list, entries[i]->type, subject_of(entries[i]), actions_from(entries[i]),
+                       arena)) {
             return false;
         }
     }
@@ -204,22 +206,22 @@ static size_t count_kind(bool defaults, Alluxio__Grpc__File__PAclEntry *const *e
     return found;
 }
 
-static enum alx_code no_memory(struct alx_error *err)
+static enum alx_code fail_no_memory(struct alx_error *err)
 {
     return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory, or more than %u ACL entries",
                     ENTRIES_MAX);
 }
 
-static enum alx_code replace(struct list *list, bool defaults,
-                             Alluxio__Grpc__File__PAclEntry *const *entries, size_t count,
-                             struct arena *arena, struct alx_error *err)
+static enum alx_code replace_entries(struct list *list, bool defaults,
+                                     Alluxio__Grpc__File__PAclEntry *const *entries, size_t count,
+                                     struct arena *arena, struct alx_error *err)
 {
     if (count_kind(defaults, entries, count) == 0) {
         return ALX_OK;
     }
     list->count = 0;
     if (!put_entries(list, defaults, entries, count, arena)) {
-        return no_memory(err);
+        return fail_no_memory(err);
     }
     return has_base(list) ? ALX_OK
                           : alx_fail(err, ALX_UNKNOWN,
@@ -227,18 +229,18 @@ static enum alx_code replace(struct list *list, bool defaults,
                                      "group and others");
 }
 
-static enum alx_code modify(struct list *list, bool defaults, uint32_t mode,
-                            Alluxio__Grpc__File__PAclEntry *const *entries, size_t count,
-                            struct arena *arena, struct alx_error *err)
+static enum alx_code modify_entries(struct list *list, bool defaults, uint32_t mode,
+                                    Alluxio__Grpc__File__PAclEntry *const *entries, size_t count,
+                                    struct arena *arena, struct alx_error *err)
 {
     if (count_kind(defaults, entries, count) == 0) {
         return ALX_OK;
     }
-    /* A default ACL that begins has the base entries of the directory. */
+    /* A new default ACL starts with the directory's base entries. */
     if (list->count == 0 && !set_base(list, mode, arena)) {
-        return no_memory(err);
+        return fail_no_memory(err);
     }
-    return put_entries(list, defaults, entries, count, arena) ? ALX_OK : no_memory(err);
+    return put_entries(list, defaults, entries, count, arena) ? ALX_OK : fail_no_memory(err);
 }
 
 static enum alx_code remove_entries(struct list *list, bool defaults,
@@ -259,7 +261,7 @@ static enum alx_code remove_entries(struct list *list, bool defaults,
                             "removed");
         }
         mask_removed |= type == MASK;
-        drop(list, type, subject_of(entries[i]));
+        drop_entry(list, type, subject_of(entries[i]));
     }
     if (mask_removed && is_extended(list)) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
@@ -275,14 +277,14 @@ static enum alx_code change_list(struct list *list, bool defaults, uint32_t mode
 {
     switch (action) {
     case ALLUXIO__GRPC__FILE__SET_ACL_ACTION__REPLACE:
-        return replace(list, defaults, entries, count, arena, err);
+        return replace_entries(list, defaults, entries, count, arena, err);
     case ALLUXIO__GRPC__FILE__SET_ACL_ACTION__MODIFY:
-        return modify(list, defaults, mode, entries, count, arena, err);
+        return modify_entries(list, defaults, mode, entries, count, arena, err);
     case ALLUXIO__GRPC__FILE__SET_ACL_ACTION__REMOVE:
         return remove_entries(list, defaults, entries, count, err);
     case ALLUXIO__GRPC__FILE__SET_ACL_ACTION__REMOVE_ALL:
         list->count = 0;
-        return defaults || set_base(list, mode, arena) ? ALX_OK : no_memory(err);
+        return defaults || set_base(list, mode, arena) ? ALX_OK : fail_no_memory(err);
     case ALLUXIO__GRPC__FILE__SET_ACL_ACTION__REMOVE_DEFAULT:
         list->count = defaults ? 0 : list->count;
         return ALX_OK;
@@ -304,7 +306,7 @@ enum alx_code acl_change(struct acl *acl, bool directory, Alluxio__Grpc__File__S
     if (!list_init_of(&access, acl->entries, acl->count, arena) ||
         !list_init_of(&defaults, acl->defaults, acl->default_count, arena) ||
         !set_base(&access, acl->mode, arena)) {
-        return no_memory(err);
+        return fail_no_memory(err);
     }
     code = change_list(&access, false, acl->mode, action, entries, count, arena, err);
     if (code == ALX_OK) {
@@ -313,14 +315,14 @@ enum alx_code acl_change(struct acl *acl, bool directory, Alluxio__Grpc__File__S
     if (code != ALX_OK) {
         return code;
     }
-    if (!settle_mask(&access, arena) || !settle_mask(&defaults, arena)) {
-        return no_memory(err);
+    if (!update_mask(&access, arena) || !update_mask(&defaults, arena)) {
+        return fail_no_memory(err);
     }
     acl->mode = (acl->mode & ~0777u) | actions_of(&access, OWNER) << 6 |
                 actions_of(&access, OWNING_GROUP) << 3 | actions_of(&access, OTHER);
-    drop(&access, OWNER, "");
-    drop(&access, OWNING_GROUP, "");
-    drop(&access, OTHER, "");
+    drop_entry(&access, OWNER, "");
+    drop_entry(&access, OWNING_GROUP, "");
+    drop_entry(&access, OTHER, "");
     acl->entries = access.entries;
     acl->count = access.count;
     acl->defaults = defaults.entries;

@@ -1,4 +1,4 @@
-/* Lists are immutable and counted: a request keeps the one it got while the cache moves on. */
+/* Lists are immutable and reference-counted, so a request keeps its list when the cache changes. */
 #include "master/access/groups.h"
 
 #include <grp.h>
@@ -15,13 +15,13 @@
 #include "common/base/map.h"
 
 #define GROUPS_OF_USER_MAX 1024
-#define CACHED_USERS_MAX 100000u /* then the cache starts anew */
+#define CACHED_USERS_MAX 100000u /* the cache is cleared at this size */
 #define NAME_BUFFER_BYTES 65536u
 
 struct counted_list {
     _Atomic unsigned refs;
-    char apart[64];         /* each call writes that, on any processor, and reads what follows */
-    struct group_list list; /* last: flexible; the names' text follows them */
+    char padding[64];       /* avoids false sharing between @refs and @list */
+    struct group_list list; /* must be last; the strings follow the array */
 };
 
 struct cached_user {
@@ -167,7 +167,7 @@ static struct counted_list *list_new(const char *const *names, size_t count)
     return made;
 }
 
-/* The names of the groups in @ids, or their numbers. Owned texts. */
+/* Get the names of the groups in @ids, or their numbers. The caller frees the strings. */
 static size_t names_of(const gid_t *ids, int count, char *buffer, char **out_names)
 {
     size_t named = 0;
@@ -213,7 +213,7 @@ static struct counted_list *system_groups(const char *user)
     return made;
 }
 
-/* Takes a reference of @list. Not keeping it (out of memory) only costs the next look-up. */
+/* Cache @list and take a reference. Running out of memory only costs another lookup. */
 static void users_put(struct groups *groups, const char *name, struct counted_list *list)
 {
     size_t bytes = strlen(name);

@@ -52,7 +52,8 @@ bool permission_is_superuser(const struct permission *permission, const char *us
 void caller_init(struct caller *caller, const struct permission *permission, const char *user,
                  const struct group_list *groups)
 {
-    /* Without authentication (NOSASL) there is no user: all act as the master's own. */
+    /* Without authentication (NOSASL) there is no user, and all callers act as the master's
+     * user. */
     caller->user = user[0] == '\0' ? permission->superuser : user;
     caller->groups = groups;
     caller->superuser = permission_is_superuser(permission, user, groups);
@@ -96,7 +97,7 @@ const char *caller_group(const struct caller *caller)
 
 /* --- Extended ACLs --- */
 
-/* An inode's entries, unpacked: rare, so the memory is taken from the heap and given back. */
+/* An inode's unpacked ACL entries. Few inodes have any, so they are allocated on the heap. */
 struct acl {
     Alluxd__Journal__OptionalAttrs *opt_attrs;
     Alluxd__Journal__AclEntry **entries;
@@ -131,8 +132,8 @@ static bool entry_is(const Alluxd__Journal__AclEntry *entry, uint32_t type, cons
     return entry->type == type && entry->subject != NULL && strcmp(entry->subject, subject) == 0;
 }
 
-/* POSIX.1e: a named user's entry decides alone; of the groups any that grants all is enough, and
- * when one matches that does not, others are not asked. */
+/* Evaluate an ACL as in POSIX.1e. A named user entry decides alone. Any matching group entry that
+ * grants all of @wanted suffices. If groups match but none does, "other" is not consulted. */
 static unsigned acl_bits(const struct acl *acl, const struct caller *caller,
                          const struct inode_view *inode, unsigned wanted)
 {
@@ -202,8 +203,8 @@ static void bits_text(unsigned bits, char out[4])
     out[3] = '\0';
 }
 
-static enum alx_code denied(const struct caller *caller, const struct inode_view *inode,
-                            unsigned bits, const char *path, struct alx_error *err)
+static enum alx_code fail_denied(const struct caller *caller, const struct inode_view *inode,
+                                 unsigned bits, const char *path, struct alx_error *err)
 {
     char access[4], mode[3][4];
 
@@ -221,7 +222,8 @@ static enum alx_code denied(const struct caller *caller, const struct inode_view
 enum alx_code permission_check(const struct caller *caller, const struct inode_view *inode,
                                unsigned bits, const char *path, struct alx_error *err)
 {
-    return permission_has(caller, inode, bits) ? ALX_OK : denied(caller, inode, bits, path, err);
+    return permission_has(caller, inode, bits) ? ALX_OK
+                                               : fail_denied(caller, inode, bits, path, err);
 }
 
 enum alx_code permission_check_owner(const struct caller *caller, const struct inode_view *inode,
@@ -241,7 +243,7 @@ struct traversal {
     bool denied;
 };
 
-static bool pass(void *context, const struct inode_view *directory)
+static bool check_search(void *context, const struct inode_view *directory)
 {
     struct traversal *traversal = context;
 
@@ -262,12 +264,12 @@ enum alx_code permission_lookup(const struct caller *caller, const struct namesp
         namespace_lookup(ns, path, NULL, NULL, out);
         return ALX_OK;
     }
-    namespace_lookup(ns, path, pass, &traversal, out);
+    namespace_lookup(ns, path, check_search, &traversal, out);
     if (!traversal.denied && !out->found && out->inode.directory) {
-        (void)pass(&traversal, &out->inode); /* whether a name is missing is its secret too */
+        (void)check_search(&traversal, &out->inode); /* do not reveal that a name is missing */
     }
     if (traversal.denied) {
-        return denied(caller, &traversal.closed, PERMISSION_EXECUTE, path, err);
+        return fail_denied(caller, &traversal.closed, PERMISSION_EXECUTE, path, err);
     }
     return ALX_OK;
 }
@@ -282,7 +284,7 @@ enum alx_code permission_check_id(const struct caller *caller, const struct name
     if (caller->superuser || !namespace_path(ns, id, path)) {
         return ALX_OK;
     }
-    namespace_lookup(ns, path, pass, &traversal, &found);
+    namespace_lookup(ns, path, check_search, &traversal, &found);
     if (traversal.denied) {
         return alx_fail(err, ALX_PERMISSION_DENIED,
                         "Permission denied: user=%s, access=--x, fileId=%" PRIu64
@@ -297,9 +299,9 @@ enum alx_code permission_follow(const struct caller *caller, const struct namesp
                                 struct alx_error *err)
 {
     struct traversal traversal = {.caller = caller};
-    enum alx_code code =
-        namespace_follow(ns, path, last, caller->superuser ? NULL : pass, &traversal, route, err);
+    enum alx_code code = namespace_follow(ns, path, last, caller->superuser ? NULL : check_search,
+                                          &traversal, route, err);
 
-    return traversal.denied ? denied(caller, &traversal.closed, PERMISSION_EXECUTE, path, err)
+    return traversal.denied ? fail_denied(caller, &traversal.closed, PERMISSION_EXECUTE, path, err)
                             : code;
 }

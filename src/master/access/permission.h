@@ -1,6 +1,8 @@
-/* Who may do what: POSIX permission bits and extended ACL entries of inodes, the superuser (the
- * master's own user) and the supergroup. Pure: looks at inodes that the caller read under the
- * namespace's lock. Thread: any. */
+/* Permission checks: POSIX mode bits, extended ACL entries, the superuser (the master's own user)
+ * and the supergroup. They are pure functions of inodes that the caller read under the namespace's
+ * lock.
+ *
+ * Thread: any. */
 #ifndef ALX_MASTER_PERMISSION_H
 #define ALX_MASTER_PERMISSION_H
 
@@ -28,26 +30,26 @@ ALX_MUST_USE enum alx_code permission_init(struct permission *permission, const 
 bool permission_is_superuser(const struct permission *permission, const char *user,
                              const struct group_list *groups);
 
-/* Who asks. */
+/* The user who makes a request. */
 struct caller {
     const char *user;                /* borrowed */
-    const struct group_list *groups; /* counted */
+    const struct group_list *groups; /* reference-counted */
     bool superuser;                  /* or permissions are off */
 };
 
 void caller_init(struct caller *caller, const struct permission *permission, const char *user,
                  const struct group_list *groups);
-/* The group of what the caller creates: the primary one, or the user's name without any. */
+/* Return the group for new inodes: the caller's primary group, or else the user name. */
 const char *caller_group(const struct caller *caller);
 
-/* Does the caller have all of @bits on this inode? */
+/* Return true if the caller has all of @bits on @inode. */
 bool permission_has(const struct caller *caller, const struct inode_view *inode, unsigned bits);
-/* The same, with "Permission denied: user=.., access=.., path=..: failed at .., ..." . */
+/* The same, but fail with "Permission denied: user=.., access=.., path=..: failed at .., ...". */
 ALX_MUST_USE enum alx_code permission_check(const struct caller *caller,
                                             const struct inode_view *inode, unsigned bits,
                                             const char *path, struct alx_error *err);
-/* Superusers only. The error names who is one: "Permission denied: user=.. is not a super user:
- * ..". */
+/* Require a superuser. The error names the superusers: "Permission denied: user=.. is not a
+ * super user: ..". */
 ALX_MUST_USE enum alx_code permission_check_superuser(const struct permission *permission,
                                                       const struct caller *caller,
                                                       struct alx_error *err);
@@ -55,7 +57,7 @@ ALX_MUST_USE enum alx_code permission_check_superuser(const struct permission *p
 ALX_MUST_USE enum alx_code permission_check_superuser_name(const struct permission *permission,
                                                            struct groups *groups, const char *user,
                                                            struct alx_error *err);
-/* Owner (or superuser) only. */
+/* Require the owner or a superuser. */
 ALX_MUST_USE enum alx_code permission_check_owner(const struct caller *caller,
                                                   const struct inode_view *inode, const char *path,
                                                   struct alx_error *err);

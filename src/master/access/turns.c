@@ -36,7 +36,7 @@ struct turns *turns_new(const struct clock *clock)
     return turns;
 }
 
-static void drop(struct turns *turns, struct turn *turn)
+static void drop_turn(struct turns *turns, struct turn *turn)
 {
     list_remove(&turn->link);
     turns->count--;
@@ -49,26 +49,26 @@ void turns_free(struct turns *turns)
         return;
     }
     while (!list_empty(&turns->all)) {
-        drop(turns, container_of(turns->all.next, struct turn, link));
+        drop_turn(turns, container_of(turns->all.next, struct turn, link));
     }
     (void)pthread_mutex_destroy(&turns->lock);
     free(turns);
 }
 
-static void drop_old(struct turns *turns, uint64_t now_ms)
+static void drop_expired(struct turns *turns, uint64_t now_ms)
 {
     for (struct list_node *at = turns->all.next, *next; at != &turns->all; at = next) {
         struct turn *turn = container_of(at, struct turn, link);
 
         next = at->next;
         if (now_ms >= turn->until_ms) {
-            drop(turns, turn);
+            drop_turn(turns, turn);
         }
     }
 }
 
 /* The first at the file; or with @own the client's; or NULL. */
-static struct turn *find(const struct turns *turns, const struct turn_asker *asker, bool own)
+static struct turn *find_turn(const struct turns *turns, const struct turn_asker *asker, bool own)
 {
     list_for_each (at, &turns->all) {
         struct turn *turn = container_of(at, struct turn, link);
@@ -94,14 +94,14 @@ uint32_t turns_take(struct turns *turns, const struct turn_asker *asker, uint32_
     uint32_t wait_ms = 0;
 
     (void)pthread_mutex_lock(&turns->lock);
-    drop_old(turns, now_ms);
-    own = find(turns, asker, true);
+    drop_expired(turns, now_ms);
+    own = find_turn(turns, asker, true);
     if (own == NULL && turns->count < TURNS_MAX && (own = calloc(1, sizeof(*own))) != NULL) {
         own->asker = *asker;
         list_push_back(&turns->all, &own->link);
         turns->count++;
     }
-    first = find(turns, asker, false);
+    first = find_turn(turns, asker, false);
     if (own != NULL && first == own) {
         own->begun = true;
         own->until_ms = now_ms + (ms < TURN_MAX_MS ? ms : TURN_MAX_MS);
@@ -120,8 +120,8 @@ uint32_t turns_wait(struct turns *turns, const struct turn_asker *asker)
     uint32_t wait_ms = 0;
 
     (void)pthread_mutex_lock(&turns->lock);
-    drop_old(turns, now_ms);
-    first = find(turns, asker, false);
+    drop_expired(turns, now_ms);
+    first = find_turn(turns, asker, false);
     if (first != NULL && first->begun && first->asker.client != asker->client) {
         wait_ms = left_ms(first, now_ms, WAIT_AGAIN_MS);
     }
@@ -134,9 +134,9 @@ void turns_end(struct turns *turns, const struct turn_asker *asker)
     struct turn *turn;
 
     (void)pthread_mutex_lock(&turns->lock);
-    turn = find(turns, asker, true);
+    turn = find_turn(turns, asker, true);
     if (turn != NULL && turn->begun) {
-        drop(turns, turn);
+        drop_turn(turns, turn);
     }
     (void)pthread_mutex_unlock(&turns->lock);
 }

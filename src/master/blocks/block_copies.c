@@ -1,4 +1,5 @@
-/* Which blocks lack a replica, and who could take one: because a worker was lost, or since one is to leave. */
+/* Finding blocks that lack a replica after a worker is lost or starts leaving, and choosing workers
+ * for the copies. */
 #include "master/blocks/block_master_internal.h"
 
 #include <inttypes.h>
@@ -6,7 +7,7 @@
 
 #include "common/base/messages.h"
 
-#define SILENT_MS 10000u /* some heartbeats: it is not asked to take anything */
+#define SILENT_MS 10000u /* a few heartbeats; a silent worker gets no copies */
 
 static Alluxio__Grpc__WorkerNetAddress *address_of(const struct worker *worker, struct arena *arena)
 {
@@ -14,7 +15,7 @@ static Alluxio__Grpc__WorkerNetAddress *address_of(const struct worker *worker, 
         arena_protobuf(arena), worker->address.length_bytes, worker->address.data);
 }
 
-/* Live workers that have the block. Under the lock. */
+/* Find the live workers that have the block. Under the lock. */
 static size_t find_holders(const struct block_master *blocks, uint64_t block_id,
                            const struct worker *out[BLOCK_REPLICAS_MAX])
 {
@@ -41,17 +42,17 @@ static bool is_among(const struct worker *const *workers, size_t count, const st
     return false;
 }
 
-static bool answers(const struct block_master *blocks, const struct worker *worker)
+static bool is_responsive(const struct block_master *blocks, const struct worker *worker)
 {
     return clock_elapsed(block_now_ms(blocks), worker->contact_ms) < SILENT_MS;
 }
 
-/* Does this holder's copy count? */
+/* Return true if this holder's copy counts towards @want. */
 static bool is_lasting(const struct block_master *blocks, const struct worker *holder,
                        uint64_t block_id, const struct block_want *want)
 {
     return !holder->leaving && (!want->unpersisted || map_get(&holder->kept, block_id) != NULL) &&
-           (!want->leaving || answers(blocks, holder));
+           (!want->leaving || is_responsive(blocks, holder));
 }
 
 static int64_t free_bytes(const struct worker *worker)
@@ -64,18 +65,18 @@ static int64_t free_bytes(const struct worker *worker)
     return sum;
 }
 
-/* Who stays and answers: one that has an evictable copy, which is copied nowhere then, else the one with the most
- * room. */
-static const struct worker *choose_taker(const struct block_master *blocks, uint64_t block_id,
-                                         const struct worker *const *holders, size_t count,
-                                         const struct block_want *want, const struct map *avoided)
+/* Choose a responsive, staying worker for a copy. Prefer one with an evictable copy, which needs no
+ * transfer, and then the one with the most free space. */
+static const struct worker *choose_target(const struct block_master *blocks, uint64_t block_id,
+                                          const struct worker *const *holders, size_t count,
+                                          const struct block_want *want, const struct map *avoided)
 {
     const struct worker *best = NULL;
     struct map_slot slot;
     size_t cursor = 0;
 
     for (size_t i = 0; i < count; i++) {
-        if (!holders[i]->leaving && answers(blocks, holders[i]) &&
+        if (!holders[i]->leaving && is_responsive(blocks, holders[i]) &&
             !is_lasting(blocks, holders[i], block_id, want) &&
             map_get(avoided, (uint64_t)holders[i]->id) == NULL) {
             return holders[i];
@@ -84,7 +85,7 @@ static const struct worker *choose_taker(const struct block_master *blocks, uint
     while (map_next(&blocks->by_id, &cursor, &slot)) {
         const struct worker *worker = slot.value;
 
-        if (worker->state == WORKER_LIVE && !worker->leaving && answers(blocks, worker) &&
+        if (worker->state == WORKER_LIVE && !worker->leaving && is_responsive(blocks, worker) &&
             !is_among(holders, count, worker) && map_get(avoided, (uint64_t)worker->id) == NULL &&
             (best == NULL || free_bytes(worker) > free_bytes(best))) {
             best = worker;
@@ -93,17 +94,18 @@ static const struct worker *choose_taker(const struct block_master *blocks, uint
     return best;
 }
 
-/* Whom the taker reads from: rather another one than itself, who answers, and who stays. NULL: nobody has it. */
+/* Choose the holder to copy from. Prefer, in order, one that is not @target, is responsive, and is
+ * staying. Returns NULL if there is none. */
 static const struct worker *choose_source(const struct block_master *blocks,
                                           const struct worker *const *holders, size_t count,
-                                          const struct worker *taker)
+                                          const struct worker *target)
 {
     const struct worker *best = NULL;
     int best_rank = -1;
 
     for (size_t i = 0; i < count; i++) {
-        int rank =
-            4 * (holders[i] != taker) + 2 * answers(blocks, holders[i]) + !holders[i]->leaving;
+        int rank = 4 * (holders[i] != target) + 2 * is_responsive(blocks, holders[i]) +
+                   !holders[i]->leaving;
 
         if (rank > best_rank) {
             best = holders[i];
@@ -117,7 +119,7 @@ enum block_need block_master_need(struct block_master *blocks, uint64_t block_id
                                   const struct block_want *want, const struct map *avoided,
                                   struct arena *arena, struct block_copy *out)
 {
-    const struct worker *holders[BLOCK_REPLICAS_MAX], *taker = NULL, *source;
+    const struct worker *holders[BLOCK_REPLICAS_MAX], *target = NULL, *source;
     enum block_need need = BLOCK_HAS_ENOUGH;
     bool concerned = !want->leaving;
     unsigned lasting = 0;
@@ -130,13 +132,13 @@ enum block_need block_master_need(struct block_master *blocks, uint64_t block_id
         concerned = concerned || holders[i]->leaving;
     }
     if (concerned && lasting < want->copies) {
-        taker = choose_taker(blocks, block_id, holders, count, want, avoided);
+        target = choose_target(blocks, block_id, holders, count, want, avoided);
         need = BLOCK_NEEDS_WORKER;
     }
-    if (taker != NULL) {
-        source = choose_source(blocks, holders, count, taker);
-        *out = (struct block_copy){.to_id = taker->id,
-                                   .to = address_of(taker, arena),
+    if (target != NULL) {
+        source = choose_source(blocks, holders, count, target);
+        *out = (struct block_copy){.to_id = target->id,
+                                   .to = address_of(target, arena),
                                    .from = source != NULL ? address_of(source, arena) : NULL};
         need = out->to != NULL && (source == NULL || out->from != NULL) ? BLOCK_NEEDS_COPY : need;
     }

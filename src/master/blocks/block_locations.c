@@ -1,9 +1,9 @@
-/* Open addressing with linear probing and backward-shift deletion, in shards of their own lock and
- * growth, so that growing one shard never stalls the others for long.
+/* Open addressing with linear probing and backward-shift deletion. Each shard has its own lock and
+ * grows independently, so a resize does not stall the others.
  *
- * A slot's value packs up to four replicas of 16 bits (slot << 4 | kind, 0 = none). A fifth moves
- * them to memory of their own: the top 16 bits are then all ones, which no replica can be, and the
- * lower 48 hold the pointer (user addresses have no more bits on the machines we run on). */
+ * An entry's value packs up to four 16-bit replicas (slot << 4 | kind, 0 = none). A fifth moves
+ * them to an overflow list. The top 16 bits are then all ones, which is not a valid replica, and
+ * the lower 48 hold the pointer (enough for user addresses on supported machines). */
 #include "master/blocks/block_locations.h"
 
 #include <pthread.h>
@@ -21,15 +21,15 @@
 #define ADD_BATCH 4096u
 #define HUGE_BYTES (2u << 20)
 #define CAPACITY_MIN 16u
-#define FAR_TAG 0xFFFFull
-#define FAR_SHIFT 48
+#define OVERFLOW_TAG 0xFFFFull
+#define OVERFLOW_SHIFT 48
 
 struct entry {
     uint64_t block_id; /* 0: free (no block has container 0) */
     uint64_t value;
 };
 
-struct far_list {
+struct overflow_list {
     uint32_t count, capacity;
     uint16_t replicas[];
 };
@@ -56,31 +56,31 @@ static struct block_replica unpack(uint16_t packed)
     return (struct block_replica){.slot = packed >> 4, .kind = packed & 15u};
 }
 
-static bool is_far(uint64_t value)
+static bool is_overflow(uint64_t value)
 {
-    return value >> FAR_SHIFT == FAR_TAG;
+    return value >> OVERFLOW_SHIFT == OVERFLOW_TAG;
 }
 
-static struct far_list *far_of(uint64_t value)
+static struct overflow_list *overflow_of(uint64_t value)
 {
-    return (struct far_list *)(uintptr_t)(value & ((1ull << FAR_SHIFT) - 1));
+    return (struct overflow_list *)(uintptr_t)(value & ((1ull << OVERFLOW_SHIFT) - 1));
 }
 
-static uint64_t far_value(struct far_list *list)
+static uint64_t overflow_value(struct overflow_list *list)
 {
     uint64_t address = (uint64_t)(uintptr_t)list;
 
-    ALX_ASSERT(address >> FAR_SHIFT == 0);
-    return FAR_TAG << FAR_SHIFT | address;
+    ALX_ASSERT(address >> OVERFLOW_SHIFT == 0);
+    return OVERFLOW_TAG << OVERFLOW_SHIFT | address;
 }
 
-/* The replicas of a value, wherever they are. */
+/* Read a value's replicas, inline or not. */
 static size_t value_read(uint64_t value, uint16_t out[BLOCK_REPLICAS_MAX])
 {
     size_t count = 0;
 
-    if (is_far(value)) {
-        struct far_list *list = far_of(value);
+    if (is_overflow(value)) {
+        struct overflow_list *list = overflow_of(value);
 
         ALX_ASSERT(list->count <= BLOCK_REPLICAS_MAX);
         memcpy(out, list->replicas, list->count * sizeof(out[0]));
@@ -92,11 +92,12 @@ static size_t value_read(uint64_t value, uint16_t out[BLOCK_REPLICAS_MAX])
     return count;
 }
 
-/* The value that holds @replicas, using the memory of @old where it can. False: out of memory. */
+/* Store @replicas in *@value, reusing its overflow list if possible. Returns false if out of
+ * memory. */
 static bool value_write(struct block_locations *locations, uint64_t *value,
                         const uint16_t *replicas, size_t count)
 {
-    struct far_list *old = is_far(*value) ? far_of(*value) : NULL;
+    struct overflow_list *old = is_overflow(*value) ? overflow_of(*value) : NULL;
 
     if (count <= INLINE_REPLICAS) {
         uint64_t packed = 0;
@@ -113,7 +114,7 @@ static bool value_write(struct block_locations *locations, uint64_t *value,
     }
     if (old == NULL || old->capacity < count) {
         uint32_t capacity = old == NULL ? 8 : old->capacity * 2;
-        struct far_list *grown = malloc(sizeof(*grown) + capacity * sizeof(uint16_t));
+        struct overflow_list *grown = malloc(sizeof(*grown) + capacity * sizeof(uint16_t));
 
         if (grown == NULL) {
             return false;
@@ -129,11 +130,11 @@ static bool value_write(struct block_locations *locations, uint64_t *value,
     ALX_ASSERT(count <= old->capacity);
     memcpy(old->replicas, replicas, count * sizeof(replicas[0]));
     old->count = (uint32_t)count;
-    *value = far_value(old);
+    *value = overflow_value(old);
     return true;
 }
 
-/* Shard and place come from different bits of one hash. */
+/* The shard and the index use different bits of one hash. */
 static uint64_t hash_of(uint64_t block_id)
 {
     return hash_u64(block_id);
@@ -144,31 +145,31 @@ static struct shard *shard_of(const struct block_locations *locations, uint64_t 
     return (struct shard *)&locations->shards[hash_of(block_id) >> 56];
 }
 
-/* The place a block is looked for first. Capacities are no powers of two, since doubling would
- * leave half of a large table empty. */
+/* Return a block's first probe index. Capacities are not powers of two, since doubling would leave
+ * half of a large table empty. */
 static size_t home_of(const struct shard *shard, uint64_t block_id)
 {
     return (size_t)((hash_of(block_id) & UINT32_MAX) * shard->capacity >> 32);
 }
 
-static size_t next_place(const struct shard *shard, size_t place)
+static size_t next_index(const struct shard *shard, size_t index)
 {
-    return place + 1 == shard->capacity ? 0 : place + 1;
+    return index + 1 == shard->capacity ? 0 : index + 1;
 }
 
-/* Steps from one place on to another. */
+/* Return the number of probe steps from @from to @to. */
 static size_t distance(const struct shard *shard, size_t from, size_t to)
 {
     return to >= from ? to - from : to + shard->capacity - from;
 }
 
-/* The entry of the block, or the free one where it would go; NULL when the table is empty. */
+/* Return the block's entry, or the free one where it would go. NULL if the table is empty. */
 static struct entry *shard_find(const struct shard *shard, uint64_t block_id)
 {
     if (shard->capacity == 0) {
         return NULL;
     }
-    for (size_t i = home_of(shard, block_id);; i = next_place(shard, i)) {
+    for (size_t i = home_of(shard, block_id);; i = next_index(shard, i)) {
         struct entry *entry = &shard->entries[i];
 
         if (entry->block_id == block_id || entry->block_id == 0) {
@@ -177,8 +178,8 @@ static struct entry *shard_find(const struct shard *shard, uint64_t block_id)
     }
 }
 
-/* Pages of their own: of tables that were outgrown malloc() would keep a twentieth of all memory. All are written to
- * soon, so the kernel is asked for them at once, and for huge ones: entries are looked for all over them. */
+/* Allocate a table with mmap(); malloc() would retain a twentieth of all memory in outgrown tables.
+ * Prefault it, since all of it is written soon, and use huge pages for the random access. */
 static struct entry *table_new(size_t capacity)
 {
     size_t bytes = capacity * sizeof(struct entry);
@@ -188,9 +189,10 @@ static struct entry *table_new(size_t capacity)
         return NULL;
     }
     if (bytes >= HUGE_BYTES) {
-        (void)madvise(table, bytes, MADV_HUGEPAGE); /* without them it is only slower */
+        (void)madvise(table, bytes, MADV_HUGEPAGE); /* only an optimisation */
     }
-    (void)madvise(table, bytes, MADV_POPULATE_WRITE); /* Linux 5.14; else one by one */
+    /* Linux 5.14; older kernels fault on demand */
+    (void)madvise(table, bytes, MADV_POPULATE_WRITE);
     return table;
 }
 
@@ -201,8 +203,9 @@ static void table_free(struct entry *table, size_t capacity)
     }
 }
 
-/* Room for the entries that are there and @more, and for a quarter of them; when many come, for half. With less, going over
- * all entries again and again would take most of the time while workers register. False: out of memory, nothing changed. */
+/* Resize for the current entries and @more, plus a quarter, or a half for bulk inserts. With less
+ * headroom, rehashing would dominate registration. Returns false without a change if out of
+ * memory. */
 static bool shard_resize(struct block_locations *locations, struct shard *shard, size_t more)
 {
     size_t count = shard->count + more;
@@ -232,22 +235,22 @@ static bool shard_reserve(struct block_locations *locations, struct shard *shard
     return shard->count + more <= shard->capacity / 8 * 7 || shard_resize(locations, shard, more);
 }
 
-/* After removals. Moves entries: not while somebody goes through them under this lock. */
+/* Shrink after removals. This moves entries, so do not call it during an iteration. */
 static void shard_trim(struct block_locations *locations, struct shard *shard)
 {
     if (shard->capacity > 4 * CAPACITY_MIN && shard->count < shard->capacity / 2) {
-        (void)shard_resize(locations, shard, 0); /* without memory it stays as large as it is */
+        (void)shard_resize(locations, shard, 0); /* keeps its size if out of memory */
     }
 }
 
-/* Close the gap so that probing still finds what was pushed behind the removed entry. */
+/* Erase an entry and shift later ones back, so that probing still finds them. */
 static void shard_erase(struct block_locations *locations, struct shard *shard, struct entry *entry)
 {
     size_t hole = (size_t)(entry - shard->entries);
 
     ALX_ASSERT(entry->block_id != 0);
-    for (size_t i = next_place(shard, hole); shard->entries[i].block_id != 0;
-         i = next_place(shard, i)) {
+    for (size_t i = next_index(shard, hole); shard->entries[i].block_id != 0;
+         i = next_index(shard, i)) {
         size_t home = home_of(shard, shard->entries[i].block_id);
 
         if (distance(shard, home, i) >= distance(shard, hole, i)) {
@@ -282,8 +285,8 @@ void block_locations_free(struct block_locations *locations)
         struct shard *shard = &locations->shards[i];
 
         for (size_t j = 0; j < shard->capacity; j++) {
-            if (is_far(shard->entries[j].value)) {
-                free(far_of(shard->entries[j].value));
+            if (is_overflow(shard->entries[j].value)) {
+                free(overflow_of(shard->entries[j].value));
             }
         }
         table_free(shard->entries, shard->capacity);
@@ -337,7 +340,7 @@ bool block_locations_add(struct block_locations *locations, uint64_t block_id,
     return added;
 }
 
-/* Under the lock. The entries are all over the memory, so they are fetched side by side first. */
+/* Add blocks to a locked shard. The entries are scattered in memory, so prefetch them first. */
 static void shard_add_all(struct block_locations *locations, struct shard *shard,
                           const uint64_t *block_ids, size_t count, uint16_t packed)
 {
@@ -351,13 +354,13 @@ static void shard_add_all(struct block_locations *locations, struct shard *shard
     }
 }
 
-/* Sorted by shard, so that each is locked once for all of its blocks. Those that somebody else has locked come last: else
- * all workers that register would queue behind the one whose thread had to give up its processor. */
+/* Add blocks sorted by shard, locking each shard once. Contended shards come last, or all
+ * registering workers would queue behind one preempted thread. */
 static void add_batch(struct block_locations *locations, const uint64_t *block_ids, size_t count,
                       uint16_t packed)
 {
     uint64_t sorted[ADD_BATCH];
-    size_t ends[SHARD_COUNT + 1] = {0}; /* first where each begins, then where it ends */
+    size_t ends[SHARD_COUNT + 1] = {0}; /* start offsets at first, then end offsets */
     bool done[SHARD_COUNT] = {0};
 
     for (size_t i = 0; i < count; i++) {
@@ -397,7 +400,8 @@ void block_locations_add_all(struct block_locations *locations, const uint64_t *
     }
 }
 
-/* Keep the replicas for which @retired is false; true when none is left and the entry is gone. */
+/* Drop the replicas in @retired slots, or if that is NULL the one in @slot. Returns true if the
+ * entry became empty and was erased. */
 static bool entry_drop(struct block_locations *locations, struct shard *shard, struct entry *entry,
                        const bool *retired, uint16_t slot, bool *out_dropped)
 {
@@ -467,12 +471,13 @@ void block_locations_sweep(struct block_locations *locations,
         size_t at = 0;
         bool dropped;
 
-        /* In one go: what is added and removed meanwhile would move entries past this. */
+        /* Hold the lock for the whole shard: concurrent changes could move entries past the
+         * cursor. */
         pthread_rwlock_wrlock(&shard->lock);
         while (at < shard->capacity) {
             struct entry *entry = &shard->entries[at];
 
-            /* Erasing shifts entries back into this place, which is looked at again. */
+            /* Erasing shifts entries into this index, so examine it again. */
             at +=
                 entry->block_id == 0 || !entry_drop(locations, shard, entry, retired, 0, &dropped);
         }

@@ -1,8 +1,8 @@
-/* Heartbeats, commits, and the questions the namespace asks.
+/* Heartbeats, commits, and queries from the namespace.
  *
- * A reported block is added first and checked for its file afterwards; a deletion removes the file
- * first and frees the blocks afterwards. Whatever the order of the two, one of them sees the other,
- * so no block outlives its file unnoticed. */
+ * A report adds a block and then checks for its file. A deletion removes the file and then frees
+ * its blocks. In any interleaving one of them sees the other, so no orphaned block goes
+ * unnoticed. */
 #include "master/blocks/block_master_internal.h"
 
 #include <inttypes.h>
@@ -15,8 +15,8 @@
 #include "common/base/messages.h"
 #include "common/base/numbers.h"
 
-#define NEWEST_MAX (1u << 20)    /* of one worker, which commits some thousands in a second */
-#define FREE_COMMAND_MAX 100000u /* ids in one Free command, about: below a MiB of message */
+#define NEWEST_MAX (1u << 20)    /* per worker, which commits a few thousand per second */
+#define FREE_COMMAND_MAX 100000u /* approximate ids per Free command: keeps it below 1 MiB */
 #define FREE_SORTED_MAX 1000000u
 
 static uint64_t ms_of(const struct conf *conf, const char *key)
@@ -59,7 +59,7 @@ enum alx_code block_master_new(const struct block_master_options *options,
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory for the block table");
     }
     blocks->options = *options;
-    /* Workers that register read all the time, as many at once: without this nobody would ever get to write. */
+    /* Prefer writers, or concurrently registering workers would starve them. */
     (void)pthread_rwlockattr_init(&attributes);
     (void)pthread_rwlockattr_setkind_np(&attributes, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
     pthread_rwlock_init(&blocks->lock, &attributes);
@@ -106,8 +106,8 @@ void worker_ask_removal(struct worker *worker, uint64_t block_id)
 
 /* --- Heartbeat and commit --- */
 
-static void worker_take_heartbeat(struct block_master *blocks, struct worker *worker,
-                                  const Alluxio__Grpc__Block__BlockHeartbeatPRequest *request)
+static void worker_apply_heartbeat(struct block_master *blocks, struct worker *worker,
+                                   const Alluxio__Grpc__Block__BlockHeartbeatPRequest *request)
 {
     const Alluxio__Grpc__Block__BlockHeartbeatPOptions *options = request->options;
 
@@ -121,7 +121,7 @@ static void worker_take_heartbeat(struct block_master *blocks, struct worker *wo
     worker->directory_bytes = request->directorybytes;
     worker->contact_ms = block_now_ms(blocks);
     worker->untold -= worker->untold > 0;
-    map_deinit(&worker->newest); /* the next list is made after this */
+    map_deinit(&worker->newest); /* its next block list will include them */
     for (size_t i = 0; i < request->n_usedbytesontiers; i++) {
         (void)worker_set_tier_used(worker, text_or_empty(request->usedbytesontiers[i]->key),
                                    request->usedbytesontiers[i]->value);
@@ -137,7 +137,7 @@ static void worker_take_heartbeat(struct block_master *blocks, struct worker *wo
             if (worker_add_lost(worker, text_or_empty(request->loststorage[i]->key),
                                 list->storage[j])) {
                 blocks->losses++;
-                worker->untold = UNTOLD_BEATS; /* of the blocks that were in it */
+                worker->untold = UNTOLD_BEATS; /* until its blocks are reported as removed */
             }
         }
     }
@@ -160,7 +160,7 @@ static void worker_take_heartbeat(struct block_master *blocks, struct worker *wo
     }
 }
 
-/* Under the lock, which keeps the slot from being given to somebody else meanwhile. */
+/* Add reported blocks. Under the lock, which keeps the slot from being reassigned. */
 static enum alx_code worker_add_blocks(struct block_master *blocks, int64_t worker_id,
                                        const struct reported *report, struct alx_error *err)
 {
@@ -174,7 +174,7 @@ static enum alx_code worker_add_blocks(struct block_master *blocks, int64_t work
         struct block_replica replica = {.slot = worker->slot, .kind = report->kind};
 
         if (report->ids[i] <= 0 || id_is_file(block_id)) {
-            return alx_fail(err, ALX_INVALID_ARGUMENT, "%" PRId64 " is no block id",
+            return alx_fail(err, ALX_INVALID_ARGUMENT, "%" PRId64 " is not a block id",
                             report->ids[i]);
         }
         (void)block_locations_add(blocks->locations, block_id, replica);
@@ -186,7 +186,7 @@ static enum alx_code worker_add_blocks(struct block_master *blocks, int64_t work
     return ALX_OK;
 }
 
-/* Those of the ids that belong to no file are to be removed from the worker. */
+/* Make the worker remove those of @ids that belong to no file. */
 static void worker_drop_unknown(struct block_master *blocks, int64_t worker_id, const int64_t *ids,
                                 size_t count)
 {
@@ -196,7 +196,7 @@ static void worker_drop_unknown(struct block_master *blocks, int64_t worker_id, 
     if (blocks->options.find_unknown == NULL || count == 0) {
         return;
     }
-    for (size_t i = 0; i < count; i++) { /* no more: mostly there are few */
+    for (size_t i = 0; i < count; i++) { /* initialise only @count; it is usually small */
         block_ids[i] = (uint64_t)ids[i];
         unknown[i] = false;
     }
@@ -264,9 +264,10 @@ static enum alx_code heartbeat_add(struct block_master *blocks,
     return ALX_OK;
 }
 
-/* Too many blocks for one command go in parts, each at its turn. All blocks of a file are in the same part:
- * a worker may be able to remove them together only. Into @out if that is not NULL; returns how many. */
-static size_t take_part(const struct worker *worker, size_t parts, int64_t *out)
+/* Select the current part of the pending removals, write it to @out unless NULL, and return its
+ * size. All blocks of a file are in the same part, since a worker may only be able to remove them
+ * together. */
+static size_t select_removals(const struct worker *worker, size_t parts, int64_t *out)
 {
     struct map_slot slot;
     size_t cursor = 0, count = 0;
@@ -282,14 +283,14 @@ static size_t take_part(const struct worker *worker, size_t parts, int64_t *out)
     return count;
 }
 
-/* What the worker is to do. Under the lock. */
+/* Build the worker's next command. Under the lock. */
 static bool worker_command(struct worker *worker, struct arena *arena,
                            Alluxio__Grpc__Command *command)
 {
-    /* To go through more would take too long. Most of so many are small files. */
+    /* Partitioning more would take too long. With so many, most are small files anyway. */
     bool sorted = worker->to_remove.count <= FREE_SORTED_MAX;
     size_t parts = worker->to_remove.count / FREE_COMMAND_MAX + 1;
-    size_t count = sorted ? take_part(worker, parts, NULL) : FREE_COMMAND_MAX;
+    size_t count = sorted ? select_removals(worker, parts, NULL) : FREE_COMMAND_MAX;
     struct map_slot slot;
 
     if (count > 0) {
@@ -301,7 +302,7 @@ static bool worker_command(struct worker *worker, struct arena *arena,
         command->n_data = count;
     }
     if (count > 0 && sorted) {
-        (void)take_part(worker, parts, command->data);
+        (void)select_removals(worker, parts, command->data);
     }
     for (size_t i = 0; !sorted && i < count;) {
         if (map_next(&worker->to_remove, &worker->removal_cursor, &slot)) {
@@ -314,7 +315,7 @@ static bool worker_command(struct worker *worker, struct arena *arena,
     return true;
 }
 
-/* Anybody can send a heartbeat in a worker's name. */
+/* Only simulated workers may be dismissed by a heartbeat, since any client can forge one. */
 static bool is_simulated(const struct worker *worker)
 {
     const char *domain = strrchr(worker->host, '.');
@@ -342,11 +343,11 @@ enum alx_code block_master_heartbeat(struct block_master *blocks,
     }
     bool live = worker != NULL && worker->state == WORKER_LIVE;
     if (live) {
-        worker_take_heartbeat(blocks, worker, request);
+        worker_apply_heartbeat(blocks, worker, request);
     }
     pthread_rwlock_unlock(&blocks->lock);
     enum alx_code code = live ? heartbeat_add(blocks, request, err) : ALX_OK;
-    if (code == ALX_NOT_FOUND) { /* lost, or registering elsewhere, since a moment ago */
+    if (code == ALX_NOT_FOUND) { /* it was just lost, or is registering elsewhere */
         live = false;
     } else if (code != ALX_OK) {
         return code;
@@ -359,7 +360,7 @@ enum alx_code block_master_heartbeat(struct block_master *blocks,
     pthread_rwlock_wrlock(&blocks->lock);
     worker = worker_find(blocks, request->workerid);
     bool made = worker == NULL || worker_command(worker, arena, command);
-    if (worker != NULL) { /* it made this report after the last answer */
+    if (worker != NULL) { /* it built this report after our previous reply */
         worker->reported_ms = worker->answered_ms;
         worker->answered_ms = block_now_ms(blocks);
     }
@@ -404,7 +405,8 @@ enum alx_code block_master_commit(struct block_master *blocks, const struct bloc
     if (code == ALX_OK && commit->kept && !map_put(&worker->kept, commit->block_id, worker)) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory for a replica");
     }
-    if (code == ALX_OK && worker->newest.count < NEWEST_MAX) { /* else the next heartbeat tells */
+    /* beyond that, the next heartbeat reports it */
+    if (code == ALX_OK && worker->newest.count < NEWEST_MAX) {
         (void)!map_put(&worker->newest, commit->block_id, (void *)((uintptr_t)report.kind + 1));
     }
 out:
@@ -412,7 +414,7 @@ out:
     return code;
 }
 
-/* --- What the namespace and clients ask --- */
+/* --- Queries from the namespace and clients --- */
 
 void block_master_trim(struct block_master *blocks, uint64_t block_id, unsigned keep)
 {
@@ -424,7 +426,8 @@ void block_master_trim(struct block_master *blocks, uint64_t block_id, unsigned 
         return;
     }
     pthread_rwlock_wrlock(&blocks->lock);
-    for (size_t i = 0; i < 2 * count; i++) { /* first those that stay: they keep theirs */
+    /* staying workers first, so they keep their replicas */
+    for (size_t i = 0; i < 2 * count; i++) {
         struct worker *worker = blocks->slots[replicas[i % count].slot];
 
         if (worker == NULL || worker->leaving != (i >= count) ||
@@ -433,7 +436,7 @@ void block_master_trim(struct block_master *blocks, uint64_t block_id, unsigned 
         }
         worker_ask_removal(worker, block_id);
     }
-    /* Of those that register, the lists may have been checked before the file went. */
+    /* A registering worker's list may have been checked before the file was deleted. */
     for (size_t i = 0; keep == 0 && i < count; i++) {
         struct worker *worker = blocks->registering[replicas[i].slot];
 
@@ -468,7 +471,7 @@ void block_master_free_everywhere(struct block_master *blocks, uint64_t file_id,
     pthread_rwlock_unlock(&blocks->lock);
 }
 
-/* By a live worker. Under the lock. */
+/* Return true if a live worker has a removal of the block pending. Under the lock. */
 static bool is_to_be_removed(const struct block_master *blocks, uint64_t block_id)
 {
     struct map_slot slot;
@@ -499,7 +502,7 @@ bool block_master_is_free(struct block_master *blocks, uint64_t file_id, uint32_
     return free;
 }
 
-/* Live replicas among those found. Under the lock. */
+/* Keep only the replicas on live workers and return their number. Under the lock. */
 static size_t keep_live(const struct block_master *blocks, struct block_replica *replicas,
                         size_t count)
 {
@@ -513,8 +516,8 @@ static size_t keep_live(const struct block_master *blocks, struct block_replica 
     return kept;
 }
 
-static struct block_presence eviction_map_stamp(const struct block_master *blocks,
-                                                const struct block_replica *replicas, size_t count)
+static struct block_presence presence_of(const struct block_master *blocks,
+                                         const struct block_replica *replicas, size_t count)
 {
     struct block_presence presence = {.replica_count = (unsigned)count};
 
@@ -534,7 +537,7 @@ struct block_presence block_master_presence(struct block_master *blocks, uint64_
     }
     pthread_rwlock_rdlock(&blocks->lock);
     count = keep_live(blocks, replicas, count);
-    struct block_presence presence = eviction_map_stamp(blocks, replicas, count);
+    struct block_presence presence = presence_of(blocks, replicas, count);
     pthread_rwlock_unlock(&blocks->lock);
     return presence;
 }
@@ -552,7 +555,7 @@ size_t block_master_pack_locations(struct block_master *blocks, uint64_t block_i
     }
     pthread_rwlock_rdlock(&blocks->lock);
     count = keep_live(blocks, replicas, count);
-    *out_presence = eviction_map_stamp(blocks, replicas, count);
+    *out_presence = presence_of(blocks, replicas, count);
     for (size_t i = 0; i < count; i++) {
         const struct packed *packed = &blocks->slots[replicas[i].slot]->locations[replicas[i].kind];
 
@@ -593,7 +596,8 @@ Alluxio__Grpc__BlockLocation **block_master_locations(struct block_master *block
     return all;
 }
 
-/* How much of the file each slot has, in halves of a block; returns the most. 0: a block of it is on no live worker. */
+/* Sum each slot's share of the file in half blocks and return the maximum. Returns 0 if a block is
+ * on no live worker. */
 static uint32_t sum_held(const struct block_master *blocks, const struct block_choice *choice,
                          uint32_t held[BLOCK_SLOT_MAX + 1])
 {
@@ -638,9 +642,9 @@ Alluxio__Grpc__WorkerNetAddress *block_master_choose(struct block_master *blocks
         }
     }
     if (best_count + other_count > 0 && (most > 0 || choice->block_count == 0)) {
-        size_t turn = choice->attempt % (best_count + other_count);
-        uint32_t slot = turn < best_count ? best[(choice->container + turn) % best_count]
-                                          : others[(choice->container + turn) % other_count];
+        size_t rank = choice->attempt % (best_count + other_count);
+        uint32_t slot = rank < best_count ? best[(choice->container + rank) % best_count]
+                                          : others[(choice->container + rank) % other_count];
         const struct worker *worker = blocks->slots[slot];
 
         address = alluxio__grpc__worker_net_address__unpack(
@@ -673,7 +677,7 @@ static bool integrity_visit(void *context, const uint64_t *block_ids, size_t cou
             block_master_trim(check->blocks, block_ids[i], 0);
             check->freed++;
         }
-        /* Without memory the next checks have another chance. */
+        /* If out of memory, later checks find it again. */
         (void)!map_put(&check->suspects, block_ids[i], check->blocks);
     }
     return true;

@@ -1,8 +1,9 @@
-/* What block_master.c, block_register.c, block_worker.c and block_report.c share.
+/* Internals of the block master.
  *
- * Replicas name a worker by its slot. A slot belongs to one registration of one worker: registering
- * again takes a new slot and retires the old one, whose replicas are invisible from that moment and
- * swept later. So neither a lost worker nor a new block list costs a pass over the table. */
+ * Replicas refer to a worker by its slot. A slot belongs to one registration of one worker.
+ * Registering again takes a new slot and retires the old one, whose replicas become invisible at
+ * once and are swept later. So neither a lost worker nor a new block list needs a pass over the
+ * table. */
 #ifndef ALX_MASTER_BLOCK_MASTER_INTERNAL_H
 #define ALX_MASTER_BLOCK_MASTER_INTERNAL_H
 
@@ -15,10 +16,10 @@
 #include "master/blocks/block_master.h"
 
 #define NAME_BYTES 32u
-#define LOST_STORAGE_MAX 256u /* directories remembered of one worker */
-#define UNTOLD_BEATS 2u       /* the second one is sent when the first was taken in */
-#define BLOCK_BATCH 4096u     /* ids that are dealt with at once */
-#define BLOCK_IDLE_BEATS 2u   /* likewise: the second one tells of the last block */
+#define LOST_STORAGE_MAX 256u /* lost directories recorded per worker */
+#define UNTOLD_BEATS 2u       /* the second heartbeat is sent after the first was processed */
+#define BLOCK_BATCH 4096u     /* ids processed at a time */
+#define BLOCK_IDLE_BEATS 2u   /* likewise: the second reports the last block */
 
 enum worker_state { WORKER_PENDING, WORKER_LIVE, WORKER_LOST };
 
@@ -35,7 +36,7 @@ struct worker {
     int64_t id;
     enum worker_state state;
     uint16_t slot;         /* 0 unless LIVE */
-    uint16_t registering;  /* slot of a registration under way, or 0 */
+    uint16_t registering;  /* slot of a registration in progress, or 0 */
     struct packed address; /* WorkerNetAddress as the worker sent it: also the key of by_address */
     char host[256];
     int32_t rpc_port;
@@ -45,29 +46,30 @@ struct worker {
     size_t lost_count;
     char version[64], revision[64];
     int64_t start_wall_ms;
-    uint64_t contact_ms;  /* monotonic: last sign of life */
+    uint64_t contact_ms;  /* monotonic: last contact */
     uint64_t answered_ms; /* monotonic: its last heartbeat; 0: none since it registered */
-    uint64_t reported_ms; /* monotonic: what it held then is known; 0: not yet */
+    uint64_t reported_ms; /* monotonic: its blocks are known as of then; 0: not yet */
     uint64_t lost_ms;
     uint64_t lease_until_ms; /* monotonic; 0: none */
     bool leaving;
-    uint64_t directory_bytes; /* of its largest one; 0: it has not told */
-    uint64_t damaged_pages;   /* as its heartbeats tell */
-    unsigned idle_beats;      /* while it leaves: heartbeats since its last write ended */
-    unsigned untold;          /* heartbeats until all is known that came while it registered */
-    struct map to_remove;     /* block ids it is asked to remove until it says so */
-    size_t removal_turn;      /* which part of them is next */
-    size_t removal_cursor;    /* of very many: where the last part ended */
+    uint64_t directory_bytes; /* size of its largest directory; 0: not reported */
+    uint64_t damaged_pages;   /* as reported by heartbeats */
+    unsigned idle_beats;      /* while leaving: heartbeats since its last write ended */
+    unsigned untold;          /* heartbeats until the changes during registration are known */
+    struct map to_remove;     /* block ids to remove, until it confirms */
+    size_t removal_turn;      /* selects the next part of them */
+    size_t removal_cursor;    /* for very many: where the last part ended */
     struct packed locations[BLOCK_KIND_MAX + 1]; /* BlockLocation for each kind */
-    /* Blocks committed since it last sent a heartbeat or asked for its id -> kind + 1. It may have
-     * listed what it holds before them, and register with that list after them. */
+    /* Block id -> kind + 1, for blocks committed since its last heartbeat or id request. It may
+     * register with a list that it built before these commits. */
     struct map newest;
-    /* Blocks that no store has, and that it has promised to keep: what a client had it cache from another worker
-     * would be evicted first. Who leads next asks anew. */
+    /* Unpersisted blocks that it has promised to keep. Copies that a client made it cache from
+     * another worker would be evicted first. A new leader requests the promises again. */
     struct map kept;
 };
 
-/* A slot is SLOT_REGISTERING for as long as there is its registration, which may add to it without the lock. */
+/* A slot is SLOT_REGISTERING while its registration exists, which may add to it without the
+ * lock. */
 enum slot_state { SLOT_FREE, SLOT_REGISTERING, SLOT_LIVE, SLOT_RETIRED };
 
 struct kind {
@@ -77,10 +79,10 @@ struct kind {
 struct block_master {
     struct block_master_options options;
     struct block_locations *locations;
-    pthread_rwlock_t lock; /* all below; never held while a callback runs */
+    pthread_rwlock_t lock; /* guards all below; never held during a callback */
     struct map by_id, by_address;
     struct worker *slots[BLOCK_SLOT_MAX + 1];       /* LIVE ones */
-    struct worker *registering[BLOCK_SLOT_MAX + 1]; /* whose @registering it is */
+    struct worker *registering[BLOCK_SLOT_MAX + 1]; /* by worker->registering */
     uint8_t slot_state[BLOCK_SLOT_MAX + 1];
     struct kind kinds[BLOCK_KIND_MAX + 1];
     size_t kind_count;
@@ -90,7 +92,7 @@ struct block_master {
     struct map expected; /* ids from block_master_expect() that have not registered yet */
     bool has_roster;     /* no other unknown worker holds blocks */
     _Atomic bool safe_mode_over;
-    struct map suspects; /* blocks without a file at the last check of integrity; that thread's */
+    struct map suspects; /* orphans at the last integrity check; owned by that thread */
 };
 
 static inline uint64_t block_now_ms(const struct block_master *blocks)
@@ -103,7 +105,7 @@ static inline struct worker *worker_find(const struct block_master *blocks, int6
     return map_get(&blocks->by_id, (uint64_t)worker_id);
 }
 
-/* A batch of ids of one kind, told by the worker of @slot. */
+/* A batch of block ids of one kind, reported by the worker of @slot. */
 struct reported {
     struct block_master *blocks;
     uint16_t slot, kind;
@@ -112,31 +114,32 @@ struct reported {
 };
 
 enum alx_code block_fail_no_worker(struct alx_error *err, int64_t worker_id);
-/* The kind of storage that a list of blocks names. Takes the lock. */
+/* Get the storage kind of a block list. Takes the lock. */
 ALX_MUST_USE enum alx_code
 block_kind_of(struct block_master *blocks,
               const Alluxio__Grpc__Block__LocationBlockIdListEntry *entry, uint16_t *out_kind,
               struct alx_error *err);
 
-/* The number of a kind of storage; false: it is not known yet. */
+/* Look up a storage kind. Returns false if it is not known yet. */
 bool block_kind_find(const struct block_master *blocks, const char *tier_alias,
                      const char *medium_type, uint16_t *out_kind);
 
 /* The rest needs the write lock. */
 
-/* The same, but it is made known when new. False: too many kinds, or out of memory. */
+/* Look up or add a storage kind. Returns false if there are too many, or if out of memory. */
 bool block_kind_intern(struct block_master *blocks, const char *tier_alias, const char *medium_type,
                        uint16_t *out_kind);
 uint16_t block_slot_take(struct block_master *blocks); /* 0: none is free */
 void worker_set_live(struct block_master *blocks, struct worker *worker, uint16_t slot);
 void worker_free(struct worker *worker);
-void worker_ask_removal(struct worker *worker, uint64_t block_id); /* by its next heartbeats */
+/* sent with its next heartbeats */
+void worker_ask_removal(struct worker *worker, uint64_t block_id);
 bool worker_set_tier_used(struct worker *worker, const char *alias, int64_t used_bytes);
 bool worker_set_tier_capacity(struct worker *worker, const char *alias, int64_t capacity_bytes);
-/* Forget it at once, with its replicas. It is not registering. Frees @worker. */
+/* Remove and free @worker and its replicas at once. It must not be registering. */
 void worker_dismiss(struct block_master *blocks, struct worker *worker);
 void worker_clear_lost(struct worker *worker);
-/* True: one more directory is lost than was known. */
+/* Record a lost directory. Returns true if it is new. */
 bool worker_add_lost(struct worker *worker, const char *alias, const char *path);
 
 #endif

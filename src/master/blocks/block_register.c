@@ -1,5 +1,5 @@
-/* A worker registers: it gets a slot of its own (registration_start()), to which the blocks are added as they
- * come. When it is finished, that slot takes the place of the worker's old one. */
+/* Worker registration. The worker gets a new slot (registration_start()), and its blocks are added
+ * to it as they arrive. At the end, that slot replaces the worker's old one. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -48,24 +48,24 @@ static enum alx_code registration_start(struct block_registration *registration,
         return alx_fail(err, ALX_UNAVAILABLE,
                         "too many workers register at once, register again later");
     }
-    /* An earlier attempt of the same worker that was cut off ends by itself, and its slot is swept then. */
+    /* An earlier, interrupted attempt of this worker ends by itself, and its slot is then swept. */
     blocks->registering[worker->registering] = NULL;
     worker->registering = registration->slot;
     blocks->registering[registration->slot] = worker;
     worker->contact_ms = block_now_ms(blocks);
-    map_deinit(&worker->to_remove); /* what is asked from now on counts */
+    map_deinit(&worker->to_remove); /* only later removal requests apply */
     return ALX_OK;
 }
 
 static enum alx_code
-registration_take_tiers(struct block_registration *registration,
-                        const Alluxio__Grpc__Block__RegisterWorkerPRequest *request,
-                        struct alx_error *err)
+registration_parse_tiers(struct block_registration *registration,
+                         const Alluxio__Grpc__Block__RegisterWorkerPRequest *request,
+                         struct alx_error *err)
 {
     struct worker scratch = {0}; /* only its tiers */
 
     if (request->n_storagetiers > BLOCK_TIERS_MAX) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "%zu storage tiers, at most %u are taken",
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "%zu storage tiers, at most %u are allowed",
                         request->n_storagetiers, BLOCK_TIERS_MAX);
     }
     for (size_t i = 0; i < request->n_storagetiers; i++) {
@@ -88,9 +88,9 @@ registration_take_tiers(struct block_registration *registration,
     return ALX_OK;
 }
 
-/* What the first message says beside tiers and blocks. Under the write lock. */
-static void worker_take_details(struct worker *worker,
-                                const Alluxio__Grpc__Block__RegisterWorkerPRequest *request)
+/* Record the first message's fields other than tiers and blocks. Under the write lock. */
+static void worker_set_details(struct worker *worker,
+                               const Alluxio__Grpc__Block__RegisterWorkerPRequest *request)
 {
     worker_clear_lost(worker);
     for (size_t i = 0; i < request->n_loststorage; i++) {
@@ -121,13 +121,13 @@ block_master_register_begin(struct block_master *blocks,
     }
     registration->blocks = blocks;
     registration->worker_id = request->workerid;
-    enum alx_code code = registration_take_tiers(registration, request, err);
+    enum alx_code code = registration_parse_tiers(registration, request, err);
     if (code == ALX_OK) {
         pthread_rwlock_wrlock(&blocks->lock);
         struct worker *worker = worker_find(blocks, request->workerid);
         code = registration_start(registration, worker, err);
         if (code == ALX_OK) {
-            worker_take_details(worker, request);
+            worker_set_details(worker, request);
         }
         pthread_rwlock_unlock(&blocks->lock);
     }
@@ -176,7 +176,8 @@ static enum alx_code reported_add(const struct reported *batch, int64_t worker_i
     ALX_ASSERT(batch->count <= BLOCK_BATCH);
     for (size_t i = 0; i < batch->count; i++) {
         if (batch->ids[i] <= 0 || id_is_file((uint64_t)batch->ids[i])) {
-            return alx_fail(err, ALX_INVALID_ARGUMENT, "%" PRId64 " is no block id", batch->ids[i]);
+            return alx_fail(err, ALX_INVALID_ARGUMENT, "%" PRId64 " is not a block id",
+                            batch->ids[i]);
         }
         ids[count++] = (uint64_t)batch->ids[i];
     }
@@ -187,8 +188,8 @@ static enum alx_code reported_add(const struct reported *batch, int64_t worker_i
     if (!current) {
         return fail_registers_again(err, worker_id);
     }
-    /* Without the lock: many workers register at once, and heartbeats must not wait for them. A replica beyond
-     * BLOCK_REPLICAS_MAX stays unknown, which is harmless. */
+    /* Add without the lock: many workers register at once, and heartbeats must not wait for them.
+     * Replicas beyond BLOCK_REPLICAS_MAX are dropped, which is harmless. */
     block_locations_add_all(blocks->locations, ids, count,
                             (struct block_replica){.slot = batch->slot, .kind = batch->kind});
     memset(unknown, 0, BLOCK_BATCH * sizeof(unknown[0]));

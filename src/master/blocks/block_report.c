@@ -1,4 +1,4 @@
-/* What people and clients are told about workers. */
+/* Worker reports for operators and clients. */
 #include "master/blocks/block_master_internal.h"
 
 #include <limits.h>
@@ -120,7 +120,7 @@ static Alluxio__Grpc__Block__WorkerInfo *worker_info(const struct block_master *
     return info;
 }
 
-/* Does a name or numeric address, as people write it, mean this worker? */
+/* Return true if the user-supplied name or numeric address refers to this worker. */
 static bool host_matches(const struct worker *worker, const char *address)
 {
     return strcmp(worker->host, address) == 0;
@@ -143,7 +143,7 @@ static bool filter_matches(const struct block_worker_filter *filter, const struc
     return false;
 }
 
-/* Every address must be that of some worker. Under the lock. */
+/* Check that every address belongs to a worker. Under the lock. */
 static enum alx_code check_addresses(const struct block_master *blocks,
                                      const struct block_worker_filter *filter,
                                      struct alx_error *err)
@@ -304,7 +304,7 @@ static void totals_add_tier(struct block_totals *totals, const struct block_tier
         at++;
     }
     if (at == BLOCK_TIERS_MAX) {
-        return; /* more names than tiers a cluster may have: counted in the sums alone */
+        return; /* too many distinct tiers: count it only in the sums */
     }
     if (at == totals->tier_count) {
         totals->tiers[totals->tier_count++] = *tier;

@@ -1,7 +1,8 @@
-/* The registry of workers: ids, leases, kinds of storage, and who is lost. Happy path: a worker
- * gets its id (find_or_add()), a lease to register, and with its registration a slot
- * (worker_set_live()). block_master_check_workers() takes the slot of a silent one away, and sweeps
- * out its replicas. */
+/* The worker registry: ids, registration leases, storage kinds and lost workers.
+ *
+ * A worker gets an id (find_or_add()), then a registration lease, and by registering a slot
+ * (worker_set_live()). block_master_check_workers() retires the slot of a silent worker and sweeps
+ * its replicas. */
 #include "master/blocks/block_master_internal.h"
 
 #include <inttypes.h>
@@ -12,7 +13,7 @@
 #include "common/base/log.h"
 #include "common/base/messages.h"
 
-#define REPLACED_MS 5000u /* some heartbeats */
+#define REPLACED_MS 5000u /* a few heartbeats */
 
 static bool packed_set(struct packed *packed, const ProtobufCMessage *message)
 {
@@ -62,7 +63,7 @@ bool worker_add_lost(struct worker *worker, const char *alias, const char *path)
     if (grown != NULL) {
         worker->lost = grown;
     }
-    /* A report for people: when memory is short it is left out. */
+    /* This is only informational, so drop it if out of memory. */
     if (grown == NULL || entry.tier_alias == NULL || entry.path == NULL ||
         worker->lost_count == LOST_STORAGE_MAX) {
         free(entry.tier_alias);
@@ -213,7 +214,7 @@ void worker_set_live(struct block_master *blocks, struct worker *worker, uint16_
     blocks->registrations++;
     (void)map_remove(&blocks->expected, (uint64_t)worker->id);
     worker->untold = UNTOLD_BEATS;
-    worker->leaving = false; /* its heartbeats tell */
+    worker->leaving = false; /* set by its heartbeats */
     worker->directory_bytes = 0;
     worker->idle_beats = 0;
     worker->answered_ms = worker->reported_ms = 0;
@@ -223,7 +224,7 @@ void worker_set_live(struct block_master *blocks, struct worker *worker, uint16_
 
 /* --- Ids --- */
 
-/* The same on every master and after every restart: a worker's id must outlive a fail-over. FNV-1a. */
+/* Hash the address (FNV-1a), so that the id survives restarts and failovers. */
 static int64_t id_of(const struct packed *address)
 {
     uint64_t hash = 0xcbf29ce484222325u;
@@ -243,7 +244,7 @@ static struct worker *worker_new(struct block_master *blocks, int64_t id, struct
         return NULL;
     }
     worker->id = id;
-    worker->address = *packed; /* taken */
+    worker->address = *packed; /* takes ownership */
     *packed = (struct packed){0};
     worker->contact_ms = block_now_ms(blocks);
     worker->start_wall_ms = clock_wall_ms(blocks->options.clock);
@@ -268,7 +269,7 @@ static struct worker *worker_new(struct block_master *blocks, int64_t id, struct
     return worker;
 }
 
-/* Under the write lock; @id 0: a new one. */
+/* Find or add a worker, under the write lock. @id 0 assigns a new id. */
 static enum alx_code find_or_add(struct block_master *blocks, struct packed *packed,
                                  const Alluxio__Grpc__WorkerNetAddress *address, int64_t id,
                                  int64_t *out_id, struct alx_error *err)
@@ -278,24 +279,24 @@ static enum alx_code find_or_add(struct block_master *blocks, struct packed *pac
     const char *host = address->host;
 
     if (worker != NULL && (id == 0 || worker->id == id)) {
-        /* The list that it registers with is made after this. It may be another process by now, and
-         * what it held a moment ago lost with its machine. */
+        /* The worker builds its block list after this call. It may have restarted and lost its
+         * recently committed blocks. */
         map_deinit(&worker->newest);
         *out_id = worker->id;
         return ALX_OK;
     }
     if (worker != NULL || (id != 0 && worker_find(blocks, id) != NULL)) {
         return alx_fail(err, ALX_ALREADY_EXISTS,
-                        "worker id %" PRId64 " or address %s is known with another partner", id,
+                        "worker id %" PRId64 " or address %s is already paired with another", id,
                         host);
     }
     if (blocks->by_id.count >= BLOCK_SLOT_MAX) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED,
-                        "%u workers are known, the most this master takes", BLOCK_SLOT_MAX);
+                        "%u workers are known, the limit of this master", BLOCK_SLOT_MAX);
     }
     id = id == 0 ? id_of(packed) : id;
     while (id == 0 || worker_find(blocks, id) != NULL) {
-        id = (id + 1) & INT64_MAX; /* two of 2^63 met */
+        id = (id + 1) & INT64_MAX; /* hash collision */
     }
     worker = worker_new(blocks, id, packed, address);
     if (worker == NULL) {
@@ -381,7 +382,7 @@ enum alx_code block_master_request_lease(struct block_master *blocks, int64_t wo
 
 static void worker_forget(struct block_master *blocks, struct worker *worker)
 {
-    ALX_ASSERT(worker->slot == 0); /* nothing names it */
+    ALX_ASSERT(worker->slot == 0); /* no slot refers to it */
     (void)map_remove(&blocks->by_id, (uint64_t)worker->id);
     (void)map_remove_text(&blocks->by_address, (const char *)worker->address.data,
                           worker->address.length_bytes);
@@ -396,8 +397,8 @@ void worker_dismiss(struct block_master *blocks, struct worker *worker)
     worker_forget(blocks, worker);
 }
 
-/* The same worker, when its address has changed in another part (its domain socket, its web port): only
- * one process can listen at host and port. */
+/* Return true if the worker came back with another address field changed (domain socket, web port).
+ * Only one process can listen on a host and port. */
 static bool has_successor(const struct block_master *blocks, const struct worker *worker)
 {
     struct map_slot slot;
@@ -467,7 +468,7 @@ void block_master_check_workers(struct block_master *blocks)
     all = malloc((blocks->by_id.count + 1) * sizeof(struct worker *));
     if (all == NULL) {
         pthread_rwlock_unlock(&blocks->lock);
-        return; /* the next check has another chance */
+        return; /* the next check retries */
     }
     while (map_next(&blocks->by_id, &cursor, &slot)) {
         all[count++] = slot.value;
@@ -513,22 +514,22 @@ uint64_t block_master_losses(struct block_master *blocks)
     struct map_slot slot;
     size_t cursor = 0;
     uint64_t losses;
-    bool told;
+    bool complete;
 
     pthread_rwlock_rdlock(&blocks->lock);
     bool timed_out = has_served(blocks, blocks->options.limits.worker_timeout_ms);
-    told = timed_out || (blocks->has_roster && blocks->expected.count == 0 &&
-                         has_served(blocks, blocks->options.limits.safe_mode_ms));
-    while (told && map_next(&blocks->by_id, &cursor, &slot)) {
+    complete = timed_out || (blocks->has_roster && blocks->expected.count == 0 &&
+                             has_served(blocks, blocks->options.limits.safe_mode_ms));
+    while (complete && map_next(&blocks->by_id, &cursor, &slot)) {
         const struct worker *worker = slot.value;
 
-        told = worker->registering == 0 && worker->state != WORKER_PENDING &&
-               (worker->state != WORKER_LIVE || worker->untold == 0);
+        complete = worker->registering == 0 && worker->state != WORKER_PENDING &&
+                   (worker->state != WORKER_LIVE || worker->untold == 0);
         /* Blocks that were committed at the former leader come with a later heartbeat. */
-        told = told && (timed_out || worker->state != WORKER_LIVE ||
-                        worker->reported_ms >= blocks->serving_ms);
+        complete = complete && (timed_out || worker->state != WORKER_LIVE ||
+                                worker->reported_ms >= blocks->serving_ms);
     }
-    losses = told ? blocks->losses : 0;
+    losses = complete ? blocks->losses : 0;
     pthread_rwlock_unlock(&blocks->lock);
     return losses;
 }

@@ -1,7 +1,8 @@
-/* The journal's callers' side. Happy path of a change: journal_propose() puts it into the inbox and
- * rings for the journal's thread, which writes it to the log, applies it and runs done()
- * (journal_apply.c). journal_change() does the same and waits. A journal that does not lead refuses
- * at once, and says who does. */
+/* The callers' side of the journal.
+ *
+ * journal_propose() puts a change into the inbox and wakes the journal's thread, which logs it,
+ * applies it and runs done() (journal_apply.c). journal_change() also waits. A follower refuses at
+ * once and names the leader. */
 #include "master/journal/journal.h"
 
 #include <inttypes.h>
@@ -19,8 +20,8 @@
 #include "master/journal/disk/journal_entry.h"
 #include "master/journal/journal_internal.h"
 
-/* What 8 MiB of commands can take unpacked: an empty message in a list is 2 bytes packed and 300
- * otherwise. Only a bound: memory is taken as it is needed. */
+/* Upper bound for 8 MiB of commands when unpacked: an empty repeated message takes 2 bytes packed
+ * and 300 unpacked. Memory is allocated on demand. */
 #define COMMAND_ARENA_BYTES ((size_t)2 << 30)
 
 void journal_options_init(struct journal_options *options)
@@ -46,7 +47,7 @@ static bool init_loop(struct journal *journal)
         (void)uv_loop_close(&journal->loop);
         return false;
     }
-    /* These only fill in the handles. */
+    /* These only initialise the handles and cannot fail. */
     (void)uv_timer_init(&journal->loop, &journal->tick);
     (void)uv_check_init(&journal->loop, &journal->turn);
     return true;
@@ -59,7 +60,7 @@ static struct journal_metrics make_metrics(void)
         .flush_failures =
             metric_counter("Master.JournalFlushFailure", "Writes of the journal that failed"),
         .gain_primacy = metric_timer("Master.JournalGainPrimacyTimer",
-                                     "From being elected until changes are taken"),
+                                     "Time from election until changes are accepted"),
         .gained_ms = metric_gauge("Master.LastGainPrimacyTime",
                                   "When this master last became the primary, ms since 1970"),
         .lost_ms = metric_gauge("Master.LastLosePrimacyTime",
@@ -124,7 +125,7 @@ static enum alx_code open_folder(struct journal *journal, struct alx_error *err)
 {
     enum alx_code code = journal_paths_of(journal->options.folder, &journal->paths, err);
 
-    /* The identity first: an unformatted folder need not even exist. */
+    /* Read the identity first: an unformatted folder may not exist. */
     if (code == ALX_OK) {
         code = journal_read_identity(&journal->paths, &journal->identity, err);
     }
@@ -132,14 +133,14 @@ static enum alx_code open_folder(struct journal *journal, struct alx_error *err)
         code = journal_lock(&journal->paths, &journal->lock_fd, err);
     }
     if (code == ALX_OK) {
-        journal_import_end(journal); /* a crash may have left a part of one */
+        journal_import_end(journal); /* a crash may have left a partial import */
         code = journal_open_applied(journal, &journal->applied_written, err);
     }
     return code;
 }
 
-/* The callers' texts are copied: they may go. */
-static enum alx_code introduce(struct journal *journal, struct alx_error *err)
+/* Set up journal->self. Copies the option strings, which the caller may free. */
+static enum alx_code init_self(struct journal *journal, struct alx_error *err)
 {
     struct journal_options *options = &journal->options;
     struct peer_identity *self = &journal->self;
@@ -181,7 +182,7 @@ static enum alx_code start_thread(struct journal *journal, struct alx_error *err
     journal->doorbell.data = journal->tick.data = journal->turn.data = journal;
     (void)uv_timer_start(&journal->tick, journal_on_tick, TICK_MS, TICK_MS);
     (void)uv_check_start(&journal->turn, journal_on_turn);
-    code = open_peers(journal, err); /* they ring the doorbell */
+    code = open_peers(journal, err); /* peers need the doorbell */
     if (code == ALX_OK && pthread_create(&journal->thread, NULL, journal_run, journal) != 0) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "no thread for the journal");
     }
@@ -211,7 +212,7 @@ enum alx_code journal_open(const struct journal_options *options, struct namespa
         code = open_folder(journal, err);
     }
     if (code == ALX_OK) {
-        code = introduce(journal, err);
+        code = init_self(journal, err);
     }
     if (code == ALX_OK) {
         code = start_thread(journal, err);
@@ -256,7 +257,7 @@ void journal_set_phase(struct journal *journal, enum journal_phase phase,
 
     pthread_mutex_lock(&journal->mutex);
     before = (enum journal_phase)atomic_load(&journal->phase);
-    /* Who has given way serves nobody any more. */
+    /* FOREIGN is final. */
     ALX_ASSERT(before != JOURNAL_FOREIGN || phase == JOURNAL_FOREIGN || phase == JOURNAL_CLOSED);
     if (error != NULL) {
         journal->error = *error;
@@ -323,7 +324,7 @@ static double load_progress(struct journal *journal, enum journal_phase phase)
     return 0.7 * loaded + 0.3 * replayed;
 }
 
-static uint64_t later(uint64_t index, uint64_t other)
+static uint64_t max_index(uint64_t index, uint64_t other)
 {
     return index > other ? index : other;
 }
@@ -335,9 +336,9 @@ void journal_status(struct journal *journal, struct journal_status *out)
     out->phase = journal_phase(journal);
     out->error = journal->error;
     out->applied_index = atomic_load(&journal->applied_index);
-    /* The others were published a moment ago: what is applied is committed, and in the log. */
-    out->committed_index = later(out->committed_index, out->applied_index);
-    out->last_index = later(out->last_index, out->committed_index);
+    /* These two may be stale. An applied entry is also committed and in the log. */
+    out->committed_index = max_index(out->committed_index, out->applied_index);
+    out->last_index = max_index(out->last_index, out->committed_index);
     out->changes = atomic_load(&journal->changes);
     out->entries = atomic_load(&journal->entries);
     out->waiting = atomic_load(&journal->waiting);
@@ -360,8 +361,8 @@ bool journal_has_room(const struct journal *journal)
            namespace_admit(journal->ns, NULL) == ALX_OK;
 }
 
-/* Another master may be about to lead. */
-static enum alx_code code_without_room(const struct journal *journal)
+/* Return the code for a full disk: UNAVAILABLE if another master may be about to take over. */
+static enum alx_code disk_full_code(const struct journal *journal)
 {
     return journal->peers == NULL || atomic_load(&journal->must_stay) ? ALX_RESOURCE_EXHAUSTED
                                                                       : ALX_UNAVAILABLE;
@@ -369,8 +370,8 @@ static enum alx_code code_without_room(const struct journal *journal)
 
 static enum alx_code refuse_full(struct journal *journal, struct alx_error *err)
 {
-    return alx_fail_posix(err, code_without_room(journal), ENOSPC,
-                          "the disk of the master's journal (%s) is full: make room",
+    return alx_fail_posix(err, disk_full_code(journal), ENOSPC,
+                          "the disk of the master's journal (%s) is full: free some space",
                           journal->paths.folder);
 }
 
@@ -419,14 +420,14 @@ static enum alx_code refuse_phase(struct journal *journal, enum journal_phase ph
 
 enum alx_code journal_admit(struct journal *journal, struct alx_error *err)
 {
-    struct alx_error room;
+    struct alx_error cause;
 
     if (atomic_load_explicit(&journal->disk_full, memory_order_relaxed)) {
         return refuse_full(journal, err);
     }
-    return namespace_admit(journal->ns, &room) == ALX_OK
+    return namespace_admit(journal->ns, &cause) == ALX_OK
                ? ALX_OK
-               : alx_fail_posix(err, code_without_room(journal), room.posix, "%s", room.message);
+               : alx_fail_posix(err, disk_full_code(journal), cause.posix, "%s", cause.message);
 }
 
 Alluxd__Journal__Command journal_command(const struct clock *clock,
@@ -444,7 +445,7 @@ enum alx_code journal_propose(struct journal *journal, struct proposal *proposal
                               struct alx_error *err)
 {
     enum journal_phase phase = journal_phase(journal);
-    bool ring;
+    bool wake;
     bool full;
 
     if (phase != JOURNAL_LEADER) {
@@ -458,7 +459,7 @@ enum alx_code journal_propose(struct journal *journal, struct proposal *proposal
     if (atomic_load_explicit(&journal->disk_full, memory_order_relaxed)) {
         return refuse_full(journal, err);
     }
-    /* A full namespace must still take what empties it. */
+    /* A full namespace must still accept changes that shrink it. */
     if (journal_command_grows(proposal->command, proposal->command_bytes) &&
         journal_admit(journal, err) != ALX_OK) {
         return err->code;
@@ -472,11 +473,11 @@ enum alx_code journal_propose(struct journal *journal, struct proposal *proposal
                         full ? "too many changes are waiting for the journal: try again"
                              : "the master is stopping");
     }
-    ring = list_empty(&journal->inbox);
+    wake = list_empty(&journal->inbox);
     atomic_fetch_add(&journal->waiting, 1);
     list_push_back(&journal->inbox, &proposal->link);
-    if (ring) {
-        /* Under the lock: once it is given up, closing may free the doorbell. */
+    if (wake) {
+        /* Under the lock: once it is released, closing may free the doorbell. */
         (void)uv_async_send(&journal->doorbell);
     }
     pthread_mutex_unlock(&journal->mutex);
@@ -612,7 +613,7 @@ enum alx_code journal_checkpoint(struct journal *journal, uint64_t *out_index,
         return refuse_phase(journal, phase, err);
     }
     pthread_mutex_lock(&journal->mutex);
-    /* The running one began before this call: the one after it is meant. */
+    /* A running checkpoint began before this call, so wait for the next one. */
     ended = journal->checkpoints_ended + (journal->checkpoint_busy ? 1 : 0);
     journal->checkpoint_wanted = true;
     if (!journal->closing) {

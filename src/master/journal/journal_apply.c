@@ -1,15 +1,17 @@
-/* From proposals to entries, and from entries to the namespace.
+/* From proposals to log entries, and from entries to the namespace.
  *
- * Happy path: a proposal comes into the inbox; journal_pump() puts all that wait into one entry and
- * gives it to the quorum, which sends it to the other masters while it is written and synced here;
- * once it is committed, journal_apply() gives the next entry to the quorum at once, so that the disks
- * work while the namespace changes, then applies this one and answers. The busier, the larger the
- * entries.
+ * Proposals arrive in the inbox. journal_pump() batches them into one entry and passes it to the
+ * quorum, which replicates it while it is written and synced locally. Once it is committed,
+ * journal_apply() first proposes the next entry, so that disk writes overlap with applying. It then
+ * applies the entry and completes its proposals. Entries grow with the load (group commit).
  *
- * Ways to fail: the write (the disk is full or broken: the proposals are answered, the store is
- * closed and opened again from what is on disk), leadership lost (answered; may still come to be),
- * no memory to unpack a command (as the first; the namespace may hold a part of the entry then,
- * partial_count says how much). A command that is malformed or does not apply is an answer. */
+ * Failures:
+ * - The write fails (full or broken disk): the proposals fail, and the log storage is reopened.
+ * - The leadership is lost: the proposals fail, but may still be committed.
+ * - No memory to unpack a command: as a failed write. partial_count says how much of the entry was
+ *   applied.
+ *
+ * A malformed or inapplicable command only fails its own proposal. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -17,7 +19,7 @@
 #include "master/journal/disk/journal_entry.h"
 #include "master/journal/journal_internal.h"
 
-/* ---------------------------------------------------------------- answers */
+/* ---------------------------------------------------------------- failing proposals */
 
 static void refuse_list(struct journal *journal, struct list_node *proposals,
                         const struct alx_error *error)
@@ -28,7 +30,7 @@ static void refuse_list(struct journal *journal, struct list_node *proposals,
     list_for_each (each, proposals) {
         count++;
     }
-    ALX_ASSERT(atomic_load(&journal->waiting) >= count); /* each is answered once */
+    ALX_ASSERT(atomic_load(&journal->waiting) >= count); /* each completes once */
     atomic_fetch_sub(&journal->waiting, count);
     while ((node = list_pop_front(proposals)) != NULL) {
         struct proposal *proposal = container_of(node, struct proposal, link);
@@ -39,7 +41,7 @@ static void refuse_list(struct journal *journal, struct list_node *proposals,
     }
 }
 
-static void take_inbox(struct journal *journal)
+static void drain_inbox(struct journal *journal)
 {
     pthread_mutex_lock(&journal->mutex);
     list_splice_back(&journal->queue, &journal->inbox);
@@ -50,7 +52,7 @@ void journal_refuse_all(struct journal *journal, const struct alx_error *error)
 {
     struct list_node refused;
 
-    take_inbox(journal);
+    drain_inbox(journal);
     list_init(&refused);
     list_splice_back(&refused, &journal->queue); /* done() may propose again */
     refuse_list(journal, &refused, error);
@@ -58,9 +60,10 @@ void journal_refuse_all(struct journal *journal, const struct alx_error *error)
 
 /* ---------------------------------------------------------------- proposing */
 
-/* done() may free the proposal, and propose again. */
-static void answer_batch(struct journal *journal, struct batch *batch,
-                         const struct alx_error *error)
+/* Complete the applied proposals and fail the rest. done() may free its proposal and propose
+ * again. */
+static void complete_batch(struct journal *journal, struct batch *batch,
+                           const struct alx_error *error)
 {
     struct list_node *node;
 
@@ -81,11 +84,11 @@ void journal_refuse_in_flight(struct journal *journal, const struct alx_error *e
 
     if (batch != NULL) {
         journal->in_flight = NULL;
-        answer_batch(journal, batch, error);
+        complete_batch(journal, batch, error);
     }
 }
 
-/* Take proposals off the queue, at least one if there is one, as far as they fit. */
+/* Move as many proposals as fit from the queue to @batch, but at least one. Returns the size. */
 static size_t batch_fill(struct journal *journal, struct batch *batch)
 {
     size_t bytes = JOURNAL_ENTRY_HEAD_BYTES;
@@ -137,7 +140,7 @@ void journal_pump(struct journal *journal)
     if (!journal_is_usable(journal) || journal->in_flight != NULL) {
         return;
     }
-    take_inbox(journal);
+    drain_inbox(journal);
     if (list_empty(&journal->queue)) {
         return;
     }
@@ -156,7 +159,7 @@ void journal_pump(struct journal *journal)
     list_init(&batch->proposals);
     list_init(&batch->answered);
     if (batch_send(journal, batch, batch_fill(journal, batch), &error) != ALX_OK) {
-        answer_batch(journal, batch, &error);
+        complete_batch(journal, batch, &error);
         return;
     }
     ALX_ASSERT(journal->in_flight == NULL);
@@ -166,7 +169,7 @@ void journal_pump(struct journal *journal)
 
 /* ---------------------------------------------------------------- applying */
 
-/* Tells no memory from a malformed message: unpacking fails at both. */
+/* Distinguishes out of memory from a malformed message; unpacking returns NULL for both. */
 struct watched_allocator {
     ProtobufCAllocator allocator;
     ProtobufCAllocator *arena;
@@ -185,7 +188,7 @@ static void *watched_alloc(void *context, size_t bytes)
 static void watched_free(void *context, void *data)
 {
     (void)context;
-    (void)data; /* the arena has it */
+    (void)data; /* freed with the arena */
 }
 
 /* Commands applied under one write lock. */
@@ -194,7 +197,7 @@ struct group {
     unsigned count;
 };
 
-/* False: out of memory. */
+/* Unpack the next group of commands. Returns false if out of memory. */
 static bool unpack_group(struct journal *journal, struct journal_entry_reader *reader,
                          struct group *group)
 {
@@ -219,8 +222,8 @@ static bool unpack_group(struct journal *journal, struct journal_entry_reader *r
     return true;
 }
 
-/* Under the write lock. What comes of the command is in @result and @error. Failing: it could not
- * be applied here, and is to be tried again. */
+/* Apply a command, under the write lock. Its outcome goes to @result and @error. An error return is
+ * a local failure, and the command must be retried. */
 static enum alx_code apply_command(struct journal *journal, const Alluxd__Journal__Command *command,
                                    struct namespace_result *result, struct alx_error *error,
                                    struct alx_error *err)
@@ -230,8 +233,8 @@ static enum alx_code apply_command(struct journal *journal, const Alluxd__Journa
     *result = (struct namespace_result){0};
     alx_error_clear(error);
     if (command == NULL) {
-        /* Every master decides alike, so this is an answer and not the end. */
-        (void)alx_fail(error, ALX_INVALID_ARGUMENT, "a command that is no protobuf message");
+        /* This is deterministic, so it fails the command and not the journal. */
+        (void)alx_fail(error, ALX_INVALID_ARGUMENT, "a command is not a valid protobuf message");
         return ALX_OK;
     }
     if (command->change_case == ALLUXD__JOURNAL__COMMAND__CHANGE_IMPORT_PIECE) {
@@ -247,14 +250,15 @@ static enum alx_code apply_command(struct journal *journal, const Alluxd__Journa
     return ALX_OK;
 }
 
-/* Commands of a group that are applied and not committed. */
+/* Commands of a group that are applied but not yet committed to the metastore. */
 struct applied {
     unsigned count;
     struct list_node answered; /* their proposals */
     uint64_t answered_count;
 };
 
-/* Under the write lock. Failing, none of them was applied: their proposals wait again. */
+/* Commit the applied commands, under the write lock. On failure they are rolled back and their
+ * proposals are pending again. */
 static enum alx_code commit_applied(struct journal *journal, struct applied *applied,
                                     struct batch *batch, struct alx_error *err)
 {
@@ -262,8 +266,8 @@ static enum alx_code commit_applied(struct journal *journal, struct applied *app
         .index = atomic_load_explicit(&journal->applied_index, memory_order_relaxed),
         .partial = journal->partial_count + applied->count,
     };
-    /* The pieces of a state that is being imported are kept nowhere but in the log: who starts again
-     * needs them from the first one on. */
+    /* Only the log persists the pieces of an import, so a restart must replay from the first
+     * one. */
     enum alx_code code = namespace_commit(
         journal->ns, journal->import_bytes != 0 ? journal->import_from : position, err);
 
@@ -303,7 +307,7 @@ static bool is_import(const Alluxd__Journal__Command *command)
     return command != NULL && command->change_case == ALLUXD__JOURNAL__COMMAND__CHANGE_IMPORT_PIECE;
 }
 
-/* @batch: whose commands these are; NULL unless they are this master's. */
+/* Apply a group. @batch holds its proposals, or is NULL if another master proposed them. */
 static enum alx_code apply_group(struct journal *journal, const struct group *group,
                                  struct batch *batch, struct alx_error *err)
 {
@@ -322,7 +326,7 @@ static enum alx_code apply_group(struct journal *journal, const struct group *gr
         struct namespace_result result;
         struct alx_error error;
 
-        if (is_import(command)) { /* gives up the lock, and replaces what was not committed */
+        if (is_import(command)) { /* an import drops the lock and replaces uncommitted state */
             code = commit_applied(journal, &applied, batch, err);
         }
         if (code != ALX_OK) {
@@ -381,7 +385,7 @@ void journal_take_position(struct journal *journal, struct namespace_position po
     journal->partial_count = position.partial;
 }
 
-/* The batch that the entry at hand came from: the next one may be under way beside it. */
+/* Detach and return the batch of the current entry, or NULL, so that the next can be proposed. */
 static struct batch *take_batch(struct journal *journal, uint64_t number)
 {
     struct batch *batch = journal->in_flight;
@@ -393,7 +397,7 @@ static struct batch *take_batch(struct journal *journal, uint64_t number)
     return batch;
 }
 
-/* False: journal_fail() was called, or its like while starting. */
+/* Apply an entry. Returns false on failure, after calling journal_fail() unless starting. */
 static bool apply_commands(struct journal *journal, uint64_t index, const struct log_entry *entry)
 {
     struct journal_entry_reader reader;
@@ -419,10 +423,10 @@ static bool apply_commands(struct journal *journal, uint64_t index, const struct
         struct alx_error lost;
 
         ALX_ASSERT(code != ALX_OK || list_empty(&batch->proposals));
-        /* None are left but where applying failed. */
+        /* Proposals remain only if applying failed. */
         (void)alx_fail(&lost, ALX_UNAVAILABLE,
-                       "the change was made, but what came of it was lost: ask again");
-        answer_batch(journal, batch, &lost);
+                       "the change was made, but its result was lost: try again");
+        complete_batch(journal, batch, &lost);
     }
     if (code != ALX_OK && !journal->starting) {
         journal_fail(journal, &error);
@@ -430,7 +434,7 @@ static bool apply_commands(struct journal *journal, uint64_t index, const struct
     return code == ALX_OK;
 }
 
-/* Those behind are needed by nobody: neither by this master nor by one that lags behind. */
+/* Drop the entries that neither this master nor a lagging one needs. */
 static void trim_log(struct journal *journal, uint64_t applied)
 {
     struct journal_log *log = &journal->log;
@@ -454,12 +458,12 @@ bool journal_apply(struct journal *journal, uint64_t turn_ms)
     uint64_t end;
 
     ALX_ASSERT(index <= quorum->commit_index);
-    /* More may be committed while this goes on: proposing calls the quorum. */
+    /* The commit index may advance during the loop, since proposing calls the quorum. */
     while (end = quorum->commit_index < quorum->stored_index ? quorum->commit_index
                                                              : quorum->stored_index,
            index < end) {
         const struct log_entry *entry = journal_log_at(&journal->log, ++index);
-        /* Copied: the next proposal may move the ring. */
+        /* Copy it: the next proposal may reallocate the ring. */
         struct log_entry copy = *entry;
 
         if (journal_now_ms() >= end_ms ||

@@ -1,10 +1,13 @@
-/* Checkpoints. Happy path: enough was logged, or somebody asks; this process forks: the child has
- * the state as it is now and writes it to a file while this process goes on; a thread of libuv's
- * pool waits for it; then libraft stores a manifest and cuts the log. Every master takes its own.
- * With a metastore on disk there is no child: the thread copies the metastore by links; or, where
- * another master wants one, writes the same file as a child would, from a frozen view.
- * Failing: the child could not write: the old checkpoint and the log stay, the next try comes a
- * minute later. A crash between file and manifest leaves a file nobody knows, removed later. */
+/* Checkpoints. Every master takes its own, when enough was logged or on request.
+ *
+ * The process forks, and the child writes its copy of the state to a file while the parent
+ * continues. A thread of libuv's pool waits for the child. Then libraft stores a manifest and trims
+ * the log. With an on-disk metastore there is no child: the thread copies the metastore with hard
+ * links or, if another master needs the checkpoint, writes the same kind of file from a frozen
+ * view.
+ *
+ * If writing fails, the old checkpoint and the log stay, and we retry after a minute. A crash
+ * between the file and the manifest leaves an orphaned file, which is removed later. */
 #include <assert.h>
 #include <inttypes.h>
 #include <fcntl.h>
@@ -26,7 +29,7 @@
 #define RETRY_MS 60000u
 #define CHILD_NICE 5
 
-/* What the child tells through its pipe. */
+/* The result that the child sends through its pipe. */
 struct child_report {
     struct checkpoint checkpoint;
     struct alx_error error;
@@ -35,8 +38,9 @@ static_assert(sizeof(struct child_report) <= PIPE_BUF, "one write puts it into t
 
 /* ---------------------------------------------------------------- writing */
 
-/* In the child. Only this thread is left of the process: no lock may be taken that another might
- * have held, so no log, and no descriptor may stay that the parent's peers would see as alive. */
+/* Write the checkpoint in the child. Only this thread survives the fork, so it must take no lock
+ * that another may have held, and so must not log. It closes all descriptors, which would keep the
+ * parent's connections alive. */
 static _Noreturn void child_main(struct journal *journal, int report_fd, uint64_t index,
                                  pid_t parent)
 {
@@ -45,10 +49,10 @@ static _Noreturn void child_main(struct journal *journal, int report_fd, uint64_
     memset(&report, 0, sizeof(report));
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent) {
-        _exit(1); /* it died before the line above */
+        _exit(1); /* the parent died before prctl() */
     }
     errno = 0;
-    (void)nice(CHILD_NICE); /* requests go first; without it they are merely slower */
+    (void)nice(CHILD_NICE); /* favour requests; failure only slows them */
     (void)dup2(report_fd, 3);
     (void)close_range(4, ~0u, 0);
     report.error.code = checkpoint_write(journal->paths.checkpoints, journal->ns, index,
@@ -76,7 +80,7 @@ static enum alx_code start_child(struct journal *journal, uint64_t index, struct
     }
     (void)close(ends[1]);
     journal->child_pipe = ends[0];
-    journal->child_fd = pidfd_open(journal->child, 0); /* -1: then closing waits for it */
+    journal->child_fd = pidfd_open(journal->child, 0); /* on failure, closing waits for the child */
     return ALX_OK;
 }
 
@@ -108,7 +112,7 @@ static enum alx_code pack_manifest(const struct checkpoint *checkpoint, struct r
     return ALX_OK;
 }
 
-/* Deleting large files takes its time: on a thread of libuv's pool. */
+/* Delete old checkpoints. This is slow, so it runs on libuv's pool. */
 static void clean_work(uv_work_t *work)
 {
     struct journal *journal = container_of(work, struct journal, clean);
@@ -125,7 +129,7 @@ static void clean_done(uv_work_t *work, int status)
     journal->checkpoint_running = false;
 }
 
-static void finish_good(struct journal *journal)
+static void finish_success(struct journal *journal)
 {
     journal->checkpoint = journal->pending;
     journal->checkpoint_term = journal->pending_term;
@@ -142,7 +146,8 @@ static void finish_good(struct journal *journal)
     }
 }
 
-/* libraft also fails when the manifest is there and only older ones could not be removed. */
+/* Return true if the manifest may exist. libraft also fails if it only could not remove older
+ * ones. */
 static bool has_manifest(const struct journal *journal, uint64_t index)
 {
     struct journal_files files;
@@ -152,10 +157,10 @@ static bool has_manifest(const struct journal *journal, uint64_t index)
            files.newest_index == index;
 }
 
-static void finish_bad(struct journal *journal, const struct alx_error *error)
+static void finish_failure(struct journal *journal, const struct alx_error *error)
 {
     if (!has_manifest(journal, journal->pending.applied_index)) {
-        /* As the newest but one it would look like a good one. */
+        /* It would later be mistaken for a valid previous checkpoint. */
         checkpoint_remove(journal->paths.checkpoints, journal->pending.applied_index);
     }
     journal->changes_since += journal->pending_changes;
@@ -168,7 +173,7 @@ static void finish_bad(struct journal *journal, const struct alx_error *error)
     }
 }
 
-static void finish(struct journal *journal, const struct alx_error *error)
+static void finish_checkpoint(struct journal *journal, const struct alx_error *error)
 {
     ALX_ASSERT(journal->checkpoint_running);
     if (journal->child_fd >= 0) {
@@ -176,9 +181,9 @@ static void finish(struct journal *journal, const struct alx_error *error)
         journal->child_fd = -1;
     }
     if (error->code == ALX_OK) {
-        finish_good(journal);
+        finish_success(journal);
     } else {
-        finish_bad(journal, error);
+        finish_failure(journal, error);
     }
     journal_end_checkpoint(journal, error);
 }
@@ -195,7 +200,7 @@ static void manifest_put(struct raft_io_snapshot_put *put, int status)
         (void)alx_from_raft(&error, status, journal->store.io.errmsg,
                             "storing the checkpoint's manifest");
     }
-    finish(journal, &error);
+    finish_checkpoint(journal, &error);
 }
 
 void journal_free_manifest(struct journal *journal)
@@ -231,8 +236,7 @@ enum alx_code journal_fill_manifest(struct journal *journal, const struct checkp
     return code;
 }
 
-/* On disk the log since the checkpoint before this one stays, so that that one is good for
- * something should this one be damaged. */
+/* Keep the log since the previous checkpoint, as a fallback in case the new one is damaged. */
 static unsigned entries_to_keep(const struct journal *journal)
 {
     uint64_t keep = journal->pending.applied_index - journal->checkpoint.applied_index;
@@ -240,7 +244,7 @@ static unsigned entries_to_keep(const struct journal *journal)
     return keep > UINT_MAX ? UINT_MAX : (unsigned)keep;
 }
 
-/* Give libraft the manifest that waits for it, if any. */
+/* Submit the pending manifest to libraft, if there is one. */
 static void put_manifest(struct journal *journal)
 {
     struct raft_io *io = &journal->store.io;
@@ -254,7 +258,7 @@ static void put_manifest(struct journal *journal)
     if (journal_fill_manifest(journal, &journal->pending, journal->pending_term,
                               &journal->pending_members, journal->pending_members_index,
                               &error) != ALX_OK) {
-        finish(journal, &error);
+        finish_checkpoint(journal, &error);
         return;
     }
     journal->putting = true;
@@ -281,7 +285,7 @@ static void copy_metastore(struct journal *journal, struct child_report *report)
     journal->frozen = NULL;
 }
 
-/* On a thread of libuv's pool; the journal's thread leaves these fields alone meanwhile. */
+/* Runs on libuv's pool. The journal's thread does not touch these fields meanwhile. */
 static void write_checkpoint(uv_work_t *work)
 {
     struct journal *journal = container_of(work, struct journal, write);
@@ -312,21 +316,21 @@ static void checkpoint_written(uv_work_t *work, int status)
         (void)alx_fail(&journal->pending_error, ALX_UNAVAILABLE, "the journal is closed");
     }
     if (journal->pending_error.code != ALX_OK) {
-        finish(journal, &journal->pending_error);
+        finish_checkpoint(journal, &journal->pending_error);
         return;
     }
     journal->manifest_waits = true;
     put_manifest(journal);
 }
 
-/* ---------------------------------------------------------------- when */
+/* ---------------------------------------------------------------- scheduling */
 
 bool journal_checkpoint_is_due(const struct journal *journal)
 {
     uint64_t eighth = journal->checkpoint.bytes / 8;
     uint64_t bytes = journal->options.checkpoint_log_bytes;
     uint64_t entries = journal->options.checkpoint_entries;
-    /* All masters apply the same; not all should pause for a fork at the same moment. */
+    /* Stagger the masters, so that they do not all pause for a fork at once. */
     uint64_t eighths = journal->peers == NULL ? 0 : journal->identity.raft_id % 5;
 
     bytes = eighth > bytes ? eighth : bytes;
@@ -334,7 +338,7 @@ bool journal_checkpoint_is_due(const struct journal *journal)
            journal->bytes_since >= bytes + bytes / 8 * eighths;
 }
 
-static bool is_time(const struct journal *journal)
+static bool should_start_checkpoint(const struct journal *journal)
 {
     return journal_checkpoint_is_due(journal) &&
            uv_now(&journal->loop) >= journal->checkpoint_retry_ms;
@@ -350,11 +354,11 @@ static enum alx_code start_copy(struct journal *journal, struct alx_error *err)
     return code;
 }
 
-static void begin(struct journal *journal, uint64_t index)
+static void start_checkpoint(struct journal *journal, uint64_t index)
 {
     uint64_t now_ns = journal_now_ns();
     struct alx_error error;
-    /* Else the namespace seems older than this checkpoint when the journal opens itself again. */
+    /* Otherwise the namespace would seem older than this checkpoint when the journal reopens. */
     enum alx_code code = journal_note_position(journal, &error);
 
     if (code == ALX_OK) {
@@ -370,7 +374,7 @@ static void begin(struct journal *journal, uint64_t index)
     }
     journal->checkpoint_running = true;
     atomic_store(&journal->clean_at_once, false);
-    journal->checkpoint_wanted_now = false; /* its end is the answer */
+    journal->checkpoint_wanted_now = false; /* this checkpoint satisfies the request */
     journal->pending = (struct checkpoint){.applied_index = index};
     journal->pending_term = journal->applied_term;
     journal->pending_members = journal->quorum.settled_members;
@@ -384,7 +388,7 @@ static void begin(struct journal *journal, uint64_t index)
     journal->checkpoint_busy = true;
     pthread_mutex_unlock(&journal->mutex);
     if (uv_queue_work(&journal->loop, &journal->write, write_checkpoint, checkpoint_written) != 0) {
-        write_checkpoint(&journal->write); /* fails for want of memory only */
+        write_checkpoint(&journal->write); /* queueing fails only if out of memory */
         checkpoint_written(&journal->write, 0);
     }
 }
@@ -397,14 +401,14 @@ void journal_maybe_checkpoint(struct journal *journal)
     put_manifest(journal);
     if (journal->checkpoint_running || journal->install != NULL || journal->partial_count != 0 ||
         journal->import_bytes != 0 || journal->quorum.settled_members_index > index ||
-        !(journal->checkpoint_wanted_now || is_time(journal))) {
+        !(journal->checkpoint_wanted_now || should_start_checkpoint(journal))) {
         return;
     }
-    if (index == journal->checkpoint.applied_index) { /* the last one has it all */
+    if (index == journal->checkpoint.applied_index) { /* the last checkpoint is current */
         if (journal->checkpoint_for_others) {
-            /* But lies in a folder: another one needs an entry of its own. */
+            /* It is a folder, though, and a second checkpoint needs a new index. */
             if (journal_log_last(&journal->log) == index) {
-                (void)quorum_propose_nothing(&journal->quorum); /* the next tick tries again */
+                (void)quorum_propose_nothing(&journal->quorum); /* the next tick retries */
             }
             return;
         }
@@ -414,7 +418,7 @@ void journal_maybe_checkpoint(struct journal *journal)
         return;
     }
     ALX_ASSERT(index > journal->checkpoint.applied_index);
-    begin(journal, index);
+    start_checkpoint(journal, index);
 }
 
 void journal_abandon_checkpoint(struct journal *journal)
@@ -429,7 +433,7 @@ void journal_abandon_checkpoint(struct journal *journal)
     if (journal->manifest_waits) {
         journal->manifest_waits = false;
         (void)alx_fail(&error, ALX_UNAVAILABLE, "the journal is closed");
-        finish(journal, &error);
+        finish_checkpoint(journal, &error);
     }
 }
 
@@ -459,8 +463,8 @@ static enum alx_code read_manifest(const struct raft_buffer *buf, struct checkpo
     return ALX_OK;
 }
 
-/* Into a namespace of its own, since calls may be reading this one: a standby that was away for
- * long, and perhaps led before, has an old state. Both are there for a moment. */
+/* Load a checkpoint into a separate namespace and swap it in. Calls may still be reading the old
+ * state of a lagging standby or former leader. Both states exist briefly. */
 static enum alx_code load_content(struct journal *journal, const struct checkpoint *checkpoint,
                                   struct alx_error *err)
 {

@@ -1,17 +1,16 @@
-/* The whole state out of the journal and into it.
+/* Export and import of the whole state.
  *
- * Out: a checkpoint that is taken now is the state in one file; of a metastore on disk, whose
- * checkpoints are folders, such a file is written from a frozen view.
+ * Export takes a checkpoint, which is the state in one file. An on-disk metastore's checkpoints are
+ * folders, so the file is written from a frozen view instead.
  *
- * In: the leader sends such a file through the log, piece by piece, so that it is on the disks of a
- * majority before it counts, as any change. Each master puts it together in <folder> and, with the
- * last piece, loads it in place of its empty namespace. Who loses the leadership midway leaves a
- * part of it, which the first piece of the next leader replaces, and any other change ends. Between
- * two pieces no checkpoint is taken: it would not have the first ones.
+ * To import, the leader sends such a file through the log in pieces, so that it is replicated like
+ * any change. Each master assembles it in <folder>, and after the last piece loads it in place of
+ * its empty namespace. A partial import left by a deposed leader is replaced by the next first
+ * piece, or discarded by any other change. No checkpoint is taken between pieces, since it would
+ * lack the earlier ones.
  *
- * Failing: what every master finds alike (there is a namespace already, the content makes no sense)
- * is the answer to the leader; what only this one's disk or memory says stops its journal, which
- * tries the same piece again. */
+ * Deterministic failures (a namespace exists, the content is invalid) are returned to the leader. A
+ * local disk or memory failure stops this master's journal, which retries the piece. */
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -23,14 +22,13 @@
 #include "master/journal/journal_internal.h"
 
 #define PIECE_BYTES (1u << 20)
-/* Containers that were given out after the state was saved: workers may still have what was written
- * there, and it must not be taken for the content of new files. There are enough for 500 imports.
- */
-#define FORGOTTEN_CONTAINERS (1ull << 30)
+/* Containers to skip after an import. They may have been allocated after the export, and workers
+ * may still hold their blocks, which must not be mistaken for new files. Enough for 500 imports. */
+#define SKIPPED_CONTAINERS (1ull << 30)
 
-/* ---------------------------------------------------------------- out */
+/* ---------------------------------------------------------------- export */
 
-static enum alx_code open_file(const char *folder, uint64_t index, bool only_here,
+static enum alx_code open_file(const char *folder, uint64_t index, bool temporary,
                                struct checkpoint *out, int *out_fd, struct alx_error *err)
 {
     char name[CHECKPOINT_NAME_BYTES];
@@ -41,11 +39,11 @@ static enum alx_code open_file(const char *folder, uint64_t index, bool only_her
     (void)snprintf(path, sizeof(path), "%s/%s", folder, name); /* fits */
     *out_fd = open(path, O_RDONLY | O_CLOEXEC);
     if (*out_fd < 0) {
-        /* Or two more were taken meanwhile. */
+        /* ENOENT is possible if two more checkpoints were taken meanwhile. */
         return alx_from_errno(err, errno, "opening the checkpoint %s", path);
     }
-    if (only_here) {
-        (void)unlink(path); /* who removes old ones would do it */
+    if (temporary) {
+        (void)unlink(path); /* on failure, checkpoint_clean() removes it */
     }
     code = checkpoint_look(*out_fd, out, err);
     if (code != ALX_OK) {
@@ -66,7 +64,7 @@ static enum alx_code export_frozen(struct journal *journal, struct checkpoint *o
     index = namespace_position(journal->ns).index;
     namespace_rdunlock(journal->ns);
     if (code == ALX_OK) {
-        /* What is frozen after journal_end_exports() has nobody to thaw it. */
+        /* Nothing would thaw a view that was frozen after journal_end_exports(). */
         code = atomic_load(&journal->leaving)
                    ? ALX_UNAVAILABLE
                    : checkpoint_write(journal->paths.folder, frozen, index, out, err);
@@ -92,7 +90,7 @@ enum alx_code journal_export(struct journal *journal, struct checkpoint *out, in
                           : code;
 }
 
-/* ---------------------------------------------------------------- in: the leader */
+/* ---------------------------------------------------------------- import: the leader */
 
 static enum alx_code propose_file(struct journal *journal, int fd, const struct checkpoint *from,
                                   uint8_t *data, struct alx_error *err)
@@ -140,7 +138,7 @@ enum alx_code journal_import(struct journal *journal, int fd, struct alx_error *
     return code;
 }
 
-/* ---------------------------------------------------------------- in: every master */
+/* ---------------------------------------------------------------- import: every master */
 
 static enum alx_code write_piece(const struct journal *journal,
                                  const Alluxd__Journal__ImportPiece *piece, struct alx_error *err)
@@ -161,9 +159,9 @@ static enum alx_code write_piece(const struct journal *journal,
     return error == 0 ? ALX_OK : alx_from_errno(err, error, "writing %s", path);
 }
 
-/* A content that makes no sense although the file is what was sent is an @answer. */
+/* Load the assembled file. If it is intact but its content is invalid, that goes to @result. */
 static enum alx_code load_whole(struct journal *journal, const struct checkpoint *checkpoint,
-                                struct alx_error *answer, struct alx_error *err)
+                                struct alx_error *result, struct alx_error *err)
 {
     const struct namespace_position after = {.index = atomic_load(&journal->applied_index),
                                              .partial = journal->partial_count + 1};
@@ -177,13 +175,13 @@ static enum alx_code load_whole(struct journal *journal, const struct checkpoint
     if (code == ALX_OK) {
         code = checkpoint_read(folder, checkpoint, loaded, NULL, &journal->give_up, err);
         if (code == ALX_DATA_LOSS) {
-            *answer = *err;
+            *result = *err;
             code = ALX_OK;
         } else if (code == ALX_OK) {
-            namespace_skip_containers(loaded, FORGOTTEN_CONTAINERS);
+            namespace_skip_containers(loaded, SKIPPED_CONTAINERS);
             code = namespace_replace(journal->ns, loaded, after, err);
         }
-        if (code == ALX_OK && answer->code == ALX_OK) {
+        if (code == ALX_OK && result->code == ALX_OK) {
             LOG_INFO("event=state_imported bytes=%" PRIu64, checkpoint->bytes);
         }
     }
@@ -199,29 +197,29 @@ void journal_import_end(struct journal *journal)
 
 static enum alx_code check_piece(const struct journal *journal,
                                  const Alluxd__Journal__ImportPiece *piece,
-                                 struct alx_error *answer)
+                                 struct alx_error *result)
 {
     const Alluxd__Journal__CheckpointManifest *whole = piece->whole;
 
     if (!namespace_is_empty(journal->ns)) {
-        return alx_fail(answer, ALX_FAILED_PRECONDITION, "there is a namespace already");
+        return alx_fail(result, ALX_FAILED_PRECONDITION, "there is a namespace already");
     }
     if (whole == NULL || piece->data.len == 0 ||
         (piece->offset != 0 && piece->offset != journal->import_bytes) ||
         piece->offset > whole->bytes || piece->data.len > whole->bytes - piece->offset) {
-        return alx_fail(answer, ALX_ABORTED, "a piece of a state that does not fit the others");
+        return alx_fail(result, ALX_ABORTED, "an import piece is out of sequence");
     }
     return ALX_OK;
 }
 
 enum alx_code journal_import_apply(struct journal *journal,
                                    const Alluxd__Journal__ImportPiece *piece,
-                                   struct alx_error *answer, struct alx_error *err)
+                                   struct alx_error *result, struct alx_error *err)
 {
     struct checkpoint whole;
     enum alx_code code;
 
-    if (check_piece(journal, piece, answer) != ALX_OK) {
+    if (check_piece(journal, piece, result) != ALX_OK) {
         journal_import_end(journal);
         return ALX_OK;
     }
@@ -239,7 +237,7 @@ enum alx_code journal_import_apply(struct journal *journal,
     whole = (struct checkpoint){.applied_index = piece->whole->applied_index,
                                 .bytes = piece->whole->bytes,
                                 .crc = piece->whole->crc32c};
-    code = load_whole(journal, &whole, answer, err);
+    code = load_whole(journal, &whole, result, err);
     if (code == ALX_OK) {
         journal_import_end(journal);
     }

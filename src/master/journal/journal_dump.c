@@ -20,12 +20,12 @@ struct dump {
     struct journal_paths paths;
 };
 
-/* Takes @json. */
+/* Print @json and release it. */
 static void print_line(const struct dump *dump, json_t *json)
 {
     if (json != NULL) {
         (void)json_dumpf(json, dump->options->out, JSON_COMPACT | JSON_PRESERVE_ORDER);
-        (void)fputc('\n', dump->options->out); /* a full disk shows when it is closed */
+        (void)fputc('\n', dump->options->out); /* write errors are reported at the end */
     }
     json_decref(json);
 }
@@ -55,7 +55,7 @@ static json_t *inode_json(const struct namespace *ns, const struct inode_view *i
         (json_int_t)inode->modification_ns, "access_ns", (json_int_t)inode->access_ns, "change_ns",
         (json_int_t)inode->change_ns, "length_bytes", (json_int_t)inode->length_bytes,
         "persistence", persistences[inode->persistence & 3]);
-    if (object == NULL) { /* a name that is no UTF-8 */
+    if (object == NULL) { /* a name that is not UTF-8 */
         object = json_pack("{s:I, s:I}", "id", (json_int_t)inode->id, "parent_id",
                            (json_int_t)inode->parent_id);
     }
@@ -80,7 +80,7 @@ static json_t *inode_json(const struct namespace *ns, const struct inode_view *i
     return json_pack("{s:o}", "inode", object);
 }
 
-/* As deep as paths are: a frame has one name. */
+/* Print a tree recursively. The depth is bounded by path depth, and a frame holds one name. */
 static void print_tree(const struct dump *dump, const struct namespace *ns, uint64_t id,
                        struct arena *arena)
 {
@@ -95,7 +95,7 @@ static void print_tree(const struct dump *dump, const struct namespace *ns, uint
         memcpy(after, inode.name, inode.name_bytes);
         after[inode.name_bytes] = '\0';
         print_tree(dump, ns, inode.id, arena);
-        inode.directory = true; /* its parent's turn again */
+        inode.directory = true; /* continue with the parent */
     }
 }
 
@@ -208,7 +208,8 @@ static void print_torn(void *context, const char *segment, size_t offset)
 
 /* --- All --- */
 
-/* The newest checkpoint, or where it is damaged the one before, as a master begins with. */
+/* Print the newest checkpoint, or the previous one if it is damaged, as a master would load
+ * them. */
 static enum alx_code print_state(const struct dump *dump, const struct journal_files *files,
                                  struct alx_error *err)
 {

@@ -1,6 +1,5 @@
-/* What lies in a journal's folder, as lines of JSON: the newest checkpoint that is whole (keys, mounts,
- * inodes), then the log, one line for each change. The master that owns it must be stopped; nothing is
- * changed. */
+/* Dump a journal's folder as JSON lines: the newest intact checkpoint (keys, mounts, inodes), then
+ * one line per logged change. Its master must be stopped. Nothing is modified. */
 #ifndef ALX_MASTER_JOURNAL_DUMP_H
 #define ALX_MASTER_JOURNAL_DUMP_H
 
@@ -11,12 +10,12 @@
 
 struct journal_dump_options {
     const char *folder;
-    uint64_t first_index; /* of the log; beyond 0 the checkpoint is left out */
+    uint64_t first_index; /* of the log; if > 0 the checkpoint is omitted */
     uint64_t last_index;
     FILE *out;
 };
 /* ALREADY_EXISTS (posix EBUSY): a master is running on it. DATA_LOSS: something is damaged; all
- * that can be read was written, and the message says where that ends. */
+ * readable data were written, and the message says where they end. */
 ALX_MUST_USE enum alx_code journal_dump(const struct journal_dump_options *options,
                                         struct alx_error *err);
 

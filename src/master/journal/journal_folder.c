@@ -1,6 +1,7 @@
-/* The journal's folder: who it is, who has it open, how far it was. journal_format() makes it, with
- * an identity and an empty log. journal_open() reads the identity, takes the lock, and learns how
- * far the log must reach at least. */
+/* The journal's folder: identity, lock and applied index.
+ *
+ * journal_format() creates it with an identity and an empty log. journal_open() reads the identity,
+ * takes the lock, and reads the index that the log must reach. */
 #include <endian.h>
 #include <fcntl.h>
 #include <ftw.h>
@@ -17,7 +18,7 @@
 #include "common/base/random.h"
 #include "master/journal/journal_internal.h"
 
-/* 1: a master alone; 2: with "joined", and later with lines that may be missing. */
+/* 1: single master; 2: adds "joined" and optional lines. */
 #define IDENTITY_VERSION 2
 #define IDENTITY_TEXT_BYTES 2048u
 #define LOCK_WAIT_MS 3000u
@@ -50,9 +51,9 @@ enum alx_code journal_paths_of(const char *folder, struct journal_paths *out, st
     return ALX_OK;
 }
 
-/* A master that was killed has the lock until its memory is given back, or until the process that it
- * forked for a checkpoint has noticed. */
-static bool lock_waits(int fd)
+/* Take the lock, waiting briefly. A killed master holds it until its memory is freed, or until its
+ * checkpoint child has exited. */
+static bool lock_with_timeout(int fd)
 {
     uint64_t until_ms = clock_mono_ms(clock_real()) + LOCK_WAIT_MS;
 
@@ -72,7 +73,7 @@ enum alx_code journal_lock(const struct journal_paths *paths, int *out_fd, struc
     if (fd < 0) {
         return alx_from_errno(err, errno, "opening %s", paths->lock);
     }
-    if (!lock_waits(fd)) {
+    if (!lock_with_timeout(fd)) {
         int error = errno;
 
         (void)close(fd);
@@ -89,28 +90,28 @@ enum alx_code journal_lock(const struct journal_paths *paths, int *out_fd, struc
 
 /* ---------------------------------------------------------------- identity */
 
-/* Alluxio 2.9's journal, which lies in the same place: formatting would delete the only one that
- * the site can go back to. */
-static enum alx_code refuse_that_of_alluxio(const struct journal_paths *paths,
+/* Fail if the folder has an Alluxio 2.9 journal. Formatting would delete the site's only way
+ * back. */
+static enum alx_code refuse_alluxio_journal(const struct journal_paths *paths,
                                             struct alx_error *err)
 {
     char pattern[PATH_MAX + 32];
     glob_t found;
-    bool is_there;
+    bool exists;
 
     (void)snprintf(pattern, sizeof(pattern), "%s/*/current/raft-meta", paths->raft); /* fits */
-    is_there = glob(pattern, GLOB_NOSORT, NULL, &found) == 0;
+    exists = glob(pattern, GLOB_NOSORT, NULL, &found) == 0;
     globfree(&found);
-    return is_there ? alx_fail(err, ALX_FAILED_PRECONDITION,
-                               "%s has the journal of Alluxio, which cannot be read here: move it "
-                               "away, or set another alluxio.master.journal.folder",
-                               paths->folder)
-                    : ALX_OK;
+    return exists ? alx_fail(err, ALX_FAILED_PRECONDITION,
+                             "%s has the journal of Alluxio, which cannot be read here: move it "
+                             "away, or set another alluxio.master.journal.folder",
+                             paths->folder)
+                  : ALX_OK;
 }
 
-static enum alx_code not_formatted(const struct journal_paths *paths, struct alx_error *err)
+static enum alx_code fail_not_formatted(const struct journal_paths *paths, struct alx_error *err)
 {
-    enum alx_code code = refuse_that_of_alluxio(paths, err);
+    enum alx_code code = refuse_alluxio_journal(paths, err);
 
     return code != ALX_OK
                ? code
@@ -120,7 +121,7 @@ static enum alx_code not_formatted(const struct journal_paths *paths, struct alx
                           paths->folder);
 }
 
-/* Up to the end of the line that begins with @name; "": there is none. */
+/* Copy the rest of the line that begins with @name. Leaves @out unchanged if there is none. */
 static void read_line(const char *text, const char *name, char *out, size_t out_bytes)
 {
     const char *at = strstr(text, name);
@@ -142,7 +143,7 @@ enum alx_code journal_read_identity(const struct journal_paths *paths, struct jo
 
     if (file == NULL) {
         return errno == ENOENT || errno == ENOTDIR
-                   ? not_formatted(paths, err)
+                   ? fail_not_formatted(paths, err)
                    : alx_from_errno(err, errno, "opening %s", paths->identity);
     }
     memset(out, 0, sizeof(*out));
@@ -176,7 +177,7 @@ static enum alx_code write_synced(const char *path, const char *text, struct alx
     if (fd < 0) {
         return alx_from_errno(err, errno, "creating %s", path);
     }
-    errno = ENOSPC; /* what a short write means */
+    errno = ENOSPC; /* reported for a short write */
     if (write(fd, text, bytes) != (ssize_t)bytes || fsync(fd) != 0) {
         error = errno;
     }
@@ -311,7 +312,7 @@ enum alx_code journal_check_addresses(const struct journal_options *options, str
     return journal_members_of(options, &members, err);
 }
 
-/* The identity comes last and goes first: a folder that has one is whole. */
+/* The identity is removed first and written last, so a folder that has one is complete. */
 static enum alx_code format_locked(const struct journal_options *options,
                                    const struct journal_paths *paths, struct alx_error *err)
 {
@@ -322,7 +323,7 @@ static enum alx_code format_locked(const struct journal_options *options,
     if (code != ALX_OK) {
         return code;
     }
-    /* Alone, it has nobody to ask whether it begins anew. */
+    /* A single master has no others to consult, so it starts as joined. */
     identity.joined = members.count == 1;
     if (unlink(paths->identity) != 0 && errno != ENOENT) {
         return alx_from_errno(err, errno, "removing %s", paths->identity);
@@ -362,7 +363,7 @@ enum alx_code journal_format(const struct journal_options *options, struct alx_e
     }
     code = journal_paths_of(options->folder, &paths, err);
     if (code == ALX_OK) {
-        code = refuse_that_of_alluxio(&paths, err);
+        code = refuse_alluxio_journal(&paths, err);
     }
     if (code == ALX_OK) {
         code = make_folder(paths.folder, err);
@@ -378,7 +379,7 @@ enum alx_code journal_format(const struct journal_options *options, struct alx_e
     return code;
 }
 
-/* ---------------------------------------------------------------- how far it was */
+/* ---------------------------------------------------------------- the applied index */
 
 #define APPLIED_BYTES 16u /* index, CRC32C of it, zeros */
 
@@ -396,7 +397,7 @@ enum alx_code journal_open_applied(struct journal *journal, uint64_t *out_index,
     journal->applied_fd = fd;
     *out_index = 0;
     if (pread(fd, raw, sizeof(raw), 0) != sizeof(raw)) {
-        return ALX_OK; /* new, or torn: it is written without a sync and only helps to find loss */
+        return ALX_OK; /* new or torn: the file is not synced, and only helps to detect loss */
     }
     memcpy(&index, raw, sizeof(index));
     memcpy(&crc, raw + 8, sizeof(crc));
@@ -419,7 +420,7 @@ void journal_note_applied(struct journal *journal)
     memcpy(raw, &index, sizeof(index));
     crc = htole32(crc32c(0, raw, 8));
     memcpy(raw + 8, &crc, sizeof(crc));
-    /* Not written: the next tick tries again, and nothing depends on it. */
+    /* On failure the next tick retries; nothing depends on this write. */
     if (pwrite(journal->applied_fd, raw, sizeof(raw), 0) == sizeof(raw)) {
         journal->applied_written = applied;
     }

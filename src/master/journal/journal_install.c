@@ -1,11 +1,13 @@
-/* A checkpoint that comes from the leader, for a master that was away longer than the others keep
- * the log, or whose disk is new. Happy path: the leader offers it; a thread fetches the file piece
- * by piece and checks it whole; libraft stores its manifest in place of the log; the journal closes
- * and opens itself from that. Meanwhile the quorum takes no entries, and the old state stays.
+/* Installing the leader's checkpoint on a master that has a new disk, or that lags beyond the
+ * retained log.
  *
- * Failing: the leader dies, or another is elected, the disk is full, the file came damaged: what was
- * fetched is removed; the leader of the moment offers its newest checkpoint again. A crash at any
- * point leaves the old checkpoint or the new one. */
+ * The leader offers the checkpoint. A thread fetches the file in pieces and verifies it. libraft
+ * stores its manifest in place of the log, and the journal reopens from that. Meanwhile the quorum
+ * accepts no entries and the old state stays.
+ *
+ * If the leader dies or changes, the disk is full or the file is damaged, the fetched data are
+ * removed and the current leader makes a new offer. A crash at any point leaves either the old or
+ * the new checkpoint. */
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -23,14 +25,14 @@
 
 enum install_state {
     INSTALL_FETCHING, /* the thread runs */
-    INSTALL_FETCHED,  /* it ended; error says how */
+    INSTALL_FETCHED,  /* the thread ended; see @error */
     INSTALL_STORING,  /* libraft has the manifest */
 };
 
 struct install {
     struct journal *journal;
     struct peer_offer offer;
-    uint64_t leader_id; /* whose offer it is */
+    uint64_t leader_id; /* the master that made the offer */
     char address[QUORUM_ADDRESS_BYTES];
     pthread_t thread;
     _Atomic int state;
@@ -56,7 +58,7 @@ static enum alx_code fetch_piece(struct install *install, int fd, uint64_t offse
         (void)usleep(RETRY_PAUSE_US);
     }
     if (atomic_load(&install->give_up)) {
-        return alx_fail(err, ALX_CANCELLED, "it is not wanted any more");
+        return alx_fail(err, ALX_CANCELLED, "it is no longer needed");
     }
     if (code == ALX_OK && !io_write(fd, piece, *out_bytes, offset)) {
         code = alx_from_errno(err, errno, "writing a checkpoint");
@@ -91,7 +93,7 @@ static enum alx_code fetch_all(struct install *install, int fd, struct alx_error
     return code;
 }
 
-/* The file appears under its name when it is whole. */
+/* Fetch to a temporary file and rename it when complete. */
 static enum alx_code fetch_file(struct install *install, struct alx_error *err)
 {
     const struct journal *journal = install->journal;
@@ -104,7 +106,7 @@ static enum alx_code fetch_file(struct install *install, struct alx_error *err)
     if (atomic_load(&journal->free_bytes) <
         install->offer.checkpoint.bytes + journal->options.free_bytes_min) {
         return alx_fail_posix(err, ALX_RESOURCE_EXHAUSTED, ENOSPC,
-                              "the disk of %s has no room for a checkpoint of %" PRIu64 " bytes",
+                              "the disk of %s has no space for a checkpoint of %" PRIu64 " bytes",
                               journal->paths.folder, install->offer.checkpoint.bytes);
     }
     checkpoint_name(install->offer.offer.index, name);
@@ -129,13 +131,13 @@ static enum alx_code fetch_file(struct install *install, struct alx_error *err)
                           : alx_from_errno(err, error, "syncing %s", journal->paths.checkpoints);
     }
     if (code != ALX_OK) {
-        (void)unlink(temporary); /* one of them is there */
+        (void)unlink(temporary); /* only one of them exists */
         (void)unlink(path);
     }
     return code;
 }
 
-static void *fetch(void *context)
+static void *run_fetch(void *context)
 {
     struct install *install = context;
     struct journal *journal = install->journal;
@@ -160,7 +162,7 @@ void journal_install_begin(struct journal *journal, const struct peer_message *o
 
     if (journal->install != NULL || journal->checkpoint_running) {
         atomic_store(&journal->clean_at_once, true);
-        return; /* it is offered again */
+        return; /* the offer will be repeated */
     }
     install = calloc(1, sizeof(*install));
     if (install == NULL) {
@@ -171,7 +173,7 @@ void journal_install_begin(struct journal *journal, const struct peer_message *o
     install->leader_id = offer->from.id;
     install->began_ns = journal_now_ns();
     (void)snprintf(install->address, sizeof(install->address), "%s", offer->from.address);
-    if (pthread_create(&install->thread, NULL, fetch, install) != 0) {
+    if (pthread_create(&install->thread, NULL, run_fetch, install) != 0) {
         free(install);
         return;
     }
@@ -188,7 +190,7 @@ static void end_install(struct journal *journal)
     quorum_install(&journal->quorum, false);
 }
 
-static void stored(struct raft_io_snapshot_put *put, int status)
+static void on_manifest_stored(struct raft_io_snapshot_put *put, int status)
 {
     struct journal *journal = container_of(put, struct journal, put);
     struct install *install = journal->install;
@@ -226,7 +228,7 @@ static void store_manifest(struct journal *journal)
         journal->store.written_index < journal_log_last(&journal->log)) {
         return; /* at the next tick */
     }
-    /* With the log go only entries that are in the checkpoint, or that nobody counts on. */
+    /* Dropping the log loses only entries that are in the checkpoint or uncommitted. */
     ALX_ASSERT(offer->offer.index > journal->quorum.commit_index);
     if (journal_fill_manifest(journal, &offer->checkpoint, offer->offer.index_term, &offer->members,
                               offer->members_index, &error) != ALX_OK) {
@@ -235,9 +237,10 @@ static void store_manifest(struct journal *journal)
     }
     atomic_store(&install->state, INSTALL_STORING);
     journal->putting = true;
-    rv = io->snapshot_put(io, 0, &journal->put, &journal->manifest, stored); /* 0: no log stays */
+    /* 0: keep no entries */
+    rv = io->snapshot_put(io, 0, &journal->put, &journal->manifest, on_manifest_stored);
     if (rv != 0) {
-        stored(&journal->put, rv);
+        on_manifest_stored(&journal->put, rv);
     }
 }
 
@@ -249,7 +252,7 @@ void journal_install_step(struct journal *journal)
         return;
     }
     if (journal->quorum.leader_id != 0 && journal->quorum.leader_id != install->leader_id) {
-        atomic_store(&install->give_up, true); /* the new one may need this master for a majority */
+        atomic_store(&install->give_up, true); /* the new leader may need us for a majority */
     }
     if (atomic_load(&install->state) != INSTALL_FETCHED) {
         return;

@@ -1,6 +1,7 @@
-/* Who the masters are: asking, handing the leadership on, taking members in and out. A caller's
- * wish waits in the journal for its thread, one at a time, until the quorum has fulfilled or
- * refused it. */
+/* Cluster membership: listing members, transferring the leadership, adding and removing masters.
+ *
+ * Callers hand one request at a time to the journal's thread, and wait until the quorum has
+ * completed or refused it. */
 #include <inttypes.h>
 #include <string.h>
 #include <time.h>
@@ -8,19 +9,20 @@
 #include "common/base/log.h"
 #include "master/journal/journal_internal.h"
 
-#define CHANGE_MS 10000u    /* for a change of the members to be committed */
-#define LEAVE_ELECTIONS 10u /* between two tries: the next leader's disk may be full as well */
+#define CHANGE_MS 10000u /* timeout for committing a membership change */
+/* election timeouts between attempts: the next leader's disk may be full too */
+#define LEAVE_ELECTIONS 10u
 
-enum wish_kind { WISH_TRANSFER, WISH_ADD, WISH_REMOVE, WISH_ALONE };
+enum member_request_kind { REQUEST_TRANSFER, REQUEST_ADD, REQUEST_REMOVE, REQUEST_ALONE };
 
 struct wish {
-    enum wish_kind kind;
-    const char *address;       /* NULL: any (WISH_TRANSFER) */
-    bool force;                /* WISH_REMOVE: also when no majority is left; WISH_ADD: unseen */
+    enum member_request_kind kind;
+    const char *address;       /* NULL: any (REQUEST_TRANSFER) */
+    bool force;                /* REMOVE: even if no majority is left; ADD: without checks */
     uint64_t begin_ms, end_ms; /* by journal_now_ms() */
     /* The journal's thread. */
-    uint64_t member_id; /* 0: not begun */
-    uint64_t index;     /* of the entry that changes the members */
+    uint64_t member_id; /* transfer target; 0: not started */
+    uint64_t index;     /* of the membership entry */
     /* Under the mutex. */
     bool done;
     struct alx_error error;
@@ -39,11 +41,11 @@ size_t journal_members(struct journal *journal, struct journal_member *out, size
     return count;
 }
 
-static enum alx_code make_wish(struct journal *journal, struct wish *wish, uint64_t timeout_ms,
-                               struct alx_error *err)
+static enum alx_code submit_request(struct journal *journal, struct wish *request,
+                                    uint64_t timeout_ms, struct alx_error *err)
 {
-    wish->begin_ms = journal_now_ms();
-    wish->end_ms = wish->begin_ms + timeout_ms;
+    request->begin_ms = journal_now_ms();
+    request->end_ms = request->begin_ms + timeout_ms;
     pthread_mutex_lock(&journal->mutex);
     while (journal->wish != NULL && !journal->closing) {
         pthread_cond_wait(&journal->changed, &journal->mutex);
@@ -52,57 +54,58 @@ static enum alx_code make_wish(struct journal *journal, struct wish *wish, uint6
         pthread_mutex_unlock(&journal->mutex);
         return alx_fail(err, ALX_UNAVAILABLE, "the master is stopping");
     }
-    journal->wish = wish;
+    journal->wish = request;
     (void)uv_async_send(&journal->doorbell);
-    while (!wish->done && !journal->closing) {
+    while (!request->done && !journal->closing) {
         pthread_cond_wait(&journal->changed, &journal->mutex);
     }
-    if (!wish->done) {
-        (void)alx_fail(&wish->error, ALX_UNAVAILABLE, "the master is stopping");
+    if (!request->done) {
+        (void)alx_fail(&request->error, ALX_UNAVAILABLE, "the master is stopping");
     }
     journal->wish = NULL;
     pthread_cond_broadcast(&journal->changed);
     pthread_mutex_unlock(&journal->mutex);
     if (err != NULL) {
-        *err = wish->error;
+        *err = request->error;
     }
-    return wish->error.code;
+    return request->error.code;
 }
 
 enum alx_code journal_transfer(struct journal *journal, const char *address, uint64_t timeout_ms,
                                struct alx_error *err)
 {
-    struct wish wish = {.kind = WISH_TRANSFER, .address = address};
+    struct wish request = {.kind = REQUEST_TRANSFER, .address = address};
 
-    return make_wish(journal, &wish, timeout_ms, err);
+    return submit_request(journal, &request, timeout_ms, err);
 }
 
 enum alx_code journal_add_member(struct journal *journal, const char *address, bool force,
                                  struct alx_error *err)
 {
-    struct wish wish = {.kind = WISH_ADD, .address = address, .force = force};
+    struct wish request = {.kind = REQUEST_ADD, .address = address, .force = force};
 
-    return make_wish(journal, &wish, CHANGE_MS, err);
+    return submit_request(journal, &request, CHANGE_MS, err);
 }
 
 enum alx_code journal_remove_member(struct journal *journal, const char *address, bool force,
                                     struct alx_error *err)
 {
-    struct wish wish = {.kind = WISH_REMOVE, .address = address, .force = force};
+    struct wish request = {.kind = REQUEST_REMOVE, .address = address, .force = force};
 
-    return make_wish(journal, &wish, CHANGE_MS, err);
+    return submit_request(journal, &request, CHANGE_MS, err);
 }
 
 enum alx_code journal_stay_alone(struct journal *journal, struct alx_error *err)
 {
-    struct wish wish = {.kind = WISH_ALONE, .address = journal->self.address};
+    struct wish request = {.kind = REQUEST_ALONE, .address = journal->self.address};
 
-    return make_wish(journal, &wish, CHANGE_MS, err);
+    return submit_request(journal, &request, CHANGE_MS, err);
 }
 
 /* ---------------------------------------------------------------- the journal's thread */
 
-/* The voter with @address, or the one that has most of the log; NULL and @err: none will do. */
+/* Return the voter with @address, or else the most up-to-date one. Returns NULL and sets @err if
+ * none can lead. */
 static const struct quorum_peer *choose_successor(const struct journal *journal,
                                                   const char *address, struct alx_error *err)
 {
@@ -127,12 +130,13 @@ static const struct quorum_peer *choose_successor(const struct journal *journal,
         (void)alx_fail(err, ALX_NOT_FOUND, "no master %s has a vote", address);
     } else if (best == NULL) {
         (void)alx_fail(err, ALX_FAILED_PRECONDITION,
-                       found == NULL     ? "there is no other master"
-                       : address == NULL ? "no other master can lead now: they are away, not up to "
-                                           "date, or their disks are full"
+                       found == NULL ? "there is no other master"
+                       : address == NULL
+                           ? "no other master can lead now: they are unreachable, not up to "
+                             "date, or their disks are full"
                        : found->no_room && quorum_reaches(quorum, found)
                            ? "%s cannot lead now: its disk is full, so it would refuse changes"
-                           : "%s cannot lead now: it is away or not up to date",
+                           : "%s cannot lead now: it is unreachable or not up to date",
                        address);
     }
     return best;
@@ -151,71 +155,72 @@ void journal_leave_full_disk(struct journal *journal)
     if (!quorum_leads(&journal->quorum)) {
         return;
     }
-    if (now_ms < journal->left_ms +
-                     LEAVE_ELECTIONS *
-                         journal->options.election_max_ms) { /* it came back, or nobody took over */
+    /* the leadership came back, or the transfer failed */
+    if (now_ms < journal->left_ms + LEAVE_ELECTIONS * journal->options.election_max_ms) {
         atomic_store(&journal->must_stay, true);
         return;
     }
     journal->left_ms = now_ms;
     to = choose_successor(journal, NULL, &error);
     if (to != NULL) {
-        LOG_INFO("event=leadership_transfer to=%" PRIx64 " reason=no_room", to->id);
+        LOG_INFO("event=leadership_transfer to=%" PRIx64 " reason=disk_full", to->id);
         quorum_transfer(&journal->quorum, to->id, now_ms);
     }
 }
 
-/* True: done, one way or the other. */
-static bool transfer(struct journal *journal, struct wish *wish, struct alx_error *err)
+/* Advance a transfer. Returns true when it has succeeded or failed. */
+static bool step_transfer(struct journal *journal, struct wish *request, struct alx_error *err)
 {
     const struct quorum *quorum = &journal->quorum;
     const struct quorum_peer *to;
 
-    if (wish->member_id != 0) {
-        return quorum->leader_id == wish->member_id;
+    if (request->member_id != 0) {
+        return quorum->leader_id == request->member_id;
     }
     if (!quorum_leads(quorum)) {
         (void)alx_fail(err, ALX_UNAVAILABLE, "this master is not the leader");
         return true;
     }
-    to = choose_successor(journal, wish->address, err);
+    to = choose_successor(journal, request->address, err);
     if (to == NULL || to->id == quorum->options.self_id) {
         return true;
     }
-    wish->member_id = to->id;
+    request->member_id = to->id;
     LOG_INFO("event=leadership_transfer to=%" PRIx64, to->id);
     quorum_transfer(&journal->quorum, to->id, journal_now_ms());
     return false;
 }
 
-static enum alx_code change_members(struct journal *journal, const struct wish *wish,
+static enum alx_code change_members(struct journal *journal, const struct wish *request,
                                     struct alx_error *err)
 {
     struct quorum_members members = journal->quorum.members;
-    int at = quorum_members_find_address(&members, wish->address);
+    int at = quorum_members_find_address(&members, request->address);
     enum alx_code code = ALX_OK;
 
-    if (wish->kind == WISH_ALONE) {
+    if (request->kind == REQUEST_ALONE) {
         members = (struct quorum_members){0};
-        code = quorum_members_add(&members, journal->identity.raft_id, wish->address, true, err);
-    } else if (wish->kind == WISH_ADD) {
-        code = quorum_members_add(&members, quorum_id_of(wish->address), wish->address, false, err);
+        code = quorum_members_add(&members, journal->identity.raft_id, request->address, true, err);
+    } else if (request->kind == REQUEST_ADD) {
+        code = quorum_members_add(&members, quorum_id_of(request->address), request->address, false,
+                                  err);
     } else if (at < 0) {
-        code = alx_fail(err, ALX_NOT_FOUND, "%s is none of the masters", wish->address);
+        code = alx_fail(err, ALX_NOT_FOUND, "%s is not one of the masters", request->address);
     } else if (members.all[at].id == journal->identity.raft_id) {
         code = alx_fail(err, ALX_FAILED_PRECONDITION,
                         "%s is the leader: let another lead first, with alluxio raft transfer "
                         "ADDRESS",
-                        wish->address);
+                        request->address);
     } else {
         quorum_members_remove(&members, (size_t)at);
     }
     return code == ALX_OK ? quorum_change(&journal->quorum, &members, journal_now_ms(), err) : code;
 }
 
-/* Would a majority be left? Who answered lately may have died since: those count that answered what
- * was sent after the wish was made. False and no @err: not known yet. */
-static bool leaves_majority(const struct quorum *quorum, const struct wish *wish,
+/* Return true if a majority would remain after the removal. A master may have died since its last
+ * reply, so only replies to requests sent after @request began count. False without @err: not known
+ * yet. */
+static bool leaves_majority(const struct quorum *quorum, const struct wish *request,
                             struct alx_error *err)
 {
     size_t voters = 0, reachable = 0, heard = 0;
@@ -225,27 +230,27 @@ static bool leaves_majority(const struct quorum *quorum, const struct wish *wish
         const struct quorum_peer *peer = &quorum->peers[i];
         bool self = member->id == quorum->options.self_id;
 
-        if (member->voter && strcmp(member->address, wish->address) != 0) {
+        if (member->voter && strcmp(member->address, request->address) != 0) {
             voters++;
             reachable += quorum_reaches(quorum, peer);
-            heard += self || peer->contact_ms >= wish->begin_ms;
+            heard += self || peer->contact_ms >= request->begin_ms;
         }
     }
     if (voters > 0 && reachable < voters / 2 + 1) {
         (void)alx_fail(err, ALX_FAILED_PRECONDITION,
                        "without %.300s only %zu of %zu masters could be reached, which is no "
                        "majority: nothing could be changed any more (--force does it all the same)",
-                       wish->address, reachable, voters);
+                       request->address, reachable, voters);
     }
     return voters == 0 || heard >= voters / 2 + 1;
 }
 
-/* Who is to be added is there, by that name, and has nothing of another cluster. False and no @err:
- * not known yet. */
-static bool may_join(struct journal *journal, const struct wish *wish, struct alx_error *err)
+/* Return true if the new master is running, has that name and is not in another cluster. False
+ * without @err: not known yet. */
+static bool may_join(struct journal *journal, const struct wish *request, struct alx_error *err)
 {
     struct quorum_members members = journal->quorum.members;
-    uint64_t id = quorum_id_of(wish->address);
+    uint64_t id = quorum_id_of(request->address);
     const struct neighbour *neighbour;
 
     if (journal->peers == NULL) {
@@ -255,13 +260,14 @@ static bool may_join(struct journal *journal, const struct wish *wish, struct al
                        CONF_ALLUXIO_MASTER_EMBEDDED_JOURNAL_ADDRESSES, journal->self.address);
         return false;
     }
-    if (wish->force || quorum_members_add(&members, id, wish->address, false, err) != ALX_OK) {
-        alx_error_clear(err); /* change_members() comes to the same */
+    if (request->force ||
+        quorum_members_add(&members, id, request->address, false, err) != ALX_OK) {
+        alx_error_clear(err); /* change_members() reports the same error */
         return true;
     }
-    neighbour = journal_neighbour(journal, wish->address);
-    if (neighbour->asked_ms < wish->begin_ms) {
-        journal_say_hello(journal, id, wish->address);
+    neighbour = journal_neighbour(journal, request->address);
+    if (neighbour->asked_ms < request->begin_ms) {
+        journal_say_hello(journal, id, request->address);
         return false;
     }
     if (neighbour->heard_ms < neighbour->asked_ms) {
@@ -271,11 +277,11 @@ static bool may_join(struct journal *journal, const struct wish *wish, struct al
         (void)alx_fail(err, ALX_FAILED_PRECONDITION,
                        "no master answers at %.200s: format and start it first, with this and all "
                        "other masters in its %s (--force adds it all the same)",
-                       wish->address, CONF_ALLUXIO_MASTER_EMBEDDED_JOURNAL_ADDRESSES);
-    } else if (strcmp(neighbour->own_address, wish->address) != 0) {
-        /* It may be there already: then one disk would have two votes. */
+                       request->address, CONF_ALLUXIO_MASTER_EMBEDDED_JOURNAL_ADDRESSES);
+    } else if (strcmp(neighbour->own_address, request->address) != 0) {
+        /* It may be a member already, and one disk would get two votes. */
         (void)alx_fail(err, ALX_FAILED_PRECONDITION,
-                       "the master at %.200s calls itself %.200s: use that name", wish->address,
+                       "the master at %.200s calls itself %.200s: use that name", request->address,
                        neighbour->own_address);
     } else if (neighbour->joined &&
                strcmp(neighbour->cluster_id, journal->identity.cluster_id) != 0) {
@@ -283,12 +289,12 @@ static bool may_join(struct journal *journal, const struct wish *wish, struct al
             err, ALX_FAILED_PRECONDITION,
             "the journal of %.200s is of another cluster (%s): run 'alluxio formatJournal' "
             "there first",
-            wish->address, neighbour->cluster_id);
+            request->address, neighbour->cluster_id);
     }
     return err->code == ALX_OK;
 }
 
-/* A master that was alone may have had another name: it takes its new one before there are others. */
+/* Return true if this single master was renamed. Its entry must be updated before others join. */
 static bool has_old_name(const struct journal *journal)
 {
     const struct quorum_members *members = &journal->quorum.members;
@@ -297,49 +303,49 @@ static bool has_old_name(const struct journal *journal)
            strcmp(members->all[0].address, journal->self.address) != 0;
 }
 
-static bool change(struct journal *journal, struct wish *wish, struct alx_error *err)
+static bool step_member_change(struct journal *journal, struct wish *request, struct alx_error *err)
 {
     const struct quorum *quorum = &journal->quorum;
 
-    if (wish->index != 0) {
+    if (request->index != 0) {
         if (quorum->role != QUORUM_LEADER) {
             (void)alx_fail(err, ALX_UNAVAILABLE, "this master is not the leader any more");
             return true;
         }
-        return quorum->commit_index >= wish->index;
+        return quorum->commit_index >= request->index;
     }
     if (quorum_leads(quorum) &&
         (quorum->members_index > quorum->commit_index || has_old_name(journal))) {
-        return false; /* after the change that is under way */
+        return false; /* wait for the change in progress */
     }
-    if (wish->kind == WISH_REMOVE && !wish->force && quorum_leads(quorum) &&
-        !leaves_majority(quorum, wish, err)) {
+    if (request->kind == REQUEST_REMOVE && !request->force && quorum_leads(quorum) &&
+        !leaves_majority(quorum, request, err)) {
         return err->code != ALX_OK;
     }
-    if (wish->kind == WISH_ADD && quorum_leads(quorum) && !may_join(journal, wish, err)) {
+    if (request->kind == REQUEST_ADD && quorum_leads(quorum) && !may_join(journal, request, err)) {
         return err->code != ALX_OK;
     }
-    if (change_members(journal, wish, err) != ALX_OK) {
+    if (change_members(journal, request, err) != ALX_OK) {
         return true;
     }
-    wish->index = journal_log_last(&journal->log);
+    request->index = journal_log_last(&journal->log);
     LOG_INFO("event=masters_change %s=%s",
-             wish->kind == WISH_ADD      ? "add"
-             : wish->kind == WISH_REMOVE ? "remove"
-                                         : "only",
-             log_text(wish->address));
+             request->kind == REQUEST_ADD      ? "add"
+             : request->kind == REQUEST_REMOVE ? "remove"
+                                               : "only",
+             log_text(request->address));
     return false;
 }
 
 void journal_take_wishes(struct journal *journal)
 {
     struct alx_error error;
-    struct wish *wish;
+    struct wish *request;
     bool done;
 
     pthread_mutex_lock(&journal->mutex);
-    wish = journal->wish;
-    done = wish == NULL || wish->done;
+    request = journal->wish;
+    done = request == NULL || request->done;
     pthread_mutex_unlock(&journal->mutex);
     if (done) {
         return;
@@ -349,21 +355,22 @@ void journal_take_wishes(struct journal *journal)
         (void)alx_fail(&error, ALX_UNAVAILABLE, "the journal is not open");
         done = true;
     } else {
-        done = wish->kind == WISH_TRANSFER ? transfer(journal, wish, &error)
-                                           : change(journal, wish, &error);
+        done = request->kind == REQUEST_TRANSFER ? step_transfer(journal, request, &error)
+                                                 : step_member_change(journal, request, &error);
     }
-    if (!done && journal_now_ms() >= wish->end_ms) {
+    if (!done && journal_now_ms() >= request->end_ms) {
         (void)alx_fail(&error, ALX_DEADLINE_EXCEEDED,
-                       wish->kind == WISH_TRANSFER ? "%s does not lead after this time"
-                                                   : "the other masters did not agree in time: %s",
-                       wish->address == NULL ? "the other master" : wish->address);
+                       request->kind == REQUEST_TRANSFER
+                           ? "%s did not become the leader in time"
+                           : "the other masters did not agree in time: %s",
+                       request->address == NULL ? "the other master" : request->address);
         done = true;
     }
     if (done) {
         journal_publish_status(journal);
         pthread_mutex_lock(&journal->mutex);
-        wish->error = error;
-        wish->done = true;
+        request->error = error;
+        request->done = true;
         pthread_cond_broadcast(&journal->changed);
         pthread_mutex_unlock(&journal->mutex);
     }
@@ -371,8 +378,8 @@ void journal_take_wishes(struct journal *journal)
 
 /* ---------------------------------------------------------------- from the configuration */
 
-/* Masters that are configured, formatted and running ask whether all are empty: one that is no
- * member yet is taken in. So a master that was alone becomes three. */
+/* Add a configured, formatted master that sent a hello and is not a member yet. This is how a
+ * single master grows into a cluster. */
 void journal_consider_member(struct journal *journal, const struct peer_identity *from)
 {
     struct quorum_members members = journal->quorum.members;

@@ -1,15 +1,16 @@
-/* What the masters say to each other, between the quorum and the connections. A request becomes a
- * message on a network loop and waits here for the journal's thread; its answer goes out when the
- * quorum has it and, where it says that entries were taken, when they are on the disk. */
+/* Messages between masters: the glue between the quorum and the connections.
+ *
+ * A network loop turns a request into a message and queues it for the journal's thread. The reply
+ * is sent once the quorum has produced it and any accepted entries are on disk. */
 #include <stdio.h>
 #include <string.h>
 
 #include "common/base/log.h"
 #include "master/journal/journal_internal.h"
 
-#define COMPLAIN_MS 10000u
+#define WARN_INTERVAL_MS 10000u
 
-/* ---------------------------------------------------------------- what the quorum asks for */
+/* ---------------------------------------------------------------- quorum callbacks */
 
 static struct peer_address address_of(const struct journal *journal, uint64_t id)
 {
@@ -32,7 +33,7 @@ static bool save_joined(void *context)
     struct alx_error error;
 
     identity.joined = true;
-    if (self >= 0) { /* whoever had this address, and then another disk, may have had another id */
+    if (self >= 0) { /* the previous master at this address may have had another id */
         identity.raft_id = journal->quorum.members.all[self].id;
     }
     if (journal->joining_cluster_id[0] != '\0') {
@@ -97,7 +98,7 @@ static uint64_t send_checkpoint(void *context, uint64_t to)
 
     if (offer.offer.index == 0 || offer.offer.index + 1 < journal->log.first_index ||
         checkpoint_is_folder(journal->paths.checkpoints, offer.offer.index)) {
-        /* A folder is for this machine alone. */
+        /* A checkpoint folder cannot be sent to another machine. */
         journal->checkpoint_for_others = namespace_is_on_disk(journal->ns);
         journal->checkpoint_wanted_now = true;
         return 0;
@@ -137,11 +138,11 @@ static uint64_t members_hash(const struct quorum_members *members)
     return hash;
 }
 
-static void complain(struct journal *journal, const struct peer_identity *about)
+static void warn_other_cluster(struct journal *journal, const struct peer_identity *about)
 {
     uint64_t now_ms = journal_now_ms();
 
-    if (now_ms >= journal->complained_ms + COMPLAIN_MS) {
+    if (now_ms >= journal->complained_ms + WARN_INTERVAL_MS) {
         journal->complained_ms = now_ms;
         LOG_WARN("event=master_of_another_cluster master=%s its_cluster_id=%s cluster_id=%s "
                  "action=refuse",
@@ -150,22 +151,23 @@ static void complain(struct journal *journal, const struct peer_identity *about)
     }
 }
 
-/* A master that has data takes none from another cluster, whatever the configuration says. */
-static bool is_stranger(struct journal *journal, const struct peer_message *message,
-                        struct alx_error *err)
+/* Reject a request from another cluster if this master has data, whatever the configuration
+ * says. */
+static bool is_from_other_cluster(struct journal *journal, const struct peer_message *message,
+                                  struct alx_error *err)
 {
     if (message->kind == PEER_HELLO || !journal->identity.joined ||
         strcmp(message->from.cluster_id, journal->identity.cluster_id) == 0) {
         return false;
     }
-    complain(journal, &message->from);
+    warn_other_cluster(journal, &message->from);
     (void)alx_fail(err, ALX_FAILED_PRECONDITION,
                    "this master belongs to cluster %s, not to %s: format one of them",
                    journal->identity.cluster_id, message->from.cluster_id);
     return true;
 }
 
-/* Reads are over before anybody hears that this master follows another. */
+/* Stop serving reads before any reply reveals that this master is a follower. */
 static void end_lease_unless_leader(struct journal *journal)
 {
     if (journal->quorum.role != QUORUM_LEADER) {
@@ -190,7 +192,7 @@ static void note_leader(struct journal *journal, const struct peer_identity *fro
     }
 }
 
-/* The one that this master joins, if it is fresh and that comes to be. */
+/* Remember the cluster that this master would join, if it is fresh. */
 static void note_cluster(struct journal *journal, const struct peer_identity *from)
 {
     memcpy(journal->joining_cluster_id, from->cluster_id, sizeof(journal->joining_cluster_id));
@@ -200,14 +202,14 @@ static void note_cluster(struct journal *journal, const struct peer_identity *fr
 static void on_append(struct journal *journal, struct peer_message *message)
 {
     struct append_reply *reply = &message->append_reply;
-    bool answers;
+    bool has_reply;
 
     note_cluster(journal, &message->from);
-    answers = quorum_on_append(&journal->quorum, message->from.id, &message->append, reply,
-                               journal_now_ms());
+    has_reply = quorum_on_append(&journal->quorum, message->from.id, &message->append, reply,
+                                 journal_now_ms());
     end_lease_unless_leader(journal);
     note_leader(journal, &message->from);
-    if (!answers) {
+    if (!has_reply) {
         peer_message_free(message, NULL);
         return;
     }
@@ -232,7 +234,7 @@ static void on_request(struct journal *journal, struct peer_message *message)
 {
     struct alx_error error;
 
-    if (is_stranger(journal, message, &error)) {
+    if (is_from_other_cluster(journal, message, &error)) {
         peer_message_free(message, &error);
         return;
     }
@@ -265,9 +267,9 @@ static void on_request(struct journal *journal, struct peer_message *message)
     }
 }
 
-/* ---------------------------------------------------------------- answers */
+/* ---------------------------------------------------------------- replies */
 
-/* A new cluster takes the id that its first member drew. */
+/* Handle a hello reply while fresh. A new cluster takes its first member's cluster id. */
 static void begin_cluster(struct journal *journal, const struct peer_message *message)
 {
     const struct quorum_members *members = &journal->quorum.members;
@@ -277,7 +279,7 @@ static void begin_cluster(struct journal *journal, const struct peer_message *me
     if (message->from.id == members->all[0].id) {
         note_cluster(journal, &message->from);
     } else if (journal->identity.raft_id == members->all[0].id) {
-        journal->joining_cluster_id[0] = '\0'; /* its own */
+        journal->joining_cluster_id[0] = '\0'; /* keep our own */
     }
     quorum_on_hello(&journal->quorum, message->from.id, message->hello.empty && same,
                     journal_now_ms());
@@ -304,7 +306,7 @@ static void explain_fresh(struct journal *journal, char out[JOURNAL_WAITS_BYTES]
             return;
         }
         if (neighbour->answers &&
-            neighbour->joined) { /* there is a cluster, which looks for a leader */
+            neighbour->joined) { /* a cluster exists and is electing a leader */
             out[0] = '\0';
             return;
         }
@@ -321,13 +323,13 @@ void journal_explain_fresh(struct journal *journal, char out[JOURNAL_WAITS_BYTES
     uint64_t now_ms = journal_now_ms();
 
     explain_fresh(journal, out);
-    if (out[0] != '\0' && now_ms >= journal->complained_ms + COMPLAIN_MS) {
+    if (out[0] != '\0' && now_ms >= journal->complained_ms + WARN_INTERVAL_MS) {
         journal->complained_ms = now_ms;
         LOG_WARN("event=new_master_waits reason=\"%s\"", log_text(out));
     }
 }
 
-static void on_answer(struct journal *journal, struct peer_message *message)
+static void on_reply(struct journal *journal, struct peer_message *message)
 {
     struct quorum *quorum = &journal->quorum;
     uint64_t now_ms = journal_now_ms();
@@ -347,7 +349,7 @@ static void on_answer(struct journal *journal, struct peer_message *message)
         quorum_on_append_reply(quorum, message->from.id, &message->sent,
                                message->answered ? &message->append_reply : NULL, now_ms);
         break;
-    case PEER_OFFER: /* the next sign of life tells what came of it */
+    case PEER_OFFER: /* the next heartbeat reports the outcome */
     case PEER_ELECT:
     default:
         break;
@@ -378,7 +380,7 @@ void journal_on_message(void *context, struct peer_message *message)
     }
 }
 
-static void take_all(struct journal *journal, struct list_node *out)
+static void drain_messages(struct journal *journal, struct list_node *out)
 {
     list_init(out);
     pthread_mutex_lock(&journal->mutex);
@@ -390,7 +392,7 @@ void journal_take_messages(struct journal *journal)
 {
     struct list_node messages, *node;
 
-    take_all(journal, &messages);
+    drain_messages(journal, &messages);
     while ((node = list_pop_front(&messages)) != NULL) {
         struct peer_message *message = container_of(node, struct peer_message, link);
 
@@ -401,7 +403,7 @@ void journal_take_messages(struct journal *journal)
                 peer_message_free(message, NULL);
             }
         } else if (message->is_answer) {
-            on_answer(journal, message);
+            on_reply(journal, message);
         } else {
             on_request(journal, message);
         }
@@ -419,7 +421,7 @@ void journal_answer_held(struct journal *journal)
         const struct append_reply *reply = &message->append_reply;
 
         if (reply->accepted && reply->term != journal->quorum.term) {
-            peer_message_free(message, NULL); /* what it says may have been replaced */
+            peer_message_free(message, NULL); /* the acknowledged entries may have been replaced */
         } else if (reply->accepted && reply->index > journal->quorum.stored_index) {
             list_push_back(&waiting, node);
         } else {
@@ -447,7 +449,7 @@ void journal_drop_messages(struct journal *journal)
 {
     struct list_node messages;
 
-    take_all(journal, &messages);
+    drain_messages(journal, &messages);
     free_all(&messages);
     journal_drop_held(journal);
 }

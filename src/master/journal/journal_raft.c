@@ -1,13 +1,11 @@
-/* The journal's thread: a libuv loop with the quorum and the log on it.
+/* The journal's thread: a libuv loop that runs the quorum and the log.
  *
- *           loaded                                     loaded
- *   LOADING -------> LEADER <-> FOLLOWER      FAILED ---------------> LEADER, FOLLOWER
- *                        \_______ disk refuses ___/ \__ every second: open, replay; never
- *                                                       again where it is damaged
- * and FOREIGN, from any of them, for good.
+ *   LOADING --loaded--> LEADER <-> FOLLOWER --disk error--> FAILED
+ *   FAILED  --reopen and replay, every second unless damaged--> LEADER, FOLLOWER
+ *   any     --> FOREIGN, permanently
  *
- * Whatever happens (a timer, a write's end, a message) ends with journal_follow_quorum(): what was
- * committed is applied, and callers see the new phase before another master gets its answer. */
+ * Every event (timer, write completion, message) ends with journal_follow_quorum(). It applies
+ * committed entries, and publishes the new phase before any reply goes to another master. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -22,9 +20,10 @@
 #include "master/journal/journal_internal.h"
 
 #define HEARTBEATS_PER_ELECTION 6u
-#define HEARTBEAT_MS_MAX 250u /* a standby learns by it what is committed, such as an updateConf */
+/* standbys learn of commits, such as an updateConf, from heartbeats */
+#define HEARTBEAT_MS_MAX 250u
 
-/* A promise must not outlive a suspended machine's sleep, so the time asleep counts. */
+/* Includes time spent suspended, so that a lease expires while the machine sleeps. */
 uint64_t journal_now_ns(void)
 {
     struct timespec now;
@@ -122,9 +121,9 @@ void journal_publish_status(struct journal *journal)
     pthread_mutex_unlock(&journal->mutex);
 }
 
-/* The leader says once that it hears a master no more, and once that it does again. Whom it has not
- * heard since it was elected gets as long to answer as one that falls silent. */
-static void tell_silence(struct journal *journal)
+/* On the leader, log once when a master stops responding and once when it resumes. A master not
+ * heard from since the election gets the same timeout. */
+static void log_contact_changes(struct journal *journal)
 {
     const struct quorum *quorum = &journal->quorum;
 
@@ -139,7 +138,7 @@ static void tell_silence(struct journal *journal)
 
         if (heard && neighbour->silent) {
             neighbour->silent = false;
-            LOG_INFO("event=master_heard address=%s", log_text(address));
+            LOG_INFO("event=master_reachable address=%s", log_text(address));
         } else if (!heard && !neighbour->silent &&
                    quorum->now_ms >= quorum->lead_ms + quorum->options.election_max_ms) {
             neighbour->silent = true;
@@ -148,7 +147,7 @@ static void tell_silence(struct journal *journal)
     }
 }
 
-/* As df(1): of what others than root may use. */
+/* Return the free percentage as df(1) does, excluding the blocks reserved for root. */
 static unsigned free_percent(const struct statvfs *disk)
 {
     uint64_t all = disk->f_blocks - disk->f_bfree + disk->f_bavail;
@@ -156,14 +155,14 @@ static unsigned free_percent(const struct statvfs *disk)
     return all == 0 ? 0 : (unsigned)(disk->f_bavail * 100 / all);
 }
 
-static void look_at_disk(struct journal *journal)
+static void check_free_space(struct journal *journal)
 {
     struct statvfs disk;
     uint64_t free_bytes;
     bool full;
 
     if (statvfs(journal->paths.folder, &disk) != 0) {
-        return; /* writing will tell */
+        return; /* a write will report the error */
     }
     free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
     full = free_bytes < journal->options.free_bytes_min;
@@ -175,7 +174,7 @@ static void look_at_disk(struct journal *journal)
                       " action=refuse_changes",
                       journal->paths.folder, free_bytes);
         } else {
-            LOG_INFO("event=journal_disk_has_room folder=%s free_bytes=%" PRIu64,
+            LOG_INFO("event=journal_disk_has_space folder=%s free_bytes=%" PRIu64,
                      journal->paths.folder, free_bytes);
         }
     }
@@ -188,8 +187,8 @@ bool journal_is_usable(const struct journal *journal)
     return journal->store.open && !journal->store.closing && !journal->failing;
 }
 
-/* Damage does not mend itself; a disk may. */
-static bool is_hopeless(const struct alx_error *error)
+/* Return true if reopening cannot help. Corruption is permanent; a disk error may not be. */
+static bool is_permanent(const struct alx_error *error)
 {
     return error->code == ALX_DATA_LOSS || error->code == ALX_FAILED_PRECONDITION ||
            error->code == ALX_INVALID_ARGUMENT;
@@ -198,7 +197,7 @@ static bool is_hopeless(const struct alx_error *error)
 static void plan_reopening(struct journal *journal, const struct alx_error *error,
                            uint64_t delay_ms)
 {
-    journal->reopen_at_ms = is_hopeless(error) && !journal_can_repair(journal)
+    journal->reopen_at_ms = is_permanent(error) && !journal_can_repair(journal)
                                 ? UINT64_MAX
                                 : uv_now(&journal->loop) + delay_ms;
 }
@@ -207,21 +206,22 @@ static void fail_open(struct journal *journal, const struct alx_error *error)
 {
     plan_reopening(journal, error, REOPEN_MS);
     if (error->code == ALX_CANCELLED) {
-        return; /* closing: the doorbell rang already */
+        return; /* closing: the doorbell was already signalled */
     }
     LOG_ERROR("event=journal_open_failed error=\"%s\" action=%s", log_text(error->message),
               journal->reopen_at_ms == UINT64_MAX ? "stop" : "retry");
     journal_set_phase(journal, JOURNAL_FAILED, error);
 }
 
-/* Nobody can have taken its place: it answers reads whatever its disk does. */
+/* Return true for a single master. No other can replace it, so it serves reads despite disk
+ * errors. */
 static bool is_alone(const struct journal *journal)
 {
     return journal->peers == NULL && journal->quorum.members.count == 1;
 }
 
-/* It reads, and would change nothing: opening the journal again and again brings nothing. */
-static bool waits_for_room(const struct journal *journal)
+/* Return true if a single master serves reads on a full disk. Reopening is useless then. */
+static bool is_waiting_for_space(const struct journal *journal)
 {
     return atomic_load(&journal->disk_full) && is_alone(journal) &&
            journal_lead_term(journal) != 0 && journal_phase(journal) == JOURNAL_FAILED;
@@ -239,7 +239,7 @@ void journal_fail(struct journal *journal, const struct alx_error *error)
     if (!journal_is_usable(journal)) {
         return;
     }
-    /* What is in memory and what is on the disk may differ now. */
+    /* Memory and disk may differ now. */
     journal->failing = true;
     end_lease(journal);
     plan_reopening(journal, error, error->posix == ENOSPC ? REOPEN_MS : 0);
@@ -262,12 +262,12 @@ void journal_stand_aside(struct journal *journal)
     struct alx_error why;
 
     journal_explain_foreign(journal, &why);
-    LOG_ERROR("event=gave_way reason=\"%s\" action=serve_nobody", log_text(why.message));
+    LOG_ERROR("event=gave_way reason=\"%s\" action=refuse_all_requests", log_text(why.message));
     journal->failing = true;
     journal->reopen_at_ms = UINT64_MAX;
     end_lease(journal);
     pthread_mutex_lock(&journal->mutex);
-    journal->member_count = 0; /* whoever asks is not sent to them */
+    journal->member_count = 0; /* do not redirect clients to them */
     pthread_mutex_unlock(&journal->mutex);
     journal_set_phase(journal, JOURNAL_FOREIGN, &why);
     journal_checkpoint_lost(journal, &why);
@@ -318,7 +318,7 @@ static void start_quorum(struct journal *journal, const struct quorum_state *sta
     quorum_start(&journal->quorum, &options, &journal->log, state, journal_now_ms());
 }
 
-/* What lies in the log behind the checkpoint counts for the next one, applied before or not. */
+/* Count the log after the checkpoint towards the next checkpoint, even if already applied. */
 static void count_log(struct journal *journal)
 {
     uint64_t applied = atomic_load(&journal->applied_index);
@@ -331,8 +331,8 @@ static void count_log(struct journal *journal)
     }
 }
 
-/* A metastore on disk may know more than a log that lost its end, or came from a copy: what the log
- * does not have was not made. */
+/* Clear an on-disk metastore that is ahead of the log, because the log lost its tail or was
+ * restored from a copy. The log is authoritative. */
 static enum alx_code check_metastore(struct journal *journal, struct alx_error *err)
 {
     struct namespace_position position = namespace_position(journal->ns);
@@ -345,7 +345,8 @@ static enum alx_code check_metastore(struct journal *journal, struct alx_error *
     if (namespace_clear(journal->ns, (struct namespace_position){.index = last}, err) != ALX_OK) {
         return err->code;
     }
-    journal_take_position(journal, namespace_position(journal->ns)); /* the log need not reach it */
+    /* the log need not reach the old position */
+    journal_take_position(journal, namespace_position(journal->ns));
     journal->open_again = true;
     return alx_fail(err, ALX_UNAVAILABLE,
                     "the metastore is at entry %" PRIu64
@@ -433,11 +434,11 @@ static void start_now(struct journal *journal)
             journal->opened_index = journal_log_last(&journal->log);
         }
         if (is_alone(journal) && atomic_load(&journal->lead_term) == 0) {
-            /* What it has is what there is, can it write or not, and whatever term it begins. */
+            /* A single master's state is authoritative, in any term and even if it cannot write. */
             atomic_store(&journal->lead_term, journal->quorum.term);
             atomic_store(&journal->lease_ms, UINT64_MAX);
         }
-        tick_quorum(journal); /* alone, it leads at once */
+        tick_quorum(journal); /* a single master leads at once */
         journal_follow_quorum(journal);
         return;
     }
@@ -455,7 +456,7 @@ static void start_now(struct journal *journal)
         (void)journal_fail_lost(journal, &error);
     }
     if (journal->open_again) {
-        LOG_WARN("event=metastore_ahead error=\"%s\" action=make_it_anew", log_text(error.message));
+        LOG_WARN("event=metastore_ahead error=\"%s\" action=rebuild", log_text(error.message));
         journal->reopen_at_ms = uv_now(&journal->loop);
         return;
     }
@@ -464,7 +465,7 @@ static void start_now(struct journal *journal)
 
 /* ---------------------------------------------------------------- events */
 
-/* Once for each election: a transfer that came to nothing interrupts the primacy as well. */
+/* Record the time to gain primacy once per term. A failed transfer also interrupts primacy. */
 static void time_primacy(struct journal *journal)
 {
     const struct quorum *quorum = &journal->quorum;
@@ -476,7 +477,7 @@ static void time_primacy(struct journal *journal)
     }
 }
 
-static void follow_phase(struct journal *journal)
+static void update_phase(struct journal *journal)
 {
     const struct quorum *quorum = &journal->quorum;
     bool leads =
@@ -492,7 +493,7 @@ static void follow_phase(struct journal *journal)
         }
         time_primacy(journal);
     } else if (is_alone(journal)) {
-        return; /* it leads when its first entry is on the disk */
+        return; /* it leads once its first entry is on disk */
     } else {
         end_lease(journal);
     }
@@ -512,14 +513,14 @@ void journal_follow_quorum(struct journal *journal)
     if (!journal_is_usable(journal)) {
         return;
     }
-    journal_store_pump(journal); /* the disk works while the namespace changes */
+    journal_store_pump(journal); /* overlap the write with applying */
     if (!journal_apply(journal, APPLY_TURN_MS) && journal_is_usable(journal)) {
-        (void)uv_async_send(&journal->doorbell); /* more after the others were listened to */
+        (void)uv_async_send(&journal->doorbell); /* continue after handling messages */
     }
     if (!journal_is_usable(journal)) {
         return;
     }
-    follow_phase(journal);
+    update_phase(journal);
     journal_maybe_checkpoint(journal);
 }
 
@@ -527,7 +528,7 @@ static void reap_done(struct proposal *proposal)
 {
     struct journal *journal = container_of(proposal, struct journal, reap);
 
-    journal->reap_running = false; /* refused: the next tick proposes it again */
+    journal->reap_running = false; /* if refused, the next tick proposes it again */
 }
 
 static void maybe_reap(struct journal *journal)
@@ -555,7 +556,7 @@ static void maybe_reap(struct journal *journal)
     list_push_back(&journal->queue, &journal->reap.link);
 }
 
-static void stop(struct journal *journal)
+static void stop_loop(struct journal *journal)
 {
     struct alx_error error;
 
@@ -587,7 +588,7 @@ void journal_on_doorbell(uv_async_t *doorbell)
         return;
     }
     if (closing) {
-        stop(journal);
+        stop_loop(journal);
         return;
     }
     journal_take_messages(journal);
@@ -607,7 +608,7 @@ static void refuse_waiting(struct journal *journal)
     if (journal_phase(journal) == JOURNAL_LOADING) {
         (void)alx_fail(&error, ALX_UNAVAILABLE, "the master is loading its journal");
     }
-    /* With others about, what could not be written here may have been written there. */
+    /* With other masters, an entry that failed here may have been written elsewhere. */
     if (error.posix != ENOSPC || journal->quorum.members.count > 1) {
         error.code = ALX_UNAVAILABLE;
     }
@@ -616,7 +617,7 @@ static void refuse_waiting(struct journal *journal)
     journal_drop_held(journal);
 }
 
-/* After each turn of the loop: what callbacks of libraft left to do. */
+/* Runs after each loop iteration, for work deferred from libraft's callbacks. */
 void journal_on_turn(uv_check_t *check)
 {
     struct journal *journal = check->data;
@@ -636,8 +637,8 @@ void journal_on_turn(uv_check_t *check)
     journal_pump(journal);
 }
 
-/* Writing tells nothing: the open segment takes it all, and has no name any more. */
-static void look_for_folder(struct journal *journal)
+/* Fail if the folder is gone. Writes would not notice: they go to the unlinked open segment. */
+static void check_folder_exists(struct journal *journal)
 {
     struct alx_error error;
 
@@ -657,15 +658,15 @@ void journal_on_tick(uv_timer_t *tick)
     if (journal->stopping) {
         return;
     }
-    look_at_disk(journal);
-    look_for_folder(journal);
+    check_free_space(journal);
+    check_folder_exists(journal);
     journal_note_applied(journal);
     if (!journal->store.open && journal->checkpoint_running) {
         atomic_store(&journal->clean_at_once, true);
     }
-    /* Opening removes the files of a checkpoint that is not finished. */
+    /* Opening would remove the files of an unfinished checkpoint. */
     if (!journal->store.open && !journal->checkpoint_running && journal->install == NULL &&
-        uv_now(&journal->loop) >= journal->reopen_at_ms && !waits_for_room(journal)) {
+        uv_now(&journal->loop) >= journal->reopen_at_ms && !is_waiting_for_space(journal)) {
         start_now(journal);
     }
     if (journal_is_usable(journal) && journal_can_repair(journal)) {
@@ -674,7 +675,7 @@ void journal_on_tick(uv_timer_t *tick)
     if (journal_is_usable(journal)) {
         quorum_pause(&journal->quorum, atomic_load(&journal->elections_paused));
         tick_quorum(journal);
-        tell_silence(journal);
+        log_contact_changes(journal);
         journal_follow_configuration(journal);
         journal_leave_full_disk(journal);
         journal_take_wishes(journal);
@@ -691,10 +692,10 @@ void *journal_run(void *context)
 
     (void)pthread_setname_np(pthread_self(), "journal");
     journal->complained_ms = journal_now_ms(); /* the others may start a moment later */
-    look_at_disk(journal);
+    check_free_space(journal);
     start_now(journal);
     journal_publish_status(journal);
-    /* A close that came while loading rang the doorbell already. */
+    /* A close during loading has already signalled the doorbell. */
     (void)uv_run(&journal->loop, UV_RUN_DEFAULT);
     journal_note_applied(journal);
     (void)alx_fail(&error, ALX_UNAVAILABLE, "the master is stopping");

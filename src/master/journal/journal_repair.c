@@ -1,9 +1,9 @@
-/* A metastore on disk that turns out to be damaged is made anew from checkpoint and log, as one that
- * is lost: whoever reads something damaged says so, the journal sees it at its next tick, opens itself
- * again, and begins that by looking whether it can.
+/* Repair of a damaged on-disk metastore: it is rebuilt from the checkpoint and the log, like a lost
+ * one. A read that finds corruption sets a flag. On its next tick the journal reopens, and first
+ * checks whether a rebuild is possible.
  *
- * It cannot where the checkpoints are as damaged: on the same file system they are links to the
- * metastore's files. Then the rest of the metastore is served, as long as its root can be read. */
+ * The checkpoints may be damaged too, since on the same file system they are hard links to the
+ * metastore's files. The rest of the metastore is then served, as long as its root is readable. */
 
 #include "common/base/log.h"
 #include "master/journal/disk/journal_files.h"
@@ -14,13 +14,14 @@ bool journal_can_repair(const struct journal *journal)
     return !journal->damage_stays && namespace_is_damaged(journal->ns);
 }
 
-static enum alx_code verify(struct journal *journal, uint64_t index, struct alx_error *err)
+static enum alx_code verify_checkpoint(struct journal *journal, uint64_t index,
+                                       struct alx_error *err)
 {
     struct checkpoint checkpoint;
     enum alx_code code;
 
     if (index == 0) {
-        return ALX_OK; /* the log has all */
+        return ALX_OK; /* the log is complete */
     }
     code = checkpoint_find(journal->paths.checkpoints, index, &checkpoint, err);
     return code == ALX_OK
@@ -28,17 +29,17 @@ static enum alx_code verify(struct journal *journal, uint64_t index, struct alx_
                : code;
 }
 
-/* Is there what the namespace could be made anew from? */
-static enum alx_code look_for_another(struct journal *journal, struct alx_error *err)
+/* Check that there is an intact checkpoint to rebuild from. */
+static enum alx_code find_intact_checkpoint(struct journal *journal, struct alx_error *err)
 {
     struct journal_files files;
     enum alx_code code = journal_files_list(journal->paths.raft, &files, err);
 
     if (code == ALX_OK) {
-        code = verify(journal, files.newest_index, err);
+        code = verify_checkpoint(journal, files.newest_index, err);
     }
     if (code == ALX_DATA_LOSS && journal_files_can_use_older(&files)) {
-        code = verify(journal, files.older_index, err);
+        code = verify_checkpoint(journal, files.older_index, err);
     }
     return code;
 }
@@ -46,10 +47,10 @@ static enum alx_code look_for_another(struct journal *journal, struct alx_error 
 enum alx_code journal_repair(struct journal *journal, enum alx_code resumed, struct alx_error *err)
 {
     struct alx_error why;
-    enum alx_code code = look_for_another(journal, &why);
+    enum alx_code code = find_intact_checkpoint(journal, &why);
 
     if (code == ALX_OK) {
-        LOG_WARN("event=metastore_damaged action=make_it_anew");
+        LOG_WARN("event=metastore_damaged action=rebuild");
         return namespace_clear(journal->ns, namespace_position(journal->ns), err);
     }
     if (code == ALX_CANCELLED) {
@@ -65,8 +66,9 @@ enum alx_code journal_repair(struct journal *journal, enum alx_code resumed, str
     return resumed;
 }
 
-/* A copy would not do where there are others: it lacks what this master acknowledged to them. */
-static const char *cure(const struct journal *journal)
+/* Return advice for the operator. With other masters, restoring a copy is unsafe: it lacks entries
+ * that this master acknowledged. */
+static const char *repair_hint(const struct journal *journal)
 {
     return journal->peers != NULL
                ? "if the others have a leader ('alluxio raft info'), format this master and start "
@@ -82,14 +84,14 @@ enum alx_code journal_fail_lost(const struct journal *journal, struct alx_error 
     return alx_fail(
         err, ALX_DATA_LOSS,
         "the namespace on the disk is damaged, and no checkpoint in %s is whole: %s (%s)",
-        journal->paths.checkpoints, cure(journal), cause.message);
+        journal->paths.checkpoints, repair_hint(journal), cause.message);
 }
 
 enum alx_code journal_fail_damaged(const struct journal *journal, struct alx_error *err)
 {
     struct alx_error cause = *err;
 
-    return alx_fail(err, ALX_DATA_LOSS, "%.370s: %s", cause.message, cure(journal));
+    return alx_fail(err, ALX_DATA_LOSS, "%.370s: %s", cause.message, repair_hint(journal));
 }
 
 enum alx_code journal_check_root(const struct journal *journal, struct alx_error *err)
@@ -97,7 +99,7 @@ enum alx_code journal_check_root(const struct journal *journal, struct alx_error
     bool unread = false, *watcher;
 
     namespace_rdlock(journal->ns);
-    watcher = namespace_watch(&unread); /* not before: the lock tells it, too, who is behind */
+    watcher = namespace_watch(&unread); /* after locking, which sets the flag during a replay */
     (void)namespace_is_empty(journal->ns);
     (void)namespace_watch(watcher);
     namespace_rdunlock(journal->ns);

@@ -1,7 +1,8 @@
-/* A cluster that lost its majority for good: one of those that are left goes on alone. The journal
- * is opened as that of a single master, which then has committed all that it has in its log; what
- * the others had and this one has not is lost. Then the log gets an entry that says so for good.
- * New masters are taken in as by any master that was alone. */
+/* Recovery of a cluster that has permanently lost its majority: one survivor continues alone.
+ *
+ * The journal is opened as that of a single master, so its whole log counts as committed. Entries
+ * that only the others had are lost. A membership entry then makes this permanent. New masters are
+ * added as for any single master. */
 #include <dirent.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -28,7 +29,7 @@ static void note_end(void *context, uint64_t index, const struct journal_segment
     *end = (struct journal_end){.term = entry->term, .index = index};
 }
 
-/* Under the lock. */
+/* Read the identity and check that the master has joined a cluster. Under the lock. */
 static enum alx_code check_survivor(const struct journal_paths *paths,
                                     struct journal_identity *identity, struct alx_error *err)
 {
@@ -96,7 +97,7 @@ static enum alx_code copy_file(const char *from, const char *to, struct alx_erro
     return error == 0 ? ALX_OK : alx_from_errno(err, error, "copying %s to %s", from, to);
 }
 
-/* The log and the identity; checkpoints are not touched. */
+/* Back up the log and the identity. A rescue does not change checkpoints. */
 static enum alx_code copy_all(const struct journal_paths *paths, char *out_copy,
                               struct alx_error *err)
 {
@@ -118,12 +119,12 @@ static enum alx_code copy_all(const struct journal_paths *paths, char *out_copy,
     }
     while (code == ALX_OK && (entry = readdir(directory)) != NULL) {
         if (entry->d_name[0] != '.') {
-            (void)snprintf(from, sizeof(from), "%s/%s", paths->raft, entry->d_name); /* fit */
+            (void)snprintf(from, sizeof(from), "%s/%s", paths->raft, entry->d_name); /* fits */
             (void)snprintf(to, sizeof(to), "%s/%s", out_copy, entry->d_name);
             code = copy_file(from, to, err);
         }
     }
-    (void)closedir(directory); /* only read */
+    (void)closedir(directory); /* read-only */
     if (code == ALX_OK) {
         (void)snprintf(to, sizeof(to), "%s/identity", out_copy);
         code = copy_file(paths->identity, to, err);
@@ -131,10 +132,10 @@ static enum alx_code copy_all(const struct journal_paths *paths, char *out_copy,
     return code;
 }
 
-/* ---------------------------------------------------------------- going on alone */
+/* ---------------------------------------------------------------- continuing alone */
 
-static enum alx_code prepare(const struct journal_paths *paths, char *out_copy,
-                             struct alx_error *err)
+static enum alx_code prepare_rescue(const struct journal_paths *paths, char *out_copy,
+                                    struct alx_error *err)
 {
     struct journal_identity identity;
     int lock_fd = -1;
@@ -147,8 +148,8 @@ static enum alx_code prepare(const struct journal_paths *paths, char *out_copy,
     if (code == ALX_OK) {
         code = copy_all(paths, out_copy, err);
     }
-    /* First: from here on no other master listens to this one, nor this one to them. Those of the
-     * old cluster give way to the new one, and so do those that this one has given way to. */
+    /* Change the cluster id first, so that this master and the others ignore each other. The old
+     * cluster gives way to the new one, as does any cluster that this master gave way to. */
     if (code == ALX_OK) {
         cluster_add_replaced(identity.replaces, identity.cluster_id);
         cluster_add_replaced(identity.replaces, identity.gave_way_to);
@@ -168,7 +169,7 @@ static enum alx_code lead_alone(const struct journal_options *options, struct na
 
     while (code == ALX_OK && journal_phase(journal) != JOURNAL_LEADER) {
         code = journal_wait_ready(journal, WAIT_MS, err);
-        code = code == ALX_DEADLINE_EXCEEDED ? ALX_OK : code; /* there is much to load */
+        code = code == ALX_DEADLINE_EXCEEDED ? ALX_OK : code; /* still loading */
     }
     if (code == ALX_OK) {
         code = journal_stay_alone(journal, err);
@@ -185,7 +186,7 @@ enum alx_code journal_rescue(const struct journal_options *options, struct names
     enum alx_code code = journal_paths_of(options->folder, &paths, err);
 
     if (code == ALX_OK) {
-        code = prepare(&paths, out_copy, err);
+        code = prepare_rescue(&paths, out_copy, err);
     }
     if (code == ALX_OK) {
         alone.rescue = true;

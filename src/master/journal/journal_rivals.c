@@ -1,19 +1,19 @@
-/* This master asks others who they are: those that its configuration or its log names, and that it
- * is not in touch with. So a leader finds masters that stand beside its cluster, a master without a
- * leader finds out why, and a master that is alone looks around before it leads. rivals.h says which
- * of two clusters gives way. A master that gives way notes it in its identity: the others may be
- * away at its next start. */
+/* Discovery of rival clusters. This master sends hellos to masters that its configuration or log
+ * names and that it has no contact with. A leader thus finds masters outside its cluster, a
+ * leaderless master learns why, and a single master checks for others before it leads. rivals.h
+ * decides which cluster gives way. A master that gives way records it in its identity file, since
+ * the others may be down at its next start. */
 #include <stdio.h>
 #include <string.h>
 
 #include "common/base/log.h"
 #include "master/journal/journal_internal.h"
 
-#define ASK_MS 1000u         /* between two questions to one */
-#define LOOK_AROUND_MS 3000u /* then a master alone leads, whoever has not answered */
-#define TELL_MS 10000
+#define HELLO_INTERVAL_MS 1000u /* between hellos to one master */
+#define DISCOVERY_MS 3000u      /* a single master then leads without the missing replies */
+#define LOG_INTERVAL_MS 10000
 
-/* ---------------------------------------------------------------- who */
+/* ---------------------------------------------------------------- neighbours */
 
 static bool is_known(const struct journal *journal, const char *address)
 {
@@ -32,7 +32,7 @@ struct neighbour *journal_neighbour(struct journal *journal, const char *address
             return neighbour;
         }
         if (!is_known(journal, neighbour->address)) {
-            spare = neighbour; /* there are more places than masters that can be known */
+            spare = neighbour; /* there are more slots than known masters */
         }
     }
     *spare = (struct neighbour){0};
@@ -58,7 +58,7 @@ static struct cluster_claim own_claim(const struct journal *journal)
     return claim;
 }
 
-/* ---------------------------------------------------------------- asking */
+/* ---------------------------------------------------------------- sending hellos */
 
 void journal_say_hello(struct journal *journal, uint64_t id, const char *address)
 {
@@ -71,7 +71,7 @@ void journal_say_hello(struct journal *journal, uint64_t id, const char *address
                 &claim);
 }
 
-static void ask(struct journal *journal, const struct quorum_member *member)
+static void maybe_send_hello(struct journal *journal, const struct quorum_member *member)
 {
     const struct quorum *quorum = &journal->quorum;
     const struct quorum_peer *peer = quorum_peer(quorum, member->id);
@@ -85,13 +85,14 @@ static void ask(struct journal *journal, const struct quorum_member *member)
     if (neighbour->client_address[0] != '\0' && peer != NULL && quorum_reaches(quorum, peer)) {
         return;
     }
-    if (neighbour->asked_ms == 0 || journal_now_ms() >= neighbour->asked_ms + ASK_MS) {
+    if (neighbour->asked_ms == 0 || journal_now_ms() >= neighbour->asked_ms + HELLO_INTERVAL_MS) {
         journal_say_hello(journal, member->id, member->address);
     }
 }
 
-/* Whoever follows hears it from the leader, and keeps it when it leads itself. */
-static void note_service(struct journal *journal)
+/* Mark the cluster as in use after leading for served_ms. Followers learn this from the leader and
+ * keep it when they lead. */
+static void update_served(struct journal *journal)
 {
     uint64_t now_ms = journal_now_ms();
 
@@ -109,25 +110,25 @@ void journal_ask_others(struct journal *journal)
 {
     const struct quorum_members *members = &journal->quorum.members;
 
-    note_service(journal);
+    update_served(journal);
     if (journal->peers == NULL || !journal->quorum.joined) {
-        return; /* who is fresh asks as the quorum wants it */
+        return; /* the quorum sends a fresh master's hellos */
     }
     for (size_t i = 0; i < members->count; i++) {
-        ask(journal, &members->all[i]);
+        maybe_send_hello(journal, &members->all[i]);
     }
     for (size_t i = 0; i < journal->configured.count; i++) {
         const struct quorum_member *member = &journal->configured.all[i];
 
         if (quorum_members_find_address(members, member->address) < 0) {
-            ask(journal, member);
+            maybe_send_hello(journal, member);
         }
     }
 }
 
 bool journal_may_lead(struct journal *journal)
 {
-    static _Atomic long long told_ms;
+    static _Atomic long long logged_ms;
     uint64_t now_ms = journal_now_ms();
 
     if (journal->looked_around || journal->peers == NULL ||
@@ -139,12 +140,11 @@ bool journal_may_lead(struct journal *journal)
         const struct neighbour *neighbour = &journal->neighbours[i];
 
         if (neighbour->asked_ms != 0 && (neighbour->heard_ms == 0 || neighbour->may_win) &&
-            (neighbour->loading || now_ms < journal->looking_ms + LOOK_AROUND_MS)) {
-            if (neighbour->loading && log_every(&told_ms, TELL_MS)) {
-                LOG_INFO(
-                    "event=not_leading_yet master=%s cluster_id=%s reason=\"it loads the journal "
-                    "of another cluster\"",
-                    neighbour->address, neighbour->cluster_id);
+            (neighbour->loading || now_ms < journal->looking_ms + DISCOVERY_MS)) {
+            if (neighbour->loading && log_every(&logged_ms, LOG_INTERVAL_MS)) {
+                LOG_INFO("event=not_leading_yet master=%s cluster_id=%s reason=\"it is loading the "
+                         "journal of another cluster\"",
+                         neighbour->address, neighbour->cluster_id);
             }
             return false;
         }
@@ -191,11 +191,11 @@ static void give_way(struct journal *journal, const struct peer_identity *to)
     struct alx_error error;
 
     memcpy(identity.gave_way_to, to->cluster_id, sizeof(identity.gave_way_to));
-    /* Of one that it was replaced by it need not be told where that is. */
+    /* Being replaced by a rescue is permanent, so no address is recorded. */
     (void)snprintf(identity.gave_way_at, sizeof(identity.gave_way_at), "%s",
                    cluster_has_replaced(to->replaces, identity.cluster_id) ? "" : to->address);
     if (journal_write_identity(&journal->paths, &identity, &error) != ALX_OK) {
-        LOG_WARN("event=giving_way_not_noted error=\"%s\" action=find_out_again",
+        LOG_WARN("event=gave_way_not_saved error=\"%s\" action=detect_again",
                  log_text(error.message));
     }
     pthread_mutex_lock(&journal->mutex);
@@ -204,11 +204,11 @@ static void give_way(struct journal *journal, const struct peer_identity *to)
     journal_stand_aside(journal);
 }
 
-static void hear(struct journal *journal, const struct peer_message *hello)
+static void check_rival(struct journal *journal, const struct peer_message *hello)
 {
     struct cluster_claim mine;
 
-    /* A master that was just started may be elected before it hears a leader. It learns here, from any
+    /* A newly started master may be elected before it hears from a leader. It learns here, from any
      * member, that its cluster is in use. */
     journal->self.served |=
         hello->from.served && strcmp(hello->from.cluster_id, journal->self.cluster_id) == 0;
@@ -219,7 +219,7 @@ static void hear(struct journal *journal, const struct peer_message *hello)
     }
 }
 
-/* A master that loads answers, too. Otherwise one that is up alone would lead, and take changes, until
+/* A loading master must reply too. Otherwise a single master would lead, and accept changes, until
  * the others have loaded. */
 bool journal_on_early_hello(struct journal *journal, struct peer_message *hello)
 {
@@ -239,7 +239,7 @@ bool journal_on_early_hello(struct journal *journal, struct peer_message *hello)
     if (!joined) {
         return false; /* it has nothing to load */
     }
-    /* These two stay what they are. */
+    /* These two never change, so they need no lock. */
     memcpy(self.address, journal->self.address, sizeof(self.address));
     memcpy(self.client_address, journal->self.client_address, sizeof(self.client_address));
     hello->hello.claim = (struct cluster_claim){
@@ -251,35 +251,35 @@ bool journal_on_early_hello(struct journal *journal, struct peer_message *hello)
 
 void journal_on_hello(struct journal *journal, struct peer_message *hello)
 {
-    hear(journal, hello);
+    check_rival(journal, hello);
     hello->hello.claim = own_claim(journal);
     hello->hello.self = &journal->self;
     peer_message_answer(hello);
 }
 
-void journal_on_hello_answer(struct journal *journal, const struct peer_message *answer)
+void journal_on_hello_answer(struct journal *journal, const struct peer_message *reply)
 {
     struct cluster_claim mine = own_claim(journal);
 
     for (size_t i = 0; i < NEIGHBOURS_MAX; i++) {
         struct neighbour *neighbour = &journal->neighbours[i];
 
-        if (neighbour->id != answer->from.id) {
+        if (neighbour->id != reply->from.id) {
             continue;
         }
         neighbour->heard_ms = journal_now_ms();
-        neighbour->answers = answer->answered;
-        neighbour->loading = answer->answered && answer->hello.claim.loading;
-        neighbour->may_win = answer->answered && cluster_may_give_way(&mine, &answer->hello.claim);
-        if (answer->answered) {
-            neighbour->joined = answer->hello.claim.joined;
-            memcpy(neighbour->own_address, answer->from.address, sizeof(neighbour->own_address));
-            memcpy(neighbour->cluster_id, answer->from.cluster_id, sizeof(neighbour->cluster_id));
-            memcpy(neighbour->client_address, answer->from.client_address,
+        neighbour->answers = reply->answered;
+        neighbour->loading = reply->answered && reply->hello.claim.loading;
+        neighbour->may_win = reply->answered && cluster_may_give_way(&mine, &reply->hello.claim);
+        if (reply->answered) {
+            neighbour->joined = reply->hello.claim.joined;
+            memcpy(neighbour->own_address, reply->from.address, sizeof(neighbour->own_address));
+            memcpy(neighbour->cluster_id, reply->from.cluster_id, sizeof(neighbour->cluster_id));
+            memcpy(neighbour->client_address, reply->from.client_address,
                    sizeof(neighbour->client_address));
         }
     }
-    if (answer->answered) {
-        hear(journal, answer);
+    if (reply->answered) {
+        check_rival(journal, reply);
     }
 }

@@ -1,12 +1,13 @@
-/* The Raft log on the disk. libraft's raft_io (its segments, term and vote, manifests of
- * checkpoints) does the writing; libraft's own state machine is not used: version 0.15, which
- * Debian has, commits entries of earlier terms by counting copies and counts what a follower has
- * not compared (both lose acknowledged changes), applies a whole log in one go while the others
- * wait for a sign of life, and sends all that a follower lacks with each heartbeat.
+/* Log storage. libraft's raft_io writes the segments, the term and vote, and the checkpoint
+ * manifests. We do not use libraft's state machine, because version 0.15 (Debian's):
+ * - commits entries of earlier terms by counting replicas, and counts entries that a follower has
+ *   not compared (both lose acknowledged changes);
+ * - applies a whole log at once while the others wait for a heartbeat;
+ * - sends all that a follower lacks with each heartbeat.
  *
- * raft_io asks for some care: one write at a time, so that only the last batch can be torn
- * (journal_segments.h); a truncation neither beside a write nor beside storing a manifest, and
- * after it a write before anything else. Any failure means closing it and loading again. */
+ * Rules for raft_io: keep one write in flight, so that only the last batch can be torn
+ * (journal_segments.h). Never truncate during a write or while storing a manifest, and follow a
+ * truncation with a write before anything else. After any failure, close and reload. */
 #include <linux/aio_abi.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -28,11 +29,11 @@ enum alx_code alx_from_raft(struct alx_error *err, int error, const char *detail
 {
     const char *text = detail != NULL && detail[0] != '\0' ? detail : raft_strerror(error);
 
-    /* libraft says so in words only, but where it makes a segment. */
+    /* Except when creating a segment, libraft reports ENOSPC only in the message. */
     if (error == RAFT_IOERR && strstr(text, "no space left on device") != NULL) {
         error = RAFT_NOSPACE;
     }
-    /* A file that ends too early is an I/O error to libraft. */
+    /* libraft reports a truncated file as an I/O error. */
     if (error == RAFT_IOERR &&
         (strstr(text, "short read") != NULL || strstr(text, "file has only") != NULL)) {
         error = RAFT_CORRUPT;
@@ -40,7 +41,7 @@ enum alx_code alx_from_raft(struct alx_error *err, int error, const char *detail
     switch (error) {
     case RAFT_NOSPACE:
         return alx_fail_posix(err, ALX_RESOURCE_EXHAUSTED, ENOSPC,
-                              "%s: the journal's disk is full (%s): make room", what, text);
+                              "%s: the journal's disk is full (%s): free some space", what, text);
     case RAFT_NOMEM:
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "%s: out of memory", what);
     case RAFT_CORRUPT:
@@ -51,7 +52,7 @@ enum alx_code alx_from_raft(struct alx_error *err, int error, const char *detail
     }
 }
 
-/* ---------------------------------------------------------------- no connections */
+/* ---------------------------------------------------------------- null transport */
 
 static int null_init(struct raft_uv_transport *transport, raft_id id, const char *address)
 {
@@ -77,8 +78,8 @@ static void null_transport(struct raft_uv_transport *transport)
 static const unsigned short raft_types[] = {
     [LOG_COMMANDS] = RAFT_COMMAND, [LOG_NOTHING] = RAFT_BARRIER, [LOG_MEMBERS] = RAFT_CHANGE};
 
-/* The entries behind the last write, as many as fit one. */
-static unsigned gather(const struct journal *journal, struct raft_entry *out, unsigned max)
+/* Collect as many unwritten entries as fit in one write. */
+static unsigned gather_entries(const struct journal *journal, struct raft_entry *out, unsigned max)
 {
     const struct log_entry *entry;
     size_t bytes = 0;
@@ -107,7 +108,7 @@ static void fail_write(struct journal *journal, int status)
     journal_fail(journal, &error);
 }
 
-static void written(struct raft_io_append *append, int status)
+static void on_written(struct raft_io_append *append, int status)
 {
     struct journal *journal = container_of(append, struct journal, store.append);
     struct store *store = &journal->store;
@@ -144,17 +145,17 @@ static void write_next(struct journal *journal)
     count = last - store->written_index > 4096 ? 4096 : (unsigned)(last - store->written_index);
     store->entries = calloc(count, sizeof(*store->entries));
     if (store->entries == NULL) {
-        return; /* the next tick tries again */
+        return; /* the next tick retries */
     }
-    count = gather(journal, store->entries, count);
-    ALX_ASSERT(count > 0); /* else the log was trimmed before it was written */
+    count = gather_entries(journal, store->entries, count);
+    ALX_ASSERT(count > 0); /* the log is never trimmed before it is written */
     store->writing = true;
     store->written_index += count;
     store->began_ns = journal_now_ns();
-    rv = store->io.append(&store->io, &store->append, store->entries, count, written);
+    rv = store->io.append(&store->io, &store->append, store->entries, count, on_written);
     if (rv != 0) {
-        store->truncating = false; /* nothing would tell when it ends */
-        fail_write(journal, rv);   /* the entries are freed with the store */
+        store->truncating = false; /* no callback would clear it */
+        fail_write(journal, rv);   /* the entries are freed on close */
     }
 }
 
@@ -177,8 +178,8 @@ bool journal_store_truncate(struct journal *journal, uint64_t index)
     if (index > store->written_index) {
         return true;
     }
-    /* libraft writes anew what stays of a segment. Where it cannot, it does not say so, and what follows
-     * lies behind entries that should be gone. Meanwhile it may need new segments, too. */
+    /* libraft rewrites the remainder of a segment, and may need new segments meanwhile. If that
+     * fails it reports no error, and new entries follow those that should be gone. */
     if (atomic_load(&journal->free_bytes) < 3 * SEGMENT_BYTES) {
         return false;
     }
@@ -190,7 +191,7 @@ bool journal_store_truncate(struct journal *journal, uint64_t index)
         journal_fail(journal, &error);
         return false;
     }
-    store->truncating = true; /* until something is written behind it */
+    store->truncating = true; /* until the next write completes */
     store->written_index = index - 1;
     return true;
 }
@@ -203,13 +204,13 @@ bool journal_store_vote(struct journal *journal, uint64_t term, uint64_t voted_f
 
     ALX_ASSERT(term >= journal->quorum.term);
     if (term != journal->quorum.term) {
-        rv = io->set_term(io, term); /* forgets the vote */
+        rv = io->set_term(io, term); /* clears the vote */
     }
     if (rv == 0 && voted_for != 0) {
         rv = io->set_vote(io, voted_for);
     }
     if (rv != 0) {
-        (void)alx_from_raft(&error, rv, io->errmsg, "noting a vote");
+        (void)alx_from_raft(&error, rv, io->errmsg, "saving a vote");
         journal_fail(journal, &error);
     }
     return rv == 0;
@@ -237,8 +238,8 @@ static enum log_kind kind_of(unsigned short type)
     return type == RAFT_COMMAND ? LOG_COMMANDS : type == RAFT_CHANGE ? LOG_MEMBERS : LOG_NOTHING;
 }
 
-/* Each entry's memory, or what it shares with its neighbours, is the log's from here on. */
-static enum alx_code take_entries(struct journal *journal, struct raft_entry *entries, size_t count,
+/* Move the loaded entries and their memory into the log. */
+static enum alx_code move_entries(struct journal *journal, struct raft_entry *entries, size_t count,
                                   struct quorum_state *state, struct alx_error *err)
 {
     for (size_t i = 0; i < count; i++) {
@@ -252,7 +253,7 @@ static enum alx_code take_entries(struct journal *journal, struct raft_entry *en
         };
 
         if (journal_log_append(&journal->log, &entry, err) != ALX_OK) {
-            return err->code; /* what was not taken is lost: there is no memory anyway */
+            return err->code; /* leaks the rest, but we are out of memory anyway */
         }
         if (entry.kind != LOG_MEMBERS || index <= state->settled_members_index) {
             continue;
@@ -269,7 +270,7 @@ static enum alx_code take_entries(struct journal *journal, struct raft_entry *en
     return ALX_OK;
 }
 
-/* Neighbours lie in one piece of memory. */
+/* Free loaded entries. Adjacent ones share an allocation. */
 static void free_entries(const struct raft_entry *entries, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
@@ -279,7 +280,7 @@ static void free_entries(const struct raft_entry *entries, size_t count)
     }
 }
 
-/* Up to where the log is known to be committed: the checkpoint, and what was applied before. */
+/* Return the highest index known to be committed: the checkpoint's, or the last one applied. */
 static uint64_t known_commit(const struct journal *journal, uint64_t checkpoint_index,
                              uint64_t last)
 {
@@ -287,11 +288,11 @@ static uint64_t known_commit(const struct journal *journal, uint64_t checkpoint_
 
     commit = commit > journal->applied_written ? commit : journal->applied_written;
     commit = commit > checkpoint_index ? commit : checkpoint_index;
-    commit = commit > 1 ? commit : 1; /* what formatting wrote */
+    commit = commit > 1 ? commit : 1; /* written by formatting */
     return commit < last ? commit : last;
 }
 
-/* A master that decides alone has committed all that it wrote. */
+/* Treat the whole log of a single master as committed. */
 static void commit_alone(const struct journal *journal, struct quorum_state *state)
 {
     if (state->members.count == 1 && state->members.all[0].id == journal->identity.raft_id) {
@@ -310,8 +311,8 @@ static enum alx_code forget_others(const struct journal *journal, struct quorum_
                               true, err);
 }
 
-/* A term is noted before anything of it is written. Where it was lost, so was the vote in it, which
- * may not be given to another: only a master alone can do without. */
+/* Detect a lost term. A term is persisted before any of its entries. If it is lost, so is the vote,
+ * and the master could vote twice. Only a single master may continue. */
 static enum alx_code check_vote(const struct journal *journal, struct quorum_state *state,
                                 struct alx_error *err)
 {
@@ -330,8 +331,8 @@ static enum alx_code check_vote(const struct journal *journal, struct quorum_sta
     return ALX_OK;
 }
 
-static enum alx_code load(struct journal *journal, struct quorum_state *state,
-                          struct alx_error *err)
+static enum alx_code load_log(struct journal *journal, struct quorum_state *state,
+                              struct alx_error *err)
 {
     struct raft_io *io = &journal->store.io;
     struct raft_snapshot *snapshot = NULL;
@@ -365,10 +366,10 @@ static enum alx_code load(struct journal *journal, struct quorum_state *state,
         state->commit_index =
             known_commit(journal, snapshot == NULL ? 0 : snapshot->index, start + count - 1);
         journal_log_deinit(&journal->log);
-        /* Without segments the log begins behind the checkpoint, else before it. */
+        /* Without segments the log starts right after the checkpoint, otherwise before it. */
         journal_log_init(&journal->log, start,
                          snapshot != NULL && snapshot->index + 1 == start ? snapshot->term : 0);
-        code = take_entries(journal, entries, count, state, err);
+        code = move_entries(journal, entries, count, state, err);
         if (code == ALX_OK) {
             code = check_vote(journal, state, err);
         }
@@ -389,12 +390,12 @@ static enum alx_code load(struct journal *journal, struct quorum_state *state,
     return code;
 }
 
-/* ---------------------------------------------------------------- the kernel's contexts */
+/* ---------------------------------------------------------------- AIO context cache */
 
-/* libraft has one for each segment's writes, and gives it back on the journal's thread, where
- * io_destroy(2) waits until every processor has been quiet for a moment: 30 to 45 ms without an
- * acknowledged change, for each segment and each checkpoint. Linked with --wrap it comes here, and the
- * next segment gets the context of an earlier one. A segment that is closed has no write in flight. */
+/* libraft creates an AIO context per segment and destroys it on the journal's thread. There
+ * io_destroy(2) waits for an RCU grace period, which stalls changes for 30 to 45 ms per segment and
+ * per checkpoint. These wrappers (linked with --wrap) reuse the contexts instead. A closed segment
+ * has no write in flight. */
 int __real_io_setup(unsigned events, aio_context_t *out);
 int __wrap_io_setup(unsigned events, aio_context_t *out);
 int __real_io_destroy(aio_context_t context);
@@ -402,21 +403,22 @@ int __wrap_io_destroy(aio_context_t context);
 
 static struct {
     pthread_mutex_t lock; /* there may be several journals */
-    pid_t owner;          /* a forked child has none of them */
+    pid_t owner;          /* a forked child does not inherit them */
     unsigned count;
     aio_context_t all[CONTEXTS_KEPT_MAX];
-} kept = {.lock = PTHREAD_MUTEX_INITIALIZER};
+} context_cache = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 int __wrap_io_setup(unsigned events, aio_context_t *out)
 {
     bool reused;
 
-    (void)pthread_mutex_lock(&kept.lock);
-    reused = events == 1 && kept.owner == getpid() && kept.count > 0; /* each is good for one */
+    (void)pthread_mutex_lock(&context_cache.lock);
+    /* each was set up for one event */
+    reused = events == 1 && context_cache.owner == getpid() && context_cache.count > 0;
     if (reused) {
-        *out = kept.all[--kept.count];
+        *out = context_cache.all[--context_cache.count];
     }
-    (void)pthread_mutex_unlock(&kept.lock);
+    (void)pthread_mutex_unlock(&context_cache.lock);
     return reused ? 0 : __real_io_setup(events, out);
 }
 
@@ -424,20 +426,20 @@ int __wrap_io_destroy(aio_context_t context)
 {
     bool keep;
 
-    (void)pthread_mutex_lock(&kept.lock);
-    if (kept.owner != getpid()) {
-        kept.owner = getpid();
-        kept.count = 0;
+    (void)pthread_mutex_lock(&context_cache.lock);
+    if (context_cache.owner != getpid()) {
+        context_cache.owner = getpid();
+        context_cache.count = 0;
     }
-    keep = kept.count < CONTEXTS_KEPT_MAX;
+    keep = context_cache.count < CONTEXTS_KEPT_MAX;
     if (keep) {
-        kept.all[kept.count++] = context;
+        context_cache.all[context_cache.count++] = context;
     }
-    (void)pthread_mutex_unlock(&kept.lock);
+    (void)pthread_mutex_unlock(&context_cache.lock);
     return keep ? 0 : __real_io_destroy(context);
 }
 
-/* ---------------------------------------------------------------- life */
+/* ---------------------------------------------------------------- open and close */
 
 static enum alx_code open_io(struct store *store, uv_loop_t *loop, const char *folder,
                              const struct journal_identity *identity, struct alx_error *err)
@@ -450,7 +452,7 @@ static enum alx_code open_io(struct store *store, uv_loop_t *loop, const char *f
         return alx_from_raft(err, rv, store->io.errmsg, "opening the journal");
     }
     raft_uv_set_segment_size(&store->io, SEGMENT_BYTES);
-    /* It would move what is damaged out of the way and go on without. */
+    /* Auto-recovery would move damaged segments aside and continue without them. */
     raft_uv_set_auto_recovery(&store->io, false);
     (void)raft_uv_set_snapshot_compression(&store->io, false); /* fails for true only */
     rv = store->io.init(&store->io, identity->raft_id, identity->address);
@@ -470,7 +472,7 @@ enum alx_code journal_store_open(struct journal *journal, struct quorum_state *o
     enum alx_code code;
 
     ALX_ASSERT(!journal->store.open); /* two would write the same segments */
-    /* Before libraft cuts what it takes for torn. */
+    /* Check before libraft truncates what it considers torn. */
     code = journal_segments_check(journal->paths.raft, true, err);
     if (code == ALX_OK) {
         code = journal_files_list(journal->paths.raft, &files, err);
@@ -489,7 +491,7 @@ enum alx_code journal_store_open(struct journal *journal, struct quorum_state *o
         return code;
     }
     *out = (struct quorum_state){.joined = journal->identity.joined};
-    code = load(journal, out, err);
+    code = load_log(journal, out, err);
     if (code == ALX_OK) {
         journal->store.written_index = journal_log_last(&journal->log);
         disk_reserve_keep(journal->paths.folder);
@@ -502,7 +504,7 @@ static void io_closed(struct raft_io *io)
     struct journal *journal = io->data;
 
     raft_uv_close(io);
-    free(journal->store.entries); /* of a write that libraft refused at once */
+    free(journal->store.entries); /* left by a write that libraft rejected at once */
     memset(&journal->store, 0, sizeof(journal->store));
     journal_closed(journal);
 }
@@ -510,8 +512,8 @@ static void io_closed(struct raft_io *io)
 void journal_store_close(struct journal *journal)
 {
     if (journal->store.truncating) {
-        /* libraft would free what its thread is working with. There always is an entry to write behind
-         * a truncation, and that write ends after it. */
+        /* Closing now would free data that libraft's thread uses. A truncation is always followed
+         * by an entry, and that write completes after the truncation. */
         write_next(journal);
     } else if (journal->store.open && !journal->store.closing) {
         journal->store.closing = true;

@@ -54,7 +54,7 @@ static json_t *bytes_json(const ProtobufCBinaryData *data)
     return json;
 }
 
-/* Texts come from disks: what is no UTF-8 is shown like bytes. */
+/* Strings come from disk and may not be valid UTF-8. Those are shown like bytes. */
 static json_t *text_json(const char *text)
 {
     json_t *json = json_string(text);
@@ -146,8 +146,8 @@ static json_t *list_json(const ProtobufCFieldDescriptor *field, const char *list
     return array;
 }
 
-/* How protobuf-c says that a field of one value is set: a pointer that is not NULL, the case of a
- * oneof, or a boolean beside. */
+/* Return true if a singular field is set. protobuf-c uses a non-NULL pointer, the oneof case, or a
+ * has_ flag. */
 static bool is_set(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field)
 {
     const char *base = (const char *)message;
@@ -164,7 +164,7 @@ static bool is_set(const ProtobufCMessage *message, const ProtobufCFieldDescript
     return field->label == PROTOBUF_C_LABEL_REQUIRED || *(const protobuf_c_boolean *)quantifier;
 }
 
-/* Options of mounts and properties are pairs of a key and a value; some other keys are paths. */
+/* Mask secret values of mount options and properties. Keys that contain '/' are paths. */
 static void mask_secret(json_t *object)
 {
     const char *key = json_string_value(json_object_get(object, "key"));

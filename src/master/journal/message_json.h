@@ -1,7 +1,7 @@
-/* Any protobuf message as JSON, by its descriptor: for people and their tools. Field names are
- * those of the .proto file, fields that are not set are left out, enum values are given by name,
- * bytes by their text where that is plain ASCII, else in hexadecimal after "0x". fixed64 numbers,
- * which are ids, are in hexadecimal, too. The value beside a key that names a secret is "******". */
+/* Convert any protobuf message to JSON using its descriptor, for people and scripts. Field names
+ * are as in the .proto file, and unset fields are omitted. Enums appear by name. Bytes appear as
+ * text if they are plain ASCII, else as hexadecimal after "0x". fixed64 numbers are ids and also
+ * appear in hexadecimal. The value of a key that names a secret is "******". */
 #ifndef ALX_MASTER_MESSAGE_JSON_H
 #define ALX_MASTER_MESSAGE_JSON_H
 

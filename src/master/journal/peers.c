@@ -1,6 +1,7 @@
-/* Calls to the other masters. Happy path: peers_append() and its like pack the request,
- * start_call() sends it, and call_done() delivers the answer as one message; also when none came.
- * peers_read_checkpoint() alone waits for its answer. */
+/* Calls to the other masters.
+ *
+ * peers_append() and the like pack the request, start_call() sends it, and call_done() delivers one
+ * message, with or without a reply. Only peers_read_checkpoint() blocks. */
 #include "master/journal/peers.h"
 
 #include <pthread.h>
@@ -14,10 +15,10 @@
 #include "master/journal/peers_internal.h"
 
 #define SERVICE "/alluxd.quorum.MasterQuorumService/"
-#define SHORT_MS 1000u /* of calls that nobody waits for long */
+#define SHORT_MS 1000u /* timeout of quick calls */
 #define READ_MS 30000u
-#define GIVE_UP_MS 50u   /* how soon a read is given up */
-#define CHANNELS_MAX 64u /* addresses that were ever called */
+#define GIVE_UP_MS 50u   /* how often a read checks for cancellation */
+#define CHANNELS_MAX 64u /* distinct addresses ever called */
 
 struct channel {
     char address[QUORUM_ADDRESS_BYTES];
@@ -41,14 +42,14 @@ struct peers {
 struct call {
     struct rpc_request request;
     struct peers *peers;
-    struct peer_message *answer;
+    struct peer_message *result;
     struct list_node link;
     uint8_t packed[];
 };
 
 /* ---------------------------------------------------------------- channels */
 
-/* Under the lock. NULL: @address is none, or there is no memory. */
+/* Return the channel to @address, or NULL if it is invalid or memory ran out. Under the lock. */
 static struct rpc_channel *channel_to(struct peers *peers, const char *address)
 {
     struct rpc_channel_options options = {.group = RPC_GROUP_RPC, .unauthenticated = true};
@@ -82,7 +83,7 @@ static struct rpc_channel *channel_to(struct peers *peers, const char *address)
 
 /* ---------------------------------------------------------------- calls */
 
-static bool unpack_append_reply(struct peer_message *answer, struct rpc_bytes reply)
+static bool unpack_append_reply(struct peer_message *result, struct rpc_bytes reply)
 {
     Alluxd__Quorum__AppendReply *wire =
         alluxd__quorum__append_reply__unpack(NULL, reply.length_bytes, reply.data);
@@ -90,7 +91,7 @@ static bool unpack_append_reply(struct peer_message *answer, struct rpc_bytes re
     if (wire == NULL) {
         return false;
     }
-    answer->append_reply = (struct append_reply){
+    result->append_reply = (struct append_reply){
         .term = wire->term,
         .accepted = wire->accepted != 0,
         .fresh = wire->fresh,
@@ -103,7 +104,7 @@ static bool unpack_append_reply(struct peer_message *answer, struct rpc_bytes re
     return true;
 }
 
-static bool unpack_vote_reply(struct peer_message *answer, struct rpc_bytes reply)
+static bool unpack_vote_reply(struct peer_message *result, struct rpc_bytes reply)
 {
     Alluxd__Quorum__VoteReply *wire =
         alluxd__quorum__vote_reply__unpack(NULL, reply.length_bytes, reply.data);
@@ -111,12 +112,12 @@ static bool unpack_vote_reply(struct peer_message *answer, struct rpc_bytes repl
     if (wire == NULL) {
         return false;
     }
-    answer->vote_reply = (struct vote_reply){.term = wire->term, .granted = wire->granted != 0};
+    result->vote_reply = (struct vote_reply){.term = wire->term, .granted = wire->granted != 0};
     protobuf_c_message_free_unpacked(&wire->base, NULL);
     return true;
 }
 
-static bool unpack_hello_reply(struct peer_message *answer, struct rpc_bytes reply)
+static bool unpack_hello_reply(struct peer_message *result, struct rpc_bytes reply)
 {
     Alluxd__Quorum__HelloReply *wire =
         alluxd__quorum__hello_reply__unpack(NULL, reply.length_bytes, reply.data);
@@ -125,24 +126,24 @@ static bool unpack_hello_reply(struct peer_message *answer, struct rpc_bytes rep
     if (wire == NULL) {
         return false;
     }
-    answer->hello.empty = wire->empty != 0;
-    answer->hello.members_hash = wire->members_hash;
-    good = wire->from != NULL && peers_take_sender(wire->from, &answer->from);
-    answer->hello.claim = peers_take_claim(wire->claim, &answer->from);
+    result->hello.empty = wire->empty != 0;
+    result->hello.members_hash = wire->members_hash;
+    good = wire->from != NULL && peers_take_sender(wire->from, &result->from);
+    result->hello.claim = peers_take_claim(wire->claim, &result->from);
     protobuf_c_message_free_unpacked(&wire->base, NULL);
     return good;
 }
 
-static bool unpack_answer(struct peer_message *answer, struct rpc_bytes reply)
+static bool unpack_reply(struct peer_message *result, struct rpc_bytes reply)
 {
-    switch (answer->kind) {
+    switch (result->kind) {
     case PEER_HELLO:
-        return unpack_hello_reply(answer, reply);
+        return unpack_hello_reply(result, reply);
     case PEER_VOTE:
-        return unpack_vote_reply(answer, reply);
+        return unpack_vote_reply(result, reply);
     case PEER_APPEND:
     case PEER_OFFER:
-        return unpack_append_reply(answer, reply);
+        return unpack_append_reply(result, reply);
     case PEER_ELECT:
     default:
         return true;
@@ -155,15 +156,15 @@ static void call_done(struct rpc_request *request)
     struct peers *peers = call->peers;
     bool closing;
 
-    call->answer->answered =
-        request->error.code == ALX_OK && unpack_answer(call->answer, request->reply);
+    call->result->answered =
+        request->error.code == ALX_OK && unpack_reply(call->result, request->reply);
     pthread_mutex_lock(&peers->lock);
     closing = peers->closing;
     pthread_mutex_unlock(&peers->lock);
     if (closing) {
-        peer_message_free(call->answer, NULL);
+        peer_message_free(call->result, NULL);
     } else {
-        peers->options.deliver(peers->options.context, call->answer);
+        peers->options.deliver(peers->options.context, call->result);
     }
     pthread_mutex_lock(&peers->lock);
     list_remove(&call->link);
@@ -172,24 +173,24 @@ static void call_done(struct rpc_request *request)
     free(call);
 }
 
-/* Takes @answer. What cannot even be sent was not answered. */
+/* Send a request. Takes ownership of @result, which is delivered as unanswered if sending fails. */
 static void start_call(struct peers *peers, struct peer_address to, const char *path,
                        const ProtobufCMessage *message, uint32_t timeout_ms,
-                       struct peer_message *answer)
+                       struct peer_message *result)
 {
     size_t bytes = protobuf_c_message_get_packed_size(message);
     struct call *call = malloc(sizeof(*call) + bytes);
     struct rpc_channel *channel = NULL;
 
-    answer->is_answer = true;
-    answer->from.id = to.id;
+    result->is_answer = true;
+    result->from.id = to.id;
     pthread_mutex_lock(&peers->lock);
     if (call != NULL && !peers->closing) {
         channel = channel_to(peers, to.address);
     }
     if (channel != NULL) {
         call->peers = peers;
-        call->answer = answer;
+        call->result = result;
         call->request = (struct rpc_request){
             .path = path,
             .message = {call->packed, protobuf_c_message_pack(message, call->packed)},
@@ -197,52 +198,53 @@ static void start_call(struct peers *peers, struct peer_address to, const char *
             .done = call_done,
         };
         list_push_back(&peers->running, &call->link);
-        rpc_channel_call(channel, &call->request); /* under the lock, so that closing sees it */
+        /* under the lock, so that peers_close() sees it */
+        rpc_channel_call(channel, &call->request);
     }
     pthread_mutex_unlock(&peers->lock);
     if (channel == NULL) {
         free(call);
-        peers->options.deliver(peers->options.context, answer);
+        peers->options.deliver(peers->options.context, result);
     }
 }
 
-static struct peer_message *answer_new(enum peer_kind kind)
+static struct peer_message *result_new(enum peer_kind kind)
 {
-    struct peer_message *answer = calloc(1, sizeof(*answer));
+    struct peer_message *result = calloc(1, sizeof(*result));
 
-    if (answer != NULL) {
-        answer->kind = kind;
+    if (result != NULL) {
+        result->kind = kind;
     }
-    return answer;
+    return result;
 }
 
 void peers_hello(struct peers *peers, struct peer_address to, const struct peer_identity *from,
                  const struct cluster_claim *claim)
 {
     Alluxd__Quorum__HelloRequest wire = ALLUXD__QUORUM__HELLO_REQUEST__INIT;
-    struct peer_message *answer = answer_new(PEER_HELLO);
+    struct peer_message *result = result_new(PEER_HELLO);
     Alluxd__Quorum__Sender sender;
     Alluxd__Quorum__Claim own;
 
-    if (answer == NULL) {
-        return; /* it is asked again soon */
+    if (result == NULL) {
+        return; /* the hello is retried soon */
     }
     peers_fill_sender(from, &sender);
     peers_fill_claim(claim, &own);
     wire.from = &sender;
     wire.claim = &own;
-    start_call(peers, to, SERVICE "Hello", &wire.base, SHORT_MS, answer);
+    start_call(peers, to, SERVICE "Hello", &wire.base, SHORT_MS, result);
 }
 
 void peers_vote(struct peers *peers, struct peer_address to, const struct peer_identity *from,
                 const struct vote_request *request)
 {
     Alluxd__Quorum__VoteRequest wire = ALLUXD__QUORUM__VOTE_REQUEST__INIT;
-    struct peer_message *answer = answer_new(PEER_VOTE);
+    struct peer_message *result = result_new(PEER_VOTE);
     Alluxd__Quorum__Sender sender;
 
-    if (answer == NULL) {
-        return; /* the next election asks again */
+    if (result == NULL) {
+        return; /* the next election retries */
     }
     peers_fill_sender(from, &sender);
     wire.from = &sender;
@@ -253,8 +255,8 @@ void peers_vote(struct peers *peers, struct peer_address to, const struct peer_i
     wire.last_term = request->last_term;
     wire.probe = request->probe;
     wire.transfer = request->transfer;
-    answer->vote = *request;
-    start_call(peers, to, SERVICE "Vote", &wire.base, SHORT_MS, answer);
+    result->vote = *request;
+    start_call(peers, to, SERVICE "Vote", &wire.base, SHORT_MS, result);
 }
 
 static void fill_entries(const struct append_request *request, Alluxd__Quorum__Entry *entries,
@@ -277,13 +279,13 @@ void peers_append(struct peers *peers, struct peer_address to, const struct peer
     Alluxd__Quorum__AppendRequest wire = ALLUXD__QUORUM__APPEND_REQUEST__INIT;
     Alluxd__Quorum__Entry *entries = calloc(request->count + 1, sizeof(*entries));
     Alluxd__Quorum__Entry **pointers = calloc(request->count + 1, sizeof(Alluxd__Quorum__Entry *));
-    struct peer_message *answer = answer_new(PEER_APPEND);
+    struct peer_message *result = result_new(PEER_APPEND);
     Alluxd__Quorum__Sender sender;
 
-    if (answer != NULL) {
-        answer->sent = *sent;
+    if (result != NULL) {
+        result->sent = *sent;
     }
-    if (answer != NULL && entries != NULL && pointers != NULL) {
+    if (result != NULL && entries != NULL && pointers != NULL) {
         peers_fill_sender(from, &sender);
         fill_entries(request, entries, pointers);
         wire.from = &sender;
@@ -297,11 +299,11 @@ void peers_append(struct peers *peers, struct peer_address to, const struct peer
         wire.join = request->join;
         wire.n_entries = request->count;
         wire.entries = pointers;
-        start_call(peers, to, SERVICE "Append", &wire.base, peers->append_ms, answer);
-    } else if (answer != NULL) {
-        answer->is_answer = true;
-        answer->from.id = to.id;
-        peers->options.deliver(peers->options.context, answer);
+        start_call(peers, to, SERVICE "Append", &wire.base, peers->append_ms, result);
+    } else if (result != NULL) {
+        result->is_answer = true;
+        result->from.id = to.id;
+        peers->options.deliver(peers->options.context, result);
     }
     free(entries);
     free(pointers);
@@ -311,12 +313,12 @@ void peers_offer(struct peers *peers, struct peer_address to, const struct peer_
                  const struct peer_offer *offer)
 {
     Alluxd__Quorum__OfferCheckpointRequest wire = ALLUXD__QUORUM__OFFER_CHECKPOINT_REQUEST__INIT;
-    struct peer_message *answer = answer_new(PEER_OFFER);
+    struct peer_message *result = result_new(PEER_OFFER);
     uint8_t members[QUORUM_MEMBERS_PACKED_MAX];
     Alluxd__Quorum__Sender sender;
 
-    if (answer == NULL) {
-        return; /* it is offered again */
+    if (result == NULL) {
+        return; /* the offer is retried */
     }
     peers_fill_sender(from, &sender);
     wire.from = &sender;
@@ -331,25 +333,25 @@ void peers_offer(struct peers *peers, struct peer_address to, const struct peer_
     wire.members.len = quorum_members_pack(&offer->members, members);
     wire.members.data = members;
     wire.members_index = offer->members_index;
-    answer->sent.term = offer->offer.term;
-    start_call(peers, to, SERVICE "OfferCheckpoint", &wire.base, SHORT_MS, answer);
+    result->sent.term = offer->offer.term;
+    start_call(peers, to, SERVICE "OfferCheckpoint", &wire.base, SHORT_MS, result);
 }
 
 void peers_elect(struct peers *peers, struct peer_address to, const struct peer_identity *from,
                  uint64_t term)
 {
     Alluxd__Quorum__ElectRequest wire = ALLUXD__QUORUM__ELECT_REQUEST__INIT;
-    struct peer_message *answer = answer_new(PEER_ELECT);
+    struct peer_message *result = result_new(PEER_ELECT);
     Alluxd__Quorum__Sender sender;
 
-    if (answer == NULL) {
-        return; /* the transfer fails by its time limit */
+    if (result == NULL) {
+        return; /* the transfer times out */
     }
     peers_fill_sender(from, &sender);
     wire.from = &sender;
     wire.has_term = 1;
     wire.term = term;
-    start_call(peers, to, SERVICE "Elect", &wire.base, SHORT_MS, answer);
+    start_call(peers, to, SERVICE "Elect", &wire.base, SHORT_MS, result);
 }
 
 struct piece {
@@ -370,7 +372,7 @@ static void piece_done(struct rpc_request *request)
     }
     pthread_mutex_lock(&piece->lock);
     piece->done = true;
-    pthread_cond_signal(&piece->ended); /* under the lock: @piece is gone soon after */
+    pthread_cond_signal(&piece->ended); /* under the lock: @piece is freed soon after */
     pthread_mutex_unlock(&piece->lock);
 }
 
@@ -392,8 +394,8 @@ static void wait_for_piece(struct piece *piece, const _Atomic bool *give_up)
     pthread_mutex_unlock(&piece->lock);
 }
 
-static enum alx_code take_piece(const struct piece *piece, const char *address, uint8_t *data,
-                                size_t *out_bytes, struct alx_error *err)
+static enum alx_code check_and_copy_piece(const struct piece *piece, const char *address,
+                                          uint8_t *data, size_t *out_bytes, struct alx_error *err)
 {
     const Alluxd__Quorum__ReadCheckpointReply *reply = piece->reply;
 
@@ -403,7 +405,7 @@ static enum alx_code take_piece(const struct piece *piece, const char *address, 
     }
     if (reply == NULL || reply->data.len > PEER_PIECE_BYTES ||
         crc32c(0, reply->data.data, reply->data.len) != reply->crc32c) {
-        return alx_fail(err, ALX_UNAVAILABLE, "a piece of the checkpoint came damaged from %s",
+        return alx_fail(err, ALX_UNAVAILABLE, "a piece of the checkpoint arrived damaged from %s",
                         address);
     }
     memcpy(data, reply->data.data, reply->data.len);
@@ -441,14 +443,14 @@ enum alx_code peers_read_checkpoint(struct peers *peers, const char *address, ui
     wait_for_piece(&piece, give_up);
     (void)pthread_cond_destroy(&piece.ended);
     (void)pthread_mutex_destroy(&piece.lock);
-    code = take_piece(&piece, address, data, out_bytes, err);
+    code = check_and_copy_piece(&piece, address, data, out_bytes, err);
     if (piece.reply != NULL) {
         alluxd__quorum__read_checkpoint_reply__free_unpacked(piece.reply, NULL);
     }
     return code;
 }
 
-/* ---------------------------------------------------------------- life */
+/* ---------------------------------------------------------------- open and close */
 
 enum alx_code peers_open(const struct peers_options *options, struct peers **out,
                          struct alx_error *err)

@@ -1,6 +1,8 @@
-/* The connections between the masters: MasterQuorumService (proto/alluxd/quorum.proto) on the Raft
- * port, and calls to that of the others. Every call to another master ends with one message, also
- * when no answer came. Thread: any; messages are delivered on network loops. */
+/* Connections between masters: the server of MasterQuorumService (proto/alluxd/quorum.proto) on the
+ * Raft port, and its client. Every outgoing call delivers exactly one message, even without a
+ * reply.
+ *
+ * Thread: any; messages are delivered on network loops. */
 #ifndef ALX_MASTER_PEERS_H
 #define ALX_MASTER_PEERS_H
 
@@ -15,38 +17,38 @@
 
 struct peers;
 
-/* Of a master, as it introduces itself. */
+/* The identity that a master sends with its requests. */
 struct peer_identity {
     uint64_t id;
     char address[QUORUM_ADDRESS_BYTES];
     char client_address[QUORUM_ADDRESS_BYTES];
     char cluster_id[CLUSTER_ID_BYTES];
     char replaces[CLUSTER_REPLACES_BYTES];
-    bool served; /* its cluster, as in its claim */
+    bool served; /* as in struct cluster_claim */
 };
 
 enum peer_kind { PEER_HELLO, PEER_VOTE, PEER_APPEND, PEER_OFFER, PEER_ELECT };
 
-/* A request of another master, or its answer to ours. Whoever it is delivered to owns it, until
+/* A request from another master, or its reply to ours. The recipient owns it until
  * peer_message_answer() or peer_message_free(). */
 struct peer_message {
     struct list_node link; /* for the owner */
     enum peer_kind kind;
     bool is_answer;
-    bool answered; /* an answer: false: none came */
-    /* An answer has the id alone, by which it was asked; to a hello all but that are its own. */
+    bool answered; /* replies: false if none arrived */
+    /* In a reply, only the id that we called. A hello reply also has the peer's other fields. */
     struct peer_identity from;
 
     struct peer_hello {
-        struct cluster_claim claim; /* its texts are those of @from */
-        bool empty;                 /* an answer's, as what follows */
+        struct cluster_claim claim; /* its strings point into @from */
+        bool empty;                 /* this and the following: replies only */
         uint64_t members_hash;
-        const struct peer_identity *self; /* to answer with; borrowed */
+        const struct peer_identity *self; /* identity to reply with; borrowed */
     } hello;
-    struct vote_request vote; /* an answer's too: what it was asked */
+    struct vote_request vote; /* in a reply: the original request */
     struct vote_reply vote_reply;
-    struct append_request append; /* the entries are the message's */
-    struct append_sent sent;      /* an answer's: from peers_append() */
+    struct append_request append; /* the message owns the entries */
+    struct append_sent sent;      /* replies: as passed to peers_append() */
     struct append_reply append_reply;
     struct peer_offer {
         struct checkpoint_offer offer;
@@ -56,26 +58,26 @@ struct peer_message {
     } offer;
     uint64_t term; /* of PEER_ELECT */
 
-    struct rpc_call *call; /* a request's */
+    struct rpc_call *call; /* requests only */
 };
 
 struct peers_options {
     const struct conf *conf; /* borrowed until peers_close() */
     uint16_t port;           /* to listen on, at alluxio.master.bind.host */
     const char *checkpoints; /* borrowed: the folder that others may read checkpoints from */
-    /* Takes @message. Must be quick. */
+    /* Takes ownership of @message. Must be quick. */
     void (*deliver)(void *context, struct peer_message *message);
     void *context;
 };
 /* ALREADY_EXISTS: the port is in use. */
 ALX_MUST_USE enum alx_code peers_open(const struct peers_options *options, struct peers **out,
                                       struct alx_error *err);
-/* Ends all calls: nothing is delivered any more. NULL is a no-op. */
+/* Cancel all calls; nothing is delivered afterwards. NULL is a no-op. */
 void peers_close(struct peers *peers);
 
-/* Answer a request with its hello, vote_reply or append_reply, and free it. */
+/* Reply to a request with its hello, vote_reply or append_reply, and free it. */
 void peer_message_answer(struct peer_message *message);
-/* Refuse a request (UNAVAILABLE when @error is NULL), forget an answer. */
+/* Free a message. A request is failed with @error, or UNAVAILABLE if that is NULL. */
 void peer_message_free(struct peer_message *message, const struct alx_error *error);
 
 /* --- Calls --- */
@@ -95,9 +97,9 @@ void peers_offer(struct peers *peers, struct peer_address to, const struct peer_
 void peers_elect(struct peers *peers, struct peer_address to, const struct peer_identity *from,
                  uint64_t term);
 
-/* The piece of the checkpoint of @index that begins at @offset, into @data (PEER_PIECE_BYTES).
- * Blocks. Fewer bytes: the end of the file. NOT_FOUND: that master has it no more. CANCELLED:
- * *@give_up became true. */
+/* Read the piece at @offset of checkpoint @index into @data (PEER_PIECE_BYTES). Blocks. A short
+ * read means end of file. NOT_FOUND: that master no longer has it. CANCELLED: *@give_up became
+ * true. */
 ALX_MUST_USE enum alx_code peers_read_checkpoint(struct peers *peers, const char *address,
                                                  uint64_t index, uint64_t offset,
                                                  const _Atomic bool *give_up, uint8_t *data,

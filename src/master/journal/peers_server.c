@@ -1,5 +1,5 @@
-/* MasterQuorumService: requests become messages for the journal's thread; checkpoints are read
- * here. */
+/* MasterQuorumService. Requests become messages for the journal's thread, except for checkpoint
+ * reads, which are served here. */
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
@@ -27,7 +27,7 @@ static bool copy_text(char *out, size_t bytes, const char *text)
     return snprintf(out, bytes, "%s", text == NULL ? "" : text) < (int)bytes;
 }
 
-/* They are noted on the disk. */
+/* Validate a list of cluster ids, which will be written to disk. */
 static bool are_ids(const char *text)
 {
     return text[strspn(text, "0123456789abcdef-,")] == '\0';
@@ -38,7 +38,7 @@ void peers_fill_sender(const struct peer_identity *from, Alluxd__Quorum__Sender 
     alluxd__quorum__sender__init(out);
     out->has_id = 1;
     out->id = from->id;
-    out->address = (char *)(uintptr_t)from->address; /* protobuf-c's structs know no const */
+    out->address = (char *)(uintptr_t)from->address; /* protobuf-c fields are not const */
     out->client_address = (char *)(uintptr_t)from->client_address;
     out->cluster_id = (char *)(uintptr_t)from->cluster_id;
     out->replaces = (char *)(uintptr_t)from->replaces;
@@ -84,7 +84,7 @@ struct cluster_claim peers_take_claim(const Alluxd__Quorum__Claim *wire,
     return claim;
 }
 
-/* A request's message; refused and NULL when it does not say who asks. */
+/* Create the message for a request. Fails the call and returns NULL if the sender is invalid. */
 static struct peer_message *request_new(struct rpc_call *call, enum peer_kind kind,
                                         const Alluxd__Quorum__Sender *from,
                                         const struct alx_error *error)
@@ -97,7 +97,7 @@ static struct peer_message *request_new(struct rpc_call *call, enum peer_kind ki
     }
     if (message == NULL || from->id == 0 || !peers_take_sender(from, &message->from)) {
         rpc_call_fail_with(call, ALX_INVALID_ARGUMENT,
-                           "the request does not say which master asks");
+                           "the request does not identify the sending master");
         free(message);
         return NULL;
     }
@@ -146,8 +146,9 @@ static void on_vote(void *service, struct rpc_call *call, struct rpc_bytes reque
     }
 }
 
-/* Copies the entries, since they outlive the call. False: no memory, or one makes no sense. */
-static bool take_entries(const Alluxd__Quorum__AppendRequest *wire, struct append_request *out)
+/* Copy the entries, which must outlast the call. Returns false if out of memory or one is
+ * invalid. */
+static bool copy_entries(const Alluxd__Quorum__AppendRequest *wire, struct append_request *out)
 {
     out->entries = calloc(wire->n_entries + 1, sizeof(*out->entries));
     for (size_t i = 0; out->entries != NULL && i < wire->n_entries; i++) {
@@ -190,7 +191,7 @@ static void on_append(void *service, struct rpc_call *call, struct rpc_bytes req
         .promise_ms = wire->promise_ms,
         .join = wire->join,
     };
-    if (take_entries(wire, &message->append)) {
+    if (copy_entries(wire, &message->append)) {
         deliver(service, message);
     } else {
         peer_message_free(message, NULL);
@@ -255,7 +256,7 @@ static enum alx_code read_piece(const struct peers_server *server, uint64_t inde
         return alx_from_errno(err, errno, "reading %s", name);
     }
     got = io_read(fd, data, PEER_PIECE_BYTES, offset);
-    (void)close(fd); /* only read */
+    (void)close(fd); /* read-only */
     if (got < 0) {
         return alx_from_errno(err, errno, "reading %s", name);
     }
@@ -263,8 +264,8 @@ static enum alx_code read_piece(const struct peers_server *server, uint64_t inde
     return ALX_OK;
 }
 
-/* On the loop: nothing that hurries comes to the server of a master that has a checkpoint to give.
- */
+/* Blocks the loop. That is acceptable: a master that serves a checkpoint gets no urgent
+ * requests. */
 static void on_read_checkpoint(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
     struct alx_error err;
@@ -287,9 +288,9 @@ static void on_read_checkpoint(void *service, struct rpc_call *call, struct rpc_
     rpc_call_reply(call, &reply.base);
 }
 
-/* ---------------------------------------------------------------- answers */
+/* ---------------------------------------------------------------- replies */
 
-static void answer_append(struct peer_message *message)
+static void reply_append(struct peer_message *message)
 {
     const struct append_reply *from = &message->append_reply;
     Alluxd__Quorum__AppendReply reply = ALLUXD__QUORUM__APPEND_REPLY__INIT;
@@ -306,7 +307,7 @@ static void answer_append(struct peer_message *message)
     rpc_call_reply(message->call, &reply.base);
 }
 
-static void answer_vote(struct peer_message *message)
+static void reply_vote(struct peer_message *message)
 {
     Alluxd__Quorum__VoteReply reply = ALLUXD__QUORUM__VOTE_REPLY__INIT;
 
@@ -316,7 +317,7 @@ static void answer_vote(struct peer_message *message)
     rpc_call_reply(message->call, &reply.base);
 }
 
-static void answer_hello(struct peer_message *message)
+static void reply_hello(struct peer_message *message)
 {
     Alluxd__Quorum__HelloReply reply = ALLUXD__QUORUM__HELLO_REPLY__INIT;
     Alluxd__Quorum__Sender self;
@@ -338,14 +339,14 @@ void peer_message_answer(struct peer_message *message)
 
     switch (message->kind) {
     case PEER_HELLO:
-        answer_hello(message);
+        reply_hello(message);
         break;
     case PEER_VOTE:
-        answer_vote(message);
+        reply_vote(message);
         break;
     case PEER_APPEND:
     case PEER_OFFER:
-        answer_append(message);
+        reply_append(message);
         break;
     case PEER_ELECT:
     default:
@@ -361,7 +362,7 @@ void peer_message_free(struct peer_message *message, const struct alx_error *err
     struct alx_error unavailable;
 
     if (message->call != NULL) {
-        (void)alx_fail(&unavailable, ALX_UNAVAILABLE, "this master cannot answer at the moment");
+        (void)alx_fail(&unavailable, ALX_UNAVAILABLE, "this master cannot reply at the moment");
         rpc_call_fail(message->call, error == NULL ? &unavailable : error);
     }
     for (size_t i = 0; i < message->append.count; i++) {
@@ -371,7 +372,7 @@ void peer_message_free(struct peer_message *message, const struct alx_error *err
     free(message);
 }
 
-/* ---------------------------------------------------------------- life */
+/* ---------------------------------------------------------------- start and stop */
 
 static const struct rpc_method methods[] = {
     {.path = PATH("Hello"), .caller = RPC_CALLER_ANYONE, .on_unary = on_hello},

@@ -1,20 +1,23 @@
-/* In this order: a rescue has decided already; who is in use stays where others were only just started;
- * who has more masters is what clients and the configuration mean; who serves is not disturbed by who
- * starts; who has the longer history has more to lose. */
+/* The winner is decided by these rules, in order:
+ * - A rescued cluster beats those it replaced.
+ * - A cluster in use beats one that has just started.
+ * - More masters win, since clients and the configuration refer to them.
+ * - A serving cluster beats a starting one.
+ * - The longer log wins, since it has more to lose. */
 #include "master/journal/rivals.h"
 
 #include <stdio.h>
 #include <string.h>
 
-/* Two journals with content, of clusters that know nothing of each other. */
+/* Return true if both journals have content and belong to unrelated clusters. */
 static bool are_rivals(const struct cluster_claim *mine, const struct cluster_claim *other)
 {
     return mine->joined && other->joined && strcmp(mine->id, other->id) != 0 &&
            !cluster_has_replaced(mine->replaces, other->id);
 }
 
-/* It is in use, and @other was only just started. One that has not heard its leader yet cannot say so:
- * its cluster may well be in use. */
+/* Return true if @claim is in use and @other has just started. A master that has had no leader yet
+ * does not count as just started: its cluster may be in use. */
 static bool is_settled_before(const struct cluster_claim *claim, const struct cluster_claim *other)
 {
     return claim->led && claim->served && (other->led || other->was_led) && !other->served;
@@ -25,7 +28,7 @@ bool cluster_gives_way(const struct cluster_claim *mine, const struct cluster_cl
     if (mine->joined && cluster_has_replaced(other->replaces, mine->id)) {
         return true;
     }
-    /* Several without a leader may never have one again; a master alone is about to lead. */
+    /* Several masters without a leader may never elect one; a single master is about to lead. */
     if (!are_rivals(mine, other) || (!other->led && other->voters != 1)) {
         return false;
     }
@@ -36,7 +39,7 @@ bool cluster_gives_way(const struct cluster_claim *mine, const struct cluster_cl
         return mine->voters < other->voters;
     }
     if (mine->led != other->led) {
-        return other->led && mine->voters == 1; /* several may yet elect somebody */
+        return other->led && mine->voters == 1; /* several masters may still elect a leader */
     }
     return mine->length != other->length ? mine->length < other->length
                                          : strcmp(mine->id, other->id) < 0;

@@ -1,7 +1,7 @@
-/* Clusters of masters that stand beside each other: a machine that ran a master of its own was given
- * the others' configuration, or those come back that `alluxio raft rescue` gave up. Each has changes
- * that the other lacks, so one of them gives way and serves nobody, until somebody formats it. Both
- * decide by what each says of itself, and come to the same. */
+/* Split-brain resolution between rival clusters. They arise when a former single master is given
+ * the others' configuration, or when masters that `alluxio raft rescue` abandoned come back. Each
+ * cluster has changes that the other lacks, so one of them gives way: it serves no requests until
+ * it is formatted. Both decide from the same two claims and reach the same result. */
 #ifndef ALX_MASTER_RIVALS_H
 #define ALX_MASTER_RIVALS_H
 
@@ -12,28 +12,28 @@
 #define CLUSTER_REPLACES_MAX 16u
 #define CLUSTER_REPLACES_BYTES (CLUSTER_REPLACES_MAX * CLUSTER_ID_BYTES)
 
-/* What a master says of the cluster that its journal belongs to. */
+/* A master's description of the cluster that its journal belongs to. */
 struct cluster_claim {
     const char *id;
-    const char *replaces; /* ids of clusters that were given up for it, with commas */
-    bool joined;          /* false: its journal is fresh, and belongs to none yet */
-    bool loading;         /* it cannot say yet what follows */
-    bool led;             /* it leads, or hears who does */
-    bool was_led;         /* one's own alone: it led or was led since it started */
+    const char *replaces; /* comma-separated ids of the clusters it superseded */
+    bool joined;          /* false: the journal is fresh and has no cluster yet */
+    bool loading;         /* the fields below are not known yet */
+    bool led;             /* it is the leader, or in contact with one */
+    bool was_led;         /* local only: it has had a leader since it started */
     bool served;          /* its cluster has had a leader for a while: it is in use */
-    uint32_t voters;      /* 0: it has given way, or cannot say */
-    uint64_t length;      /* of a master alone: of its log when it started; else 0 */
+    uint32_t voters;      /* 0: it has given way, or unknown */
+    uint64_t length;      /* single master: log length at startup; else 0 */
 };
 
-/* Must those of @mine give way to @other? */
+/* Return true if @mine must give way to @other. */
 bool cluster_gives_way(const struct cluster_claim *mine, const struct cluster_claim *other);
-/* Not yet, but @other may elect a leader soon, or is loading: a master that is alone waits for
- * it. */
+/* Return true if @mine may have to give way soon, because @other is loading or may elect a leader.
+ * A single master waits for the outcome. */
 bool cluster_may_give_way(const struct cluster_claim *mine, const struct cluster_claim *other);
 
-/* Is @id (well-formed or not) one of @replaces? */
+/* Return true if @replaces contains @id, which may be malformed. */
 bool cluster_has_replaced(const char *replaces, const char *id);
-/* The oldest is forgotten where there are too many. */
+/* Add @id to @replaces, dropping the oldest id if it is full. */
 void cluster_add_replaced(char replaces[CLUSTER_REPLACES_BYTES], const char *id);
 
 #endif

@@ -16,7 +16,7 @@ static struct log_entry *entry_at(const struct journal_log *log, size_t position
     return &log->ring[(log->head + position) & (log->capacity - 1)];
 }
 
-/* Neighbours that share their memory are freed with the last of them. */
+/* Free an entry. A shared allocation is freed with its last entry. */
 static void free_entry(struct journal_log *log, const struct log_entry *entry,
                        const struct log_entry *neighbour)
 {
@@ -55,7 +55,7 @@ uint64_t journal_log_term(const struct journal_log *log, uint64_t index)
     return index + 1 == log->first_index ? log->before_term : 0;
 }
 
-static bool grow(struct journal_log *log)
+static bool grow_ring(struct journal_log *log)
 {
     size_t capacity = log->capacity == 0 ? CAPACITY_MIN : log->capacity * 2;
     struct log_entry *ring = calloc(capacity, sizeof(*ring));
@@ -76,7 +76,7 @@ static bool grow(struct journal_log *log)
 enum alx_code journal_log_append(struct journal_log *log, const struct log_entry *entry,
                                  struct alx_error *err)
 {
-    if (log->count == log->capacity && !grow(log)) {
+    if (log->count == log->capacity && !grow_ring(log)) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory for the journal");
     }
     log->count++;

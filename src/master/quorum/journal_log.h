@@ -1,5 +1,7 @@
-/* The end of the Raft log in memory: what is not applied yet, and before that as much as masters
- * that lag behind may ask for. Indices count from 1. Thread: one at a time. */
+/* The in-memory tail of the Raft log: unapplied entries, and older ones that lagging masters may
+ * need. Indices start at 1.
+ *
+ * Thread: one at a time. */
 #ifndef ALX_MASTER_JOURNAL_LOG_H
 #define ALX_MASTER_JOURNAL_LOG_H
 
@@ -20,7 +22,7 @@ struct log_entry {
     enum log_kind kind;
     uint32_t bytes;
     void *data;
-    void *batch; /* NULL: @data is memory of its own; else neighbours lie in it, too */
+    void *batch; /* allocation shared with neighbours; NULL: @data is its own allocation */
 };
 
 struct journal_log {
@@ -31,7 +33,8 @@ struct journal_log {
     uint64_t bytes;       /* of all data */
 };
 
-/* Empty; the next entry is @first_index, the one before has @before_term (0 for the first). */
+/* Initialise an empty log whose next entry is @first_index. @before_term is the term of the
+ * previous entry, or 0 if there is none. */
 void journal_log_init(struct journal_log *log, uint64_t first_index, uint64_t before_term);
 void journal_log_deinit(struct journal_log *log);
 
@@ -39,17 +42,19 @@ static inline uint64_t journal_log_last(const struct journal_log *log)
 {
     return log->first_index + log->count - 1;
 }
-/* 0: not known here (any more), or beyond the end. */
+/* Return an entry's term, or 0 if it was dropped or is past the end. */
 uint64_t journal_log_term(const struct journal_log *log, uint64_t index);
-/* NULL: not here. Valid until the log changes; its data until the entry is dropped or truncated. */
+/* Return an entry, or NULL. It is valid until the log changes, and its data until the entry is
+ * dropped or truncated. */
 const struct log_entry *journal_log_at(const struct journal_log *log, uint64_t index);
 
-/* Takes entry->data, which is memory of malloc(); not when it fails: RESOURCE_EXHAUSTED. */
+/* Append an entry and take ownership of its malloc()ed data, except on failure
+ * (RESOURCE_EXHAUSTED). */
 ALX_MUST_USE enum alx_code journal_log_append(struct journal_log *log,
                                               const struct log_entry *entry, struct alx_error *err);
-/* Forget all from @index on. */
+/* Remove the entries from @index on. */
 void journal_log_truncate(struct journal_log *log, uint64_t index);
-/* Forget the oldest one. */
+/* Remove the oldest entry. */
 void journal_log_drop_first(struct journal_log *log);
 
 #endif

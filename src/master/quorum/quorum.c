@@ -1,7 +1,8 @@
-/* Time, elections, members and the lease. Happy path: a follower that hears no leader until
- * election_ms asks whether it would win (campaign() as a probe), then for votes, and leads once a
- * majority has granted them. With each tick the leader sends what the others lack (quorum_append.c)
- * and makes learners voters. It steps down when it hears no majority. */
+/* Timers, elections, membership and the leader lease.
+ *
+ * A follower that has no leader by election_ms runs a pre-vote (campaign() with @probe), then a
+ * real vote, and leads once a majority grants it. On each tick the leader replicates the log
+ * (quorum_append.c) and promotes learners. It steps down when it loses contact with a majority. */
 #include "master/quorum/quorum.h"
 
 #include <stdlib.h>
@@ -10,11 +11,11 @@
 #include "common/base/assert.h"
 #include "master/quorum/quorum_internal.h"
 
-#define HELLO_MS 300u        /* between two questions to a member that is fresh, too */
-#define HELLO_VALID_MS 2000u /* an answer counts so long */
-#define CAUGHT_UP 100u       /* entries: a learner so close becomes a voter */
+#define HELLO_MS 300u        /* between hellos to another fresh member */
+#define HELLO_VALID_MS 2000u /* lifetime of a hello reply */
+#define CAUGHT_UP 100u       /* a learner is promoted within this many entries */
 
-/* ---------------------------------------------------------------- who */
+/* ---------------------------------------------------------------- members */
 
 bool quorum_is_self(const struct quorum *quorum, uint64_t id)
 {
@@ -59,7 +60,7 @@ static size_t majority(const struct quorum *quorum)
     return quorum_members_voters(&quorum->members) / 2 + 1;
 }
 
-/* Peers stay with their members. */
+/* Replace the membership, keeping the peer state of the remaining members. */
 static void set_members(struct quorum *quorum, const struct quorum_members *members, uint64_t index)
 {
     struct quorum_peer before[QUORUM_MEMBERS_MAX];
@@ -121,7 +122,7 @@ static int newest_first(const void *a, const void *b)
     return (left < right) - (left > right);
 }
 
-/* When the newest request was sent that a majority has answered; 0: none was. */
+/* Return the latest send time that a majority has acknowledged, or 0. */
 static uint64_t majority_contact_ms(const struct quorum *quorum)
 {
     uint64_t contacts[QUORUM_MEMBERS_MAX] = {0};
@@ -206,10 +207,10 @@ static void become_leader(struct quorum *quorum)
             .next_index = last + 1,
         };
     }
-    /* What earlier leaders left is committed with an entry of this term, never by itself (section
-     * 3.6.2): a majority that has it does not keep another leader from replacing it. */
+    /* Entries of earlier terms are committed only through an entry of this term (section 3.6.2).
+     * Even if a majority has them, another leader could replace them. */
     if (quorum_propose_nothing(quorum) == 0) {
-        quorum_follow(quorum, 0); /* no memory: others may have some */
+        quorum_follow(quorum, 0); /* out of memory: let another master lead */
     }
 }
 
@@ -273,11 +274,11 @@ static void campaign(struct quorum *quorum, bool probe, bool transfer)
             options->ops->send_vote(options->context, peer->id, &request);
         }
     }
-    count_votes(quorum); /* alone, it has won */
+    count_votes(quorum); /* a single voter wins at once */
 }
 
 /* Time of the last contact with a majority, or of the election if there was none since. */
-static uint64_t heard_ms(const struct quorum *quorum)
+static uint64_t last_majority_ms(const struct quorum *quorum)
 {
     uint64_t contact_ms = majority_contact_ms(quorum);
 
@@ -289,7 +290,8 @@ static uint64_t promised_ms(const struct quorum *quorum)
     if (quorum->role != QUORUM_LEADER) {
         return quorum->promised_ms;
     }
-    return is_alone(quorum) ? UINT64_MAX : heard_ms(quorum) + quorum->options.election_min_ms;
+    return is_alone(quorum) ? UINT64_MAX
+                            : last_majority_ms(quorum) + quorum->options.election_min_ms;
 }
 
 void quorum_on_vote(struct quorum *quorum, uint64_t from, const struct vote_request *request,
@@ -337,7 +339,8 @@ void quorum_on_vote_reply(struct quorum *quorum, uint64_t from, const struct vot
         return;
     }
     if (reply->term > quorum->term && !reply->granted) {
-        (void)quorum_adopt_term(quorum, reply->term); /* else the next answer says it again */
+        /* on failure, the next reply repeats the term */
+        (void)quorum_adopt_term(quorum, reply->term);
         return;
     }
     if (reply->granted && request->probe == quorum->probing &&
@@ -363,7 +366,7 @@ bool quorum_is_empty(const struct quorum *quorum)
     return quorum->term == 1 && journal_log_last(quorum->log) == 1;
 }
 
-/* All others are as formatting left them: nobody can have been promised anything. */
+/* Return true if all members are newly formatted, so that nothing can have been acknowledged. */
 static bool all_are_empty(const struct quorum *quorum)
 {
     if (!quorum_is_empty(quorum) || !is_voter(quorum, quorum->options.self_id)) {
@@ -396,7 +399,7 @@ void quorum_on_hello(struct quorum *quorum, uint64_t from, bool empty, uint64_t 
     }
 }
 
-static void say_hello(struct quorum *quorum)
+static void send_hellos(struct quorum *quorum)
 {
     for (size_t i = 0; i < quorum->members.count; i++) {
         struct quorum_peer *peer = &quorum->peers[i];
@@ -408,7 +411,7 @@ static void say_hello(struct quorum *quorum)
     }
 }
 
-/* ---------------------------------------------------------------- the leader's time */
+/* ---------------------------------------------------------------- the leader's tick */
 
 static void finish_transfer(struct quorum *quorum)
 {
@@ -423,8 +426,8 @@ static void finish_transfer(struct quorum *quorum)
         return;
     }
     if (quorum->elect_sent) {
-        /* It may still come to be elected, whatever the others promised: no lease of this term is
-         * worth anything now. */
+        /* The target may still be elected despite the promises, so no lease of this term is
+         * valid. */
         quorum_follow(quorum, 0);
         quorum->election_ms = quorum->now_ms;
     } else {
@@ -455,10 +458,10 @@ static void promote_learners(struct quorum *quorum)
     }
 }
 
-static void lead(struct quorum *quorum)
+static void tick_leader(struct quorum *quorum)
 {
-    if (quorum->now_ms >= heard_ms(quorum) + quorum->options.election_max_ms) {
-        quorum_follow(quorum, 0); /* the others may have elected somebody */
+    if (quorum->now_ms >= last_majority_ms(quorum) + quorum->options.election_max_ms) {
+        quorum_follow(quorum, 0); /* the others may have elected a new leader */
         return;
     }
     if (quorum->transfer_id != 0) {
@@ -474,20 +477,20 @@ void quorum_tick(struct quorum *quorum, uint64_t now_ms)
 {
     quorum->now_ms = now_ms;
     if (quorum->role == QUORUM_LEADER) {
-        lead(quorum);
+        tick_leader(quorum);
     } else if (!quorum->joined) {
-        say_hello(quorum);
+        send_hellos(quorum);
     } else if (!quorum->installing && is_voter(quorum, quorum->options.self_id) &&
                (now_ms >= quorum->election_ms || is_alone(quorum))) {
         if (quorum->paused && !is_alone(quorum)) {
-            quorum->leader_id = 0; /* it is missed all the same */
+            quorum->leader_id = 0; /* the leader is gone even so */
         } else {
             campaign(quorum, true, false);
         }
     }
 }
 
-/* ---------------------------------------------------------------- what the leader is asked for */
+/* ---------------------------------------------------------------- requests to the leader */
 
 enum alx_code quorum_change(struct quorum *quorum, const struct quorum_members *members,
                             uint64_t now_ms, struct alx_error *err)
@@ -504,7 +507,7 @@ enum alx_code quorum_change(struct quorum *quorum, const struct quorum_members *
     }
     if (quorum->members_index > quorum->commit_index) {
         return alx_fail(err, ALX_FAILED_PRECONDITION,
-                        "another change of the masters is under way: try again");
+                        "another membership change is in progress: try again");
     }
     bytes = quorum_members_pack(members, packed);
     data = malloc(bytes);

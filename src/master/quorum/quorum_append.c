@@ -1,28 +1,30 @@
-/* The log on its way from the leader to the others. Happy path: a proposal is appended, written
- * here and sent at the same time; what a majority has on its disks is committed, and the others
- * learn it with the next request. A member that was away answers with what it knows to be
- * committed; the leader goes on from there, or offers its checkpoint where its log begins later. */
+/* Log replication.
+ *
+ * The leader appends a proposal, and writes and sends it in parallel. An entry is committed once a
+ * majority has it on disk; followers learn this from the next request. A member that was
+ * unavailable replies with its commit index. The leader resumes from there, or offers its
+ * checkpoint if its own log starts later. */
 #include <stdlib.h>
 
 #include "common/base/assert.h"
 #include "master/quorum/quorum_internal.h"
 
-#define REQUEST_BYTES (1u << 20) /* takes no more entries from here on */
+#define REQUEST_BYTES (1u << 20) /* a request takes no more entries beyond this size */
 #define REQUEST_ENTRIES 1024u
-#define FLYING_MAX 2u         /* requests with entries to one member: more slow the others down */
-#define OFFER_MS 1000u        /* between two offers of a checkpoint */
-#define PROMISE_MAX_MS 60000u /* whatever a leader asks for */
+#define IN_FLIGHT_MAX 2u      /* appends in flight per member; more slow the others down */
+#define OFFER_MS 1000u        /* between checkpoint offers */
+#define PROMISE_MAX_MS 60000u /* caps the promise that a leader requests */
 
 /* ---------------------------------------------------------------- sending */
 
-static uint64_t oldest(const struct quorum *quorum)
+static uint64_t first_log_index(const struct quorum *quorum)
 {
     return quorum->log->first_index;
 }
 
-/* The entries from peer->next_index on that fit a request. */
-static size_t gather(const struct quorum *quorum, const struct quorum_peer *peer,
-                     struct log_entry entries[REQUEST_ENTRIES])
+/* Collect the entries from peer->next_index that fit in one request. */
+static size_t gather_entries(const struct quorum *quorum, const struct quorum_peer *peer,
+                             struct log_entry entries[REQUEST_ENTRIES])
 {
     size_t count = 0, bytes = 0;
     const struct log_entry *entry;
@@ -52,16 +54,16 @@ static void send_append(struct quorum *quorum, struct quorum_peer *peer, bool wi
     };
 
     if (with_entries) {
-        /* Else the term before them is unknown, and fits what it should not. */
-        ALX_ASSERT(peer->next_index >= oldest(quorum));
+        /* Otherwise the previous term is unknown and could match wrongly. */
+        ALX_ASSERT(peer->next_index >= first_log_index(quorum));
         request.previous_index = peer->next_index - 1;
-        request.count = gather(quorum, peer, entries);
+        request.count = gather_entries(quorum, peer, entries);
         sent.first_index = peer->next_index;
         peer->next_index += request.count;
         peer->flying++;
     } else if (!peer->wants_checkpoint) {
-        /* A sign of life may overtake entries. Nothing precedes the first one, so that 0 agrees
-         * with every log. */
+        /* A heartbeat may overtake entries. Index 0 precedes the first entry and matches every
+         * log. */
         request.previous_index = peer->match_index;
     }
     request.previous_term = journal_log_term(quorum->log, request.previous_index);
@@ -73,7 +75,7 @@ static void send_append(struct quorum *quorum, struct quorum_peer *peer, bool wi
     options->ops->send_append(options->context, peer->id, &request, &sent);
 }
 
-/* Send what @peer lacks, or a sign of life when it is time. */
+/* Send the entries that @peer lacks, and a heartbeat if one is due. */
 static void replicate(struct quorum *quorum, struct quorum_peer *peer)
 {
     const struct quorum_options *options = &quorum->options;
@@ -81,14 +83,14 @@ static void replicate(struct quorum *quorum, struct quorum_peer *peer)
     if (quorum_is_self(quorum, peer->id)) {
         return;
     }
-    peer->wants_checkpoint |= peer->next_index < oldest(quorum);
+    peer->wants_checkpoint |= peer->next_index < first_log_index(quorum);
     if (peer->wants_checkpoint) {
         if (quorum->now_ms >= peer->offered_ms + OFFER_MS && peer->contact_ms != 0) {
             peer->offered_ms = quorum->now_ms;
             peer->offered_index = options->ops->send_checkpoint(options->context, peer->id);
         }
     } else {
-        while (peer->flying < (peer->sure ? FLYING_MAX : 1u) &&
+        while (peer->flying < (peer->sure ? IN_FLIGHT_MAX : 1u) &&
                peer->next_index <= journal_log_last(quorum->log)) {
             send_append(quorum, peer, true);
         }
@@ -122,9 +124,9 @@ uint64_t quorum_needed_from(const struct quorum *quorum)
 
 /* ---------------------------------------------------------------- committing */
 
-/* Those that the newest entry up to @to names, if one behind @from does: newer ones may be in the log
- * already, and be taken back. */
-static void settle_members(struct quorum *quorum, uint64_t from, uint64_t to)
+/* Adopt the newest membership entry in (@from, @to] as committed. Later ones may already be in the
+ * log, but can still be truncated. */
+static void commit_members(struct quorum *quorum, uint64_t from, uint64_t to)
 {
     const struct log_entry *entry;
     struct alx_error err;
@@ -134,22 +136,22 @@ static void settle_members(struct quorum *quorum, uint64_t from, uint64_t to)
         to--;
     }
     if (to > from && quorum_members_unpack(entry->data, entry->bytes, &quorum->settled_members,
-                                           &err) == ALX_OK) { /* as when they were taken */
+                                           &err) == ALX_OK) { /* it unpacked before */
         quorum->settled_members_index = to;
     }
 }
 
-static void settle(struct quorum *quorum, uint64_t commit_index)
+static void commit_up_to(struct quorum *quorum, uint64_t commit_index)
 {
     if (commit_index <= quorum->commit_index) {
         return;
     }
     ALX_ASSERT(commit_index <= journal_log_last(quorum->log));
-    settle_members(quorum, quorum->commit_index, commit_index);
+    commit_members(quorum, quorum->commit_index, commit_index);
     quorum->commit_index = commit_index;
     if (quorum->role == QUORUM_LEADER && quorum->members_index <= commit_index &&
         quorum_peer_of(quorum, quorum->options.self_id) == NULL) {
-        quorum_follow(quorum, 0); /* it was taken out */
+        quorum_follow(quorum, 0); /* this master was removed */
     }
 }
 
@@ -160,8 +162,8 @@ static int highest_first(const void *a, const void *b)
     return (left < right) - (left > right);
 }
 
-/* What a majority has on its disks is committed. */
-static void advance(struct quorum *quorum)
+/* Commit the entries that a majority has on disk. */
+static void advance_commit(struct quorum *quorum)
 {
     size_t majority = quorum_members_voters(&quorum->members) / 2 + 1;
     uint64_t matches[QUORUM_MEMBERS_MAX] = {0};
@@ -176,7 +178,7 @@ static void advance(struct quorum *quorum)
     }
     qsort(matches, count, sizeof(matches[0]), highest_first);
     if (count >= majority && journal_log_term(quorum->log, matches[majority - 1]) == quorum->term) {
-        settle(quorum, matches[majority - 1]);
+        commit_up_to(quorum, matches[majority - 1]);
     }
 }
 
@@ -186,7 +188,7 @@ void quorum_stored(struct quorum *quorum, uint64_t index, uint64_t now_ms)
     quorum->now_ms = now_ms;
     quorum->stored_index = index;
     if (quorum->role == QUORUM_LEADER) {
-        advance(quorum);
+        advance_commit(quorum);
     }
 }
 
@@ -208,7 +210,7 @@ enum alx_code quorum_propose(struct quorum *quorum, enum log_kind kind, void *da
     if (kind == LOG_MEMBERS) {
         bool taken = quorum_take_members(quorum, journal_log_last(quorum->log), &entry);
 
-        ALX_ASSERT(taken); /* packed by quorum_change() a moment ago */
+        ALX_ASSERT(taken); /* quorum_change() just packed it */
     }
     quorum_replicate_all(quorum);
     return ALX_OK;
@@ -216,7 +218,7 @@ enum alx_code quorum_propose(struct quorum *quorum, enum log_kind kind, void *da
 
 uint64_t quorum_propose_nothing(struct quorum *quorum)
 {
-    void *zeros = calloc(1, 8); /* libraft's segments have no empty entries */
+    void *zeros = calloc(1, 8); /* libraft's segments cannot hold empty entries */
     struct alx_error err;
 
     if (zeros == NULL ||
@@ -227,9 +229,9 @@ uint64_t quorum_propose_nothing(struct quorum *quorum)
     return journal_log_last(quorum->log);
 }
 
-/* ---------------------------------------------------------------- the others */
+/* ---------------------------------------------------------------- followers */
 
-/* False: the request is of an old term, or makes no sense. */
+/* Follow the sender of a request. Returns false if its term is stale or it is invalid. */
 static bool accept_leader(struct quorum *quorum, uint64_t from, uint64_t term, uint32_t promise_ms,
                           struct append_reply *out)
 {
@@ -248,16 +250,16 @@ static bool accept_leader(struct quorum *quorum, uint64_t from, uint64_t term, u
     return true;
 }
 
-/* 0: this master has joined its cluster. Until then it has another number after each start. So a
- * leader's word to it from before its disk was emptied again is not taken for one to the new master. */
-static uint64_t fresh_number(const struct quorum *quorum)
+/* Return 0 if this master has joined its cluster, else a nonce that changes with each start. A join
+ * message sent before the disk was wiped again thus does not match. */
+static uint64_t fresh_nonce(const struct quorum *quorum)
 {
     return quorum->joined ? 0 : quorum->options.seed | 1;
 }
 
 static uint64_t settled_index(const struct quorum *quorum)
 {
-    /* The only entry is the one that formatting wrote. The cluster may have begun with another. */
+    /* The only entry was written by formatting. The cluster's first entry may differ. */
     if (!quorum->joined && journal_log_last(quorum->log) == 1) {
         return 0;
     }
@@ -265,20 +267,20 @@ static uint64_t settled_index(const struct quorum *quorum)
                                                        : quorum->stored_index;
 }
 
-/* Is this entry in the log? Term 0 is that of an entry its sender does not know. */
+/* Return true if the log has this entry. Term 0 means that the sender does not know the term. */
 static bool has_entry(const struct quorum *quorum, uint64_t index, uint64_t term)
 {
     return term != 0 && journal_log_term(quorum->log, index) == term;
 }
 
-/* False: the entry cannot be taken now. */
-static bool take_entry(struct quorum *quorum, uint64_t index, struct log_entry *entry)
+/* Append an entry, truncating conflicting ones. Returns false if that is not possible now. */
+static bool append_entry(struct quorum *quorum, uint64_t index, struct log_entry *entry)
 {
     uint64_t term = journal_log_term(quorum->log, index);
     struct alx_error err;
 
     if (index <= quorum->commit_index || term == entry->term) {
-        return true; /* it is here */
+        return true; /* already in the log */
     }
     if (index <= journal_log_last(quorum->log)) {
         if (!quorum->options.ops->truncate(quorum->options.context, index)) {
@@ -307,14 +309,14 @@ bool quorum_on_append(struct quorum *quorum, uint64_t from, const struct append_
     uint64_t end = request->previous_index + request->count;
 
     quorum->now_ms = now_ms;
-    *out = (struct append_reply){.term = quorum->term, .fresh = fresh_number(quorum)};
+    *out = (struct append_reply){.term = quorum->term, .fresh = fresh_nonce(quorum)};
     if (!accept_leader(quorum, from, request->term, request->promise_ms, out)) {
         return true;
     }
-    if (request->join != 0 && request->join == fresh_number(quorum)) {
+    if (request->join != 0 && request->join == fresh_nonce(quorum)) {
         quorum->joined = options->ops->save_joined(options->context);
     }
-    out->fresh = fresh_number(quorum);
+    out->fresh = fresh_nonce(quorum);
     out->busy = quorum->installing;
     out->settled = settled_index(quorum);
     if (quorum->installing || (out->fresh != 0 && out->settled == 0) ||
@@ -323,11 +325,11 @@ bool quorum_on_append(struct quorum *quorum, uint64_t from, const struct append_
         return true;
     }
     for (size_t i = 0; i < request->count; i++) {
-        if (!take_entry(quorum, request->previous_index + 1 + i, &request->entries[i])) {
+        if (!append_entry(quorum, request->previous_index + 1 + i, &request->entries[i])) {
             return false;
         }
     }
-    settle(quorum, request->commit_index < end ? request->commit_index : end);
+    commit_up_to(quorum, request->commit_index < end ? request->commit_index : end);
     out->accepted = true;
     out->index = end;
     return true;
@@ -338,25 +340,26 @@ bool quorum_on_checkpoint(struct quorum *quorum, uint64_t from,
                           uint64_t now_ms)
 {
     quorum->now_ms = now_ms;
-    *out = (struct append_reply){.term = quorum->term, .fresh = fresh_number(quorum)};
+    *out = (struct append_reply){.term = quorum->term, .fresh = fresh_nonce(quorum)};
     if (!accept_leader(quorum, from, offer->term, offer->promise_ms, out)) {
         return false;
     }
     out->busy = quorum->installing;
-    /* A log that goes through the checkpoint's end may have acknowledged entries behind it. */
+    /* Keep a log that contains the checkpoint's last entry: later entries may have been
+     * acknowledged. */
     if (!quorum->installing && settled_index(quorum) != 0 &&
         has_entry(quorum, offer->index, offer->index_term)) {
-        settle(quorum, offer->index);
+        commit_up_to(quorum, offer->index);
     }
     out->settled = settled_index(quorum);
     return !quorum->installing && offer->index > quorum->commit_index;
 }
 
-/* ---------------------------------------------------------------- their answers */
+/* ---------------------------------------------------------------- replies */
 
-/* A fresh member counts again when an entry is committed that it was not asked about, so that the
- * majority which remembers its votes stands behind this leader. */
-static void look_at_fresh(struct quorum *quorum, struct quorum_peer *peer, uint64_t fresh)
+/* Track a fresh member. It counts again once an entry has been committed without it, which proves
+ * that a majority that remembers its votes supports this leader. */
+static void track_fresh_member(struct quorum *quorum, struct quorum_peer *peer, uint64_t fresh)
 {
     if (fresh != 0 && fresh != peer->fresh) {
         peer->match_index = 0;
@@ -365,12 +368,12 @@ static void look_at_fresh(struct quorum *quorum, struct quorum_peer *peer, uint6
     }
     peer->fresh = fresh;
     if (fresh != 0 && peer->join_index == 0) {
-        peer->join_index = quorum_propose_nothing(quorum); /* 0: the next answer tries again */
+        peer->join_index = quorum_propose_nothing(quorum); /* 0: retried on the next reply */
     }
 }
 
-/* Whether it has these entries is not known: the next tick sends them again. */
-static void take_back(struct quorum_peer *peer, const struct append_sent *sent)
+/* Rewind next_index after an unacknowledged request, so that the next tick resends it. */
+static void rewind_peer(struct quorum_peer *peer, const struct append_sent *sent)
 {
     uint64_t first_index =
         sent->first_index > peer->match_index ? sent->first_index : peer->match_index + 1;
@@ -388,48 +391,50 @@ void quorum_on_append_reply(struct quorum *quorum, uint64_t from, const struct a
 
     quorum->now_ms = now_ms;
     if (peer == NULL || quorum->role != QUORUM_LEADER || sent->term != quorum->term ||
-        sent->added_index != peer->added_index) { /* it was removed since, and added again */
+        sent->added_index != peer->added_index) { /* it was removed and re-added meanwhile */
         return;
     }
     ALX_ASSERT(sent->first_index == 0 || peer->flying > 0);
     peer->flying -= sent->first_index != 0;
     if (reply == NULL) {
-        take_back(peer, sent);
+        rewind_peer(peer, sent);
         return;
     }
     if (reply->term > quorum->term) {
-        (void)quorum_adopt_term(quorum, reply->term); /* else the next answer says it again */
+        /* on failure, the next reply repeats the term */
+        (void)quorum_adopt_term(quorum, reply->term);
         return;
     }
     if (peer->fresh != 0 && sent->sent_ms <= peer->fresh_ms) {
-        take_back(peer, sent); /* it may be what it was before it lost its disk that answers */
+        rewind_peer(peer, sent); /* the reply may predate the loss of its disk */
         return;
     }
     peer->contact_ms = peer->contact_ms > sent->sent_ms ? peer->contact_ms : sent->sent_ms;
-    look_at_fresh(quorum, peer, reply->fresh);
+    track_fresh_member(quorum, peer, reply->fresh);
     peer->no_room = reply->no_room;
     if (reply->busy) {
-        take_back(peer, sent);
+        rewind_peer(peer, sent);
         return;
     }
-    /* A sign of life names an entry that it had acknowledged: its disk went back in time. */
+    /* A rejected heartbeat refers to an acknowledged entry, so the follower's disk was rolled
+     * back. */
     if (!reply->accepted && sent->first_index == 0 && reply->settled != 0) {
         peer->match_index = reply->settled;
     }
-    /* The log agrees at least that far, and what is there need not be sent. */
+    /* The logs match at least this far, so these entries need not be sent. */
     if (reply->settled > peer->match_index) {
         peer->match_index = reply->settled;
     }
     if (reply->accepted && reply->index > peer->match_index) {
         peer->match_index = reply->index;
     }
-    peer->wants_checkpoint =
-        peer->match_index + 1 < oldest(quorum) || (peer->fresh != 0 && reply->settled == 0);
+    peer->wants_checkpoint = peer->match_index + 1 < first_log_index(quorum) ||
+                             (peer->fresh != 0 && reply->settled == 0);
     if (!reply->accepted || peer->next_index <= peer->match_index) {
         peer->next_index = peer->match_index + 1;
     }
     peer->sure = reply->accepted && (peer->sure || sent->first_index != 0);
-    advance(quorum);
+    advance_commit(quorum);
     if (quorum->role == QUORUM_LEADER) {
         replicate(quorum, peer);
     }

@@ -1,5 +1,5 @@
-/* What the files of the quorum share: quorum.c has time, elections and members, quorum_append.c the
- * log on its way to the others. */
+/* Internals of the quorum. quorum.c handles timers, elections and membership; quorum_append.c
+ * handles log replication. */
 #ifndef ALX_MASTER_QUORUM_INTERNAL_H
 #define ALX_MASTER_QUORUM_INTERNAL_H
 
@@ -7,12 +7,12 @@
 
 struct quorum_peer *quorum_peer_of(struct quorum *quorum, uint64_t id);
 bool quorum_is_self(const struct quorum *quorum, uint64_t id);
-/* Does member @at count in majorities? */
+/* Return true if member @at counts towards majorities. */
 bool quorum_counts(const struct quorum *quorum, size_t at);
-/* A higher term was seen: follow whoever leads it. False: it could not be noted. */
+/* Become a follower in the higher @term. Returns false if the term could not be persisted. */
 bool quorum_adopt_term(struct quorum *quorum, uint64_t term);
 void quorum_follow(struct quorum *quorum, uint64_t leader_id);
-/* The members that @entry names hold from now on (NULL: those of the last committed entry). */
+/* Switch to the membership in @entry (NULL: the last committed membership). */
 bool quorum_take_members(struct quorum *quorum, uint64_t index, const struct log_entry *entry);
 
 void quorum_replicate_all(struct quorum *quorum);

@@ -15,7 +15,7 @@
 #define ROLE_VOTER 1u   /* RAFT_VOTER */
 #define HEAD_BYTES 9u
 
-/* FNV-1a: spreads short texts well, and two masters that collide are refused when they meet. */
+/* FNV-1a spreads short strings well. Masters whose ids collide are refused when they meet. */
 uint64_t quorum_id_of(const char *address)
 {
     uint64_t hash = 0xcbf29ce484222325u;
@@ -69,11 +69,11 @@ enum alx_code quorum_members_add(struct quorum_members *members, uint64_t id, co
         return alx_fail(err, ALX_INVALID_ARGUMENT, "\"%.300s\" is not host:port", address);
     }
     if (quorum_members_find_address(members, address) >= 0) {
-        return alx_fail(err, ALX_ALREADY_EXISTS, "%s is there already", address);
+        return alx_fail(err, ALX_ALREADY_EXISTS, "%s is already a member", address);
     }
     if (id == 0 || quorum_members_find(members, id) >= 0) {
         return alx_fail(err, ALX_ALREADY_EXISTS,
-                        "%s has the id of another master: name it otherwise", address);
+                        "%s has the id of another master: use another name", address);
     }
     if (members->count == QUORUM_MEMBERS_MAX) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "more than %u masters", QUORUM_MEMBERS_MAX);

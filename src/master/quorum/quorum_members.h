@@ -1,5 +1,5 @@
-/* The masters of a cluster, as the Raft log has them (in the form of libraft's configurations,
- * which formatting and the manifests of checkpoints write). */
+/* The cluster membership as stored in the Raft log. It uses libraft's configuration format, as do
+ * formatting and checkpoint manifests. */
 #ifndef ALX_MASTER_QUORUM_MEMBERS_H
 #define ALX_MASTER_QUORUM_MEMBERS_H
 
@@ -22,14 +22,14 @@ struct quorum_members {
     struct quorum_member all[QUORUM_MEMBERS_MAX]; /* by address */
 };
 
-/* The id of the member with @address: the same on every master, never 0. */
+/* Return the member id for @address: the same on every master, and never 0. */
 uint64_t quorum_id_of(const char *address);
 
-/* -1: none. */
+/* Return a member's index, or -1. */
 int quorum_members_find(const struct quorum_members *members, uint64_t id);
 int quorum_members_find_address(const struct quorum_members *members, const char *address);
-/* Keeps the order. ALREADY_EXISTS: its address or id is there. RESOURCE_EXHAUSTED: too many.
- * INVALID_ARGUMENT: the address is not host:port. */
+/* Insert a member in address order. ALREADY_EXISTS: duplicate address or id. RESOURCE_EXHAUSTED:
+ * too many. INVALID_ARGUMENT: the address is not host:port. */
 ALX_MUST_USE enum alx_code quorum_members_add(struct quorum_members *members, uint64_t id,
                                               const char *address, bool voter,
                                               struct alx_error *err);
@@ -37,10 +37,10 @@ void quorum_members_remove(struct quorum_members *members, size_t at);
 size_t quorum_members_voters(const struct quorum_members *members);
 
 #define QUORUM_MEMBERS_PACKED_MAX (16u + QUORUM_MEMBERS_MAX * (QUORUM_ADDRESS_BYTES + 9u))
-/* Returns how many bytes, a multiple of 8. */
+/* Pack the members. Returns the size, a multiple of 8. */
 size_t quorum_members_pack(const struct quorum_members *members,
                            uint8_t out[QUORUM_MEMBERS_PACKED_MAX]);
-/* DATA_LOSS: that is not what quorum_members_pack() writes. */
+/* Unpack the members. DATA_LOSS: the data are malformed. */
 ALX_MUST_USE enum alx_code quorum_members_unpack(const uint8_t *data, size_t bytes,
                                                  struct quorum_members *out, struct alx_error *err);
 

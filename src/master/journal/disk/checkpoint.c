@@ -1,6 +1,7 @@
-/* Checkpoints that are a file. Happy path: namespace_save() hands over the state in blocks, each is
- * written with its checksum, the file is synced, renamed and its folder synced. Reading goes the
- * same way back: each block is checked before its content is used. */
+/* File checkpoints.
+ *
+ * namespace_save() delivers the state in blocks, and each is written with its checksum. The file is
+ * then synced and renamed, and its folder synced. Reading verifies each block before using it. */
 #include "master/journal/disk/checkpoint.h"
 
 #include <dirent.h>
@@ -31,16 +32,16 @@
 #define BLOCK_BYTES_MAX (1u << 20)
 #define PREFIX "checkpoint-"
 #define SUFFIX ".tmp"
-/* The journal's own writes on the same disk shall not wait for long. A sync may wait for all that the
- * page cache has of other new files, so the content goes past it, piece by piece, and after each the disk
- * has so many times as long for others. */
+/* Throttling, to keep the journal's writes on the same disk fast. A sync may wait for the dirty
+ * pages of other new files, so we write pieces with O_DIRECT. After each piece we pause
+ * PAUSE_FACTOR times as long as its write took. */
 #define PIECE_BYTES (64u << 10)
-#define REST_TIMES 2u
-#define REST_MAX_NS 100000000u
-#define RESTS_UNTIL_NS 60000000000u /* of writing: a slow disk shall come to an end, too */
-/* The space of a file comes free with the next sync of any, which waits for it: bit by bit, too. */
+#define PAUSE_FACTOR 2u
+#define PAUSE_MAX_NS 100000000u
+#define THROTTLE_FOR_NS 60000000000u /* throttling then ends, so that a slow disk finishes */
+/* The next sync of any file waits for freed space, so files are freed in steps too. */
 #define FREED_BYTES (2 << 20)
-#define FREED_REST_NS 10000000
+#define FREED_PAUSE_NS 10000000
 
 void checkpoint_name(uint64_t applied_index, char out[CHECKPOINT_NAME_BYTES])
 {
@@ -56,25 +57,25 @@ struct writer {
     uint32_t crc; /* of the blocks' CRCs */
     uint8_t *piece;
     size_t filled_bytes;
-    uint64_t rests_until_ns;
+    uint64_t throttle_until_ns;
 };
 
-/* True: it wrote past the page cache, and does not any more. */
-static bool leave_direct(int fd)
+/* Clear O_DIRECT. Returns true if it was set. */
+static bool clear_direct(int fd)
 {
     int flags = fcntl(fd, F_GETFL);
 
     return flags >= 0 && (flags & O_DIRECT) != 0 && fcntl(fd, F_SETFL, flags & ~O_DIRECT) == 0;
 }
 
-/* What is in the piece. False: writer->error. */
+/* Write the buffered piece. Returns false and sets writer->error on failure. */
 static bool write_piece(struct writer *writer)
 {
     uint64_t began_ns = clock_mono_ns(clock_real());
-    uint64_t ended_ns, rest_ns;
+    uint64_t ended_ns, pause_ns;
 
     if (writer->filled_bytes < PIECE_BYTES) {
-        (void)leave_direct(writer->fd); /* the last one ends anywhere */
+        (void)clear_direct(writer->fd); /* the last piece is unaligned */
     }
     for (size_t done = 0; done < writer->filled_bytes;) {
         ssize_t got = write(writer->fd, writer->piece + done, writer->filled_bytes - done);
@@ -82,8 +83,8 @@ static bool write_piece(struct writer *writer)
         if (got < 0 && errno == EINTR) {
             continue;
         }
-        if (got < 0 && errno == EINVAL && leave_direct(writer->fd)) {
-            continue; /* a short write, or a file system that takes larger blocks only */
+        if (got < 0 && errno == EINVAL && clear_direct(writer->fd)) {
+            continue; /* a short write, or a file system that needs larger blocks */
         }
         if (got <= 0) {
             writer->error = got < 0 ? errno : EIO;
@@ -93,10 +94,10 @@ static bool write_piece(struct writer *writer)
     }
     writer->filled_bytes = 0;
     ended_ns = clock_mono_ns(clock_real());
-    if (ended_ns < writer->rests_until_ns) {
-        rest_ns = (ended_ns - began_ns) * REST_TIMES;
-        rest_ns = rest_ns < REST_MAX_NS ? rest_ns : REST_MAX_NS;
-        (void)nanosleep(&(struct timespec){.tv_nsec = (long)rest_ns}, NULL);
+    if (ended_ns < writer->throttle_until_ns) {
+        pause_ns = (ended_ns - began_ns) * PAUSE_FACTOR;
+        pause_ns = pause_ns < PAUSE_MAX_NS ? pause_ns : PAUSE_MAX_NS;
+        (void)nanosleep(&(struct timespec){.tv_nsec = (long)pause_ns}, NULL);
     }
     return true;
 }
@@ -107,8 +108,8 @@ static bool write_all(struct writer *writer, const void *data, size_t bytes)
 
     writer->bytes += bytes;
     while (bytes > 0) {
-        size_t room = PIECE_BYTES - writer->filled_bytes;
-        size_t part = bytes < room ? bytes : room;
+        size_t space = PIECE_BYTES - writer->filled_bytes;
+        size_t part = bytes < space ? bytes : space;
 
         memcpy(writer->piece + writer->filled_bytes, at, part);
         writer->filled_bytes += part;
@@ -121,7 +122,7 @@ static bool write_all(struct writer *writer, const void *data, size_t bytes)
     return true;
 }
 
-/* namespace_save() hands over pieces of 64 KiB: each is a block. */
+/* Write one 64 KiB piece from namespace_save() as a block. */
 static bool write_block(void *context, const void *data, size_t bytes)
 {
     struct writer *writer = context;
@@ -182,7 +183,7 @@ enum alx_code checkpoint_write(const char *folder, const struct namespace *ns,
 {
     char path[PATH_MAX];
     char temporary[PATH_MAX + sizeof(SUFFIX)];
-    struct writer writer = {.rests_until_ns = clock_mono_ns(clock_real()) + RESTS_UNTIL_NS};
+    struct writer writer = {.throttle_until_ns = clock_mono_ns(clock_real()) + THROTTLE_FOR_NS};
 
     if (checkpoint_path(folder, applied_index, path, err) != ALX_OK) {
         return ALX_INVALID_ARGUMENT;
@@ -192,7 +193,7 @@ enum alx_code checkpoint_write(const char *folder, const struct namespace *ns,
     if (writer.fd < 0) {
         return alx_from_errno(err, errno, "creating %s", temporary);
     }
-    (void)fcntl(writer.fd, F_SETFL, O_DIRECT); /* else through the page cache */
+    (void)fcntl(writer.fd, F_SETFL, O_DIRECT); /* on failure, use the page cache */
     writer.piece =
         mmap(NULL, PIECE_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (writer.piece == MAP_FAILED) {
@@ -201,7 +202,7 @@ enum alx_code checkpoint_write(const char *folder, const struct namespace *ns,
         if (write_content(&writer, ns, applied_index)) {
             writer.error = fsync(writer.fd) != 0 ? errno : 0;
         } else if (writer.error == 0) {
-            writer.error = EIO; /* the metastore could not be read to its end, and said why */
+            writer.error = EIO; /* reading the metastore failed; it logged the cause */
         }
         (void)munmap(writer.piece, PIECE_BYTES);
     }
@@ -314,7 +315,7 @@ static enum alx_code check_head(struct reader *reader, const struct checkpoint *
     enum alx_code code;
 
     if (fstat(reader->fd, &status) != 0) {
-        return alx_from_errno(err, errno, "looking at %s", reader->path);
+        return alx_from_errno(err, errno, "stat of %s", reader->path);
     }
     if ((uint64_t)status.st_size != expected->bytes) {
         return alx_fail(err, ALX_DATA_LOSS, "%s has %lld bytes, not %" PRIu64, reader->path,
@@ -360,13 +361,13 @@ enum alx_code checkpoint_look(int fd, struct checkpoint *out, struct alx_error *
     uint64_t index;
 
     if (fstat(fd, &status) != 0) {
-        return alx_from_errno(err, errno, "looking at a checkpoint");
+        return alx_from_errno(err, errno, "stat of a checkpoint");
     }
     if (status.st_size < (off_t)(sizeof(head) + sizeof(tail)) ||
         pread(fd, head, sizeof(head), 0) != sizeof(head) ||
         pread(fd, tail, sizeof(tail), status.st_size - (off_t)sizeof(tail)) != sizeof(tail) ||
         memcmp(head, MAGIC, 4) != 0 || le32_get(tail) != 0) {
-        return alx_fail(err, ALX_DATA_LOSS, "it is no checkpoint, or only a part of one");
+        return alx_fail(err, ALX_DATA_LOSS, "it is not a checkpoint, or only a part of one");
     }
     memcpy(&index, head + 8, sizeof(index));
     *out = (struct checkpoint){.applied_index = le64toh(index),
@@ -375,9 +376,9 @@ enum alx_code checkpoint_look(int fd, struct checkpoint *out, struct alx_error *
     return ALX_OK;
 }
 
-/* Blocks up to the tail; the file has as many bytes as expected. */
-static enum alx_code pass_blocks(struct reader *reader, const struct checkpoint *expected,
-                                 struct alx_error *err)
+/* Verify the blocks up to the trailer. The file size is already checked. */
+static enum alx_code verify_blocks(struct reader *reader, const struct checkpoint *expected,
+                                   struct alx_error *err)
 {
     while (reader->bytes + BLOCK_HEAD_BYTES < expected->bytes) {
         enum alx_code code = read_block(reader, err);
@@ -390,7 +391,7 @@ static enum alx_code pass_blocks(struct reader *reader, const struct checkpoint 
     return ALX_OK;
 }
 
-/* @ns may be NULL: only look. */
+/* Load the file into @ns, or only verify it if @ns is NULL. */
 static enum alx_code read_file(struct reader *reader, const struct checkpoint *expected,
                                struct namespace *ns, struct alx_error *err)
 {
@@ -404,7 +405,7 @@ static enum alx_code read_file(struct reader *reader, const struct checkpoint *e
     (void)posix_fadvise(reader->fd, 0, 0, POSIX_FADV_SEQUENTIAL); /* only for speed */
     code = check_head(reader, expected, err);
     if (code == ALX_OK && ns == NULL) {
-        code = pass_blocks(reader, expected, err);
+        code = verify_blocks(reader, expected, err);
     } else if (code == ALX_OK) {
         code = namespace_load(ns, read_source, reader, err);
         if (code != ALX_OK) {
@@ -414,7 +415,7 @@ static enum alx_code read_file(struct reader *reader, const struct checkpoint *e
     if (code == ALX_OK) {
         code = check_tail(reader, expected, err);
     }
-    (void)close(reader->fd); /* only read */
+    (void)close(reader->fd); /* read-only */
     return code;
 }
 
@@ -452,10 +453,10 @@ enum alx_code checkpoint_verify(const char *folder, const struct checkpoint *exp
                : read_checkpoint(folder, expected, NULL, NULL, give_up, err);
 }
 
-/* What was taken from a folder may be newer than its name says; and where the last entry changed
- * nothing, its own position may be older. */
-static enum alx_code note_position(struct namespace *ns, const struct checkpoint *checkpoint,
-                                   struct alx_error *err)
+/* Commit the later of the two positions. A folder's content may be newer than its name, or older if
+ * the last entry changed nothing. */
+static enum alx_code commit_position(struct namespace *ns, const struct checkpoint *checkpoint,
+                                     struct alx_error *err)
 {
     struct namespace_position position;
     enum alx_code code;
@@ -479,7 +480,7 @@ enum alx_code checkpoint_read(const char *folder, const struct checkpoint *expec
             ? checkpoint_read_folder(folder, expected, ns, out_loaded_bytes, give_up, err)
             : read_checkpoint(folder, expected, ns, out_loaded_bytes, give_up, err);
 
-    return code == ALX_OK ? note_position(ns, expected, err) : code;
+    return code == ALX_OK ? commit_position(ns, expected, err) : code;
 }
 
 int64_t checkpoint_written_ms(const char *folder, const struct checkpoint *checkpoint)
@@ -494,9 +495,9 @@ int64_t checkpoint_written_ms(const char *folder, const struct checkpoint *check
     return status.st_mtim.tv_sec * 1000 + status.st_mtim.tv_nsec / 1000000;
 }
 
-/* ---------------------------------------------------------------- old ones */
+/* ---------------------------------------------------------------- old checkpoints */
 
-/* False for what is not a checkpoint's name. */
+/* Parse the index from a checkpoint's name. Returns false for other names. */
 static bool index_of(const char *name, uint64_t *out)
 {
     char *end;
@@ -516,7 +517,7 @@ static int remove_visit(const char *path, const struct stat *status, int flag, s
     return remove(path);
 }
 
-/* A file or a folder; if it stays, the next clean-up tries again. */
+/* Remove a file or folder. On failure, the next cleanup retries. */
 static void remove_entry(const char *folder, const char *name)
 {
     char path[PATH_MAX];
@@ -526,8 +527,8 @@ static void remove_entry(const char *folder, const char *name)
     }
 }
 
-/* A file goes bit by bit until *@hurry, unless somebody else has it, too: a metastore's folder by a
- * link, or a backup that reads it. */
+/* Unlink a file and truncate it in steps until *@hurry is set. Skips the truncation if a metastore
+ * has a hard link to it or a backup has it open. */
 static void remove_slowly(const char *folder, const char *name, const _Atomic bool *hurry)
 {
     struct stat status;
@@ -541,15 +542,15 @@ static void remove_slowly(const char *folder, const char *name, const _Atomic bo
     if (fd < 0) {
         return;
     }
-    /* A lease for writing is only given to who alone has the file open. */
+    /* A write lease is granted only if no other descriptor is open. */
     if (unlink(path) == 0 && fstat(fd, &status) == 0 && status.st_nlink == 0 &&
         fcntl(fd, F_SETLEASE, F_WRLCK) == 0) {
         while (status.st_size > FREED_BYTES && !atomic_load(hurry)) {
             status.st_size -= FREED_BYTES;
             if (ftruncate(fd, status.st_size) != 0) {
-                break; /* then all at once */
+                break; /* close() frees the rest */
             }
-            (void)nanosleep(&(struct timespec){.tv_nsec = FREED_REST_NS}, NULL);
+            (void)nanosleep(&(struct timespec){.tv_nsec = FREED_PAUSE_NS}, NULL);
         }
     }
     (void)close(fd);
@@ -567,7 +568,7 @@ void checkpoint_clean(const char *folder, uint64_t current_index, const _Atomic 
 {
     DIR *dir = opendir(folder);
     const struct dirent *entry;
-    uint64_t before = 0; /* the newest one below the current */
+    uint64_t before = 0; /* the newest one older than the current */
     uint64_t index;
 
     if (dir == NULL) {
@@ -588,7 +589,7 @@ void checkpoint_clean(const char *folder, uint64_t current_index, const _Atomic 
             if (hurry != NULL) {
                 remove_slowly(folder, entry->d_name, hurry);
             }
-            remove_entry(folder, entry->d_name); /* folders, and what is still there */
+            remove_entry(folder, entry->d_name); /* folders, and any remaining file */
         }
     }
     (void)closedir(dir);

@@ -1,11 +1,11 @@
-/* The namespace on disk, beside the journal that goes on from there. Of a metastore on the heap it
- * is a file, checksummed block by block:
+/* A snapshot of the namespace on disk; the log continues from it. For a heap metastore it is a file
+ * with a checksum per block:
  *
- *   "AXCP" u32 version | u64 applied index | blocks: u32 bytes, u32 CRC32C, data | u32 0, u32
- * CRC32C of all blocks' CRCs
+ *   "AXCP" u32 version | u64 applied index | blocks: u32 bytes, u32 CRC32C, data |
+ *   u32 0, u32 CRC32C of all blocks' CRCs
  *
- * Of a metastore on disk it is a folder of its tables, links where the file system allows. Both
- * appear whole under their name or not at all, and either kind of metastore loads either kind. */
+ * For an on-disk metastore it is a folder of its tables, hard-linked where possible. Both appear
+ * atomically, and either kind of metastore loads either kind. */
 #ifndef ALX_MASTER_CHECKPOINT_H
 #define ALX_MASTER_CHECKPOINT_H
 
@@ -27,51 +27,50 @@ struct checkpoint {
 /* "checkpoint-<index, 20 digits>" */
 void checkpoint_name(uint64_t applied_index, char out[CHECKPOINT_NAME_BYTES]);
 
-/* Write, sync, rename, sync the folder. Nothing may change @ns meanwhile: it is that of a forked
- * child, or namespace_freeze()'s. Allocates nothing of its own. On an error nothing is left but
- * perhaps the temporary file, which the next one replaces. */
+/* Write a checkpoint file: write, sync, rename, sync the folder. @ns must not change meanwhile, so
+ * use a forked child or namespace_freeze(). Does not use the heap. An error leaves at most the
+ * temporary file, which the next attempt replaces. */
 ALX_MUST_USE enum alx_code checkpoint_write(const char *folder, const struct namespace *ns,
                                             uint64_t applied_index, struct checkpoint *out,
                                             struct alx_error *err);
 
-/* Sync @folder: until then a power cut may undo a rename in it. Returns errno, or 0. */
+/* Sync @folder to make a rename in it durable. Returns errno, or 0. */
 int checkpoint_sync_folder(const char *folder);
 
-/* Read what the file says of itself, without a check: for the functions below. DATA_LOSS: plainly
- * it is no checkpoint. */
+/* Read a file's header and trailer without verifying it, for the functions below. DATA_LOSS: it is
+ * clearly not a checkpoint. */
 ALX_MUST_USE enum alx_code checkpoint_look(int fd, struct checkpoint *out, struct alx_error *err);
 
-/* Write a checkpoint as a folder, of a namespace whose metastore is on disk and may go on changing.
- * Any thread. The content may be newer than @applied_index, and knows how new it is. */
+/* Write a folder checkpoint of an on-disk namespace, which may keep changing. Any thread. The
+ * content may be newer than @applied_index, and records its own position. */
 ALX_MUST_USE enum alx_code checkpoint_copy(const char *folder, struct namespace *ns,
                                            uint64_t applied_index, struct checkpoint *out,
                                            struct alx_error *err);
 
-/* Read all of it without loading it. DATA_LOSS: it is missing, short, damaged or not the one that
- * @expected says. CANCELLED: *@give_up (may be NULL) became true. */
+/* Verify a checkpoint without loading it. DATA_LOSS: it is missing, short, damaged or not
+ * @expected. CANCELLED: *@give_up (may be NULL) became true. */
 ALX_MUST_USE enum alx_code checkpoint_verify(const char *folder, const struct checkpoint *expected,
                                              const _Atomic bool *give_up, struct alx_error *err);
-/* Load into the empty @ns, whichever metastore it has; on an error @ns is useless.
- * @out_loaded_bytes (may be NULL) rises meanwhile. Errors as above. */
+/* Load into the empty @ns, with either metastore. After an error @ns is unusable. @out_loaded_bytes
+ * (may be NULL) shows the progress. Errors as above. */
 ALX_MUST_USE enum alx_code checkpoint_read(const char *folder, const struct checkpoint *expected,
                                            struct namespace *ns, _Atomic uint64_t *out_loaded_bytes,
                                            const _Atomic bool *give_up, struct alx_error *err);
 
-/* Read what the checkpoint of @applied_index says of itself, file or folder. Errors as
- * checkpoint_look(). */
+/* Describe the file or folder checkpoint of @applied_index. Errors as checkpoint_look(). */
 ALX_MUST_USE enum alx_code checkpoint_find(const char *folder, uint64_t applied_index,
                                            struct checkpoint *out, struct alx_error *err);
-/* Is it a folder, which only this machine can load? */
+/* Return true if the checkpoint is a folder, which only this machine can load. */
 bool checkpoint_is_folder(const char *folder, uint64_t applied_index);
 
-/* Wall time of its writing; 0: unknown. */
+/* Return the wall time when it was written, or 0 if unknown. */
 int64_t checkpoint_written_ms(const char *folder, const struct checkpoint *checkpoint);
 
-/* Remove what there is of the checkpoint; a missing one is no error. */
+/* Remove the checkpoint if it exists. */
 void checkpoint_remove(const char *folder, uint64_t applied_index);
-/* Remove temporary files, checkpoints newer than @current_index (never made known), and all older ones
- * but the last before it. Slowly, since the space of a large file that comes free at once holds up all
- * other writes to the disk, until *@hurry; NULL: there are none. */
+/* Remove temporary files, orphaned checkpoints newer than @current_index, and all older ones but
+ * the latest. Freeing a large file at once stalls other writes to the disk, so removal is throttled
+ * until *@hurry is set. With @hurry NULL it is not throttled. */
 void checkpoint_clean(const char *folder, uint64_t current_index, const _Atomic bool *hurry);
 
 #endif

@@ -1,5 +1,5 @@
-/* A metastore on disk is copied by links, and opened from them. For a metastore on the heap such a
- * folder is opened, too: one thread saves from it what another loads. */
+/* Folder checkpoints: an on-disk metastore is copied and restored with hard links. To load such a
+ * folder into a heap metastore, one thread serialises it while another loads the stream. */
 #include <fcntl.h>
 #include <inttypes.h>
 #include <pthread.h>
@@ -31,7 +31,7 @@ enum alx_code checkpoint_copy(const char *folder, struct namespace *ns, uint64_t
     int error;
 
     if (code == ALX_OK) {
-        checkpoint_remove(folder, applied_index); /* one that no manifest ever named */
+        checkpoint_remove(folder, applied_index); /* an orphan without a manifest */
         code = namespace_copy_folder(ns, path, err);
     }
     if (code == ALX_OK) {
@@ -67,7 +67,7 @@ enum alx_code checkpoint_find(const char *folder, uint64_t applied_index, struct
         return alx_fail(err, ALX_DATA_LOSS, "%s cannot be opened: %s", path, strerror(errno));
     }
     code = checkpoint_look(fd, out, err);
-    (void)close(fd); /* only read */
+    (void)close(fd); /* read-only */
     return code == ALX_OK ? ALX_OK : alx_wrap(err, "%s", path);
 }
 
@@ -102,7 +102,7 @@ static enum alx_code open_folder(const char *path, struct namespace **out, struc
 
 struct pump {
     const struct namespace *from;
-    int in, out; /* two ends */
+    int in, out; /* socket pair */
     _Atomic uint64_t *loaded;
     const _Atomic bool *give_up;
 };
@@ -119,7 +119,7 @@ static bool pump_write(void *context, const void *data, size_t bytes)
             continue;
         }
         if (done <= 0) {
-            return false; /* who loads has given up */
+            return false; /* the loader has stopped */
         }
         at += done;
         bytes -= (size_t)done;
@@ -132,7 +132,7 @@ static void *pump_save(void *context)
     struct pump *pump = context;
 
     (void)pthread_setname_np(pthread_self(), "checkpoint");
-    (void)namespace_save(pump->from, pump_write, pump); /* who loads sees how it ended */
+    (void)namespace_save(pump->from, pump_write, pump); /* the loader detects a failure */
     (void)close(pump->in);
     return NULL;
 }

@@ -1,7 +1,7 @@
-/* What the files of checkpoints share.
+/* Internals of checkpoints.
  *
- *   checkpoint.c         those that are a file; removing old ones
- *   checkpoint_folder.c  those that are a folder of RocksDB's; from either to the other */
+ *   checkpoint.c         file checkpoints; removing old checkpoints
+ *   checkpoint_folder.c  RocksDB folder checkpoints; conversion between the two */
 #ifndef ALX_MASTER_CHECKPOINT_INTERNAL_H
 #define ALX_MASTER_CHECKPOINT_INTERNAL_H
 

@@ -1,4 +1,4 @@
-/* Reading trusts nothing: what comes here was on a disk or, with several masters, on a wire. */
+/* The reader validates everything: its input comes from a disk or the network. */
 #include "master/journal/disk/journal_entry.h"
 
 #include <endian.h>
@@ -42,7 +42,7 @@ size_t journal_entry_finish(struct journal_entry_writer *writer, uint64_t batch)
     return padded;
 }
 
-/* Walks the lengths once, so that reading needs no checks. */
+/* Validate all lengths once, so that reading needs no checks. */
 static bool lengths_fit(const struct journal_entry_reader *reader)
 {
     const uint8_t *at = reader->at;
@@ -120,7 +120,7 @@ bool journal_entry_next(struct journal_entry_reader *reader, const uint8_t **out
     return true;
 }
 
-/* A protobuf varint; false when it does not end within the bytes. */
+/* Read a protobuf varint. Returns false if it is truncated. */
 static bool get_varint(const uint8_t **at, const uint8_t *end, uint64_t *out)
 {
     uint64_t value = 0;
@@ -143,7 +143,7 @@ bool journal_command_grows(const uint8_t *command, size_t bytes)
     const uint8_t *end = command + bytes;
     uint64_t tag, value;
 
-    /* Scalars stand before the change in what protobuf-c packs: a few steps. */
+    /* protobuf-c packs the scalars before the change, so this takes only a few steps. */
     while (get_varint(&at, end, &tag)) {
         switch (tag >> 3) {
         case ALLUXD__JOURNAL__COMMAND__CHANGE_CREATE_INODES:
@@ -165,7 +165,7 @@ bool journal_command_grows(const uint8_t *command, size_t bytes)
             }
             at += 8;
             break;
-        default: /* the change is the one field with a length */
+        default: /* the change is the only length-delimited field */
             return false;
         }
     }

@@ -1,5 +1,5 @@
-/* libraft's names (raft/uv.h): closed segments "<first>-<last>", 16 digits each; open ones
- * "open-<n>"; a snapshot "snapshot-<term>-<index>-<ms>" with the same and ".meta" beside. */
+/* libraft's file names (raft/uv.h): closed segments are "<first>-<last>", 16 digits each; open ones
+ * "open-<n>"; a snapshot is "snapshot-<term>-<index>-<ms>" plus a ".meta" file. */
 #include "master/journal/disk/journal_files.h"
 
 #include <dirent.h>
@@ -41,7 +41,7 @@ static bool is_closed_segment(const char *name, uint64_t *out_first)
     return true;
 }
 
-/* Without it libraft overlooks the manifest, and removes it. */
+/* Return true if the ".meta" file exists. libraft ignores and removes a manifest without one. */
 static bool has_meta(int folder, const char *name)
 {
     char meta[NAME_MAX + sizeof(META_SUFFIX)];
@@ -82,7 +82,7 @@ enum alx_code journal_files_list(const char *raft, struct journal_files *out, st
             files.first_index = index;
         }
     }
-    (void)closedir(directory); /* only read */
+    (void)closedir(directory); /* read-only */
     *out = files;
     return ALX_OK;
 }
@@ -99,12 +99,12 @@ static int in_order(const void *a, const void *b)
     return x == y ? (left->last > right->last) - (left->last < right->last) : (x > y) - (x < y);
 }
 
-/* A truncation writes the shorter one of two that begin alike, and then removes the other and those
- * behind it. They conflict with the leader's log, so they were never committed. What begins where the
- * shorter one ends was written later. */
+/* Mark the segments left by an interrupted truncation. It writes a shorter segment with the same
+ * first index, then removes the longer one and its successors. Those conflict with the leader's
+ * log, so they were never committed. A segment that continues the shorter one was written later. */
 static void find_cut_off(struct journal_segment_file *segments, size_t count)
 {
-    unsigned long long next = 0; /* entry of the truncated log; 0: it is not */
+    unsigned long long next = 0; /* next index of the truncated log; 0: not truncated */
 
     for (size_t i = 1; i < count && segments[i].counter == 0; i++) {
         if (next == 0 && segments[i].first == segments[i - 1].first) {
@@ -140,7 +140,7 @@ enum alx_code journal_files_list_segments(const char *raft, struct journal_segme
             count++;
         }
     }
-    (void)closedir(directory); /* only read */
+    (void)closedir(directory); /* read-only */
     qsort(segments, count, sizeof(*segments), in_order);
     find_cut_off(segments, count);
     *out = segments;
@@ -148,7 +148,7 @@ enum alx_code journal_files_list_segments(const char *raft, struct journal_segme
     return ALX_OK;
 }
 
-/* The last one goes first, so that after another crash the rest can still be told. */
+/* Remove segments in reverse order, so that the rest are still recognisable after another crash. */
 static enum alx_code remove_closed(const char *raft, const struct journal_segment_file *segments,
                                    size_t count, bool all, struct alx_error *err)
 {
@@ -190,8 +190,8 @@ enum alx_code journal_files_finish_removal(const char *raft, bool goes_on, struc
         was_cut |= segments[closed].cut_off;
         last = segments[closed].cut_off ? last : segments[closed].last;
     }
-    /* By a checkpoint from the leader. It has all that was committed up to its last entry, and the log
-     * ends before. */
+    /* A checkpoint from the leader replaced the log. It has all commits up to its last entry, and
+     * the log ends before that. */
     was_replaced = closed > 0 && !goes_on && last < files.newest_index;
     if (was_cut || was_replaced) {
         code = remove_closed(raft, segments, closed, was_replaced, err);
@@ -202,7 +202,7 @@ enum alx_code journal_files_finish_removal(const char *raft, bool goes_on, struc
 
 bool journal_files_can_use_older(const struct journal_files *files)
 {
-    /* Open segments do not say where they begin: without a closed one nobody knows. */
+    /* Open segments do not record their first index, so a closed one is required. */
     return files->newest_index > 0 && files->first_index > 0 &&
            files->first_index <= files->older_index + 1;
 }
@@ -219,8 +219,8 @@ static enum alx_code rename_damaged(int folder, const char *name, struct alx_err
     return ALX_OK;
 }
 
-/* The manifests of @index: one, or several where storing it was tried again. A ".meta" file goes
- * first: without it libraft overlooks the other. */
+/* Rename the manifests of @index; retries may have left several. The ".meta" file goes first, which
+ * makes libraft ignore the other. */
 static enum alx_code set_manifests_aside(DIR *directory, uint64_t index, struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
@@ -266,6 +266,6 @@ enum alx_code journal_files_set_aside(const char *raft, const char *checkpoints,
     }
     checkpoint_name(index, name);
     code = rename_damaged(folder, name, err);
-    (void)close(folder); /* the manifest's name is what counts */
+    (void)close(folder); /* not synced: only the manifest's name matters */
     return code;
 }

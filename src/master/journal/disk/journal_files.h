@@ -1,4 +1,4 @@
-/* What the names of libraft's files say, and putting a damaged checkpoint out of the way. */
+/* Parsing the names of libraft's files, and setting a damaged checkpoint aside. */
 #ifndef ALX_MASTER_JOURNAL_FILES_H
 #define ALX_MASTER_JOURNAL_FILES_H
 
@@ -14,7 +14,7 @@ struct journal_files {
     uint64_t older_index;  /* of the one before; 0: none */
     uint64_t first_index;  /* of the oldest closed segment; 0: no closed segment */
 };
-/* @raft: the folder of libraft's files. */
+/* Summarise the files in libraft's folder @raft. */
 ALX_MUST_USE enum alx_code journal_files_list(const char *raft, struct journal_files *out,
                                               struct alx_error *err);
 
@@ -24,20 +24,22 @@ struct journal_segment_file {
     unsigned long long counter;     /* of an open one; else 0 */
     bool cut_off;                   /* a truncation was removing it when the master crashed */
 };
-/* In the log's order. *out is the caller's, to free(). */
+/* List the segments in log order. The caller frees *@out. */
 ALX_MUST_USE enum alx_code journal_files_list_segments(const char *raft,
                                                        struct journal_segment_file **out,
                                                        size_t *out_count, struct alx_error *err);
 
-/* libraft removes closed segments when the file that takes their place is there, and takes a log for
- * damaged where the master crashed in between: remove them now. @goes_on: open segments have entries. */
+/* Finish an interrupted removal of closed segments. libraft removes them after writing their
+ * replacement, and considers the log damaged after a crash in between. @goes_on: open segments have
+ * entries. */
 ALX_MUST_USE enum alx_code journal_files_finish_removal(const char *raft, bool goes_on,
                                                         struct alx_error *err);
 
-/* Does the log reach back to the checkpoint before the newest (or, without one, to its start)? */
+/* Return true if the log reaches back to the previous checkpoint, or to its start if there is
+ * none. */
 bool journal_files_can_use_older(const struct journal_files *files);
 
-/* Put the manifest and the checkpoint of @index under names that nothing reads ("damaged-..."). */
+/* Rename the manifest and the checkpoint of @index to "damaged-...", so that they are ignored. */
 ALX_MUST_USE enum alx_code journal_files_set_aside(const char *raft, const char *checkpoints,
                                                    uint64_t index, struct alx_error *err);
 

@@ -18,7 +18,7 @@ struct scanner {
     enum alx_code code; /* the first damage */
 };
 
-/* *out is NULL for an empty file. */
+/* Map a file. *@out is NULL for an empty file. */
 static enum alx_code map_file(const char *path, const uint8_t **out, size_t *out_bytes,
                               struct alx_error *err)
 {
@@ -44,7 +44,7 @@ static enum alx_code map_file(const char *path, const uint8_t **out, size_t *out
     return ALX_OK;
 }
 
-static bool visit(void *context, const struct journal_segment_entry *entry)
+static bool visit_entry(void *context, const struct journal_segment_entry *entry)
 {
     struct scanner *scanner = context;
 
@@ -58,7 +58,7 @@ static void scan_closed(struct scanner *scanner, const struct journal_segment_fi
     size_t offset;
 
     scanner->index = segment->first;
-    offset = journal_segment_walk(data, bytes, visit, scanner);
+    offset = journal_segment_walk(data, bytes, visit_entry, scanner);
     if (scanner->index != segment->last + 1 && scanner->code == ALX_OK) {
         scanner->code =
             alx_fail(scanner->err, ALX_DATA_LOSS,
@@ -67,10 +67,11 @@ static void scan_closed(struct scanner *scanner, const struct journal_segment_fi
     }
 }
 
-/* False: nobody knows which entries follow. */
+/* Scan an open segment. Returns false if it is torn or damaged, so that later indices are
+ * unknown. */
 static bool scan_open(struct scanner *scanner, const char *path, const uint8_t *data, size_t bytes)
 {
-    size_t offset = journal_segment_walk(data, bytes, visit, scanner), torn;
+    size_t offset = journal_segment_walk(data, bytes, visit_entry, scanner), torn;
     enum journal_segment_state state = journal_segment_judge(data, bytes, &torn);
 
     if (state == JOURNAL_SEGMENT_TORN && scanner->scan->torn != NULL) {
@@ -124,7 +125,7 @@ enum alx_code journal_scan(const char *raft, const struct journal_scan *scan, st
     enum alx_code code = journal_files_list(raft, &files, err);
 
     if (code == ALX_OK) {
-        scanner.index = files.newest_index + 1; /* unless a closed segment says it */
+        scanner.index = files.newest_index + 1; /* a closed segment overrides this */
         code = journal_files_list_segments(raft, &segments, &count, err);
     }
     if (code == ALX_OK) {

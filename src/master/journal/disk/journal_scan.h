@@ -1,6 +1,6 @@
-/* The log in a journal's folder, read without libraft, which would change it: closed segments say
- * by their names which entries they have, open ones go on behind the last closed one, or behind the
- * checkpoint where that took the log's place. */
+/* Reading a journal's log without libraft, which would modify it. A closed segment's name gives its
+ * indices. Open segments continue after the last closed one, or after the checkpoint if that
+ * replaced the log. */
 #ifndef ALX_MASTER_JOURNAL_SCAN_H
 #define ALX_MASTER_JOURNAL_SCAN_H
 
@@ -13,10 +13,10 @@
 struct journal_scan {
     void *context;
     void (*entry)(void *context, uint64_t index, const struct journal_segment_entry *entry);
-    /* The log ends with a write that a crash tore, which nobody was told of. May be NULL. */
+    /* Called if the log ends with a torn write, which was never acknowledged. May be NULL. */
     void (*torn)(void *context, const char *segment, size_t offset);
 };
-/* @raft: the folder of libraft's files. DATA_LOSS: entries are missing; all that are there were
+/* Scan the log in libraft's folder @raft. DATA_LOSS: entries are missing; all others were
  * visited. */
 ALX_MUST_USE enum alx_code journal_scan(const char *raft, const struct journal_scan *scan,
                                         struct alx_error *err);

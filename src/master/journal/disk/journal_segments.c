@@ -1,9 +1,11 @@
 /* The format is libraft's (raft/uv.h, version 1): 8 bytes of version, then batches of
+ *
  *   crc32 of the header u32 | crc32 of the data u32 |
  *   header: entry count u64, for each entry: term u64, type u8, 3 unused, bytes u32 |
  *   data of the entries, each padded to 8
- * written one after the other, the file's rest being zeros. Our journal has one write in flight, so
- * at most the last batch can be torn. */
+ *
+ * The rest of the file is zeros. The journal has one write in flight, so only the last batch can be
+ * torn. */
 #include "master/journal/disk/journal_segments.h"
 
 #include <dirent.h>
@@ -26,9 +28,9 @@
 #define PREAMBLE_BYTES 8u
 #define SUMS_BYTES 8u
 #define ENTRY_HEAD_BYTES 16u
-#define ENTRIES_MAX 65536u           /* of a batch; ours have one */
+#define ENTRIES_MAX 65536u           /* per batch; ours have one */
 #define SEGMENT_BYTES_MAX (1u << 30) /* ours have 16 MiB */
-#define SEGMENTS_MAX 64u             /* open ones; libraft prepares two ahead */
+#define SEGMENTS_MAX 64u             /* open ones; libraft preallocates two */
 #define CRC_POLYNOMIAL 0x04c11db7u   /* IEEE 802.3, high bit first, as POSIX cksum */
 
 static uint32_t crc_table[256];
@@ -61,7 +63,7 @@ static bool all_zero(const uint8_t *data, size_t bytes)
     return bytes == 0 || (data[0] == 0 && memcmp(data, data + 1, bytes - 1) == 0);
 }
 
-/* Bytes of the good batch at @data; 0: it is none. */
+/* Return the size of the batch at @data, or 0 if it is invalid. */
 static size_t batch_bytes(const uint8_t *data, size_t bytes)
 {
     size_t header, body = 0;
@@ -115,10 +117,10 @@ enum journal_segment_state journal_segment_judge(const uint8_t *data, size_t byt
         return JOURNAL_SEGMENT_WHOLE;
     }
     *out_offset = offset;
-    /* Batches lie at multiples of 8. */
+    /* Batches are aligned to 8 bytes. */
     for (size_t at = offset + 8; at < bytes; at += 8) {
         if (batch_bytes(data + at, bytes - at) != 0) {
-            /* The first batch behind a torn preamble belongs to the same write. */
+            /* The first batch after a torn preamble belongs to the same write. */
             return offset == 0 && at == PREAMBLE_BYTES &&
                            all_zero(data + at + batch_bytes(data + at, bytes - at),
                                     bytes - at - batch_bytes(data + at, bytes - at))
@@ -129,7 +131,7 @@ enum journal_segment_state journal_segment_judge(const uint8_t *data, size_t byt
     return JOURNAL_SEGMENT_TORN;
 }
 
-/* False: @visit stopped. */
+/* Visit a batch's entries. Returns false if @visit does. */
 static bool visit_batch(const uint8_t *data, journal_segment_fn visit, void *context)
 {
     size_t count = (size_t)le64_get(data + SUMS_BYTES);
@@ -171,7 +173,7 @@ struct segment {
     size_t offset;
 };
 
-static enum alx_code judge_file(int folder, const char *name, struct segment *segment,
+static enum alx_code check_file(int folder, const char *name, struct segment *segment,
                                 struct alx_error *err)
 {
     int fd = openat(folder, name, O_RDONLY | O_CLOEXEC);
@@ -200,7 +202,7 @@ static enum alx_code judge_file(int folder, const char *name, struct segment *se
         segment->state = journal_segment_judge(data, (size_t)status.st_size, &segment->offset);
     }
     free(data);
-    (void)close(fd); /* only read */
+    (void)close(fd); /* read-only */
     return code;
 }
 
@@ -211,8 +213,8 @@ static int by_counter(const void *a, const void *b)
     return (left->counter > right->counter) - (left->counter < right->counter);
 }
 
-static enum alx_code judge_all(DIR *directory, struct segment *segments, size_t *out_count,
-                               struct alx_error *err)
+static enum alx_code check_open_segments(DIR *directory, struct segment *segments,
+                                         size_t *out_count, struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
     struct dirent *entry;
@@ -225,7 +227,7 @@ static enum alx_code judge_all(DIR *directory, struct segment *segments, size_t 
             entry->d_name[end] != '\0') {
             continue;
         }
-        code = judge_file(dirfd(directory), entry->d_name, &segments[count], err);
+        code = check_file(dirfd(directory), entry->d_name, &segments[count], err);
         if (++count == SEGMENTS_MAX) {
             code = alx_fail(err, ALX_DATA_LOSS, "more than %u open segments", SEGMENTS_MAX - 1);
         }
@@ -264,8 +266,8 @@ enum alx_code journal_segments_check(const char *folder, bool repair, struct alx
     if (directory == NULL) {
         return alx_from_errno(err, errno, "opening %s", folder);
     }
-    code = judge_all(directory, segments, &count, err);
-    (void)closedir(directory); /* only read */
+    code = check_open_segments(directory, segments, &count, err);
+    (void)closedir(directory); /* read-only */
     if (code != ALX_OK) {
         return alx_wrap(err, "checking %s", folder);
     }

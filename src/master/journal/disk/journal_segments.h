@@ -1,6 +1,6 @@
-/* A look at libraft's open segments before it loads them: it cuts an open segment at the first batch
- * that does not check out, taking it for the write that a crash tore. That is right for the last
- * batch alone. Damage anywhere before means that acknowledged changes are lost, and must be said. */
+/* Checks of libraft's open segments before it loads them. libraft truncates an open segment at the
+ * first invalid batch, assuming a torn write. That is correct only for the last batch. Earlier
+ * damage means that acknowledged changes are lost, and must be reported. */
 #ifndef ALX_MASTER_JOURNAL_SEGMENTS_H
 #define ALX_MASTER_JOURNAL_SEGMENTS_H
 
@@ -10,10 +10,10 @@
 
 #include "common/base/status.h"
 
-/* @folder holds the segments. DATA_LOSS: an open segment is damaged before its end.
- * @mend, when libraft is about to load them: a segment that a crash tore at its first write is
- * emptied, since libraft takes one without its first bytes for damaged; and closed segments that it
- * was removing go: see journal_files_finish_removal(). */
+/* Check the segments in @folder. DATA_LOSS: an open segment is damaged before its end. Set @repair
+ * if libraft is about to load them. A segment torn in its first write is then emptied, since
+ * libraft would consider it damaged, and interrupted removals are finished (see
+ * journal_files_finish_removal()). */
 ALX_MUST_USE enum alx_code journal_segments_check(const char *folder, bool repair,
                                                   struct alx_error *err);
 
@@ -21,21 +21,21 @@ ALX_MUST_USE enum alx_code journal_segments_check(const char *folder, bool repai
 enum journal_segment_state {
     JOURNAL_SEGMENT_UNUSED, /* only zeros */
     JOURNAL_SEGMENT_WHOLE,
-    JOURNAL_SEGMENT_TORN,   /* bad from *out_offset on, and nothing good after it */
-    JOURNAL_SEGMENT_DAMAGED /* good again after *out_offset */
+    JOURNAL_SEGMENT_TORN,   /* invalid from *out_offset to the end */
+    JOURNAL_SEGMENT_DAMAGED /* a valid batch follows *out_offset */
 };
 enum journal_segment_state journal_segment_judge(const uint8_t *data, size_t bytes,
                                                  size_t *out_offset);
 
-/* One entry as libraft has it; @type is its own. */
+/* One entry in libraft's format; @type is libraft's. */
 struct journal_segment_entry {
     uint64_t term;
     unsigned type;
     const uint8_t *data;
     size_t bytes;
 };
-/* Visits the entries of a segment, open or closed, up to the first batch that does not check out;
- * its offset is returned. @visit returns false to stop. */
+/* Visit the entries of an open or closed segment up to the first invalid batch, and return that
+ * batch's offset. @visit returns false to stop. */
 typedef bool (*journal_segment_fn)(void *context, const struct journal_segment_entry *entry);
 size_t journal_segment_walk(const uint8_t *data, size_t bytes, journal_segment_fn visit,
                             void *context);
