@@ -75,8 +75,7 @@ static bool waits_for_ufs(struct read_call *read, const struct alx_error *err)
     };
     uint64_t deadline_ms;
 
-    if (!read->for_pages || !alx_error_is_ufs(err) || err->posix == ALX_ERRNO_STORE_REFUSED ||
-        session_was_answered()) {
+    if (!read->for_pages || !alx_error_is_ufs(err) || err->posix == ALX_ERRNO_STORE_REFUSED) {
         return false;
     }
     node_lock(mount->nodes, read->node);
@@ -95,7 +94,8 @@ static void fail_read(struct read_call *read, const struct alx_error *err)
 {
     static _Atomic long long last_ms;
 
-    read->retry = waits_for_ufs(read, err);
+    read->retry =
+        !session_was_answered() && waits_for_ufs(read, err); /* else the request is freed */
     read->failed = !read->retry;
     if (read->failed) {
         reply_failed(read->request, OP_read, err);
