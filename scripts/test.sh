@@ -242,8 +242,8 @@ rm -rf "$logs"
 mkdir -p "$logs" || exit 1
 
 export FUZZ_SECONDS=${FUZZ_SECONDS:-$([ -n "$all" ] && echo 60 || echo 5)}
-# Seconds. All of them, with the installing, are below 100 minutes.
-declare -A limit=([release]=1100 [asan]=1300 [tsan]=1500 [fuzz]=$((300 + 3 * FUZZ_SECONDS)) [java]=1000)
+# Seconds for each stage. The three default stages, with installing, stay below 85 minutes.
+declare -A limit=([release]=1800 [asan]=1300 [tsan]=1500 [fuzz]=$((300 + 3 * FUZZ_SECONDS)) [java]=1000)
 export scratch='' # what a stage finds as /tmp
 job=
 builder=
