@@ -35,6 +35,7 @@ def test_by_default_only_superusers_change_the_mount_table(start, tmp_path):
     node.alluxio("fs", "mount", "/mnt/a", str(tmp_path / "teams/a"))
     assert PREFIXES in refusal(node, "updateMount", "--readonly", "/mnt/a")
     assert PREFIXES in refusal(node, "unmount", "/mnt/a")
+    assert PREFIXES in refusal(node, "rm", "-R", "--deleteMountPoint", "/mnt/a")
     assert "not a super user" in refusal(node, "updateMount", "--readonly", "/")
 
 

@@ -166,8 +166,7 @@ static enum alx_code parse_options(struct fs_call *call, struct mounting *mounti
     return ALX_OK;
 }
 
-/* Checks that the caller may make, update or remove a mount like @info. */
-static enum alx_code check_policy(struct fs_call *call, const Alluxd__Journal__MountInfo *info)
+enum alx_code fs_check_mount_policy(struct fs_call *call, const Alluxd__Journal__MountInfo *info)
 {
     enum alx_code code;
 
@@ -387,13 +386,13 @@ static void fill_info(const struct mounting *mounting, const char *path,
     info->options = mounting->options;
 }
 
-/* check_policy() of the mount that the request describes. */
+/* fs_check_mount_policy() of the mount that the request describes. */
 static enum alx_code check_requested(struct fs_call *call)
 {
     Alluxd__Journal__MountInfo info = ALLUXD__JOURNAL__MOUNT_INFO__INIT;
 
     fill_info(call->state, call->path, &info);
-    return check_policy(call, &info);
+    return fs_check_mount_policy(call, &info);
 }
 
 static enum alx_code make_mount(struct fs_call *call, const struct ufs_status *status)
@@ -524,7 +523,7 @@ static enum alx_code look_up_mount(struct fs_call *call, struct mount_view *out)
     }
     *out = found.mount;
     code = fs_check_parent_writable(call, &found.inode, call->path);
-    return code == ALX_OK ? check_policy(call, out->info) : code;
+    return code == ALX_OK ? fs_check_mount_policy(call, out->info) : code;
 }
 
 static void drop_old(struct fs_call *call)

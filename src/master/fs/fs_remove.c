@@ -578,6 +578,20 @@ static int64_t mount_below(struct fs_call *call)
     return id;
 }
 
+/* Check the mount policy for every mount that deleteMountPoint would remove. Under the lock. */
+static enum alx_code check_mounts_below(struct fs_call *call)
+{
+    struct mount_view view;
+    enum alx_code code = ALX_OK;
+
+    for (size_t i = 0; code == ALX_OK && namespace_mount_at(call->master->ns, i, &view); i++) {
+        if (strcmp(view.path, "/") != 0 && path_has_prefix(view.path, call->path)) {
+            code = fs_check_mount_policy(call, view.info);
+        }
+    }
+    return code;
+}
+
 static bool unmount_below(struct fs_call *call)
 {
     for (int64_t id; (id = mount_below(call)) != 0;) {
@@ -712,6 +726,9 @@ static void unmount_then_remove(struct fs_call *call)
     bool was_mount = code == ALX_OK && found.inode.mount_point;
     if (code == ALX_OK) {
         code = fs_check_parent_writable(call, &found.inode, call->path);
+    }
+    if (code == ALX_OK) {
+        code = check_mounts_below(call);
     }
     namespace_rdunlock(call->master->ns);
     if (code != ALX_OK) {

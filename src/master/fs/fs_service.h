@@ -137,6 +137,8 @@ void fs_set_attribute(struct fs_call *call);
 void fs_set_acl(struct fs_call *call);
 void fs_set_times(struct fs_call *call);
 /* fs_mount.c */
+/* Check that the caller may make, update or remove a mount like @info. PERMISSION_DENIED if not. */
+enum alx_code fs_check_mount_policy(struct fs_call *call, const Alluxd__Journal__MountInfo *info);
 void fs_mount(struct fs_call *call);
 void fs_unmount(struct fs_call *call);
 void fs_update_mount(struct fs_call *call);
