@@ -174,6 +174,9 @@ class Model:
             data = client.text(edit[1], edit[2])
             half = self.contents.number(data[:len(data) // 2], self.keepers[call.client])
             yield {**tree, path: (opened[1], half, mode)}, rest
+            if path != self.calls[call.arg].path:  # renamed over a file, whose UFS version shows again
+                for earlier in range(len(self.contents.all)):
+                    yield {**tree, path: (opened[1], earlier, mode)}, rest
         for old in {content, opened[2]}:  # who writes at the same time may win
             new = self.contents.edited(old, edit, self.keepers[call.client])
             yield {**tree, path: (opened[1], new, mode)}, rest
