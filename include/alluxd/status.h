@@ -1,4 +1,4 @@
-/* Status of every call of the client library (and of the servers): gRPC's 17 codes. */
+/* Status codes of the client library and the servers: the 17 codes of gRPC. */
 #ifndef ALLUXD_STATUS_H
 #define ALLUXD_STATUS_H
 
@@ -36,17 +36,17 @@ enum alx_code {
 
 #define ALX_ERROR_MESSAGE_MAX 512
 
-/* Lives in the caller's frame or request: failing allocates nothing. */
+/* Describes a failure. The caller provides the storage, so failing allocates nothing. */
 struct alx_error {
     enum alx_code code;
-    int posix; /* errno the user should see, 0 for the code's own */
+    int posix; /* errno for the user; 0: the default errno of @code */
     char message[ALX_ERROR_MESSAGE_MAX];
 };
 
-/* "NOT_FOUND" ...; a number outside the range gives "UNKNOWN". */
+/* Return the name of @code ("NOT_FOUND", ...) as a static string; "UNKNOWN" if out of range. */
 const char *alx_code_name(int code);
 
-/* The errno of @err: its own, or that of its code. */
+/* Return the errno of @err: its own, or the default for its code. */
 int alx_error_errno(const struct alx_error *err);
 
 #ifdef __cplusplus
