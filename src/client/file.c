@@ -1,8 +1,8 @@
-/* An open file. For reading it has a lease of the local worker, where there is one, and a reader
- * over gRPC, made when first needed. For writing it has a writer: file_write.c.
+/* An open file. A reader has a cache handle from the local worker, if there is one, and a gRPC
+ * reader that is created on demand. Writing is in file_write.c.
  *
- * A file that is read may become another one. alx_file.settled says which gives the bytes; follow()
- * looks for another when a read failed:
+ * Reads can be redirected to another file. alx_file.settled is the file that supplies the data;
+ * follow_file() looks for another one after a failed read:
  *
  *   NULL ---------- a read succeeded ---------> the file itself
  *     | it was renamed, or replaced               | it was renamed
@@ -18,8 +18,8 @@
 #include "client/file_internal.h"
 #include "client/status/block_ref.h"
 
-#define READ_AGAIN_MS 1000  /* a courtesy */
-#define LOOK_MS 1000        /* at a file in its store, when it is opened */
+#define READ_AGAIN_MS 1000  /* best effort */
+#define UFS_CHECK_MS 1000   /* for checking the UFS file on open */
 #define BASE_ACL_ENTRIES 3u /* owner, group, others */
 
 void file_free(struct alx_file *file)
@@ -60,8 +60,8 @@ static enum alx_code check_readable(const struct alx_status *status, struct alx_
     return ALX_OK;
 }
 
-/* Everybody may read it, or this user does as its owner, to whom no other entry of an ACL applies. An ACL
- * with more entries than owner's, group's and others' may refuse some of the rest. */
+/* Return true if the status alone grants read access: the file is world-readable without extended
+ * ACL entries, which could deny some users, or this user owns it and may read it. */
 static bool is_granted(const struct alx_file *file)
 {
     const struct alx_status *status = file->status;
@@ -71,7 +71,7 @@ static bool is_granted(const struct alx_file *file)
             strcmp(status->owner, rpc_client_user(file->fs->rpc)) == 0);
 }
 
-/* A status that was at hand need not say whether this user may read the file: then the master is asked. */
+/* Check read permission. Ask the master if the cached status does not prove it. */
 static enum alx_code check_granted(struct alx_file *file, const char *path, struct alx_error *err)
 {
     struct alx_status *asked = NULL;
@@ -85,7 +85,7 @@ static enum alx_code check_granted(struct alx_file *file, const char *path, stru
     return code;
 }
 
-/* The UFS file changed behind the namespace's back: let the master look, then begin again. */
+/* Sync the status with the UFS after the file was changed there directly. */
 static enum alx_code refresh_status(struct alx_file *file, struct alx_error *err)
 {
     struct alx_status *newest = NULL;
@@ -111,7 +111,7 @@ void file_start_reading(const struct alx_file *file, struct deadline *deadline)
                                                            first->location_count);
 }
 
-/* ALX_OK without file->local: read by gRPC. */
+/* Get a cache handle from the local worker. ALX_OK with file->local NULL means: read by gRPC. */
 static enum alx_code open_local(struct alx_file *file, struct alx_error *err)
 {
     struct alx_fs *fs = file->fs;
@@ -136,7 +136,8 @@ static enum alx_code open_local(struct alx_file *file, struct alx_error *err)
             workers_answered(fs->workers);
             return ALX_OK;
         }
-        /* The time for reading is not to begin anew with each read. The worker's own may be over earlier. */
+        /* Fail if our deadline has passed, so that it does not restart with each read. The worker's
+         * own deadline may expire earlier. */
         if (error_is_interrupt(err) ||
             (code == ALX_DEADLINE_EXCEEDED && deadline_check(&deadline, &over) != ALX_OK)) {
             return code;
@@ -144,7 +145,7 @@ static enum alx_code open_local(struct alx_file *file, struct alx_error *err)
         workers_local_is_silent(fs->workers, &deadline, err);
         file->without_worker = code == ALX_UNAVAILABLE;
         file->refused = code == ALX_NOT_FOUND && file->read_type != ALX_READ_NO_CACHE;
-        if (code != ALX_ABORTED || file->settled == file) { /* the reads look for it */
+        if (code != ALX_ABORTED || file->settled == file) { /* left to the reads */
             break;
         }
         code = refresh_status(file, err);
@@ -171,15 +172,16 @@ static struct remote_reader *remote_of(struct alx_file *file)
     return made;
 }
 
-/* The UFS file was changed, or has gone. Or another client just replaces, removes or moves it: there first, then in the
- * namespace. The master looks, and answers when no such change is under way. */
-static bool differs_in_store(enum alx_code code)
+/* Return true if @code suggests that the UFS file changed or is gone. Another client may also be
+ * replacing, deleting or moving it, which changes the UFS before the namespace. The master then
+ * syncs, and replies once no such change is in progress. */
+static bool differs_in_ufs(enum alx_code code)
 {
     return code == ALX_OUT_OF_RANGE || code == ALX_ABORTED || code == ALX_NOT_FOUND;
 }
 
-/* What no worker has cached may have been changed in its store. The caller is about to ask for the length, so the worker
- * that will serve him looks now, as one on this host has done. What stays unclear is left to the reads. */
+/* Have a remote worker check that an uncached file is unchanged in the UFS, as a local worker does
+ * on open. The caller is about to ask for the length. Inconclusive errors are left to the reads. */
 static enum alx_code open_remote(struct alx_file *file, struct alx_error *err)
 {
     const struct alx_status *status = file->status;
@@ -191,17 +193,17 @@ static enum alx_code open_remote(struct alx_file *file, struct alx_error *err)
         (remote = remote_of(file)) == NULL) {
         return ALX_OK;
     }
-    fs_start_deadline(file->fs, &deadline, LOOK_MS);
+    fs_start_deadline(file->fs, &deadline, UFS_CHECK_MS);
     code = remote_reader_begin(remote, &deadline, err);
     if (code == ALX_OK || error_is_interrupt(err)) {
         return code;
     }
     alx_error_clear(err);
-    if (!differs_in_store(code) ||
+    if (!differs_in_ufs(code) ||
         fs_file_place(file->fs, status->file_id, status->path, NULL) != FS_FILE_THERE) {
         return ALX_OK;
     }
-    remote_reader_free(atomic_exchange(&file->remote, NULL)); /* it has borrowed the status */
+    remote_reader_free(atomic_exchange(&file->remote, NULL)); /* it borrows the status */
     return refresh_status(file, err);
 }
 
@@ -271,7 +273,7 @@ struct alx_file *file_of_handle(struct alx_fs *fs, const struct alx_status *stat
                                 struct cache_handle *handle, uint64_t presence)
 {
     char normal[PATH_BUFFER_BYTES];
-    struct alx_error ignored; /* who opens it alone will hear */
+    struct alx_error ignored; /* a later individual open reports it */
     struct alx_file *file;
 
     if (file_new(fs, status->path, normal, &file, &ignored) != ALX_OK) {
@@ -290,15 +292,15 @@ struct alx_file *file_of_handle(struct alx_fs *fs, const struct alx_status *stat
     return file;
 }
 
-/* A worker has found it changed in its store: the master looks there. False: it is another file by now, or none. */
-static bool is_same_to_master(struct alx_file *file)
+/* Sync a file that a worker found changed in the UFS. Return true if it still has the same id. */
+static bool sync_and_compare(struct alx_file *file)
 {
     const struct alx_status *status = file->status;
     bool same = fs_file_place(file->fs, status->file_id, status->path, NULL) != FS_FILE_GONE;
 
     if (same) {
         struct alx_status *newest = NULL;
-        struct alx_error ignored; /* the worker's tells more */
+        struct alx_error ignored; /* the worker's error is more useful */
 
         same = alx_fs_get_status(file->fs, status->path, ALX_SYNC_ALWAYS, &newest, &ignored) ==
                    ALX_OK &&
@@ -320,10 +322,10 @@ static enum alx_code read_remote(struct alx_file *file, const struct deadline *d
                         file->status->path);
     }
     code = remote_reader_read(remote, deadline, data, length_bytes, offset_bytes, err);
-    if (differs_in_store(code)) {
-        bool same = is_same_to_master(file);
+    if (differs_in_ufs(code)) {
+        bool same = sync_and_compare(file);
 
-        if (same && code == ALX_ABORTED) { /* it is no other one to the master */
+        if (same && code == ALX_ABORTED) { /* the master sees no change */
             remote_reader_take_any_version(remote);
         }
         if (same && code != ALX_OUT_OF_RANGE) {
@@ -333,16 +335,16 @@ static enum alx_code read_remote(struct alx_file *file, const struct deadline *d
     return code;
 }
 
-/* By another way the bytes may still be had. */
-static bool may_read_otherwise(const struct alx_error *err)
+/* Return true if a gRPC read may succeed after a local read failed with @err. */
+static bool may_fall_back(const struct alx_error *err)
 {
     return err->code != ALX_ABORTED && err->code != ALX_DEADLINE_EXCEEDED &&
            !error_is_interrupt(err);
 }
 
-/* Read @other for @file from now on. NULL: it is not the @same file, and bytes of @file were given
- * out already. Takes @other. */
-static struct alx_file *settle_on(struct alx_file *file, struct alx_file *other, bool same)
+/* Redirect the reads of @file to @other, and take ownership of @other. Returns NULL if @other is
+ * not the @same file and data of @file was already returned. */
+static struct alx_file *redirect_reads(struct alx_file *file, struct alx_file *other, bool same)
 {
     struct alx_file *now = NULL;
 
@@ -355,12 +357,12 @@ static struct alx_file *settle_on(struct alx_file *file, struct alx_file *other,
     return other;
 }
 
-/* No worker has the data any more: were they persisted after the file was opened? */
+/* Reopen a file that no worker has any more, if it was persisted after it was opened. */
 static struct alx_file *follow_to_ufs(struct alx_file *file)
 {
     struct alx_status *newest = NULL;
     struct alx_file *other = NULL;
-    struct alx_error ignored; /* the first one tells more */
+    struct alx_error ignored; /* the first error is more useful */
 
     if (!block_ref_persisted(file->status) &&
         alx_fs_find(file->fs, file->status->file_id, &newest, &ignored) == ALX_OK &&
@@ -368,11 +370,12 @@ static struct alx_file *follow_to_ufs(struct alx_file *file)
         (void)!alx_file_open(file->fs, newest->path, newest, file->read_type, &other, &ignored);
     }
     alx_status_free(newest);
-    return other == NULL ? NULL : settle_on(file, other, true);
+    return other == NULL ? NULL : redirect_reads(file, other, true);
 }
 
-/* May @newest be read in place of @file, whose length the reader may have asked for, and mapped? If it is shorter, he
- * would take zeros for the rest. If it is longer, he would not see its end: that is right where it was appended to. */
+/* Return true if @newest can be read in place of @file, whose length the reader may have seen and
+ * mapped. With a shorter file the reader would see zeros at the end. With a longer one it would
+ * miss the end, which is correct only after an append. */
 static bool may_replace(const struct alx_file *file, const struct alx_status *newest)
 {
     const struct alx_status *old = file->status;
@@ -381,20 +384,22 @@ static bool may_replace(const struct alx_file *file, const struct alx_status *ne
            (newest->length_bytes > old->length_bytes && newest->grown_id == old->grown_id);
 }
 
-/* A read failed: is the file still at its path, by which data that are not in the cache are asked
- * for? A renamed file is opened at its new path. One that was replaced is read as what is there
- * now, if no worker looked at it when it was opened, nothing was read yet, and may_replace().
- * @file itself: try again, it is read from its store. NULL: no other file; @err says ESTALE when it is gone. */
-static struct alx_file *follow(struct alx_file *file, struct alx_error *err)
+/* Find the file to read after a failed read. Uncached data is requested by path, so a renamed file
+ * is reopened at its new path. A replaced file is read in its new version if no worker checked it
+ * on open, nothing was read yet, and may_replace() allows it.
+ *
+ * Returns @file itself to retry from the UFS descriptor, or NULL if there is no other file. @err is
+ * ESTALE if the file is gone. */
+static struct alx_file *follow_file(struct alx_file *file, struct alx_error *err)
 {
     struct alx_file *other = NULL;
     char path[PATH_BUFFER_BYTES];
-    struct alx_error ignored; /* the first one tells more */
+    struct alx_error ignored; /* the first error is more useful */
     enum fs_file_place place =
         fs_file_place(file->fs, file->status->file_id, file->status->path, path);
 
     if (place == FS_FILE_THERE) {
-        if (err->code == ALX_NOT_FOUND) { /* not the name: the worker does not find the content */
+        if (err->code == ALX_NOT_FOUND) { /* the data is missing, not the name */
             err->posix = EIO;
         }
         return err->code == ALX_DATA_LOSS ? follow_to_ufs(file) : NULL;
@@ -419,10 +424,10 @@ static struct alx_file *follow(struct alx_file *file, struct alx_error *err)
         alx_file_cancel(other);
         return NULL;
     }
-    return settle_on(file, other, place == FS_FILE_MOVED);
+    return redirect_reads(file, other, place == FS_FILE_MOVED);
 }
 
-/* --- Unfinished files --- */
+/* --- Incomplete files --- */
 
 enum alx_code alx_file_open_incomplete(struct alx_fs *fs, const char *path,
                                        const struct alx_status *status, struct alx_file **out_file,
@@ -430,7 +435,7 @@ enum alx_code alx_file_open_incomplete(struct alx_fs *fs, const char *path,
 {
     char normal[PATH_BUFFER_BYTES];
     struct alx_file *file;
-    struct alx_error ignored; /* nothing can be had here yet */
+    struct alx_error ignored; /* no data is available on this host yet */
     enum alx_code code = file_new(fs, path, normal, &file, err);
 
     if (code != ALX_OK) {
@@ -466,7 +471,7 @@ uint64_t alx_fs_incomplete_length(struct alx_fs *fs, const struct alx_status *st
     struct alx_status *newest = NULL;
     uint64_t length_bytes = 0;
     size_t none;
-    struct alx_error ignored; /* nothing is known of it yet */
+    struct alx_error ignored; /* the length is unknown so far */
 
     if (incomplete_reader_open(fs, status->file_id, &incomplete_reader, &ignored) == ALX_OK) {
         length_bytes = incomplete_reader_length(incomplete_reader);
@@ -475,16 +480,18 @@ uint64_t alx_fs_incomplete_length(struct alx_fs *fs, const struct alx_status *st
                                        &ignored) == ALX_OK) {
         return length_bytes;
     } else if (alx_fs_find(fs, status->file_id, &newest, &ignored) ==
-               ALX_OK) { /* complete since? */
+               ALX_OK) { /* completed meanwhile */
         length_bytes = newest->length_bytes;
         alx_status_free(newest);
     }
     return length_bytes;
 }
 
-/* It is written on another host, or was: once it is complete, all reads go to the complete file. */
-static enum alx_code read_elsewhere(struct alx_file *file, void *data, size_t length_bytes,
-                                    uint64_t offset_bytes, size_t *out_bytes, struct alx_error *err)
+/* Read a file that is written on another host. Once it is complete, redirect all reads to the
+ * complete file. */
+static enum alx_code read_incomplete_remote(struct alx_file *file, void *data, size_t length_bytes,
+                                            uint64_t offset_bytes, size_t *out_bytes,
+                                            struct alx_error *err)
 {
     struct alx_status *newest = NULL;
     struct alx_file *other = NULL;
@@ -507,11 +514,11 @@ static enum alx_code read_elsewhere(struct alx_file *file, void *data, size_t le
     }
     alx_status_free(newest);
     if (other == NULL) {
-        *out_bytes = 0; /* nothing is known of it yet */
+        *out_bytes = 0; /* no data is available yet */
         return code;
     }
-    return alx_file_pread(settle_on(file, other, true), data, length_bytes, offset_bytes, out_bytes,
-                          err);
+    return alx_file_pread(redirect_reads(file, other, true), data, length_bytes, offset_bytes,
+                          out_bytes, err);
 }
 
 /* --- Reading --- */
@@ -534,7 +541,7 @@ enum alx_code alx_file_pread(struct alx_file *file, void *data, size_t length_by
         return file->incomplete_reader != NULL
                    ? incomplete_reader_read(file->incomplete_reader, data, length_bytes,
                                             offset_bytes, out_bytes, err)
-                   : read_elsewhere(file, data, length_bytes, offset_bytes, out_bytes, err);
+                   : read_incomplete_remote(file, data, length_bytes, offset_bytes, out_bytes, err);
     }
     if (offset_bytes >= size || length_bytes == 0) {
         *out_bytes = 0;
@@ -552,10 +559,10 @@ enum alx_code alx_file_pread(struct alx_file *file, void *data, size_t length_by
     if (file->local != NULL) {
         code = local_reader_read(file->local, &deadline, data, length_bytes, offset_bytes, err);
     }
-    if (file->local == NULL || (code != ALX_OK && may_read_otherwise(err))) {
+    if (file->local == NULL || (code != ALX_OK && may_fall_back(err))) {
         code = read_remote(file, &deadline, data, length_bytes, offset_bytes, err);
     } else if (code == ALX_ABORTED) {
-        (void)is_same_to_master(file); /* follow() and the next open go by what it has found */
+        (void)sync_and_compare(file); /* follow_file() and the next open use the synced state */
     }
     if (code == ALX_OK) {
         if (settled == NULL) {
@@ -563,14 +570,14 @@ enum alx_code alx_file_pread(struct alx_file *file, void *data, size_t length_by
         }
         *out_bytes = length_bytes;
     } else if (!error_is_interrupt(err)) {
-        settled = follow(file, err);
+        settled = follow_file(file, err);
         code = err->code;
         if (settled == file) {
             code = local_reader_read(file->local, &deadline, data, length_bytes, offset_bytes, err);
             *out_bytes = code == ALX_OK ? length_bytes : 0;
         }
     }
-    /* Another thread may have found it replaced meanwhile: then all reads give the new content. */
+    /* Another thread may have found the file replaced. All reads then return the new version. */
     return settled == NULL || settled == file
                ? code
                : alx_file_pread(settled, data, length_bytes, offset_bytes, out_bytes, err);
@@ -594,7 +601,7 @@ enum alx_code alx_file_range_fd(struct alx_file *file, size_t length_bytes, uint
     code = local_reader_range_fd(file->local, &deadline, length_bytes, offset_bytes, out_fd, err);
     if (code != ALX_OK && code != ALX_DEADLINE_EXCEEDED &&
         err->posix != ALX_ERRNO_UFS_UNAVAILABLE && !error_is_interrupt(err)) {
-        code = ALX_OK; /* alx_file_pread() meets it again, and mends what it can */
+        code = ALX_OK; /* alx_file_pread() gets the same error, and recovers if it can */
     }
     return code;
 }
@@ -609,9 +616,9 @@ bool alx_file_fresh(struct alx_file *file)
                : !file->without_worker || !cache_handle_client_available(file->fs->handles);
 }
 
-/* --- Both --- */
+/* --- Reading and writing --- */
 
-/* Which gives the bytes. */
+/* Return the file that supplies the data. */
 static const struct alx_file *settled_of(const struct alx_file *file)
 {
     const struct alx_file *settled = atomic_load(&file->settled);
@@ -669,7 +676,7 @@ uint64_t alx_fs_eviction_stamp(struct alx_fs *fs, int64_t file_id)
 
 bool alx_fs_read_again(struct alx_fs *fs, const uint64_t *file_ids, size_t count)
 {
-    struct alx_error ignored; /* it evicts something else, then */
+    struct alx_error ignored; /* the worker then evicts less accurately */
     enum alx_code code = ALX_OK;
     bool any_broken = false;
 

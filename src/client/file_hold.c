@@ -1,6 +1,6 @@
-/* Files that are read on when they have gone. Happy path: whoever removes a file that is open here calls
- * alx_file_hold() before, and what the cache of this host can keep is brought there. Where it cannot, this host's own
- * disk takes a copy. */
+/* Keeps open files readable after they are deleted. The caller calls alx_file_hold() before it
+ * deletes a file that is open here. The data is fetched into the local cache or, if that fails,
+ * copied to the local disk. */
 #include <errno.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -49,7 +49,7 @@ static enum alx_code copy_to_disk(struct alx_file *file, struct alx_error *err)
         code = copy_bytes(file, fd, err);
     }
     if (code != ALX_OK || !atomic_compare_exchange_strong(&file->copy_fd, &none, fd)) {
-        (void)close(fd); /* of no use, or another thread was faster */
+        (void)close(fd); /* the copy failed, or another thread was faster */
     }
     return code;
 }

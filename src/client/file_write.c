@@ -1,6 +1,6 @@
-/* Writing a file. alx_file_create() has the master make it, or makes it by itself in a directory that is lent
- * to this client; the writer takes the data; alx_file_close() completes it. Where the cache has no room, it goes
- * through to the UFS: go_through(). When anything fails, undo() cleans up. */
+/* Writing a file. alx_file_create() creates it on the master, or locally in a delegated directory.
+ * The writer takes the data, and alx_file_close() completes the file. If the cache is full,
+ * fall_back_to_ufs() writes directly to the UFS. After a failure, undo() cleans up. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,7 +18,7 @@
 #include "common/base/times.h"
 
 #define COPY_BYTES (1u << 20)
-#define MOVES_MAX 5u /* by others, while a file is put in its place, or removed */
+#define MOVES_MAX 5u /* concurrent renames to follow while replacing or removing a file */
 
 /* --- Creating --- */
 
@@ -70,7 +70,7 @@ static bool has_ufs_version(const struct alx_file *file)
            (file->status->persisted && (file->rewrites || file->may_be_placed));
 }
 
-/* Return true if undo() keeps the file where the UFS has it, or where it was there before. */
+/* Return true if undo() keeps the name, because the UFS has the file or it existed before. */
 static bool is_kept(const struct alx_file *file)
 {
     return !file->completed && !file->stands_in && (file->rewrites || has_ufs_version(file));
@@ -82,7 +82,7 @@ static bool is_master_unreachable(const struct alx_error *err)
            !alx_error_is_ufs(err);
 }
 
-/* Only if it is the file that is meant. */
+/* Delete @path if it still is @file. */
 static enum alx_code remove_at(struct alx_file *file, const char *path, bool keep_ufs,
                                struct alx_error *err)
 {
@@ -101,8 +101,8 @@ static enum alx_code remove_at(struct alx_file *file, const char *path, bool kee
     return code;
 }
 
-/* Remove the file, wherever others have moved it. @keep_ufs: from the namespace alone, and the
- * name then shows what the UFS has. NOT_FOUND: it is gone already. */
+/* Delete the file, following concurrent renames. With @keep_ufs, delete it from the namespace only,
+ * so that the name shows the UFS version. NOT_FOUND: it is gone already. */
 static enum alx_code remove_file(struct alx_file *file, bool keep_ufs, struct alx_error *err)
 {
     enum alx_code code = ALX_NOT_FOUND;
@@ -114,7 +114,7 @@ static enum alx_code remove_file(struct alx_file *file, bool keep_ufs, struct al
                          fs_file_place(file->fs, file->status->file_id, path, path) != FS_FILE_GONE;
          i++) {
         if (file->stands_in && strcmp(path_name(path), path_name(file->status->path)) != 0) {
-            break; /* it has taken the other one's place, though nobody heard that */
+            break; /* the replacement succeeded, but the reply was lost */
         }
         code = remove_at(file, path, keep_ufs, err);
     }
@@ -206,9 +206,9 @@ static int64_t undo(struct alx_file *file)
     return id;
 }
 
-/* A file that is rewritten keeps its own. */
-static void take_default_ttl(const struct alx_fs *fs, const char *path,
-                             struct alx_create_options *options)
+/* Fill in the default TTL. A rewritten file keeps its own TTL. */
+static void apply_default_ttl(const struct alx_fs *fs, const char *path,
+                              struct alx_create_options *options)
 {
     if (options->ttl_ms == 0 && !options->rewrite) {
         options->ttl_ms =
@@ -243,7 +243,7 @@ enum alx_code alx_file_create(struct alx_fs *fs, const char *path,
         return alx_fail(err, ALX_INVALID_ARGUMENT, "%s=NONE: what is written would be kept nowhere",
                         CONF_ALLUXIO_USER_FILE_WRITETYPE_DEFAULT);
     }
-    take_default_ttl(fs, normal, options);
+    apply_default_ttl(fs, normal, options);
     file->times = (struct writer_times){ALX_TIME_LEAVE, ALX_TIME_LEAVE};
     if (fs->handles != NULL && cache_handle_client_available(fs->handles)) {
         file->made = delegations_make(fs->delegations, normal, options, type, &file->status);
@@ -280,8 +280,8 @@ static enum alx_code check_writing(const struct alx_file *file, struct alx_error
                                                  "%s is open for reading", file->status->path);
 }
 
-/* To be written to the UFS. An earlier try of go_through() may have done it. */
-static enum alx_code make_anew(struct alx_file *file, struct alx_error *err)
+/* Recreate the file with write type THROUGH, unless an earlier fall_back_to_ufs() has done so. */
+static enum alx_code recreate_write_through(struct alx_file *file, struct alx_error *err)
 {
     struct alx_create_options options = {.mode = file->status->mode,
                                          .has_mode = true,
@@ -302,16 +302,17 @@ static enum alx_code make_anew(struct alx_file *file, struct alx_error *err)
                            ALLUXIO__GRPC__FILE__WRITE_PTYPE__THROUGH, &status, err);
     }
     if (code == ALX_OK) {
-        file->replaced = file->status; /* the old writer has it */
+        file->replaced = file->status; /* the old writer borrows it */
         file->status = status;
     }
     return code;
 }
 
-/* The cache has no room for a file that is to reach the UFS anyway: write it there alone, with the
- * first @keep_bytes of what it has. Unless it is written through already, it is made anew for that; to
- * everybody it is the same file. @err says why there is no room, and stays when this does not help. */
-static enum alx_code go_through(struct alx_file *file, uint64_t keep_bytes, struct alx_error *err)
+/* Write directly to the UFS because the cache is full, starting with the first @keep_bytes written
+ * so far. Only for write types that persist. A file that is not write-through is recreated, which
+ * other clients do not notice. @err holds the out-of-space error, and keeps it on failure. */
+static enum alx_code fall_back_to_ufs(struct alx_file *file, uint64_t keep_bytes,
+                                      struct alx_error *err)
 {
     enum writer_ufs ufs = writer_ufs(file->writer);
     struct writer *writer = NULL;
@@ -323,7 +324,7 @@ static enum alx_code go_through(struct alx_file *file, uint64_t keep_bytes, stru
         return err->code;
     }
     if (ufs == WRITER_LATER) {
-        code = make_anew(file, &why);
+        code = recreate_write_through(file, &why);
     }
     if (code == ALX_OK) {
         code = writer_go_through(file->writer, file->status, keep_bytes, &writer, &why);
@@ -342,8 +343,9 @@ static enum alx_code go_through(struct alx_file *file, uint64_t keep_bytes, stru
     return ALX_OK;
 }
 
-/* This host's disk takes no more of the file, as @err says: workers elsewhere do, from here on in order. */
-static enum alx_code go_elsewhere(struct alx_file *file, uint64_t keep_bytes, struct alx_error *err)
+/* Stream the file sequentially to remote workers because the local disk is full, as @err says. */
+static enum alx_code fall_back_to_remote(struct alx_file *file, uint64_t keep_bytes,
+                                         struct alx_error *err)
 {
     struct writer *writer = NULL;
     struct alx_error why = *err;
@@ -357,7 +359,7 @@ static enum alx_code go_elsewhere(struct alx_file *file, uint64_t keep_bytes, st
         file->writer = writer;
         return ALX_OK;
     }
-    if (code == ALX_NOT_FOUND) { /* it was removed: no other host takes it */
+    if (code == ALX_NOT_FOUND) { /* the file was deleted: report the original error */
         *err = why;
     }
     return err->code;
@@ -373,9 +375,10 @@ enum alx_code alx_file_write(struct alx_file *file, const void *data, size_t len
                : alx_file_pwrite(file, data, length_bytes, writer_length(file->writer), err);
 }
 
-/* The cache has no room for the old content and a copy of it. Where the UFS has it, too, the cached one may
- * go, and the copy comes from there. @err says why there is no room. */
-static enum alx_code own_from_ufs(struct alx_file *file, uint64_t keep_bytes, struct alx_error *err)
+/* Copy the old version from the UFS, because the cache cannot hold both it and a copy. Closing the
+ * cached version lets the worker evict it. @err holds the out-of-space error. */
+static enum alx_code copy_old_from_ufs(struct alx_file *file, uint64_t keep_bytes,
+                                       struct alx_error *err)
 {
     struct alx_file *old = file->continued, *from = NULL;
     struct alx_status *status;
@@ -409,7 +412,7 @@ static enum alx_code own_from_ufs(struct alx_file *file, uint64_t keep_bytes, st
     }
     if (code != ALX_OK) {
         writer_fail(file->writer, err);
-        file->needs_cache = true; /* or go_through() would take what there is */
+        file->needs_cache = true; /* or fall_back_to_ufs() would upload partial data */
     }
     alx_file_cancel(from);
     free(buffer);
@@ -427,21 +430,21 @@ enum alx_code alx_file_pwrite(struct alx_file *file, const void *data, size_t le
         old_bytes = writer_continued_bytes(file->writer);
         code = writer_pwrite(file->writer, data, length_bytes, offset_bytes, err);
         if (code != ALX_OK && offset_bytes < old_bytes &&
-            own_from_ufs(file, old_bytes, err) == ALX_OK) {
+            copy_old_from_ufs(file, old_bytes, err) == ALX_OK) {
             code = writer_pwrite(file->writer, data, length_bytes, offset_bytes, err);
         }
     }
-    /* Only who writes at the end can go on so. */
+    /* The fallbacks are sequential, so they work only for a write at the end. */
     if (code == ALX_RESOURCE_EXHAUSTED &&
         offset_bytes + length_bytes >= writer_length(file->writer)) {
-        bool far = false;
+        bool large_hole = false;
 
         if (writer_is_on_disk(file->writer)) {
-            far = offset_bytes > writer_length(file->writer) + spill_copy_max(file->fs);
-            code = go_elsewhere(file, offset_bytes, err);
+            large_hole = offset_bytes > writer_length(file->writer) + spill_copy_max(file->fs);
+            code = fall_back_to_remote(file, offset_bytes, err);
         }
-        if (code == ALX_RESOURCE_EXHAUSTED && !far) { /* a hole would be sent as zeros */
-            code = go_through(file, offset_bytes, err);
+        if (code == ALX_RESOURCE_EXHAUSTED && !large_hole) { /* a hole would be sent as zeros */
+            code = fall_back_to_ufs(file, offset_bytes, err);
         }
         if (code == ALX_OK) {
             code = writer_pwrite(file->writer, data, length_bytes, offset_bytes, err);
@@ -459,7 +462,7 @@ enum alx_code alx_file_set_length(struct alx_file *file, uint64_t length_bytes,
         code = writer_set_length(file->writer, length_bytes, err);
     }
     if (code != ALX_OK && length_bytes < writer_continued_bytes(file->writer) &&
-        own_from_ufs(file, length_bytes, err) == ALX_OK) {
+        copy_old_from_ufs(file, length_bytes, err) == ALX_OK) {
         code = writer_set_length(file->writer, length_bytes, err);
     }
     return code;
@@ -523,7 +526,8 @@ enum alx_code alx_file_own(struct alx_file *file, struct alx_error *err)
         return code;
     }
     old_bytes = writer_continued_bytes(file->writer);
-    return writer_own(file->writer, err) == ALX_OK ? ALX_OK : own_from_ufs(file, old_bytes, err);
+    return writer_own(file->writer, err) == ALX_OK ? ALX_OK
+                                                   : copy_old_from_ufs(file, old_bytes, err);
 }
 
 enum alx_code alx_file_account(struct alx_file *file, struct alx_error *err)
@@ -535,7 +539,7 @@ enum alx_code alx_file_account(struct alx_file *file, struct alx_error *err)
 
 enum alx_code alx_file_tell(struct alx_file *file, struct alx_error *err)
 {
-    bool before; /* as good */
+    bool before; /* irrelevant here */
 
     return file->made == NULL ? ALX_OK : delegated_create_tell(file->made, NULL, &before, err);
 }
@@ -579,7 +583,7 @@ void alx_file_sync_at_end(struct alx_file *file)
 
 bool alx_file_is_left(struct alx_file *file)
 {
-    struct alx_error ignored; /* the master does not know it: nobody could complete it */
+    struct alx_error ignored; /* the worker cannot complete a file unknown to the master */
 
     return file->writer != NULL && writer_is_left(file->writer) &&
            alx_file_tell(file, &ignored) == ALX_OK;
@@ -590,7 +594,7 @@ bool alx_file_is_forgotten(const struct alx_file *file)
     return file->writer != NULL && writer_is_forgotten(file->writer);
 }
 
-/* --- The end --- */
+/* --- Completing --- */
 
 void alx_file_set_times(struct alx_file *file, const struct alx_attributes *times)
 {
@@ -604,12 +608,12 @@ void alx_file_set_times(struct alx_file *file, const struct alx_attributes *time
     }
 }
 
-static enum alx_code complete(struct alx_file *file, struct alx_error *err)
+static enum alx_code complete_or_fall_back(struct alx_file *file, struct alx_error *err)
 {
     enum alx_code code = writer_complete(file->writer, &file->times, err);
 
     if (code == ALX_RESOURCE_EXHAUSTED && writer_ufs(file->writer) == WRITER_LATER) {
-        code = go_through(file, writer_length(file->writer), err);
+        code = fall_back_to_ufs(file, writer_length(file->writer), err);
         if (code == ALX_OK) {
             code = writer_complete(file->writer, &file->times, err);
         }
@@ -619,7 +623,7 @@ static enum alx_code complete(struct alx_file *file, struct alx_error *err)
 
 enum alx_code alx_file_complete(struct alx_file *file, struct alx_error *err)
 {
-    enum alx_code code = complete(file, err);
+    enum alx_code code = complete_or_fall_back(file, err);
 
     file->completed = code == ALX_OK;
     file->may_be_placed = writer_ufs(file->writer) == WRITER_THROUGH;
@@ -627,8 +631,8 @@ enum alx_code alx_file_complete(struct alx_file *file, struct alx_error *err)
     return code;
 }
 
-/* @path becomes the one that the file has by now. False: it has none any more. 0: whatever is there. */
-static bool follow(struct alx_fs *fs, int64_t file_id, char *path, bool *moved)
+/* Update @path to the current path of @file_id (0: any file). Returns false if it was deleted. */
+static bool follow_rename(struct alx_fs *fs, int64_t file_id, char *path, bool *moved)
 {
     enum fs_file_place place =
         file_id == 0 ? FS_FILE_THERE : fs_file_place(fs, file_id, path, path);
@@ -637,7 +641,8 @@ static bool follow(struct alx_fs *fs, int64_t file_id, char *path, bool *moved)
     return place != FS_FILE_GONE;
 }
 
-/* Who appends to a cached content, and to the cache alone, does not depend on the store. */
+/* Return the conditions for replacing. An append to a cached version that is not written through
+ * does not depend on the UFS. */
 static struct alx_existing existing_of(const struct alx_file *file,
                                        const struct alx_existing *wanted)
 {
@@ -662,11 +667,11 @@ static enum alx_code put_in_place(struct alx_file *file, const char *to,
     (void)snprintf(from_now, sizeof(from_now), "%s", file->status->path);
     (void)snprintf(to_now, sizeof(to_now), "%s", to);
     for (unsigned i = 0; (code == ALX_ABORTED || code == ALX_NOT_FOUND) && i < MOVES_MAX; i++) {
-        /* What was not found, and is there, was away for a moment. */
+        /* If a file was not found but exists now, it was moved away and back. */
         bool moved = code == ALX_NOT_FOUND;
 
-        if (!follow(file->fs, file->status->file_id, from_now, &moved) ||
-            !follow(file->fs, existing->file_id, to_now, &moved) || !moved) {
+        if (!follow_rename(file->fs, file->status->file_id, from_now, &moved) ||
+            !follow_rename(file->fs, existing->file_id, to_now, &moved) || !moved) {
             break;
         }
         renaming->existing.moved = true;
@@ -683,11 +688,11 @@ enum alx_code alx_file_put_in_place(struct alx_file *file, const char *to,
     return put_in_place(file, to, &renaming, err);
 }
 
-/* Where the file is written through and begins with all of @existing, the store may put what follows at the end of what
- * it has. Then it gets nothing else, however long the file is. */
-static enum alx_code grow(struct alx_file *file, const char *to,
-                          const struct alx_existing *existing, bool *out_done,
-                          struct alx_error *err)
+/* Append only the new data to the UFS file, if @file is written through and starts with all of
+ * @existing. *out_done stays false if that is not possible. */
+static enum alx_code append_in_ufs(struct alx_file *file, const char *to,
+                                   const struct alx_existing *existing, bool *out_done,
+                                   struct alx_error *err)
 {
     struct fs_renaming renaming = {.existing = *existing};
     void *rest = NULL;
@@ -712,7 +717,7 @@ static enum alx_code grow(struct alx_file *file, const char *to,
         fs_changed(file->fs, file->status->path, false);
         return ALX_OK;
     }
-    if (code != ALX_UNIMPLEMENTED) { /* by the store, or by an older master */
+    if (code != ALX_UNIMPLEMENTED) { /* UNIMPLEMENTED: by the UFS, or by an older master */
         return code;
     }
     alx_error_clear(err);
@@ -729,7 +734,7 @@ enum alx_code alx_file_complete_for(struct alx_file *file, const char *to,
     existing = OPTIONS_OR_DEFAULT(alx_existing, existing);
     *out_placed = false;
     file->stands_in = true;
-    code = code == ALX_OK ? grow(file, to, existing, out_placed, err) : code;
+    code = code == ALX_OK ? append_in_ufs(file, to, existing, out_placed, err) : code;
     if (code != ALX_OK || *out_placed) {
         return code;
     }

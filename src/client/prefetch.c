@@ -1,12 +1,12 @@
-/* Before a file is read: which worker has it, and what the one of this host fetches ahead. */
+/* Block locations and prefetching by the local worker, before a file is read. */
 #include <string.h>
 
 #include "client/file_internal.h"
 #include "client/status/block_ref.h"
 #include "common/base/fingerprint.h"
 
-#define NO_HURRY_BYTES (128u << 10) /* nobody waits for the room of such a file */
-#define WORKERS_MS 1000             /* to ask the master who they are */
+#define LAZY_CLOSE_BYTES (128u << 10) /* handles of files up to this size are closed in batches */
+#define WORKERS_MS 1000               /* for fetching the worker list */
 
 bool alx_status_is_uncached(const struct alx_status *status)
 {
@@ -44,26 +44,25 @@ bool alx_fs_can_prefetch(struct alx_fs *fs)
            fs_reads_stores_here(fs) && cache_handle_client_available(fs->handles);
 }
 
-/* The first of some files, for one request to the worker: they are of one store. */
-struct some {
-    size_t
-        count; /* 0: the first is not to be cached, or its path is too long: left to its reader */
+/* A batch of files from one UFS, for one request to the worker. */
+struct batch {
+    size_t count; /* 0: skip the first file, which is not to be cached or has too long a path */
     size_t text_bytes;
     char text[CACHE_HANDLE_PACKET_MAX_BYTES - sizeof(struct cache_handle_request)];
     struct deadline deadline;
 };
 
-static void take_some(struct alx_fs *fs, struct alx_status *const *files, size_t count,
-                      size_t count_max, struct some *some)
+static void fill_batch(struct alx_fs *fs, struct alx_status *const *files, size_t count,
+                       size_t count_max, struct batch *batch)
 {
-    some->text_bytes = 0;
-    for (some->count = 0; some->count < count && some->count < count_max; some->count++) {
-        const struct alx_status *file = files[some->count];
+    batch->text_bytes = 0;
+    for (batch->count = 0; batch->count < count && batch->count < count_max; batch->count++) {
+        const struct alx_status *file = files[batch->count];
 
         if (file->mount_id != files[0]->mount_id ||
             fs_read_type(fs, file->path, ALX_READ_DEFAULT) == ALX_READ_NO_CACHE ||
             !cache_handle_put_file(
-                some->text, sizeof(some->text), &some->text_bytes,
+                batch->text, sizeof(batch->text), &batch->text_bytes,
                 &(struct cache_handle_prefetch_file){
                     .file_id = (uint64_t)file->file_id,
                     .length_bytes = file->length_bytes,
@@ -73,7 +72,7 @@ static void take_some(struct alx_fs *fs, struct alx_status *const *files, size_t
             break;
         }
     }
-    fs_start_deadline(fs, &some->deadline,
+    fs_start_deadline(fs, &batch->deadline,
                       conf_ms(fs->conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION));
 }
 
@@ -88,36 +87,37 @@ enum alx_code alx_fs_prefetch(struct alx_fs *fs, struct alx_status *const *files
                               struct alx_error *err)
 {
     enum alx_code code = check_worker(fs, err);
-    struct some some;
+    struct batch batch;
 
-    for (size_t next = 0; code == ALX_OK && next < count; next += some.count + (some.count == 0)) {
-        take_some(fs, files + next, count - next, CACHE_HANDLE_PREFETCH_MAX, &some);
-        if (some.count > 0) {
-            code = cache_handle_prefetch(fs->handles, &some.deadline, files[next]->mount_id,
-                                         some.text, some.text_bytes, err);
+    for (size_t next = 0; code == ALX_OK && next < count;
+         next += batch.count + (batch.count == 0)) {
+        fill_batch(fs, files + next, count - next, CACHE_HANDLE_PREFETCH_MAX, &batch);
+        if (batch.count > 0) {
+            code = cache_handle_prefetch(fs->handles, &batch.deadline, files[next]->mount_id,
+                                         batch.text, batch.text_bytes, err);
         }
     }
     return code;
 }
 
-static enum alx_code open_some(struct alx_fs *fs, struct alx_status *const *files,
-                               const struct some *some, struct alx_file **out_files,
-                               struct alx_error *err)
+static enum alx_code open_batch(struct alx_fs *fs, struct alx_status *const *files,
+                                const struct batch *batch, struct alx_file **out_files,
+                                struct alx_error *err)
 {
     struct cache_handle handles[CACHE_HANDLE_MANY_MAX] = {0};
-    uint64_t presences[CACHE_HANDLE_MANY_MAX];
+    uint64_t stamps[CACHE_HANDLE_MANY_MAX];
     enum alx_code code;
 
-    eviction_map_learn(fs->presence, fs->handles, &some->deadline);
-    for (size_t i = 0; i < some->count; i++) {
-        presences[i] = eviction_map_stamp(fs->presence, (uint64_t)files[i]->file_id);
+    eviction_map_learn(fs->presence, fs->handles, &batch->deadline);
+    for (size_t i = 0; i < batch->count; i++) {
+        stamps[i] = eviction_map_stamp(fs->presence, (uint64_t)files[i]->file_id);
     }
-    code = cache_handle_open_many(fs->handles, &some->deadline, files[0]->mount_id, some->text,
-                                  some->text_bytes, handles, some->count, err);
-    for (size_t i = 0; i < some->count; i++) {
+    code = cache_handle_open_many(fs->handles, &batch->deadline, files[0]->mount_id, batch->text,
+                                  batch->text_bytes, handles, batch->count, err);
+    for (size_t i = 0; i < batch->count; i++) {
         if (handles[i].conn != NULL) {
-            handles[i].in_no_hurry = files[i]->length_bytes <= NO_HURRY_BYTES;
-            out_files[i] = file_of_handle(fs, files[i], &handles[i], presences[i]);
+            handles[i].in_no_hurry = files[i]->length_bytes <= LAZY_CLOSE_BYTES;
+            out_files[i] = file_of_handle(fs, files[i], &handles[i], stamps[i]);
         }
     }
     return code;
@@ -126,15 +126,16 @@ static enum alx_code open_some(struct alx_fs *fs, struct alx_status *const *file
 void alx_fs_open_cached(struct alx_fs *fs, struct alx_status *const *files, size_t count,
                         struct alx_file **out_files)
 {
-    struct alx_error ignored; /* who opens them alone will hear */
+    struct alx_error ignored; /* a later individual open reports it */
     enum alx_code code = check_worker(fs, &ignored);
-    struct some some;
+    struct batch batch;
 
     memset(out_files, 0, count * sizeof(*out_files));
-    for (size_t next = 0; code == ALX_OK && next < count; next += some.count + (some.count == 0)) {
-        take_some(fs, files + next, count - next, CACHE_HANDLE_MANY_MAX, &some);
-        if (some.count > 0) {
-            code = open_some(fs, files + next, &some, out_files + next, &ignored);
+    for (size_t next = 0; code == ALX_OK && next < count;
+         next += batch.count + (batch.count == 0)) {
+        fill_batch(fs, files + next, count - next, CACHE_HANDLE_MANY_MAX, &batch);
+        if (batch.count > 0) {
+            code = open_batch(fs, files + next, &batch, out_files + next, &ignored);
         }
     }
 }

@@ -320,7 +320,7 @@ def test_a_mount_that_may_not_take_leases_says_so_once_and_reads(start_node):
             assert (mount.point / "open").read_bytes() == DATA
         (mount.point / "new").write_bytes(DATA)
         assert (mount.point / "new").read_bytes() == DATA
-        assert mount.daemon.text().count("event=no_leases_for_this_user") == 1
+        assert mount.daemon.text().count("event=cache_handles_denied") == 1
     assert worker_metric(node, "LeasesOpened") == leases
 
 

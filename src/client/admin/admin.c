@@ -1,5 +1,5 @@
-/* The administrator's calls: each one request or two, the reply turned into plain structs that lie in
- * the arena of the reply. */
+/* Administration calls. Each makes one or two requests, and converts the reply to plain structs
+ * that point into its arena. */
 #include "alluxd/admin.h"
 
 #include <stdio.h>
@@ -38,8 +38,8 @@ static int compare_tiers(const void *a, const void *b)
                   ((const struct alx_tier_space *)b)->tier);
 }
 
-/* A map of tier to bytes, in order of name; NULL: out of memory. A macro since protobuf-c gives each map
- * a type of its own. */
+/* Convert a map from tier to bytes into an array sorted by name; NULL if out of memory. It is a
+ * macro because protobuf-c gives each map its own type. */
 #define TIERS_OF(entries, count, out)                                                              \
     do {                                                                                           \
         (out) = calloc((count) + 1, sizeof(struct alx_tier_space));                                \
@@ -355,7 +355,7 @@ enum alx_code alx_admin_recommission(struct alx_fs *fs, const char *host, int32_
                                      struct alx_error *err)
 {
     Alluxd__Master__DecommissionRequest request = ALLUXD__MASTER__DECOMMISSION_REQUEST__INIT;
-    struct alx_decommission ignored; /* nothing has to end */
+    struct alx_decommission ignored; /* no progress to report */
 
     request.host = (char *)(uintptr_t)host; /* only read */
     request.has_web_port = web_port != 0;
@@ -439,7 +439,7 @@ enum alx_code alx_admin_properties(struct alx_fs *fs, alx_property_fn visit, voi
 {
     Alluxio__Grpc__Meta__GetConfigurationPOptions request =
         ALLUXIO__GRPC__META__GET_CONFIGURATION_POPTIONS__INIT;
-    const Alluxio__Grpc__Meta__GetConfigurationPResponse *answer;
+    const Alluxio__Grpc__Meta__GetConfigurationPResponse *response;
     struct arena *arena = NULL;
     ProtobufCMessage *reply;
     enum alx_code code;
@@ -452,11 +452,11 @@ enum alx_code alx_admin_properties(struct alx_fs *fs, alx_property_fn visit, voi
     if (code != ALX_OK) {
         return code;
     }
-    answer = (const Alluxio__Grpc__Meta__GetConfigurationPResponse *)reply;
-    for (size_t i = 0; i < answer->n_clusterconfigs; i++) {
-        visit(context, text_or_empty(answer->clusterconfigs[i]->name),
-              text_or_empty(answer->clusterconfigs[i]->value),
-              text_or_empty(answer->clusterconfigs[i]->source));
+    response = (const Alluxio__Grpc__Meta__GetConfigurationPResponse *)reply;
+    for (size_t i = 0; i < response->n_clusterconfigs; i++) {
+        visit(context, text_or_empty(response->clusterconfigs[i]->name),
+              text_or_empty(response->clusterconfigs[i]->value),
+              text_or_empty(response->clusterconfigs[i]->source));
     }
     arena_free(arena);
     return ALX_OK;
@@ -464,7 +464,7 @@ enum alx_code alx_admin_properties(struct alx_fs *fs, alx_property_fn visit, voi
 
 /* --- Backups --- */
 
-static void take_backup(const Alluxio__Grpc__Meta__BackupPStatus *from, struct alx_backup *out)
+static void parse_backup(const Alluxio__Grpc__Meta__BackupPStatus *from, struct alx_backup *out)
 {
     bool known =
         from->has_backupstate && from->backupstate != ALLUXIO__GRPC__META__BACKUP_STATE__None;
@@ -488,7 +488,7 @@ static enum alx_code call_backup(struct alx_fs *fs, const char *path, ProtobufCM
         fs, path, request, &alluxio__grpc__meta__backup_pstatus__descriptor, &arena, &reply, err);
 
     if (code == ALX_OK) {
-        take_backup((const Alluxio__Grpc__Meta__BackupPStatus *)reply, out);
+        parse_backup((const Alluxio__Grpc__Meta__BackupPStatus *)reply, out);
     }
     arena_free(arena);
     return code;
@@ -508,7 +508,7 @@ enum alx_code alx_admin_backup(struct alx_fs *fs, const struct alx_backup_option
     wire.allowleader = options->allow_leader;
     wire.bypassdelegation = options->bypass_delegation;
     request.options = &wire;
-    request.targetdirectory = (char *)(uintptr_t)options->directory; /* the struct knows no const */
+    request.targetdirectory = (char *)(uintptr_t)options->directory; /* only read */
     return call_backup(fs, META_SERVICE "Backup", &request.base, out, err);
 }
 

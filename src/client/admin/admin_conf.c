@@ -1,4 +1,4 @@
-/* Changing properties: of the running cluster, and of clients by path. */
+/* Changing cluster properties and path defaults at run time. */
 #include <stdlib.h>
 
 #include "alluxd/admin.h"
@@ -16,7 +16,7 @@ enum alx_code alx_admin_path_properties(struct alx_fs *fs, alx_path_property_fn 
 {
     Alluxio__Grpc__Meta__GetConfigurationPOptions request =
         ALLUXIO__GRPC__META__GET_CONFIGURATION_POPTIONS__INIT;
-    const Alluxio__Grpc__Meta__GetConfigurationPResponse *answer;
+    const Alluxio__Grpc__Meta__GetConfigurationPResponse *response;
     struct arena *arena = NULL;
     ProtobufCMessage *reply;
     enum alx_code code;
@@ -28,13 +28,13 @@ enum alx_code alx_admin_path_properties(struct alx_fs *fs, alx_path_property_fn 
     if (code != ALX_OK) {
         return code;
     }
-    answer = (const Alluxio__Grpc__Meta__GetConfigurationPResponse *)reply;
-    for (size_t i = 0; i < answer->n_pathconfigs; i++) {
-        const Alluxio__Grpc__Meta__ConfigProperties *all = answer->pathconfigs[i]->value;
+    response = (const Alluxio__Grpc__Meta__GetConfigurationPResponse *)reply;
+    for (size_t i = 0; i < response->n_pathconfigs; i++) {
+        const Alluxio__Grpc__Meta__ConfigProperties *all = response->pathconfigs[i]->value;
 
         for (size_t j = 0; all != NULL && j < all->n_properties; j++) {
             visit(context,
-                  &(struct alx_path_property){.path = text_or_empty(answer->pathconfigs[i]->key),
+                  &(struct alx_path_property){.path = text_or_empty(response->pathconfigs[i]->key),
                                               .key = text_or_empty(all->properties[j]->name),
                                               .value = text_or_empty(all->properties[j]->value)});
         }
@@ -104,7 +104,7 @@ enum alx_code alx_admin_update_properties(struct alx_fs *fs, const struct alx_pr
     typedef Alluxio__Grpc__Meta__UpdateConfigurationPRequest__PropertiesEntry Entry;
     Alluxio__Grpc__Meta__UpdateConfigurationPRequest request =
         ALLUXIO__GRPC__META__UPDATE_CONFIGURATION_PREQUEST__INIT;
-    const Alluxio__Grpc__Meta__UpdateConfigurationPResponse *answer;
+    const Alluxio__Grpc__Meta__UpdateConfigurationPResponse *response;
     Entry *entries = calloc(count + 1, sizeof(*entries));
     Entry **list = calloc(count + 1, sizeof(*list));
     char **unset = calloc(count + 1, sizeof(*unset));
@@ -133,11 +133,11 @@ enum alx_code alx_admin_update_properties(struct alx_fs *fs, const struct alx_pr
                        &reply, err);
     }
     if (code == ALX_OK) {
-        answer = (const Alluxio__Grpc__Meta__UpdateConfigurationPResponse *)reply;
-        for (size_t i = 0, at = 0; i < answer->n_status; i++) {
-            if (!answer->status[i]->value) {
-                refused(context, text_or_empty(answer->status[i]->key),
-                        at < answer->n_refusals ? answer->refusals[at] : "refused");
+        response = (const Alluxio__Grpc__Meta__UpdateConfigurationPResponse *)reply;
+        for (size_t i = 0, at = 0; i < response->n_status; i++) {
+            if (!response->status[i]->value) {
+                refused(context, text_or_empty(response->status[i]->key),
+                        at < response->n_refusals ? response->refusals[at] : "refused");
                 at++;
             }
         }

@@ -1,4 +1,4 @@
-/* What administrators have one server do, or stop doing. */
+/* Administration commands for a single server. */
 #include "alluxd/admin.h"
 
 #include "alluxio/block_worker.pb-c.h"
@@ -10,7 +10,7 @@
 #define WORKER_CALL_MS 30000u
 #define REPLY_BYTES (1u << 20)
 
-/* A call whose reply says nothing. */
+/* Call a worker, and discard the reply. */
 static enum alx_code call_worker(struct alx_fs *fs, const struct alx_worker *worker,
                                  const char *path, const ProtobufCMessage *request,
                                  const ProtobufCMessageDescriptor *reply_type,

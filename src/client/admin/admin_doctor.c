@@ -1,4 +1,4 @@
-/* How the configurations of the cluster's servers differ. */
+/* Reports configuration differences between the servers. */
 #include <string.h>
 
 #include "alluxd/admin.h"
@@ -9,8 +9,8 @@
 
 #define NOT_SET "__Optional__" /* as Alluxio writes it */
 
-static void tell(const Alluxio__Grpc__Meta__InconsistentProperties *all, bool wrong,
-                 alx_difference_fn visit, void *context)
+static void visit_differences(const Alluxio__Grpc__Meta__InconsistentProperties *all, bool wrong,
+                              alx_difference_fn visit, void *context)
 {
     for (size_t i = 0; all != NULL && i < all->n_properties; i++) {
         const Alluxio__Grpc__Meta__InconsistentProperty *property = all->properties[i];
@@ -47,10 +47,10 @@ enum alx_code alx_admin_differences(struct alx_fs *fs, alx_difference_fn visit, 
     }
     report = ((const Alluxio__Grpc__Meta__GetConfigReportPResponse *)reply)->report;
     for (size_t i = 0; report != NULL && i < report->n_errors; i++) {
-        tell(report->errors[i]->value, true, visit, context);
+        visit_differences(report->errors[i]->value, true, visit, context);
     }
     for (size_t i = 0; report != NULL && i < report->n_warns; i++) {
-        tell(report->warns[i]->value, false, visit, context);
+        visit_differences(report->warns[i]->value, false, visit, context);
     }
     arena_free(arena);
     return ALX_OK;

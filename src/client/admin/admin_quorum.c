@@ -1,6 +1,6 @@
-/* The masters and what changes them. All are asked at once: a dead one delays nobody, and a cluster
- * without a leader can be looked at, too. What the leader (or who knows most) says of the members
- * is joined with what each says of itself. */
+/* Querying and changing the quorum of masters. All masters are queried in parallel, so a dead one
+ * delays no other, and no leader is needed. The member list of the leader (or of the most
+ * up-to-date master) is merged with each master's own report. */
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,81 +17,80 @@
 #define QUORUM_TIMEOUT_MS 3000u /* the default of alx_admin_quorum() */
 #define CONTROL "/alluxd.master.MasterControl/"
 #define JOURNAL "/alluxio.grpc.journal.JournalMasterClientService/"
-#define MEMBERS_MAX 128u /* answers, and members that gave none */
+#define MEMBERS_MAX 128u /* masters that replied, plus members that did not */
 #define ARENA_BYTES (4u << 20)
-#define CHECKPOINT_MS 60000 /* without a sign of life */
+#define CHECKPOINT_MS 60000 /* without any response */
 
 static const char *text_or_empty(const char *text)
 {
     return text != NULL ? text : "";
 }
 
-/* --- Asking all --- */
+/* --- Querying all masters --- */
 
-struct gathering {
+struct query_group {
     pthread_mutex_t lock;
     pthread_cond_t ended;
     size_t running;
 };
 
-struct question {
+struct query {
     struct rpc_request request;
-    struct gathering *gathering;
+    struct query_group *query_group;
     struct arena *arena;
-    const Alluxd__Master__GetMasterReply *reply; /* NULL: request.error says why */
+    const Alluxd__Master__GetMasterReply *reply; /* NULL: see request.error */
     uint64_t began_ns;
     int64_t round_trip_us;
 };
 
-static void question_done(struct rpc_request *request)
+static void query_done(struct rpc_request *request)
 {
-    struct question *question = container_of(request, struct question, request);
-    struct gathering *gathering = question->gathering;
+    struct query *query = container_of(request, struct query, request);
+    struct query_group *query_group = query->query_group;
 
-    question->round_trip_us = (int64_t)((clock_mono_ns(clock_real()) - question->began_ns) / 1000);
+    query->round_trip_us = (int64_t)((clock_mono_ns(clock_real()) - query->began_ns) / 1000);
     if (request->error.code == ALX_OK) {
-        question->reply = alluxd__master__get_master_reply__unpack(
-            arena_protobuf(question->arena), request->reply.length_bytes, request->reply.data);
-        if (question->reply == NULL) {
-            (void)alx_fail(&request->error, ALX_INTERNAL, "GetMaster: the answer is malformed");
+        query->reply = alluxd__master__get_master_reply__unpack(
+            arena_protobuf(query->arena), request->reply.length_bytes, request->reply.data);
+        if (query->reply == NULL) {
+            (void)alx_fail(&request->error, ALX_INTERNAL, "GetMaster: the reply is malformed");
         }
     }
-    pthread_mutex_lock(&gathering->lock);
-    gathering->running--;
-    pthread_cond_signal(&gathering->ended);
-    pthread_mutex_unlock(&gathering->lock);
+    pthread_mutex_lock(&query_group->lock);
+    query_group->running--;
+    pthread_cond_signal(&query_group->ended);
+    pthread_mutex_unlock(&query_group->lock);
 }
 
-static void ask_all(struct alx_fs *fs, struct question *questions, size_t count,
-                    uint32_t timeout_ms)
+static void query_all(struct alx_fs *fs, struct query *queries, size_t count, uint32_t timeout_ms)
 {
-    struct gathering gathering = {
+    struct query_group query_group = {
         .lock = PTHREAD_MUTEX_INITIALIZER, .ended = PTHREAD_COND_INITIALIZER, .running = count};
 
     for (size_t i = 0; i < count; i++) {
-        struct question *question = &questions[i];
+        struct query *query = &queries[i];
 
-        question->request = (struct rpc_request){
-            .path = CONTROL "GetMaster", .timeout_ms = timeout_ms, .done = question_done};
-        question->gathering = &gathering;
-        question->reply = NULL;
-        arena_reset(question->arena);
-        question->began_ns = clock_mono_ns(clock_real());
-        rpc_channel_call(master_channel_at(fs->master, i), &question->request);
+        query->request = (struct rpc_request){
+            .path = CONTROL "GetMaster", .timeout_ms = timeout_ms, .done = query_done};
+        query->query_group = &query_group;
+        query->reply = NULL;
+        arena_reset(query->arena);
+        query->began_ns = clock_mono_ns(clock_real());
+        rpc_channel_call(master_channel_at(fs->master, i), &query->request);
     }
-    pthread_mutex_lock(&gathering.lock);
-    while (gathering.running > 0) {
-        pthread_cond_wait(&gathering.ended, &gathering.lock);
+    pthread_mutex_lock(&query_group.lock);
+    while (query_group.running > 0) {
+        pthread_cond_wait(&query_group.ended, &query_group.lock);
     }
-    pthread_mutex_unlock(&gathering.lock);
+    pthread_mutex_unlock(&query_group.lock);
 }
 
-/* --- Putting it together --- */
+/* --- Merging the replies --- */
 
 struct quorum_holder {
     struct alx_quorum quorum;
-    struct question *questions; /* whose arenas have the texts */
-    size_t question_count;
+    struct query *queries; /* their arenas hold the strings */
+    size_t query_count;
     struct arena *arena; /* for the rest */
     struct alx_member members[MEMBERS_MAX];
 };
@@ -104,35 +103,35 @@ void alx_quorum_free(struct alx_quorum *quorum)
         return;
     }
     holder = container_of(quorum, struct quorum_holder, quorum);
-    for (size_t i = 0; i < holder->question_count; i++) {
-        arena_free(holder->questions[i].arena);
+    for (size_t i = 0; i < holder->query_count; i++) {
+        arena_free(holder->queries[i].arena);
     }
-    free(holder->questions);
+    free(holder->queries);
     arena_free(holder->arena);
     free(holder);
 }
 
-/* Who leads knows best who the members are, and who gave way to another cluster nothing of it. */
-static int standing_of(const Alluxd__Master__GetMasterReply *reply)
+/* Rank a reply as a source of the member list: the leader is best, a foreign master worst. */
+static int rank_reply(const Alluxd__Master__GetMasterReply *reply)
 {
     const char *state = text_or_empty(reply->state);
 
     return strcmp(state, "LEADER") == 0 ? 2 : strcmp(state, "FOREIGN") == 0 ? 0 : 1;
 }
 
-/* The leader of the newest term; without one, who has most of the log. */
+/* Choose the source of the member list: the leader of the newest term, else the longest log. */
 static const Alluxd__Master__GetMasterReply *choose_witness(const struct quorum_holder *holder)
 {
     const Alluxd__Master__GetMasterReply *best = NULL;
 
-    for (size_t i = 0; i < holder->question_count; i++) {
-        const Alluxd__Master__GetMasterReply *reply = holder->questions[i].reply;
+    for (size_t i = 0; i < holder->query_count; i++) {
+        const Alluxd__Master__GetMasterReply *reply = holder->queries[i].reply;
         int better;
 
-        if (reply == NULL || (reply->n_members == 0 && standing_of(reply) != 0)) {
+        if (reply == NULL || (reply->n_members == 0 && rank_reply(reply) != 0)) {
             continue;
         }
-        better = best == NULL ? 1 : standing_of(reply) - standing_of(best);
+        better = best == NULL ? 1 : rank_reply(reply) - rank_reply(best);
         if (better > 0 ||
             (better == 0 && (reply->term > best->term || (reply->term == best->term &&
                                                           reply->last_index > best->last_index)))) {
@@ -147,7 +146,7 @@ static struct alx_member *add_member(struct quorum_holder *holder, const char *a
     struct alx_member *member = &holder->members[holder->quorum.member_count];
 
     if (holder->quorum.member_count + 1 < MEMBERS_MAX) {
-        holder->quorum.member_count++; /* what is beyond shares the last place */
+        holder->quorum.member_count++; /* on overflow the last slot is reused */
     }
     *member = (struct alx_member){.address = address,
                                   .client_address = "",
@@ -170,7 +169,7 @@ static struct alx_member *member_of(struct quorum_holder *holder, const char *ad
     return add_member(holder, address);
 }
 
-static void take_members(struct quorum_holder *holder, const Alluxd__Master__GetMasterReply *from)
+static void add_members(struct quorum_holder *holder, const Alluxd__Master__GetMasterReply *from)
 {
     for (size_t i = 0; i < from->n_members; i++) {
         const Alluxd__Master__Member *wire = from->members[i];
@@ -192,17 +191,17 @@ static void take_members(struct quorum_holder *holder, const Alluxd__Master__Get
     }
 }
 
-static void take_answer(struct alx_member *member, const struct question *question,
+static void apply_reply(struct alx_member *member, const struct query *query,
                         const char *cluster_id)
 {
-    const Alluxd__Master__GetMasterReply *reply = question->reply;
+    const Alluxd__Master__GetMasterReply *reply = query->reply;
 
     member->error = NULL;
     member->state = text_or_empty(reply->state);
     member->state_error = text_or_empty(reply->error);
     member->fresh = reply->fresh;
     member->paused = reply->paused;
-    member->round_trip_us = question->round_trip_us;
+    member->round_trip_us = query->round_trip_us;
     member->term = reply->term;
     member->last_index = reply->last_index;
     member->committed_index = reply->committed_index;
@@ -224,8 +223,8 @@ static bool is_on_host_of(const char *address, const char *other)
     return port != NULL && strncmp(address, other, (size_t)(port + 1 - other)) == 0;
 }
 
-/* A master that gives no answer does not say which member it is. @witness may know who is at
- * @client_address; else it is one on that host of which that is not known. */
+/* Find the member for a master that did not reply. @witness may know the member at @client_address.
+ * Otherwise guess a member on the same host whose client address is unknown. */
 static struct alx_member *silent_member(struct quorum_holder *holder,
                                         const Alluxd__Master__GetMasterReply *witness,
                                         const char *client_address)
@@ -237,7 +236,7 @@ static struct alx_member *silent_member(struct quorum_holder *holder,
         struct alx_member *member = member_of(holder, text_or_empty(wire->address));
 
         if (member->client_address[0] != '\0') {
-            continue; /* it answered, or was found */
+            continue; /* already matched */
         }
         if (strcmp(text_or_empty(wire->client_address), client_address) == 0) {
             return member;
@@ -249,36 +248,37 @@ static struct alx_member *silent_member(struct quorum_holder *holder,
     return neighbour == NULL ? add_member(holder, "") : neighbour;
 }
 
-static void join(struct alx_fs *fs, struct quorum_holder *holder,
-                 const Alluxd__Master__GetMasterReply *witness, bool answered)
+static void merge_replies(struct alx_fs *fs, struct quorum_holder *holder,
+                          const Alluxd__Master__GetMasterReply *witness, bool answered)
 {
-    for (size_t i = 0; i < holder->question_count; i++) {
-        const struct question *question = &holder->questions[i];
+    for (size_t i = 0; i < holder->query_count; i++) {
+        const struct query *query = &holder->queries[i];
         struct master_address at = master_address_at(fs->master, i);
         const char *client_address;
         struct alx_member *member;
 
-        if ((question->reply != NULL) != answered) {
+        if ((query->reply != NULL) != answered) {
             continue;
         }
         client_address =
             text_or_empty(arena_printf(holder->arena, "%s:%u", at.host, (unsigned)at.port));
-        member = answered ? member_of(holder, text_or_empty(question->reply->address))
+        member = answered ? member_of(holder, text_or_empty(query->reply->address))
                           : silent_member(holder, witness, client_address);
         if (answered) {
-            take_answer(member, question, holder->quorum.cluster_id);
+            apply_reply(member, query, holder->quorum.cluster_id);
         } else {
-            member->error = question->request.error.message;
+            member->error = query->request.error.message;
         }
         member->client_address = client_address;
     }
 }
 
-/* It was read in the middle of the round trip, as far as one can know. */
-static int64_t clock_of(const struct question *question)
+/* Return a master's clock offset, assuming that it read its clock halfway through the round
+ * trip. */
+static int64_t clock_of(const struct query *query)
 {
-    return question->reply->wall_ms -
-           (int64_t)(question->began_ns / 1000000 + (uint64_t)question->round_trip_us / 2000);
+    return query->reply->wall_ms -
+           (int64_t)(query->began_ns / 1000000 + (uint64_t)query->round_trip_us / 2000);
 }
 
 static int compare_times(const void *a, const void *b)
@@ -288,19 +288,19 @@ static int compare_times(const void *a, const void *b)
     return (left > right) - (left < right);
 }
 
-/* Each against the middle of the others: so of three it is the one that is wrong that stands out. */
+/* Compare each clock with the median of the others, so that the wrong one of three stands out. */
 static void compare_clocks(struct quorum_holder *holder)
 {
     struct alx_member *members[CONF_MASTERS_MAX];
     int64_t clocks[CONF_MASTERS_MAX], others[CONF_MASTERS_MAX];
     size_t count = 0;
 
-    for (size_t i = 0; i < holder->question_count; i++) {
-        const Alluxd__Master__GetMasterReply *reply = holder->questions[i].reply;
+    for (size_t i = 0; i < holder->query_count; i++) {
+        const Alluxd__Master__GetMasterReply *reply = holder->queries[i].reply;
 
         if (reply != NULL && reply->has_wall_ms) {
             members[count] = member_of(holder, text_or_empty(reply->address));
-            clocks[count] = clock_of(&holder->questions[i]);
+            clocks[count] = clock_of(&holder->queries[i]);
             count += !members[count]->foreign;
         }
     }
@@ -318,7 +318,8 @@ static void compare_clocks(struct quorum_holder *holder)
     }
 }
 
-static enum alx_code prepare(struct alx_fs *fs, struct quorum_holder **out, struct alx_error *err)
+static enum alx_code new_holder(struct alx_fs *fs, struct quorum_holder **out,
+                                struct alx_error *err)
 {
     struct quorum_holder *holder = calloc(1, sizeof(*holder));
     size_t count = master_count(fs->master); /* it may grow meanwhile */
@@ -326,13 +327,13 @@ static enum alx_code prepare(struct alx_fs *fs, struct quorum_holder **out, stru
 
     if (made) {
         holder->arena = arena_new(ARENA_BYTES);
-        holder->questions = calloc(count, sizeof(*holder->questions));
-        made = holder->arena != NULL && holder->questions != NULL;
-        holder->question_count = holder->questions == NULL ? 0 : count;
+        holder->queries = calloc(count, sizeof(*holder->queries));
+        made = holder->arena != NULL && holder->queries != NULL;
+        holder->query_count = holder->queries == NULL ? 0 : count;
     }
-    for (size_t i = 0; made && i < holder->question_count; i++) {
-        holder->questions[i].arena = arena_new(ARENA_BYTES);
-        made = holder->questions[i].arena != NULL;
+    for (size_t i = 0; made && i < holder->query_count; i++) {
+        holder->queries[i].arena = arena_new(ARENA_BYTES);
+        made = holder->queries[i].arena != NULL;
     }
     if (!made) {
         alx_quorum_free(holder == NULL ? NULL : &holder->quorum);
@@ -344,8 +345,8 @@ static enum alx_code prepare(struct alx_fs *fs, struct quorum_holder **out, stru
 
 static bool has_answered(const struct quorum_holder *holder, const char *address)
 {
-    for (size_t i = 0; i < holder->question_count; i++) {
-        const Alluxd__Master__GetMasterReply *reply = holder->questions[i].reply;
+    for (size_t i = 0; i < holder->query_count; i++) {
+        const Alluxd__Master__GetMasterReply *reply = holder->queries[i].reply;
 
         if (reply != NULL && strcmp(text_or_empty(reply->address), address) == 0) {
             return true;
@@ -354,7 +355,8 @@ static bool has_answered(const struct quorum_holder *holder, const char *address
     return false;
 }
 
-/* Members that the configuration lacks: others know where they are. True: there were some. */
+/* Add the members that the configuration lacks, at the addresses that other masters report. Returns
+ * true if there were any. */
 static bool learn_members(struct alx_fs *fs, const struct quorum_holder *holder)
 {
     const Alluxd__Master__GetMasterReply *witness = choose_witness(holder);
@@ -363,7 +365,7 @@ static bool learn_members(struct alx_fs *fs, const struct quorum_holder *holder)
     for (size_t i = 0; witness != NULL && i < witness->n_members; i++) {
         const Alluxd__Master__Member *member = witness->members[i];
         struct conf_master at;
-        struct alx_error ignored; /* it is told as one that was not asked */
+        struct alx_error ignored; /* it is then reported as not configured */
 
         if (member->client_address != NULL &&
             !has_answered(holder, text_or_empty(member->address)) &&
@@ -374,19 +376,19 @@ static bool learn_members(struct alx_fs *fs, const struct quorum_holder *holder)
     return learned;
 }
 
-static enum alx_code ask_everybody(struct alx_fs *fs, uint32_t timeout_ms,
-                                   struct quorum_holder **out, struct alx_error *err)
+static enum alx_code query_and_discover(struct alx_fs *fs, uint32_t timeout_ms,
+                                        struct quorum_holder **out, struct alx_error *err)
 {
     struct quorum_holder *holder = NULL;
     bool learned;
 
     do {
-        enum alx_code code = prepare(fs, &holder, err);
+        enum alx_code code = new_holder(fs, &holder, err);
 
         if (code != ALX_OK) {
             return code;
         }
-        ask_all(fs, holder->questions, holder->question_count, timeout_ms);
+        query_all(fs, holder->queries, holder->query_count, timeout_ms);
         learned = learn_members(fs, holder);
         if (learned) {
             alx_quorum_free(&holder->quorum);
@@ -404,17 +406,17 @@ enum alx_code alx_admin_quorum(struct alx_fs *fs, uint32_t timeout_ms,
     enum alx_code code;
 
     timeout_ms = timeout_ms != 0 ? timeout_ms : QUORUM_TIMEOUT_MS;
-    code = ask_everybody(fs, timeout_ms, &holder, err);
+    code = query_and_discover(fs, timeout_ms, &holder, err);
     if (code != ALX_OK) {
         return code;
     }
     if (choose_witness(holder) != NULL) {
-        /* Once more: the time of the first one is that of connecting. */
-        ask_all(fs, holder->questions, holder->question_count, timeout_ms);
+        /* Query again: the first round trip included connecting. */
+        query_all(fs, holder->queries, holder->query_count, timeout_ms);
     }
     witness = choose_witness(holder);
     if (witness == NULL) {
-        *err = holder->questions[0].request.error;
+        *err = holder->queries[0].request.error;
         alx_quorum_free(&holder->quorum);
         err->code = ALX_UNAVAILABLE;
         return alx_wrap(err, "no master answers");
@@ -422,9 +424,10 @@ enum alx_code alx_admin_quorum(struct alx_fs *fs, uint32_t timeout_ms,
     holder->quorum.cluster_id = text_or_empty(witness->cluster_id);
     holder->quorum.leader = "";
     holder->quorum.members = holder->members;
-    take_members(holder, witness);
-    join(fs, holder, witness, true); /* those without an answer get the places that are left */
-    join(fs, holder, witness, false);
+    add_members(holder, witness);
+    merge_replies(fs, holder, witness,
+                  true); /* first, so that the others get the remaining members */
+    merge_replies(fs, holder, witness, false);
     compare_clocks(holder);
     *out_quorum = &holder->quorum;
     return ALX_OK;
@@ -437,15 +440,16 @@ enum alx_code alx_admin_member_add(struct alx_fs *fs, const char *address, bool 
 {
     Alluxd__Master__MemberRequest request = ALLUXD__MASTER__MEMBER_REQUEST__INIT;
 
-    request.address = (char *)(uintptr_t)address; /* protobuf-c's structs know no const */
+    request.address = (char *)(uintptr_t)address; /* protobuf-c fields are not const */
     request.has_force = 1;
     request.force = force;
     return fs_call_only(fs, CONTROL "AddMember", &request.base,
                         &alluxd__master__member_reply__descriptor, err);
 }
 
-/* Alluxio's own call takes out nothing else. */
-static enum alx_code remove_if_away(struct alx_fs *fs, const char *address, struct alx_error *err)
+/* Use Alluxio's RPC, which removes only unreachable masters. */
+static enum alx_code remove_if_unreachable(struct alx_fs *fs, const char *address,
+                                           struct alx_error *err)
 {
     Alluxio__Grpc__Journal__RemoveQuorumServerPRequest request =
         ALLUXIO__GRPC__JOURNAL__REMOVE_QUORUM_SERVER_PREQUEST__INIT;
@@ -471,7 +475,7 @@ enum alx_code alx_admin_member_remove(struct alx_fs *fs, const char *address,
     Alluxd__Master__MemberRequest request = ALLUXD__MASTER__MEMBER_REQUEST__INIT;
 
     if (removal == ALX_REMOVE_IF_AWAY) {
-        return remove_if_away(fs, address, err);
+        return remove_if_unreachable(fs, address, err);
     }
     request.address = (char *)(uintptr_t)address;
     request.has_force = 1;

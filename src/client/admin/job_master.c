@@ -1,4 +1,5 @@
-/* Jobs, as Alluxio's shell is told of them. The masters answer its job master's calls on their own port as well. */
+/* Jobs as Alluxio's shell sees them. The masters also serve the job master's RPCs on their own
+ * port. */
 #include "alluxd/jobs.h"
 
 #include "alluxio/job_master.pb-c.h"
@@ -8,7 +9,8 @@
 
 #define SERVICE "/alluxio.grpc.job.JobMasterClientService/"
 
-static void tell(const Alluxio__Grpc__Job__JobInfo *wire, alx_job_visit_fn visit, void *context)
+static void visit_job(const Alluxio__Grpc__Job__JobInfo *wire, alx_job_visit_fn visit,
+                      void *context)
 {
     const ProtobufCEnumValue *status =
         protobuf_c_enum_descriptor_get_value(&alluxio__grpc__job__status__descriptor, wire->status);
@@ -38,7 +40,7 @@ enum alx_code alx_job_list(struct alx_fs *fs, alx_job_visit_fn visit, void *cont
     if (code == ALX_OK) {
         response = (const Alluxio__Grpc__Job__ListAllPResponse *)reply;
         for (size_t i = 0; i < response->n_jobinfos; i++) {
-            tell(response->jobinfos[i], visit, context);
+            visit_job(response->jobinfos[i], visit, context);
         }
         arena_free(arena);
     }
@@ -62,9 +64,9 @@ enum alx_code alx_job_info(struct alx_fs *fs, int64_t id, alx_job_visit_fn visit
     if (code == ALX_OK) {
         info = ((const Alluxio__Grpc__Job__GetJobStatusPResponse *)reply)->jobinfo;
         if (info == NULL) {
-            code = alx_fail(err, ALX_INTERNAL, "GetJobStatus: an answer without the job");
+            code = alx_fail(err, ALX_INTERNAL, "GetJobStatus: the reply has no job");
         } else {
-            tell(info, visit, context);
+            visit_job(info, visit, context);
         }
         arena_free(arena);
     }

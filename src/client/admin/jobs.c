@@ -1,4 +1,4 @@
-/* Jobs of the masters. */
+/* Submitting and querying jobs. */
 #include "alluxd/jobs.h"
 
 #include <stdlib.h>
@@ -12,7 +12,7 @@
 
 #define SERVICE "/alluxd.jobs.JobService/"
 
-/* protobuf-c's structs know no const. */
+/* Count a NULL-terminated list, and cast away const for protobuf-c. */
 static char **list_of(const char *const *names, size_t *out_count)
 {
     *out_count = 0;
@@ -81,7 +81,7 @@ static enum alx_code submit_copy(struct alx_fs *fs, const char *source, const ch
         code = uri_path(fs->conf, target, to, err);
     }
     if (code == ALX_OK) {
-        code = fs_begin(fs, &deadline, err); /* the write type may be the cluster's */
+        code = fs_begin(fs, &deadline, err); /* loads the cluster's default write type */
     }
     if (code != ALX_OK) {
         return code;
@@ -120,15 +120,15 @@ enum alx_code alx_job_move(struct alx_fs *fs, const char *source, const char *ta
     return submit_copy(fs, source, target, options, true, out_id, err);
 }
 
-/* --- Asking for it --- */
+/* --- Querying --- */
 
-struct answer {
+struct job_holder {
     struct alx_job job;
-    struct arena *arena; /* of the reply, and of what follows */
+    struct arena *arena; /* holds the reply and the failures */
 };
 
-static enum alx_code take_job(const Alluxd__Jobs__Job *wire, struct answer *out,
-                              struct alx_error *err)
+static enum alx_code parse_job(const Alluxd__Jobs__Job *wire, struct job_holder *out,
+                               struct alx_error *err)
 {
     const Alluxd__Jobs__Progress *progress = wire->progress;
     struct alx_job_failure *failures =
@@ -168,37 +168,37 @@ enum alx_code alx_job_get(struct alx_fs *fs, int64_t id, struct alx_job **out_jo
 {
     Alluxd__Jobs__GetJobsRequest request = ALLUXD__JOBS__GET_JOBS_REQUEST__INIT;
     const Alluxd__Jobs__GetJobsResponse *response;
-    struct answer *answer = calloc(1, sizeof(*answer));
+    struct job_holder *job_holder = calloc(1, sizeof(*job_holder));
     ProtobufCMessage *reply;
     enum alx_code code;
 
-    if (answer == NULL) {
+    if (job_holder == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
     request.id = id;
     code = fs_call(fs, SERVICE "GetJobs", &request.base,
-                   &alluxd__jobs__get_jobs_response__descriptor, &answer->arena, &reply, err);
+                   &alluxd__jobs__get_jobs_response__descriptor, &job_holder->arena, &reply, err);
     if (code == ALX_OK) {
         response = (const Alluxd__Jobs__GetJobsResponse *)reply;
         code = response->n_jobs == 0
                    ? alx_fail(err, ALX_NOT_FOUND, "there is no job %lld", (long long)id)
-                   : take_job(response->jobs[0], answer, err);
+                   : parse_job(response->jobs[0], job_holder, err);
     }
     if (code != ALX_OK) {
-        alx_job_free(&answer->job);
+        alx_job_free(&job_holder->job);
         return code;
     }
-    *out_job = &answer->job;
+    *out_job = &job_holder->job;
     return ALX_OK;
 }
 
 void alx_job_free(struct alx_job *job)
 {
     if (job != NULL) {
-        struct answer *answer = container_of(job, struct answer, job);
+        struct job_holder *job_holder = container_of(job, struct job_holder, job);
 
-        arena_free(answer->arena);
-        free(answer);
+        arena_free(job_holder->arena);
+        free(job_holder);
     }
 }
 

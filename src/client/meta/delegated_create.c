@@ -1,10 +1,11 @@
-/* A file made here, until the master knows it:
+/* Files that are created locally under a delegation, until they are published to the master:
  *
- *   made --close--> MakeFile with its length: complete --> told
- *     '---- open for some time, or somebody asks: MakeFile without --> told; CommitFile later
+ *   created --close--> MakeFile with its length: complete --> published
+ *     '-- open for a while, or needed by a call: MakeFile --> published; CommitFile later
  *
- * Its lock is held while the master is told, so whoever needs the file there waits for that. A call
- * that got no answer may have made the file: it is repeated under the same operation id. */
+ * The file's lock is held while it is published, so a thread that needs the file on the master
+ * waits for that. A call without a reply may have created the file, so it is retried with the same
+ * operation id. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,30 +19,30 @@
 
 #define KEEPER_MS 20u
 #define OPEN_NS 40000000u /* most small files are closed by then */
-#define FILES_MAX 64u     /* not told: more might not be in time */
-#define QUIET_TICKS 50u   /* then the keeper sleeps until it is woken */
+#define FILES_MAX 64u     /* unpublished files; more might not be published in time */
+#define QUIET_TICKS 50u   /* idle ticks before the keeper sleeps until it is woken */
 
 struct delegated_create {
-    struct list_node link; /* of delegations->files; the list holds a reference */
+    struct list_node link; /* in delegations->files; the list holds a reference */
     struct delegations *delegations;
-    struct delegated *directory; /* in use */
+    struct delegated *directory; /* counted in its uses */
     int64_t directory_id;
     _Atomic unsigned references;
     uint64_t made_ns;
     struct alx_create_options options;
     Alluxio__Grpc__File__WritePType type;
     struct alx_status *status; /* under delegations->lock */
-    bool fixed;                /* under it, too: what is being told cannot be changed here */
-    bool for_others;           /* owner and group are those of the status */
+    bool frozen;     /* under the same lock: publishing has started, so the status is frozen */
+    bool for_others; /* send the owner and group of the status */
     pthread_mutex_t lock;
-    bool told;
-    Alluxio__Grpc__File__FsOpPId operation; /* of telling without a length */
-    bool uncertain;                         /* that got no answer */
-    bool heard;                             /* the master may know of it, one way or another */
-    struct alx_error error;                 /* the master refused: it stays so */
+    bool published;
+    Alluxio__Grpc__File__FsOpPId operation; /* for publishing without a length */
+    bool uncertain;                         /* that call got no reply */
+    bool master_may_know;                   /* the master may know the file */
+    struct alx_error error;                 /* sticky: the master refused the file */
 };
 
-/* Not under delegations->lock, unless the caller has another reference. */
+/* Drop a reference. Do not hold delegations->lock, unless the caller has another reference. */
 static void unref(struct delegated_create *file)
 {
     if (atomic_fetch_sub(&file->references, 1) == 1) {
@@ -62,12 +63,12 @@ static void leave_list(struct delegated_create *file)
     if (!list_empty(&file->link)) {
         list_remove(&file->link);
         atomic_fetch_sub(&delegations->file_count, 1);
-        unref(file); /* the caller has one, too */
+        unref(file); /* the caller has another reference */
     }
 }
 
-/* Under delegations->lock: the file at @path that is not told yet, or NULL. */
-static struct delegated_create *find(struct delegations *delegations, const char *path)
+/* Return the unpublished file at @path, or NULL. Under delegations->lock. */
+static struct delegated_create *find_unpublished(struct delegations *delegations, const char *path)
 {
     const char *name;
     const struct delegated *directory;
@@ -101,7 +102,7 @@ enum delegation_knows delegations_look(struct delegations *delegations, const ch
         return DELEGATION_ASK;
     }
     (void)pthread_mutex_lock(&delegations->lock);
-    file = find(delegations, path);
+    file = find_unpublished(delegations, path);
     if (file != NULL) {
         knows = DELEGATION_MADE;
         if (out_status != NULL) {
@@ -118,9 +119,10 @@ enum delegation_knows delegations_look(struct delegations *delegations, const ch
     return knows;
 }
 
-/* --- Making --- */
+/* --- Creating --- */
 
-static bool can_make(const struct alx_create_options *options, Alluxio__Grpc__File__WritePType type)
+static bool can_create_locally(const struct alx_create_options *options,
+                               Alluxio__Grpc__File__WritePType type)
 {
     return !options->overwrite && !options->rewrite &&
            (type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__MUST_CACHE ||
@@ -134,7 +136,7 @@ static enum alx_code make_status(const struct delegated *directory, const char *
 {
     int64_t now_ms = clock_wall_ms(clock_real());
     char ufs_path[2 * PATH_BUFFER_BYTES];
-    struct alx_error ignored; /* then the master makes the file */
+    struct alx_error ignored; /* the master then creates the file */
     struct made_facts facts = {
         .file_id = container << 24 | 0xFFFFFF,
         .mount_id = directory->mount_id,
@@ -160,23 +162,24 @@ static enum alx_code make_status(const struct delegated *directory, const char *
     return file_info_of_made(&facts, out_status, &ignored);
 }
 
-/* Tells of files that stay open. */
-static void *keep_telling(void *context);
+/* The keeper thread: publishes files that stay open. */
+static void *run_keeper(void *context);
 
 static void wake_keeper(struct delegations *delegations)
 {
     if (!delegations->keeper_started) {
         delegations->keeper_started =
-            pthread_create(&delegations->keeper, NULL, keep_telling, delegations) == 0;
+            pthread_create(&delegations->keeper, NULL, run_keeper, delegations) == 0;
     } else if (delegations->keeper_sleeps) {
         (void)pthread_cond_signal(&delegations->wake);
     }
 }
 
 /* Under the lock. */
-static struct delegated_create *make(struct delegations *delegations, struct delegated *directory,
-                                     const char *path, const struct alx_create_options *options,
-                                     Alluxio__Grpc__File__WritePType type)
+static struct delegated_create *create_locally(struct delegations *delegations,
+                                               struct delegated *directory, const char *path,
+                                               const struct alx_create_options *options,
+                                               Alluxio__Grpc__File__WritePType type)
 {
     struct delegated_create *file;
 
@@ -201,7 +204,7 @@ static struct delegated_create *make(struct delegations *delegations, struct del
     file->options.mode = file->status->mode;
     file->options.has_mode = true;
     file->options.block_size_bytes = file->status->block_size_bytes; /* the default may change */
-    file->options.recursive = false;                                 /* its directory is there */
+    file->options.recursive = false;                                 /* its directory exists */
     file->options.owner = file->options.group = NULL;
     file->for_others = options->owner != NULL || options->group != NULL;
     file->type = type;
@@ -225,7 +228,7 @@ struct delegated_create *delegations_make(struct delegations *delegations, const
     const char *name;
     uint64_t hash;
 
-    if (delegations == NULL || path[1] == '\0' || !can_make(options, type)) {
+    if (delegations == NULL || path[1] == '\0' || !can_create_locally(options, type)) {
         return NULL;
     }
     (void)pthread_mutex_lock(&delegations->lock);
@@ -236,7 +239,7 @@ struct delegated_create *delegations_make(struct delegations *delegations, const
         delegations->next_container < delegations->containers_end &&
         atomic_load(&delegations->file_count) < FILES_MAX &&
         !name_set_has(&directory->names, hash) && name_set_add(&directory->names, hash)) {
-        file = make(delegations, directory, path, options, type);
+        file = create_locally(delegations, directory, path, options, type);
     }
     if (file != NULL) {
         *out_status = alx_status_ref(file->status);
@@ -250,7 +253,7 @@ bool delegated_create_drop(struct delegated_create *file)
     bool unknown;
 
     (void)pthread_mutex_lock(&file->lock);
-    unknown = !file->heard;
+    unknown = !file->master_may_know;
     (void)pthread_mutex_lock(&file->delegations->lock);
     leave_list(file);
     (void)pthread_mutex_unlock(&file->delegations->lock);
@@ -265,11 +268,11 @@ void delegated_create_release(struct delegated_create *file)
     }
 }
 
-/* --- Telling --- */
+/* --- Publishing --- */
 
-static enum alx_code send(struct delegated_create *file, const struct alx_status *status,
-                          const Alluxd__Posix__CommitFilePRequest *commit,
-                          Alluxio__Grpc__File__FsOpPId *operation, struct alx_error *err)
+static enum alx_code send_make_file(struct delegated_create *file, const struct alx_status *status,
+                                    const Alluxd__Posix__CommitFilePRequest *commit,
+                                    Alluxio__Grpc__File__FsOpPId *operation, struct alx_error *err)
 {
     struct delegations *delegations = file->delegations;
     Alluxd__Posix__MakeFilePRequest request = ALLUXD__POSIX__MAKE_FILE_PREQUEST__INIT;
@@ -306,7 +309,7 @@ static enum alx_code send(struct delegated_create *file, const struct alx_status
     return code;
 }
 
-/* No answer, or none of the master's: it may have happened. */
+/* Return true if the call may have taken effect: no reply came, or not from the master. */
 static bool is_uncertain(const struct alx_error *err)
 {
     return err->code == ALX_UNAVAILABLE || err->code == ALX_DEADLINE_EXCEEDED ||
@@ -314,8 +317,9 @@ static bool is_uncertain(const struct alx_error *err)
 }
 
 /* Under file->lock. */
-static enum alx_code tell(struct delegated_create *file,
-                          const Alluxd__Posix__CommitFilePRequest *commit, struct alx_error *err)
+static enum alx_code publish_file(struct delegated_create *file,
+                                  const Alluxd__Posix__CommitFilePRequest *commit,
+                                  struct alx_error *err)
 {
     struct delegations *delegations = file->delegations;
     Alluxio__Grpc__File__FsOpPId complete = fs_operation_id(delegations->fs);
@@ -323,19 +327,19 @@ static enum alx_code tell(struct delegated_create *file,
     enum alx_code code;
 
     (void)pthread_mutex_lock(&delegations->lock);
-    file->fixed = true;
+    file->frozen = true;
     status = alx_status_ref(file->status);
     (void)pthread_mutex_unlock(&delegations->lock);
-    code = send(file, status, commit, commit == NULL ? &file->operation : &complete, err);
+    code = send_make_file(file, status, commit, commit == NULL ? &file->operation : &complete, err);
     if (code == ALX_ALREADY_EXISTS) {
-        (void)alx_fail_posix(
-            err, ALX_ABORTED, EIO,
-            "%s was made by somebody else while the master could not be told of it", status->path);
+        (void)alx_fail_posix(err, ALX_ABORTED, EIO,
+                             "%s was created by another client while the master was unreachable",
+                             status->path);
     }
     alx_status_free(status);
     file->uncertain = commit == NULL && code != ALX_OK && is_uncertain(err);
-    file->told = code == ALX_OK;
-    file->heard = file->heard || code == ALX_OK || is_uncertain(err);
+    file->published = code == ALX_OK;
+    file->master_may_know = file->master_may_know || code == ALX_OK || is_uncertain(err);
     if (code != ALX_OK && !is_uncertain(err)) {
         file->error = *err;
     }
@@ -355,27 +359,27 @@ enum alx_code delegated_create_tell(struct delegated_create *file,
 
     (void)pthread_mutex_lock(&file->lock);
     if (file->uncertain) {
-        code = tell(file, NULL, err); /* once more what may have been done */
+        code = publish_file(file, NULL, err); /* retry the call whose outcome is unknown */
     }
-    *out_before = file->told;
+    *out_before = file->published;
     if (file->error.code != ALX_OK) {
         *err = file->error;
         code = err->code;
-    } else if (code == ALX_OK && !file->told) {
-        code = tell(file, commit, err);
+    } else if (code == ALX_OK && !file->published) {
+        code = publish_file(file, commit, err);
     }
     (void)pthread_mutex_unlock(&file->lock);
     return code;
 }
 
-/* --- What others need --- */
+/* --- Operations on unpublished files --- */
 
 /* Under delegations->lock. */
 static bool change_mode(struct delegated_create *file, uint32_t mode)
 {
     const struct alx_status *old = file->status;
     struct alx_status *changed = NULL;
-    struct alx_error ignored; /* then the master does it */
+    struct alx_error ignored; /* the master then changes the mode */
     struct made_facts facts = {
         .file_id = old->file_id,
         .mount_id = old->mount_id,
@@ -390,7 +394,7 @@ static bool change_mode(struct delegated_create *file, uint32_t mode)
         .ttl_action = old->ttl_action,
     };
 
-    if (file->fixed || list_empty(&file->link) ||
+    if (file->frozen || list_empty(&file->link) ||
         file_info_of_made(&facts, &changed, &ignored) != ALX_OK) {
         return false;
     }
@@ -410,7 +414,7 @@ bool delegations_set_attributes(struct delegations *delegations, const char *pat
         return false;
     }
     (void)pthread_mutex_lock(&delegations->lock);
-    file = find(delegations, path);
+    file = find_unpublished(delegations, path);
     done = file != NULL &&
            (attributes->owner == NULL || strcmp(attributes->owner, file->status->owner) == 0) &&
            (attributes->group == NULL || strcmp(attributes->group, file->status->group) == 0) &&
@@ -419,14 +423,14 @@ bool delegations_set_attributes(struct delegations *delegations, const char *pat
     return done;
 }
 
-/* The next to be told for who asks about @path, with a reference. */
+/* Return the next file to publish before a call on @path, with a reference. */
 static struct delegated_create *next_for(struct delegations *delegations, const char *path,
                                          bool below)
 {
     struct delegated_create *found;
 
     (void)pthread_mutex_lock(&delegations->lock);
-    found = path[1] == '\0' ? NULL : find(delegations, path);
+    found = path[1] == '\0' ? NULL : find_unpublished(delegations, path);
     for (struct list_node *node = delegations->files.next;
          below && found == NULL && node != &delegations->files; node = node->next) {
         struct delegated_create *file = container_of(node, struct delegated_create, link);
@@ -456,7 +460,7 @@ enum alx_code delegations_settle(struct delegations *delegations, const char *pa
 
         code = delegated_create_tell(file, NULL, &before, err);
         if (code != ALX_OK && !is_uncertain(err)) {
-            code = ALX_OK; /* there is no such file, and its maker will hear of it */
+            code = ALX_OK; /* the file does not exist; its creator gets the error */
         }
         unref(file);
     }
@@ -465,7 +469,7 @@ enum alx_code delegations_settle(struct delegations *delegations, const char *pa
 
 /* --- The keeper --- */
 
-/* The oldest file that has been open for long enough, with a reference. Under the lock. */
+/* Return the oldest file, with a reference, if it has been open for OPEN_NS. Under the lock. */
 static struct delegated_create *next_open(struct delegations *delegations)
 {
     struct delegated_create *file;
@@ -493,7 +497,7 @@ static void wait_tick(struct delegations *delegations, unsigned *quiet_ticks)
     (void)cond_wait_ms(&delegations->wake, &delegations->lock, KEEPER_MS);
 }
 
-static void *keep_telling(void *context)
+static void *run_keeper(void *context)
 {
     struct delegations *delegations = context;
     unsigned quiet_ticks = 0;
@@ -509,7 +513,7 @@ static void *keep_telling(void *context)
 
             (void)pthread_mutex_unlock(&delegations->lock);
             if (delegated_create_tell(file, NULL, &before, &err) != ALX_OK) {
-                LOG_WARN("event=new_file_not_told path=%s error=\"%s\"",
+                LOG_WARN("event=new_file_not_published path=%s error=\"%s\"",
                          log_text(file->status->path), log_text(err.message));
             }
             unref(file);
@@ -519,7 +523,7 @@ static void *keep_telling(void *context)
             }
         }
         quiet_ticks = list_empty(&delegations->files) ? quiet_ticks + 1 : 0;
-        if (!delegations->stopping) { /* the lock was given up meanwhile */
+        if (!delegations->stopping) { /* the lock was released meanwhile */
             wait_tick(delegations, &quiet_ticks);
         }
     }

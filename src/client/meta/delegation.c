@@ -1,8 +1,9 @@
-/* Happy path: this client makes a directory, or STREAK files in a row in one. delegations_wish()
- * then asks for the directory with the next call, and delegations_take() notes the answer: which
- * names it has, and until when it is lent. Until then delegated_create.c adds names without asking.
+/* Directory delegations. After this client creates a directory, or STREAK files in a row in one,
+ * delegations_wish() requests a delegation with the next call. delegations_take() records the
+ * reply: the names in the directory and the expiry time. Until then delegated_create.c adds names
+ * without calling the master.
  *
- * Names are kept as hashes. Two with the same hash only cost a question to the master. */
+ * Names are stored as hashes. A collision only costs a request to the master. */
 #include "client/meta/delegation_internal.h"
 
 #include <stdlib.h>
@@ -11,7 +12,7 @@
 #include "common/base/clock.h"
 
 #define DIRECTORIES_MAX 256u
-#define NAMES_MAX (4u << 20) /* of one directory: 64 MB; of a larger one we ask */
+#define NAMES_MAX (4u << 20) /* per directory (64 MB); larger ones are looked up on the master */
 #define STREAK 3u            /* files created in a row: more may follow */
 #define STREAK_NS 1000000000u
 #define CONTAINERS_LOW 64
@@ -39,7 +40,7 @@ bool name_set_add(struct name_set *set, uint64_t hash)
     size_t slot;
 
     if (hash == 0) {
-        return true; /* always taken to be there */
+        return true; /* hash 0 always counts as present */
     }
     if (2 * (set->count + 1) > set->capacity) {
         struct name_set grown = {.capacity = set->capacity == 0 ? 64 : 2 * set->capacity,
@@ -63,7 +64,7 @@ bool name_set_add(struct name_set *set, uint64_t hash)
     return true;
 }
 
-/* Those behind it move up as far as their own place allows. */
+/* Remove @hash by backward-shift deletion. */
 static void name_set_remove(struct name_set *set, uint64_t hash)
 {
     size_t mask = set->capacity - 1, hole = slot_of(set, hash);
@@ -99,7 +100,7 @@ static void free_directory(struct delegated *directory)
     free(directory);
 }
 
-static void forget(struct delegations *delegations, struct delegated *directory)
+static void forget_directory(struct delegations *delegations, struct delegated *directory)
 {
     list_remove(&directory->link);
     (void)map_remove_text(&delegations->by_path, directory->path, directory->path_bytes);
@@ -136,8 +137,8 @@ struct delegated *delegated_of(struct delegations *delegations, const char *path
                : NULL;
 }
 
-/* The one used longest ago that nobody uses now. */
-static void make_room(struct delegations *delegations)
+/* If the table is full, evict the least recently used directory that is not in use. */
+static void evict_directory(struct delegations *delegations)
 {
     if (delegations->by_path.count < DIRECTORIES_MAX) {
         return;
@@ -147,21 +148,22 @@ static void make_room(struct delegations *delegations)
         struct delegated *directory = container_of(at, struct delegated, link);
 
         if (directory->uses == 0) {
-            forget(delegations, directory);
+            forget_directory(delegations, directory);
             return;
         }
     }
 }
 
-/* In use by the caller; NULL: no memory. */
-static struct delegated *use(struct delegations *delegations, const char *path, size_t bytes)
+/* Find or add a directory, and count a use. NULL: out of memory. */
+static struct delegated *use_directory(struct delegations *delegations, const char *path,
+                                       size_t bytes)
 {
     struct delegated *directory = map_get_text(&delegations->by_path, path, bytes);
 
     if (directory != NULL) {
         list_remove(&directory->link);
     } else {
-        make_room(delegations);
+        evict_directory(delegations);
         directory = calloc(1, sizeof(*directory) + bytes + 1);
         if (directory == NULL) {
             return NULL;
@@ -178,7 +180,7 @@ static struct delegated *use(struct delegations *delegations, const char *path, 
     return directory;
 }
 
-/* A name that cannot be remembered: then nothing is known of the directory. */
+/* Add a name. If that fails, forget all names of the directory. */
 static void add_name(struct delegated *directory, uint64_t hash)
 {
     if (!name_set_add(&directory->names, hash)) {
@@ -188,7 +190,7 @@ static void add_name(struct delegated *directory, uint64_t hash)
     }
 }
 
-/* --- What is known --- */
+/* --- Tracking names --- */
 
 struct delegated *delegations_begin_add(struct delegations *delegations, const char *path)
 {
@@ -199,7 +201,7 @@ struct delegated *delegations_begin_add(struct delegations *delegations, const c
         return NULL;
     }
     (void)pthread_mutex_lock(&delegations->lock);
-    directory = use(delegations, path, parent_bytes(path));
+    directory = use_directory(delegations, path, parent_bytes(path));
     if (directory != NULL) {
         add_name(directory, hash_bytes(name, strlen(name)));
         directory->adds++;
@@ -255,8 +257,8 @@ void delegations_end_remove(struct delegations *delegations, struct delegation_r
         return;
     }
     (void)pthread_mutex_lock(&delegations->lock);
-    /* Unless we may have added it again meanwhile. Others cannot while the directory is lent, and
-     * if it was not for a while its names are told anew. */
+    /* Keep the name if this client may have added it again meanwhile. Other clients cannot add
+     * names during the delegation, and after a gap in it the master resends the names. */
     if (removed && directory->names.capacity > 0 && directory->adds_running == 0 &&
         directory->adds == removal->adds) {
         name_set_remove(&directory->names, hash_bytes(name, strlen(name)));
@@ -275,7 +277,7 @@ void delegations_forget(struct delegations *delegations, const char *path)
         struct delegated *directory = container_of(node, struct delegated, link);
 
         if (path_has_prefix(directory->path, path)) {
-            forget(delegations, directory);
+            forget_directory(delegations, directory);
         }
     }
     (void)pthread_mutex_unlock(&delegations->lock);
@@ -291,15 +293,16 @@ void delegations_end_loan(struct delegations *delegations, const char *path, boo
         struct delegated *directory = container_of(node, struct delegated, link);
 
         if (below ? path_has_prefix(directory->path, path) : strcmp(directory->path, path) == 0) {
-            directory->answered_ns = clock_mono_ns(clock_real());   /* what is on its way is old */
-            directory->until_ns = directory->until_ns == 0 ? 0 : 1; /* over, but worth asking for */
+            directory->answered_ns = clock_mono_ns(clock_real()); /* ignore replies in flight */
+            /* expired, but worth renewing */
+            directory->until_ns = directory->until_ns == 0 ? 0 : 1;
             directory->knows_names = false;
         }
     }
     (void)pthread_mutex_unlock(&delegations->lock);
 }
 
-/* --- Wishes --- */
+/* --- Requesting delegations --- */
 
 Alluxd__Posix__DelegationRequest *delegations_wish(struct delegations *delegations,
                                                    const char *directory_path, bool made_by_this,
@@ -308,13 +311,13 @@ Alluxd__Posix__DelegationRequest *delegations_wish(struct delegations *delegatio
     struct delegated *directory;
 
     *out = (struct delegation_wish){.wire = ALLUXD__POSIX__DELEGATION_REQUEST__INIT};
-    /* Where the UFS is to be compared each time, nothing can be lent. */
+    /* No delegation is possible if lookups sync with the UFS. */
     if (delegations == NULL ||
         conf_ms(delegations->fs->conf, CONF_ALLUXIO_USER_FILE_METADATA_SYNC_INTERVAL) >= 0) {
         return NULL;
     }
     (void)pthread_mutex_lock(&delegations->lock);
-    directory = use(delegations, directory_path, strlen(directory_path));
+    directory = use_directory(delegations, directory_path, strlen(directory_path));
     if (directory != NULL && !made_by_this && directory->until_ns == 0 &&
         directory->streak < STREAK) {
         delegated_unuse(directory);
@@ -335,19 +338,20 @@ Alluxd__Posix__DelegationRequest *delegations_wish(struct delegations *delegatio
     return directory == NULL ? NULL : &out->wire;
 }
 
-/* False: there is none, or no memory. */
-static bool take_text(char **text, const char *told)
+/* Copy @value to *text. Returns false if it is NULL, or if out of memory. */
+static bool update_text(char **text, const char *value)
 {
-    if (told != NULL && (*text == NULL || strcmp(*text, told) != 0)) {
+    if (value != NULL && (*text == NULL || strcmp(*text, value) != 0)) {
         free(*text);
-        *text = strdup(told);
+        *text = strdup(value);
     }
-    return told != NULL && *text != NULL;
+    return value != NULL && *text != NULL;
 }
 
-/* Where new files lie in the UFS, and whose they are. False: no memory. */
-static bool take_facts(struct delegated *directory, const Alluxd__Posix__Delegation *delegation,
-                       const struct alx_status *relative)
+/* Record the UFS directory and the ownership for new files. False: out of memory. */
+static bool update_file_defaults(struct delegated *directory,
+                                 const Alluxd__Posix__Delegation *delegation,
+                                 const struct alx_status *relative)
 {
     if (relative != NULL && directory->ufs_path == NULL) {
         const char *end = relative->folder ? NULL : strrchr(relative->ufs_path, '/');
@@ -357,20 +361,21 @@ static bool take_facts(struct delegated *directory, const Alluxd__Posix__Delegat
                                   : strndup(relative->ufs_path, (size_t)(end - relative->ufs_path));
         directory->mount_id = relative->mount_id;
     }
-    return directory->ufs_path != NULL && take_text(&directory->owner, delegation->owner) &&
-           take_text(&directory->group, delegation->group);
+    return directory->ufs_path != NULL && update_text(&directory->owner, delegation->owner) &&
+           update_text(&directory->group, delegation->group);
 }
 
-static void take_delegation(struct delegated *directory, const struct delegation_wish *wish,
-                            const Alluxd__Posix__Delegation *delegation,
-                            const struct alx_status *relative)
+static void apply_delegation(struct delegated *directory, const struct delegation_wish *wish,
+                             const Alluxd__Posix__Delegation *delegation,
+                             const struct alx_status *relative)
 {
     directory->until_ns = 0;
-    if (delegation == NULL || delegation->ms == 0 || !take_facts(directory, delegation, relative)) {
+    if (delegation == NULL || delegation->ms == 0 ||
+        !update_file_defaults(directory, delegation, relative)) {
         return;
     }
     if (!delegation->names_told && delegation->directory_id != directory->id) {
-        directory->knows_names = false; /* another one lies there by now, with other names */
+        directory->knows_names = false; /* the path now is another directory */
         return;
     }
     if (delegation->names_told) {
@@ -395,10 +400,10 @@ void delegations_take(struct delegations *delegations, struct delegation_wish *w
         return;
     }
     (void)pthread_mutex_lock(&delegations->lock);
-    /* Answers may overtake each other. */
+    /* Replies can arrive out of order. */
     if (!directory->forgotten && wish->sent_ns >= directory->answered_ns) {
         directory->answered_ns = wish->sent_ns;
-        take_delegation(directory, wish, delegation, relative);
+        apply_delegation(directory, wish, delegation, relative);
     }
     if (containers != NULL && containers->count > 0 && containers->first > 0 &&
         delegations->containers_end - delegations->next_container < CONTAINERS_LOW) {
@@ -409,7 +414,7 @@ void delegations_take(struct delegations *delegations, struct delegation_wish *w
     (void)pthread_mutex_unlock(&delegations->lock);
 }
 
-/* --- Life --- */
+/* --- Lifetime --- */
 
 enum alx_code delegations_new(struct alx_fs *fs, struct delegations **out_delegations,
                               struct alx_error *err)
@@ -441,7 +446,8 @@ void delegations_free(struct delegations *delegations)
         (void)pthread_join(delegations->keeper, NULL);
     }
     while (!list_empty(&delegations->directories)) {
-        forget(delegations, container_of(delegations->directories.next, struct delegated, link));
+        forget_directory(delegations,
+                         container_of(delegations->directories.next, struct delegated, link));
     }
     map_deinit(&delegations->by_path);
     (void)pthread_cond_destroy(&delegations->wake);

@@ -1,10 +1,10 @@
-/* Directories that the master has lent to this client (posix.proto, Delegation). This module knows
- * which names they hold, and makes files in them without asking. It tells the master of a file when
- * that is closed, or after some tens of milliseconds, while nobody else can have taken its name. So
- * only files that were not closed are lost with this client.
+/* Directories that the master has delegated to this client (posix.proto, Delegation). This module
+ * knows their names, and creates files in them without calling the master. It publishes a file to
+ * the master on close, or after some tens of milliseconds, while no other client can have taken the
+ * name. So a client crash loses only files that were not closed.
  *
- * Whatever this library says of such a file comes from here. A call that needs the file at the
- * master tells the master first. All paths are normal ones. Thread: any. */
+ * Lookups of an unpublished file are served from here. A call that needs the file on the master
+ * publishes it first. All paths are normalized. Thread: any. */
 #ifndef ALX_CLIENT_DELEGATION_H
 #define ALX_CLIENT_DELEGATION_H
 
@@ -12,87 +12,90 @@
 #include "alluxd/posix.pb-c.h"
 
 struct delegations;
-struct delegated;        /* a directory that is, was or may be lent */
-struct delegated_create; /* a file that was made here */
+struct delegated;        /* a directory that is, was or may be delegated */
+struct delegated_create; /* a locally created file */
 
 ALX_MUST_USE enum alx_code delegations_new(struct alx_fs *fs, struct delegations **out_delegations,
                                            struct alx_error *err);
-/* All files are closed. NULL is a no-op. */
+/* All files must be closed. NULL is a no-op. */
 void delegations_free(struct delegations *delegations);
 
-/* --- Knowing --- */
+/* --- Tracking names --- */
 
 enum delegation_knows {
-    DELEGATION_ASK,    /* nothing: ask the master */
-    DELEGATION_ABSENT, /* there is no such name */
-    DELEGATION_MADE,   /* made here, and not told yet: *out_status, the caller's to free */
+    DELEGATION_ASK,    /* unknown: ask the master */
+    DELEGATION_ABSENT, /* the name does not exist */
+    DELEGATION_MADE,   /* created locally and unpublished; the caller frees *out_status */
 };
-/* @out_status may be NULL. */
+/* Look up @path in the delegations. @out_status may be NULL. */
 enum delegation_knows delegations_look(struct delegations *delegations, const char *path,
                                        struct alx_status **out_status);
 
-/* A name is about to be added to its directory by a call to the master. NULL: no memory. */
+/* Call before a request to the master that adds the name @path. NULL: out of memory. */
 struct delegated *delegations_begin_add(struct delegations *delegations, const char *path);
-/* @file: it was one, so the directory may soon be worth having. */
+/* Call after that request. @file: it created a file, which counts towards requesting a
+ * delegation. */
 void delegations_end_add(struct delegations *delegations, struct delegated *directory, bool file);
-/* The name at @path is about to be removed by a call to the master. */
+/* State kept around a request to the master that removes a name. */
 struct delegation_removal {
-    struct delegated *directory; /* NULL: nothing is known of it */
+    struct delegated *directory; /* NULL: not tracked */
     uint64_t adds;
 };
 void delegations_begin_remove(struct delegations *delegations, const char *path,
                               struct delegation_removal *out);
 void delegations_end_remove(struct delegations *delegations, struct delegation_removal *removal,
                             const char *path, bool removed);
-/* What lay at @path, and all below, is another thing now, or gone. */
+/* Forget the directories at and below @path, which was replaced or deleted. */
 void delegations_forget(struct delegations *delegations, const char *path);
-/* The owner, mode or ACL of the directory at @path were changed, and with @below of all under it. The
- * master has to say anew what its next files take after. Or others have moved it: it may come back with names that this
- * client has added by another path. */
+/* End the delegation of @path, and with @below those under it. Call it after a change of owner,
+ * mode or ACL, which new files inherit. Also call it when another client moved the directory: it
+ * may come back with names that this client added under another path. */
 void delegations_end_loan(struct delegations *delegations, const char *path, bool below);
 
-/* --- Having --- */
+/* --- Requesting delegations --- */
 
-/* Asked for with a change in the directory, or with the call that makes it. */
+/* A delegation request. It is sent with a change in the directory, or with its creation. */
 struct delegation_wish {
     Alluxd__Posix__DelegationRequest wire;
-    struct delegated *directory; /* NULL: nothing is asked for */
+    struct delegated *directory; /* NULL: nothing is requested */
     uint64_t sent_ns;
 };
-/* Returns the request's field: NULL when the directory is not worth it. */
+/* Prepare a delegation request and return its wire message, or NULL if a delegation is not
+ * worthwhile. */
 Alluxd__Posix__DelegationRequest *delegations_wish(struct delegations *delegations,
                                                    const char *directory_path, bool made_by_this,
                                                    struct delegation_wish *out);
-/* Call it once after each wish, with both messages NULL when the call failed. @relative: the status
- * of the directory or of a file in it. */
+/* Apply the reply. Call it once after each delegations_wish(), with both messages NULL if the call
+ * failed. @relative is the status of the directory or of a file in it. */
 void delegations_take(struct delegations *delegations, struct delegation_wish *wish,
                       const Alluxd__Posix__Delegation *delegation,
                       const Alluxd__Posix__Containers *containers,
                       const struct alx_status *relative);
 
-/* --- Files made here --- */
+/* --- Locally created files --- */
 
-/* NULL: this cannot be done here, create it at the master. *out_status is the caller's to free. */
+/* Create a file locally. NULL: not possible, create it on the master. The caller frees
+ * *out_status. */
 struct delegated_create *delegations_make(struct delegations *delegations, const char *path,
                                           const struct alx_create_options *options,
                                           Alluxio__Grpc__File__WritePType type,
                                           struct alx_status **out_status);
-/* Tell the master; with @commit (may be NULL) that the file is complete, too. *out_before: it knew
- * already, and was told nothing now. */
+/* Publish the file to the master, and complete it if @commit is not NULL. *out_before is true if it
+ * was already published; @commit is not sent then. */
 ALX_MUST_USE enum alx_code delegated_create_tell(struct delegated_create *file,
                                                  const Alluxd__Posix__CommitFilePRequest *commit,
                                                  bool *out_before, struct alx_error *err);
-/* Throw the file away. True: the master never heard of it, so nothing is left of it. */
+/* Discard the file. Returns true if the master never learned of it, so no cleanup is needed. */
 bool delegated_create_drop(struct delegated_create *file);
-/* The maker's reference, after it was told or dropped. NULL is a no-op. */
+/* Drop the creator's reference, after the file was published or dropped. NULL is a no-op. */
 void delegated_create_release(struct delegated_create *file);
 
-/* Set the mode of a file that is not told yet. False: @path is none, or it is about more than the
- * mode, so ask the master. */
+/* Set the mode of an unpublished file. Returns false if @path is no such file, or if @attributes
+ * changes more than the mode; call the master then. */
 bool delegations_set_attributes(struct delegations *delegations, const char *path,
                                 const struct alx_attributes *attributes);
-/* Tell the master of what was made at @path, and with @below of all under it. Call it before the
- * master is asked for anything about them. */
+/* Publish the file at @path, and with @below all files under it. Call it before any request to the
+ * master about them. */
 ALX_MUST_USE enum alx_code delegations_settle(struct delegations *delegations, const char *path,
                                               bool below, struct alx_error *err);
 

@@ -1,6 +1,6 @@
-/* Opening a file system, and what every operation on it needs. The first operation loads the
- * cluster's defaults (wire contract 1.6) on an unauthenticated channel, since they may say how to
- * authenticate; when they change that, the connections are made anew. */
+/* Opening a file system, and helpers for all operations. The first operation loads the cluster
+ * defaults (wire contract 1.6) on an unauthenticated channel, since they may configure
+ * authentication. If they change connection settings, the client reconnects. */
 #include "alluxd/posix.pb-c.h"
 #include "client/meta/fs_internal.h"
 #include "client/status/file_info.h"
@@ -131,8 +131,8 @@ void fs_start_deadline(struct alx_fs *fs, struct deadline *deadline, int64_t ms)
 
 /* --- Cluster defaults --- */
 
-/* What a master may set for its clients. Its own paths and ports (the same file often configures
- * both) say nothing about this host. */
+/* Return true if a master may set @name for its clients. The master's own paths and ports, often in
+ * the same file, do not apply to this host. */
 static bool is_client_key(const char *name)
 {
     static const char *const prefixes[] = {"alluxio.user.", "alluxio.fuse.",
@@ -147,30 +147,31 @@ static bool is_client_key(const char *name)
     return false;
 }
 
-/* What `fsadmin updateConf` said counts more than this host's site file, here as in those that watch for it. */
-static enum conf_source source_here(const char *there)
+/* Map a property's source on the master to its local source. `fsadmin updateConf` overrides the
+ * local site file, as it does in processes that watch for updates. */
+static enum conf_source local_source(const char *master_source)
 {
-    return there == NULL || strcmp(there, "DEFAULT") == 0 ? CONF_SOURCE_DEFAULT
-           : strncmp(there, "CLUSTER_UPDATE", 14) == 0    ? CONF_SOURCE_CLUSTER_UPDATE
-                                                          : CONF_SOURCE_CLUSTER_DEFAULT;
+    return master_source == NULL || strcmp(master_source, "DEFAULT") == 0 ? CONF_SOURCE_DEFAULT
+           : strncmp(master_source, "CLUSTER_UPDATE", 14) == 0 ? CONF_SOURCE_CLUSTER_UPDATE
+                                                               : CONF_SOURCE_CLUSTER_DEFAULT;
 }
 
-/* Connections are made as the configuration said when they were opened. */
-static bool shapes_connections(const char *name)
+/* Return true if @name takes effect only when a connection is opened. */
+static bool affects_connections(const char *name)
 {
     return strncmp(name, "alluxio.user.network.", 21) == 0 ||
            strcmp(name, CONF_ALLUXIO_SECURITY_AUTHENTICATION_TYPE) == 0;
 }
 
-/* True: the connections are to be made anew. */
+/* Merge the cluster defaults into @conf. Returns true if the client must reconnect. */
 static bool merge_defaults(struct conf *conf,
                            const Alluxio__Grpc__Meta__GetConfigurationPResponse *response)
 {
-    bool anew = false;
+    bool reconnect = false;
 
     for (size_t i = 0; i < response->n_clusterconfigs; i++) {
         const Alluxio__Grpc__ConfigProperty *property = response->clusterconfigs[i];
-        enum conf_source source = source_here(property->source);
+        enum conf_source source = local_source(property->source);
         const char *old;
         struct alx_error error;
 
@@ -181,11 +182,12 @@ static bool merge_defaults(struct conf *conf,
         old = conf_string(conf, property->name);
         if (conf_set(conf, property->name, property->value, source, &error) != ALX_OK) {
             LOG_WARN("event=cluster_default_ignored error=\"%s\"", log_text(error.message));
-        } else if (shapes_connections(property->name)) {
-            anew = anew || old == NULL || strcmp(old, conf_string(conf, property->name)) != 0;
+        } else if (affects_connections(property->name)) {
+            reconnect =
+                reconnect || old == NULL || strcmp(old, conf_string(conf, property->name)) != 0;
         }
     }
-    return anew;
+    return reconnect;
 }
 
 static enum alx_code load_defaults(struct alx_fs *fs, const struct deadline *deadline,
@@ -196,7 +198,7 @@ static enum alx_code load_defaults(struct alx_fs *fs, const struct deadline *dea
     struct arena *arena = arena_new(REPLY_ARENA_BYTES);
     ProtobufCMessage *reply = NULL;
     enum alx_code code;
-    bool anew = false;
+    bool reconnect = false;
 
     if (arena == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "cluster defaults: out of memory");
@@ -208,16 +210,16 @@ static enum alx_code load_defaults(struct alx_fs *fs, const struct deadline *dea
                             &alluxio__grpc__meta__get_configuration_presponse__descriptor, arena,
                             &reply, err);
     if (code == ALX_OK) {
-        const Alluxio__Grpc__Meta__GetConfigurationPResponse *answer = (const void *)reply;
+        const Alluxio__Grpc__Meta__GetConfigurationPResponse *response = (const void *)reply;
 
-        code = path_defaults_take(fs->path_defaults, answer, err);
-        anew = code == ALX_OK && !only_paths && merge_defaults(fs->conf, answer);
+        code = path_defaults_take(fs->path_defaults, response, err);
+        reconnect = code == ALX_OK && !only_paths && merge_defaults(fs->conf, response);
     }
     arena_free(arena);
     if (code != ALX_OK) {
         return alx_wrap(err, "loading the cluster's configuration");
     }
-    if (anew) {
+    if (reconnect) {
         disconnect(fs);
         code = connect_masters(fs, err);
     }
@@ -232,8 +234,8 @@ enum alx_code fs_load_path_defaults(struct alx_fs *fs, const struct deadline *de
                : ALX_OK;
 }
 
-/* What depends on the merged configuration. */
-static enum alx_code start_rest(struct alx_fs *fs, struct alx_error *err)
+/* Start the components that depend on the merged configuration. */
+static enum alx_code start_components(struct alx_fs *fs, struct alx_error *err)
 {
     const struct conf *conf = fs->conf;
     const char *socket_path = conf_string(conf, CONF_ALLUXD_WORKER_LEASE_SOCKET);
@@ -247,7 +249,7 @@ static enum alx_code start_rest(struct alx_fs *fs, struct alx_error *err)
             return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "metadata cache: out of memory");
         }
     }
-    /* Where who asks is not told, nothing can be lent. */
+    /* Delegations need operation ids, which identify the client. */
     if (conf_bool(conf, CONF_ALLUXIO_USER_FILE_INCLUDE_OPERATION_ID)) {
         enum alx_code code = delegations_new(fs, &fs->delegations, err);
 
@@ -272,14 +274,14 @@ static enum alx_code connect_once(struct alx_fs *fs, const struct deadline *dead
 
     (void)pthread_mutex_lock(&fs->connect_lock);
     if (!atomic_load(&fs->connected)) {
-        if (fs->master == NULL) { /* making the connections anew failed the last time */
+        if (fs->master == NULL) { /* the last reconnect failed */
             code = connect_masters(fs, err);
         }
         if (code == ALX_OK && conf_bool(fs->conf, CONF_ALLUXIO_USER_CONF_CLUSTER_DEFAULT_ENABLED)) {
             code = load_defaults(fs, deadline, false, err);
         }
         if (code == ALX_OK) {
-            code = start_rest(fs, err);
+            code = start_components(fs, err);
         }
         if (code == ALX_OK) {
             fs->io_metrics = io_metrics_new(fs->conf, fs->master);
@@ -308,7 +310,7 @@ void alx_fs_set_links(struct alx_fs *fs, enum alx_links links)
 #define DIRECTORIES_MAX 2u
 
 static _Thread_local struct {
-    uint64_t directories[DIRECTORIES_MAX][2]; /* as RequestExtension has them */
+    uint64_t directories[DIRECTORIES_MAX][2]; /* in the layout of RequestExtension */
     size_t count;
     uint8_t packed[1 + DIRECTORIES_MAX * 16u];
     ProtobufCMessageUnknownField fields[2];
@@ -343,7 +345,7 @@ bool fs_may_mean(const char *path, size_t path_bytes, int64_t id)
 
 void fs_mark_request(const struct alx_fs *fs, ProtobufCMessage *message)
 {
-    /* RequestExtension.links, which the request's own type does not know. */
+    /* RequestExtension.links is sent as an unknown field of the request. */
     static uint8_t values[] = {[ALX_LINKS_SHOWN] = ALLUXD__POSIX__LINKS__LINKS_SHOWN,
                                [ALX_LINKS_MEANT] = ALLUXD__POSIX__LINKS__LINKS_MEANT,
                                [ALX_LINKS_FOLLOWED] = ALLUXD__POSIX__LINKS__LINKS_FOLLOWED};
@@ -360,7 +362,7 @@ void fs_mark_request(const struct alx_fs *fs, ProtobufCMessage *message)
     if (expected.count > 0) {
         size_t count = expected.count < DIRECTORIES_MAX ? expected.count : DIRECTORIES_MAX;
 
-        expected.packed[0] = (uint8_t)(count * 16); /* protobuf-c takes it as it is to be sent */
+        expected.packed[0] = (uint8_t)(count * 16); /* protobuf-c expects the length prefix here */
         memcpy(expected.packed + 1, expected.directories, count * 16);
         expected.fields[0] = message->unknown_fields[0];
         expected.fields[1] = (ProtobufCMessageUnknownField){REQUEST_DIRECTORIES_FIELD,

@@ -1,9 +1,8 @@
-/* Changes of the namespace. Happy path, here of mkdir: alx_fs_make_directory() makes the path normal, adds
- * an operation id, and calls the leading master. take_made() keeps the answer's status for the caller, and
- * delegations_take() the directory, if the master has lent it.
+/* Namespace changes. For example, alx_fs_make_directory() normalizes the path, adds an operation id
+ * and calls the leader. parse_created() converts the status in the reply, and delegations_take()
+ * records the delegation, if the master granted one.
  *
- * The master knows an operation by its id. So a call that is repeated after a lost answer is not made
- * twice. */
+ * The operation id makes a call idempotent, so a retry after a lost reply is safe. */
 #include <errno.h>
 #include <stdlib.h>
 #include <time.h>
@@ -20,7 +19,7 @@ struct mkdir_wire {
     Alluxio__Grpc__PMode mode;
 };
 
-/* Filled in place: the options point at the others, and at @operation. */
+/* Fill @out in place: its options point to its other fields and to @operation. */
 static void fill_mkdir(struct alx_fs *fs, const char *path, const struct alx_mkdir_options *options,
                        Alluxio__Grpc__File__FsOpPId *operation, struct mkdir_wire *out)
 {
@@ -40,10 +39,10 @@ static void fill_mkdir(struct alx_fs *fs, const char *path, const struct alx_mkd
     out->options.group = (char *)(uintptr_t)options->group;
 }
 
-/* The path, and what there is to be settled before a new name comes to be there. */
-static enum alx_code begin_make(struct alx_fs *fs, const char *path,
-                                const struct alx_mkdir_options *options,
-                                char normal[PATH_BUFFER_BYTES], struct alx_error *err)
+/* Normalize @path, and publish a locally created file of that name. */
+static enum alx_code prepare_create(struct alx_fs *fs, const char *path,
+                                    const struct alx_mkdir_options *options,
+                                    char normal[PATH_BUFFER_BYTES], struct alx_error *err)
 {
     struct deadline deadline;
     enum alx_code code = uri_path(fs->conf, path, normal, err);
@@ -69,7 +68,7 @@ enum alx_code alx_fs_mkdir(struct alx_fs *fs, const char *path,
     enum alx_code code;
 
     options = OPTIONS_OR_DEFAULT(alx_mkdir_options, options);
-    code = begin_make(fs, path, options, normal, err);
+    code = prepare_create(fs, path, options, normal, err);
     if (code != ALX_OK) {
         return code;
     }
@@ -84,12 +83,12 @@ enum alx_code alx_fs_mkdir(struct alx_fs *fs, const char *path,
     return code;
 }
 
-/* Calls that make something at @path, and have a reply: as fs_call(). */
-static enum alx_code call_to_make(struct alx_fs *fs, const char *path, const char *method,
-                                  ProtobufCMessage *request,
-                                  const ProtobufCMessageDescriptor *reply_type,
-                                  struct arena **out_arena, ProtobufCMessage **out_reply,
-                                  struct alx_error *err)
+/* Like fs_call(), for a call that creates @path. */
+static enum alx_code call_create(struct alx_fs *fs, const char *path, const char *method,
+                                 ProtobufCMessage *request,
+                                 const ProtobufCMessageDescriptor *reply_type,
+                                 struct arena **out_arena, ProtobufCMessage **out_reply,
+                                 struct alx_error *err)
 {
     struct delegated *directory = delegations_begin_add(fs->delegations, path);
     enum alx_code code = fs_call(fs, method, request, reply_type, out_arena, out_reply, err);
@@ -99,9 +98,9 @@ static enum alx_code call_to_make(struct alx_fs *fs, const char *path, const cha
     return code;
 }
 
-/* What they made, from the reply. */
-static enum alx_code take_made(const char *path, const Alluxio__Grpc__File__FileInfo *made,
-                               struct alx_status **out_status, struct alx_error *err)
+/* Convert the FileInfo in the reply of such a call. */
+static enum alx_code parse_created(const char *path, const Alluxio__Grpc__File__FileInfo *made,
+                                   struct alx_status **out_status, struct alx_error *err)
 {
     return made == NULL ? alx_fail(err, ALX_INTERNAL, "making %s: the reply is empty", path)
                         : file_info_to_status(made, out_status, err);
@@ -122,7 +121,7 @@ enum alx_code alx_fs_make_directory(struct alx_fs *fs, const char *path,
     enum alx_code code;
 
     options = OPTIONS_OR_DEFAULT(alx_mkdir_options, options);
-    code = begin_make(fs, path, options, normal, err);
+    code = prepare_create(fs, path, options, normal, err);
     if (code != ALX_OK) {
         return code;
     }
@@ -130,14 +129,13 @@ enum alx_code alx_fs_make_directory(struct alx_fs *fs, const char *path,
     request.path = normal;
     request.options = &wire.options;
     request.delegation = delegations_wish(fs->delegations, normal, true, &wish);
-    code =
-        call_to_make(fs, normal, POSIX_SERVICE "MakeDirectory", &request.base,
-                     &alluxd__posix__make_directory_presponse__descriptor, &arena, &message, err);
+    code = call_create(fs, normal, POSIX_SERVICE "MakeDirectory", &request.base,
+                       &alluxd__posix__make_directory_presponse__descriptor, &arena, &message, err);
     const Alluxd__Posix__MakeDirectoryPResponse *reply =
         (const Alluxd__Posix__MakeDirectoryPResponse *)message;
 
     if (code == ALX_OK) {
-        code = take_made(normal, reply->file_info, &status, err);
+        code = parse_created(normal, reply->file_info, &status, err);
     }
     delegations_take(fs->delegations, &wish, code == ALX_OK ? reply->delegation : NULL,
                      code == ALX_OK ? reply->containers : NULL, status);
@@ -160,7 +158,7 @@ enum alx_code alx_fs_make_link(struct alx_fs *fs, const char *target, const char
     enum alx_code code;
 
     options = OPTIONS_OR_DEFAULT(alx_mkdir_options, options);
-    code = begin_make(fs, path, options, normal, err);
+    code = prepare_create(fs, path, options, normal, err);
     if (code != ALX_OK) {
         return code;
     }
@@ -171,13 +169,13 @@ enum alx_code alx_fs_make_link(struct alx_fs *fs, const char *target, const char
     request.owner = (char *)(uintptr_t)options->owner;
     request.group = (char *)(uintptr_t)options->group;
     request.operation_id = &operation;
-    code = call_to_make(fs, normal, POSIX_SERVICE "MakeLink", &request.base,
-                        &alluxd__posix__make_link_presponse__descriptor, &arena, &message, err);
+    code = call_create(fs, normal, POSIX_SERVICE "MakeLink", &request.base,
+                       &alluxd__posix__make_link_presponse__descriptor, &arena, &message, err);
     const Alluxd__Posix__MakeLinkPResponse *reply =
         (const Alluxd__Posix__MakeLinkPResponse *)message;
 
     if (code == ALX_OK) {
-        code = take_made(normal, reply->file_info, out_status, err);
+        code = parse_created(normal, reply->file_info, out_status, err);
     }
     arena_free(arena);
     return code;
@@ -264,7 +262,7 @@ static enum alx_code rename_replace(struct alx_fs *fs, char *from, char *to,
     Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(fs);
     enum alx_code code;
 
-    if (existing->moved) { /* as if it were another client's: see watch.h */
+    if (existing->moved) { /* pose as another client, to get an invalidation: see watch.h */
         operation.mostsignificantbits = ~operation.mostsignificantbits;
     }
     request.path = from;
@@ -345,8 +343,8 @@ enum alx_code alx_fs_rename(struct alx_fs *fs, const char *from, const char *to,
     return fs_change_name(fs, from, to, &(struct fs_renaming){.how = how}, err);
 }
 
-static enum alx_code ask_for_turn(struct alx_fs *fs, char *path, uint32_t ms, uint32_t *out_wait_ms,
-                                  struct alx_error *err)
+static enum alx_code request_replace_lock(struct alx_fs *fs, char *path, uint32_t ms,
+                                          uint32_t *out_wait_ms, struct alx_error *err)
 {
     Alluxd__Posix__TakeTurnPRequest request = ALLUXD__POSIX__TAKE_TURN_PREQUEST__INIT;
     Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(fs);
@@ -380,7 +378,7 @@ enum alx_code alx_fs_take_turn(struct alx_fs *fs, const char *path, uint32_t ms,
 
         (void)nanosleep(&pause, NULL);
         if (code == ALX_OK) {
-            code = ask_for_turn(fs, normal, ms, &wait_ms, err);
+            code = request_replace_lock(fs, normal, ms, &wait_ms, err);
         }
     } while (code == ALX_OK && wait_ms > 0);
     return code;
@@ -391,7 +389,7 @@ enum alx_code alx_fs_take_turn(struct alx_fs *fs, const char *path, uint32_t ms,
 #define SET_TIMES ((uint32_t)(ALX_SET_MODIFICATION_TIME | ALX_SET_ACCESS_TIME))
 #define SET_ALL (((uint32_t)ALX_SET_REPLICATION_MAX << 1) - 1)
 
-/* Below, the mask of @attributes is complete: see alx_attributes_mask(). */
+/* The functions below need a complete mask: see alx_attributes_mask(). */
 static bool is_set(const struct alx_attributes *attributes, uint32_t bits)
 {
     return (attributes->mask & bits) != 0;
@@ -604,7 +602,7 @@ out:
     return code;
 }
 
-/* --- Free, persist, load --- */
+/* --- Evict, persist, load --- */
 
 static enum alx_code call_free(struct alx_fs *fs, const char *path,
                                Alluxio__Grpc__File__FreePOptions *options, struct alx_error *err)
@@ -675,7 +673,7 @@ enum alx_code alx_fs_persist(struct alx_fs *fs, const char *path, int64_t wait_m
 
 /* --- Mounts --- */
 
-/* @ufs_uri NULL: of what is mounted there already. */
+/* Mount @ufs_uri at @path, or update the existing mount if @ufs_uri is NULL. */
 static enum alx_code set_mount(struct alx_fs *fs, const char *path, const char *ufs_uri,
                                const struct alx_mount_options *options, struct alx_error *err)
 {
@@ -687,7 +685,7 @@ static enum alx_code set_mount(struct alx_fs *fs, const char *path, const char *
         calloc(options->property_count + 1, sizeof(*entries));
     Alluxio__Grpc__File__MountPOptions__PropertiesEntry **list =
         calloc(options->property_count + 1, sizeof(*list));
-    const Alluxio__Grpc__File__MountPResponse *mounted; /* both answers have the same fields */
+    const Alluxio__Grpc__File__MountPResponse *mounted; /* both replies have the same fields */
     ProtobufCMessage *reply = NULL;
     struct arena *arena = NULL;
     char normal[PATH_BUFFER_BYTES];

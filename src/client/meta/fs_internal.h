@@ -1,4 +1,4 @@
-/* What the modules of the client library share: the open file system and how an operation begins. */
+/* Shared by the modules of the client library: the open file system and its call helpers. */
 #ifndef ALX_CLIENT_FS_INTERNAL_H
 #define ALX_CLIENT_FS_INTERNAL_H
 
@@ -26,54 +26,56 @@ struct alx_fs {
     _Atomic(alx_interrupted_fn) interrupted;
     _Atomic int links; /* enum alx_links */
     pthread_mutex_t connect_lock;
-    _Atomic bool connected; /* cluster defaults are loaded, what follows is set */
+    _Atomic bool connected; /* cluster defaults are loaded, and the fields below are set */
     struct rpc_client *rpc;
     struct master_link *master;
     struct workers *workers;
     struct cache_handle_client *handles; /* NULL: short circuit is off */
-    struct eviction_map *presence;       /* of files in that worker's cache; NULL as that */
+    struct eviction_map *presence;       /* of the local worker; NULL if @handles is */
     struct io_metrics *io_metrics;       /* NULL: not counted */
     struct meta_cache *cache;            /* NULL: off */
     struct delegations *delegations;     /* NULL: off */
     int64_t client_id;                   /* random */
     _Atomic int64_t operations;
-    _Atomic bool remembers; /* what the master says: see watch.h */
+    _Atomic bool remembers; /* the program caches metadata: see watch.h */
 };
 
-/* Start the budget of a metadata operation and, the first time, load the cluster's defaults. */
+/* Start the deadline of a metadata operation. The first call loads the cluster defaults. */
 ALX_MUST_USE enum alx_code fs_begin(struct alx_fs *fs, struct deadline *deadline,
                                     struct alx_error *err);
-/* Ask the leader again what holds for paths, unless this client takes no defaults from the cluster. */
+/* Reload the path defaults from the leader, unless cluster defaults are disabled. */
 ALX_MUST_USE enum alx_code fs_load_path_defaults(struct alx_fs *fs, const struct deadline *deadline,
                                                  struct alx_error *err);
-/* The configuration says how long a master may take before its answer is logged. */
+/* Apply the configured threshold above which slow calls are logged. */
 void fs_log_slower(const struct alx_fs *fs);
-/* False: by the location policy others than this host's worker may be the ones to read a store for this client. */
+/* Return true if the location policy makes the local worker read the UFS for this client. */
 bool fs_reads_stores_here(const struct alx_fs *fs);
-/* A budget for something longer. */
+/* Start a deadline of @ms, with the interrupt callback of @fs. */
 void fs_start_deadline(struct alx_fs *fs, struct deadline *deadline, int64_t ms);
-/* Between fs_clean_up(true) and fs_clean_up(false) this thread removes what a failed operation
- * left. Its calls wait for the path lock while the master is alive, and only some seconds for one
- * that is not. The interrupt that may have ended the operation is ignored for as long. */
+/* Begin or end the cleanup after a failed operation on this thread. In between, calls wait for the
+ * path lock as long as the master is alive, but only a few seconds for a dead master. The interrupt
+ * that may have ended the operation is ignored for those seconds. */
 void fs_clean_up(bool begins);
 
-/* Say in the request how symbolic links are taken; fs_call() does. */
+/* Add the symbolic link mode and the expected directories to a request. fs_call() does this. */
 void fs_mark_request(const struct alx_fs *fs, ProtobufCMessage *message);
-/* False: this thread's call was told by alx_fs_expect_directory() that another directory than @id lies at @path. */
+/* Return false if alx_fs_expect_directory() made this thread expect another id than @id at
+ * @path. */
 bool fs_may_mean(const char *path, size_t path_bytes, int64_t id);
-/* One call: begin, arena, request, reply. The caller frees *out_arena (NULL on failure). */
+/* Make one call to the master. The caller frees *out_arena (NULL on failure), which holds the
+ * reply. */
 ALX_MUST_USE enum alx_code fs_call(struct alx_fs *fs, const char *path, ProtobufCMessage *message,
                                    const ProtobufCMessageDescriptor *reply_type,
                                    struct arena **out_arena, ProtobufCMessage **out_reply,
                                    struct alx_error *err);
-/* A call whose reply says nothing. */
+/* Like fs_call(), but discard the reply. */
 ALX_MUST_USE enum alx_code fs_call_only(struct alx_fs *fs, const char *path,
                                         ProtobufCMessage *message,
                                         const ProtobufCMessageDescriptor *reply_type,
                                         struct alx_error *err);
 
-/* A fresh operation id, so that a repeated change is not made twice (wire contract 1.9). Its first
- * half is always this client's: the master knows by it to whom it has lent a directory. */
+/* Return a new operation id, which makes a change idempotent (wire contract 1.9). Its first half is
+ * the client id, by which the master recognizes the holder of a delegation. */
 Alluxio__Grpc__File__FsOpPId fs_operation_id(struct alx_fs *fs);
 /* commonOptions with the sync interval, and an operation id when @operation is not NULL. */
 void fs_common_options(const struct alx_fs *fs, int64_t sync_interval_ms,
@@ -90,8 +92,8 @@ enum alx_ttl_action fs_ttl_action(const struct alx_fs *fs, const char *path,
                                   enum alx_ttl_action action);
 /* @options, or if that is NULL a zeroed struct @type that lives until the end of the block. */
 #define OPTIONS_OR_DEFAULT(type, options) ((options) != NULL ? (options) : &(const struct type){0})
-/* CreateFile's options, for that call and for telling of a file made here. Filled in place: they
- * point at each other, and at @operation. */
+/* The options of CreateFile, also used to publish a locally created file. They are filled in place,
+ * and point to each other and to @operation. */
 struct create_wire {
     Alluxio__Grpc__File__CreateFilePOptions options;
     Alluxio__Grpc__File__FileSystemMasterCommonPOptions common;
@@ -105,30 +107,31 @@ Alluxio__Grpc__File__WritePType fs_write_type(const struct alx_fs *fs, const cha
                                               enum alx_write_type type);
 enum alx_read_type fs_read_type(const struct alx_fs *fs, const char *path, enum alx_read_type type);
 
-/* This client changed the path: the metadata cache forgets it. */
+/* Invalidate @path in the metadata cache. */
 void fs_changed(struct alx_fs *fs, const char *path, bool subtree);
 
-/* alx_fs_rename(), and more. */
+/* The parameters of a rename or replace. */
 struct fs_renaming {
     enum alx_rename how;
     struct alx_existing existing; /* of alx_file_put_in_place() */
-    /* Not NULL: the file is not complete, and the store gets this at the end of the existing one. */
+    /* If not NULL: the file is incomplete, and this data is appended to the existing UFS file. */
     const void *rest;
     size_t rest_bytes;
     uint64_t existing_bytes;
-    int64_t written_ms; /* when that was written */
-    /* Not NULL: the file is not complete, and becomes so with this. */
+    int64_t written_ms; /* when @rest was written */
+    /* If not NULL: the file is incomplete, and this request completes it. */
     Alluxd__Posix__CommitFilePRequest *commit;
 };
 ALX_MUST_USE enum alx_code fs_change_name(struct alx_fs *fs, const char *from, const char *to,
                                           const struct fs_renaming *renaming,
                                           struct alx_error *err);
-/* Where the file that was at @path lies by now. Does not wait for long: when the masters are away,
- * or in doubt, it says THERE. @out_path (PATH_BUFFER_BYTES, may be NULL): where it was moved to. */
+/* Where a file that was at @path is now. fs_file_place() has a short timeout, and returns THERE if
+ * the masters are unavailable or in doubt. @out_path (PATH_BUFFER_BYTES, may be NULL) receives the
+ * new path of a moved file. */
 enum fs_file_place { FS_FILE_THERE, FS_FILE_MOVED, FS_FILE_GONE };
 enum fs_file_place fs_file_place(struct alx_fs *fs, int64_t file_id, const char *path,
                                  char *out_path);
-/* GetStatus with access mode READ for an open; not through the metadata cache when @fresh. */
+/* Get the status for an open, with access mode READ. @fresh bypasses the metadata cache. */
 ALX_MUST_USE enum alx_code fs_status_for_open(struct alx_fs *fs, const char *path, bool fresh,
                                               struct alx_status **out_status,
                                               struct alx_error *err);

@@ -1,6 +1,6 @@
-/* What the namespace says: status, existence, listings. A directory is listed in pages of
- * ListStatusPartial, each of which can be repeated after a fail-over; a recursive listing is one
- * stream, begun again only as long as nothing of it was handed on. */
+/* Status, existence and listings. A directory is listed in pages of ListStatusPartial, each of
+ * which can be retried after a failover. A recursive listing is one stream; if it breaks, it
+ * restarts and skips the entries already visited. */
 #include <errno.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -14,9 +14,9 @@
 #define PLACE_TIMEOUT_MS 3000
 #define PLACE_ARENA_BYTES 65536u
 
-/* What a path means when its links are followed, or what a mount asks for: nothing else is kept. */
-static void keep_status(struct alx_fs *fs, const char *path, const struct alx_status *status,
-                        uint64_t asked_ns)
+/* Cache @status. A symbolic link is cached only if the caller resolves links itself (a mount). */
+static void cache_status(struct alx_fs *fs, const char *path, const struct alx_status *status,
+                         uint64_t asked_ns)
 {
     if (fs->cache != NULL &&
         (status->link == NULL || atomic_load(&fs->links) == ALX_LINKS_FOLLOWED)) {
@@ -24,10 +24,10 @@ static void keep_status(struct alx_fs *fs, const char *path, const struct alx_st
     }
 }
 
-/* A missing path is kept too, when the cache is on. */
-static enum alx_code ask_status(struct alx_fs *fs, const char *path,
-                                const Alluxio__Grpc__File__GetStatusPOptions *options,
-                                struct alx_status **out_status, struct alx_error *err)
+/* Get a status from the master and cache it. A missing path is cached too. */
+static enum alx_code fetch_status(struct alx_fs *fs, const char *path,
+                                  const Alluxio__Grpc__File__GetStatusPOptions *options,
+                                  struct alx_status **out_status, struct alx_error *err)
 {
     Alluxio__Grpc__File__GetStatusPRequest request = ALLUXIO__GRPC__FILE__GET_STATUS_PREQUEST__INIT;
     struct arena *arena = NULL;
@@ -52,14 +52,14 @@ static enum alx_code ask_status(struct alx_fs *fs, const char *path,
                         : file_info_to_status(info, out_status, err);
     arena_free(arena);
     if (code == ALX_OK) {
-        keep_status(fs, path, *out_status, asked_ns);
+        cache_status(fs, path, *out_status, asked_ns);
     }
     return code;
 }
 
-/* ALX_OK with *out_status NULL: the cache does not know. */
-static enum alx_code ask_cache(struct alx_fs *fs, const char *path, struct alx_status **out_status,
-                               struct alx_error *err)
+/* Look up @path in the cache. A miss is ALX_OK with *out_status NULL. */
+static enum alx_code lookup_cache(struct alx_fs *fs, const char *path,
+                                  struct alx_status **out_status, struct alx_error *err)
 {
     *out_status = NULL;
     if (fs->cache != NULL && atomic_load(&fs->links) != ALX_LINKS_MEANT &&
@@ -81,9 +81,9 @@ static Alluxio__Grpc__File__LoadMetadataPType load_type(const struct alx_fs *fs)
                : ALLUXIO__GRPC__FILE__LOAD_METADATA_PTYPE__ONCE;
 }
 
-/* The master shall know who remembers the answer. @operation lies as long as the options. */
-static void fill_reader(const struct alx_fs *fs, Alluxio__Grpc__File__FsOpPId *operation,
-                        Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common)
+/* Identify this client if it caches the reply. @operation must outlive @common. */
+static void fill_client_id(const struct alx_fs *fs, Alluxio__Grpc__File__FsOpPId *operation,
+                           Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common)
 {
     if (atomic_load_explicit(&fs->remembers, memory_order_relaxed)) {
         *operation = (Alluxio__Grpc__File__FsOpPId)ALLUXIO__GRPC__FILE__FS_OP_PID__INIT;
@@ -101,7 +101,7 @@ static enum alx_code get_status(struct alx_fs *fs, const char *path, int64_t syn
     Alluxio__Grpc__File__FileSystemMasterCommonPOptions common;
     Alluxio__Grpc__File__FsOpPId reader;
 
-    /* Before the first call to the master nothing is known, nor is there anything to know it. */
+    /* The delegations and the cache do not exist before the first call to the master. */
     bool connected = atomic_load_explicit(&fs->connected, memory_order_acquire);
 
     switch (connected ? delegations_look(fs->delegations, path, out_status) : DELEGATION_ASK) {
@@ -116,7 +116,7 @@ static enum alx_code get_status(struct alx_fs *fs, const char *path, int64_t syn
         break;
     }
     if (connected && sync_interval_ms == ALX_SYNC_DEFAULT && !fresh) {
-        enum alx_code code = ask_cache(fs, path, out_status, err);
+        enum alx_code code = lookup_cache(fs, path, out_status, err);
 
         if (code != ALX_OK || *out_status != NULL) {
             return code;
@@ -130,7 +130,7 @@ static enum alx_code get_status(struct alx_fs *fs, const char *path, int64_t syn
         }
     }
     fs_common_options(fs, sync_interval_ms, NULL, &common);
-    fill_reader(fs, &reader, &common);
+    fill_client_id(fs, &reader, &common);
     options.commonoptions = &common;
     options.has_loadmetadatatype = true;
     options.loadmetadatatype = load_type(fs);
@@ -141,7 +141,7 @@ static enum alx_code get_status(struct alx_fs *fs, const char *path, int64_t syn
         options.has_accessmode = true;
         options.accessmode = ALLUXIO__GRPC__BITS__READ;
     }
-    return ask_status(fs, path, &options, out_status, err);
+    return fetch_status(fs, path, &options, out_status, err);
 }
 
 enum alx_code alx_fs_get_status(struct alx_fs *fs, const char *path, int64_t sync_interval_ms,
@@ -154,9 +154,9 @@ enum alx_code alx_fs_get_status(struct alx_fs *fs, const char *path, int64_t syn
                           : get_status(fs, normal, sync_interval_ms, false, false, out_status, err);
 }
 
-/* @origin_id: not 0 where a later content will do, as of alx_fs_find_grown(). */
-static enum alx_code find(struct alx_fs *fs, int64_t file_id, int64_t origin_id,
-                          struct alx_status **out_status, struct alx_error *err)
+/* Get a status by id. If @origin_id is not 0, accept a later version, as in alx_fs_find_grown(). */
+static enum alx_code find_by_id(struct alx_fs *fs, int64_t file_id, int64_t origin_id,
+                                struct alx_status **out_status, struct alx_error *err)
 {
     Alluxio__Grpc__File__GetFilePathPRequest request =
         ALLUXIO__GRPC__FILE__GET_FILE_PATH_PREQUEST__INIT;
@@ -196,13 +196,13 @@ static enum alx_code find(struct alx_fs *fs, int64_t file_id, int64_t origin_id,
 enum alx_code alx_fs_find(struct alx_fs *fs, int64_t file_id, struct alx_status **out_status,
                           struct alx_error *err)
 {
-    return find(fs, file_id, 0, out_status, err);
+    return find_by_id(fs, file_id, 0, out_status, err);
 }
 
 enum alx_code alx_fs_find_grown(struct alx_fs *fs, int64_t file_id, int64_t origin_id,
                                 struct alx_status **out_status, struct alx_error *err)
 {
-    return find(fs, file_id, origin_id, out_status, err);
+    return find_by_id(fs, file_id, origin_id, out_status, err);
 }
 
 enum alx_code fs_status_for_open(struct alx_fs *fs, const char *path, bool fresh,
@@ -265,11 +265,11 @@ struct listing {
     const char *path;
     alx_list_fn visit;
     void *context;
-    bool stopped; /* the visitor has enough */
+    bool stopped; /* the callback returned false */
     uint64_t visited;
-    uint64_t asked_ns; /* for what is visited */
-    /* Of a stream. One that breaks off begins anew, and goes on behind the last path, unless the master has an
-     * order of its own. */
+    uint64_t asked_ns; /* when the current entries were requested */
+    /* Streams only: the last path visited. A broken stream restarts and resumes after it, unless
+     * the master uses another order. */
     char last[PATH_BUFFER_BYTES];
     bool unordered, again;
 };
@@ -286,7 +286,7 @@ static enum alx_code visit_infos(struct listing *listing,
             return code;
         }
         if (!listing->again || path_compare_walk(status->path, listing->last) > 0) {
-            keep_status(listing->fs, status->path, status, listing->asked_ns);
+            cache_status(listing->fs, status->path, status, listing->asked_ns);
             listing->visited++;
             listing->stopped = !listing->visit(listing->context, status);
         }
@@ -306,7 +306,7 @@ static void fill_list_request(struct alx_fs *fs, const struct alx_list_options *
                               struct list_request *out)
 {
     fs_common_options(fs, options->sync_interval_ms, NULL, &out->common);
-    fill_reader(fs, &out->reader, &out->common);
+    fill_client_id(fs, &out->reader, &out->common);
     out->options =
         (Alluxio__Grpc__File__ListStatusPOptions)ALLUXIO__GRPC__FILE__LIST_STATUS_POPTIONS__INIT;
     out->options.commonoptions = &out->common;
@@ -387,7 +387,7 @@ static enum alx_code list_pages(struct listing *listing, struct list_request *li
             }
         }
         arena_free(arena);
-        /* The first page did what was to be synchronised. */
+        /* The first page has done the metadata sync. */
         list->common.syncintervalms = -1;
     }
     return code;
@@ -410,7 +410,7 @@ static void note_last(struct listing *listing, Alluxio__Grpc__File__FileInfo *co
     }
 }
 
-/* A large tree takes its time: only the wait for each message is bounded. */
+/* Receive a streamed listing. A large tree takes long, so the timeout is per message. */
 static enum alx_code receive_infos(struct listing *listing, struct rpc_stream *stream,
                                    struct alx_error *err)
 {
@@ -483,7 +483,7 @@ static enum alx_code list_stream(struct listing *listing, struct list_request *l
             code = receive_infos(listing, stream, err);
         }
         rpc_stream_close(stream);
-        if (listing->visited > visited) { /* it went on: so there is the whole time for the rest */
+        if (listing->visited > visited) { /* progress restarts the deadline */
             fs_start_deadline(listing->fs, &deadline,
                               conf_ms(listing->fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION));
         }
@@ -496,7 +496,8 @@ static enum alx_code list_stream(struct listing *listing, struct list_request *l
         }
         master_link_lost(listing->fs->master);
         code = deadline_sleep(&deadline, backoff_next_ms(&backoff), &stopped);
-        if (code != ALX_OK && !error_is_interrupt(&stopped)) { /* the last attempt tells more */
+        /* the last attempt's error is more useful */
+        if (code != ALX_OK && !error_is_interrupt(&stopped)) {
             return alx_wrap(err, "gave up after %u attempts", backoff.attempts);
         }
         if (code != ALX_OK) {

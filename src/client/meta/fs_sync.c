@@ -1,4 +1,4 @@
-/* What others change in a store: comparing, and having the masters do so by themselves. */
+/* Metadata sync with the UFS: on demand, consistency checks, and active sync. */
 #include "client/meta/fs_internal.h"
 #include "client/status/uri.h"
 #include "common/base/arena.h"
@@ -25,7 +25,7 @@ enum alx_code alx_fs_check_consistency(struct alx_fs *fs, const char *path, alx_
 {
     Alluxio__Grpc__File__CheckConsistencyPRequest request =
         ALLUXIO__GRPC__FILE__CHECK_CONSISTENCY_PREQUEST__INIT;
-    const Alluxio__Grpc__File__CheckConsistencyPResponse *answer;
+    const Alluxio__Grpc__File__CheckConsistencyPResponse *response;
     char normal[PATH_BUFFER_BYTES];
     struct arena *arena = NULL;
     ProtobufCMessage *reply;
@@ -40,15 +40,15 @@ enum alx_code alx_fs_check_consistency(struct alx_fs *fs, const char *path, alx_
     if (code != ALX_OK) {
         return code;
     }
-    answer = (const Alluxio__Grpc__File__CheckConsistencyPResponse *)reply;
-    for (size_t i = 0; i < answer->n_inconsistentpaths; i++) {
-        visit(context, answer->inconsistentpaths[i]);
+    response = (const Alluxio__Grpc__File__CheckConsistencyPResponse *)reply;
+    for (size_t i = 0; i < response->n_inconsistentpaths; i++) {
+        visit(context, response->inconsistentpaths[i]);
     }
     arena_free(arena);
     return ALX_OK;
 }
 
-/* --- Directories that the masters keep as their stores have them --- */
+/* --- Active sync --- */
 
 enum alx_code alx_fs_set_sync_point(struct alx_fs *fs, const char *path, bool on,
                                     struct alx_error *err)
@@ -79,7 +79,7 @@ enum alx_code alx_fs_sync_points(struct alx_fs *fs, alx_sync_point_fn visit, voi
 {
     Alluxio__Grpc__File__GetSyncPathListPRequest request =
         ALLUXIO__GRPC__FILE__GET_SYNC_PATH_LIST_PREQUEST__INIT;
-    const Alluxio__Grpc__File__GetSyncPathListPResponse *answer;
+    const Alluxio__Grpc__File__GetSyncPathListPResponse *response;
     struct arena *arena = NULL;
     ProtobufCMessage *reply;
     enum alx_code code = fs_call(fs, FS_SERVICE "GetSyncPathList", &request.base,
@@ -89,10 +89,10 @@ enum alx_code alx_fs_sync_points(struct alx_fs *fs, alx_sync_point_fn visit, voi
     if (code != ALX_OK) {
         return code;
     }
-    answer = (const Alluxio__Grpc__File__GetSyncPathListPResponse *)reply;
-    for (size_t i = 0; i < answer->n_syncpaths; i++) {
-        visit(context, text_or_empty(answer->syncpaths[i]->syncpointuri),
-              (enum alx_sync_state)answer->syncpaths[i]->syncstatus);
+    response = (const Alluxio__Grpc__File__GetSyncPathListPResponse *)reply;
+    for (size_t i = 0; i < response->n_syncpaths; i++) {
+        visit(context, text_or_empty(response->syncpaths[i]->syncpointuri),
+              (enum alx_sync_state)response->syncpaths[i]->syncstatus);
     }
     arena_free(arena);
     return ALX_OK;

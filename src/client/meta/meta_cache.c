@@ -11,7 +11,7 @@
 #include "common/base/path.h"
 
 struct meta_entry {
-    struct list_node link;     /* in used: the front was used last */
+    struct list_node link;     /* in @used, most recently used first */
     struct alx_status *status; /* NULL: the path does not exist */
     uint64_t expires_ms;
     char path[];
@@ -73,7 +73,7 @@ void meta_cache_free(struct meta_cache *cache)
 enum meta_answer meta_cache_get(struct meta_cache *cache, const char *path,
                                 struct alx_status **out_status)
 {
-    enum meta_answer answer = META_UNKNOWN;
+    enum meta_answer result = META_UNKNOWN;
     struct meta_entry *entry;
 
     (void)pthread_mutex_lock(&cache->lock);
@@ -85,19 +85,19 @@ enum meta_answer meta_cache_get(struct meta_cache *cache, const char *path,
     if (entry != NULL) {
         list_remove(&entry->link);
         list_push_front(&cache->used, &entry->link);
-        answer = META_ABSENT;
+        result = META_ABSENT;
         if (entry->status != NULL) {
             *out_status = alx_status_ref(entry->status);
-            answer = META_PRESENT;
+            result = META_PRESENT;
         }
     }
     (void)pthread_mutex_unlock(&cache->lock);
-    return answer;
+    return result;
 }
 
-/* Takes @status. A cache that gets no memory only forgets. */
-static void put(struct meta_cache *cache, const char *path, struct alx_status *status,
-                uint64_t asked_ns)
+/* Insert an entry, and take ownership of @status. Does nothing if out of memory. */
+static void put_entry(struct meta_cache *cache, const char *path, struct alx_status *status,
+                      uint64_t asked_ns)
 {
     size_t bytes = strlen(path);
     struct meta_entry *entry = malloc(sizeof(*entry) + bytes + 1);
@@ -139,13 +139,13 @@ void meta_cache_put(struct meta_cache *cache, const char *path, const struct alx
                     uint64_t asked_ns)
 {
     if (status->folder || status->completed) {
-        put(cache, path, alx_status_ref(status), asked_ns);
+        put_entry(cache, path, alx_status_ref(status), asked_ns);
     }
 }
 
 void meta_cache_put_absent(struct meta_cache *cache, const char *path, uint64_t asked_ns)
 {
-    put(cache, path, NULL, asked_ns);
+    put_entry(cache, path, NULL, asked_ns);
 }
 
 static void drop_one(struct meta_cache *cache, const char *path)

@@ -1,7 +1,6 @@
-/* The client's metadata cache (alluxio.user.metadata.cache.*): what the master said of a path, for
- * a while; also that a path does not exist. Bounded, least recently used goes first. Only complete
- * files and directories are kept: a file that is being written changes.
- * Thread: any. */
+/* The client's metadata cache (alluxio.user.metadata.cache.*): a bounded LRU cache of statuses and
+ * negative entries, with expiry. Incomplete files are not cached, because they change. Thread:
+ * any. */
 #ifndef ALX_CLIENT_META_CACHE_H
 #define ALX_CLIENT_META_CACHE_H
 
@@ -16,16 +15,17 @@ struct meta_cache *meta_cache_new(size_t entries_max, uint64_t expiration_ms,
 void meta_cache_free(struct meta_cache *cache); /* NULL is a no-op */
 
 enum meta_answer { META_UNKNOWN, META_PRESENT, META_ABSENT };
-/* PRESENT: *out_status is the caller's to free. */
+/* Look up @path. On META_PRESENT the caller frees *out_status. */
 enum meta_answer meta_cache_get(struct meta_cache *cache, const char *path,
                                 struct alx_status **out_status);
-/* @asked_ns: when the master was asked, by the cache's clock. What was dropped since is not kept. */
+/* Cache a status that was requested at @asked_ns, by the cache's clock. It is ignored if @path was
+ * invalidated since. */
 void meta_cache_put(struct meta_cache *cache, const char *path, const struct alx_status *status,
                     uint64_t asked_ns);
 void meta_cache_put_absent(struct meta_cache *cache, const char *path, uint64_t asked_ns);
 
-/* The path and its parent are no longer known; with @subtree all below it neither (a walk over the
- * whole cache). */
+/* Invalidate @path and its parent. @subtree also invalidates everything below, which scans the
+ * whole cache. */
 void meta_cache_drop(struct meta_cache *cache, const char *path, bool subtree);
 
 #endif

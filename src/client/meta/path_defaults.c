@@ -1,5 +1,5 @@
-/* Values are parsed as they are taken, so that a file's costs one walk over a short list, and nothing where no path
- * has any. */
+/* Values are parsed on arrival. A lookup is one scan of a short list, and is free if there are no
+ * path defaults. */
 #include "client/meta/path_defaults.h"
 
 #include <pthread.h>
@@ -12,7 +12,7 @@
 #include "common/base/messages.h"
 #include "common/base/path.h"
 
-static const char *const heeded_keys[] = {
+static const char *const supported_keys[] = {
     CONF_ALLUXIO_USER_BLOCK_SIZE_BYTES_DEFAULT,
     CONF_ALLUXIO_USER_FILE_CREATE_TTL,
     CONF_ALLUXIO_USER_FILE_CREATE_TTL_ACTION,
@@ -27,12 +27,12 @@ static const char *const heeded_keys[] = {
 
 struct value {
     int64_t number;
-    const char *word; /* of an enum: the table's, which lives for ever */
+    const char *word; /* enum values: static, from the property table */
 };
 
 struct entry {
     char *path;      /* owned */
-    const char *key; /* the table's */
+    const char *key; /* from the property table */
     struct value value;
 };
 
@@ -44,7 +44,7 @@ struct entries {
 struct path_defaults {
     const struct conf *conf;
     _Atomic bool any;
-    pthread_rwlock_t lock; /* of what follows */
+    pthread_rwlock_t lock; /* protects the fields below */
     struct entries entries;
     char hash[64];
 };
@@ -78,10 +78,10 @@ void path_defaults_free(struct path_defaults *defaults)
     }
 }
 
-static bool is_heeded(const struct conf_property *row)
+static bool is_supported(const struct conf_property *row)
 {
-    for (size_t i = 0; row != NULL && i < sizeof(heeded_keys) / sizeof(heeded_keys[0]); i++) {
-        if (strcmp(row->name, heeded_keys[i]) == 0) {
+    for (size_t i = 0; row != NULL && i < sizeof(supported_keys) / sizeof(supported_keys[0]); i++) {
+        if (strcmp(row->name, supported_keys[i]) == 0) {
             return true;
         }
     }
@@ -93,7 +93,7 @@ bool path_defaults_have_effect(const char *key)
     const struct conf_property *row = conf_property_find(key);
 
     return row != NULL &&
-           (is_heeded(row) || strcmp(row->name, CONF_ALLUXD_WORKER_CACHE_POLICY) == 0 ||
+           (is_supported(row) || strcmp(row->name, CONF_ALLUXD_WORKER_CACHE_POLICY) == 0 ||
             strcmp(row->name, CONF_ALLUXD_WORKER_CACHE_PERCENT) == 0 ||
             strcmp(row->name, CONF_ALLUXIO_USER_FILE_METADATA_SYNC_INTERVAL) == 0);
 }
@@ -105,11 +105,11 @@ static int64_t number_of(const struct conf *conf, const struct conf_property *ro
                                              : conf_int(conf, row->name);
 }
 
-/* --- Taking --- */
+/* --- Loading --- */
 
-/* @parser is a configuration for nothing else. False: it is no value of that key. */
-static bool parse(struct conf *parser, const struct conf_property *row, const char *text,
-                  struct value *out)
+/* Parse @text with the scratch configuration @parser. Returns false if it is invalid for @row. */
+static bool parse_value(struct conf *parser, const struct conf_property *row, const char *text,
+                        struct value *out)
 {
     struct alx_error err;
 
@@ -145,7 +145,7 @@ static bool add_path(struct entries *entries, struct conf *parser, const char *p
         const struct conf_property *row = conf_property_find(text_or_empty(property->name));
         struct value value = {0};
 
-        if (is_heeded(row) && parse(parser, row, text_or_empty(property->value), &value)) {
+        if (is_supported(row) && parse_value(parser, row, text_or_empty(property->value), &value)) {
             grown[entries->count] = (struct entry){strdup(path), row->name, value};
             if (grown[entries->count++].path == NULL) {
                 return false;
@@ -156,30 +156,30 @@ static bool add_path(struct entries *entries, struct conf *parser, const char *p
 }
 
 enum alx_code path_defaults_take(struct path_defaults *defaults,
-                                 const Alluxio__Grpc__Meta__GetConfigurationPResponse *answer,
+                                 const Alluxio__Grpc__Meta__GetConfigurationPResponse *reply,
                                  struct alx_error *err)
 {
     struct entries entries = {0};
     struct conf *parser = NULL;
-    enum alx_code code = answer->n_pathconfigs > 0 ? conf_derive(NULL, &parser, err) : ALX_OK;
+    enum alx_code code = reply->n_pathconfigs > 0 ? conf_derive(NULL, &parser, err) : ALX_OK;
 
-    for (size_t i = 0; code == ALX_OK && i < answer->n_pathconfigs; i++) {
-        const char *path = text_or_empty(answer->pathconfigs[i]->key);
-        const Alluxio__Grpc__Meta__ConfigProperties *all = answer->pathconfigs[i]->value;
+    for (size_t i = 0; code == ALX_OK && i < reply->n_pathconfigs; i++) {
+        const char *path = text_or_empty(reply->pathconfigs[i]->key);
+        const Alluxio__Grpc__Meta__ConfigProperties *all = reply->pathconfigs[i]->value;
 
         if (path[0] == '/' && all != NULL && !add_path(&entries, parser, path, all)) {
             code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "path defaults: out of memory");
         }
     }
     if (code == ALX_OK) {
-        struct entries taken = entries;
+        struct entries loaded = entries;
 
         (void)pthread_rwlock_wrlock(&defaults->lock);
         entries = defaults->entries;
-        defaults->entries = taken;
+        defaults->entries = loaded;
         (void)snprintf(defaults->hash, sizeof(defaults->hash), "%s",
-                       text_or_empty(answer->pathconfighash));
-        atomic_store(&defaults->any, taken.count > 0);
+                       text_or_empty(reply->pathconfighash));
+        atomic_store(&defaults->any, loaded.count > 0);
         (void)pthread_rwlock_unlock(&defaults->lock);
     }
     free_entries(&entries);
@@ -197,10 +197,10 @@ bool path_defaults_are(struct path_defaults *defaults, const char *hash)
     return same;
 }
 
-/* --- Asking --- */
+/* --- Lookup --- */
 
-static bool find(struct path_defaults *defaults, const char *path, const char *key,
-                 struct value *out)
+static bool find_value(struct path_defaults *defaults, const char *path, const char *key,
+                       struct value *out)
 {
     size_t nearest_bytes = 0;
 
@@ -226,13 +226,14 @@ int64_t path_defaults_number(struct path_defaults *defaults, const char *path, c
 {
     struct value value;
 
-    return find(defaults, path, key, &value) ? value.number
-                                             : number_of(defaults->conf, conf_property_find(key));
+    return find_value(defaults, path, key, &value)
+               ? value.number
+               : number_of(defaults->conf, conf_property_find(key));
 }
 
 const char *path_defaults_word(struct path_defaults *defaults, const char *path, const char *key)
 {
     struct value value;
 
-    return find(defaults, path, key, &value) ? value.word : conf_string(defaults->conf, key);
+    return find_value(defaults, path, key, &value) ? value.word : conf_string(defaults->conf, key);
 }

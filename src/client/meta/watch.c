@@ -10,26 +10,26 @@
 #include "common/base/log.h"
 #include "common/rpc/client/follow_conf.h"
 
-#define CALL_MS 1000 /* then nothing is trusted any more */
+#define CALL_MS 1000 /* by then the cache is no longer trusted */
 #define PAUSE_MS 100u
-#define ARENA_BYTES (64u << 20) /* a thousand of the longest paths, and more */
+#define ARENA_BYTES (64u << 20) /* more than a thousand paths of maximum length */
 
 struct watch {
     struct alx_fs *fs;
     struct watch_listener listener;
-    _Atomic uint64_t known; /* number of the last answer */
-    uint64_t configuration; /* as the last answer that told of it had it */
+    _Atomic uint64_t known; /* number of the last reply */
+    uint64_t configuration; /* from the last reply that included it */
     uint64_t trusted_until_ns;
-    _Atomic bool failing; /* and the log says so */
+    _Atomic bool failing; /* the failure has been logged */
     pthread_t thread;
     pthread_mutex_t lock;
     pthread_cond_t stop;
     bool stopping;
 };
 
-static enum alx_code call(struct watch *watch, bool leaves, struct arena *arena,
-                          const Alluxd__Posix__WatchChangesPResponse **out_reply,
-                          struct alx_error *err)
+static enum alx_code call_watch_changes(struct watch *watch, bool leaves, struct arena *arena,
+                                        const Alluxd__Posix__WatchChangesPResponse **out_reply,
+                                        struct alx_error *err)
 {
     Alluxd__Posix__WatchChangesPRequest request = ALLUXD__POSIX__WATCH_CHANGES_PREQUEST__INIT;
     ProtobufCMessage *reply = NULL;
@@ -51,7 +51,7 @@ static enum alx_code call(struct watch *watch, bool leaves, struct arena *arena,
     return code;
 }
 
-static void take_changes(struct watch *watch, const Alluxd__Posix__WatchChangesPResponse *reply)
+static void apply_changes(struct watch *watch, const Alluxd__Posix__WatchChangesPResponse *reply)
 {
     const struct watch_listener *listener = &watch->listener;
 
@@ -68,7 +68,8 @@ static void take_changes(struct watch *watch, const Alluxd__Posix__WatchChangesP
                                       .below = wire->below,
                                       .grows = wire->grows};
 
-        if (wire->path != NULL && wire->path[0] == '/') { /* else it only wants an answer */
+        /* otherwise it only needs an acknowledgement */
+        if (wire->path != NULL && wire->path[0] == '/') {
             fs_changed(watch->fs, change.path, change.below);
             if (change.renamed && change.below) {
                 delegations_end_loan(watch->fs->delegations, change.path, true);
@@ -81,15 +82,16 @@ static void take_changes(struct watch *watch, const Alluxd__Posix__WatchChangesP
 static void note_failure(struct watch *watch, const struct alx_error *err)
 {
     if (!atomic_exchange(&watch->failing, true)) {
-        LOG_WARN("event=changes_not_told error=\"%s\" action=ask_the_master_each_time",
-                 log_text(err->message));
+        LOG_WARN(
+            "event=change_notifications_unavailable error=\"%s\" action=disable_metadata_cache",
+            log_text(err->message));
     }
 }
 
 static void follow_path_defaults(struct watch *watch, const char *hash)
 {
     struct deadline deadline;
-    struct alx_error ignored; /* the next answer has the hash again */
+    struct alx_error ignored; /* the next reply has the hash again */
 
     if (hash != NULL && !path_defaults_are(watch->fs->path_defaults, hash)) {
         deadline_start(&deadline, CALL_MS, NULL);
@@ -97,14 +99,14 @@ static void follow_path_defaults(struct watch *watch, const char *hash)
     }
 }
 
-static void ask(struct watch *watch)
+static void poll_changes(struct watch *watch)
 {
     struct arena *arena = arena_new(ARENA_BYTES);
     const Alluxd__Posix__WatchChangesPResponse *reply;
     uint64_t sent_ns = clock_mono_ns(clock_real());
     struct alx_error err;
     enum alx_code code = arena == NULL ? alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "out of memory")
-                                       : call(watch, false, arena, &reply, &err);
+                                       : call_watch_changes(watch, false, arena, &reply, &err);
 
     (void)pthread_mutex_lock(&watch->lock);
     if (code != ALX_OK && !watch->stopping) {
@@ -113,7 +115,7 @@ static void ask(struct watch *watch)
     }
     (void)pthread_mutex_unlock(&watch->lock);
     if (code == ALX_OK) {
-        take_changes(watch, reply);
+        apply_changes(watch, reply);
         if (reply->has_configuration &&
             follow_conf(watch->fs->conf, reply->updates, reply->n_updates)) {
             watch->configuration = reply->configuration;
@@ -138,13 +140,13 @@ static bool is_stopping(struct watch *watch)
     return stopping;
 }
 
-static void *run(void *arg)
+static void *run_watch(void *arg)
 {
     struct watch *watch = arg;
 
     (void)pthread_setname_np(pthread_self(), "watch-changes");
     while (!is_stopping(watch)) {
-        ask(watch);
+        poll_changes(watch);
     }
     return NULL;
 }
@@ -163,7 +165,7 @@ enum alx_code watch_start(struct alx_fs *fs, const struct watch_listener *listen
     (void)pthread_mutex_init(&watch->lock, NULL);
     (void)pthread_cond_init(&watch->stop, NULL);
     atomic_store(&fs->remembers, true);
-    error = pthread_create(&watch->thread, NULL, run, watch);
+    error = pthread_create(&watch->thread, NULL, run_watch, watch);
     if (error != 0) {
         free(watch);
         return alx_from_errno(err, error, "starting the thread that watches for changes");
@@ -172,37 +174,37 @@ enum alx_code watch_start(struct alx_fs *fs, const struct watch_listener *listen
     return ALX_OK;
 }
 
-/* The master answers the question that it holds, too. */
-static void leave(struct watch *watch)
+/* Unregister. The master also replies to the pending long poll. */
+static void unregister_watch(struct watch *watch)
 {
     struct arena *arena = arena_new(ARENA_BYTES);
     const Alluxd__Posix__WatchChangesPResponse *reply;
-    struct alx_error ignored; /* then others wait until our time is over */
+    struct alx_error ignored; /* other clients then wait for our timeout */
 
     if (arena != NULL) {
-        (void)!call(watch, true, arena, &reply, &ignored);
+        (void)!call_watch_changes(watch, true, arena, &reply, &ignored);
         arena_free(arena);
     }
 }
 
 void watch_stop(struct watch *watch)
 {
-    bool heard;
+    bool registered;
 
     if (watch == NULL) {
         return;
     }
     (void)pthread_mutex_lock(&watch->lock);
     watch->stopping = true;
-    heard = !atomic_load(&watch->failing);
+    registered = !atomic_load(&watch->failing);
     (void)pthread_cond_signal(&watch->stop);
     (void)pthread_mutex_unlock(&watch->lock);
-    if (heard) {
-        leave(watch);
+    if (registered) {
+        unregister_watch(watch);
     }
     (void)pthread_join(watch->thread, NULL);
-    if (heard) {
-        leave(watch); /* a last question may have come behind the first time */
+    if (registered) {
+        unregister_watch(watch); /* a last poll may have arrived after the first call */
     }
     (void)pthread_cond_destroy(&watch->stop);
     (void)pthread_mutex_destroy(&watch->lock);

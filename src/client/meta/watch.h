@@ -1,6 +1,6 @@
-/* What other clients change, for a program that remembers what the master said: a mount. A thread asks
- * the master for it all the time (WatchChanges in posix.proto). The master lets nobody else's change
- * succeed before this client knows of it, as long as the client may trust its memory. */
+/* Cache invalidation for a program that caches metadata, such as a mount. A thread long-polls the
+ * master (WatchChanges in posix.proto). While this client may trust its cache, the master delays
+ * the changes of other clients until this one has acknowledged them. */
 #ifndef ALX_CLIENT_WATCH_H
 #define ALX_CLIENT_WATCH_H
 
@@ -10,30 +10,31 @@ struct watch;
 
 struct watch_change {
     const char *path; /* in the namespace */
-    int64_t file_id;  /* of what was there */
-    bool
-        renamed; /* the name means another file by now, or nothing; else the file's status changed */
-    bool below;  /* so does what lies below; not @renamed: who may get at that has changed */
-    bool grows;  /* with @renamed: it is the same file still, to which something was appended */
+    int64_t file_id;  /* of the file that was at @path */
+    bool renamed;     /* the name is gone or refers to another file; false: the status changed */
+    bool below;       /* also affects the subtree; without @renamed: its access rights changed */
+    bool grows;       /* with @renamed: the same file, with data appended */
 };
 
-/* Called on the thread of the watch, in the order of what happened. */
+/* The callbacks run on the watch thread, in the order of the events. */
 struct watch_listener {
-    /* It remembers things not only for a second, but as long as they are trusted. */
+    /* The listener caches for as long as the cache is trusted, not just for a second. */
     bool keeps;
-    /* What the master was asked before now may be out of date. NULL: all of it. When this returns,
-     * the change may succeed. */
+    /* Invalidate what was fetched before now for @change, or everything if it is NULL. The change
+     * may complete once this returns. */
     void (*changed)(void *context, const struct watch_change *change);
-    /* All else may be trusted until then, by clock_real(). Not @may_keep: in spite of @keeps only for a second,
-     * since files are compared with their store when somebody asks. */
+    /* The rest of the cache is valid until @until_ns, by clock_real(). If @may_keep is false, cache
+     * for only a second despite @keeps, because lookups sync with the UFS. */
     void (*trusted)(void *context, uint64_t until_ns, bool may_keep);
     void *context;
 };
 
-/* Nothing may be trusted before the first @listener.changed. After the first operation on @fs. */
+/* Start watching. Call it after the first operation on @fs. Nothing may be trusted before the first
+ * @listener.changed. */
 ALX_MUST_USE enum alx_code watch_start(struct alx_fs *fs, const struct watch_listener *listener,
                                        struct watch **out_watch, struct alx_error *err);
-/* Nothing is trusted any more: nobody shall wait for us. NULL is a no-op. */
+/* Stop watching and unregister, so that no change waits for this client. The cache is no longer
+ * trusted. NULL is a no-op. */
 void watch_stop(struct watch *watch);
 
 #endif

@@ -9,7 +9,7 @@
 #include "alluxd/worker.pb-c.h"
 #include "common/base/io.h"
 
-#define ARENA_BYTES (4u << 20) /* of an answer with a megabyte of data */
+#define ARENA_BYTES (4u << 20) /* for a reply with 1 MiB of data */
 
 struct incomplete_reader {
     struct alx_fs *fs;
@@ -115,7 +115,7 @@ static enum alx_code find_worker(struct alx_fs *fs, int64_t file_id, struct work
     arena_free(arena);
     return *out_worker != NULL
                ? ALX_OK
-               : alx_fail(err, ALX_NOT_FOUND, "no worker knows who writes the file");
+               : alx_fail(err, ALX_NOT_FOUND, "no worker knows the writer of the file");
 }
 
 enum alx_code incomplete_reader_fetch(struct alx_fs *fs, int64_t file_id, void *data,

@@ -1,9 +1,10 @@
-/* A complete file needs no lock: its lease is kept until the end, even when the worker is restarted
- * meanwhile (a cache file is only ever unlinked while somebody may hold it). A partial one is read
- * under a shared lock, since a new lease replaces it when its worker went away.
+/* A complete file needs no lock. Its cache handle stays valid until close, even across a worker
+ * restart, because a cache file that may be in use is only ever unlinked. A partial file is read
+ * under a shared lock, because its handle is replaced after a worker restart.
  *
- * Once it is removed or replaced nobody can fetch what is missing. So the descriptor of the file in its store is kept
- * until all is in the cache. It is read only then: else the worker reads stores, for all. */
+ * Once a file is deleted or replaced, no worker can fetch its missing pages. So the reader keeps a
+ * descriptor of the UFS file until everything is cached. It reads that descriptor only in this
+ * case; normally the worker reads the UFS for all clients. */
 #include "client/read/local_reader.h"
 
 #include <errno.h>
@@ -19,22 +20,22 @@
 #include "common/base/log.h"
 #include "common/base/status.h"
 
-/* A sequential reader fetches so much at once, so that the worker asks the UFS in large pieces. */
+/* The fetch size for sequential reads, so that the worker makes large UFS requests. */
 #define SEQUENTIAL_FETCH_BYTES (4u << 20)
-#define TELL_BYTES (4u << 20)
+#define REPORT_BYTES (4u << 20)
 
 struct local_reader {
     struct alx_fs *fs;
     const struct alx_status *status;
     enum alx_read_type read_type;
-    pthread_rwlock_t lock; /* of lease, while it is not complete */
+    pthread_rwlock_t lock; /* protects @handle while it is incomplete */
     struct cache_handle handle;
-    _Atomic int ufs_fd; /* changed with the lock for oneself; -1: none */
+    _Atomic int ufs_fd; /* changed under the write lock; -1: none */
     int64_t ufs_mtime_ns;
-    _Atomic bool removed; /* all is read from there */
+    _Atomic bool removed; /* all reads use @ufs_fd */
     _Atomic uint64_t last_end;
-    _Atomic uint64_t tell_at; /* who reads on from here tells the worker so */
-    _Atomic int64_t mtime_ns; /* of the cache file when it was first seen complete; 0: not yet */
+    _Atomic uint64_t report_at; /* offset of the next position report to the worker */
+    _Atomic int64_t mtime_ns;   /* of the cache file when first seen complete; 0: not yet */
 };
 
 static int64_t mtime_ns(const struct stat *status)
@@ -42,20 +43,21 @@ static int64_t mtime_ns(const struct stat *status)
     return (int64_t)status->st_mtim.tv_sec * 1000000000 + status->st_mtim.tv_nsec;
 }
 
-/* With the lock for itself. The first one stays: bytes of that file were read. */
-static void take_ufs_fd(struct local_reader *reader, int fd)
+/* Keep the UFS descriptor @fd, or close it if there is one already: data of the first may have been
+ * returned. Under the write lock. */
+static void keep_ufs_fd(struct local_reader *reader, int fd)
 {
     struct stat status;
 
     if (fd >= 0 && (reader->ufs_fd >= 0 || fstat(fd, &status) != 0)) {
-        (void)close(fd); /* only read, as are all here */
+        (void)close(fd); /* read-only, like all descriptors here */
     } else if (fd >= 0) {
         reader->ufs_fd = fd;
         reader->ufs_mtime_ns = mtime_ns(&status);
     }
 }
 
-static enum alx_code take_handle(struct local_reader *reader, const struct deadline *deadline,
+static enum alx_code open_handle(struct local_reader *reader, const struct deadline *deadline,
                                  struct alx_error *err)
 {
     const struct alx_status *status = reader->status;
@@ -75,11 +77,12 @@ static enum alx_code take_handle(struct local_reader *reader, const struct deadl
     enum alx_code code =
         cache_handle_open(reader->fs->handles, deadline, &file, &reader->handle, &ufs_fd, err);
 
-    take_ufs_fd(reader, ufs_fd);
+    keep_ufs_fd(reader, ufs_fd);
     return code;
 }
 
-/* Nobody writes a complete cache file. One that changes is damaged: the worker finds out. */
+/* Return true if the complete cache file is unchanged. A change means damage, which the worker will
+ * detect. */
 static bool is_unchanged(struct local_reader *reader)
 {
     struct stat status;
@@ -119,7 +122,7 @@ struct local_reader *local_reader_new(struct alx_fs *fs, const struct alx_status
         return NULL;
     }
     reader->handle = *handle;
-    (void)is_unchanged(reader); /* remembers how it is */
+    (void)is_unchanged(reader); /* records the mtime */
     return reader;
 }
 
@@ -133,13 +136,13 @@ enum alx_code local_reader_open(struct alx_fs *fs, const struct deadline *deadli
     if (reader == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "reading %s: out of memory", status->path);
     }
-    code = take_handle(reader, deadline, err);
+    code = open_handle(reader, deadline, err);
     if (code != ALX_OK) {
         local_reader_free(reader);
         return code;
     }
     if (atomic_load(&reader->handle.complete)) {
-        (void)is_unchanged(reader); /* remembers how it is */
+        (void)is_unchanged(reader); /* records the mtime */
     }
     *out_reader = reader;
     return ALX_OK;
@@ -157,14 +160,14 @@ void local_reader_free(struct local_reader *reader)
     }
 }
 
-static bool is_nameless(int fd)
+static bool is_unlinked(int fd)
 {
     struct stat status;
 
     return fd >= 0 && fstat(fd, &status) == 0 && status.st_nlink == 0;
 }
 
-/* Under the lock: is it still what was opened? */
+/* Check that the UFS file is unchanged since the open. Under the lock. */
 static enum alx_code check_ufs_fd(const struct local_reader *reader, struct alx_error *err)
 {
     struct stat status;
@@ -179,16 +182,16 @@ static enum alx_code check_ufs_fd(const struct local_reader *reader, struct alx_
 
 bool local_reader_go_on(struct local_reader *reader)
 {
-    struct alx_error ignored; /* the caller knows what is wrong */
-    bool goes_on;
+    struct alx_error ignored; /* the caller already has an error */
+    bool usable;
 
     (void)pthread_rwlock_rdlock(&reader->lock);
-    goes_on = check_ufs_fd(reader, &ignored) == ALX_OK;
-    if (goes_on) {
+    usable = check_ufs_fd(reader, &ignored) == ALX_OK;
+    if (usable) {
         atomic_store(&reader->removed, true);
     }
     (void)pthread_rwlock_unlock(&reader->lock);
-    return goes_on;
+    return usable;
 }
 
 static enum alx_code read_fd(const struct local_reader *reader, int fd, uint8_t *data,
@@ -221,8 +224,8 @@ static uint64_t count_pages(const struct local_reader *reader, struct cache_hand
     return count;
 }
 
-/* As long as pages of it come, the time begins anew. A worker that does not answer at all is UNAVAILABLE long before
- * the time is over: so then it is the store. */
+/* Fetch @range, restarting the deadline as long as pages arrive. A timeout is blamed on the UFS,
+ * because an unresponsive worker gives UNAVAILABLE much earlier. */
 static enum alx_code wait_for_range(struct local_reader *reader, const struct deadline *deadline,
                                     struct cache_handle_range range, struct alx_error *err)
 {
@@ -242,8 +245,8 @@ static enum alx_code wait_for_range(struct local_reader *reader, const struct de
     }
 }
 
-static enum alx_code fetch(struct local_reader *reader, const struct deadline *deadline,
-                           size_t length_bytes, uint64_t offset_bytes, struct alx_error *err)
+static enum alx_code fetch_range(struct local_reader *reader, const struct deadline *deadline,
+                                 size_t length_bytes, uint64_t offset_bytes, struct alx_error *err)
 {
     uint64_t end = offset_bytes + length_bytes;
 
@@ -261,27 +264,27 @@ static enum alx_code fetch(struct local_reader *reader, const struct deadline *d
         err);
 }
 
-/* Have the worker bring what is missing of this range. Under the shared lock. */
-static enum alx_code make_ready(struct local_reader *reader, const struct deadline *deadline,
-                                size_t length_bytes, uint64_t offset_bytes, struct alx_error *err)
+/* Have the worker fetch the missing part of a range. Under the shared lock. */
+static enum alx_code ensure_range(struct local_reader *reader, const struct deadline *deadline,
+                                  size_t length_bytes, uint64_t offset_bytes, struct alx_error *err)
 {
-    struct alx_error ignored; /* what is read is here whatever the worker says */
+    struct alx_error ignored; /* the range is cached anyway */
     enum alx_code code = ALX_OK;
 
     if (reader->handle.conn == NULL) {
-        return alx_fail(err, ALX_UNAVAILABLE, "no lease of %s", reader->status->path);
+        return alx_fail(err, ALX_UNAVAILABLE, "no cache handle for %s", reader->status->path);
     }
     if (!has_range(reader, offset_bytes, length_bytes)) {
-        code = fetch(reader, deadline, length_bytes, offset_bytes, err);
+        code = fetch_range(reader, deadline, length_bytes, offset_bytes, err);
     } else if (offset_bytes == atomic_load(&reader->last_end) &&
-               offset_bytes >= atomic_load(&reader->tell_at)) {
-        /* All of it is here. The worker hears how far the reader is, and goes on ahead of it. */
-        atomic_store(&reader->tell_at, offset_bytes + TELL_BYTES);
+               offset_bytes >= atomic_load(&reader->report_at)) {
+        /* The range is cached. Report the read position, so that the worker keeps prefetching. */
+        atomic_store(&reader->report_at, offset_bytes + REPORT_BYTES);
         if (cache_handle_fetch(&reader->handle, deadline,
                                (struct cache_handle_range){.offset_bytes = offset_bytes,
                                                            .length_bytes = length_bytes},
                                &ignored) != ALX_OK) {
-            LOG_DEBUG("event=worker_not_told path=%s error=\"%s\"", reader->status->path,
+            LOG_DEBUG("event=read_position_not_reported path=%s error=\"%s\"", reader->status->path,
                       ignored.message);
         }
     }
@@ -289,35 +292,35 @@ static enum alx_code make_ready(struct local_reader *reader, const struct deadli
     return code;
 }
 
-/* The worker went away under a partial lease: take a new one from its successor. */
-static enum alx_code renew(struct local_reader *reader, const struct deadline *deadline,
-                           struct alx_error *err)
+/* Replace a partial cache handle after the worker has restarted. */
+static enum alx_code renew_handle(struct local_reader *reader, const struct deadline *deadline,
+                                  struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
 
     (void)pthread_rwlock_wrlock(&reader->lock);
     if (!atomic_load(&reader->handle.complete) && !cache_handle_alive(&reader->handle)) {
         cache_handle_close(&reader->handle);
-        code = take_handle(reader, deadline, err);
+        code = open_handle(reader, deadline, err);
     }
     (void)pthread_rwlock_unlock(&reader->lock);
     return code;
 }
 
-/* The descriptor that has this range. Under the shared lock. */
+/* Return the descriptor that holds a range. Under the shared lock. */
 static enum alx_code find_range(struct local_reader *reader, const struct deadline *deadline,
                                 size_t length_bytes, uint64_t offset_bytes, int *out_fd,
                                 struct alx_error *err)
 {
     bool removed = atomic_load(&reader->removed);
     enum alx_code code =
-        removed ? ALX_NOT_FOUND : make_ready(reader, deadline, length_bytes, offset_bytes, err);
+        removed ? ALX_NOT_FOUND : ensure_range(reader, deadline, length_bytes, offset_bytes, err);
 
     if (code == ALX_OK) {
         *out_fd = reader->handle.fd;
         return ALX_OK;
     }
-    if (!removed && !is_nameless(atomic_load(&reader->ufs_fd))) {
+    if (!removed && !is_unlinked(atomic_load(&reader->ufs_fd))) {
         return code;
     }
     code = check_ufs_fd(reader, err);
@@ -348,7 +351,7 @@ enum alx_code local_reader_read(struct local_reader *reader, const struct deadli
         if (code != ALX_UNAVAILABLE || attempt > 0) {
             break;
         }
-        code = renew(reader, deadline, err);
+        code = renew_handle(reader, deadline, err);
         if (code != ALX_OK) {
             break;
         }
@@ -377,7 +380,7 @@ enum alx_code local_reader_range_fd(struct local_reader *reader, const struct de
     return code;
 }
 
-/* Others fetch pages too: the map may have become full without a word to us. */
+/* Return true if all pages are present. Other clients may have fetched the rest. */
 static bool map_is_full(const struct local_reader *reader)
 {
     return reader->status->length_bytes > 0 && reader->handle.map != NULL &&
@@ -385,7 +388,7 @@ static bool map_is_full(const struct local_reader *reader)
                                       reader->status->length_bytes);
 }
 
-/* All is in the cache file. Another time, if somebody reads now. */
+/* Close the UFS descriptor of a fully cached file. Skipped while a read is in progress. */
 static void close_ufs_fd(struct local_reader *reader)
 {
     if (pthread_rwlock_trywrlock(&reader->lock) == 0) {
@@ -431,10 +434,10 @@ enum alx_code local_reader_fetch_all(struct local_reader *reader, const struct d
     for (uint64_t at = 0; code == ALX_OK && local_reader_fd(reader) < 0 && at < length;
          at += SEQUENTIAL_FETCH_BYTES) {
         (void)pthread_rwlock_rdlock(&reader->lock);
-        code = make_ready(reader, deadline,
-                          length - at < SEQUENTIAL_FETCH_BYTES ? (size_t)(length - at)
-                                                               : SEQUENTIAL_FETCH_BYTES,
-                          at, err);
+        code = ensure_range(reader, deadline,
+                            length - at < SEQUENTIAL_FETCH_BYTES ? (size_t)(length - at)
+                                                                 : SEQUENTIAL_FETCH_BYTES,
+                            at, err);
         (void)pthread_rwlock_unlock(&reader->lock);
     }
     return code != ALX_OK || local_reader_fd(reader) >= 0
@@ -448,14 +451,14 @@ bool local_reader_evicted(struct local_reader *reader)
     bool evicted;
 
     (void)pthread_rwlock_rdlock(&reader->lock);
-    evicted = is_nameless(reader->handle.fd) || is_nameless(atomic_load(&reader->ufs_fd));
+    evicted = is_unlinked(reader->handle.fd) || is_unlinked(atomic_load(&reader->ufs_fd));
     (void)pthread_rwlock_unlock(&reader->lock);
     return evicted;
 }
 
 bool local_reader_is_transient(const struct local_reader *reader)
 {
-    return atomic_load(&reader->handle.passing); /* renew() may be taking another lease */
+    return atomic_load(&reader->handle.passing); /* renew_handle() may be replacing the handle */
 }
 
 bool local_reader_alive(struct local_reader *reader)

@@ -1,5 +1,5 @@
-/* Which worker has a block: what its file's status says, after a failure also what the master says now. What no
- * worker has, any of them gets from the store. */
+/* Chooses the worker for a block: from the file's status, and after a failure from the master's
+ * current locations. Any worker can read an uncached block from the UFS. */
 #include "alluxio/block_master.pb-c.h"
 #include "client/read/remote_reader_internal.h"
 #include "client/status/block_ref.h"
@@ -8,13 +8,12 @@
 #include "common/base/status.h"
 
 #define LOCATIONS_TIMEOUT_MS 3000
-#define OTHER_TIMEOUT_MS 300 /* somebody reads meanwhile */
+#define OTHER_TIMEOUT_MS 300 /* short, because a read is in progress */
 
-/* The master's newest word on where the block is; NULL when it does not know (and then the caller
- * goes on with what it has). *out_gone: it has heard of all that the workers held at @since_ms, and none
- * has the block. */
-static struct alx_status *ask_locations(struct remote_reader *reader, int64_t timeout_ms,
-                                        uint64_t block_index, uint64_t since_ms, bool *out_gone)
+/* Get the current locations of a block from the master, or NULL on failure. *out_gone is true if no
+ * worker has the block, and the master knows all that the workers held at @since_ms. */
+static struct alx_status *fetch_locations(struct remote_reader *reader, int64_t timeout_ms,
+                                          uint64_t block_index, uint64_t since_ms, bool *out_gone)
 {
     uint64_t waited_ms = clock_mono_ms(clock_real()) - since_ms;
     struct deadline deadline;
@@ -25,7 +24,7 @@ static struct alx_status *ask_locations(struct remote_reader *reader, int64_t ti
     ProtobufCMessage *reply = NULL;
     struct alx_error ignored;
 
-    /* Short: with the masters away, what the workers hold must stay readable. */
+    /* Keep the timeout short: cached data must stay readable while the masters are unavailable. */
     fs_start_deadline(reader->fs, &deadline, timeout_ms);
     request.has_blockid = true;
     request.blockid = (int64_t)block_ref_id(reader->status, block_index);
@@ -38,17 +37,17 @@ static struct alx_status *ask_locations(struct remote_reader *reader, int64_t ti
         Alluxio__Grpc__File__FileBlockInfo *list[] = {&block};
         Alluxio__Grpc__File__FileInfo info = ALLUXIO__GRPC__FILE__FILE_INFO__INIT;
 
-        const Alluxio__Grpc__Block__GetBlockInfoPResponse *answer =
+        const Alluxio__Grpc__Block__GetBlockInfoPResponse *response =
             (Alluxio__Grpc__Block__GetBlockInfoPResponse *)reply;
 
-        block.blockinfo = answer->blockinfo;
+        block.blockinfo = response->blockinfo;
         info.fileblockinfos = list;
         info.n_fileblockinfos = 1;
         if (block.blockinfo == NULL || file_info_to_status(&info, &found, &ignored) != ALX_OK) {
             found = NULL;
         }
-        *out_gone = found != NULL && block.blockinfo->n_locations == 0 && answer->has_reportedms &&
-                    answer->reportedms < waited_ms;
+        *out_gone = found != NULL && block.blockinfo->n_locations == 0 &&
+                    response->has_reportedms && response->reportedms < waited_ms;
     }
     arena_free(arena);
     return found;
@@ -57,7 +56,7 @@ static struct alx_status *ask_locations(struct remote_reader *reader, int64_t ti
 static bool was_persisted_since(const struct remote_reader *reader)
 {
     struct alx_status *newest = NULL;
-    struct alx_error ignored; /* then it is waited for */
+    struct alx_error ignored; /* the read then keeps waiting */
     bool persisted =
         alx_fs_find(reader->fs, reader->status->file_id, &newest, &ignored) == ALX_OK &&
         block_ref_persisted(newest);
@@ -66,14 +65,14 @@ static bool was_persisted_since(const struct remote_reader *reader)
     return persisted;
 }
 
-static enum worker_policy store_policy(const struct conf *conf)
+static enum worker_policy ufs_read_policy(const struct conf *conf)
 {
     return worker_policy_parse(conf_class(conf, CONF_ALLUXIO_USER_UFS_BLOCK_READ_LOCATION_POLICY));
 }
 
 bool fs_reads_stores_here(const struct alx_fs *fs)
 {
-    enum worker_policy policy = store_policy(fs->conf);
+    enum worker_policy policy = ufs_read_policy(fs->conf);
 
     return policy == WORKER_POLICY_LOCAL_FIRST ||
            policy == WORKER_POLICY_LOCAL_FIRST_AVOID_EVICTION;
@@ -87,31 +86,33 @@ enum alx_code remote_choose(struct remote_reader *reader, const struct deadline 
     const struct alx_block *block = block_ref_find(reader->status, block_index);
     struct worker_ask ask = {.block_id = block_ref_id(reader->status, block_index)};
     struct worker *worker = NULL;
-    bool only_cached = !block_ref_persisted(reader->status); /* wait for who has it */
+    /* must wait for a worker that has it */
+    bool only_cached = !block_ref_persisted(reader->status);
     bool gone = false;
 
     *out_from_ufs = false;
-    if (failed->since_ms != 0) { /* what we knew of the block did not help */
+    if (failed->since_ms != 0) { /* the known locations have failed */
         struct alx_status *newest =
-            ask_locations(reader, LOCATIONS_TIMEOUT_MS, block_index, failed->since_ms, &gone);
+            fetch_locations(reader, LOCATIONS_TIMEOUT_MS, block_index, failed->since_ms, &gone);
 
         if (newest != NULL) {
             worker = workers_nearest(fs->workers, newest->blocks[0].locations,
                                      newest->blocks[0].location_count, only_cached, NULL);
         }
-        /* Nobody need wait for a worker that may come back with it: follow() in file.c opens it in the store. */
+        /* Do not wait for a worker to return with the block: follow_file() in file.c reopens the
+         * file from the UFS. */
         if (newest != NULL && worker == NULL && only_cached && was_persisted_since(reader)) {
             alx_status_free(newest);
-            return alx_fail(err, ALX_DATA_LOSS,
-                            "%s: block %llu is in its store by now, and in no cache",
+            return alx_fail(err, ALX_DATA_LOSS, "%s: block %llu is now in the UFS, and in no cache",
                             reader->status->path, (unsigned long long)ask.block_id);
         }
         alx_status_free(newest);
-        /* What was to be persisted may lie in the store by now. But by this status workers look for it elsewhere. */
+        /* A file that was to be persisted may be in the UFS by now. But with this status, workers
+         * look for it in another place. */
         if (gone && only_cached && (failed->not_found || !block_ref_may_read_ufs(reader->status))) {
             return alx_fail(err, ALX_DATA_LOSS,
-                            "%s: block %llu is unavailable in both Alluxio and UFS: its store "
-                            "does not have the file, and no worker has it any more",
+                            "%s: block %llu is unavailable in both Alluxio and UFS: the UFS does "
+                            "not have the file, and no worker has it any more",
                             reader->status->path, (unsigned long long)ask.block_id);
         }
     }
@@ -129,7 +130,7 @@ enum alx_code remote_choose(struct remote_reader *reader, const struct deadline 
                         reader->status->path, (unsigned long long)ask.block_id);
     }
     *out_from_ufs = !only_cached;
-    return workers_pick(fs->workers, deadline, store_policy(fs->conf), &ask, out_worker, err);
+    return workers_pick(fs->workers, deadline, ufs_read_policy(fs->conf), &ask, out_worker, err);
 }
 
 struct worker *remote_choose_other(struct remote_reader *reader, uint64_t block_index,
@@ -141,17 +142,17 @@ struct worker *remote_choose_other(struct remote_reader *reader, uint64_t block_
                              .except = asked};
     struct worker *worker = NULL;
     struct deadline deadline;
-    struct alx_error ignored; /* then there is nobody */
+    struct alx_error ignored; /* no other worker then */
 
     *out_from_ufs = false;
     if (block != NULL) {
         worker =
             workers_nearest(fs->workers, block->locations, block->location_count, false, asked);
     }
-    if (worker == NULL) { /* there may be more copies by now */
+    if (worker == NULL) { /* there may be more replicas by now */
         bool gone;
-        struct alx_status *newest = ask_locations(reader, OTHER_TIMEOUT_MS, block_index,
-                                                  clock_mono_ms(clock_real()), &gone);
+        struct alx_status *newest = fetch_locations(reader, OTHER_TIMEOUT_MS, block_index,
+                                                    clock_mono_ms(clock_real()), &gone);
 
         if (newest != NULL) {
             worker = workers_nearest(fs->workers, newest->blocks[0].locations,
@@ -162,7 +163,7 @@ struct worker *remote_choose_other(struct remote_reader *reader, uint64_t block_
     if (worker == NULL && block_ref_persisted(reader->status) && !remote_caches_nothing(reader)) {
         *out_from_ufs = true;
         fs_start_deadline(fs, &deadline, OTHER_TIMEOUT_MS);
-        (void)!workers_pick(fs->workers, &deadline, store_policy(fs->conf), &ask, &worker,
+        (void)!workers_pick(fs->workers, &deadline, ufs_read_policy(fs->conf), &ask, &worker,
                             &ignored);
     }
     return worker;

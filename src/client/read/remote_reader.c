@@ -1,13 +1,14 @@
-/* Happy path: remote_reader_read() parts what is asked for by blocks. read_piece() goes on with a stream
- * that has come as far (take_stream()). Else remote_choose() names one that holds the block, and
- * remote_stream_open() begins to read there. remote_stream_receive() takes what comes, from another worker if this one
- * says nothing, and keep_stream() keeps the rest.
+/* remote_reader_read() splits a read at block boundaries. read_piece() continues an open stream at
+ * that offset (take_stream()), or else opens one to the worker that remote_choose() picks.
+ * remote_stream_receive() receives the data, with a hedged read if the worker is slow.
+ * keep_stream() keeps an unfinished stream for the next read.
  *
- * Several threads may read one sequence in turns, as the kernel's readahead does: a read just ahead
- * of a stream waits a moment for its turn instead of asking for the same bytes twice.
- * A worker that fails is avoided and the piece is read again from another: first the other holders
- * of the block, then, when the file is in the UFS, any worker. Data that only workers had are waited
- * for while one of them is away. */
+ * Several threads may share one sequential read, as the kernel's readahead does. A read just ahead
+ * of a stream therefore waits briefly for the stream, instead of requesting the same bytes twice.
+ *
+ * A failed worker is avoided, and the piece is retried on another: first the other replicas, then
+ * any worker if the file is persisted. For unpersisted data, the read waits for an unavailable
+ * worker to return. */
 #include "client/read/remote_reader_internal.h"
 
 #include <stdatomic.h>
@@ -18,11 +19,11 @@
 #include "common/base/cond.h"
 #include "common/base/status.h"
 
-#define TURN_WAIT_MS 20u
-#define TURN_DISTANCE_BYTES (8u << 20)
-#define BEGUN_BYTES_MAX (1u << 20) /* of a longer file a reader may want only the end */
+#define STREAM_WAIT_MS 20u
+#define STREAM_DISTANCE_BYTES (8u << 20)
+#define EAGER_BYTES_MAX (1u << 20) /* the reader of a longer file may want only its end */
 #define PASSIVE_TIMEOUT_MS 2000
-#define ATTEMPTS_MAX 4u /* for what another worker would hardly answer otherwise */
+#define ATTEMPTS_MAX 4u /* for errors that another worker would probably repeat */
 
 struct remote_reader *remote_reader_new(struct alx_fs *fs, const struct alx_status *status,
                                         enum alx_read_type read_type)
@@ -44,12 +45,13 @@ bool remote_caches_nothing(const struct remote_reader *reader)
     return reader->read_type == ALX_READ_NO_CACHE || reader->read_type == ALX_READ_AROUND;
 }
 
-/* --- Streams that are kept --- */
+/* --- Open streams --- */
 
-/* Under the lock: a stream whose next byte is @offset; waits while one is about to get there. */
+/* Take the stream whose next byte is @offset, waiting briefly if one is about to get there. Under
+ * the lock. */
 static struct block_stream *take_stream(struct remote_reader *reader, uint64_t offset)
 {
-    uint64_t give_up_ns = clock_mono_ns(clock_real()) + TURN_WAIT_MS * 1000000u;
+    uint64_t give_up_ns = clock_mono_ns(clock_real()) + STREAM_WAIT_MS * 1000000u;
 
     for (;;) {
         bool near = false;
@@ -65,17 +67,17 @@ static struct block_stream *take_stream(struct remote_reader *reader, uint64_t o
                 stream->used = ++reader->turn;
                 return stream;
             }
-            near = near || offset - stream->at <= TURN_DISTANCE_BYTES;
+            near = near || offset - stream->at <= STREAM_DISTANCE_BYTES;
         }
         if (!near || reader->has_first || clock_mono_ns(clock_real()) >= give_up_ns) {
             return NULL;
         }
-        (void)cond_wait_ms(&reader->moved, &reader->lock, TURN_WAIT_MS);
+        (void)cond_wait_ms(&reader->moved, &reader->lock, STREAM_WAIT_MS);
     }
 }
 
-/* Under the lock: keep an unfinished stream for the reads that follow, in place of the one that was
- * used longest ago; that one is handed back to be closed outside the lock. */
+/* Keep an unfinished stream for later reads, replacing the least recently used one. Returns the
+ * stream to close outside the lock. Under the lock. */
 static struct block_stream keep_stream(struct remote_reader *reader,
                                        const struct block_stream *stream)
 {
@@ -102,7 +104,7 @@ static struct block_stream keep_stream(struct remote_reader *reader,
     return old;
 }
 
-/* --- One piece: within a block --- */
+/* --- Reading one piece of a block --- */
 
 static void remember_passive(struct remote_reader *reader, const struct piece *piece,
                              struct worker *worker)
@@ -117,7 +119,7 @@ static void remember_passive(struct remote_reader *reader, const struct piece *p
     reader->passive[reader->passive_count++] = (struct passive){piece->block_index, worker};
 }
 
-/* @out_worker: who has answered, or failed. */
+/* Read from an open stream. *out_worker is the worker that replied or failed. */
 static enum alx_code read_kept(struct remote_reader *reader, struct block_stream *stream,
                                const struct piece *piece, const struct deadline *deadline,
                                struct worker **out_worker, struct alx_error *err)
@@ -128,7 +130,7 @@ static enum alx_code read_kept(struct remote_reader *reader, struct block_stream
 
     (void)pthread_mutex_lock(&reader->lock);
     *out_worker = done.worker;
-    *stream = done; /* another worker's, perhaps */
+    *stream = done; /* the worker may have changed */
     stream->busy = false;
     if (!keep) {
         stream->rpc = NULL;
@@ -142,7 +144,7 @@ static enum alx_code read_kept(struct remote_reader *reader, struct block_stream
     return code;
 }
 
-/* *worker: whom to ask, and then who has answered, or failed. */
+/* Read from a new stream to *worker, which then becomes the worker that replied or failed. */
 static enum alx_code read_new(struct remote_reader *reader, struct worker **worker, bool from_ufs,
                               const struct piece *piece, bool sequential,
                               const struct deadline *deadline, struct alx_error *err)
@@ -202,7 +204,7 @@ static enum alx_code read_piece(struct remote_reader *reader, const struct deadl
     const struct conf *conf = reader->fs->conf;
     struct backoff backoff;
     struct failed_tries failed = {0};
-    bool any_will_do = block_ref_persisted(reader->status); /* to read the UFS */
+    bool persisted = block_ref_persisted(reader->status); /* any worker can read the UFS */
     bool sequential;
 
     backoff_init(&backoff, conf_ms(conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_SLEEP_BASE),
@@ -213,8 +215,8 @@ static enum alx_code read_piece(struct remote_reader *reader, const struct deadl
     struct block_stream *kept = take_stream(reader, piece->offset_bytes);
 
     sequential =
-        reader->read_type != ALX_READ_AROUND &&     /* a stream would keep the cached file */
-        (piece->offset_bytes == reader->last_end || /* 0 at the start of the file, too */
+        reader->read_type != ALX_READ_AROUND &&     /* an open stream would block eviction */
+        (piece->offset_bytes == reader->last_end || /* also true at offset 0 */
          piece->length_bytes >=
              (uint64_t)conf_bytes(conf, CONF_ALLUXIO_USER_FILE_SEQUENTIAL_PREAD_THRESHOLD));
     (void)pthread_mutex_unlock(&reader->lock);
@@ -233,7 +235,7 @@ static enum alx_code read_piece(struct remote_reader *reader, const struct deadl
         enum alx_code code;
 
         alx_error_clear(err);
-        if (any_will_do && workers_are_away(reader->fs->workers, err)) {
+        if (persisted && workers_are_away(reader->fs->workers, err)) {
             return err->code;
         }
         code =
@@ -256,12 +258,12 @@ static enum alx_code read_piece(struct remote_reader *reader, const struct deadl
         if (is_final(err, from_ufs, backoff.attempts) ||
             backoff_store_is_away(&backoff, err,
                                   conf_ms(conf, CONF_ALLUXD_USER_UFS_RETRY_MAX_DURATION)) ||
-            (any_will_do && workers_are_away(reader->fs->workers, err))) {
+            (persisted && workers_are_away(reader->fs->workers, err))) {
             return code;
         }
         if (fs_file_place(reader->fs, reader->status->file_id, reader->status->path, NULL) !=
             FS_FILE_THERE) {
-            return code; /* it is not to be had as it was, however long we ask */
+            return code; /* moved or deleted: retrying cannot help */
         }
         struct alx_error stopped;
 
@@ -315,7 +317,7 @@ enum alx_code remote_reader_begin(struct remote_reader *reader, const struct dea
 {
     const struct piece piece = {.length_bytes = 1, .data = &reader->first};
     const struct failed_tries none = {0};
-    bool small = reader->status->length_bytes <= BEGUN_BYTES_MAX, from_ufs = false;
+    bool small = reader->status->length_bytes <= EAGER_BYTES_MAX, from_ufs = false;
     struct worker *worker = NULL;
     enum alx_code code = remote_choose(reader, deadline, 0, &none, &worker, &from_ufs, err);
 
@@ -332,9 +334,10 @@ void remote_reader_take_any_version(struct remote_reader *reader)
     atomic_store(&reader->any_version, true);
 }
 
-/* --- The end --- */
+/* --- Closing --- */
 
-/* Best effort, in the caller's close: the worker answers at once and caches in the background. */
+/* Ask the local worker to cache the blocks read from others. Best effort: the worker replies at
+ * once and caches in the background. */
 static void cache_passively(struct remote_reader *reader)
 {
     struct deadline deadline;

@@ -1,4 +1,4 @@
-/* What is shared by remote_reader.c, remote_choice.c and remote_stream.c. */
+/* Shared by remote_reader.c, remote_choice.c and remote_stream.c. */
 #ifndef ALX_CLIENT_REMOTE_READER_INTERNAL_H
 #define ALX_CLIENT_REMOTE_READER_INTERNAL_H
 
@@ -13,10 +13,10 @@ struct block_stream {
     struct rpc_stream *rpc; /* NULL: the slot is free */
     struct worker *worker;
     bool from_ufs;     /* the worker is not known to have the block */
-    uint64_t asked_ns; /* 0: it has answered */
+    uint64_t asked_ns; /* time of the request; 0: the worker has replied */
     uint64_t block_index;
     uint64_t at, end; /* in the file */
-    uint64_t used;    /* turn of the last use */
+    uint64_t used;    /* LRU stamp */
     bool busy;
 };
 
@@ -30,13 +30,13 @@ struct remote_reader {
     const struct alx_status *status;
     enum alx_read_type read_type;
     _Atomic bool any_version;
-    _Atomic bool has_first; /* remote_reader_begin() has read @first, and nobody else yet */
-    uint8_t first;          /* of the file's bytes; a stream has the next ones */
+    _Atomic bool has_first; /* remote_reader_begin() has read @first, which is unconsumed */
+    uint8_t first;          /* first byte of the file; an open stream has the next ones */
     pthread_mutex_t lock;
     pthread_cond_t moved; /* a stream is no longer busy */
     struct block_stream streams[STREAMS_MAX];
     uint64_t turn;
-    uint64_t last_end; /* of the newest read: where a sequential one goes on */
+    uint64_t last_end; /* end of the last read, to detect sequential reads */
     struct passive passive[PASSIVE_MAX];
     unsigned passive_count;
 };
@@ -48,38 +48,39 @@ struct piece { /* within a block */
     uint8_t *data;
 };
 
-/* Nothing is to be cached for this reader. */
+/* Return true if the reads of @reader must not be cached. */
 bool remote_caches_nothing(const struct remote_reader *reader);
 
-/* --- remote_choice.c: which worker --- */
+/* --- remote_choice.c: choosing a worker --- */
 
 struct failed_tries {
-    uint64_t since_ms; /* when the first one failed; 0: there was none */
-    bool not_found;    /* the last worker neither had the block nor found it in the store */
+    uint64_t since_ms; /* time of the first failure; 0: none */
+    bool not_found;    /* the last worker found the block neither in its cache nor in the UFS */
 };
-/* DATA_LOSS: nobody has the block any more. If the file was not persisted yet as reader->status tells, it may be by
- * now. */
+/* Choose the worker to read a block from. DATA_LOSS: no worker has the block any more. The file may
+ * have been persisted since reader->status was fetched. */
 ALX_MUST_USE enum alx_code remote_choose(struct remote_reader *reader,
                                          const struct deadline *deadline, uint64_t block_index,
                                          const struct failed_tries *failed,
                                          struct worker **out_worker, bool *out_from_ufs,
                                          struct alx_error *err);
-/* Who may have the same bytes, beside @asked: another holder, else any worker if they are in the store. NULL:
- * nobody. What is to be cached is of the version that the namespace knows: the worker sees to that. What is read past
- * the cache is whatever the store has by now, so a reader that caches nothing is not sent there halfway. */
+/* Choose another worker than @asked for a hedged read: another replica, else any worker if the file
+ * is persisted. NULL: there is none. A worker checks the version only of data that it caches. So a
+ * reader that caches nothing is not switched to the UFS midway. */
 struct worker *remote_choose_other(struct remote_reader *reader, uint64_t block_index,
                                    const struct worker *asked, bool *out_from_ufs);
 
-/* --- remote_stream.c: what is asked of it --- */
+/* --- remote_stream.c: one request --- */
 
-/* Ask stream->worker for the piece, or with @to_block_end for all that follows as well. The caller has set .worker
- * and .from_ufs, and the rest to 0. */
+/* Request the piece from stream->worker, and with @to_block_end the rest of the block. The caller
+ * sets .worker and .from_ufs, and zeroes the other fields. */
 ALX_MUST_USE enum alx_code remote_stream_open(struct remote_reader *reader,
                                               const struct piece *piece, bool to_block_end,
                                               const struct deadline *deadline,
                                               struct block_stream *stream, struct alx_error *err);
-/* The piece's bytes, which come next on the stream, straight to where they are wanted. When the worker keeps silent,
- * another one is asked for the whole piece, too. The first to say something goes on; *stream is his afterwards. */
+/* Receive the piece, which is next on the stream, directly into its buffer. If the worker is slow,
+ * request the whole piece from another one too (hedged read). *stream becomes the stream that
+ * replies first. */
 ALX_MUST_USE enum alx_code remote_stream_receive(struct remote_reader *reader,
                                                  struct block_stream *stream,
                                                  const struct piece *piece,

@@ -1,9 +1,9 @@
-/* One question for bytes of a block, and its answer.
+/* One ReadBlock request and its reply.
  *
- * The first worker mostly answers at once, and nothing else happens. Where it says nothing for longer than it usually
- * needs (latency.h), race() asks another one for the same bytes, and goes on with whoever says something first. Both write
- * to the reader's memory, but never at the same time. The second one begins at the start of the piece, so that all of a
- * piece comes from one worker. */
+ * If the worker takes longer than usual (latency.h), hedge_read() requests the same bytes from
+ * another worker, and race_streams() continues with the first to reply. Both write to the caller's
+ * buffer, but never at the same time. The second starts at the beginning of the piece, so a piece
+ * always comes from one worker. */
 #include <errno.h>
 
 #include "alluxio/block_worker.pb-c.h"
@@ -17,12 +17,12 @@
 #define RESPONSE_CHUNK_FIELD 1u
 #define CHUNK_DATA_FIELD 1u
 #define READ_PATH "/alluxio.grpc.block.BlockWorker/ReadBlock"
-#define FIRST_BYTES (128u << 10) /* which tell how soon a worker answers */
-/* Who stands still is waited for no longer than this, if another one has the block, or can get it. */
-#define CACHED_PATIENCE_NS 500000000ull
-#define STORED_PATIENCE_NS 5000000000ull
-#define TURN_NS 5000000ull /* the second worker is waited for, then the first one is looked at */
-#define AGAIN_NS 1000000000ull /* where nobody else could be asked, that is tried again by then */
+#define FIRST_BYTES (128u << 10) /* the latency is measured up to this many bytes */
+/* The longest wait for a hung worker, if another one has the block or can fetch it. */
+#define CACHED_HEDGE_DELAY_NS 500000000ull
+#define UFS_HEDGE_DELAY_NS 5000000000ull
+#define RACE_SLICE_NS 5000000ull     /* wait for the second worker between polls of the first */
+#define HEDGE_RETRY_NS 1000000000ull /* longest pause between attempts to hedge */
 
 enum alx_code remote_stream_open(struct remote_reader *reader, const struct piece *piece,
                                  bool to_block_end, const struct deadline *deadline,
@@ -69,8 +69,8 @@ enum alx_code remote_stream_open(struct remote_reader *reader, const struct piec
     return code;
 }
 
-static enum alx_code too_short(const struct remote_reader *reader,
-                               const struct block_stream *stream, struct alx_error *err)
+static enum alx_code fail_too_short(const struct remote_reader *reader,
+                                    const struct block_stream *stream, struct alx_error *err)
 {
     const struct alx_status *status = reader->status;
 
@@ -84,7 +84,7 @@ static enum alx_code too_short(const struct remote_reader *reader,
 
 void remote_stream_close(struct block_stream *stream)
 {
-    rpc_stream_half_close(stream->rpc); /* the server's end of it is "done", not "cancelled" */
+    rpc_stream_half_close(stream->rpc); /* so that the server sees "done", not "cancelled" */
     rpc_stream_close(stream->rpc);
     stream->rpc = NULL;
 }
@@ -101,26 +101,28 @@ static struct rpc_fill fill_of(const struct piece *piece)
     };
 }
 
-/* Only the time is over: the stream goes on. */
+/* Return true if the wait timed out, but the stream is still usable. */
 static bool is_silence(enum alx_code code, const struct alx_error *err)
 {
     return code == ALX_DEADLINE_EXCEEDED && err->posix == EAGAIN;
 }
 
-static uint64_t patience_ns(const struct remote_reader *reader, const struct block_stream *stream)
+static uint64_t hedge_delay_ns(const struct remote_reader *reader,
+                               const struct block_stream *stream)
 {
     const struct alx_block *block = block_ref_find(reader->status, stream->block_index);
 
     if (stream->from_ufs) {
-        return latency_patience_ns(&stream->worker->stored, STORED_PATIENCE_NS);
+        return latency_patience_ns(&stream->worker->stored, UFS_HEDGE_DELAY_NS);
     }
-    /* The only copy: another worker would have to load the store, and to evict something for a second one. */
+    /* Wait longer for the only replica: another worker would have to read the UFS, and evict
+     * something. */
     return block == NULL || block->location_count < 2
-               ? CACHED_PATIENCE_NS
-               : latency_patience_ns(&stream->worker->cached, CACHED_PATIENCE_NS);
+               ? CACHED_HEDGE_DELAY_NS
+               : latency_patience_ns(&stream->worker->cached, CACHED_HEDGE_DELAY_NS);
 }
 
-/* What has come by @until_ns. @out_any: something has. */
+/* Receive what arrives until @until_ns. *out_any is true if anything did. */
 static enum alx_code receive_some(struct block_stream *stream, const struct deadline *deadline,
                                   uint64_t until_ns, struct rpc_fill *fill, bool *out_any,
                                   struct alx_error *err)
@@ -141,33 +143,34 @@ static enum alx_code receive_some(struct block_stream *stream, const struct dead
     return code;
 }
 
-static void drop(struct block_stream *stream)
+static void drop_stream(struct block_stream *stream)
 {
     atomic_fetch_sub(&stream->worker->reading, 1);
     remote_stream_close(stream);
 }
 
-/* Until one of the two has said something, or has failed: the next look at *stream tells. */
-static void race(struct remote_reader *reader, struct block_stream *stream,
-                 struct block_stream *other, const struct piece *piece,
-                 const struct deadline *deadline, struct rpc_fill *fill)
+/* Wait until one of the two streams replies or fails. The next receive on *stream returns the
+ * result. */
+static void race_streams(struct remote_reader *reader, struct block_stream *stream,
+                         struct block_stream *other, const struct piece *piece,
+                         const struct deadline *deadline, struct rpc_fill *fill)
 {
     struct rpc_fill others = fill_of(piece);
-    struct alx_error ignored; /* who asks again hears it again */
+    struct alx_error ignored; /* the next receive returns it again */
 
     for (;;) {
         uint64_t now_ns = clock_mono_ns(clock_real());
         bool any;
         enum alx_code code =
-            receive_some(other, deadline, now_ns + TURN_NS, &others, &any, &ignored);
+            receive_some(other, deadline, now_ns + RACE_SLICE_NS, &others, &any, &ignored);
 
         if (any) {
-            LOG_DEBUG("event=worker_outrun path=%s block=%llu worker=%s:%u by=%s:%u",
+            LOG_DEBUG("event=hedged_read_won path=%s block=%llu worker=%s:%u by=%s:%u",
                       reader->status->path, (unsigned long long)piece->block_index,
                       stream->worker->host, (unsigned)stream->worker->port, other->worker->host,
                       (unsigned)other->worker->port);
             workers_outrun(reader->fs->workers, stream->worker);
-            drop(stream);
+            drop_stream(stream);
             *stream = *other;
             *fill = others;
             return;
@@ -180,24 +183,24 @@ static void race(struct remote_reader *reader, struct block_stream *stream,
             break;
         }
         if (!other->from_ufs &&
-            clock_elapsed(now_ns, other->asked_ns) > patience_ns(reader, other)) {
-            workers_outrun(reader->fs->workers, other->worker); /* there may be a third one */
+            clock_elapsed(now_ns, other->asked_ns) > hedge_delay_ns(reader, other)) {
+            workers_outrun(reader->fs->workers, other->worker); /* there may be a third worker */
             break;
         }
     }
-    drop(other);
+    drop_stream(other);
 }
 
-/* The worker says nothing. False: there is nobody else, or he may not be asked now. */
-static bool ask_another(struct remote_reader *reader, struct block_stream *stream,
-                        const struct piece *piece, const struct deadline *deadline,
-                        struct rpc_fill *fill)
+/* Start a hedged read. Returns false if there is no other worker, or hedging is not allowed now. */
+static bool hedge_read(struct remote_reader *reader, struct block_stream *stream,
+                       const struct piece *piece, const struct deadline *deadline,
+                       struct rpc_fill *fill)
 {
     struct block_stream other = {0};
     bool to_block_end = stream->end > piece->offset_bytes + piece->length_bytes;
-    struct alx_error ignored; /* the first worker may still answer */
+    struct alx_error ignored; /* the first worker may still reply */
 
-    /* Whatever the store has by now is read: the two might have different versions. */
+    /* Without a version check, the two workers might return different versions. */
     if (atomic_load(&reader->any_version) || !workers_may_ask_twice(reader->fs->workers)) {
         return false;
     }
@@ -207,7 +210,7 @@ static bool ask_another(struct remote_reader *reader, struct block_stream *strea
         return false;
     }
     atomic_fetch_add(&other.worker->reading, 1);
-    race(reader, stream, &other, piece, deadline, fill);
+    race_streams(reader, stream, &other, piece, deadline, fill);
     return true;
 }
 
@@ -217,7 +220,7 @@ enum alx_code remote_stream_receive(struct remote_reader *reader, struct block_s
 {
     const char *path = reader->status->path;
     struct rpc_fill fill = fill_of(piece);
-    uint64_t wait_ns = patience_ns(reader, stream), began_ns = clock_mono_ns(clock_real());
+    uint64_t wait_ns = hedge_delay_ns(reader, stream), began_ns = clock_mono_ns(clock_real());
     struct deadline renewed = *deadline;
     enum alx_code code;
     bool any;
@@ -226,14 +229,14 @@ enum alx_code remote_stream_receive(struct remote_reader *reader, struct block_s
     do {
         code =
             receive_some(stream, &renewed, clock_mono_ns(clock_real()) + wait_ns, &fill, &any, err);
-        if (any && stream->from_ufs) { /* a slow store is read on as long as something comes */
+        if (any && stream->from_ufs) { /* keep reading a slow UFS as long as data arrives */
             deadline_start(&renewed, deadline->total_ms, deadline->interrupted);
         }
         if (!any && is_silence(code, err)) {
-            wait_ns = ask_another(reader, stream, piece, &renewed, &fill)
-                          ? patience_ns(reader, stream)
-                      : 2 * wait_ns < AGAIN_NS ? 2 * wait_ns
-                                               : AGAIN_NS;
+            wait_ns = hedge_read(reader, stream, piece, &renewed, &fill)
+                          ? hedge_delay_ns(reader, stream)
+                      : 2 * wait_ns < HEDGE_RETRY_NS ? 2 * wait_ns
+                                                     : HEDGE_RETRY_NS;
         }
     } while (is_silence(code, err) ||
              (code == ALX_OK && any && fill.length_bytes < piece->length_bytes));
@@ -250,7 +253,7 @@ enum alx_code remote_stream_receive(struct remote_reader *reader, struct block_s
                               (unsigned)stream->worker->port);
     }
     if (fill.length_bytes < piece->length_bytes) {
-        return too_short(reader, stream, err);
+        return fail_too_short(reader, stream, err);
     }
     if (fill.rest_bytes > stream->end - stream->at) {
         return alx_fail(err, ALX_INTERNAL, "%s: worker %s:%u sent more than was asked for", path,

@@ -28,7 +28,7 @@ const struct alx_block *block_ref_find(const struct alx_status *status, uint64_t
 {
     uint64_t id = block_ref_id(status, index);
 
-    /* The usual place first; a list with gaps is searched. */
+    /* Try the expected index first. A list with gaps needs a search. */
     if (index < status->block_count && (uint64_t)status->blocks[index].block_id == id) {
         return &status->blocks[index];
     }
@@ -81,10 +81,10 @@ enum alx_code block_ref_blame_store(const struct alx_status *status,
                                     const struct deadline *deadline, struct alx_error *err)
 {
     if (clock_mono_ns(clock_real()) < deadline->deadline_ns) {
-        return err->code; /* the worker's own, which says more */
+        return err->code; /* the worker's own timeout, which is more specific */
     }
     return alx_fail(err, ALX_DEADLINE_EXCEEDED,
-                    "its store is too slow: the worker has not got a page of %.300s within %lld ms "
+                    "the UFS is too slow: the worker has not got a page of %.300s within %lld ms "
                     "(" CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION ")",
                     status->ufs_path, (long long)deadline->total_ms);
 }

@@ -8,22 +8,23 @@
 #include "common/conf/conf.h"
 
 uint64_t block_ref_id(const struct alx_status *status, uint64_t index);
-/* @index is within the file. */
+/* @index must lie within the file. */
 uint64_t block_ref_length(const struct alx_status *status, uint64_t index);
 uint64_t block_ref_count(const struct alx_status *status);
-/* What the namespace knew of the block, or NULL. */
+/* Return the block's entry in @status, or NULL. */
 const struct alx_block *block_ref_find(const struct alx_status *status, uint64_t index);
 
-/* The file's data are in the UFS. */
+/* Return true if the file's data is in the UFS. */
 bool block_ref_persisted(const struct alx_status *status);
-/* ... or may be there by now. */
+/* Return true if it is in the UFS, or may be by now. */
 bool block_ref_may_read_ufs(const struct alx_status *status);
-/* Texts are borrowed from @status. Empty when there is no UFS to fall back to. */
+/* Fill in the options for reading a block from the UFS; empty if the UFS cannot have it. The
+ * strings are borrowed from @status. */
 void block_ref_ufs_options(const struct conf *conf, const struct alx_status *status, uint64_t index,
                            bool no_cache, Alluxio__Proto__Dataserver__OpenUfsBlockOptions *out);
 
-/* A worker that had to get the file from its store has sent nothing, and @err is DEADLINE_EXCEEDED. If that is since
- * @budget is over, it is made to name the store. Returns its code. */
+/* block_ref_blame_store() handles DEADLINE_EXCEEDED in @err from a worker that was reading the UFS.
+ * If @deadline has expired, it rewrites the message to name the UFS. Returns the code. */
 struct deadline;
 enum alx_code block_ref_blame_store(const struct alx_status *status,
                                     const struct deadline *deadline, struct alx_error *err);

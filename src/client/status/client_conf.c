@@ -6,7 +6,7 @@
 
 struct alx_conf {
     struct conf *conf;
-    bool owned; /* made by alx_conf_new(): freed with this */
+    bool owned; /* created by alx_conf_new(), and freed with this struct */
 };
 
 static struct alx_conf *new_conf(struct conf *conf, bool owned)
@@ -44,7 +44,8 @@ enum alx_code alx_conf_new(const char *conf_dir, const char *const *overrides,
     if (args.conf_dir == NULL) {
         args.conf_dir = getenv("ALLUXIO_CONF_DIR");
     }
-    /* conf_load() only reads the texts; the field is not const for the programs that own theirs. */
+    /* conf_load() only reads the strings. The field is not const because some programs own
+     * theirs. */
     args.overrides = (const char **)(uintptr_t)overrides;
     code = conf_load(&args, &conf, err);
     if (code != ALX_OK) {

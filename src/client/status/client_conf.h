@@ -12,7 +12,8 @@ struct alx_conf *alx_conf_wrap(struct conf *conf);
 
 struct conf *alx_conf_unwrap(struct alx_conf *conf);
 
-/* INVALID_ARGUMENT, naming the property: alx_fs_open() would refuse @conf. Does not connect. */
+/* Check that alx_fs_open() would accept @conf, without connecting. INVALID_ARGUMENT names the
+ * property. */
 ALX_MUST_USE enum alx_code client_conf_check(const struct conf *conf, struct alx_error *err);
 
 #endif

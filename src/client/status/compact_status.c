@@ -1,6 +1,6 @@
-/* A brief names a model, the status of another file that is_like() its own, and has what differs from that: numbers as
- * small differences, texts without the beginning and the end that another text has. put_status() and get_status() go
- * through the same fields in the same order. */
+/* A compact status is a delta against a model: the status of a similar file (is_like()). Numbers
+ * are stored as differences, and strings without the prefix and suffix that they share with another
+ * string. put_status() and get_status() must visit the same fields in the same order. */
 #include "client/status/compact_status.h"
 
 #include <assert.h>
@@ -12,13 +12,14 @@
 #include "common/base/map.h"
 
 #define MODELS 256u
-#define BYTES_MAX 512u  /* of a brief; a longer one would save little */
-#define MODEL_USES 256u /* then a newer file is the model: those that come together differ least */
-/* Of texts that are numbers, as fingerprints end with. So many of them make one number. */
+#define BYTES_MAX 512u  /* a longer encoding would save little */
+#define MODEL_USES 256u /* then a newer file becomes the model: neighbors differ least */
+/* The alphabet of numeric strings, such as the end of a fingerprint. DIGITS_AT_ONCE of them are
+ * packed into one number. */
 #define DIGITS "0123456789abcdef.-"
 #define DIGIT_COUNT (sizeof(DIGITS) - 1)
 #define DIGITS_AT_ONCE 13u
-#define NS_A_MS 1000000
+#define NS_PER_MS 1000000
 
 struct compact_status {
     struct alx_status *model; /* a reference */
@@ -52,7 +53,7 @@ void briefs_free(struct briefs *briefs)
     }
 }
 
-/* --- What is shared --- */
+/* --- Models --- */
 
 static bool same_text(const char *one, const char *other)
 {
@@ -105,7 +106,8 @@ static bool same_lists(const struct alx_status *a, const struct alx_status *b)
     return same;
 }
 
-/* In all that put_status() leaves out. Both can_be_compact_status(). */
+/* Return true if all fields that put_status() omits are equal. Both must pass
+ * can_be_compact_status(). */
 static bool is_like(const struct alx_status *a, const struct alx_status *b)
 {
     static_assert(sizeof(void *) != 8 || sizeof(*a) == 288,
@@ -128,7 +130,7 @@ static bool can_be_compact_status(const struct alx_status *status)
             (status->block_count == 1 && status->blocks[0].offset_bytes == 0));
 }
 
-/* The same for files that are alike, and mostly another one for others. */
+/* Return a hash that is equal for similar files. */
 static uint64_t kind_of(const struct alx_status *status)
 {
     uint64_t kind = hash_bytes(status->owner, strlen(status->owner)) ^ (uint64_t)status->mount_id;
@@ -143,8 +145,8 @@ static uint64_t kind_of(const struct alx_status *status)
     return kind;
 }
 
-/* A reference. Where none is known, @status is the model from now on. */
-static struct alx_status *take_model(struct briefs *briefs, const struct alx_status *status)
+/* Return a reference to the model for @status. If there is none, @status becomes the model. */
+static struct alx_status *ref_model(struct briefs *briefs, const struct alx_status *status)
 {
     size_t kind = kind_of(status) % MODELS;
     struct alx_status **place = &briefs->models[kind], *model, *old = NULL;
@@ -152,7 +154,7 @@ static struct alx_status *take_model(struct briefs *briefs, const struct alx_sta
     (void)pthread_mutex_lock(&briefs->lock);
     if (*place == NULL || ++briefs->uses[kind] % MODEL_USES == 0 || !is_like(*place, status)) {
         old = *place;
-        /* Else models would stand on each other without end. */
+        /* Prefer the base, or chains of models would grow without bound. */
         *place = alx_status_ref(status_base(status) != NULL && is_like(status_base(status), status)
                                     ? status_base(status)
                                     : status);
@@ -163,14 +165,14 @@ static struct alx_status *take_model(struct briefs *briefs, const struct alx_sta
     return model;
 }
 
-/* --- Making one --- */
+/* --- Encoding --- */
 
-struct writing {
+struct encoder {
     uint8_t bytes[BYTES_MAX];
-    size_t used_bytes; /* more than there are: it is too long */
+    size_t used_bytes; /* exceeds BYTES_MAX on overflow */
 };
 
-static void put_bytes(struct writing *out, const void *data, size_t bytes)
+static void put_bytes(struct encoder *out, const void *data, size_t bytes)
 {
     if (out->used_bytes + bytes <= BYTES_MAX) {
         memcpy(out->bytes + out->used_bytes, data, bytes);
@@ -178,10 +180,10 @@ static void put_bytes(struct writing *out, const void *data, size_t bytes)
     out->used_bytes += bytes;
 }
 
-/* The difference to @near, as protobuf has its sint64. */
-static void put_number(struct writing *out, uint64_t number, uint64_t near)
+/* Write the difference from @base as a zigzag varint, like protobuf's sint64. */
+static void put_number(struct encoder *out, uint64_t number, uint64_t base)
 {
-    uint64_t difference = number - near, rest = difference << 1 ^ -(difference >> 63);
+    uint64_t difference = number - base, rest = difference << 1 ^ -(difference >> 63);
 
     do {
         uint8_t byte = (uint8_t)((rest & 0x7f) | (rest > 0x7f ? 0x80 : 0));
@@ -191,7 +193,7 @@ static void put_number(struct writing *out, uint64_t number, uint64_t near)
     } while (rest != 0);
 }
 
-static void put_digits(struct writing *out, const char *digits, size_t count)
+static void put_digits(struct encoder *out, const char *digits, size_t count)
 {
     for (size_t at = 0; at < count; at += DIGITS_AT_ONCE) {
         uint64_t number = 0;
@@ -208,12 +210,12 @@ static void put_digits(struct writing *out, const char *digits, size_t count)
     }
 }
 
-/* A text probably begins as one other does, and ends as another. */
-struct likeness {
+/* The strings with which a string probably shares its prefix and its suffix. */
+struct affixes {
     const char *beginning, *end;
 };
 
-static void put_text(struct writing *out, const char *text, struct likeness like)
+static void put_text(struct encoder *out, const char *text, struct affixes like)
 {
     size_t bytes = strlen(text), end_bytes = strlen(like.end), head = 0, tail = 0, middle;
     bool digits;
@@ -237,14 +239,14 @@ static void put_text(struct writing *out, const char *text, struct likeness like
     }
 }
 
-/* Where the first block's id would be, were it as far from the file's as in @model. */
+/* Predict the first block id, assuming the same distance from the file id as in @model. */
 static uint64_t likely_block_id(const struct alx_status *status, const struct alx_status *model)
 {
     return (uint64_t)status->file_id + (uint64_t)model->blocks[0].block_id -
            (uint64_t)model->file_id;
 }
 
-static void put_status(struct writing *out, const struct alx_status *s,
+static void put_status(struct encoder *out, const struct alx_status *s,
                        const struct alx_status *model)
 {
     put_number(out,
@@ -258,22 +260,22 @@ static void put_status(struct writing *out, const struct alx_status *s,
     put_number(out, (uint64_t)s->modification_time_ns, (uint64_t)model->modification_time_ns);
     put_number(out, (uint64_t)s->access_time_ns, (uint64_t)s->modification_time_ns);
     put_number(out, (uint64_t)s->change_time_ns, (uint64_t)s->modification_time_ns);
-    put_number(out, (uint64_t)s->creation_time_ms, (uint64_t)(s->modification_time_ns / NS_A_MS));
+    put_number(out, (uint64_t)s->creation_time_ms, (uint64_t)(s->modification_time_ns / NS_PER_MS));
     if (s->block_count > 0) {
         put_number(out, (uint64_t)s->blocks[0].block_id, likely_block_id(s, model));
         put_number(out, s->blocks[0].length_bytes, s->length_bytes);
     }
-    put_text(out, s->path, (struct likeness){model->path, model->path});
-    put_text(out, s->name, (struct likeness){"", s->path});
-    put_text(out, s->ufs_path, (struct likeness){model->ufs_path, s->path});
+    put_text(out, s->path, (struct affixes){model->path, model->path});
+    put_text(out, s->name, (struct affixes){"", s->path});
+    put_text(out, s->ufs_path, (struct affixes){model->ufs_path, s->path});
     put_text(out, s->ufs_fingerprint,
-             (struct likeness){model->ufs_fingerprint, model->ufs_fingerprint});
+             (struct affixes){model->ufs_fingerprint, model->ufs_fingerprint});
 }
 
 struct compact_status *compact_status_new(struct briefs *briefs, const struct alx_status *status)
 {
-    struct alx_status *model = can_be_compact_status(status) ? take_model(briefs, status) : NULL;
-    struct writing out;
+    struct alx_status *model = can_be_compact_status(status) ? ref_model(briefs, status) : NULL;
+    struct encoder out;
     struct compact_status *compact_status;
 
     if (model == NULL) {
@@ -300,14 +302,14 @@ void compact_status_free(struct compact_status *compact_status)
     }
 }
 
-/* --- Reading one --- */
+/* --- Decoding --- */
 
-struct reading {
+struct decoder {
     const uint8_t *at;
-    char *texts; /* where the next one goes */
+    char *texts; /* where the next string goes */
 };
 
-static uint64_t get_number(struct reading *in, uint64_t near)
+static uint64_t get_number(struct decoder *in, uint64_t base)
 {
     uint64_t rest = 0;
     unsigned shift = 0;
@@ -316,10 +318,10 @@ static uint64_t get_number(struct reading *in, uint64_t near)
         rest |= (uint64_t)(*in->at & 0x7f) << shift;
         shift += 7;
     } while (*in->at++ > 0x7f);
-    return near + (rest >> 1 ^ -(rest & 1));
+    return base + (rest >> 1 ^ -(rest & 1));
 }
 
-static char *get_digits(struct reading *in, char *at, size_t count)
+static char *get_digits(struct decoder *in, char *at, size_t count)
 {
     uint64_t number = 0;
 
@@ -330,7 +332,7 @@ static char *get_digits(struct reading *in, char *at, size_t count)
     return at;
 }
 
-static const char *get_text(struct reading *in, struct likeness like)
+static const char *get_text(struct decoder *in, struct affixes like)
 {
     size_t head = get_number(in, 0), middle = get_number(in, 0), tail = get_number(in, 0);
     char *text = in->texts, *at = mempcpy(text, like.beginning, head);
@@ -345,7 +347,7 @@ static const char *get_text(struct reading *in, struct likeness like)
     return text;
 }
 
-static void get_status(struct reading *in, struct alx_status *s, struct alx_block *block,
+static void get_status(struct decoder *in, struct alx_status *s, struct alx_block *block,
                        const struct alx_status *model)
 {
     s->file_id = (int64_t)get_number(in, (uint64_t)model->file_id);
@@ -356,23 +358,23 @@ static void get_status(struct reading *in, struct alx_status *s, struct alx_bloc
     s->modification_time_ns = (int64_t)get_number(in, (uint64_t)model->modification_time_ns);
     s->access_time_ns = (int64_t)get_number(in, (uint64_t)s->modification_time_ns);
     s->change_time_ns = (int64_t)get_number(in, (uint64_t)s->modification_time_ns);
-    s->creation_time_ms = (int64_t)get_number(in, (uint64_t)(s->modification_time_ns / NS_A_MS));
+    s->creation_time_ms = (int64_t)get_number(in, (uint64_t)(s->modification_time_ns / NS_PER_MS));
     if (s->block_count > 0) {
         *block = model->blocks[0];
         block->block_id = (int64_t)get_number(in, likely_block_id(s, model));
         block->length_bytes = get_number(in, s->length_bytes);
         s->blocks = block;
     }
-    s->path = get_text(in, (struct likeness){model->path, model->path});
-    s->name = get_text(in, (struct likeness){"", s->path});
-    s->ufs_path = get_text(in, (struct likeness){model->ufs_path, s->path});
+    s->path = get_text(in, (struct affixes){model->path, model->path});
+    s->name = get_text(in, (struct affixes){"", s->path});
+    s->ufs_path = get_text(in, (struct affixes){model->ufs_path, s->path});
     s->ufs_fingerprint =
-        get_text(in, (struct likeness){model->ufs_fingerprint, model->ufs_fingerprint});
+        get_text(in, (struct affixes){model->ufs_fingerprint, model->ufs_fingerprint});
 }
 
 struct alx_status *compact_status_expand(const struct compact_status *compact_status)
 {
-    struct reading in = {.at = compact_status->bytes};
+    struct decoder in = {.at = compact_status->bytes};
     size_t text_bytes = get_number(&in, 0) + 4; /* each with its NUL */
     void *own;
     struct alx_status *status =

@@ -1,5 +1,5 @@
-/* A status in a tenth of its memory, for who keeps those of millions of files. Most files differ only in their ids,
- * names, length and times. A brief has these, and shares all the rest with others that are like it.
+/* A status in a tenth of the memory, for callers that keep millions. Most files differ only in ids,
+ * names, length and times. A compact status stores those, and shares the rest with similar files.
  * Thread: any. */
 #ifndef ALX_CLIENT_COMPACT_STATUS_H
 #define ALX_CLIENT_COMPACT_STATUS_H
@@ -7,16 +7,17 @@
 #include "alluxd/alluxd.h"
 
 struct compact_status;
-struct briefs; /* knows the kinds of files that were seen last */
+struct briefs; /* the models of recently seen kinds of files */
 
 /* NULL when memory runs out. */
 struct briefs *briefs_new(void);
-/* Briefs may outlive it. NULL is a no-op. */
+/* Compact statuses stay valid afterwards. NULL is a no-op. */
 void briefs_free(struct briefs *briefs);
 
-/* NULL: it is no complete file of one block at most, or memory ran out. Keep @status itself then. */
+/* Compact @status. Returns NULL unless it is a complete file of at most one block, or if out of
+ * memory. Keep @status itself then. */
 struct compact_status *compact_status_new(struct briefs *briefs, const struct alx_status *status);
-/* Equal in all to the one that it was made of. For alx_status_free(); NULL when memory runs out. */
+/* Return a status equal to the original. Release it with alx_status_free(). NULL: out of memory. */
 struct alx_status *compact_status_expand(const struct compact_status *compact_status);
 /* NULL is a no-op. */
 void compact_status_free(struct compact_status *compact_status);

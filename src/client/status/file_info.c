@@ -1,6 +1,6 @@
-/* A status is built in one block: the same code runs twice, first to count the bytes, then to fill
- * them, so that the two can never disagree. Texts are kept as they come; what a reader depends on
- * (lengths, ids, block sizes) is checked. */
+/* A status is one allocation. The same code runs twice, first to count the bytes and then to fill
+ * them, so the two cannot disagree. Strings are copied unchecked. Values that a reader depends on
+ * (lengths, ids, block sizes) are validated. */
 #include "client/status/file_info.h"
 
 #include <stdatomic.h>
@@ -35,7 +35,7 @@ struct packer {
 
 struct packed_status {
     _Atomic unsigned references;
-    struct alx_status *base; /* not NULL: a text or array may lie there */
+    struct alx_status *base; /* if not NULL, strings and arrays may point into it */
     struct alx_status status;
 };
 
@@ -148,14 +148,14 @@ static const char *pack_acl_entry(struct packer *packer,
             bits[action] = "rwx"[action];
         }
     }
-    /* A subject longer than a name can be is cut: it is shown, never used as a key. */
+    /* An overlong subject is truncated. It is only displayed, never used as a key. */
     (void)snprintf(text, sizeof(text), "%s%s:%.*s:%s", is_default ? "default:" : "", names[type],
                    (int)LIMIT_NAME_BYTES, named && entry->subject != NULL ? entry->subject : "",
                    bits);
     return pack_text(packer, text);
 }
 
-/* "user::rw-", "group::r--" or "other::r--" of a mode. */
+/* Format "user::rw-", "group::r--" or "other::r--" from @mode. */
 static const char *pack_base_entry(struct packer *packer, unsigned class, uint32_t mode,
                                    bool is_default)
 {
@@ -166,7 +166,7 @@ static const char *pack_base_entry(struct packer *packer, unsigned class, uint32
     char text[24];
     char *end;
 
-    /* By hand: this runs for every entry of a listing. */
+    /* Avoid snprintf(): this runs for every entry of a listing. */
     memcpy(text, texts[is_default][class], sizeof(text));
     end = text + strlen(text);
     for (unsigned i = 0; i < 3; i++) {
@@ -177,7 +177,7 @@ static const char *pack_base_entry(struct packer *packer, unsigned class, uint32
     return pack_text(packer, text);
 }
 
-/* An ACL on the wire holds the extended entries alone: the base ones are those of a mode. */
+/* Pack an ACL. The wire format has only the extended entries; the base entries come from @mode. */
 static const char *const *pack_acl(struct packer *packer, const Alluxio__Grpc__File__PAcl *acl,
                                    uint32_t mode, bool is_default, size_t *out_count)
 {

@@ -10,10 +10,10 @@ static const char prefix[] = "alluxio://";
 
 #define CONFIGURED_BYTES 512u
 
-/* Is the address one of the masters'? What there is goes to @configured, for the message; what does not
- * fit is left out. */
-static bool is_ours(const struct conf_master *masters, size_t count, const char *text, size_t bytes,
-                    char configured[CONFIGURED_BYTES])
+/* Return true if @text is the address of a configured master. @configured receives as many of their
+ * addresses as fit, for the error message. */
+static bool is_configured_master(const struct conf_master *masters, size_t count, const char *text,
+                                 size_t bytes, char configured[CONFIGURED_BYTES])
 {
     bool found = false;
     size_t used = 0;
@@ -45,7 +45,7 @@ static enum alx_code check_authority(const struct conf *conf, const char *author
         size_t length = strcspn(at, ",;+/");
         char configured[CONFIGURED_BYTES];
 
-        if (!is_ours(masters, count, at, length, configured)) {
+        if (!is_configured_master(masters, count, at, length, configured)) {
             code = alx_fail(err, ALX_INVALID_ARGUMENT,
                             "The URI authority %.*s does not match the configured value of %s.",
                             (int)bytes, authority, configured);

@@ -1,4 +1,4 @@
-/* The requests of the lease protocol: what goes into each, and what is made of its reply. */
+/* The requests of the cache handle protocol: building each request and parsing its reply. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -67,14 +67,15 @@ enum alx_code cache_handle_open(struct cache_handle_client *client, const struct
     if (exchange.fd_count < (complete ? 1u : 2u)) {
         cache_handle_close_fds(&exchange);
         cache_handle_close(&opened);
-        return alx_fail(err, ALX_INTERNAL, "the local worker gave a lease without descriptors");
+        return alx_fail(err, ALX_INTERNAL,
+                        "the local worker sent a cache handle without descriptors");
     }
     opened.fd = exchange.fds[0];
     if (!complete && file->length_bytes > 0) {
         code = map_presence(&opened, &exchange, file->length_bytes, err);
     }
     if (exchange.fd_count > 1) {
-        (void)close(exchange.fds[1]); /* the mapping keeps it */
+        (void)close(exchange.fds[1]); /* the mapping keeps the file open */
     }
     if (exchange.fd_count > 2 && (code != ALX_OK || out_ufs_fd == NULL)) {
         (void)close(exchange.fds[2]);
@@ -111,7 +112,7 @@ enum alx_code cache_handle_read_again(struct cache_handle_client *client,
     ALX_ASSERT(count <= CACHE_HANDLE_READ_AGAIN_MAX);
     if (atomic_load(&client->is_old)) {
         return alx_fail(err, ALX_FAILED_PRECONDITION,
-                        "the local worker is too old to hear what is read again");
+                        "the local worker is too old for reports of repeated reads");
     }
     for (size_t i = 0; i < count; i++) {
         cache_handle_put_id(digits + i * CACHE_HANDLE_ID_DIGITS, file_ids[i]);
@@ -172,7 +173,7 @@ enum alx_code cache_handle_open_many(struct cache_handle_client *client,
                                       .passing = (flags & CACHE_HANDLE_TRANSIENT) != 0};
         }
     }
-    while (taken < exchange.fd_count) { /* of a worker that is mistaken */
+    while (taken < exchange.fd_count) { /* surplus descriptors from a faulty worker */
         (void)close(exchange.fds[taken++]);
     }
     cache_handle_conn_unref(conn);
@@ -207,11 +208,12 @@ enum alx_code cache_handle_reclaim(struct cache_handle_client *client,
         return code;
     }
     again.id = exchange.reply.cache_handle_id;
-    /* An older worker has made another file; or the last one has moved it, and could not say so. */
+    /* An older worker created a new file instead, or the previous worker moved the file and died
+     * before it replied. */
     if (exchange.fd_count > 0 || (fstat(handle->fd, &status) == 0 && status.st_nlink == 0)) {
         cache_handle_close_fds(&exchange);
         cache_handle_close(&again);
-        return alx_fail(err, ALX_NOT_FOUND, "the local worker lends no file again");
+        return alx_fail(err, ALX_NOT_FOUND, "the local worker cannot return the staging file");
     }
     cache_handle_conn_unref(handle->conn);
     handle->conn = again.conn;
@@ -233,7 +235,7 @@ enum alx_code cache_handle_departures(struct cache_handle_client *client,
     if (exchange.fd_count != 1) {
         cache_handle_close_fds(&exchange);
         cache_handle_close(&opened);
-        return alx_fail(err, ALX_INTERNAL, "the local worker does not say what leaves its cache");
+        return alx_fail(err, ALX_INTERNAL, "the local worker does not report evictions");
     }
     handle->conn = opened.conn;
     handle->fd = exchange.fds[0];
@@ -256,7 +258,8 @@ enum alx_code cache_handle_create(struct cache_handle_client *client,
     if (exchange.fd_count != 1) {
         cache_handle_close_fds(&exchange);
         cache_handle_close(&created);
-        return alx_fail(err, ALX_INTERNAL, "the local worker gave a lease without a descriptor");
+        return alx_fail(err, ALX_INTERNAL,
+                        "the local worker sent a cache handle without a descriptor");
     }
     handle->conn = created.conn;
     handle->id = created.id;
@@ -294,7 +297,7 @@ enum alx_code cache_handle_reserve(struct cache_handle *handle, const struct dea
     if (code == ALX_OK && may_move && exchange.fd_count > 0) {
         if (dup3(exchange.fds[0], handle->fd, O_CLOEXEC) < 0) {
             code =
-                alx_fail(err, ALX_INTERNAL, "a private file was moved: %s", strerrordesc_np(errno));
+                alx_fail(err, ALX_INTERNAL, "a staging file was moved: %s", strerrordesc_np(errno));
         }
         cache_handle_close_fds(&exchange);
     }
@@ -337,7 +340,7 @@ enum alx_code cache_handle_commit(struct cache_handle *handle, const struct dead
     *out_place = (struct cache_handle_place){.worker_id = -1};
     if (sscanf(exchange.text, "%lld %63s %63s", &worker_id, out_place->tier, out_place->medium) >=
         1) {
-        out_place->worker_id = worker_id != 0 ? worker_id : -1; /* it has just started */
+        out_place->worker_id = worker_id != 0 ? worker_id : -1; /* 0: the worker has just started */
     }
     atomic_store(&handle->complete, true);
     return ALX_OK;

@@ -1,12 +1,13 @@
-/* Each connection carries one request at a time, so a request that waits for a UFS would hold up
- * the others: a new request takes a connection that is idle, and a new one is dialled while all are
- * busy. A caller that was interrupted leaves its reply behind on the connection; whoever uses the
- * connection next drains it first (and gives back the lease that came with it).
- * A worker that stands still is found out by asking it on another connection, which a living one
- * answers at once; then it is left alone for a while. Its connections stay, since its leases do: a
- * cache file may be punched when nobody holds a lease of it.
- * One thread per client waits for hang-ups, so that asking whether a lease lives costs nothing. Now and
- * then it also drains the connections that nobody uses. */
+/* Each connection carries one request at a time, and a request may wait for the UFS. So a new
+ * request takes an idle connection, or dials a new one if all are busy. An interrupted caller
+ * leaves its reply on the connection. The next user drains it and closes any cache handle in it.
+ *
+ * A hung worker is detected by a probe on a separate connection, which a healthy worker answers at
+ * once. It is then avoided for a while. Its connections stay open to keep the handles valid: the
+ * worker may punch holes in a cache file that has no handle.
+ *
+ * One thread per client waits for hang-ups, so checking whether a handle is alive is free. It also
+ * drains idle connections periodically. */
 #include "client/workers/cache_handle_internal.h"
 
 #include <errno.h>
@@ -33,19 +34,19 @@
 
 #define CONNECTIONS_MAX 256u
 #define DIAL_SECONDS 1
-#define RETRY_AFTER_NS 1000000000ull /* a socket nobody listens on is not tried more often */
-#define CLOSE_TIMEOUT_MS 20          /* giving back is a courtesy: the worker sees hang-ups */
-/* After SILENCE_NS without a reply the client asks for a sign of life, and waits PROBE_MS for it. The
- * same holds for gRPC connections. */
+#define RETRY_AFTER_NS 1000000000ull /* minimum interval between failed dials */
+#define CLOSE_TIMEOUT_MS 20          /* closing is best effort: the worker sees hang-ups */
+/* After SILENCE_NS without a reply the client sends a probe, and waits PROBE_MS for it. gRPC
+ * connections use the same values. */
 #define SILENCE_NS 2000000000ull
 #define PROBE_MS 5000
-/* The same where another worker has the file (budget.elsewhere). */
+/* The same when another worker has the file (deadline.elsewhere). */
 #define ELSEWHERE_SILENCE_NS 200000000ull
 #define ELSEWHERE_PROBE_MS 300
-/* A silent worker is asked again after AVOID_NS. When it is well it answers within REVIVE_MS. */
+/* A hung worker is probed again after AVOID_NS. A healthy one replies within REVIVE_MS. */
 #define AVOID_NS 5000000000ull
 #define REVIVE_MS 100
-#define TIDY_EVERY_MS 2000
+#define DRAIN_EVERY_MS 2000
 #define CLOSE_MORE_MAX 127u
 #define LATE_CLOSES_MAX 64u /* the worker hangs up on a client that reads no replies */
 
@@ -59,7 +60,7 @@ void cache_handle_conn_unref(struct cache_handle_conn *conn)
     }
 }
 
-/* Take it off the list: nobody finds it any more; its leases learn that it is dead. */
+/* Remove @conn from the list and mark it dead, which invalidates its handles. */
 static void kill_conn(struct cache_handle_conn *conn)
 {
     struct cache_handle_client *client = conn->client;
@@ -82,15 +83,16 @@ static void kill_conn(struct cache_handle_conn *conn)
 
 static bool drain(struct cache_handle_conn *conn);
 
-/* What callers left behind would keep its leases for as long as nobody comes to use the connection. */
-static void tidy(struct cache_handle_client *client)
+/* Drain idle connections. Abandoned replies would otherwise keep their handles open until the
+ * connection is used again. */
+static void drain_idle(struct cache_handle_client *client)
 {
     (void)pthread_mutex_lock(&client->lock);
     list_for_each (node, &client->conns) {
         struct cache_handle_conn *conn = container_of(node, struct cache_handle_conn, link);
 
         if (pthread_mutex_trylock(&conn->lock) == 0) {
-            (void)drain(conn); /* if not now, the next time */
+            (void)drain(conn); /* retried next time */
             (void)pthread_mutex_unlock(&conn->lock);
         }
     }
@@ -104,15 +106,15 @@ static void *monitor_connections(void *context)
 
     (void)pthread_setname_np(pthread_self(), "lease-monitor");
     for (;;) {
-        if (epoll_wait(client->epoll_fd, &event, 1, TIDY_EVERY_MS) != 1) {
-            tidy(client);
+        if (epoll_wait(client->epoll_fd, &event, 1, DRAIN_EVERY_MS) != 1) {
+            drain_idle(client);
             continue;
         }
         if (event.data.ptr == client) {
             return NULL; /* cache_handle_client_free() */
         }
-        /* A connection leaves the epoll set in kill_conn() only, and this thread alone turns
-         * events into pointers: it must hold a reference before another thread kills it. */
+        /* Take a reference before another thread can kill the connection. A connection leaves the
+         * epoll set only in kill_conn(), and only this thread turns events into pointers. */
         struct cache_handle_conn *found = NULL;
 
         (void)pthread_mutex_lock(&client->lock);
@@ -140,7 +142,7 @@ enum alx_code cache_handle_client_new(const char *path, struct cache_handle_clie
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = client};
 
     if (client == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "lease client: out of memory");
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "cache handle client: out of memory");
     }
     client->address.sun_family = AF_UNIX;
     if (strlen(path) >= sizeof(client->address.sun_path)) {
@@ -158,7 +160,7 @@ enum alx_code cache_handle_client_new(const char *path, struct cache_handle_clie
     if (client->epoll_fd < 0 || client->stop_fd < 0 ||
         epoll_ctl(client->epoll_fd, EPOLL_CTL_ADD, client->stop_fd, &event) != 0 ||
         pthread_create(&client->monitor, NULL, monitor_connections, client) != 0) {
-        enum alx_code code = alx_from_errno(err, errno, "lease client");
+        enum alx_code code = alx_from_errno(err, errno, "cache handle client");
 
         (void)close(client->epoll_fd);
         (void)close(client->stop_fd);
@@ -187,19 +189,19 @@ void cache_handle_client_free(struct cache_handle_client *client)
 
 /* --- Connections --- */
 
-/* A worker that stands still takes connections until its queue is full. Then connect(2) waits. */
-static int connect_soon(struct cache_handle_client *client, int fd)
+/* Connect with a timeout, because connect(2) blocks once the backlog of a hung worker is full. */
+static int connect_with_timeout(struct cache_handle_client *client, int fd)
 {
-    const struct timeval patience = {.tv_sec = DIAL_SECONDS}, forever = {0};
+    const struct timeval timeout = {.tv_sec = DIAL_SECONDS}, forever = {0};
 
-    return setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience)) != 0 ||
+    return setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout)) != 0 ||
                    connect(fd, (const struct sockaddr *)&client->address,
                            sizeof(client->address)) != 0
                ? -1
                : setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &forever, sizeof(forever));
 }
 
-/* Called under client->lock; the result carries a reference for the caller and is locked. */
+/* Open a connection, and return it locked and with a reference. Under client->lock. */
 static enum alx_code dial(struct cache_handle_client *client, struct cache_handle_conn **out_conn,
                           struct alx_error *err)
 {
@@ -223,18 +225,19 @@ static enum alx_code dial(struct cache_handle_client *client, struct cache_handl
         return alx_from_errno(err, error, "connecting to the local worker");
     }
     event.data.ptr = conn;
-    if (connect_soon(client, fd) != 0 ||
+    if (connect_with_timeout(client, fd) != 0 ||
         epoll_ctl(client->epoll_fd, EPOLL_CTL_ADD, fd, &event) != 0) {
         (void)alx_from_errno(err, errno, "no worker on this host (%s)", client->address.sun_path);
         if (err->posix == EACCES && !client->refused) {
             client->refused = true;
-            LOG_INFO("event=no_leases_for_this_user socket=%s action=read_by_grpc "
-                     "mend=alluxd.worker.lease.socket.group",
+            LOG_INFO("event=cache_handles_denied socket=%s action=read_by_grpc "
+                     "hint=alluxd.worker.lease.socket.group",
                      client->address.sun_path);
         }
         err->code = ALX_UNAVAILABLE;
         err->posix = 0;
-        client->failed_ns = clock_mono_ns(clock_real()); /* it may have taken as long */
+        /* the attempt may have taken a whole retry interval */
+        client->failed_ns = clock_mono_ns(clock_real());
         if (atomic_load(&client->away_ns) == 0) {
             atomic_store(&client->away_ns, now_ns);
         }
@@ -248,8 +251,8 @@ static enum alx_code dial(struct cache_handle_client *client, struct cache_handl
     conn->client = client;
     conn->fd = fd;
     (void)pthread_mutex_init(&conn->lock, NULL);
-    /* Nobody has it yet, so it is free. Not pthread_mutex_lock(): the order is the other way round,
-     * a connection's lock and then the client's. */
+    /* The connection is not shared yet, so this succeeds. pthread_mutex_lock() would invert the
+     * lock order, which is connection first, then client. */
     (void)pthread_mutex_trylock(&conn->lock);
     atomic_init(&conn->dead, false);
     atomic_init(&conn->references, 2);
@@ -259,7 +262,7 @@ static enum alx_code dial(struct cache_handle_client *client, struct cache_handl
     return ALX_OK;
 }
 
-static uint64_t take_unsent(struct cache_handle_conn *conn)
+static uint64_t pop_unsent(struct cache_handle_conn *conn)
 {
     uint64_t id;
 
@@ -268,7 +271,7 @@ static uint64_t take_unsent(struct cache_handle_conn *conn)
     return id;
 }
 
-/* Ask for what is to be given back, as far as the worker takes requests. */
+/* Send the queued close requests, as far as the worker accepts them. */
 static void send_unsent(struct cache_handle_conn *conn)
 {
     struct {
@@ -276,16 +279,16 @@ static void send_unsent(struct cache_handle_conn *conn)
         char more[CLOSE_MORE_MAX * CACHE_HANDLE_ID_DIGITS];
     } packet;
     struct pollfd ready = {.fd = conn->fd, .events = POLLOUT};
-    struct alx_error ignored; /* a broken connection gives the leases back by itself */
+    struct alx_error ignored; /* a broken connection releases its handles anyway */
 
     while (conn->unsent.length_bytes > 0 && conn->late_closes < LATE_CLOSES_MAX &&
            poll(&ready, 1, 0) > 0) {
         packet.head = (struct cache_handle_request){.magic = CACHE_HANDLE_MAGIC,
                                                     .op = CACHE_HANDLE_CLOSE,
-                                                    .cache_handle_id = take_unsent(conn)};
+                                                    .cache_handle_id = pop_unsent(conn)};
         while (conn->closes_many && conn->unsent.length_bytes > 0 &&
                packet.head.path_bytes < sizeof(packet.more)) {
-            cache_handle_put_id(packet.more + packet.head.path_bytes, take_unsent(conn));
+            cache_handle_put_id(packet.more + packet.head.path_bytes, pop_unsent(conn));
             packet.head.path_bytes += CACHE_HANDLE_ID_DIGITS;
         }
         if (cache_handle_send(conn->fd, &packet, sizeof(packet.head) + packet.head.path_bytes, NULL,
@@ -297,7 +300,7 @@ static void send_unsent(struct cache_handle_conn *conn)
 
 static void add_unsent(struct cache_handle_conn *conn, uint64_t cache_handle_id)
 {
-    /* Without memory the worker takes it back with the connection. */
+    /* If out of memory, the handle is released with the connection. */
     (void)!buf_append(&conn->unsent, &cache_handle_id, sizeof(cache_handle_id));
 }
 
@@ -309,10 +312,10 @@ bool cache_handle_one_of_many(const char *text, size_t text_bytes, size_t index,
            cache_handle_get_id(text + (2 * index + 1) * CACHE_HANDLE_ID_DIGITS, out_flags);
 }
 
-/* What has come with a successful reply to @op that nobody has a use for. */
-static void give_back_all(struct cache_handle_conn *conn, uint32_t op,
-                          const struct cache_handle_reply *reply, const char *text,
-                          size_t text_bytes)
+/* Close the handles in a successful reply to @op that no caller wants. */
+static void release_reply_handles(struct cache_handle_conn *conn, uint32_t op,
+                                  const struct cache_handle_reply *reply, const char *text,
+                                  size_t text_bytes)
 {
     uint64_t id, flags;
 
@@ -329,8 +332,8 @@ static void give_back_all(struct cache_handle_conn *conn, uint32_t op,
     send_unsent(conn);
 }
 
-/* Take in the replies that nobody waited for, if they are there. True when the connection is free for a
- * request. Never waits: callers hold the client's lock. */
+/* Consume abandoned replies that have arrived. Returns true if the connection is ready for a
+ * request. Never blocks, because callers hold the client's lock. */
 static bool drain(struct cache_handle_conn *conn)
 {
     send_unsent(conn);
@@ -342,7 +345,7 @@ static bool drain(struct cache_handle_conn *conn)
         } packet;
         int fds[CACHE_HANDLE_FDS_MAX];
         size_t fd_count = 0, bytes = 0;
-        struct alx_error ignored; /* a broken connection is met again by the next request */
+        struct alx_error ignored; /* the next request detects a broken connection */
         uint32_t op = conn->late_op;
 
         if (poll(&ready, 1, 0) <= 0) {
@@ -358,15 +361,16 @@ static bool drain(struct cache_handle_conn *conn)
             (void)close(fds[i]);
         }
         if (bytes >= sizeof(packet.head) && packet.head.code == ALX_OK) {
-            give_back_all(conn, op, &packet.head, packet.text, bytes - sizeof(packet.head));
+            release_reply_handles(conn, op, &packet.head, packet.text, bytes - sizeof(packet.head));
         }
         send_unsent(conn);
     }
     return true;
 }
 
-/* A connection that is idle, locked, with a reference for the caller. Replies to LEASE_CLOSEs may still be to
- * come: the worker sends them at once, so the caller waits for them, without the client's lock. */
+/* Return an idle connection, locked and with a reference. Replies to CACHE_HANDLE_CLOSE may still
+ * be pending. The worker sends them at once, so the caller waits for them without the client's
+ * lock. */
 static enum alx_code take_conn(struct cache_handle_client *client,
                                struct cache_handle_conn **out_conn, struct alx_error *err)
 {
@@ -393,7 +397,7 @@ static enum alx_code take_conn(struct cache_handle_client *client,
         (void)pthread_mutex_unlock(&client->lock);
         return code;
     }
-    /* All are busy: queue behind the one used longest ago, which goes to the end for the next. */
+    /* All are busy: queue on the least recently used one, and move it to the end. */
     busy = container_of(client->conns.next, struct cache_handle_conn, link);
     list_remove(&busy->link);
     list_push_back(&client->conns, &busy->link);
@@ -404,9 +408,9 @@ static enum alx_code take_conn(struct cache_handle_client *client,
     return ALX_OK;
 }
 
-/* --- Silence --- */
+/* --- Hung workers --- */
 
-/* Wait until the socket can be read; slices, as call.c. */
+/* Wait until the socket is readable, in interruptible slices like call.c. */
 static enum alx_code wait_readable(int fd, const struct deadline *deadline, struct alx_error *err)
 {
     for (;;) {
@@ -427,18 +431,18 @@ static enum alx_code wait_readable(int fd, const struct deadline *deadline, stru
     }
 }
 
-/* Does the worker answer at all? A lease that nobody has is dealt with at once. */
-static enum alx_code probe(const struct cache_handle_client *client, int64_t patience_ms,
-                           alx_interrupted_fn interrupted, struct alx_error *err)
+/* Check that the worker responds, by closing a nonexistent handle, which it answers at once. */
+static enum alx_code probe_worker(const struct cache_handle_client *client, int64_t timeout_ms,
+                                  alx_interrupted_fn interrupted, struct alx_error *err)
 {
     const struct cache_handle_request request = {.magic = CACHE_HANDLE_MAGIC,
                                                  .op = CACHE_HANDLE_CLOSE};
-    const struct timeval send_time = {.tv_sec = 1}; /* also of connect(2) */
+    const struct timeval send_time = {.tv_sec = 1}; /* also limits connect(2) */
     struct deadline deadline;
     enum alx_code code;
     int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
 
-    deadline_start(&deadline, patience_ms, interrupted);
+    deadline_start(&deadline, timeout_ms, interrupted);
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &send_time, sizeof(send_time)) != 0 ||
         connect(fd, (const struct sockaddr *)&client->address, sizeof(client->address)) != 0) {
         code = alx_from_errno(err, errno, "connecting to the local worker");
@@ -458,15 +462,15 @@ static bool is_silent(struct cache_handle_client *client)
 {
     uint64_t until_ns = atomic_load(&client->silent_until_ns);
     uint64_t now_ns = until_ns == 0 ? 0 : clock_mono_ns(clock_real());
-    struct alx_error ignored; /* then it is silent still */
+    struct alx_error ignored; /* it then still counts as hung */
 
     if (until_ns == 0) {
         return false;
     }
-    /* One asks, the others go elsewhere meanwhile. */
+    /* One thread probes. The others avoid the worker meanwhile. */
     if (now_ns >= until_ns &&
         atomic_compare_exchange_strong(&client->silent_until_ns, &until_ns, now_ns + AVOID_NS) &&
-        probe(client, REVIVE_MS, NULL, &ignored) == ALX_OK) {
+        probe_worker(client, REVIVE_MS, NULL, &ignored) == ALX_OK) {
         atomic_store(&client->silent_until_ns, 0);
         return false;
     }
@@ -478,9 +482,9 @@ static enum alx_code fail_silent(struct alx_error *err)
     return alx_fail_posix(err, ALX_UNAVAILABLE, ETIMEDOUT, "the local worker does not answer");
 }
 
-/* What can be had without the local worker is not waited for when that is silent; a lease is given
- * back with its connection at the latest. */
-static bool has_another_way(uint32_t op)
+/* Return true if @op need not wait for a hung worker, because it has a fallback. For CLOSE, the
+ * handle is released with its connection at the latest. */
+static bool has_fallback(uint32_t op)
 {
     return op == CACHE_HANDLE_OPEN || op == CACHE_HANDLE_FETCH || op == CACHE_HANDLE_CREATE ||
            op == CACHE_HANDLE_CLOSE || op == CACHE_HANDLE_READ_AGAIN ||
@@ -488,13 +492,13 @@ static bool has_another_way(uint32_t op)
            op == CACHE_HANDLE_OPEN_MANY;
 }
 
-/* These may checksum, copy or sync a whole file. */
+/* Return true if @op may checksum, copy or sync a whole file. */
 static bool may_take_long(uint32_t op)
 {
     return op == CACHE_HANDLE_COMMIT || op == CACHE_HANDLE_RESERVE || op == CACHE_HANDLE_KEEP;
 }
 
-/* Wait for the reply, and renew @budget each time it ends while the worker answers a probe. */
+/* Wait for the reply. Renew @deadline whenever it expires and the worker answers a probe. */
 static enum alx_code wait_while_alive(struct cache_handle_conn *conn,
                                       const struct deadline *deadline, struct alx_error *err)
 {
@@ -503,7 +507,7 @@ static enum alx_code wait_while_alive(struct cache_handle_conn *conn,
     enum alx_code code;
 
     while ((code = wait_readable(conn->fd, &renewed, err)) == ALX_DEADLINE_EXCEEDED) {
-        if (probe(conn->client, PROBE_MS, deadline->interrupted, &probed) != ALX_OK) {
+        if (probe_worker(conn->client, PROBE_MS, deadline->interrupted, &probed) != ALX_OK) {
             if (error_is_interrupt(&probed)) {
                 *err = probed;
             }
@@ -525,7 +529,7 @@ static enum alx_code wait_reply(struct cache_handle_conn *conn, uint32_t op,
     if (may_take_long(op)) {
         return wait_while_alive(conn, deadline, err);
     }
-    if (!has_another_way(op)) {
+    if (!has_fallback(op)) {
         return wait_readable(conn->fd, deadline, err);
     }
     do {
@@ -538,14 +542,14 @@ static enum alx_code wait_reply(struct cache_handle_conn *conn, uint32_t op,
             return code;
         }
         alx_error_clear(err);
-        code = probe(client, deadline->elsewhere ? ELSEWHERE_PROBE_MS : PROBE_MS,
-                     deadline->interrupted, err);
+        code = probe_worker(client, deadline->elsewhere ? ELSEWHERE_PROBE_MS : PROBE_MS,
+                            deadline->interrupted, err);
     } while (code == ALX_OK);
     if (error_is_interrupt(err)) {
         return code;
     }
     if (atomic_exchange(&client->silent_until_ns, clock_mono_ns(clock_real()) + AVOID_NS) == 0) {
-        LOG_WARN("event=local_worker_silent socket=%s action=go_elsewhere_until_it_answers",
+        LOG_WARN("event=local_worker_silent socket=%s action=use_other_workers",
                  client->address.sun_path);
     }
     return fail_silent(err);
@@ -554,7 +558,7 @@ static enum alx_code wait_reply(struct cache_handle_conn *conn, uint32_t op,
 bool cache_handle_client_available(struct cache_handle_client *client)
 {
     struct cache_handle_conn *conn = NULL;
-    struct alx_error ignored; /* the answer is all that is asked for */
+    struct alx_error ignored; /* only success matters */
     bool available;
 
     if (is_silent(client)) {
@@ -587,8 +591,8 @@ void cache_handle_close_fds(struct exchange *exchange)
     exchange->fd_count = 0;
 }
 
-static enum alx_code receive(struct cache_handle_conn *conn, struct exchange *exchange,
-                             struct alx_error *err)
+static enum alx_code receive_reply(struct cache_handle_conn *conn, struct exchange *exchange,
+                                   struct alx_error *err)
 {
     struct {
         struct cache_handle_reply head;
@@ -605,7 +609,7 @@ static enum alx_code receive(struct cache_handle_conn *conn, struct exchange *ex
         packet.head.message_bytes != bytes - sizeof(packet.head) ||
         (packet.head.fd_count != exchange->fd_count && exchange->fd_count != 0)) {
         cache_handle_close_fds(exchange);
-        return alx_fail(err, ALX_UNAVAILABLE, "the local worker's lease reply is malformed");
+        return alx_fail(err, ALX_UNAVAILABLE, "the local worker's cache handle reply is malformed");
     }
     text_bytes = packet.head.message_bytes;
     if (text_bytes >= sizeof(exchange->text)) {
@@ -619,8 +623,7 @@ static enum alx_code receive(struct cache_handle_conn *conn, struct exchange *ex
     return ALX_OK;
 }
 
-/* One request on a locked connection whose late replies are drained. A broken connection is taken
- * out of use. */
+/* Make one request on a locked, drained connection. Kills the connection if it is broken. */
 static enum alx_code exchange_on(struct cache_handle_conn *conn, const struct deadline *deadline,
                                  struct exchange *exchange, struct alx_error *err)
 {
@@ -653,7 +656,7 @@ static enum alx_code exchange_on(struct cache_handle_conn *conn, const struct de
             conn->late_op = exchange->request.op;
             return code;
         }
-        code = receive(conn, exchange, err);
+        code = receive_reply(conn, exchange, err);
     }
     if (code != ALX_OK) {
         kill_conn(conn);
@@ -669,8 +672,8 @@ static enum alx_code exchange_on(struct cache_handle_conn *conn, const struct de
                         "%s", exchange->text);
     }
     if (exchange->fd_count < exchange->reply.fd_count) {
-        give_back_all(conn, exchange->request.op, &exchange->reply, exchange->text,
-                      strlen(exchange->text));
+        release_reply_handles(conn, exchange->request.op, &exchange->reply, exchange->text,
+                              strlen(exchange->text));
         return alx_fail_posix(
             err, ALX_RESOURCE_EXHAUSTED, EMFILE,
             "this process has too many open files for one more of the local worker");
@@ -678,11 +681,11 @@ static enum alx_code exchange_on(struct cache_handle_conn *conn, const struct de
     return ALX_OK;
 }
 
-/* Drain within the budget: for requests that are to use this connection. */
+/* Drain @conn within the deadline, before a request on it. */
 static enum alx_code drain_wait(struct cache_handle_conn *conn, uint32_t op,
                                 const struct deadline *deadline, struct alx_error *err)
 {
-    if (has_another_way(op) && is_silent(conn->client)) {
+    if (has_fallback(op) && is_silent(conn->client)) {
         return fail_silent(err);
     }
     while (!drain(conn)) {
@@ -699,7 +702,7 @@ enum alx_code cache_handle_exchange_any(struct cache_handle_client *client,
                                         const struct deadline *deadline, struct exchange *exchange,
                                         struct cache_handle_conn **out_conn, struct alx_error *err)
 {
-    /* A connection may turn out to be dead just now: the worker was restarted. One more try. */
+    /* Retry once if the connection turns out to be dead after a worker restart. */
     for (unsigned attempt = 0;; attempt++) {
         struct cache_handle_conn *conn = NULL;
         enum alx_code code = take_conn(client, &conn, err);
@@ -713,7 +716,7 @@ enum alx_code cache_handle_exchange_any(struct cache_handle_client *client,
         }
         (void)pthread_mutex_unlock(&conn->lock);
         if (code == ALX_OK) {
-            *out_conn = conn; /* the reference goes to the lease */
+            *out_conn = conn; /* the handle gets the reference */
             return ALX_OK;
         }
         bool dead = atomic_load(&conn->dead);
@@ -742,12 +745,12 @@ enum alx_code cache_handle_exchange(struct cache_handle *handle, const struct de
     }
     (void)pthread_mutex_unlock(&conn->lock);
     if (code == ALX_OK && (exchange->request.flags & CACHE_HANDLE_MAY_MOVE) == 0) {
-        cache_handle_close_fds(exchange); /* these requests have none to give */
+        cache_handle_close_fds(exchange); /* these requests return no descriptors */
     }
     return code;
 }
 
-/* --- Leases --- */
+/* --- Cache handles --- */
 
 bool cache_handle_alive(const struct cache_handle *handle)
 {
@@ -761,12 +764,13 @@ bool cache_handle_holds(const struct cache_handle *handle)
     return cache_handle_alive(handle) && poll(&hangup, 1, 0) == 0;
 }
 
-/* Who closes a file need not wait for that. The next request on this connection comes after it. */
-static void give_back(struct cache_handle *handle)
+/* Release the handle without waiting for the reply. The next request on the connection is ordered
+ * after it. */
+static void release_handle(struct cache_handle *handle)
 {
     struct cache_handle_conn *conn = handle->conn;
     struct deadline deadline;
-    struct alx_error ignored; /* the worker takes it back with the connection, at the latest */
+    struct alx_error ignored; /* the handle is released with the connection at the latest */
 
     (void)pthread_mutex_lock(&conn->lock);
     add_unsent(conn, handle->id);
@@ -777,7 +781,7 @@ static void give_back(struct cache_handle *handle)
     }
     send_unsent(conn);
     if (conn->unsent.length_bytes > 0 && conn->late_op == 0) {
-        /* Too many at a time: perhaps no other request follows. */
+        /* Too many closes are pending. Wait briefly, since no other request may follow. */
         deadline_start(&deadline, CLOSE_TIMEOUT_MS, NULL);
         (void)drain_wait(conn, CACHE_HANDLE_CLOSE, &deadline, &ignored);
     }
@@ -788,7 +792,7 @@ void cache_handle_close(struct cache_handle *handle)
 {
     if (handle->conn != NULL) {
         if (handle->id != 0 && !atomic_load(&handle->conn->dead)) {
-            give_back(handle);
+            release_handle(handle);
         }
         cache_handle_conn_unref(handle->conn);
         handle->conn = NULL;

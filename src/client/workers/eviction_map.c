@@ -11,61 +11,61 @@
 struct eviction_map {
     pthread_rwlock_t lock;
     struct departures *departures; /* NULL: none yet */
-    struct cache_handle handle;    /* nothing but the worker's connection, which ends with it */
-    uint64_t worker;               /* which one, counted from 1 */
+    struct cache_handle handle;    /* only tracks the connection, which dies with the worker */
+    uint64_t worker;               /* generation of the worker, from 1 */
     uint64_t retry_ns;
 };
 
 struct eviction_map *eviction_map_new(void)
 {
-    struct eviction_map *presence = calloc(1, sizeof(*presence));
+    struct eviction_map *map = calloc(1, sizeof(*map));
 
-    if (presence != NULL) {
-        presence->handle.fd = -1;
-        (void)pthread_rwlock_init(&presence->lock, NULL);
+    if (map != NULL) {
+        map->handle.fd = -1;
+        (void)pthread_rwlock_init(&map->lock, NULL);
     }
-    return presence;
+    return map;
 }
 
-void eviction_map_free(struct eviction_map *presence)
+void eviction_map_free(struct eviction_map *map)
 {
-    if (presence != NULL) {
-        cache_handle_close(&presence->handle);
-        departures_free(presence->departures);
-        (void)pthread_rwlock_destroy(&presence->lock);
-        free(presence);
+    if (map != NULL) {
+        cache_handle_close(&map->handle);
+        departures_free(map->departures);
+        (void)pthread_rwlock_destroy(&map->lock);
+        free(map);
     }
 }
 
-/* Is it time to ask? Then nobody else does for a while. */
-static bool begin_learning(struct eviction_map *presence)
+/* Return true if the caller should request the counters. Blocks other attempts for RETRY_NS. */
+static bool claim_attach(struct eviction_map *map)
 {
     uint64_t now_ns = clock_mono_ns(clock_real());
     bool begins;
 
-    (void)pthread_rwlock_rdlock(&presence->lock);
-    begins = !cache_handle_alive(&presence->handle);
-    (void)pthread_rwlock_unlock(&presence->lock);
+    (void)pthread_rwlock_rdlock(&map->lock);
+    begins = !cache_handle_alive(&map->handle);
+    (void)pthread_rwlock_unlock(&map->lock);
     if (!begins) {
         return false;
     }
-    (void)pthread_rwlock_wrlock(&presence->lock);
-    begins = !cache_handle_alive(&presence->handle) && now_ns >= presence->retry_ns;
+    (void)pthread_rwlock_wrlock(&map->lock);
+    begins = !cache_handle_alive(&map->handle) && now_ns >= map->retry_ns;
     if (begins) {
-        presence->retry_ns = now_ns + RETRY_NS;
+        map->retry_ns = now_ns + RETRY_NS;
     }
-    (void)pthread_rwlock_unlock(&presence->lock);
+    (void)pthread_rwlock_unlock(&map->lock);
     return begins;
 }
 
-void eviction_map_learn(struct eviction_map *presence, struct cache_handle_client *client,
+void eviction_map_learn(struct eviction_map *map, struct cache_handle_client *client,
                         const struct deadline *deadline)
 {
     struct cache_handle handle = {.fd = -1}, old;
-    struct departures *departures = NULL, *left;
-    struct alx_error ignored; /* then nothing is known */
+    struct departures *departures = NULL, *old_departures;
+    struct alx_error ignored; /* the stamps then stay 0 */
 
-    if (!begin_learning(presence) ||
+    if (!claim_attach(map) ||
         cache_handle_departures(client, deadline, &handle, &ignored) != ALX_OK) {
         return;
     }
@@ -73,26 +73,26 @@ void eviction_map_learn(struct eviction_map *presence, struct cache_handle_clien
         cache_handle_close(&handle);
         return;
     }
-    (void)pthread_rwlock_wrlock(&presence->lock);
-    left = presence->departures;
-    old = presence->handle;
-    presence->departures = departures;
-    presence->handle = handle;
-    presence->worker++;
-    presence->retry_ns = 0;
-    (void)pthread_rwlock_unlock(&presence->lock);
-    departures_free(left);
+    (void)pthread_rwlock_wrlock(&map->lock);
+    old_departures = map->departures;
+    old = map->handle;
+    map->departures = departures;
+    map->handle = handle;
+    map->worker++;
+    map->retry_ns = 0;
+    (void)pthread_rwlock_unlock(&map->lock);
+    departures_free(old_departures);
     cache_handle_close(&old);
 }
 
-uint64_t eviction_map_stamp(struct eviction_map *presence, uint64_t file_id)
+uint64_t eviction_map_stamp(struct eviction_map *map, uint64_t file_id)
 {
     uint64_t number = 0;
 
-    (void)pthread_rwlock_rdlock(&presence->lock);
-    if (cache_handle_alive(&presence->handle)) {
-        number = presence->worker << 32 | departures_count(presence->departures, file_id);
+    (void)pthread_rwlock_rdlock(&map->lock);
+    if (cache_handle_alive(&map->handle)) {
+        number = map->worker << 32 | departures_count(map->departures, file_id);
     }
-    (void)pthread_rwlock_unlock(&presence->lock);
+    (void)pthread_rwlock_unlock(&map->lock);
     return number;
 }

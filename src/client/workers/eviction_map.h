@@ -1,5 +1,5 @@
-/* Does the worker of this host still have what was read from it? It tells by counters that it shares with us
- * (CACHE_HANDLE_DEPARTURES), so the question costs nothing. Thread: any. */
+/* Detects evictions by the local worker without a request, through counters in shared memory
+ * (CACHE_HANDLE_DEPARTURES). Thread: any. */
 #ifndef ALX_CLIENT_EVICTION_MAP_H
 #define ALX_CLIENT_EVICTION_MAP_H
 
@@ -9,11 +9,11 @@ struct eviction_map;
 
 /* NULL when memory runs out. */
 struct eviction_map *eviction_map_new(void);
-void eviction_map_free(struct eviction_map *presence); /* NULL is a no-op */
-/* The worker has just answered: learn where its counters are, unless that is known. */
-void eviction_map_learn(struct eviction_map *presence, struct cache_handle_client *client,
+void eviction_map_free(struct eviction_map *map); /* NULL is a no-op */
+/* Map the worker's counters unless they are mapped. Call it after the worker has responded. */
+void eviction_map_learn(struct eviction_map *map, struct cache_handle_client *client,
                         const struct deadline *deadline);
-/* Another number once the file has left the cache, or the worker is another one. 0: nobody knows. */
-uint64_t eviction_map_stamp(struct eviction_map *presence, uint64_t file_id);
+/* Return a stamp that changes when the file is evicted or the worker restarts. 0: unknown. */
+uint64_t eviction_map_stamp(struct eviction_map *map, uint64_t file_id);
 
 #endif

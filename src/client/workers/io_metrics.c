@@ -13,7 +13,7 @@
 #define HEARTBEAT_PATH "/alluxio.grpc.metric.MetricsMasterClientService/MetricsHeartbeat"
 #define CALL_MS 5000
 #define LAST_CALL_MS 1000
-#define LOOK_MS 10000 /* whether the interval is another one now */
+#define RECHECK_MS 10000 /* how often to check for a changed interval */
 #define ARENA_BYTES 65536u
 
 enum { READ, WRITTEN, KINDS };
@@ -24,15 +24,15 @@ struct io_metrics {
     const struct conf *conf;
     struct master_link *master;
     _Atomic uint64_t bytes[KINDS];
-    uint64_t told[KINDS];          /* of the thread, and of who ends it */
-    struct metric *metrics[KINDS]; /* the same, of the whole process */
+    uint64_t reported[KINDS];      /* used by the thread, then by io_metrics_free() */
+    struct metric *metrics[KINDS]; /* process-wide counters of the same */
     pthread_t thread;
     pthread_mutex_t lock;
     pthread_cond_t wake;
     bool stopping;
 };
 
-static void tell(struct io_metrics *io_metrics, int64_t deadline_ms)
+static void send_metrics(struct io_metrics *io_metrics, int64_t deadline_ms)
 {
     Alluxio__Grpc__Metric__MetricsHeartbeatPRequest request =
         ALLUXIO__GRPC__METRIC__METRICS_HEARTBEAT_PREQUEST__INIT;
@@ -49,7 +49,7 @@ static void tell(struct io_metrics *io_metrics, int64_t deadline_ms)
 
     for (unsigned i = 0; i < KINDS; i++) {
         now[i] = atomic_load(&io_metrics->bytes[i]);
-        if (now[i] == io_metrics->told[i]) {
+        if (now[i] == io_metrics->reported[i]) {
             continue;
         }
         alluxio__grpc__metric__init(&metrics[i]);
@@ -57,7 +57,7 @@ static void tell(struct io_metrics *io_metrics, int64_t deadline_ms)
         metrics[i].name = (char *)(uintptr_t)names[i];
         metrics[i].metrictype = ALLUXIO__GRPC__METRIC_TYPE__COUNTER;
         metrics[i].has_value = true;
-        metrics[i].value = (double)(now[i] - io_metrics->told[i]);
+        metrics[i].value = (double)(now[i] - io_metrics->reported[i]);
         list[client.n_metrics++] = &metrics[i];
     }
     arena = client.n_metrics == 0 ? NULL : arena_new(ARENA_BYTES);
@@ -74,11 +74,11 @@ static void tell(struct io_metrics *io_metrics, int64_t deadline_ms)
                        NULL, &error);
     arena_free(arena);
     if (code != ALX_OK) {
-        LOG_DEBUG("event=metrics_not_told error=\"%s\" action=next_time", log_text(error.message));
+        LOG_DEBUG("event=metrics_not_sent error=\"%s\" action=retry", log_text(error.message));
         return;
     }
     for (unsigned i = 0; i < KINDS; i++) {
-        io_metrics->told[i] = now[i];
+        io_metrics->reported[i] = now[i];
     }
 }
 
@@ -89,10 +89,10 @@ static uint64_t interval_ms(const struct io_metrics *io_metrics)
     return ms < 1000 ? 1000 : (uint64_t)ms;
 }
 
-static void *report(void *arg)
+static void *run_reporter(void *arg)
 {
     struct io_metrics *io_metrics = arg;
-    uint64_t told_ms = clock_mono_ms(clock_real());
+    uint64_t reported_ms = clock_mono_ms(clock_real());
 
     (void)pthread_setname_np(pthread_self(), "alx-traffic");
     (void)pthread_mutex_lock(&io_metrics->lock);
@@ -100,12 +100,12 @@ static void *report(void *arg)
         uint64_t every_ms = interval_ms(io_metrics); /* it may change while this waits */
 
         (void)cond_wait_ms(&io_metrics->wake, &io_metrics->lock,
-                           every_ms < LOOK_MS ? every_ms : LOOK_MS);
+                           every_ms < RECHECK_MS ? every_ms : RECHECK_MS);
         if (!io_metrics->stopping &&
-            clock_elapsed(clock_mono_ms(clock_real()), told_ms) >= interval_ms(io_metrics)) {
-            told_ms = clock_mono_ms(clock_real());
+            clock_elapsed(clock_mono_ms(clock_real()), reported_ms) >= interval_ms(io_metrics)) {
+            reported_ms = clock_mono_ms(clock_real());
             (void)pthread_mutex_unlock(&io_metrics->lock);
-            tell(io_metrics, CALL_MS);
+            send_metrics(io_metrics, CALL_MS);
             (void)pthread_mutex_lock(&io_metrics->lock);
         }
     }
@@ -132,7 +132,7 @@ struct io_metrics *io_metrics_new(const struct conf *conf, struct master_link *m
         metric_counter("Client.BytesWrittenLocal", "Bytes written to cache files of this host");
     (void)pthread_mutex_init(&io_metrics->lock, NULL);
     (void)pthread_cond_init(&io_metrics->wake, NULL);
-    if (pthread_create(&io_metrics->thread, NULL, report, io_metrics) != 0) {
+    if (pthread_create(&io_metrics->thread, NULL, run_reporter, io_metrics) != 0) {
         free(io_metrics);
         return NULL;
     }
@@ -149,13 +149,13 @@ void io_metrics_free(struct io_metrics *io_metrics)
     (void)pthread_cond_signal(&io_metrics->wake);
     (void)pthread_mutex_unlock(&io_metrics->lock);
     (void)pthread_join(io_metrics->thread, NULL);
-    tell(io_metrics, LAST_CALL_MS);
+    send_metrics(io_metrics, LAST_CALL_MS);
     (void)pthread_cond_destroy(&io_metrics->wake);
     (void)pthread_mutex_destroy(&io_metrics->lock);
     free(io_metrics);
 }
 
-static void add(struct io_metrics *io_metrics, unsigned kind, uint64_t bytes)
+static void add_bytes(struct io_metrics *io_metrics, unsigned kind, uint64_t bytes)
 {
     if (io_metrics != NULL) {
         atomic_fetch_add_explicit(&io_metrics->bytes[kind], bytes, memory_order_relaxed);
@@ -165,10 +165,10 @@ static void add(struct io_metrics *io_metrics, unsigned kind, uint64_t bytes)
 
 void io_metrics_add_read(struct io_metrics *io_metrics, uint64_t bytes)
 {
-    add(io_metrics, READ, bytes);
+    add_bytes(io_metrics, READ, bytes);
 }
 
 void io_metrics_add_written(struct io_metrics *io_metrics, uint64_t bytes)
 {
-    add(io_metrics, WRITTEN, bytes);
+    add_bytes(io_metrics, WRITTEN, bytes);
 }

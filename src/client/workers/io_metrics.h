@@ -1,7 +1,6 @@
-/* What this client reads and writes in the cache files of its host. No worker sees it, so the
- * client counts it and tells the master, as Alluxio's do (Client.BytesReadLocal,
- * .BytesWrittenLocal): what came since the last time, every alluxio.user.metrics.heartbeat.interval
- * and at the end. Thread: any. */
+/* Counts this client's I/O on local cache files, which no worker sees. Like Alluxio's clients, it
+ * reports the increments to the master (Client.BytesReadLocal, .BytesWrittenLocal) every
+ * alluxio.user.metrics.heartbeat.interval and on exit. Thread: any. */
 #ifndef ALX_CLIENT_IO_METRICS_H
 #define ALX_CLIENT_IO_METRICS_H
 
@@ -12,7 +11,7 @@ struct io_metrics;
 /* @conf and @master are borrowed. NULL: alluxio.user.metrics.collection.enabled is false, or there
  * is no memory or thread for it; nothing is counted then. */
 struct io_metrics *io_metrics_new(const struct conf *conf, struct master_link *master);
-/* Tells the rest first, for at most a second. */
+/* Send a last report, waiting at most a second, and free @io_metrics. */
 void io_metrics_free(struct io_metrics *io_metrics);
 
 /* NULL is a no-op. */

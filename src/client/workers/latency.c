@@ -1,14 +1,14 @@
-/* Mean and spread are those of TCP's retransmission timer (RFC 6298). Two threads that note their answers at the
- * same time may lose one of them, which does no harm. */
+/* Mean and deviation are computed as for TCP's retransmission timer (RFC 6298). Concurrent updates
+ * may lose a sample, which is harmless. */
 #include "client/workers/latency.h"
 
 #include "common/base/clock.h"
 
-#define FIRST_PATIENCE_NS 200000000ull /* of a worker that is not known yet */
-/* Below this a busy processor alone may be the reason. */
-#define LEAST_PATIENCE_NS 30000000ull
+#define INITIAL_DELAY_NS 200000000ull /* for a worker without samples */
+/* A busy CPU alone can cause shorter delays. */
+#define MIN_DELAY_NS 30000000ull
 #define HALF_LIFE_NS 1000000000ull
-#define LEAST_COST_NS 100000ull
+#define MIN_COST_NS 100000ull
 
 void latency_answered(struct latency *latency, uint64_t took_ns, uint64_t now_ns)
 {
@@ -31,16 +31,16 @@ void latency_answered(struct latency *latency, uint64_t took_ns, uint64_t now_ns
 
 uint64_t latency_patience_ns(const struct latency *latency, uint64_t most_ns)
 {
-    uint64_t patience_ns = atomic_load_explicit(&latency->mean_ns, memory_order_relaxed) +
-                           4 * atomic_load_explicit(&latency->spread_ns, memory_order_relaxed);
+    uint64_t delay_ns = atomic_load_explicit(&latency->mean_ns, memory_order_relaxed) +
+                        4 * atomic_load_explicit(&latency->spread_ns, memory_order_relaxed);
 
     if (atomic_load_explicit(&latency->answered_ns, memory_order_relaxed) == 0) {
-        patience_ns = FIRST_PATIENCE_NS;
+        delay_ns = INITIAL_DELAY_NS;
     }
-    if (patience_ns < LEAST_PATIENCE_NS) {
-        patience_ns = LEAST_PATIENCE_NS;
+    if (delay_ns < MIN_DELAY_NS) {
+        delay_ns = MIN_DELAY_NS;
     }
-    return patience_ns < most_ns ? patience_ns : most_ns;
+    return delay_ns < most_ns ? delay_ns : most_ns;
 }
 
 uint64_t latency_cost_ns(const struct latency *latency, unsigned running, uint64_t now_ns)
@@ -50,7 +50,7 @@ uint64_t latency_cost_ns(const struct latency *latency, unsigned running, uint64
     uint64_t mean_ns = atomic_load_explicit(&latency->mean_ns, memory_order_relaxed);
 
     mean_ns = halvings < 64 ? mean_ns >> halvings : 0;
-    return (running + 1ull) * (mean_ns > LEAST_COST_NS ? mean_ns : LEAST_COST_NS);
+    return (running + 1ull) * (mean_ns > MIN_COST_NS ? mean_ns : MIN_COST_NS);
 }
 
 void latency_credit_earn(struct latency_credit *credit)

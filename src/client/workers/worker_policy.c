@@ -21,7 +21,8 @@ enum worker_policy worker_policy_parse(const char *name)
 
     while (strcmp(name, names[policy]) != 0) {
         policy++;
-        ALX_ASSERT(policy < sizeof(names) / sizeof(names[0])); /* properties.tsv has the same */
+        /* properties.tsv allows only these */
+        ALX_ASSERT(policy < sizeof(names) / sizeof(names[0]));
     }
     return (enum worker_policy)policy;
 }
@@ -41,7 +42,7 @@ static bool has_free(const struct worker_choice *choice, const struct worker_ask
            free_bytes - ask->reserved_bytes >= ask->need_bytes;
 }
 
-/* Of equally good ones, one by the random bits: count them, then take the n-th. */
+/* Pick one of the nearest accepted workers at random: count them, then take the n-th. */
 static int pick_nearest(const struct worker_choice *choices, size_t count,
                         const struct worker_ask *ask,
                         bool (*accept)(const struct worker_choice *, const struct worker_ask *))
@@ -121,7 +122,7 @@ static int pick_hash(const struct worker_choice *choices, size_t count,
     return picked;
 }
 
-/* Each worker owns a stretch of [0, total capacity), in order of the list. */
+/* Pick by capacity: each worker owns a range of [0, total capacity), in list order. */
 static int pick_weighted(const struct worker_choice *choices, size_t count,
                          const struct worker_ask *ask, uint64_t bits)
 {
@@ -198,7 +199,7 @@ int worker_policy_pick(enum worker_policy policy, const struct worker_choice *ch
     case WORKER_POLICY_CAPACITY_HASH:
         return pick_weighted(choices, count, ask, ask->block_id);
     case WORKER_POLICY_CAPACITY_RANDOM:
-        /* One client repeats itself for a block, other clients choose otherwise. */
+        /* Stable for one client and block, but different between clients. */
         return pick_weighted(choices, count, ask, ask->block_id ^ ask->salt);
     }
     return picked;

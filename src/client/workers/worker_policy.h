@@ -1,4 +1,4 @@
-/* Which worker: Alluxio's location policies as pure functions over a list. */
+/* Alluxio's location policies, as pure functions over a list of workers. */
 #ifndef ALX_CLIENT_WORKER_POLICY_H
 #define ALX_CLIENT_WORKER_POLICY_H
 
@@ -17,7 +17,7 @@ enum worker_policy {
     WORKER_POLICY_CAPACITY_RANDOM,
 };
 
-/* Of a name that conf_class() gives. */
+/* Return the policy for a name from conf_class(). */
 enum worker_policy worker_policy_parse(const char *name);
 
 #define WORKER_NEAR_LOCAL 0
@@ -25,30 +25,30 @@ enum worker_policy worker_policy_parse(const char *name);
 #define WORKER_NEAR_FAR 2
 
 struct worker_choice {
-    const char *host; /* borrowed; with port the key of the order that hash policies need */
+    const char *host; /* borrowed; with @port, the sort key that hash policies need */
     uint16_t port;
     uint64_t capacity_bytes, used_bytes;
     int nearness;  /* WORKER_NEAR_* */
-    bool excluded; /* failed lately, or tried already */
+    bool excluded; /* failed recently, or already tried */
 };
 
-struct worker; /* as the caller knows it */
+struct worker; /* opaque here */
 
 struct worker_ask {
     uint64_t block_id;
     uint64_t need_bytes;         /* the worker's capacity must be at least this */
-    const struct worker *except; /* not this one; for the caller, who excludes it */
-    struct worker *wanted;       /* this one, for a start; for the caller, too */
-    uint64_t reserved_bytes;     /* AVOID_EVICTION: left free */
+    const struct worker *except; /* not this worker; the caller applies it */
+    struct worker *wanted;       /* try this worker first; the caller applies it */
+    uint64_t reserved_bytes;     /* AVOID_EVICTION: space to leave free */
     const char *specific_host;   /* SPECIFIC_HOST */
     unsigned shards;             /* DETERMINISTIC_HASH: candidates per block, at least 1 */
-    uint64_t turn;               /* ROUND_ROBIN: counts the questions; also the random bits */
-    unsigned taken_max;          /* ROUND_ROBIN: so many workers, the first ones; 0: all */
-    uint64_t salt;               /* CAPACITY_RANDOM: of this client */
+    uint64_t turn;               /* ROUND_ROBIN: request counter; also the random seed */
+    unsigned taken_max;          /* ROUND_ROBIN: use only this many workers; 0: all */
+    uint64_t salt;               /* CAPACITY_RANDOM: per client */
 };
 
-/* The index chosen, or -1 when none fits. @choices are in order of host and port, the same for all
- * clients. */
+/* Return the index of the chosen worker, or -1 if none fits. @choices must be sorted by host and
+ * port, so that all clients agree. */
 int worker_policy_pick(enum worker_policy policy, const struct worker_choice *choices, size_t count,
                        const struct worker_ask *ask);
 

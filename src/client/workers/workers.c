@@ -1,10 +1,10 @@
-/* Happy path: workers_pick() has refresh() ask the master who is there, if that was long ago. The policy
- * chooses one of them. workers_call() or workers_stream() talks to it, over a channel that
- * make_channel() opens once. workers_answered() notes that one is well.
+/* workers_pick() refreshes the worker list from the master if it is stale, and applies the policy.
+ * workers_call() and workers_stream() use channels that make_channel() opens once.
+ * workers_answered() records a success.
  *
- * Workers are kept for ever once seen (a cluster has few, and their channels are worth keeping);
- * what the newest list does not name is not live. One mutex guards the registry; the master is
- * asked outside it, by one thread at a time. */
+ * Workers are never removed: a cluster has few, and their channels are worth keeping. A worker that
+ * is missing from the latest list is not live. One mutex protects the registry. The master is
+ * called outside it, by one thread at a time. */
 #include "client/workers/workers.h"
 
 #include <errno.h>
@@ -28,15 +28,15 @@
 #define FAILED_FOR_NS 5000000000ull
 #define FAILED_MAX_NS (8 * FAILED_FOR_NS)
 #define REPLY_ARENA_BYTES (64u << 20)
-#define SILENT_NS 5000000000ull /* it takes so long to find out that a worker stands still */
+#define SILENT_NS 5000000000ull /* time needed to detect a hung worker */
 #define SLOW_FOR_NS 1000000000ull
-#define FULL_FOR_NS 30000000000ull /* who asks it waits for 10 s before he is refused */
-#define ANSWER_TRIES 3u
+#define FULL_FOR_NS 30000000000ull /* a full worker refuses only after 10 s */
+#define PROBE_TRIES 3u
 #define VERSION_PATH "/alluxio.grpc.version.ServiceVersionClientService/getServiceVersion"
 #define LIST_PATH "/alluxio.grpc.block.BlockMasterClientService/GetWorkerInfoList"
 
 struct entry {
-    struct worker worker; /* texts are owned */
+    struct worker worker; /* strings are owned */
     struct rpc_channel *data[DATA_CHANNELS], *rpc;
     _Atomic unsigned turn;
 };
@@ -49,14 +49,14 @@ struct workers {
     uint64_t salt;
     _Atomic uint64_t turn;
     struct latency_credit credit;
-    /* Since when none has answered (0: one has), when that was found out the last time, and until when nobody
-     * has to find out again. */
+    /* Since when no worker has responded (0: one has), when that was last confirmed, and until when
+     * it need not be confirmed again. */
     _Atomic uint64_t away_ns, found_ns, silent_until_ns;
-    pthread_mutex_t refresh_lock; /* one question to the master at a time */
-    pthread_mutex_t lock;         /* everything below */
-    bool listed;                  /* the master has said which there are */
+    pthread_mutex_t refresh_lock; /* one request to the master at a time */
+    pthread_mutex_t lock;         /* protects everything below */
+    bool listed;                  /* a list has been received */
     uint64_t fresh_until_ns;
-    struct entry **entries; /* in order of host and port */
+    struct entry **entries; /* sorted by host and port */
     size_t count;
 };
 
@@ -121,14 +121,14 @@ void workers_close(struct workers *workers)
 
 /* --- The registry --- */
 
-static int compare(const struct entry *entry, const char *host, uint16_t port)
+static int compare_entry(const struct entry *entry, const char *host, uint16_t port)
 {
     int order = strcmp(entry->worker.host, host);
 
     return order != 0 ? order : (int)entry->worker.port - (int)port;
 }
 
-/* Where host:port is, or where it belongs. Under the lock. */
+/* Return the index or insertion point of host:port. Under the lock. */
 static size_t find_slot(const struct workers *workers, const char *host, uint16_t port)
 {
     size_t low = 0, high = workers->count;
@@ -136,7 +136,7 @@ static size_t find_slot(const struct workers *workers, const char *host, uint16_
     while (low < high) {
         size_t middle = (low + high) / 2;
 
-        if (compare(workers->entries[middle], host, port) < 0) {
+        if (compare_entry(workers->entries[middle], host, port) < 0) {
             low = middle + 1;
         } else {
             high = middle;
@@ -149,7 +149,7 @@ static struct entry *find_entry(const struct workers *workers, const char *host,
 {
     size_t slot = find_slot(workers, host, port);
 
-    return slot < workers->count && compare(workers->entries[slot], host, port) == 0
+    return slot < workers->count && compare_entry(workers->entries[slot], host, port) == 0
                ? workers->entries[slot]
                : NULL;
 }
@@ -172,21 +172,21 @@ static char *copy_text(const char *text)
     return strdup(text == NULL ? "" : text);
 }
 
-struct sighting { /* what the list, or a block's location, says of a worker */
+struct worker_address { /* a worker from the list, or from a block location */
     int64_t id;
     const char *host, *container_host, *socket_path, *node, *rack;
     int32_t port, rpc_port;
 };
 
-/* Under the lock. NULL: no memory, or nonsense. */
-static struct entry *add_entry(struct workers *workers, const struct sighting *seen)
+/* Find or add a worker. NULL: out of memory, or too many workers. Under the lock. */
+static struct entry *add_entry(struct workers *workers, const struct worker_address *seen)
 {
     size_t slot = find_slot(workers, seen->host, (uint16_t)seen->port);
     struct entry **grown;
     struct entry *entry;
 
     if (slot < workers->count &&
-        compare(workers->entries[slot], seen->host, (uint16_t)seen->port) == 0) {
+        compare_entry(workers->entries[slot], seen->host, (uint16_t)seen->port) == 0) {
         workers->entries[slot]->worker.id = seen->id;
         return workers->entries[slot];
     }
@@ -237,8 +237,8 @@ static const char *identity_value(const Alluxio__Grpc__TieredIdentity *identity,
 }
 
 /* Under the lock. */
-static void take_list(struct workers *workers,
-                      const Alluxio__Grpc__Block__GetWorkerInfoListPResponse *list)
+static void apply_list(struct workers *workers,
+                       const Alluxio__Grpc__Block__GetWorkerInfoListPResponse *list)
 {
     workers->listed = true;
     for (size_t i = 0; i < workers->count; i++) {
@@ -251,9 +251,9 @@ static void take_list(struct workers *workers,
 
         if (address == NULL || address->host == NULL || address->host[0] == '\0' ||
             address->dataport <= 0 || address->dataport > UINT16_MAX) {
-            continue; /* cannot be reached by anyone */
+            continue; /* no usable address */
         }
-        entry = add_entry(workers, &(struct sighting){
+        entry = add_entry(workers, &(struct worker_address){
                                        .id = info->id,
                                        .host = address->host,
                                        .container_host = address->containerhost,
@@ -281,8 +281,8 @@ static bool is_fresh(struct workers *workers)
     return fresh;
 }
 
-static enum alx_code refresh(struct workers *workers, const struct deadline *deadline,
-                             struct alx_error *err)
+static enum alx_code refresh_list(struct workers *workers, const struct deadline *deadline,
+                                  struct alx_error *err)
 {
     Alluxio__Grpc__Block__GetWorkerInfoListPOptions message =
         ALLUXIO__GRPC__BLOCK__GET_WORKER_INFO_LIST_POPTIONS__INIT;
@@ -297,19 +297,19 @@ static enum alx_code refresh(struct workers *workers, const struct deadline *dea
     if (arena == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "list of workers: out of memory");
     }
-    /* Who holds it may have far more time for a master that does not answer. */
+    /* Lock with a deadline: the holder may have a much longer one, and an unresponsive master. */
     code = budget_lock(deadline, &workers->refresh_lock, err);
     if (code != ALX_OK) {
         arena_free(arena);
         return code;
     }
-    if (!is_fresh(workers)) { /* nobody asked while we waited */
+    if (!is_fresh(workers)) { /* no other thread refreshed meanwhile */
         code = master_call(workers->master, deadline, LIST_PATH, &message.base,
                            &alluxio__grpc__block__get_worker_info_list_presponse__descriptor, arena,
                            &reply, err);
         if (code == ALX_OK) {
             (void)pthread_mutex_lock(&workers->lock);
-            take_list(workers, (const Alluxio__Grpc__Block__GetWorkerInfoListPResponse *)reply);
+            apply_list(workers, (const Alluxio__Grpc__Block__GetWorkerInfoListPResponse *)reply);
             workers->fresh_until_ns =
                 clock_mono_ns(clock_real()) +
                 (uint64_t)conf_ms(workers->conf, CONF_ALLUXIO_USER_WORKER_LIST_REFRESH_INTERVAL) *
@@ -322,17 +322,17 @@ static enum alx_code refresh(struct workers *workers, const struct deadline *dea
     return code;
 }
 
-/* Ask the master again at the next pick. */
-static void expire(struct workers *workers)
+/* Make the next pick refresh the list. */
+static void expire_list(struct workers *workers)
 {
     (void)pthread_mutex_lock(&workers->lock);
     workers->fresh_until_ns = 0;
     (void)pthread_mutex_unlock(&workers->lock);
 }
 
-/* --- None answers --- */
+/* --- All workers unavailable --- */
 
-static uint64_t patience_ns(const struct workers *workers)
+static uint64_t retry_limit_ns(const struct workers *workers)
 {
     int64_t own_ms = conf_ms(workers->conf, CONF_ALLUXD_USER_WORKER_RETRY_MAX_DURATION);
     int64_t all_ms = conf_ms(workers->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION);
@@ -342,17 +342,17 @@ static uint64_t patience_ns(const struct workers *workers)
 
 uint64_t workers_patience_ms(const struct workers *workers)
 {
-    return patience_ns(workers) / 1000000u;
+    return retry_limit_ns(workers) / 1000000u;
 }
 
-static void note_away(struct workers *workers, bool silent)
+static void note_unavailable(struct workers *workers, bool silent)
 {
     uint64_t now_ns = clock_mono_ns(clock_real());
     uint64_t found_ns = atomic_exchange(&workers->found_ns, now_ns);
 
-    /* What was found out long ago may have been another time. */
+    /* An old observation may belong to an earlier outage. */
     if (atomic_load(&workers->away_ns) == 0 ||
-        clock_elapsed(now_ns, found_ns) > SILENT_NS + patience_ns(workers)) {
+        clock_elapsed(now_ns, found_ns) > SILENT_NS + retry_limit_ns(workers)) {
         atomic_store(&workers->away_ns, now_ns - (silent ? SILENT_NS : 0));
     }
     if (silent) {
@@ -368,21 +368,21 @@ void workers_answered(struct workers *workers)
     }
 }
 
-static bool failed_lately(const struct worker *worker)
+static bool failed_recently(const struct worker *worker)
 {
     uint64_t until_ns = atomic_load(&worker->failed_until_ns);
 
     return until_ns != 0 && clock_mono_ns(clock_real()) < until_ns;
 }
 
-static bool full_lately(const struct worker *worker)
+static bool full_recently(const struct worker *worker)
 {
     uint64_t until_ns = atomic_load(&worker->full_until_ns);
 
     return until_ns != 0 && clock_mono_ns(clock_real()) < until_ns;
 }
 
-/* Is there one that has not failed lately? */
+/* Return true if some live worker has not failed recently, or there is no list yet. */
 static bool any_may_answer(struct workers *workers)
 {
     bool any;
@@ -390,7 +390,7 @@ static bool any_may_answer(struct workers *workers)
     (void)pthread_mutex_lock(&workers->lock);
     any = !workers->listed;
     for (size_t i = 0; i < workers->count && !any; i++) {
-        any = workers->entries[i]->worker.live && !failed_lately(&workers->entries[i]->worker);
+        any = workers->entries[i]->worker.live && !failed_recently(&workers->entries[i]->worker);
     }
     (void)pthread_mutex_unlock(&workers->lock);
     return any;
@@ -401,7 +401,7 @@ bool workers_are_away(struct workers *workers, struct alx_error *err)
     uint64_t away_ns = atomic_load(&workers->away_ns), now_ns = clock_mono_ns(clock_real());
     unsigned long long away_s = clock_elapsed(now_ns, away_ns) / 1000000000u;
 
-    if (away_ns == 0 || clock_elapsed(now_ns, away_ns) < patience_ns(workers) ||
+    if (away_ns == 0 || clock_elapsed(now_ns, away_ns) < retry_limit_ns(workers) ||
         any_may_answer(workers)) {
         return false;
     }
@@ -419,11 +419,11 @@ bool workers_are_away(struct workers *workers, struct alx_error *err)
 
 /* --- Choosing --- */
 
-enum leave_out { NOBODY, FAILED, FAILED_AND_FULL };
+enum exclude { EXCLUDE_NONE, EXCLUDE_FAILED, EXCLUDE_FAILED_AND_FULL };
 
 /* Under the lock. */
 static struct worker *pick_once(struct workers *workers, enum worker_policy policy,
-                                const struct worker_ask *ask, enum leave_out leave_out)
+                                const struct worker_ask *ask, enum exclude exclude)
 {
     struct worker_choice *choices = calloc(workers->count, sizeof(*choices));
     struct worker *picked = NULL;
@@ -442,8 +442,8 @@ static struct worker *pick_once(struct workers *workers, enum worker_policy poli
             .used_bytes = worker->used_bytes,
             .nearness = worker->nearness,
             .excluded = !worker->live || worker == ask->except ||
-                        (leave_out >= FAILED && failed_lately(worker)) ||
-                        (leave_out == FAILED_AND_FULL && full_lately(worker)),
+                        (exclude >= EXCLUDE_FAILED && failed_recently(worker)) ||
+                        (exclude == EXCLUDE_FAILED_AND_FULL && full_recently(worker)),
         };
     }
     index = worker_policy_pick(policy, choices, workers->count, ask);
@@ -480,21 +480,22 @@ enum alx_code workers_pick(struct workers *workers, const struct deadline *deadl
     struct worker_ask full = complete_ask(workers, ask);
     struct worker *worker = NULL;
     bool too_small = false;
-    enum alx_code code = refresh(workers, deadline, err);
+    enum alx_code code = refresh_list(workers, deadline, err);
 
     if (code != ALX_OK) {
         return code;
     }
     (void)pthread_mutex_lock(&workers->lock);
-    /* One that was full may have room again; one that failed may be gone. */
-    for (int leave_out = ask->need_bytes > 0 ? FAILED_AND_FULL : FAILED;
-         worker == NULL && leave_out >= NOBODY; leave_out--) {
-        worker = pick_once(workers, policy, &full, (enum leave_out)leave_out);
+    /* Relax the exclusions in steps: a full worker may have space again, a failed one may be
+     * gone. */
+    for (int exclude = ask->need_bytes > 0 ? EXCLUDE_FAILED_AND_FULL : EXCLUDE_FAILED;
+         worker == NULL && exclude >= EXCLUDE_NONE; exclude--) {
+        worker = pick_once(workers, policy, &full, (enum exclude)exclude);
     }
     if (worker == NULL && ask->except == NULL) {
-        workers->fresh_until_ns = 0; /* one may have registered by the next question */
-        full.need_bytes = 1;         /* one that has yet to register has nothing */
-        too_small = pick_once(workers, policy, &full, NOBODY) != NULL;
+        workers->fresh_until_ns = 0; /* a worker may register before the next pick */
+        full.need_bytes = 1;         /* an unregistered worker has no capacity */
+        too_small = pick_once(workers, policy, &full, EXCLUDE_NONE) != NULL;
     }
     (void)pthread_mutex_unlock(&workers->lock);
     if (too_small) {
@@ -504,8 +505,8 @@ enum alx_code workers_pick(struct workers *workers, const struct deadline *deadl
             (unsigned long long)ask->need_bytes);
     }
     if (worker == NULL) {
-        if (ask->except == NULL) { /* else there is that one */
-            note_away(workers, false);
+        if (ask->except == NULL) { /* otherwise the excluded worker exists */
+            note_unavailable(workers, false);
         }
         return alx_fail(err, ALX_UNAVAILABLE, "No available Alluxio worker found");
     }
@@ -516,10 +517,10 @@ enum alx_code workers_pick(struct workers *workers, const struct deadline *deadl
 size_t workers_count_as_large(struct workers *workers, const struct deadline *deadline,
                               uint64_t need_bytes)
 {
-    struct alx_error ignored; /* workers_pick() tells */
+    struct alx_error ignored; /* workers_pick() reports it */
     size_t count = 0;
 
-    if (refresh(workers, deadline, &ignored) != ALX_OK) {
+    if (refresh_list(workers, deadline, &ignored) != ALX_OK) {
         return 0;
     }
     (void)pthread_mutex_lock(&workers->lock);
@@ -532,7 +533,7 @@ size_t workers_count_as_large(struct workers *workers, const struct deadline *de
     return count;
 }
 
-/* What counts of a block's holder, the most important first; less is better. */
+/* The rank of a replica, most significant field first. Lower is better. */
 struct rank {
     bool failed, slow;
     int nearness;
@@ -542,14 +543,15 @@ struct rank {
 static struct rank rank_of(const struct worker *worker, uint64_t now_ns)
 {
     return (struct rank){
-        .failed = failed_lately(worker),
+        .failed = failed_recently(worker),
         .slow = now_ns < atomic_load(&worker->slow_until_ns),
         .nearness = worker->nearness,
         .cost_ns = latency_cost_ns(&worker->cached, atomic_load(&worker->reading), now_ns),
     };
 }
 
-/* Costs are guesses, so only a large difference counts. Else all clients would run to the same worker. */
+/* Compare ranks. Costs are estimates, so only a large difference counts. Otherwise all clients
+ * would pick the same worker. */
 static bool is_better(const struct rank *rank, const struct rank *than)
 {
     if (rank->failed != than->failed) {
@@ -571,7 +573,7 @@ struct worker *workers_nearest(struct workers *workers, const struct alx_locatio
 
     (void)pthread_mutex_lock(&workers->lock);
     for (size_t i = 0; i < count; i++) {
-        /* Start anywhere, so that equally near holders share the readers. */
+        /* Rotate the start, to spread readers over equally near replicas. */
         const struct alx_location *at = &locations[(turn + i) % count];
         struct entry *entry;
 
@@ -580,7 +582,7 @@ struct worker *workers_nearest(struct workers *workers, const struct alx_locatio
         }
         entry = find_entry(workers, at->host, at->port);
         if (entry == NULL) {
-            entry = add_entry(workers, &(struct sighting){
+            entry = add_entry(workers, &(struct worker_address){
                                            .id = at->worker_id,
                                            .host = at->host,
                                            .container_host = at->container_host,
@@ -621,9 +623,9 @@ bool workers_any_far(const struct workers *workers, const struct alx_location *l
 size_t workers_count(struct workers *workers, const struct deadline *deadline)
 {
     size_t count = 0;
-    struct alx_error ignored; /* the old list, or none, is the answer then */
+    struct alx_error ignored; /* use the old list, if any */
 
-    (void)!refresh(workers, deadline, &ignored);
+    (void)!refresh_list(workers, deadline, &ignored);
     (void)pthread_mutex_lock(&workers->lock);
     for (size_t i = 0; i < workers->count; i++) {
         count += workers->entries[i]->worker.live;
@@ -636,9 +638,9 @@ struct worker *workers_local(struct workers *workers, const struct deadline *dea
 {
     int64_t port = conf_int(workers->conf, CONF_ALLUXIO_WORKER_RPC_PORT);
     struct worker *found = NULL;
-    struct alx_error ignored; /* the old list, or none, is the answer then */
+    struct alx_error ignored; /* use the old list, if any */
 
-    (void)!refresh(workers, deadline, &ignored);
+    (void)!refresh_list(workers, deadline, &ignored);
     (void)pthread_mutex_lock(&workers->lock);
     for (size_t i = 0; i < workers->count; i++) {
         struct worker *worker = &workers->entries[i]->worker;
@@ -652,7 +654,7 @@ struct worker *workers_local(struct workers *workers, const struct deadline *dea
     return found;
 }
 
-/* Nothing came from the worker, not even a refusal of its own. */
+/* Return true if @err is a transport failure, not a reply from the worker. */
 static bool is_unreachable(const struct alx_error *err)
 {
     switch (err->posix) {
@@ -674,7 +676,7 @@ void workers_failed(struct workers *workers, struct worker *worker, const struct
     uint64_t until_ns = atomic_load(&worker->failed_until_ns);
     uint64_t for_ns = atomic_load(&worker->failed_for_ns);
 
-    if (until_ns <= now_ns) { /* else others have told of the same */
+    if (until_ns <= now_ns) { /* otherwise this failure is already recorded */
         for_ns = now_ns - until_ns > for_ns ? FAILED_FOR_NS
                  : for_ns < FAILED_MAX_NS   ? 2 * for_ns
                                             : for_ns;
@@ -682,11 +684,11 @@ void workers_failed(struct workers *workers, struct worker *worker, const struct
         atomic_store(&worker->failed_until_ns, now_ns + for_ns);
     }
     if (is_unreachable(err)) {
-        note_away(workers, err->posix == ETIMEDOUT);
+        note_unavailable(workers, err->posix == ETIMEDOUT);
     } else {
         workers_answered(workers);
     }
-    expire(workers);
+    expire_list(workers);
 }
 
 bool workers_have_other(struct workers *workers, const struct worker *worker, uint64_t need_bytes)
@@ -698,7 +700,7 @@ bool workers_have_other(struct workers *workers, const struct worker *worker, ui
         const struct worker *at = &workers->entries[i]->worker;
 
         other = at != worker && at->live && at->capacity_bytes >= need_bytes &&
-                !failed_lately(at) && !full_lately(at);
+                !failed_recently(at) && !full_recently(at);
     }
     (void)pthread_mutex_unlock(&workers->lock);
     return other;
@@ -710,7 +712,7 @@ bool workers_full(struct workers *workers, struct worker *worker, uint64_t need_
     return workers_have_other(workers, worker, need_bytes);
 }
 
-/* --- How soon they answer --- */
+/* --- Latency --- */
 
 void workers_count_read(struct workers *workers)
 {
@@ -737,7 +739,7 @@ void workers_outrun(struct workers *workers, struct worker *worker)
     atomic_store(&worker->slow_until_ns, now_ns + SLOW_FOR_NS);
     if (!atomic_compare_exchange_strong(&worker->outrun_ns, &since_ns, now_ns) &&
         clock_elapsed(now_ns, since_ns) >= SLOW_FOR_NS) {
-        (void)alx_fail(&silence, ALX_UNAVAILABLE, "worker %s:%u says nothing", worker->host,
+        (void)alx_fail(&silence, ALX_UNAVAILABLE, "worker %s:%u does not respond", worker->host,
                        (unsigned)worker->port);
         workers_failed(workers, worker, &silence);
     }
@@ -814,7 +816,7 @@ bool workers_any_answers(struct workers *workers, const struct deadline *deadlin
         ALLUXIO__GRPC__VERSION__GET_SERVICE_VERSION_PREQUEST__INIT;
     struct worker *worker;
 
-    for (unsigned i = 0; i < ANSWER_TRIES; i++) {
+    for (unsigned i = 0; i < PROBE_TRIES; i++) {
         struct alx_error err = {0};
 
         if (workers_pick(workers, deadline, policy, &ask, &worker, &err) != ALX_OK) {
@@ -825,7 +827,7 @@ bool workers_any_answers(struct workers *workers, const struct deadline *deadlin
             err.code != ALX_UNAVAILABLE) {
             return true;
         }
-        workers_failed(workers, worker, &err); /* the next one is another, if there is one */
+        workers_failed(workers, worker, &err); /* the next pick avoids it */
     }
     return false;
 }

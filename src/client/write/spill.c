@@ -26,7 +26,7 @@ enum alx_code spill_make_file(const struct alx_fs *fs, int64_t file_id, int *out
     if (fd < 0) {
         return alx_from_errno(err, errno, "%s", path);
     }
-    (void)unlink(path); /* it goes with its descriptor */
+    (void)unlink(path); /* freed when the descriptor is closed */
     *out_fd = fd;
     return ALX_OK;
 }

@@ -1,8 +1,9 @@
-/* What was sent is kept as long as it is little: more than the RPC client queues and a worker's window takes while
- * that waits for room, so that neither a refused connection nor a full worker costs a byte. The other worker begins the
- * block, or the UFS's file, anew; what the first one has of it never becomes visible, or is the same.
+/* The start of the data is buffered for retries. The buffer is larger than the RPC client's queue
+ * plus the window of a worker that waits for space, so a refused connection or a full worker loses
+ * nothing. The next worker restarts the block or UFS file. The first worker's data either never
+ * becomes visible or is identical.
  *
- * A worker that only stood still finds that its writer has left, and stops (rpc_call_abandoned()). */
+ * A worker that only hung notices that its writer has left, and stops (rpc_call_abandoned()). */
 #include "client/write/write_stream.h"
 
 #include <errno.h>
@@ -16,8 +17,8 @@
 #include "common/base/status.h"
 
 #define WRITE_PATH "/alluxio.grpc.block.BlockWorker/WriteBlock"
-#define KEPT_MAX_BYTES (8u << 20) /* a queue of 4 MiB, a window of 2 MiB, a piece, and some more */
-#define SHORT_BYTES (512u << 10)  /* of a block: within that "some more" */
+#define KEPT_MAX_BYTES (8u << 20) /* a 4 MiB queue, a 2 MiB window, a piece, and slack */
+#define SHORT_BYTES (512u << 10)  /* a short block; must fit into that slack */
 #define PIECE_BYTES (1u << 20)
 #define RETRY_BASE_MS 20
 #define RETRY_MAX_MS 500
@@ -28,15 +29,15 @@ struct write_stream {
     struct alx_fs *fs;
     struct worker_ask ask;
     struct worker *worker;
-    const struct worker *full; /* the last one that had no room for the block */
+    const struct worker *full; /* the last worker that had no space for the block */
     struct rpc_stream *rpc;
     struct buf first;       /* the first message */
-    struct buf first_alone; /* of a block: the same for a worker that has no substitute */
+    struct buf first_alone; /* blocks only: @first for when there is no alternative worker */
     struct buf kept;        /* the data, while @keeps */
     uint64_t sent_bytes;    /* of data */
     uint64_t old_bytes;     /* of the previous version, which the worker may have to copy */
     bool keeps;
-    bool whole; /* not one block */
+    bool whole; /* a whole file, not one block */
 };
 
 enum worker_policy write_stream_policy(const struct alx_fs *fs)
@@ -51,7 +52,7 @@ bool write_stream_prefers_local(struct alx_fs *fs, uint64_t block_bytes)
     struct worker_ask ask = {.need_bytes = block_bytes};
     struct worker *worker;
     struct deadline deadline;
-    struct alx_error ignored; /* without the list of workers nobody is better than the local one */
+    struct alx_error ignored; /* without a worker list, prefer the local worker */
 
     if (policy != WORKER_POLICY_LOCAL_FIRST_AVOID_EVICTION) {
         return policy == WORKER_POLICY_LOCAL_FIRST;
@@ -68,7 +69,7 @@ static enum alx_code pick_worker(struct write_stream *stream, struct alx_error *
     struct backoff backoff;
 
     stream->worker = stream->ask.wanted;
-    stream->ask.wanted = NULL; /* once */
+    stream->ask.wanted = NULL; /* only for the first attempt */
     if (stream->worker != NULL) {
         return ALX_OK;
     }
@@ -84,7 +85,7 @@ static enum alx_code pick_worker(struct write_stream *stream, struct alx_error *
         if (code == ALX_OK && stream->worker == stream->full) {
             return alx_fail_posix(
                 err, ALX_RESOURCE_EXHAUSTED, ENOSPC,
-                "worker %s:%u has no room, and the location policy names no other",
+                "worker %s:%u has no space, and the location policy allows no other",
                 stream->worker->host, (unsigned)stream->worker->port);
         }
         if (code != ALX_UNAVAILABLE || workers_are_away(fs->workers, err)) {
@@ -99,7 +100,7 @@ static enum alx_code pick_worker(struct write_stream *stream, struct alx_error *
     }
 }
 
-/* The worker has waited in vain for room. Others may have some. */
+/* Return true if the worker ran out of space and another one may have some. */
 static bool may_fit_elsewhere(struct write_stream *stream, const struct alx_error *err)
 {
     bool elsewhere = err->code == ALX_RESOURCE_EXHAUSTED && stream->ask.need_bytes > 0 &&
@@ -110,9 +111,9 @@ static bool may_fit_elsewhere(struct write_stream *stream, const struct alx_erro
     return elsewhere;
 }
 
-/* A worker that cannot be reached is avoided for a while by whoever picks the next. So is one without room for a whole
- * file, which its owner sends again. */
-static enum alx_code failed(struct write_stream *stream, struct alx_error *err)
+/* Record a failure, so that later picks avoid an unreachable worker for a while. The same goes for
+ * a worker without space for a whole file, which the caller then resends. */
+static enum alx_code note_failure(struct write_stream *stream, struct alx_error *err)
 {
     if (err->code == ALX_UNAVAILABLE || err->code == ALX_DEADLINE_EXCEEDED) {
         workers_failed(stream->fs->workers, stream->worker, err);
@@ -125,7 +126,8 @@ static enum alx_code failed(struct write_stream *stream, struct alx_error *err)
 
 /* Keepalive detects a dead worker. This limit is for a live one whose disk or UFS hangs. It grows
  * with the file, as the worker's work does: syncing, filling holes, completing an upload. */
-static void write_deadline(struct write_stream *stream, struct deadline *deadline, const char *key)
+static void start_write_deadline(struct write_stream *stream, struct deadline *deadline,
+                                 const char *key)
 {
     int64_t base_ms = conf_ms(stream->fs->conf, key);
     int64_t work_ms = (int64_t)((stream->sent_bytes + stream->old_bytes) / SLOWEST_BYTES_PER_MS);
@@ -150,13 +152,13 @@ static enum alx_code send_data(struct write_stream *stream, const uint8_t *at, s
         size_t head_bytes = varint_put_data_head(head, 0x12, bytes); /* WriteRequest.chunk */
         struct deadline deadline;
 
-        write_deadline(stream, &deadline, CONF_ALLUXIO_USER_STREAMING_DATA_WRITE_TIMEOUT);
+        start_write_deadline(stream, &deadline, CONF_ALLUXIO_USER_STREAMING_DATA_WRITE_TIMEOUT);
         code = call_send(stream->rpc, &deadline, (struct rpc_bytes){head, head_bytes},
                          (struct rpc_bytes){at, bytes}, err);
         at += bytes;
         length_bytes -= bytes;
     }
-    return code == ALX_OK ? ALX_OK : failed(stream, err);
+    return code == ALX_OK ? ALX_OK : note_failure(stream, err);
 }
 
 static bool pack_command(Alluxio__Grpc__Block__WriteRequestCommand *command, struct buf *out)
@@ -172,8 +174,9 @@ static bool pack_command(Alluxio__Grpc__Block__WriteRequestCommand *command, str
     return true;
 }
 
-/* Room for a whole block is reserved so that a full worker refuses while another one can still be sent all of it. That
- * has time until the block turns out not to be short, and is of no use where there is no other one. */
+/* Pack the first message. Reserving a whole block makes a full worker refuse while the data can
+ * still be resent to another one. The reservation is deferred until the block exceeds SHORT_BYTES,
+ * and skipped if there is no other worker. */
 static bool pack_first(struct write_stream *stream,
                        Alluxio__Grpc__Block__WriteRequestCommand command)
 {
@@ -198,8 +201,8 @@ static struct rpc_bytes first_message(const struct write_stream *stream)
     return (struct rpc_bytes){first->data, first->length_bytes};
 }
 
-/* A stream to some worker, with all that was written so far. */
-static enum alx_code begin(struct write_stream *stream, struct alx_error *err)
+/* Open a stream to a worker, and send the buffered data. */
+static enum alx_code start_stream(struct write_stream *stream, struct alx_error *err)
 {
     struct deadline deadline;
     enum alx_code code = pick_worker(stream, err);
@@ -207,18 +210,18 @@ static enum alx_code begin(struct write_stream *stream, struct alx_error *err)
     if (code != ALX_OK) {
         return code;
     }
-    write_deadline(stream, &deadline, CONF_ALLUXIO_USER_STREAMING_DATA_WRITE_TIMEOUT);
+    start_write_deadline(stream, &deadline, CONF_ALLUXIO_USER_STREAMING_DATA_WRITE_TIMEOUT);
     code = workers_stream(stream->fs->workers, stream->worker, WRITE_PATH, &stream->rpc, err);
     if (code == ALX_OK) {
         code = call_send(stream->rpc, &deadline, first_message(stream), (struct rpc_bytes){0}, err);
     }
-    return code != ALX_OK ? failed(stream, err)
+    return code != ALX_OK ? note_failure(stream, err)
                           : send_data(stream, stream->kept.data, stream->kept.length_bytes, err);
 }
 
-/* After a failure (@err). ALX_OK: another worker was sent the same. */
-static enum alx_code begin_again(struct write_stream *stream, struct deadline *deadline,
-                                 struct backoff *backoff, struct alx_error *err)
+/* Retry after the failure in @err. ALX_OK: the data was resent on a new stream. */
+static enum alx_code restart_stream(struct write_stream *stream, struct deadline *deadline,
+                                    struct backoff *backoff, struct alx_error *err)
 {
     while (stream->keeps && (err->code == ALX_UNAVAILABLE || may_fit_elsewhere(stream, err))) {
         struct alx_error stopped;
@@ -239,11 +242,11 @@ static enum alx_code begin_again(struct write_stream *stream, struct deadline *d
             }
             break;
         }
-        LOG_DEBUG("event=write_begins_again bytes=%zu reason=\"%s\"", stream->kept.length_bytes,
+        LOG_DEBUG("event=write_restarted bytes=%zu reason=\"%s\"", stream->kept.length_bytes,
                   log_text(err->message));
         rpc_stream_close(stream->rpc);
         stream->rpc = NULL;
-        if (begin(stream, err) == ALX_OK) {
+        if (start_stream(stream, err) == ALX_OK) {
             return ALX_OK;
         }
     }
@@ -268,9 +271,9 @@ enum alx_code write_stream_open(struct alx_fs *fs, const struct worker_ask *ask,
     stream->whole = command->file != NULL;
     stream->old_bytes = stream->whole ? (uint64_t)command->file->old_kept : 0;
     stream->keeps = !stream->whole;
-    code = begin(stream, err);
+    code = start_stream(stream, err);
     if (code != ALX_OK) {
-        code = begin_again(stream, &deadline, &backoff, err);
+        code = restart_stream(stream, &deadline, &backoff, err);
     }
     if (code != ALX_OK) {
         write_stream_close(stream);
@@ -280,7 +283,7 @@ enum alx_code write_stream_open(struct alx_fs *fs, const struct worker_ask *ask,
     return ALX_OK;
 }
 
-static void keep(struct write_stream *stream, const void *data, size_t length_bytes)
+static void buffer_data(struct write_stream *stream, const void *data, size_t length_bytes)
 {
     if (!stream->keeps) {
         return;
@@ -299,10 +302,10 @@ static enum alx_code send_piece(struct write_stream *stream, const uint8_t *data
     struct backoff backoff = {0};
     enum alx_code code;
 
-    keep(stream, data, length_bytes);
+    buffer_data(stream, data, length_bytes);
     code = send_data(stream, data, length_bytes, err);
     if (code != ALX_OK) {
-        code = begin_again(stream, &deadline, &backoff, err);
+        code = restart_stream(stream, &deadline, &backoff, err);
     }
     if (code == ALX_OK) {
         stream->sent_bytes += length_bytes;
@@ -310,7 +313,7 @@ static enum alx_code send_piece(struct write_stream *stream, const uint8_t *data
     return code;
 }
 
-/* In pieces: a large write, too, is kept until the worker has taken some of it. */
+/* Send in pieces, so that a large write also stays buffered until the worker accepts some of it. */
 enum alx_code write_stream_send(struct write_stream *stream, const void *data, size_t length_bytes,
                                 struct alx_error *err)
 {
@@ -333,7 +336,7 @@ enum alx_code write_stream_skip(struct write_stream *stream, uint64_t hole_bytes
     struct deadline deadline;
     size_t bytes;
 
-    stream->keeps = false; /* data alone can be sent again */
+    stream->keeps = false; /* the buffer cannot represent holes */
     buf_deinit(&stream->kept);
     stream->sent_bytes += hole_bytes;
     request.value_case = ALLUXIO__GRPC__BLOCK__WRITE_REQUEST__VALUE_COMMAND;
@@ -343,15 +346,15 @@ enum alx_code write_stream_skip(struct write_stream *stream, uint64_t hole_bytes
     command.offset = (int64_t)stream->sent_bytes;
     ALX_ASSERT(protobuf_c_message_get_packed_size(&request.base) <= sizeof(packed));
     bytes = protobuf_c_message_pack(&request.base, packed);
-    write_deadline(stream, &deadline, CONF_ALLUXIO_USER_STREAMING_DATA_WRITE_TIMEOUT);
+    start_write_deadline(stream, &deadline, CONF_ALLUXIO_USER_STREAMING_DATA_WRITE_TIMEOUT);
     return call_send(stream->rpc, &deadline, (struct rpc_bytes){packed, bytes},
                      (struct rpc_bytes){0}, err) == ALX_OK
                ? ALX_OK
-               : failed(stream, err);
+               : note_failure(stream, err);
 }
 
-static enum alx_code take_place(const struct write_stream *stream, struct rpc_bytes message,
-                                struct cache_handle_place *out, struct alx_error *err)
+static enum alx_code parse_place(const struct write_stream *stream, struct rpc_bytes message,
+                                 struct cache_handle_place *out, struct alx_error *err)
 {
     Alluxio__Grpc__Block__WriteResponse *reply =
         message.data == NULL ? NULL
@@ -365,7 +368,7 @@ static enum alx_code take_place(const struct write_stream *stream, struct rpc_by
         return alx_fail(err, ALX_UNIMPLEMENTED, "worker %s:%u does not take whole files",
                         stream->worker->host, (unsigned)stream->worker->port);
     }
-    /* One that has just started does not know its id yet. */
+    /* A worker that has just started does not know its id yet. */
     out->worker_id = reply->worker_id != 0 ? reply->worker_id : atomic_load(&stream->worker->id);
     (void)snprintf(out->tier, sizeof(out->tier), "%s",
                    reply->tier_alias == NULL ? "" : reply->tier_alias);
@@ -391,13 +394,13 @@ enum alx_code write_stream_commit(struct write_stream *stream, struct cache_hand
     command.has_flush = command.flush = true;
     ALX_ASSERT(protobuf_c_message_get_packed_size(&request.base) <= sizeof(packed));
     bytes = protobuf_c_message_pack(&request.base, packed);
-    write_deadline(stream, &deadline, CONF_ALLUXIO_USER_STREAMING_WRITER_CLOSE_TIMEOUT);
+    start_write_deadline(stream, &deadline, CONF_ALLUXIO_USER_STREAMING_WRITER_CLOSE_TIMEOUT);
     if (call_send(stream->rpc, &deadline, (struct rpc_bytes){packed, bytes}, (struct rpc_bytes){0},
                   err) != ALX_OK ||
         call_recv(stream->rpc, &deadline, &message, err) != ALX_OK) {
-        return failed(stream, err);
+        return note_failure(stream, err);
     }
-    return take_place(stream, message, out_place, err);
+    return parse_place(stream, message, out_place, err);
 }
 
 uint64_t write_stream_sent(const struct write_stream *stream)
@@ -410,12 +413,12 @@ static enum alx_code finish_once(struct write_stream *stream, struct alx_error *
     struct deadline deadline;
 
     rpc_stream_half_close(stream->rpc);
-    write_deadline(stream, &deadline, CONF_ALLUXIO_USER_STREAMING_WRITER_CLOSE_TIMEOUT);
+    start_write_deadline(stream, &deadline, CONF_ALLUXIO_USER_STREAMING_WRITER_CLOSE_TIMEOUT);
     for (;;) {
         struct rpc_bytes message;
 
         if (call_recv(stream->rpc, &deadline, &message, err) != ALX_OK) {
-            return failed(stream, err);
+            return note_failure(stream, err);
         }
         if (message.data == NULL) {
             return ALX_OK;
@@ -435,7 +438,7 @@ enum alx_code write_stream_finish(struct write_stream *stream, struct alx_error 
             workers_answered(stream->fs->workers);
             return ALX_OK;
         }
-        code = begin_again(stream, &deadline, &backoff, err);
+        code = restart_stream(stream, &deadline, &backoff, err);
         if (code != ALX_OK) {
             return code;
         }

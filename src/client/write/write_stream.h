@@ -1,7 +1,6 @@
-/* One WriteBlock stream to a worker (wire contract 3.2): a block, or a file of the UFS. When the
- * worker goes away before much was sent, another one gets it all; a worker that is stopped in order
- * lets what is being written come to its end.
- * Thread: one at a time. */
+/* One WriteBlock stream to a worker (wire contract 3.2), for a block or a UFS file. If the worker
+ * fails early in the stream, the data is resent to another one. A worker that shuts down cleanly
+ * lets running writes finish. Thread: one at a time. */
 #ifndef ALX_CLIENT_WRITE_STREAM_H
 #define ALX_CLIENT_WRITE_STREAM_H
 
@@ -11,32 +10,32 @@
 
 struct write_stream;
 
-/* Of the configuration. */
+/* Return the configured write location policy. */
 enum worker_policy write_stream_policy(const struct alx_fs *fs);
-/* Does it let the worker of this host have the next block? */
+/* Return true if the policy gives the next block to the local worker. */
 bool write_stream_prefers_local(struct alx_fs *fs, uint64_t block_bytes);
 
-/* Picks a worker by alluxio.user.block.write.location.policy.class, and waits for one to appear
- * (alluxio.user.file.write.init.*). @command is sent as the first message. A refusal by the worker
- * shows at a later call. */
+/* Open a stream, and send @command as its first message. Picks a worker by
+ * alluxio.user.block.write.location.policy.class, waiting for one if necessary
+ * (alluxio.user.file.write.init.*). A later call reports a refusal by the worker. */
 ALX_MUST_USE enum alx_code write_stream_open(struct alx_fs *fs, const struct worker_ask *ask,
                                              Alluxio__Grpc__Block__WriteRequestCommand *command,
                                              struct write_stream **out_stream,
                                              struct alx_error *err);
 ALX_MUST_USE enum alx_code write_stream_send(struct write_stream *stream, const void *data,
                                              size_t length_bytes, struct alx_error *err);
-/* A hole of so many bytes; in a file of the UFS, or a whole one. */
+/* Send a hole of @hole_bytes. Only for UFS files and whole files. */
 ALX_MUST_USE enum alx_code write_stream_skip(struct write_stream *stream, uint64_t hole_bytes,
                                              struct alx_error *err);
 uint64_t write_stream_sent(const struct write_stream *stream);
-/* All of a whole file (WriteRequestCommand.file) was sent: the worker caches it, and says where. The master is to be told
- * before write_stream_finish(). */
+/* Commit a whole file (WriteRequestCommand.file) after sending it. The worker caches it and returns
+ * the location. Report that to the master before write_stream_finish(). */
 ALX_MUST_USE enum alx_code write_stream_commit(struct write_stream *stream,
                                                struct cache_handle_place *out_place,
                                                struct alx_error *err);
-/* All was sent: wait until the worker has committed it. */
+/* End the stream, and wait until the worker has committed the data. */
 ALX_MUST_USE enum alx_code write_stream_finish(struct write_stream *stream, struct alx_error *err);
-/* Frees; throws away what was not finished. NULL is a no-op. */
+/* Free the stream, and discard unfinished data. NULL is a no-op. */
 void write_stream_close(struct write_stream *stream);
 
 #endif

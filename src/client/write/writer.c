@@ -1,14 +1,15 @@
-/* Happy paths:
- *   worker here:             CACHE_HANDLE_CREATE, pwrite, CACHE_HANDLE_COMMIT, PosixService/CommitFile
- *     appending:             the same, and the worker has the old content already
- *     (CACHE_)THROUGH:       CACHE_HANDLE_CREATE, pwrite; all of it by a UFS_FILE stream, whose end completes
- *                            the file; CACHE_HANDLE_COMMIT if it is to be cached, too
- *   worker away:             per block PosixService/AddBlock and a stream; CompleteFile
- *     (CACHE_)THROUGH:       the UFS_FILE stream from the beginning, and beside it the blocks if it is
- *                            to be cached, too
- *     to be written anywhere: a file on this host's disk, and all of that at the end
- * Where the UFS has it all, a cache that fails is dropped and the write goes on; elsewhere it fails
- * the write. A failed writer stays failed. */
+/* The write paths:
+ *
+ * local worker:      CACHE_HANDLE_CREATE, pwrite, CACHE_HANDLE_COMMIT, PosixService/CommitFile
+ *   appending:       the same; the worker already has the old version
+ *   (CACHE_)THROUGH: CACHE_HANDLE_CREATE, pwrite; a UFS_FILE stream sends and completes the
+ *                    file; CACHE_HANDLE_COMMIT if it is also cached
+ * no local worker:   PosixService/AddBlock and a stream per block; CompleteFile
+ *   (CACHE_)THROUGH: a UFS_FILE stream from the start, plus block streams if it is also cached
+ *   random writes:   a staging file on the local disk, which is sent on completion
+ *
+ * If the UFS gets all the data, a cache failure only stops caching. Otherwise it fails the write. A
+ * failed writer stays failed. */
 #include "client/write/writer_internal.h"
 
 #include <errno.h>
@@ -29,9 +30,9 @@
 
 #define RESERVE_MIN_BYTES (1u << 20)
 #define RESERVE_MAX_BYTES (64u << 20)
-#define DISK_BLOCK_BYTES 4096u /* the least that data take */
+#define DISK_BLOCK_BYTES 4096u /* allocation unit */
 #define COPY_BYTES (1u << 20)
-#define WORKERS_MS 3000 /* for the list of them */
+#define WORKERS_MS 3000 /* for fetching the worker list */
 
 static bool type_caches(Alluxio__Grpc__File__WritePType type)
 {
@@ -71,15 +72,15 @@ enum alx_code writer_open_ufs(struct writer *writer, struct alx_error *err)
     return write_stream_open(writer->fs, &ask, &command, &writer->ufs, err);
 }
 
-/* For requests that the worker answers when it has room. */
-static void deadline_for_room(struct alx_fs *fs, struct deadline *deadline)
+/* Start the deadline of a request during which the worker may wait for free space. */
+static void start_space_deadline(struct alx_fs *fs, struct deadline *deadline)
 {
     fs_start_deadline(fs, deadline,
                       conf_ms(fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION) +
                           conf_ms(fs->conf, CONF_ALLUXIO_WORKER_FREE_SPACE_TIMEOUT));
 }
 
-/* Without a lease all goes to workers by streams. */
+/* Get a staging file from the local worker. ALX_OK without a cache handle means: use streams. */
 static enum alx_code open_local(struct writer *writer, const struct alx_create_options *options,
                                 struct alx_error *err)
 {
@@ -102,7 +103,7 @@ static enum alx_code open_local(struct writer *writer, const struct alx_create_o
         !cache_handle_client_available(fs->handles)) {
         return ALX_OK;
     }
-    deadline_for_room(fs, &deadline);
+    start_space_deadline(fs, &deadline);
     code = cache_handle_create(fs->handles, &deadline, file, &writer->handle, err);
     if (code == ALX_OK) {
         workers_answered(fs->workers);
@@ -141,9 +142,9 @@ enum alx_code writer_open(struct alx_fs *fs, const struct alx_status *status,
         code = writer_open_ufs(writer, err);
     }
     if (code == ALX_OK && made != NULL && writer->handle.conn == NULL) {
-        bool before; /* the same to us */
+        bool before; /* irrelevant here */
 
-        code = delegated_create_tell(made, NULL, &before, err); /* it is asked for each block */
+        code = delegated_create_tell(made, NULL, &before, err); /* AddBlock needs the file */
     }
     if (code != ALX_OK) {
         writer_free(writer);
@@ -155,7 +156,7 @@ enum alx_code writer_open(struct alx_fs *fs, const struct alx_status *status,
 
 static void drop_cache(struct writer *writer)
 {
-    cache_handle_close(&writer->handle); /* not committed: the worker throws the file away */
+    cache_handle_close(&writer->handle); /* not committed, so the worker discards the file */
     for (size_t i = 0; i < writer->block_count; i++) {
         write_stream_close(writer->blocks[i]);
     }
@@ -176,9 +177,9 @@ void writer_free(struct writer *writer)
     }
 }
 
-/* --- The private file --- */
+/* --- The staging file --- */
 
-/* Room for @bytes more than the file takes. @may_move: as of cache_handle_reserve(). */
+/* Reserve space for @bytes more. @may_move: see cache_handle_reserve(). */
 static enum alx_code reserve(struct writer *writer, uint64_t bytes, bool may_move,
                              struct alx_error *err)
 {
@@ -190,7 +191,7 @@ static enum alx_code reserve(struct writer *writer, uint64_t bytes, bool may_mov
         return writer_check_disk(writer, bytes, err);
     }
     writer->taken_bytes += bytes;
-    if (writer->taken_bytes > writer->reserved_bytes) { /* some was written over */
+    if (writer->taken_bytes > writer->reserved_bytes) { /* measure: overwrites need no space */
         writer->taken_bytes = writer_measure_taken(writer) + bytes;
     }
     if (writer->taken_bytes <= writer->reserved_bytes) {
@@ -198,8 +199,8 @@ static enum alx_code reserve(struct writer *writer, uint64_t bytes, bool may_mov
     }
     more_bytes = writer->taken_bytes - writer->reserved_bytes;
     step_bytes = writer->taken_bytes;
-    /* In proportion to what was written: few requests for a large file, little unused room under
-     * many small ones. */
+    /* Reserve in proportion to the data written: few requests for a large file, and little unused
+     * space for many small ones. */
     if (step_bytes < RESERVE_MIN_BYTES) {
         step_bytes = RESERVE_MIN_BYTES;
     }
@@ -213,10 +214,11 @@ static enum alx_code reserve(struct writer *writer, uint64_t bytes, bool may_mov
     if (more_bytes < step_bytes) {
         more_bytes = step_bytes;
     }
-    deadline_for_room(writer->fs, &deadline);
+    start_space_deadline(writer->fs, &deadline);
     code = cache_handle_reserve(&writer->handle, &deadline, more_bytes, may_move, err);
     if (code == ALX_UNAVAILABLE && !cache_handle_holds(&writer->handle)) {
-        /* What the worker lent takes the data while that is away. In the end it has them, or another one gets them. */
+        /* The staging file accepts data while the worker is down. On completion that worker or
+         * another one gets it. */
         return writer_reclaim_handle(writer, false, err) == ALX_OK
                    ? reserve(writer, 0, may_move, err)
                    : ALX_OK;
@@ -227,21 +229,21 @@ static enum alx_code reserve(struct writer *writer, uint64_t bytes, bool may_mov
     return code;
 }
 
-/* The first bytes of the old content into the private file; the rest of it is not wanted. */
-static enum alx_code take_old(struct writer *writer, uint64_t bytes, struct alx_error *err)
+/* Copy the first @bytes of the old version into the staging file, and drop the rest. */
+static enum alx_code copy_old_version(struct writer *writer, uint64_t bytes, struct alx_error *err)
 {
     struct stat status;
-    uint64_t room = bytes;
+    uint64_t space_bytes = bytes;
     enum alx_code code;
 
     if (writer->old_fd < 0) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "%s: its old content is not cached here",
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "%s: its old version is not cached here",
                         writer->status->path);
     }
-    if (fstat(writer->old_fd, &status) == 0 && (uint64_t)status.st_blocks * 512 < room) {
-        room = (uint64_t)status.st_blocks * 512; /* it has holes, too */
+    if (fstat(writer->old_fd, &status) == 0 && (uint64_t)status.st_blocks * 512 < space_bytes) {
+        space_bytes = (uint64_t)status.st_blocks * 512; /* the file is sparse */
     }
-    code = reserve(writer, room, writer->may_move, err);
+    code = reserve(writer, space_bytes, writer->may_move, err);
     if (code == ALX_OK && !io_copy_data(writer->old_fd, writer->handle.fd, 0, bytes)) {
         code = alx_from_errno(err, errno, "copying the cache file of %s", writer->status->path);
     }
@@ -261,7 +263,7 @@ static enum alx_code write_staging(struct writer *writer, const uint8_t *data, s
     if (code == ALX_OK && writer->base != NULL) {
         code = writer_begin_pages(writer, length_bytes, offset_bytes, err);
     } else if (code == ALX_OK && offset_bytes < writer->old.length_bytes) {
-        code = take_old(writer, writer->old.length_bytes, err);
+        code = copy_old_version(writer, writer->old.length_bytes, err);
     }
     if (code == ALX_OK) {
         code = reserve(writer, (end - first) * DISK_BLOCK_BYTES, writer->may_move, err);
@@ -279,7 +281,8 @@ static uint64_t staging_length(const struct writer *writer)
     return fstat(writer->handle.fd, &status) == 0 ? (uint64_t)status.st_size : 0;
 }
 
-/* Where the bytes from @offset_bytes on lie; -1: in writer->old_file. *end_bytes becomes less where they end before it. */
+/* Return the descriptor that holds the data at @offset_bytes, or -1 for writer->old_file. Lowers
+ * *end_bytes to where that source ends. */
 static int fd_at(const struct writer *writer, uint64_t offset_bytes, uint64_t *end_bytes)
 {
     if (offset_bytes >= writer->old.length_bytes) {
@@ -291,7 +294,7 @@ static int fd_at(const struct writer *writer, uint64_t offset_bytes, uint64_t *e
     return writer->old_fd;
 }
 
-/* Up to @end_bytes, as fd_at() said it of @fd. */
+/* Read up to @end_bytes from the @fd that fd_at() returned. */
 static enum alx_code read_at(const struct writer *writer, int fd, void *data, uint64_t offset_bytes,
                              uint64_t end_bytes, size_t *out_bytes, struct alx_error *err)
 {
@@ -368,8 +371,8 @@ static enum alx_code next_block_id(struct writer *writer, int64_t *out_id, struc
     return code;
 }
 
-/* How large a worker has to be. What cannot go to the UFS instead tries one that is smaller than a block: it may be
- * short. */
+/* Return the capacity that a worker needs. A file that cannot fall back to the UFS also tries
+ * workers smaller than a block, because it may be short. */
 static uint64_t capacity_needed(struct writer *writer)
 {
     uint64_t block_bytes = writer->status->block_size_bytes;
@@ -456,9 +459,9 @@ static enum alx_code write_blocks(struct writer *writer, const uint8_t *data, si
     return ALX_OK;
 }
 
-/* --- From the private file on --- */
+/* --- Switching from the staging file to streams --- */
 
-/* A stream of a block cannot leave holes. */
+/* Send @old as blocks. Holes are sent as zeros, since block streams cannot skip. */
 static enum alx_code send_to_blocks(const struct writer *old, uint64_t length_bytes,
                                     struct writer *to, struct alx_error *err)
 {
@@ -479,10 +482,10 @@ static enum alx_code send_to_blocks(const struct writer *old, uint64_t length_by
     return code;
 }
 
-/* A writer without a private file, as @as says, which has the first bytes of @old. Behind the end of that they are
- * zeros. */
-static enum alx_code go_on(const struct writer *old, const struct writer *as,
-                           struct writer **out_writer, struct alx_error *err)
+/* Create a streaming writer from the template @as, and send it the first as->length_bytes of @old,
+ * padded with zeros. */
+static enum alx_code switch_to_streams(const struct writer *old, const struct writer *as,
+                                       struct writer **out_writer, struct alx_error *err)
 {
     uint64_t old_bytes = writer_length(old);
     bool grows = writer_fd(old) >= 0 && as->length_bytes > old_bytes;
@@ -496,7 +499,7 @@ static enum alx_code go_on(const struct writer *old, const struct writer *as,
     writer->fs = old->fs;
     writer->handle.fd = -1;
     if (grows && ftruncate(old->handle.fd, (off_t)as->length_bytes) != 0) {
-        code = alx_from_errno(err, errno, "private file of %s", as->status->path);
+        code = alx_from_errno(err, errno, "staging file of %s", as->status->path);
     }
     if (code == ALX_OK && writer_goes_to_ufs(writer->type)) {
         code = writer_open_ufs(writer, err);
@@ -510,7 +513,7 @@ static enum alx_code go_on(const struct writer *old, const struct writer *as,
     }
     if (code != ALX_OK) {
         writer_free(writer);
-        if (grows) { /* nothing was written there after all */
+        if (grows) { /* undo the extension */
             (void)!ftruncate(old->handle.fd, (off_t)old_bytes);
         }
         return code;
@@ -527,7 +530,7 @@ enum alx_code writer_go_through(const struct writer *old, const struct alx_statu
                               .type = ALLUXIO__GRPC__FILE__WRITE_PTYPE__THROUGH,
                               .length_bytes = keep_bytes};
 
-    return go_on(old, &as, out_writer, err);
+    return switch_to_streams(old, &as, out_writer, err);
 }
 
 enum alx_code writer_go_elsewhere(struct writer *old, uint64_t keep_bytes,
@@ -548,14 +551,15 @@ enum alx_code writer_go_elsewhere(struct writer *old, uint64_t keep_bytes,
     }
     if (keep_bytes > old_bytes && keep_bytes - old_bytes > spill_copy_max(old->fs)) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED,
-                        "%s: this host's disk takes no more of it, and workers elsewhere no hole",
+                        "%s: no space on the local disk, and the hole is too large to send",
                         old->status->path);
     }
     if (code != ALX_OK) {
         return code;
     }
-    code = go_on(old, &as, out_writer, err);
-    /* The blocks that this try was given stay the first of the file. So no other try can send them. */
+    code = switch_to_streams(old, &as, out_writer, err);
+    /* The blocks allocated by this attempt remain the first of the file, so no retry can send
+     * blocks. */
     if (code != ALX_OK && code != ALX_NOT_FOUND) {
         if (writer_goes_to_ufs(old->type)) {
             old->caching = false;
@@ -571,7 +575,7 @@ enum alx_code writer_go_elsewhere(struct writer *old, uint64_t keep_bytes,
 enum alx_code writer_note_failure(struct writer *writer, const struct alx_error *err)
 {
     writer->error = *err;
-    if (error_is_interrupt(err)) { /* else whoever tries again on EINTR does so for ever */
+    if (error_is_interrupt(err)) { /* or a caller that retries on EINTR would loop forever */
         (void)alx_fail_posix(&writer->error, ALX_ABORTED, EIO, "%s: a write was interrupted",
                              writer->status->path);
     }
@@ -647,8 +651,8 @@ enum alx_code writer_pwrite(struct writer *writer, const void *data, size_t leng
                               writer->status->path, (unsigned long long)LIMIT_CACHED_FILE_BYTES);
     }
     code = write_staging(writer, data, length_bytes, offset_bytes, err);
-    /* Who finds no room keeps what he has written so far. With ASYNC_THROUGH the file may have been made
-     * anew by then, to be written through: only that can go on. */
+    /* Running out of space keeps the data written so far. The exception is ASYNC_THROUGH: the file
+     * may be recreated as write-through next, and only that writer can continue. */
     if (code == ALX_RESOURCE_EXHAUSTED &&
         (writer_ufs(writer) != WRITER_LATER || writer_is_on_disk(writer))) {
         return code;
@@ -686,7 +690,7 @@ enum alx_code writer_account(struct writer *writer, struct alx_error *err)
         return ALX_OK;
     }
     if (writer->handle.conn != NULL && !cache_handle_alive(&writer->handle)) {
-        (void)!writer_reclaim_handle(writer, false, err); /* if not now, the next time */
+        (void)!writer_reclaim_handle(writer, false, err); /* retried on the next call */
     }
     writer->taken_bytes = writer_measure_taken(writer);
     code = reserve(writer, 0, false, err);
@@ -701,7 +705,7 @@ enum alx_code writer_pread(const struct writer *writer, void *data, size_t lengt
 
     if (writer_fd(writer) < 0) {
         return alx_fail_posix(err, ALX_UNIMPLEMENTED, EOPNOTSUPP,
-                              "%s is written to a worker elsewhere: it can be read when closed",
+                              "%s is written to a remote worker: it can be read when closed",
                               writer->status->path);
     }
     if (writer->base != NULL) {
@@ -726,7 +730,7 @@ enum alx_code writer_set_length(struct writer *writer, uint64_t length_bytes, st
 
     if (code == ALX_OK && length_bytes < writer->old.length_bytes) {
         if (writer->base == NULL) {
-            code = take_old(writer, length_bytes, err);
+            code = copy_old_version(writer, length_bytes, err);
         } else {
             writer->old.length_bytes = length_bytes;
         }
@@ -741,16 +745,16 @@ bool writer_continue(struct writer *writer, struct version_reader *old_file)
 {
     const struct alx_status *old = old_file->status;
     int old_fd = old_file->fd;
-    bool in_store = old->persisted && writer_goes_to_ufs(writer->type);
+    bool in_ufs = old->persisted && writer_goes_to_ufs(writer->type);
 
-    if (writer->handle.conn == NULL || old->length_bytes == 0 || (old_fd < 0 && !in_store) ||
+    if (writer->handle.conn == NULL || old->length_bytes == 0 || (old_fd < 0 && !in_ufs) ||
         old->block_size_bytes != writer->status->block_size_bytes || staging_length(writer) > 0 ||
         ftruncate(writer->handle.fd, (off_t)old->length_bytes) != 0) {
         return false;
     }
     writer->old_fd = old_fd;
     writer->old_file = old_file;
-    writer->old_in_store = in_store;
+    writer->old_in_store = in_ufs;
     writer->old = (struct cache_handle_file){
         .file_id = (uint64_t)old->file_id,
         .length_bytes = old->length_bytes,
@@ -794,5 +798,6 @@ enum alx_code writer_own(struct writer *writer, struct alx_error *err)
     if (writer->base != NULL) {
         return writer_own_pages(writer, err);
     }
-    return writer->old.length_bytes == 0 ? ALX_OK : take_old(writer, writer->old.length_bytes, err);
+    return writer->old.length_bytes == 0 ? ALX_OK
+                                         : copy_old_version(writer, writer->old.length_bytes, err);
 }

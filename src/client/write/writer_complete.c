@@ -1,5 +1,5 @@
-/* The end of a written file: writer_complete(). The local worker takes over the private file, and the master is
- * told its length and where it is; what goes to the UFS is sent whole before. */
+/* Completing a written file. The local worker commits the staging file, and the master receives its
+ * length and location. A write-through file is sent to the UFS first. */
 #include "client/write/writer_internal.h"
 
 #include <errno.h>
@@ -21,7 +21,7 @@
 #define SEND_TRIES 3u
 #define WORKER_RESTARTS_MAX 8u /* during one commit */
 #define SEND_PAUSE_NS 100000000
-#define ANSWER_MS 10000
+#define PROBE_MS 10000
 
 static enum alx_code complete_file(struct writer *writer, struct alx_error *err)
 {
@@ -42,7 +42,7 @@ static enum alx_code complete_file(struct writer *writer, struct alx_error *err)
     request.path = (char *)(uintptr_t)writer->status->path;
     request.options = &options;
     options.commonoptions = &common;
-    options.contenthash = which; /* its path may be another one by now */
+    options.contenthash = which; /* identifies the file, which may have been renamed */
     if (writer->type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__ASYNC_THROUGH && wait_ms >= 0) {
         persist.has_persistencewaittime = true;
         persist.persistencewaittime = wait_ms;
@@ -52,7 +52,7 @@ static enum alx_code complete_file(struct writer *writer, struct alx_error *err)
                         &alluxio__grpc__file__complete_file_presponse__descriptor, err);
 }
 
-/* The worker that has the data, when the lease did not say. */
+/* Get the id of the local worker, for when its commit reply had none. */
 static enum alx_code find_local_worker(struct writer *writer, int64_t *out_id,
                                        struct alx_error *err)
 {
@@ -81,7 +81,7 @@ static enum alx_code send_commit(struct writer *writer, Alluxd__Posix__CommitFil
     struct arena *arena = NULL;
     ProtobufCMessage *message = NULL;
     struct alx_status *status = NULL;
-    struct alx_error ignored; /* the file is complete; only the wish is not fulfilled */
+    struct alx_error ignored; /* the file is complete; only the delegation is lost */
     enum alx_code code;
 
     path_parent(writer->status->path, directory);
@@ -103,7 +103,7 @@ static enum alx_code send_commit(struct writer *writer, Alluxd__Posix__CommitFil
     return code;
 }
 
-/* Whatever the master refuses is left to the two calls that this one stands for. */
+/* Commit and replace in one call. If the master refuses, fall back to separate calls. */
 static enum alx_code commit_in_place(struct writer *writer,
                                      Alluxd__Posix__CommitFilePRequest *request,
                                      struct alx_error *err)
@@ -122,7 +122,8 @@ static enum alx_code commit_in_place(struct writer *writer,
     return send_commit(writer, request, err);
 }
 
-/* Whole ms of the last write are precise enough, and smaller for the master to keep. */
+/* Fill in the times. The last write is rounded to milliseconds, which the master stores more
+ * compactly. */
 static void fill_times(const struct writer_times *times, const struct stat *written,
                        Alluxd__Posix__CommitFilePRequest *out)
 {
@@ -149,7 +150,7 @@ static enum alx_code commit_file(struct writer *writer, const struct writer_time
 {
     uint64_t length_bytes = (uint64_t)written->st_size;
     Alluxd__Posix__CommitFilePRequest request = ALLUXD__POSIX__COMMIT_FILE_PREQUEST__INIT;
-    bool told = true;
+    bool needs_commit = true;
     enum alx_code code = ALX_OK;
 
     request.has_file_id = true;
@@ -170,18 +171,18 @@ static enum alx_code commit_file(struct writer *writer, const struct writer_time
                              CONF_ALLUXIO_USER_FILE_PERSISTENCE_INITIAL_WAIT_TIME);
     request.async_persist = writer->type == ALLUXIO__GRPC__FILE__WRITE_PTYPE__ASYNC_THROUGH &&
                             request.persist_wait_ms >= 0;
-    /* It is persisted whole. For each line of a log that would be all that the worker does: so it is busy
-     * with it a tenth of the time. */
+    /* Persisting rewrites the whole file, which would saturate the worker if done for each line of
+     * a log. The delay limits that to a tenth of its time. */
     request.persist_wait_ms += (int64_t)(writer->old.length_bytes / APPENDED_BYTES_PER_MS);
     if (code == ALX_OK && writer->made != NULL) {
-        code = delegated_create_tell(writer->made, &request, &told, err);
+        code = delegated_create_tell(writer->made, &request, &needs_commit, err);
     }
-    if (code == ALX_OK && told) {
+    if (code == ALX_OK && needs_commit) {
         code = writer->placing != NULL ? commit_in_place(writer, &request, err)
                                        : send_commit(writer, &request, err);
     }
-    /* A worker that began anew before the master knew of the file has reported blocks that nobody
-     * had heard of, and may have been told to delete them. */
+    /* A worker that restarted before the master knew the file has reported unknown blocks, and the
+     * master may have ordered them deleted. */
     if (code == ALX_OK && writer->made != NULL && length_bytes > 0 && writer->whole == NULL &&
         !cache_handle_holds(&writer->handle)) {
         code =
@@ -205,7 +206,7 @@ static enum alx_code commit_once(struct writer *writer, uint64_t length_bytes,
         code = cache_handle_commit(&writer->handle, &deadline, length_bytes, &writer->old, flags,
                                    out_place, err);
     }
-    if (code == ALX_FAILED_PRECONDITION) { /* nothing to continue, or somebody else does */
+    if (code == ALX_FAILED_PRECONDITION) { /* no old version, or another writer continues it */
         code = writer_own(writer, err);
         if (code == ALX_OK) {
             code = cache_handle_commit(&writer->handle, &deadline, length_bytes, NULL, flags,
@@ -215,7 +216,7 @@ static enum alx_code commit_once(struct writer *writer, uint64_t length_bytes,
     return code;
 }
 
-/* The one that has the content with which the file begins. */
+/* Return the worker that has the old version, or NULL. */
 static struct worker *worker_of_base(const struct writer *writer)
 {
     const struct alx_block *first =
@@ -226,8 +227,8 @@ static struct worker *worker_of_base(const struct writer *writer)
                                            first->location_count, false, NULL);
 }
 
-/* What is on this host's disk becomes a cached file of a worker elsewhere: of any, or of the one that has the old content.
- * @appends: as in WholeFile. */
+/* Send the staging file on the local disk to a remote worker's cache: to any worker if @anywhere,
+ * else to the one with the old version. @appends: see WholeFile. */
 static enum alx_code send_once(struct writer *writer, uint64_t length_bytes, bool anywhere,
                                bool appends, struct cache_handle_place *out_place,
                                struct alx_error *err)
@@ -261,7 +262,7 @@ static enum alx_code send_once(struct writer *writer, uint64_t length_bytes, boo
     return code == ALX_OK ? write_stream_commit(writer->whole, out_place, err) : code;
 }
 
-/* Where the worker does not have the old content, that is sent as well. */
+/* Send the staging file with retries. Include the old version if the worker lacks it. */
 static enum alx_code send_whole(struct writer *writer, uint64_t length_bytes,
                                 struct cache_handle_place *out_place, struct alx_error *err)
 {
@@ -270,7 +271,7 @@ static enum alx_code send_whole(struct writer *writer, uint64_t length_bytes,
     enum alx_code code = send_once(writer, length_bytes, false, appends, out_place, err);
 
     if (code == ALX_FAILED_PRECONDITION &&
-        appends) { /* somebody else continues it: then it copies the old one */
+        appends) { /* another writer continues it, so the worker must copy it */
         code = send_once(writer, length_bytes, false, false, out_place, err);
     }
     if (code == ALX_FAILED_PRECONDITION || (code == ALX_UNAVAILABLE && writer->base != NULL)) {
@@ -278,27 +279,27 @@ static enum alx_code send_whole(struct writer *writer, uint64_t length_bytes,
         code = code == ALX_OK ? send_once(writer, length_bytes, true, false, out_place, err) : code;
     }
     for (unsigned i = 1; i < SEND_TRIES && code == ALX_UNAVAILABLE; i++) {
-        (void)nanosleep(&pause, NULL); /* the worker may not have noticed the end of the last try */
+        (void)nanosleep(&pause, NULL); /* let the worker notice the end of the last attempt */
         code = send_once(writer, length_bytes, true, false, out_place, err);
     }
     return code;
 }
 
-/* A worker that was restarted takes the file as if nothing had happened. */
+/* Commit the staging file, reclaiming it if the worker has restarted. */
 static enum alx_code commit_handle(struct writer *writer, uint64_t length_bytes,
                                    struct cache_handle_place *out_place, struct alx_error *err)
 {
-    bool waits = !writer_goes_to_ufs(writer->type); /* else nobody misses what is not cached */
+    bool waits = !writer_goes_to_ufs(writer->type); /* caching is optional for write-through */
     enum alx_code code = commit_once(writer, length_bytes, out_place, err);
 
     for (unsigned i = 0;
          i < WORKER_RESTARTS_MAX && code == ALX_UNAVAILABLE && !cache_handle_holds(&writer->handle);
          i++) {
-        struct alx_error away = {0};
+        struct alx_error reclaim_error = {0};
 
-        if (writer_reclaim_handle(writer, waits, &away) != ALX_OK) {
-            if (error_is_interrupt(&away)) {
-                *err = away;
+        if (writer_reclaim_handle(writer, waits, &reclaim_error) != ALX_OK) {
+            if (error_is_interrupt(&reclaim_error)) {
+                *err = reclaim_error;
             }
             return err->code;
         }
@@ -310,12 +311,12 @@ static enum alx_code commit_handle(struct writer *writer, uint64_t length_bytes,
     return code;
 }
 
-/* All of it is still here: is there a worker to which it could be written anew? */
+/* Return true if some worker is available to which the staging file could be resent. */
 static bool can_be_sent(struct writer *writer)
 {
     struct deadline deadline;
 
-    fs_start_deadline(writer->fs, &deadline, ANSWER_MS);
+    fs_start_deadline(writer->fs, &deadline, PROBE_MS);
     return cache_handle_client_available(writer->fs->handles) ||
            workers_any_answers(writer->fs->workers, &deadline, write_stream_policy(writer->fs));
 }
@@ -354,7 +355,7 @@ static enum alx_code send_all(struct writer *writer, struct alx_error *err)
     return code == ALX_OK ? write_stream_finish(writer->ufs, err) : code;
 }
 
-/* To the UFS first: what the cache then does not take is no loss. */
+/* Complete a write-through file. The UFS comes first, so a cache failure loses nothing. */
 static enum alx_code complete_through(struct writer *writer, struct alx_error *err)
 {
     struct cache_handle_place ignored; /* the worker itself reports the blocks */
@@ -367,7 +368,7 @@ static enum alx_code complete_through(struct writer *writer, struct alx_error *e
     writer->length_bytes = (uint64_t)written.st_size;
     writer->written_ms = times_to_ms(times_from_timespec(&written.st_mtim));
     code = send_all(writer, err);
-    /* A worker that went away: all is still here for another one. */
+    /* If the worker failed, resend the staging file through another one. */
     for (unsigned i = 1; i < SEND_TRIES && code == ALX_UNAVAILABLE; i++) {
         write_stream_close(writer->ufs);
         writer->ufs = NULL;
@@ -380,7 +381,7 @@ static enum alx_code complete_through(struct writer *writer, struct alx_error *e
     return code;
 }
 
-/* Each block is committed in order. */
+/* Commit all blocks. */
 static enum alx_code finish_blocks(struct writer *writer, struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
@@ -408,7 +409,8 @@ static enum alx_code complete_streams(struct writer *writer, struct alx_error *e
     return code;
 }
 
-/* All of it is still here when a worker goes away. But the blocks that it was given cannot be given back. */
+/* Stream the staging file sequentially. Only the UFS stream can be retried after a worker failure,
+ * because allocated blocks cannot be returned. */
 static enum alx_code send_in_order(struct writer *writer, uint64_t length_bytes,
                                    struct alx_error *err)
 {
@@ -430,7 +432,8 @@ static enum alx_code send_in_order(struct writer *writer, uint64_t length_bytes,
     return code;
 }
 
-/* Else it goes to workers block by block: to several where the policy says so, or where none has room for all of it. */
+/* Return true if the file goes to one worker as a whole. Otherwise it is sent block by block,
+ * because the policy spreads it or no worker has space for all of it. */
 static bool fits_one_worker(const struct writer *writer, enum alx_code code)
 {
     enum worker_policy policy = write_stream_policy(writer->fs);
@@ -441,7 +444,7 @@ static bool fits_one_worker(const struct writer *writer, enum alx_code code)
            code != ALX_INVALID_ARGUMENT /* an older worker */;
 }
 
-/* What Alluxio's call to complete a file has no fields for. Others may have moved the file since it was begun. */
+/* Set the times, for which CompleteFile has no fields. The file may have been moved meanwhile. */
 static void set_times(struct writer *writer, const struct writer_times *times)
 {
     const struct alx_status *begun = writer->status;
@@ -468,10 +471,10 @@ static void set_times(struct writer *writer, const struct writer_times *times)
     alx_status_free(found);
 }
 
-/* The worker tells the masters now of what it has cached. */
+/* End the whole-file stream. The worker then reports the blocks to the masters. */
 static void end_whole(struct writer *writer)
 {
-    struct alx_error ignored; /* it does so in any case, if it lives */
+    struct alx_error ignored; /* a live worker reports them anyway */
 
     if (writer->whole != NULL) {
         (void)!write_stream_finish(writer->whole, &ignored);
@@ -496,7 +499,7 @@ static enum alx_code complete_from_disk(struct writer *writer, const struct writ
     } else if (written.st_size > 0) {
         code = ALX_UNIMPLEMENTED;
     }
-    /* Where there is no room, alx_file_complete() sends what is to be persisted to its UFS. */
+    /* If the cache is full, alx_file_complete() sends an ASYNC_THROUGH file to the UFS. */
     if (!writer_goes_to_ufs(writer->type) &&
         (fits_one_worker(writer, code) ||
          (code == ALX_RESOURCE_EXHAUSTED && writer_ufs(writer) == WRITER_LATER))) {
@@ -534,7 +537,7 @@ enum alx_code writer_complete(struct writer *writer, const struct writer_times *
             set_times(writer, times);
         }
     }
-    /* Once its worker is back, it can be completed all the same. */
+    /* The failure is not sticky if the file can be completed once its worker is back. */
     return code == ALX_OK || writer_is_left(writer) ? code : writer_note_failure(writer, err);
 }
 
@@ -562,7 +565,7 @@ enum alx_code writer_read_new(struct writer *writer, void **out_data, size_t *ou
         free(data);
         return code;
     }
-    (void)fstat(writer->handle.fd, &written); /* of our own open descriptor */
+    (void)fstat(writer->handle.fd, &written); /* cannot fail on our own open descriptor */
     *out_written_ms = times_to_ms(times_from_timespec(&written.st_mtim));
     *out_data = data;
     *out_bytes = (size_t)(length_bytes - old_bytes);

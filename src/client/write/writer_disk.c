@@ -1,8 +1,9 @@
-/* A private file on this host's own disk, where no worker runs here: for what is to be written anywhere, read back, or
- * cut. Workers elsewhere get it when it is completed.
+/* A staging file on the local disk, for hosts without a worker. It allows random writes, reading
+ * back and truncation. On completion it is sent to remote workers.
  *
- * Where it continues an older content, it has only what was written since, and the rest stays where it is: a write brings
- * those pages along of which it changes a part. So appending to a long file, or changing some of it, costs what is new. */
+ * If it continues an old version, it is copy-on-write: it holds only the new data, and a write
+ * first copies the pages that it changes partly. So the cost of changing a long file depends only
+ * on the new data. */
 #include "client/write/writer_internal.h"
 
 #include <errno.h>
@@ -17,9 +18,9 @@
 #include "common/base/log.h"
 
 #define PAGE_BYTES 4096u
-#define GROUP_PAGES 4096u /* have their bits together */
+#define GROUP_PAGES 4096u /* pages per bitmap */
 #define COPY_BYTES (1u << 20)
-#define DISK_LOOK_BYTES (16u << 20) /* written between two looks at the room that is left */
+#define DISK_CHECK_BYTES (16u << 20) /* written between two checks of the free space */
 #define LOG_MS 60000
 
 struct page_group {
@@ -37,9 +38,9 @@ void writer_open_on_disk(struct writer *writer)
     }
     if (spill_make_file(writer->fs, writer->status->file_id, &writer->handle.fd, &err) == ALX_OK) {
         writer->reserved_bytes = length_max;
-        writer->taken_bytes = DISK_LOOK_BYTES;
+        writer->taken_bytes = DISK_CHECK_BYTES;
     } else if (log_every(&last_ms, LOG_MS)) {
-        LOG_WARN("event=no_private_file error=\"%s\" action=write_in_order", log_text(err.message));
+        LOG_WARN("event=no_staging_file error=\"%s\" action=write_in_order", log_text(err.message));
     }
 }
 
@@ -59,7 +60,7 @@ enum alx_code writer_check_disk(struct writer *writer, uint64_t bytes, struct al
     static _Atomic long long last_ms;
 
     writer->taken_bytes += bytes;
-    if (writer->taken_bytes < DISK_LOOK_BYTES) {
+    if (writer->taken_bytes < DISK_CHECK_BYTES) {
         return ALX_OK;
     }
     if (spill_check(writer->fs, writer->handle.fd, 0, writer->status->path, err) != ALX_OK) {
@@ -73,16 +74,16 @@ enum alx_code writer_check_disk(struct writer *writer, uint64_t bytes, struct al
     return ALX_OK;
 }
 
-/* --- What is here of an older content --- */
+/* --- Copy-on-write pages --- */
 
-static bool is_own(const struct writer *writer, uint64_t page)
+static bool is_page_staged(const struct writer *writer, uint64_t page)
 {
     const struct page_group *group = map_get(&writer->own_pages, page / GROUP_PAGES);
 
     return group != NULL && (group->own[page % GROUP_PAGES / 64] >> page % 64 & 1) != 0;
 }
 
-static bool note_own(struct writer *writer, uint64_t page)
+static bool mark_page_staged(struct writer *writer, uint64_t page)
 {
     struct page_group *group = map_get(&writer->own_pages, page / GROUP_PAGES);
 
@@ -97,7 +98,7 @@ static bool note_own(struct writer *writer, uint64_t page)
     return true;
 }
 
-static void forget_own(struct writer *writer)
+static void clear_staged_pages(struct writer *writer)
 {
     struct map_slot slot;
 
@@ -110,16 +111,17 @@ static void forget_own(struct writer *writer)
 
 void writer_forget_base(struct writer *writer)
 {
-    forget_own(writer);
+    clear_staged_pages(writer);
     writer->base = NULL;
     writer->base_bytes = writer->old.length_bytes = 0;
 }
 
-/* Is what lies at @offset_bytes here? *end_bytes becomes less where that ends before it. */
-static bool is_here(const struct writer *writer, uint64_t offset_bytes, uint64_t *end_bytes)
+/* Return true if the data at @offset_bytes is in the staging file. Lowers *end_bytes to where that
+ * changes. */
+static bool is_staged(const struct writer *writer, uint64_t offset_bytes, uint64_t *end_bytes)
 {
     uint64_t kept = writer->old.length_bytes, page = offset_bytes / PAGE_BYTES;
-    bool own = offset_bytes >= kept || is_own(writer, page);
+    bool own = offset_bytes >= kept || is_page_staged(writer, page);
 
     if (offset_bytes >= kept) {
         return true;
@@ -128,7 +130,7 @@ static bool is_here(const struct writer *writer, uint64_t offset_bytes, uint64_t
         page += map_get(&writer->own_pages, page / GROUP_PAGES) != NULL
                     ? 1
                     : GROUP_PAGES - page % GROUP_PAGES;
-    } while (page * PAGE_BYTES < kept && is_own(writer, page) == own);
+    } while (page * PAGE_BYTES < kept && is_page_staged(writer, page) == own);
     kept = page * PAGE_BYTES < kept ? page * PAGE_BYTES : kept;
     *end_bytes = kept < *end_bytes ? kept : *end_bytes;
     return own;
@@ -161,8 +163,8 @@ static enum alx_code read_base(const struct writer *writer, void *data, size_t b
                                    offset_bytes + done, &got, err);
         done += code == ALX_OK ? got : 0;
     }
-    if (code ==
-        ALX_NOT_FOUND) { /* others have replaced it: who has only appended can go on from theirs */
+    /* another client replaced it; an appender can continue from the new version */
+    if (code == ALX_NOT_FOUND) {
         err->code = code = ALX_ABORTED;
         err->posix = ESTALE;
     }
@@ -181,10 +183,10 @@ enum alx_code writer_read_pages(const struct writer *writer, void *data, size_t 
     end = end < length ? end : length;
     while (at < end) {
         uint64_t until = end;
-        bool here = is_here(writer, at, &until);
+        bool here = is_staged(writer, at, &until);
         char *to = (char *)data + (at - offset_bytes);
         enum alx_code code =
-            here ? io_read_all(writer->handle.fd, to, (size_t)(until - at), at, "private file", err)
+            here ? io_read_all(writer->handle.fd, to, (size_t)(until - at), at, "staging file", err)
                  : read_base(writer, to, (size_t)(until - at), at, err);
 
         if (code != ALX_OK) {
@@ -196,20 +198,20 @@ enum alx_code writer_read_pages(const struct writer *writer, void *data, size_t 
     return ALX_OK;
 }
 
-/* Up to byte @end_bytes of it, the page is to be here. */
-static enum alx_code bring_page(struct writer *writer, uint64_t page, struct alx_error *err)
+/* Copy @page of the old version into the staging file, unless it is there already. */
+static enum alx_code copy_page(struct writer *writer, uint64_t page, struct alx_error *err)
 {
     uint64_t at = page * PAGE_BYTES, end = writer->old.length_bytes;
     char data[PAGE_BYTES];
     enum alx_code code;
 
-    if (at >= end || is_own(writer, page)) {
+    if (at >= end || is_page_staged(writer, page)) {
         return ALX_OK;
     }
     end = end < at + PAGE_BYTES ? end : at + PAGE_BYTES;
     code = read_base(writer, data, (size_t)(end - at), at, err);
     if (code == ALX_OK && !io_write(writer->handle.fd, data, (size_t)(end - at), at)) {
-        code = alx_from_errno(err, errno, "private file of %s", writer->status->path);
+        code = alx_from_errno(err, errno, "staging file of %s", writer->status->path);
     }
     return code;
 }
@@ -225,14 +227,14 @@ enum alx_code writer_begin_pages(struct writer *writer, size_t length_bytes, uin
         return ALX_OK;
     }
     if (offset_bytes % PAGE_BYTES != 0) {
-        code = bring_page(writer, first, err);
+        code = copy_page(writer, first, err);
     }
     if (code == ALX_OK && end < kept && end % PAGE_BYTES != 0) {
-        code = bring_page(writer, end / PAGE_BYTES, err);
+        code = copy_page(writer, end / PAGE_BYTES, err);
     }
     for (uint64_t page = first; code == ALX_OK && page * PAGE_BYTES < (end < kept ? end : kept);
          page++) {
-        if (!note_own(writer, page)) {
+        if (!mark_page_staged(writer, page)) {
             code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "writing %s: out of memory",
                             writer->status->path);
         }
@@ -251,11 +253,11 @@ enum alx_code writer_own_pages(struct writer *writer, struct alx_error *err)
     for (uint64_t at = 0; code == ALX_OK && at < kept;) {
         uint64_t end = kept - at < COPY_BYTES ? kept : at + COPY_BYTES;
 
-        if (!is_here(writer, at, &end)) {
+        if (!is_staged(writer, at, &end)) {
             code = read_base(writer, buffer, (size_t)(end - at), at, err);
             code = code == ALX_OK ? writer_check_disk(writer, end - at, err) : code;
             if (code == ALX_OK && !io_write(writer->handle.fd, buffer, (size_t)(end - at), at)) {
-                code = alx_from_errno(err, errno, "private file of %s", writer->status->path);
+                code = alx_from_errno(err, errno, "staging file of %s", writer->status->path);
             }
         }
         at = end;
@@ -287,11 +289,12 @@ enum alx_code writer_send_pages(const struct writer *writer, uint64_t length_byt
         uint64_t until = all ? end : length_bytes;
         size_t got = 0;
 
-        if (!is_here(writer, at, &until) && !all) {
+        if (!is_staged(writer, at, &until) && !all) {
             at = until;
             continue;
         }
-        if (at >= writer->old.length_bytes) { /* a page below is here, whatever it has */
+        /* holes in the old range are data: do not skip them */
+        if (at >= writer->old.length_bytes) {
             at = io_skip_hole(writer->handle.fd, at, length_bytes);
             end = length_bytes - at < COPY_BYTES ? length_bytes : at + COPY_BYTES;
             until = end;

@@ -1,12 +1,12 @@
-/* The private file while its worker, or this process, may go. The worker keeps it for who comes back, and for who does
- * not it completes it. */
+/* Recovery of the staging file after the worker or this process dies. The worker keeps the file for
+ * a client that reclaims it, and otherwise completes it. */
 #include <errno.h>
 #include <sys/stat.h>
 
 #include "client/write/writer_internal.h"
 
-#define LEND_MS 10000 /* for a worker that stands still */
-#define AWAY_PAUSE_MS 100
+#define RECLAIM_MS 10000 /* timeout for a hung worker */
+#define RETRY_PAUSE_MS 100
 
 int64_t writer_heard_as(const struct alx_fs *fs)
 {
@@ -20,8 +20,8 @@ uint64_t writer_measure_taken(const struct writer *writer)
     return fstat(writer->handle.fd, &status) == 0 ? (uint64_t)status.st_blocks * 512 : 0;
 }
 
-static enum alx_code ask_again(struct writer *writer, const struct deadline *deadline,
-                               struct alx_error *err)
+static enum alx_code try_reclaim(struct writer *writer, const struct deadline *deadline,
+                                 struct alx_error *err)
 {
     struct cache_handle_client *handles = writer->fs->handles;
 
@@ -36,24 +36,24 @@ static enum alx_code ask_again(struct writer *writer, const struct deadline *dea
 enum alx_code writer_reclaim_handle(struct writer *writer, bool waits, struct alx_error *err)
 {
     struct alx_fs *fs = writer->fs;
-    uint64_t patience_ms = waits ? workers_patience_ms(fs->workers) : 0;
+    uint64_t wait_ms = waits ? workers_patience_ms(fs->workers) : 0;
     struct deadline deadline;
     enum alx_code code;
 
-    fs_start_deadline(fs, &deadline, LEND_MS + (int64_t)patience_ms);
-    code = ask_again(writer, &deadline, err);
-    /* All who wait do so from when it was missed first. */
-    while (code == ALX_UNAVAILABLE && cache_handle_client_away_ms(fs->handles) < patience_ms) {
+    fs_start_deadline(fs, &deadline, RECLAIM_MS + (int64_t)wait_ms);
+    code = try_reclaim(writer, &deadline, err);
+    /* All waiters count from when the worker was first found unavailable. */
+    while (code == ALX_UNAVAILABLE && cache_handle_client_away_ms(fs->handles) < wait_ms) {
         struct alx_error over;
 
-        if (deadline_sleep(&deadline, AWAY_PAUSE_MS, &over) != ALX_OK) {
+        if (deadline_sleep(&deadline, RETRY_PAUSE_MS, &over) != ALX_OK) {
             if (error_is_interrupt(&over)) {
                 *err = over;
                 code = over.code;
             }
             break;
         }
-        code = ask_again(writer, &deadline, err);
+        code = try_reclaim(writer, &deadline, err);
     }
     if (code == ALX_OK) {
         writer->reserved_bytes = writer_measure_taken(writer);
@@ -64,9 +64,10 @@ enum alx_code writer_reclaim_handle(struct writer *writer, bool waits, struct al
     return code;
 }
 
-/* Who stands still may be killed before he hears it. So nothing is taken for said that was not answered. */
-static enum alx_code keep(struct writer *writer, const struct cache_handle_file *file,
-                          const struct cache_handle_file *continued, struct alx_error *err)
+/* Send CACHE_HANDLE_KEEP and wait for the reply. A hung worker may be killed before it reads the
+ * request, so only a reply counts. */
+static enum alx_code send_keep(struct writer *writer, const struct cache_handle_file *file,
+                               const struct cache_handle_file *continued, struct alx_error *err)
 {
     struct deadline deadline;
     enum alx_code code;
@@ -75,7 +76,7 @@ static enum alx_code keep(struct writer *writer, const struct cache_handle_file 
                       conf_ms(writer->fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION));
     code = cache_handle_keep(&writer->handle, &deadline, file, continued, err);
     if (code == ALX_DEADLINE_EXCEEDED) {
-        err->posix = EIO; /* fsync(2) knows no other one */
+        err->posix = EIO; /* fsync(2) has no errno for a timeout */
     }
     return code;
 }
@@ -93,10 +94,10 @@ enum alx_code writer_make_recoverable(struct writer *writer, const char *path, i
         return ALX_OK;
     }
     continued.file_id = continued.length_bytes == 0 ? 0 : continued.file_id;
-    code = keep(writer, &file, &continued, err);
+    code = send_keep(writer, &file, &continued, err);
     if (code == ALX_UNAVAILABLE && !cache_handle_holds(&writer->handle)) {
         code = writer_reclaim_handle(writer, true, err);
-        code = code == ALX_OK ? keep(writer, &file, &continued, err) : code;
+        code = code == ALX_OK ? send_keep(writer, &file, &continued, err) : code;
     }
     if (code == ALX_OK) {
         writer->outlives_id = existing_id;
@@ -107,10 +108,10 @@ enum alx_code writer_make_recoverable(struct writer *writer, const char *path, i
 
 bool writer_is_left(const struct writer *writer)
 {
-    bool outlives =
+    bool recoverable =
         (writer->lent.flags & CACHE_HANDLE_RECOVERABLE) != 0 || writer->outlives_id != 0;
 
-    return writer->handle.conn != NULL && writer->lent.client_id != 0 && outlives &&
+    return writer->handle.conn != NULL && writer->lent.client_id != 0 && recoverable &&
            !writer->forgotten && !cache_handle_holds(&writer->handle);
 }
 

@@ -1151,7 +1151,7 @@ static void a_store_that_is_too_slow_is_named(void **state)
         atomic_store(&fixture.trouble->reads_silent, 1000);
         assert_int_equal(alx_file_pread(file, data, sizeof(data), 20 * MIB, &got, &err),
                          ALX_DEADLINE_EXCEEDED);
-        assert_non_null(strstr(err.message, "its store is too slow"));
+        assert_non_null(strstr(err.message, "the UFS is too slow"));
         atomic_store(&fixture.trouble->handles_stall, false);
         close_reader(file);
         fixture_stop(&fixture);
