@@ -5,9 +5,9 @@
 
 #include "common/base/assert.h"
 
-/* Reads fade to 1/e within as many others as there are things cached, or so many. */
+/* Read counts decay to 1/e over as many reads as there are cached keys, but at least this many. */
 #define FADE_READS_MIN 1024u
-/* Room that goes to and fro by chance would have a part replace what it wants to keep. */
+/* Hysteresis. Random changes in a part's share would make it evict data that it should keep. */
 #define SLACK 1.125
 
 void cache_parts_deinit(struct cache_parts *parts)

@@ -6,16 +6,16 @@
 #include "common/base/path.h"
 #include "common/metrics/metrics.h"
 
-#define EXPECT_OVER 64u /* reads of the sample */
+#define EXPECT_OVER 64u /* sampled reads to average over */
 
 struct counts {
     char *path; /* owned */
     struct metric *hits, *misses, *expected, *policy;
-    double chance;    /* of a hit, lately */
-    unsigned samples; /* that it is of, up to EXPECT_OVER */
-    double fraction;  /* of a hit that is expected, and not counted yet */
+    double chance;    /* recent hit probability */
+    unsigned samples; /* samples in @chance, up to EXPECT_OVER */
+    double fraction;  /* fraction of an expected hit not yet counted */
     unsigned part;
-    bool named; /* by the master, still */
+    bool named; /* still listed by the master */
 };
 
 struct share {
@@ -24,26 +24,26 @@ struct share {
 };
 
 struct place {
-    struct dataset_place is; /* its texts are owned */
+    struct dataset_place is; /* owns its strings */
     unsigned dataset;
 };
 
 struct datasets {
-    struct counts counts[DATASETS_MAX + 1]; /* from 1 on */
+    struct counts counts[DATASETS_MAX + 1]; /* indexed from 1 */
     unsigned count;
-    enum policy_kind usual;
+    enum policy_kind default_policy;
     struct share parts[CACHE_PARTS_MAX]; /* 0 has no path */
-    unsigned part_count;                 /* without 0 */
+    unsigned part_count;                 /* excluding part 0 */
     struct place *places;
     size_t place_count;
 };
 
-struct datasets *datasets_new(enum policy_kind usual)
+struct datasets *datasets_new(enum policy_kind default_policy)
 {
     struct datasets *datasets = calloc(1, sizeof(*datasets));
 
     if (datasets != NULL) {
-        datasets->usual = datasets->parts[0].rule.kind = usual;
+        datasets->default_policy = datasets->parts[0].rule.kind = default_policy;
     }
     return datasets;
 }
@@ -74,8 +74,8 @@ void datasets_free(struct datasets *datasets)
     free(datasets);
 }
 
-/* 0: there are too many, or no memory. */
-static unsigned number_of(struct datasets *datasets, const char *path)
+/* Find or add the dataset of @path. Return 0 if the table is full or memory runs out. */
+static unsigned intern_dataset(struct datasets *datasets, const char *path)
 {
     struct counts made;
 
@@ -89,10 +89,10 @@ static unsigned number_of(struct datasets *datasets, const char *path)
     }
     made = (struct counts){
         .path = strdup(path),
-        .hits = metric_counter_of("Worker.CacheHitsPerPath", "PATH", path,
-                                  "reads below one path of what is cached"),
+        .hits =
+            metric_counter_of("Worker.CacheHitsPerPath", "PATH", path, "cache hits below one path"),
         .misses = metric_counter_of("Worker.CacheMissesPerPath", "PATH", path,
-                                    "reads below one path of what is not"),
+                                    "cache misses below one path"),
         .expected = metric_counter_of("Worker.CacheHitsExpectedPerPath", "PATH", path,
                                       "reads below one path that should have been hits"),
         .policy =
@@ -108,8 +108,8 @@ static unsigned number_of(struct datasets *datasets, const char *path)
     return datasets->count;
 }
 
-/* As number_of(). */
-static unsigned part_of(struct datasets *datasets, const char *path)
+/* Likewise for its cache part. */
+static unsigned intern_part(struct datasets *datasets, const char *path)
 {
     char *kept;
 
@@ -128,8 +128,8 @@ static unsigned part_of(struct datasets *datasets, const char *path)
     return datasets->part_count;
 }
 
-/* The innermost path with a percent or a policy. The root's policy is that of all the rest: so it holds at once for
- * what is cached, and for what has no path here. */
+/* Return the innermost path with a percentage or policy. The root's policy goes to part 0, so it
+ * applies immediately to cached files and to files without a path. */
 static const char *part_path_of(const struct dataset_place *place)
 {
     bool inner = strlen(place->policy_path) > strlen(place->part_path);
@@ -140,19 +140,19 @@ static const char *part_path_of(const struct dataset_place *place)
 static void set_parts(struct datasets *datasets)
 {
     for (unsigned i = 0; i <= datasets->part_count; i++) {
-        datasets->parts[i].rule = (struct part_rule){.kind = datasets->usual, .pool = i};
+        datasets->parts[i].rule = (struct part_rule){.kind = datasets->default_policy, .pool = i};
     }
     for (unsigned i = 1; i <= datasets->count; i++) {
         datasets->counts[i].named = false;
     }
     for (size_t i = 0; i < datasets->place_count; i++) {
         const struct dataset_place *place = &datasets->places[i].is;
-        unsigned pool = part_of(datasets, place->part_path);
-        unsigned part = part_of(datasets, part_path_of(place));
+        unsigned pool = intern_part(datasets, place->part_path);
+        unsigned part = intern_part(datasets, part_path_of(place));
 
         if (part > 0) {
             datasets->parts[part].rule = (struct part_rule){
-                .kind = place->policy_path[0] != '\0' ? place->policy : datasets->usual,
+                .kind = place->policy_path[0] != '\0' ? place->policy : datasets->default_policy,
                 .pool = pool,
                 .percent = place->percent};
         }
@@ -162,11 +162,11 @@ static void set_parts(struct datasets *datasets)
         datasets->counts[datasets->places[i].dataset].part = part > 0 ? part : pool;
         datasets->counts[datasets->places[i].dataset].named = true;
     }
-    datasets->counts[0].part = 0; /* for those that are too many */
+    datasets->counts[0].part = 0; /* datasets beyond the limit */
 }
 
-static bool is_same(const struct datasets *datasets, const struct dataset_place *places,
-                    size_t count)
+static bool places_equal(const struct datasets *datasets, const struct dataset_place *places,
+                         size_t count)
 {
     bool same = datasets->place_count == count;
 
@@ -185,16 +185,16 @@ static bool is_same(const struct datasets *datasets, const struct dataset_place 
 
 bool datasets_set(struct datasets *datasets, const struct dataset_place *places, size_t count)
 {
-    struct place *taken;
+    struct place *copies;
     bool ok;
 
-    if (is_same(datasets, places, count)) {
+    if (places_equal(datasets, places, count)) {
         return true;
     }
-    taken = calloc(count + 1, sizeof(*taken));
-    ok = taken != NULL;
+    copies = calloc(count + 1, sizeof(*copies));
+    ok = copies != NULL;
     for (size_t i = 0; ok && i < count; i++) {
-        taken[i].is = (struct dataset_place){
+        copies[i].is = (struct dataset_place){
             .path = strdup(places[i].path),
             .mount_id = places[i].mount_id,
             .ufs_path = strdup(places[i].ufs_path),
@@ -203,16 +203,16 @@ bool datasets_set(struct datasets *datasets, const struct dataset_place *places,
             .policy_path = strdup(places[i].policy_path),
             .policy = places[i].policy,
         };
-        ok = taken[i].is.path != NULL && taken[i].is.ufs_path != NULL &&
-             taken[i].is.part_path != NULL && taken[i].is.policy_path != NULL;
-        taken[i].dataset = ok ? number_of(datasets, places[i].path) : 0;
+        ok = copies[i].is.path != NULL && copies[i].is.ufs_path != NULL &&
+             copies[i].is.part_path != NULL && copies[i].is.policy_path != NULL;
+        copies[i].dataset = ok ? intern_dataset(datasets, places[i].path) : 0;
     }
     if (!ok) {
-        free_places(taken, taken == NULL ? 0 : count);
+        free_places(copies, copies == NULL ? 0 : count);
         return false;
     }
     free_places(datasets->places, datasets->place_count);
-    datasets->places = taken;
+    datasets->places = copies;
     datasets->place_count = count;
     set_parts(datasets);
     return true;

@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#define PLACES 8u /* where a key may be: one line of the processor's cache */
+#define BUCKET_SLOTS 8u /* slots per bucket: one CPU cache line */
 
 struct ghost {
     uint32_t key; /* 0: free */
@@ -15,29 +15,29 @@ void ghosts_deinit(struct ghosts *ghosts)
     *ghosts = (struct ghosts){0};
 }
 
-static uint32_t age(const struct ghosts *ghosts, const struct ghost *ghost)
+static uint32_t ghost_age(const struct ghosts *ghosts, const struct ghost *ghost)
 {
     return ghost->key == 0 ? UINT32_MAX : ghosts->turn - ghost->turn;
 }
 
-/* Of @key, or else the oldest in its places. */
-static struct ghost *find(const struct ghosts *ghosts, uint32_t key)
+/* Return the slot of @key, or else the oldest slot in its bucket. */
+static struct ghost *find_slot(const struct ghosts *ghosts, uint32_t key)
 {
-    struct ghost *first = &ghosts->table[key & (ghosts->capacity - PLACES)];
+    struct ghost *first = &ghosts->table[key & (ghosts->capacity - BUCKET_SLOTS)];
     struct ghost *oldest = first;
 
-    for (struct ghost *at = first; at < first + PLACES; at++) {
+    for (struct ghost *at = first; at < first + BUCKET_SLOTS; at++) {
         if (at->key == key) {
             return at;
         }
-        oldest = age(ghosts, at) > age(ghosts, oldest) ? at : oldest;
+        oldest = ghost_age(ghosts, at) > ghost_age(ghosts, oldest) ? at : oldest;
     }
     return oldest;
 }
 
-static void grow(struct ghosts *ghosts)
+static void grow_table(struct ghosts *ghosts)
 {
-    struct ghosts larger = {.capacity = ghosts->capacity == 0 ? PLACES : 2 * ghosts->capacity,
+    struct ghosts larger = {.capacity = ghosts->capacity == 0 ? BUCKET_SLOTS : 2 * ghosts->capacity,
                             .turn = ghosts->turn};
 
     larger.table = calloc(larger.capacity, sizeof(*larger.table));
@@ -46,7 +46,7 @@ static void grow(struct ghosts *ghosts)
     }
     for (uint32_t i = 0; i < ghosts->capacity; i++) {
         if (ghosts->table[i].key != 0) {
-            *find(&larger, ghosts->table[i].key) = ghosts->table[i];
+            *find_slot(&larger, ghosts->table[i].key) = ghosts->table[i];
         }
     }
     free(ghosts->table);
@@ -56,10 +56,10 @@ static void grow(struct ghosts *ghosts)
 void ghosts_add(struct ghosts *ghosts, uint32_t key, uint64_t length)
 {
     if (ghosts->capacity < length && ghosts->capacity < GHOSTS_MAX) {
-        grow(ghosts);
+        grow_table(ghosts);
     }
     if (ghosts->table != NULL) {
-        struct ghost *ghost = find(ghosts, key);
+        struct ghost *ghost = find_slot(ghosts, key);
 
         *ghost = (struct ghost){.key = key, .turn = ++ghosts->turn};
     }
@@ -67,7 +67,7 @@ void ghosts_add(struct ghosts *ghosts, uint32_t key, uint64_t length)
 
 bool ghosts_take(struct ghosts *ghosts, uint32_t key, uint64_t length)
 {
-    struct ghost *ghost = ghosts->table != NULL ? find(ghosts, key) : NULL;
+    struct ghost *ghost = ghosts->table != NULL ? find_slot(ghosts, key) : NULL;
 
     if (ghost == NULL || ghost->key != key) {
         return false;

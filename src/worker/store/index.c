@@ -18,13 +18,13 @@
 
 #define WRITE_BUFFER_BYTES (4u << 20)
 #define BLOCK_CACHE_BYTES (4u << 20)
-#define LOG_BYTES (8u << 20) /* of RocksDB's write-ahead log before it flushes */
+#define LOG_BYTES (8u << 20) /* write-ahead log size that triggers a flush */
 
 struct index {
     pthread_mutex_t lock;
-    rocksdb_t *db;            /* NULL since a write failed */
-    _Atomic uint64_t written; /* batches */
-    uint64_t synced;          /* so many of them */
+    rocksdb_t *db;            /* NULL after a failed write */
+    _Atomic uint64_t written; /* batches written */
+    uint64_t synced;          /* batches synced */
     rocksdb_options_t *options;
     rocksdb_readoptions_t *read_options;
     rocksdb_writeoptions_t *write_options;
@@ -46,7 +46,8 @@ static rocksdb_options_t *make_options(void)
     rocksdb_options_set_keep_log_file_num(options, 2);
     rocksdb_options_set_max_log_file_size(options, 1u << 20);
     rocksdb_options_set_info_log_level(options, ROCKSDB_LOG_NOTHING);
-    rocksdb_options_set_compression(options, rocksdb_no_compression); /* checksums: random bits */
+    /* checksums do not compress */
+    rocksdb_options_set_compression(options, rocksdb_no_compression);
     rocksdb_block_based_options_set_block_cache(table, cache);
     rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, 1);
     rocksdb_options_set_block_based_table_factory(options, table);
@@ -71,7 +72,7 @@ static void close_db(struct index *index)
     }
 }
 
-static enum alx_code clear(struct index *index, struct alx_error *err)
+static enum alx_code clear_db(struct index *index, struct alx_error *err)
 {
     enum alx_code code;
 
@@ -80,8 +81,8 @@ static enum alx_code clear(struct index *index, struct alx_error *err)
     return code == ALX_OK ? open_db(index, err) : code;
 }
 
-/* From the tables and logs that are there. */
-static enum alx_code repair(struct index *index, struct alx_error *err)
+/* Rebuild the database from the remaining tables and logs. */
+static enum alx_code repair_db(struct index *index, struct alx_error *err)
 {
     char *text = NULL;
 
@@ -96,19 +97,19 @@ static enum alx_code open_or_clear(struct index *index, struct alx_error *err)
     if (code == ALX_DATA_LOSS) {
         LOG_WARN("event=index_unreadable path=%s error=\"%s\" action=repair", index->path,
                  log_text(err->message));
-        code = repair(index, err);
+        code = repair_db(index, err);
     }
     if (code == ALX_DATA_LOSS) {
         LOG_WARN("event=index_beyond_repair path=%s error=\"%s\" action=begin_empty", index->path,
                  log_text(err->message));
-        code = clear(index, err);
+        code = clear_db(index, err);
     }
     return code == ALX_OK ? code : alx_wrap(err, "opening the index");
 }
 
 void index_lock(struct index *index)
 {
-    (void)pthread_mutex_lock(&index->lock); /* fails only on our own bug */
+    (void)pthread_mutex_lock(&index->lock); /* fails only on misuse */
 }
 
 bool index_trylock(struct index *index)
@@ -174,8 +175,8 @@ void index_close(struct index *index)
     free(index);
 }
 
-/* struct index_batch is never defined: the name gives RocksDB's own batch a type of ours. */
-static rocksdb_writebatch_t *inner(struct index_batch *batch)
+/* struct index_batch is never defined; it is an opaque alias of RocksDB's batch. */
+static rocksdb_writebatch_t *to_writebatch(struct index_batch *batch)
 {
     return (rocksdb_writebatch_t *)batch;
 }
@@ -188,7 +189,7 @@ struct index_batch *index_batch_new(void)
 void index_batch_free(struct index_batch *batch)
 {
     if (batch != NULL) {
-        rocksdb_writebatch_destroy(inner(batch));
+        rocksdb_writebatch_destroy(to_writebatch(batch));
     }
 }
 
@@ -196,18 +197,18 @@ void index_batch_put(struct index_batch *batch, uint64_t file_id, const void *da
 {
     uint64_t key = htobe64(file_id);
 
-    rocksdb_writebatch_put(inner(batch), (const char *)&key, sizeof(key), data, bytes);
+    rocksdb_writebatch_put(to_writebatch(batch), (const char *)&key, sizeof(key), data, bytes);
 }
 
 void index_batch_delete(struct index_batch *batch, uint64_t file_id)
 {
     uint64_t key = htobe64(file_id);
 
-    rocksdb_writebatch_delete(inner(batch), (const char *)&key, sizeof(key));
+    rocksdb_writebatch_delete(to_writebatch(batch), (const char *)&key, sizeof(key));
 }
 
-/* RocksDB ends the process by an assertion when it writes to its log, or syncs it, after that failed
- * once: what was written is read from the log when it is opened again. */
+/* Close the database after a failed write, because RocksDB asserts on any further log write or
+ * sync. Reopening recovers the earlier writes from the log. */
 static enum alx_code after_write(struct index *index, char *text, struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
@@ -219,10 +220,10 @@ static enum alx_code after_write(struct index *index, char *text, struct alx_err
     return code;
 }
 
-static enum alx_code is_closed(const struct index *index, struct alx_error *err)
+static enum alx_code fail_closed(const struct index *index, struct alx_error *err)
 {
-    return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "%s could not be written to, and waits for room",
-                    index->path);
+    return alx_fail(err, ALX_RESOURCE_EXHAUSTED,
+                    "%s is closed after a failed write, waiting for space", index->path);
 }
 
 enum alx_code index_write(struct index *index, struct index_batch *batch, struct alx_error *err)
@@ -231,12 +232,12 @@ enum alx_code index_write(struct index *index, struct index_batch *batch, struct
     enum alx_code code;
 
     if (index->db == NULL) {
-        return is_closed(index, err);
+        return fail_closed(index, err);
     }
-    rocksdb_write(index->db, index->write_options, inner(batch), &text);
+    rocksdb_write(index->db, index->write_options, to_writebatch(batch), &text);
     code = after_write(index, text, err);
     if (code == ALX_OK) {
-        rocksdb_writebatch_clear(inner(batch));
+        rocksdb_writebatch_clear(to_writebatch(batch));
         index->written++;
     }
     return code;
@@ -250,8 +251,8 @@ enum alx_code index_sync(struct index *index, struct alx_error *err)
 
     index_lock(index);
     if (index->db == NULL) {
-        code = is_closed(index, err);
-    } else if (index->synced < wanted) { /* else who was before us did it for both */
+        code = fail_closed(index, err);
+    } else if (index->synced < wanted) { /* otherwise an earlier sync covered our writes */
         rocksdb_flush_wal(index->db, 1, &text);
         code = after_write(index, text, err);
     }

@@ -1,11 +1,12 @@
-/* Which pages of the cache files in one storage directory are valid. The index is a RocksDB beside the
- * data, so that both are lost together.
+/* Records which pages of the cache files in one storage directory are valid. The index is a RocksDB
+ * next to the data, so both are lost together.
  *
- * It may lag behind the store: a page that it does not list is absent, and a page that it lists is
- * believed only after its checksum was compared. So changes are written in batches, without waiting
- * for the disk. Content that was committed here is different, since nobody else may have it: its
- * record is written at once (to RocksDB's log, which survives the process), and synced where the
- * writer was promised so. Thread: any. */
+ * It may lag behind the block store: an unlisted page is absent, and a listed page is trusted only
+ * after its checksum is verified. Changes are therefore batched and not synced. Data committed on
+ * this worker may be the only copy, so its record is written immediately (to the RocksDB log, which
+ * survives a process crash), and synced if the writer was promised that.
+ *
+ * Thread: any. */
 #ifndef ALX_WORKER_INDEX_H
 #define ALX_WORKER_INDEX_H
 
@@ -19,47 +20,46 @@
 struct index;
 struct index_batch;
 
-/* @path: of the folder, made when it is missing. An index that cannot be read is repaired; what cannot be repaired is
- * thrown away (WARN lines say so), and lists nothing then. */
+/* Open the index in directory @path, creating it if needed. An unreadable index is repaired or,
+ * failing that, emptied. Both are logged at WARN. */
 ALX_MUST_USE enum alx_code index_open(const char *path, struct index **out_index,
                                       struct alx_error *err);
 void index_close(struct index *index); /* NULL is a no-op */
-/* @index lists from now on what @by lists. Their folders are exchanged in one step, so that a whole
- * index is there at any time. Afterwards @by can only be closed; its folder has what @index listed.
- * After an error go on as after a failed index_write(). */
+/* Replace the contents of @index with those of @by by exchanging their directories atomically.
+ * Afterwards @by may only be closed; its directory holds the old contents. Handle an error like a
+ * failed index_write(). */
 ALX_MUST_USE enum alx_code index_replace(struct index *index, struct index *by,
                                          struct alx_error *err);
 
-/* NULL when memory runs out. */
+/* Return NULL if out of memory. */
 struct index_batch *index_batch_new(void);
 void index_batch_free(struct index_batch *batch); /* NULL is a no-op */
 void index_batch_put(struct index_batch *batch, uint64_t file_id, const void *data, size_t bytes);
 void index_batch_delete(struct index_batch *batch, uint64_t file_id);
-/* The lock of writing, syncing and opening. A sync may hold it for as long as the disk takes. Hold
- * it from collecting records until they are written, so that they are written in the order they were
- * made. */
+/* The lock for writing, syncing and opening. A sync holds it while waiting for the disk. Hold it
+ * from collecting records until they are written, to keep them in order. */
 void index_lock(struct index *index);
 ALX_MUST_USE bool index_trylock(struct index *index);
 void index_unlock(struct index *index);
 
-/* Under the lock. On success the batch is empty again. After a failure nothing more is written
- * until index_reopen(): RESOURCE_EXHAUSTED. */
+/* Write @batch and empty it on success. Requires the lock. After a failure, writes fail with
+ * RESOURCE_EXHAUSTED until index_reopen(). */
 ALX_MUST_USE enum alx_code index_write(struct index *index, struct index_batch *batch,
                                        struct alx_error *err);
 
-/* Without the lock. Brings all that was written to the disk. Fails as index_write(). */
+/* Flush all writes to disk. Call without the lock. Fails like index_write(). */
 ALX_MUST_USE enum alx_code index_sync(struct index *index, struct alx_error *err);
-/* Under the lock. Go on after a failed write, once the disk has INDEX_OPEN_BYTES free. The index may
- * have forgotten any of its records. */
+/* Reopen after a failed write, once the disk has INDEX_OPEN_BYTES free. Requires the lock. Any
+ * record may have been lost. */
 #define INDEX_OPEN_BYTES (1u << 20)
 ALX_MUST_USE enum alx_code index_reopen(struct index *index, struct alx_error *err);
 
-/* Every record, in the order of ids; @data is borrowed for the call. DATA_LOSS: a part of them cannot
- * be read; some were visited. */
+/* Visit all records in id order; @data is borrowed for the call. DATA_LOSS: some records are
+ * unreadable; others may have been visited. */
 typedef void (*index_visit_fn)(void *context, uint64_t file_id, const uint8_t *data, size_t bytes);
 ALX_MUST_USE enum alx_code index_for_each(struct index *index, index_visit_fn visit, void *context,
                                           struct alx_error *err);
-/* The record of one file. NOT_FOUND: there is none. DATA_LOSS: what there is cannot be read. */
+/* Visit the record of one file. NOT_FOUND: there is none. DATA_LOSS: it is unreadable. */
 ALX_MUST_USE enum alx_code index_find(struct index *index, uint64_t file_id, index_visit_fn visit,
                                       void *context, struct alx_error *err);
 

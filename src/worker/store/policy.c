@@ -10,25 +10,26 @@
 
 #define SMALL_PART 10u
 #define FREQUENCY_MAX 3u
-/* Of one search in s3fifo's queues. All their members may have been read again, and readers wait for the lock. */
+/* Limit of one s3fifo victim search. Every member may need requeuing, and readers wait for the
+ * lock. */
 #define STEPS_MAX 4096u
 
 static_assert(CACHE_PARTS_MAX <= UINT8_MAX + 1, "a node has one byte for its part");
 
-/* Where a member is, or returns to when it is set aside. */
+/* The queue that a member is in, or returns to after being set aside. */
 enum place {
     IN_MAIN,    /* all but lrfu */
-    IN_DOUBLED, /* epoch, auto: what others have, too */
+    IN_DOUBLED, /* epoch, auto: duplicates of other workers' data */
     IN_SMALL,   /* s3fifo */
     IN_HEAP,    /* lrfu */
 };
 
-/* The score at a common time is what orders; instead of fading all of them with every access, an
- * access at time t adds exp(rate x t): the same order, and the logarithm of the sum never overflows. */
+/* Instead of decaying all scores on every access, an access at time t adds exp(rate x t). The order
+ * is the same, and the logarithm of the sum never overflows. */
 struct heap {
     struct policy_node **nodes; /* coldest first */
     size_t count, capacity;
-    size_t members; /* also those that are set aside: there is room for all */
+    size_t members; /* including those set aside; @capacity covers all */
 };
 
 /* The members of one part. */
@@ -43,7 +44,7 @@ struct policy {
     size_t count;
     struct order orders[CACHE_PARTS_MAX];
     uint64_t bytes[CACHE_PARTS_MAX];
-    uint64_t held_bytes[CACHE_PARTS_MAX]; /* of these */
+    uint64_t held_bytes[CACHE_PARTS_MAX]; /* the held portion of @bytes */
     struct list_node aside;               /* coldest first */
     double rate;                          /* lrfu */
     double time;                          /* lrfu: accesses so far */
@@ -51,7 +52,7 @@ struct policy {
 
 uint32_t policy_key(uint64_t id)
 {
-    /* The lower half chooses the sample of reads. */
+    /* The low half of the hash selects the read sample. */
     return (uint32_t)(hash_u64(id) >> 32) | 1u;
 }
 
@@ -123,8 +124,8 @@ static void heap_down(struct heap *heap, struct policy_node *node, size_t positi
     heap_place(heap, node, position);
 }
 
-/* For one more member. */
-static bool heap_make_room(struct heap *heap)
+/* Ensure capacity for one more member. */
+static bool heap_reserve(struct heap *heap)
 {
     size_t capacity = heap->capacity == 0 ? 64 : 2 * heap->capacity;
     struct policy_node **nodes;
@@ -176,12 +177,13 @@ static bool may_keep(enum policy_kind kind)
     return kind == POLICY_AUTO || kind == POLICY_EPOCH;
 }
 
-/* As the hottest there. If the heap has no memory it waits in the main queue for its next access. */
-static void enter(struct policy *policy, struct policy_node *node, enum place place)
+/* Insert @node as the hottest in @place. If the heap cannot grow, use the main queue until the next
+ * access. */
+static void enqueue_node(struct policy *policy, struct policy_node *node, enum place place)
 {
     struct order *order = &policy->orders[node->part];
 
-    if (place == IN_HEAP && heap_make_room(&order->heap)) {
+    if (place == IN_HEAP && heap_reserve(&order->heap)) {
         node->place = IN_HEAP;
         node->score = policy->rate * policy->time;
         policy->time += 1;
@@ -204,7 +206,7 @@ static void unlink_node(struct policy *policy, struct policy_node *node)
     }
 }
 
-static void leave(struct policy *policy, struct policy_node *node)
+static void dequeue_node(struct policy *policy, struct policy_node *node)
 {
     struct order *order = &policy->orders[node->part];
 
@@ -214,13 +216,13 @@ static void leave(struct policy *policy, struct policy_node *node)
     order->small_bytes -= node->place == IN_SMALL ? node->bytes : 0;
 }
 
-static void move(struct policy *policy, struct policy_node *node, enum place place)
+static void requeue_node(struct policy *policy, struct policy_node *node, enum place place)
 {
-    leave(policy, node);
-    enter(policy, node, place);
+    dequeue_node(policy, node);
+    enqueue_node(policy, node, place);
 }
 
-/* Where its part's policy wants it, once it has shown its worth. */
+/* Return the queue for an established member under its part's policy. */
 static enum place usual_place(const struct policy *policy, const struct policy_node *node)
 {
     enum policy_kind kind = part_of(policy, node)->rule.kind;
@@ -228,16 +230,16 @@ static enum place usual_place(const struct policy *policy, const struct policy_n
     return kind == POLICY_LRFU ? IN_HEAP : node->doubled && may_keep(kind) ? IN_DOUBLED : IN_MAIN;
 }
 
-static void join(struct policy *policy, struct policy_node *node, enum place place)
+static void add_member(struct policy *policy, struct policy_node *node, enum place place)
 {
-    enter(policy, node, place);
+    enqueue_node(policy, node, place);
     node->member = true;
     policy->count++;
     policy->bytes[node->part] += node->bytes;
     reuse_count_cached(part_of(policy, node)->reuse, 1);
 }
 
-/* As many as the main queue has room for. */
+/* Return the ghost queue length, which equals the main queue's capacity. */
 static uint64_t ghost_count(const struct cache_part *part)
 {
     return reuse_cached(part->reuse) - reuse_cached(part->reuse) / SMALL_PART;
@@ -252,7 +254,7 @@ void policy_insert(struct policy *policy, struct policy_node *node)
     waits = part->rule.kind == POLICY_S3FIFO &&
             !ghosts_take(&part->ghosts, node->key, ghost_count(part));
     node->time = reuse_now(part->reuse);
-    join(policy, node, waits ? IN_SMALL : usual_place(policy, node));
+    add_member(policy, node, waits ? IN_SMALL : usual_place(policy, node));
 }
 
 static double log_sum(double a, double b)
@@ -268,7 +270,8 @@ void policy_access(struct policy *policy, struct policy_node *node)
         return;
     }
     if (part->rule.kind == POLICY_S3FIFO && (node->place == IN_SMALL || node->place == IN_MAIN)) {
-        /* One reader comes for each page. If that counted, nothing would be read only once. */
+        /* A single read accesses every page. Count it once, or no extent would seem read only
+         * once. */
         if (!reuse_is_same_read(part->reuse, node->time)) {
             node->frequency += node->frequency < FREQUENCY_MAX;
             node->time = reuse_now(part->reuse);
@@ -283,7 +286,7 @@ void policy_access(struct policy *policy, struct policy_node *node)
             heap_down(&policy->orders[node->part].heap, node, node->position);
         }
     } else if (!node->aside) {
-        move(policy, node, usual_place(policy, node));
+        requeue_node(policy, node, usual_place(policy, node));
     }
 }
 
@@ -301,7 +304,7 @@ void policy_remove(struct policy *policy, struct policy_node *node)
         return;
     }
     policy_hold(policy, node, false);
-    leave(policy, node);
+    dequeue_node(policy, node);
     node->member = false;
     policy->count--;
     policy->bytes[node->part] -= node->bytes;
@@ -336,7 +339,7 @@ void policy_hand_over(struct policy *from, struct policy *to, struct policy_node
         return;
     }
     policy_remove(from, node);
-    join(to, node, (enum place)node->place);
+    add_member(to, node, (enum place)node->place);
     if (node->place != IN_HEAP) {
         node->frequency = frequency;
     }
@@ -354,7 +357,7 @@ void policy_relocate(struct policy *policy, const struct policy_node *from, stru
 
 /* --- Victims --- */
 
-static struct policy_node *first(const struct order *order, enum place place)
+static struct policy_node *queue_head(const struct order *order, enum place place)
 {
     if (place == IN_HEAP) {
         return order->heap.count > 0 ? order->heap.nodes[0] : NULL;
@@ -364,13 +367,13 @@ static struct policy_node *first(const struct order *order, enum place place)
                : container_of(order->queues[place].next, struct policy_node, link);
 }
 
-/* Of the first ones in some places, the one that was read longest ago. @places: a bit for each. */
-static struct policy_node *oldest(const struct order *order, unsigned places)
+/* Return the least recently read head of the queues in bit mask @places. */
+static struct policy_node *oldest_head(const struct order *order, unsigned places)
 {
     struct policy_node *found = NULL;
 
     for (unsigned place = 0; place <= IN_HEAP; place++) {
-        struct policy_node *node = (places >> place & 1) != 0 ? first(order, place) : NULL;
+        struct policy_node *node = (places >> place & 1) != 0 ? queue_head(order, place) : NULL;
 
         found = node != NULL && (found == NULL || node->time < found->time) ? node : found;
     }
@@ -379,7 +382,7 @@ static struct policy_node *oldest(const struct order *order, unsigned places)
 
 static struct policy_node *coldest_by_age(const struct order *order, const struct reuse *reuse)
 {
-    struct policy_node *node = first(order, IN_MAIN), *doubled = first(order, IN_DOUBLED);
+    struct policy_node *node = queue_head(order, IN_MAIN), *doubled = queue_head(order, IN_DOUBLED);
 
     if (node == NULL || doubled == NULL) {
         return node != NULL ? node : doubled;
@@ -387,13 +390,14 @@ static struct policy_node *coldest_by_age(const struct order *order, const struc
     return node->time < doubled->time && !reuse_keeps(reuse, node->time) ? node : doubled;
 }
 
-/* What was read again is moved on meanwhile. The victim stays first until it is removed or read. */
+/* Find the s3fifo victim, requeuing members that were reread. The victim stays first until it is
+ * removed or read. */
 static struct policy_node *coldest_by_s3fifo(struct policy *policy, unsigned index)
 {
     struct order *order = &policy->orders[index];
 
     for (unsigned steps = 0;; steps++) {
-        struct policy_node *small = first(order, IN_SMALL), *node = first(order, IN_MAIN);
+        struct policy_node *small = queue_head(order, IN_SMALL), *node = queue_head(order, IN_MAIN);
         unsigned frequency;
 
         if (small != NULL &&
@@ -404,12 +408,12 @@ static struct policy_node *coldest_by_s3fifo(struct policy *policy, unsigned ind
             return node;
         }
         frequency = node == small ? 0 : node->frequency - 1;
-        move(policy, node, IN_MAIN);
+        requeue_node(policy, node, IN_MAIN);
         node->frequency = frequency;
     }
 }
 
-/* Before all others goes what is still where a former policy had it. */
+/* Return a part's victim. Members still queued under a previous policy go first. */
 static struct policy_node *coldest_of(struct policy *policy, unsigned index)
 {
     const struct cache_part *part = &policy->parts->at[index];
@@ -418,18 +422,18 @@ static struct policy_node *coldest_of(struct policy *policy, unsigned index)
 
     switch (part->rule.kind) {
     case POLICY_LRFU:
-        left = oldest(order, ~(1u << IN_HEAP));
-        return left != NULL ? left : first(order, IN_HEAP);
+        left = oldest_head(order, ~(1u << IN_HEAP));
+        return left != NULL ? left : queue_head(order, IN_HEAP);
     case POLICY_S3FIFO:
-        left = oldest(order, 1u << IN_HEAP | 1u << IN_DOUBLED);
+        left = oldest_head(order, 1u << IN_HEAP | 1u << IN_DOUBLED);
         return left != NULL ? left : coldest_by_s3fifo(policy, index);
     default:
-        left = oldest(order, 1u << IN_HEAP | 1u << IN_SMALL);
+        left = oldest_head(order, 1u << IN_HEAP | 1u << IN_SMALL);
         return left != NULL ? left : coldest_by_age(order, part->reuse);
     }
 }
 
-static void weigh(const struct policy *policy, struct part_excess *out_excess)
+static void compute_excess(const struct policy *policy, struct part_excess *out_excess)
 {
     uint64_t bytes[CACHE_PARTS_MAX];
 
@@ -441,8 +445,8 @@ static void weigh(const struct policy *policy, struct part_excess *out_excess)
 
 #define ANY_POOL CACHE_PARTS_MAX
 
-/* Of the parts with members that can go: in the pool that is furthest beyond its room, the one that is furthest beyond
- * its own. CACHE_PARTS_MAX: there is none. */
+/* Among parts with evictable members, return the one most over its share in the pool most over its
+ * share, or CACHE_PARTS_MAX if there is none. */
 static unsigned fullest_part(const struct policy *policy, const struct part_excess *excess,
                              unsigned pool)
 {
@@ -450,7 +454,7 @@ static unsigned fullest_part(const struct policy *policy, const struct part_exce
 
     for (unsigned i = 0; i < policy->parts->count; i++) {
         if ((pool != ANY_POOL && policy->parts->at[i].rule.pool != pool) ||
-            oldest(&policy->orders[i], ~0u) == NULL) {
+            oldest_head(&policy->orders[i], ~0u) == NULL) {
             continue;
         }
         if (fullest == CACHE_PARTS_MAX || excess[i].pool > excess[fullest].pool ||
@@ -466,7 +470,7 @@ struct policy_node *policy_coldest(struct policy *policy)
     struct part_excess excess[CACHE_PARTS_MAX];
     unsigned fullest;
 
-    weigh(policy, excess);
+    compute_excess(policy, excess);
     fullest = fullest_part(policy, excess, ANY_POOL);
     return fullest == CACHE_PARTS_MAX ? NULL : coldest_of(policy, fullest);
 }
@@ -478,12 +482,12 @@ bool policy_replaces(struct policy *policy, const struct policy_node *added)
     const struct policy_node *node;
     unsigned fullest;
 
-    weigh(policy, excess);
+    compute_excess(policy, excess);
     fullest = fullest_part(policy, excess, ANY_POOL);
     if (fullest == CACHE_PARTS_MAX || !may_keep(part->rule.kind)) {
         return fullest != CACHE_PARTS_MAX;
     }
-    /* Others give way as long as it stays within its room. */
+    /* Evict from other parts as long as this one stays within its share. */
     if (policy->parts->at[fullest].rule.pool != part->rule.pool) {
         if (excess[added->part].pool + (double)added->bytes <= 0) {
             return true;

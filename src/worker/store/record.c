@@ -114,7 +114,7 @@ enum alx_code record_decode(const uint8_t *data, size_t bytes, struct buf *stora
             (size_t)count_present(data + HEADER_BYTES, record.page_count) * 4) {
         return alx_fail(err, ALX_DATA_LOSS, "index record: the pages contradict its size");
     }
-    /* The checksums come first: they want alignment, the bitmap does not. */
+    /* The checksums come first because they need alignment. */
     buf_clear(storage);
     if (!buf_reserve(storage, (size_t)record.page_count * 4 + bitmap_bytes + 1)) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "index record: out of memory");

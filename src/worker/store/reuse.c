@@ -8,34 +8,35 @@
 #include "common/base/list.h"
 #include "common/base/map.h"
 
-/* So many of the cached keys are in the sample, at most; and a quarter of it, if there are as many. */
+/* Maximum number of cached keys in the sample. The minimum is a quarter of this, if that many are
+ * cached. */
 #define SAMPLE_CACHED 2048u
-/* The last reads of the sample, by which is judged. After as many a dataset that nobody reads any more counts no
- * longer. */
+/* Number of recent sampled reads used for the estimate. An abandoned dataset stops counting after
+ * this many. */
 #define WINDOW 256u
-#define JUDGE_EVERY 16u
+#define ESTIMATE_EVERY 16u
 #define HITS_MIN 4u
-#define HITS_OVER 1024.0 /* reads of the sample */
-/* Reads of the sample that are remembered: datasets of up to 32 times the cache are known again. They are counted
- * in slots, so that judging need not look at each. */
+#define HITS_OVER 1024.0 /* sampled reads to average over */
+/* History of sampled reads, enough to recognize datasets of up to 32 times the cache size. Reads
+ * are grouped in slots so that the estimate need not visit each. */
 #define SLOT_READS 64u
 #define SLOTS 1024u
 
 struct seen {
     struct list_node link;
     uint64_t key, time;
-    uint64_t slot; /* that it was last read in */
+    uint64_t slot; /* slot of its last read */
 };
 
-/* Of what was not cached lately: which key, when, and how often was it wanted again? Once more within a short while
- * may be the same read that goes on, so it counts for less. But where few files are read, nothing else happens
- * between two reads of one, and the time stands still: many of them count, too. */
+/* Tracks recently refused keys and how often they were requested again. A quick repeat may continue
+ * the same read, so it scores less. It still scores, because with few files the read clock does not
+ * advance between two reads. */
 #define REFUSED_MAX 65536u
-#define PLACES 4u /* where a key may be, by its hash */
-#define AGAIN 3u
-#define AGAIN_AT_ONCE 1u
-#define FAVOURITE (2 * AGAIN)
-#define FAVOURITE_PART 8u /* of what is cached: no more is read between two reads of one */
+#define BUCKET_SLOTS 4u /* slots per hash bucket */
+#define REREAD_SCORE 3u
+#define QUICK_REREAD_SCORE 1u
+#define HOT_SCORE (2 * REREAD_SCORE)
+#define HOT_DISTANCE_DIVISOR 8u /* a hot key is reread within this fraction of the cache */
 struct refused {
     uint64_t key, time;
     unsigned again;
@@ -46,18 +47,18 @@ struct reuse {
     uint64_t cached;
     unsigned shift;         /* one of 2^shift keys is in the sample */
     struct map seen;        /* key -> struct seen */
-    struct list_node order; /* of them; the front was read last */
+    struct list_node order; /* of struct seen, most recently read first */
     struct {
         uint64_t since;
-        uint32_t count; /* of keys that were last read in it */
+        uint32_t count; /* keys last read in this slot */
     } slots[SLOTS];
-    uint64_t noted;             /* reads of the sample so far */
-    uint64_t distances[WINDOW]; /* of the last ones, since the same key was read before; 0: never */
+    uint64_t noted;             /* sampled reads so far */
+    uint64_t distances[WINDOW]; /* reuse distances of recent reads; 0 for a first read */
     bool found[WINDOW];         /* whether those were hits */
-    uint64_t keep_distance;     /* what came of it; 0: replace */
-    uint64_t again_distance; /* within which things are read again; 0: too many are new to tell */
-    uint64_t lifetime;       /* how long LRU keeps what is not read again */
-    double share;            /* of all that is being read again, what is cached */
+    uint64_t keep_distance;     /* keep data read within this distance; 0: replace */
+    uint64_t again_distance;    /* typical maximum reuse distance; 0: too many first reads */
+    uint64_t lifetime;          /* how long LRU keeps a key that is not reread */
+    double share;               /* cached fraction of the data being reread */
     enum reuse_keeping keeping;
     struct reuse_hits hits;
     struct refused refused[REFUSED_MAX];
@@ -80,7 +81,7 @@ static struct seen *oldest(const struct reuse *reuse)
     return list_empty(&reuse->order) ? NULL : container_of(reuse->order.prev, struct seen, link);
 }
 
-static void forget(struct reuse *reuse, struct seen *seen)
+static void forget_key(struct reuse *reuse, struct seen *seen)
 {
     reuse->slots[seen->slot % SLOTS].count--;
     list_remove(&seen->link);
@@ -94,7 +95,7 @@ void reuse_free(struct reuse *reuse)
         return;
     }
     for (struct seen *seen = oldest(reuse); seen != NULL; seen = oldest(reuse)) {
-        forget(reuse, seen);
+        forget_key(reuse, seen);
     }
     map_deinit(&reuse->seen);
     free(reuse);
@@ -122,7 +123,7 @@ void reuse_count_cached(struct reuse *reuse, int64_t change)
             struct seen *seen = container_of(at, struct seen, link);
 
             if (!is_sampled(reuse, seen->key)) {
-                forget(reuse, seen);
+                forget_key(reuse, seen);
             }
         }
     } else if (reuse->shift > 0 && reuse->cached >> reuse->shift < SAMPLE_CACHED / 4) {
@@ -135,17 +136,17 @@ uint64_t reuse_cached(const struct reuse *reuse)
     return reuse->cached;
 }
 
-/* --- Judging --- */
+/* --- Estimation --- */
 
-static int compare(const void *a, const void *b)
+static int compare_u64(const void *a, const void *b)
 {
     uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
 
     return (x > y) - (x < y);
 }
 
-/* Of what is in the sample: how much was read within @distance? *out_lifetime: how long LRU would keep what is
- * not read again. */
+/* Return the number of sampled keys read within @distance. *out_lifetime receives how long LRU
+ * would keep a key that is not reread. */
 static uint64_t count_live(const struct reuse *reuse, uint64_t distance, uint64_t *out_lifetime)
 {
     uint64_t last = (reuse->noted - 1) / SLOT_READS, age = 0, count = 0;
@@ -161,10 +162,10 @@ static uint64_t count_live(const struct reuse *reuse, uint64_t distance, uint64_
     return count;
 }
 
-/* One of several workers sees each read of what it has, but few of the others. So LRU seems better than it is, and the
- * less of a dataset it has, the less seems to be read again at all. What can be trusted are the hits: if those that lie long
- * in the cache have as many as the new ones, it gains nothing by replacing. Returns for how long they have; 0: not so. */
-static uint64_t judge_by_hits(const struct reuse *reuse, size_t count)
+/* Estimate from hits alone. One of several workers sees all reads of its own data but few misses,
+ * which flatters LRU and hides rereads. If old entries get as many hits as new ones, replacing
+ * gains nothing. Return the distance up to which that holds, or 0. */
+static uint64_t estimate_from_hits(const struct reuse *reuse, size_t count)
 {
     uint64_t longest = 0, half = reuse->cached / 2;
     size_t young = 0, old = 0, missed = 0;
@@ -182,11 +183,11 @@ static uint64_t judge_by_hits(const struct reuse *reuse, size_t count)
     return old >= HITS_MIN && 3 * old >= 2 * young && 2 * missed <= old ? longest + longest / 4 : 0;
 }
 
-static void judge(struct reuse *reuse)
+static void update_estimate(struct reuse *reuse)
 {
     size_t count = reuse->noted < WINDOW ? (size_t)reuse->noted : WINDOW, again = 0, soon = 0;
     uint64_t distances[WINDOW];
-    uint64_t longest, live, by_hits = judge_by_hits(reuse, count);
+    uint64_t longest, live, by_hits = estimate_from_hits(reuse, count);
     double keeping;
 
     for (size_t i = 0; i < count; i++) {
@@ -196,11 +197,11 @@ static void judge(struct reuse *reuse)
     }
     if (again <= count / 16) {
         reuse->keep_distance = by_hits;
-        reuse->again_distance = 0; /* all that comes is new */
+        reuse->again_distance = 0; /* nearly all reads are first reads */
         return;
     }
-    qsort(distances, again, sizeof(distances[0]), compare);
-    longest = distances[again - 1 - again / 128]; /* not by chance */
+    qsort(distances, again, sizeof(distances[0]), compare_u64);
+    longest = distances[again - 1 - again / 128]; /* ignore outliers */
     longest += longest / 8;
     reuse->again_distance = again >= count - count / 4 ? longest : 0;
     live = count_live(reuse, longest, &reuse->lifetime);
@@ -209,8 +210,7 @@ static void judge(struct reuse *reuse)
         soon++;
     }
     keeping = (double)again * reuse->share;
-    /* Where one gives as much as the other, as at the beginning of an epoch, nothing is replaced; and the sample
-     * is small. */
+    /* Bias toward keeping: the sample is small, and the estimates tie at the start of an epoch. */
     keeping = reuse->keep_distance > 0 ? 2 * keeping + WINDOW / 32 : 1.25 * keeping;
     reuse->keep_distance = keeping > (double)soon && longest > by_hits ? longest : by_hits;
 }
@@ -221,12 +221,12 @@ static void begin_slot(struct reuse *reuse, uint64_t slot)
 {
     for (struct seen *seen = oldest(reuse); seen != NULL && seen->slot + SLOTS <= slot;
          seen = oldest(reuse)) {
-        forget(reuse, seen);
+        forget_key(reuse, seen);
     }
     reuse->slots[slot % SLOTS].since = reuse->now;
 }
 
-/* Of a read, @distance after the last one of its key. */
+/* Return the hit probability of a read at reuse distance @distance. */
 static double hit_chance(const struct reuse *reuse, uint64_t distance)
 {
     if (distance == 0) {
@@ -235,7 +235,7 @@ static double hit_chance(const struct reuse *reuse, uint64_t distance)
     if (!reuse_is_keeping(reuse)) {
         return distance <= reuse->lifetime ? 1 : 0;
     }
-    return distance <= reuse->cached / FAVOURITE_PART ? 1 : reuse->share;
+    return distance <= reuse->cached / HOT_DISTANCE_DIVISOR ? 1 : reuse->share;
 }
 
 struct reuse_read reuse_note(struct reuse *reuse, uint64_t key, bool hit)
@@ -259,7 +259,7 @@ struct reuse_read reuse_note(struct reuse *reuse, uint64_t key, bool hit)
         seen = calloc(1, sizeof(*seen));
         if (seen == NULL || !map_put(&reuse->seen, key, seen)) {
             free(seen);
-            return read; /* a smaller sample */
+            return read; /* just shrinks the sample */
         }
         seen->key = key;
     }
@@ -278,8 +278,8 @@ struct reuse_read reuse_note(struct reuse *reuse, uint64_t key, bool hit)
         (struct reuse_read){.reads = 1ull << reuse->shift, .chance = hit_chance(reuse, distance)};
     reuse->hits.expected += (read.chance - reuse->hits.expected) / HITS_OVER;
     reuse->noted++;
-    if (reuse->noted % JUDGE_EVERY == 0) {
-        judge(reuse);
+    if (reuse->noted % ESTIMATE_EVERY == 0) {
+        update_estimate(reuse);
     }
     return read;
 }
@@ -289,13 +289,14 @@ struct reuse_hits reuse_hits(const struct reuse *reuse)
     return reuse->hits;
 }
 
-/* Of @key, or else the oldest in its places. */
+/* Return the slot of @key, or else the oldest slot in its bucket. */
 static struct refused *find_refused(struct reuse *reuse, uint64_t key)
 {
-    struct refused *first = &reuse->refused[hash_u64(key) % (REFUSED_MAX / PLACES) * PLACES];
+    struct refused *first =
+        &reuse->refused[hash_u64(key) % (REFUSED_MAX / BUCKET_SLOTS) * BUCKET_SLOTS];
     struct refused *stalest = first;
 
-    for (struct refused *at = first; at < first + PLACES; at++) {
+    for (struct refused *at = first; at < first + BUCKET_SLOTS; at++) {
         if (at->key == key) {
             return at;
         }
@@ -304,21 +305,21 @@ static struct refused *find_refused(struct reuse *reuse, uint64_t key)
     return stalest;
 }
 
-/* Three times within a quarter of what the cache holds: two epochs are longer. */
+/* A key is hot if read three times within a quarter of the cache size. Two epochs take longer. */
 bool reuse_is_favourite(struct reuse *reuse, uint64_t key)
 {
     struct refused *refused = find_refused(reuse, key);
     uint64_t distance = reuse->now - refused->time;
 
-    if (refused->key != key || distance > reuse->cached / FAVOURITE_PART) {
+    if (refused->key != key || distance > reuse->cached / HOT_DISTANCE_DIVISOR) {
         *refused = (struct refused){.key = key, .time = reuse->now};
     } else if (distance > reuse->cached / 64) {
-        refused->again += AGAIN;
+        refused->again += REREAD_SCORE;
         refused->time = reuse->now;
-    } else if (refused->again < FAVOURITE) {
-        refused->again += AGAIN_AT_ONCE;
+    } else if (refused->again < HOT_SCORE) {
+        refused->again += QUICK_REREAD_SCORE;
     }
-    return refused->again >= FAVOURITE;
+    return refused->again >= HOT_SCORE;
 }
 
 uint64_t reuse_now(const struct reuse *reuse)

@@ -1,8 +1,7 @@
-/* The store as a whole: opening and closing it, quotas, pins, numbers.
+/* Opening and closing the block store, quotas, pins and statistics.
  *
- * store_open() opens the directories and their indexes, adopts the files that these list
- * (store_load()), and starts the store's thread. store_close() ends the thread and writes the
- * indexes. */
+ * store_open() opens the directories and their indexes, adopts the listed files (store_load()) and
+ * starts the store's thread. store_close() stops the thread and writes the indexes. */
 #include "worker/store/store.h"
 
 #include <inttypes.h>
@@ -17,13 +16,11 @@
 #include "worker/store/index.h"
 #include "worker/store/store_internal.h"
 
-/* A pin that came with a commit and that the master's list has not shown ends after this: its
- * file was never completed. */
-/* Cache files whose descriptors are kept open, at most. */
+/* Maximum number of cache files with open descriptors. */
 #define OPEN_FILES_MAX 100000u
 
-/* Where no path has one. The older key wins, as in Alluxio. */
-static enum policy_kind usual_policy(const struct conf *conf)
+/* Return the default policy. The older property wins, as in Alluxio. */
+static enum policy_kind default_policy(const struct conf *conf)
 {
     const char *annotator = conf_class(conf, CONF_ALLUXIO_WORKER_BLOCK_ANNOTATOR_CLASS);
     const char *evictor = conf_class(conf, CONF_ALLUXIO_WORKER_EVICTOR_CLASS);
@@ -66,8 +63,8 @@ static enum alx_code read_settings(struct store *store, const struct conf *conf,
     }
     store->promote_percent = (unsigned)percent;
     store->move_bandwidth = (uint64_t)bandwidth;
-    /* Alluxio 2.9 evicts on demand only. Its default watermarks, if they were obeyed, would throw
-     * out a cache that fits; an operator who sets them wants them. */
+    /* Alluxio 2.9 evicts only on demand. Its default watermarks would evict from a cache that fits,
+     * so honor them only if they are set explicitly. */
     for (unsigned level = 0; level < store->tiers.level_count; level++) {
         (void)snprintf(key, sizeof(key), "alluxio.worker.tieredstore.level%u.watermark.high.ratio",
                        level);
@@ -201,7 +198,7 @@ static enum alx_code start_threads(struct store *store, struct alx_error *err)
     return error == 0 ? ALX_OK : alx_from_errno(err, error, "starting the store's threads");
 }
 
-/* As the datasets have them. False when memory runs out: the rules stay as they were. */
+/* Update the cache parts from the datasets. If out of memory, keep the rules and return false. */
 static bool set_parts(struct store *store)
 {
     while (store->parts.count < datasets_part_count(store->datasets)) {
@@ -234,7 +231,7 @@ enum alx_code store_open(const struct store_options *options, struct store **out
     }
     if (code == ALX_OK) {
         policy.parts = &store->parts;
-        store->datasets = datasets_new(usual_policy(options->conf));
+        store->datasets = datasets_new(default_policy(options->conf));
         if (store->datasets == NULL || !set_parts(store)) {
             code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "cache store: out of memory");
         }
@@ -298,7 +295,7 @@ static void set_quota_locked(struct store *store, struct tier_dir *dir, uint64_t
     LOG_INFO("event=quota_changed dir=%s bytes=%" PRIu64 " used=%" PRIu64, dir->root, bytes,
              dir->used_bytes);
     if (dir->limit_bytes == dir->quota_bytes || dir->limit_bytes > bytes) {
-        dir->limit_bytes = bytes; /* else its disk is full */
+        dir->limit_bytes = bytes; /* otherwise keep the lower limit of a full disk */
     }
     dir->quota_bytes = bytes;
     dir->ahead_bytes = dir->retry_ms = 0;
@@ -333,7 +330,7 @@ void store_follow_quotas(struct store *store)
 
 /* --- Pins --- */
 
-/* False: no memory. */
+/* Return false if out of memory. */
 static bool set_pinned_locked(struct store *store, struct file_entry *entry, bool pinned)
 {
     struct cache_file *file;
@@ -351,7 +348,7 @@ static bool set_pinned_locked(struct store *store, struct file_entry *entry, boo
         file_stay_locked(file);
     }
     file_rank_locked(file);
-    if (file->unpersisted) { /* perhaps it was persisted */
+    if (file->unpersisted) { /* it may have been persisted: check it first */
         file_set_unpersisted_locked(file, true);
     }
     return true;
@@ -384,7 +381,7 @@ enum alx_code store_set_pinned(struct store *store, const int64_t *file_ids, siz
     }
     map_deinit(&store->pinned);
     store->pinned = pinned;
-    store->pinned_hash = all ? hash : ~hash; /* else the next list is looked at again */
+    store->pinned_hash = all ? hash : ~hash; /* on failure, force a retry with the next list */
     store->pins_known = true;
     (void)pthread_cond_signal(&store->wake);
     store_unlock(store);
@@ -425,14 +422,14 @@ bool store_list_unpersisted_in_memory(struct store *store, struct buf *ids)
     return good;
 }
 
-/* It is no only copy any more. */
-static void mark_saved(const char *path)
+/* Clear the only-copy mark of a cache file. */
+static void mark_persisted(const char *path)
 {
     struct stat status;
 
-    /* Another name of the same inode may be of one (store_append.c). */
+    /* Another link to the inode may still be an only copy (store_append.c). */
     if (stat(path, &status) == 0 && status.st_nlink == 1) {
-        (void)chmod(path, MODE_SAVED); /* it matters only when the index gets lost */
+        (void)chmod(path, MODE_SAVED); /* matters only if the index is lost */
     }
 }
 
@@ -455,7 +452,7 @@ void store_set_saved(struct store *store, const int64_t *file_ids, size_t count)
         }
         store_unlock(store);
         if (marked) {
-            mark_saved(path);
+            mark_persisted(path);
         }
     }
     store_lock(store);
@@ -479,23 +476,23 @@ enum alx_code store_keep_block(struct store *store, uint64_t block_id, struct al
 {
     struct cache_file *file = store_get(store, id_file_of_block(block_id));
     enum alx_code code = ALX_OK;
-    bool there = false;
+    bool present = false;
 
     if (file != NULL) {
         store_lock(store);
-        there = !file->detached && block_present_locked(file, id_sequence(block_id));
-        if (there) {
+        present = !file->detached && block_present_locked(file, id_sequence(block_id));
+        if (present) {
             file_set_unpersisted_locked(file, true);
         }
         store_unlock(store);
     }
-    code = there ? file_keep(file, true, err)
-                 : alx_fail(err, ALX_NOT_FOUND, "block %" PRIu64 " was evicted", block_id);
+    code = present ? file_keep(file, true, err)
+                   : alx_fail(err, ALX_NOT_FOUND, "block %" PRIu64 " was evicted", block_id);
     store_put(file);
     return code;
 }
 
-/* --- Numbers --- */
+/* --- Statistics --- */
 
 unsigned store_tier_count(const struct store *store)
 {
@@ -587,7 +584,7 @@ size_t store_records_pending(struct store *store)
         if (store_dir_lost(store, store->tiers.dirs[i])) {
             continue; /* nothing more is written there */
         }
-        index_lock(store->tiers.dirs[i]->index); /* what is being written counts until it is */
+        index_lock(store->tiers.dirs[i]->index); /* wait for a batch in flight */
         store_lock(store);
         count += store->deleted[i].count;
         list_for_each (at, &store->dirty[i]) {

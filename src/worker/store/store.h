@@ -1,17 +1,17 @@
-/* The cache: one sparse file for each cached file, block i of it at offset i x block size, and a
+/* The block store: one sparse file per cached file, with block i at offset i x block size, and a
  * presence map of pages with a CRC32C each.
  *
- * A page is absent, unverified (found in the index after a restart; its checksum was not compared
- * in this life) or ready. Whoever fills, verifies or clears pages first claims them: one claim
- * covers a page at a time, others wait for it. Bytes of one cache file are always of one version
- * of its file: when that changes, the cache file is detached (unlinked; readers keep it until they
- * are done) and a new one begins.
+ * A page is absent, unverified (found in the index after a restart, checksum not yet compared) or
+ * ready. A thread claims pages before it fills, verifies or clears them. A page has at most one
+ * claim; others wait for it. A cache file holds one version of its file. When the version changes,
+ * the cache file is detached (unlinked; current readers keep it) and a new one is started.
  *
- * Eviction runs on the store's own thread. It never touches a file in use; a leased file, or one
- * that somebody may read without a lease (inherited from an earlier life of the worker, or opened
- * while it was written), is only ever unlinked, never punched.
+ * Eviction runs on the store's thread and never touches a file in use. A file is only unlinked,
+ * never hole-punched, if it has cache handles or may be read without one (it predates a restart, or
+ * was opened while being written).
  *
- * Thread: any. One lock, held for memory work alone; functions marked "blocks" do file I/O. */
+ * Thread: any. There is one lock, held only for in-memory work. Functions marked "Blocking" do file
+ * I/O. */
 #ifndef ALX_WORKER_STORE_H
 #define ALX_WORKER_STORE_H
 
@@ -34,8 +34,8 @@ struct store;
 struct cache_file;
 struct block_file;
 
-/* Told of blocks that became wholly present, or stopped being so. Runs under the store's lock:
- * note it and return. */
+/* Notified when a block becomes fully present or ceases to be. Called under the store's lock, so it
+ * must not block. */
 struct store_observer {
     void (*block_added)(void *context, uint64_t block_id, const struct tier_dir *dir);
     void (*block_removed)(void *context, uint64_t block_id);
@@ -49,70 +49,69 @@ struct store_options {
     struct store_observer observer; /* may be all zero */
 };
 
-/* INVALID_ARGUMENT: store_open() would refuse these settings. Touches no directory. */
+/* Validate the settings without touching a directory. INVALID_ARGUMENT: store_open() would reject
+ * them. */
 ALX_MUST_USE enum alx_code store_check_conf(const struct conf *conf, struct alx_error *err);
-/* Opens the directories, adopts what their indexes list, removes other files, starts the thread.
- * Errors are sentences for the operator. Blocks. */
+/* Open the directories, adopt the indexed files, remove other files and start the thread. Error
+ * messages are meant for the operator. Blocking. */
 ALX_MUST_USE enum alx_code store_open(const struct store_options *options, struct store **out_store,
                                       struct alx_error *err);
-/* Nobody may use a file any more. Writes the index. NULL is a no-op. */
+/* Write the index and close. No file may be in use. NULL is a no-op. */
 void store_close(struct store *store);
-/* Take the quotas that the configuration has by now. What is beyond a lower one moves down or is evicted soon; what may
- * not be evicted, and finds no room elsewhere, stays. A tier whose quotas are wrong keeps its old ones (a WARN line says
- * why). Blocks. */
+/* Apply the configured quotas. Data above a lowered quota is soon demoted or evicted, unless it can
+ * be neither. A tier with invalid quotas keeps its old ones and logs a warning. Blocking. */
 void store_follow_quotas(struct store *store);
 
 /* --- Files --- */
 
 #define STORE_LENGTH_UNKNOWN UINT64_MAX /* being written */
 
-/* What an asker knows of a file. */
+/* What the caller knows about a file. */
 struct file_facts {
     uint64_t file_id;
     uint64_t length_bytes; /* or STORE_LENGTH_UNKNOWN */
     uint64_t block_size_bytes;
-    /* Where it lies in its UFS, as the wire carries it: tells whose reads are counted. NULL: not known. */
+    /* UFS location in wire format, which selects the dataset. NULL if unknown. */
     const char *ufs_path;
     int64_t mount_id;
 };
 
-/* A use of the cache file, or NULL when there is none. Ended by store_put(). Until then it is not
- * evicted, and its descriptor stays open. */
+/* Take a use (a counted reference) of a cache file, or return NULL if there is none. Until
+ * store_put(), the file is not evicted and its descriptor stays open. */
 struct cache_file *store_get(struct store *store, uint64_t file_id);
-/* The same, but never NULL: a file is made when there is none, or when the one there contradicts @facts
- * (it is detached). Touches no disk.
- * RESOURCE_EXHAUSTED: no memory, or the file has more pages than are ever cached. */
+/* Like store_get(), but create the file if it is missing or contradicts @facts (the old one is
+ * detached). No disk I/O. RESOURCE_EXHAUSTED: out of memory, or too many pages to cache. */
 ALX_MUST_USE enum alx_code store_obtain(struct store *store, const struct file_facts *facts,
                                         struct cache_file **out_file, struct alx_error *err);
-/* Could bytes cached under @file belong to the file of @facts? */
+/* Return true if the data cached in @file is consistent with @facts. */
 bool store_matches(struct cache_file *file, const struct file_facts *facts);
-void store_ref(struct cache_file *file); /* one more use */
-/* Somebody wants it to be cached, not only to read it: something else goes for it, if need be. */
+void store_ref(struct cache_file *file); /* take another use */
+/* Mark the file as explicitly requested, so that it is admitted even if that requires eviction. */
 void store_want(struct cache_file *file);
-/* It is to be a copy of what another worker has. It goes before all that only this one has. No-op where it stays
- * already. */
+/* Mark the file as a duplicate of another worker's copy. Duplicates are evicted first. No-op if the
+ * file was already admitted. */
 void store_double(struct cache_file *file);
 void store_put(struct cache_file *file); /* NULL is a no-op */
 
-/* What a cache file is at the moment. */
+/* A snapshot of a cache file's state. */
 struct cache_facts {
-    uint64_t file_id, block_size_bytes; /* fixed for life, as is the next */
+    uint64_t file_id, block_size_bytes; /* constant, like the next two */
     uint32_t page_bytes, page_count;
-    uint64_t length_bytes; /* as far as it is known by now */
-    uint64_t used_bytes;   /* of its directory */
-    bool whole;            /* the length is final and every page there */
-    bool complete;         /* and ready */
+    uint64_t length_bytes; /* as known so far */
+    uint64_t used_bytes;   /* charged to its directory */
+    bool whole;            /* the length is final and all pages are present */
+    bool complete;         /* whole, and all pages are ready */
     bool detached;
-    bool transient;             /* it goes when nobody uses it and its room is needed */
+    bool transient;             /* not admitted: dropped when unused and space is needed */
     const struct tier_dir *dir; /* NULL: none chosen yet */
-    int fd;                     /* as cache_file_fd(); -1: it is not open */
-    /* Is it known which UFS version the bytes are of? Not before the first of them comes, and not
-     * when they were written here. */
+    int fd;                     /* as cache_file_fd(); -1 if not open */
+    /* Whether the UFS version of the data is known. It is not while the file is empty, or if the
+     * data was written here. */
     enum identity_state { IDENTITY_KNOWN, IDENTITY_OF_NOTHING, IDENTITY_OF_WRITTEN } identity_state;
     struct record_identity identity;
 };
 struct cache_facts cache_file_facts(struct cache_file *file);
-/* Bytes of a file's page or block number @index; fewer at the end of the file, 0 past it. */
+/* Return the length of page or block @index: shorter at the end of the file, 0 past it. */
 static inline uint64_t piece_length(uint64_t length_bytes, uint64_t piece_bytes, uint64_t index)
 {
     uint64_t offset = index * piece_bytes;
@@ -121,55 +120,57 @@ static inline uint64_t piece_length(uint64_t length_bytes, uint64_t piece_bytes,
     return left < piece_bytes ? left : piece_bytes;
 }
 
-/* The descriptor for reading; valid during the use. Blocks. */
+/* Get the read descriptor, which is valid during the use. Blocking. */
 ALX_MUST_USE enum alx_code cache_file_fd(struct cache_file *file, int *out_fd,
                                          struct alx_error *err);
-/* Reading that descriptor failed; @error is the errno. Where its storage directory is to blame, that is given up, and
- * the file is detached, unless no UFS has it. */
+/* Report that reading the descriptor failed with errno @error. If the storage directory is at
+ * fault, it is marked lost and the file is detached, unless it is unpersisted. */
 void store_read_failed(struct cache_file *file, int error);
-/* Make the (sparse) file on the disk, so that it can be leased before it has pages. Blocks.
- * RESOURCE_EXHAUSTED: no directory has room. */
+/* Create the sparse file on disk, so that a cache handle can be issued before it has pages.
+ * Blocking. RESOURCE_EXHAUSTED: no directory has space. */
 ALX_MUST_USE enum alx_code cache_file_materialize(struct cache_file *file, struct alx_error *err);
 
-/* Compares the version of the UFS file with that of the cached bytes. OK: they are the same; while
- * nothing is cached, @identity is taken over. ABORTED: they differ, and the cache file is detached.
- * ABORTED (ESTALE): they are the same, but the cache file was evicted or removed meanwhile. */
+/* Compare the UFS file's version with the cached one.
+ * - OK: they match. An empty cache file adopts @identity.
+ * - ABORTED: they differ, and the cache file is detached.
+ * - ABORTED (ESTALE): they match, but the cache file was evicted or removed. */
 ALX_MUST_USE enum alx_code store_check_identity(struct cache_file *file,
                                                 const struct record_identity *identity,
                                                 struct alx_error *err);
-/* From now on the UFS has the same content as @identity: it was written there, or its file got another
- * name or mode. */
+/* Record that the UFS holds the same data as @identity, after a persist, rename or mode change. */
 void store_set_identity(struct cache_file *file, const struct record_identity *identity);
 
-/* Unlink and forget; uses and leases go on with what they hold. Harmless when repeated. A file that no UFS has stays on
- * the disk, under a hidden name. */
+/* Unlink the file and remove it from the table. Existing uses and cache handles stay valid.
+ * Idempotent. An unpersisted file stays on disk under a hidden name. */
 void store_detach(struct cache_file *file, const char *reason);
-/* The same of what nobody wants any more: its writer hears that it failed, or the master has removed it. */
+/* Like store_detach(), but also delete unpersisted data. For failed writes and for files that the
+ * master removed. */
 void store_discard(struct cache_file *file, const char *reason);
 
-/* A lease: like a use, but the file may be unlinked. While it lives the presence map is kept. When the file is among the
- * next to be evicted, it counts as departed (store_departures_fd()): who does not read it gives his lease back then. */
+/* Take a cache handle. It is like a use, but the file may be unlinked. It keeps the presence map
+ * alive. When the file is about to be evicted, it is listed in store_departures_fd(), and clients
+ * that are not reading it release their handles. */
 void store_open_handle(struct cache_file *file);
-void store_unlease(struct cache_file *file); /* the use it was taken through may be over */
-/* Descriptor of the presence map, read-only, owned by the file, valid while leased; the length
- * must be known. Blocks. */
+void store_unlease(struct cache_file *file); /* the original use may have ended */
+/* Get a read-only descriptor of the presence map. The file owns it, and it is valid while a cache
+ * handle is held. The length must be known. Blocking. */
 ALX_MUST_USE enum alx_code store_handle_map(struct cache_file *file, int *out_fd,
                                             struct alx_error *err);
-/* The fast way to open a cached file: looks it up, checks and leases it under one lock. NULL unless
- * it is complete, matches @facts, and has its descriptor open or lies in memory. */
+/* Fast path for open: look up, check and take a cache handle under one lock. Return NULL unless the
+ * file is complete, matches @facts, and is already open or in memory. */
 struct cache_file *store_open_complete_handle(struct store *store, const struct file_facts *facts,
                                               int *out_fd);
 
-/* The caller is about to fetch the file for a reader who is still to come. That counts as its read, and the first lease
- * does not: else it would seem to be read twice. Nothing changes where somebody has begun with it already. */
+/* Mark the file as being prefetched. The prefetch counts as its read and the first cache handle
+ * does not, so that it is not counted twice. No-op if the file is already in use or has data. */
 void store_foresee(struct cache_file *file);
-/* After a lease. True: it was that first one. */
+/* Clear the prefetch mark after taking a cache handle. Return true if it was set. */
 bool store_take_foreseen(struct cache_file *file);
 
-/* It was read by a descriptor of an earlier lease. False: nothing is cached of it, since a storage directory has
- * failed, perhaps. */
+/* Record a read through an earlier cache handle. Return false if the file is not cached, possibly
+ * because a storage directory failed. */
 bool store_note_read(struct store *store, uint64_t file_id);
-/* For other processes: departures_map(). It stays the store's. */
+/* Return the descriptor that clients pass to departures_map(). The store owns it. */
 int store_departures_fd(const struct store *store);
 
 /* --- Pages --- */
@@ -177,317 +178,324 @@ int store_departures_fd(const struct store *store);
 enum page_state { PAGE_ABSENT, PAGE_UNVERIFIED, PAGE_READY };
 
 enum page_state store_page_state(struct cache_file *file, uint32_t page);
-/* Bytes from @offset that are ready, at most @max_bytes; also an access for the eviction order. */
+/* Return the number of ready bytes at the offset, up to @max_bytes. Counts as an access. */
 uint64_t store_ready_bytes(struct cache_file *file, uint64_t offset_bytes, uint64_t max_bytes);
-/* First page of [first, first + count) that is not ready; first + count when all are. */
+/* Return the first page in [first, first + count) that is not ready, or first + count. */
 uint32_t store_first_not_ready(struct cache_file *file, uint32_t first, uint32_t count);
 
 struct page_claim {
-    struct cache_file *file; /* holds a use of it */
+    struct cache_file *file; /* the claim holds a use */
     uint32_t first, count;
     struct list_node link, waiters; /* private */
-    bool checks;                    /* private: nothing is written to the file for it */
+    bool checks;                    /* private: the claim does not write */
 };
-/* Runs once, on the thread that ended the wait, without locks. @error NULL: look again. */
+/* @done runs once, without locks, on the thread that ended the wait. If @error is NULL, check the
+ * page again. */
 struct page_waiter {
     void (*done)(struct page_waiter *waiter, const struct alx_error *error);
     uint32_t page; /* private from here */
     struct list_node link;
 };
 
-/* Claim pages from @first on, at most @count_max, as long as they are in @state and unclaimed.
- * False: already the first is not. */
+/* Claim up to @count_max consecutive unclaimed pages in @state, starting at @first. Return false if
+ * none qualifies. */
 ALX_MUST_USE bool store_claim(struct cache_file *file, enum page_state state, uint32_t first,
                               uint32_t count_max, struct page_claim *claim);
-/* @error NULL: whoever still waits looks again; else the waiters fail with it. */
+/* End a claim. Remaining waiters fail with @error, or check again if it is NULL. */
 void store_claim_end(struct page_claim *claim, const struct alx_error *error);
-/* Wait for a claimed page. False when nobody claims it: look again. */
+/* Wait for a claimed page. Return false if it is not claimed; the caller checks again. */
 ALX_MUST_USE bool store_wait(struct cache_file *file, uint32_t page, struct page_waiter *waiter);
 
-/* Room for absent pages of a claim, all or nothing; given back by store_unreserve() for those not
- * committed. RESOURCE_EXHAUSTED: none now (the evictor was told), or what is cached is worth more. */
+/* Reserve space for the absent pages of a claim, all or nothing. Release what is not committed with
+ * store_unreserve(). RESOURCE_EXHAUSTED: no space now (the evictor was woken), or the cached data
+ * is worth more. */
 ALX_MUST_USE enum alx_code store_reserve(struct cache_file *file, uint64_t bytes,
                                          struct alx_error *err);
 void store_unreserve(struct cache_file *file, uint64_t bytes);
-/* Somebody has read a block that is not here. */
+/* A read of a block that is not cached here. */
 struct store_ask {
     uint64_t block_id, bytes;
     bool elsewhere;       /* another worker has it */
     const char *ufs_path; /* as in struct file_facts */
     int64_t mount_id;
 };
-/* Is it worth a place? Ask once for each read: what is read often is. */
+/* Admission decision. Call store_admits() once per read: frequently read blocks are admitted. */
 enum store_place {
     PLACE_NONE,
-    PLACE_DOUBLED, /* as long as the room is not needed for what nobody has: store_double() */
+    PLACE_DOUBLED, /* until the space is needed for unique data; see store_double() */
     PLACE_OWN,
 };
 enum store_place store_admits(struct store *store, const struct store_ask *ask);
-/* Is there so much room that a file which nobody asked for yet can be cached without anything being
- * evicted for it? */
+/* Return true if there is enough free space to prefetch a file without evicting anything. */
 bool store_has_spare(struct store *store, uint64_t bytes);
-/* Write a claimed, reserved page and make it ready; @bytes is its whole length. Blocks. */
+/* Write a claimed, reserved page and mark it ready. @bytes is its full length. Blocking. */
 ALX_MUST_USE enum alx_code store_write_page(struct page_claim *claim, uint32_t page,
                                             const void *data, size_t bytes, struct alx_error *err);
-/* The claimed, reserved pages in pieces, from a thread that must not block. What the sink took is seen by
- * nobody before store_keep_poured(). NULL: this cache lies on a disk, which would keep the thread waiting, or
- * somebody may read these pages already; collect them and write them with store_write_page(). Blocks. */
+/* Streams data into claimed, reserved pages from a thread that must not block. The data is
+ * invisible until store_keep_poured().
+ *
+ * store_pour_new() is blocking. It returns NULL if the cache is on a disk or the pages may already
+ * have readers. In that case buffer the pages and use store_write_page(). */
 struct page_pour;
 struct page_pour *store_pour_new(struct page_claim *claim);
-struct sink *
-store_pour_sink(struct page_pour *pour); /* its bytes begin at the claim's first page */
-/* Nothing more comes. An error: why the sink took no more, or could not keep what it took. */
+struct sink *store_pour_sink(struct page_pour *pour); /* offset 0 is the claim's first page */
+/* End the stream. An error explains why the sink refused or lost data. */
 ALX_MUST_USE enum alx_code store_pour_end(struct page_pour *pour, struct alx_error *err);
-/* After that: make a page ready that has come whole. All of them, or none. */
+/* After store_pour_end(), mark a fully received page ready. Call for all pages or none. */
 void store_keep_poured(struct page_pour *pour, uint32_t page);
 void store_pour_free(struct page_pour *pour); /* before the claim ends; NULL is a no-op */
-/* Compare the checksums of claimed unverified pages: each becomes ready or absent. Blocks. */
+/* Verify the checksums of claimed unverified pages; each becomes ready or absent. Blocking. */
 ALX_MUST_USE enum alx_code store_verify(struct page_claim *claim, struct alx_error *err);
 
-/* --- Damage --- */
+/* --- Corruption --- */
 
-/* A walk over all that is cached, round and round. It begins at @from (0 to 1) of it, and in each file there. So who
- * begins somewhere else each time gets to all, however seldom he ends a round. */
+/* Cursor of an endless scan over the cache. It starts at fraction @from (0 to 1) of the table and
+ * of each file. Varying @from covers all data even if rounds rarely finish. */
 struct scrub {
     double from;
-    bool begun; /* private, as what follows */
+    bool begun; /* private from here */
     size_t slot;
     uint64_t file_id;
     uint32_t page, left;
 };
 struct scrubbed {
-    uint64_t bytes; /* that were read */
-    bool round;     /* the last file was there, and the first one is next */
+    uint64_t bytes; /* bytes read */
+    bool round;     /* the scan wrapped around */
     struct cache_file
-        *damaged;       /* NULL, or a use of it for the caller: this page was not as it had been */
-    uint32_t page, crc; /* what it was */
+        *damaged;       /* NULL, or the file with the corrupt @page. The caller receives a use. */
+    uint32_t page, crc; /* @crc is the expected checksum */
 };
-/* Are these bytes, read from the file, what they were, or a program's that has the file open to write? Only whole pages
- * can tell. False: that page is unverified now. */
+/* Check data read from the file against its checksums. Only whole pages are checked, and changes by
+ * a writer that still has the file open are accepted. On a mismatch, mark the page unverified and
+ * return false. */
 bool store_is_intact(struct cache_file *file, uint64_t offset_bytes, const void *data,
                      size_t bytes);
-/* How many were damaged since the store was opened of files that no UFS has. The observer has heard of their blocks. */
+/* Return the number of unpersisted pages found corrupt since the store was opened. The observer has
+ * been notified of their blocks. */
 uint64_t store_damaged_pages(const struct store *store);
-/* Compare what is next, a MiB or so, with its checksums. A page that is wrong is absent then. Blocks. */
+/* Verify the next MiB or so. Corrupt pages become absent. Blocking. */
 void store_scrub(struct store *store, struct scrub *scrub, struct scrubbed *out);
 
 /* --- Blocks --- */
 
 bool store_has_block(struct store *store, uint64_t block_id);
-/* The same; and if it is here, it stays, as by store_want(). */
+/* Like store_has_block(), but also apply store_want() if the block is present. */
 bool store_want_block(struct store *store, uint64_t block_id);
-/* The observer hears of a block that was written here. For when the master knows it: till then nobody does. */
+/* Notify the observer of a block written here. Call once the master knows the block. */
 void store_tell_block(struct store *store, uint64_t block_id);
 
-/* Wait until nobody uses the file, at most @wait_ms. Most users are done soon, and then a block can be
- * removed without the rest of its file, or the file be moved. Leases are not waited for. Blocks. */
+/* Wait up to @wait_ms for all uses of the file to end, ignoring cache handles. Most uses are short,
+ * and an unused file can be moved or have single blocks removed. Blocking. */
 void store_wait_unused(struct store *store, uint64_t file_id, uint64_t wait_ms);
-/* Remove a block; absent is OK. A file that somebody holds can only be removed whole. That is done
- * when the UFS has the file, or when its other blocks are to go as well: @also (may be NULL) has
- * their ids, with any value that is not NULL. UNAVAILABLE: the block is in use, or blocks that exist
- * nowhere else would be lost; ask again later. */
+/* Remove a block; OK if it is absent. A file that is held can only be removed whole. That happens
+ * if it is persisted, or if all its other blocks are in @also (optional; block id -> any non-NULL
+ * value). UNAVAILABLE: the block is in use, or unique blocks would be lost; retry later. */
 ALX_MUST_USE enum alx_code store_remove_block(struct store *store, uint64_t block_id,
                                               const struct map *also, struct alx_error *err);
-/* Drop everything that a UFS has, pinned files too. How many files stayed, since none has them? */
+/* Drop all persisted files, including pinned ones. Return the number of unpersisted files kept. */
 size_t store_free_all(struct store *store);
 
-/* False: no more of them. */
+/* Return false to stop. */
 typedef bool (*store_block_fn)(void *context, uint64_t block_id, const struct tier_dir *dir);
-/* Every wholly present block; under the lock: note it and return. */
+/* Visit every fully present block. @visit runs under the lock and must not block. */
 void store_for_each_block(struct store *store, store_block_fn visit, void *context);
 
-/* Move a whole file to a directory of this medium (MoveBlock), or without one up to the top tier, unless no UFS has it.
- * A pinned one stays on that medium, and room is made there for the next try. Blocks.
- * NOT_FOUND: no such medium here, or nothing cached. UNAVAILABLE: in use, or no room. */
+/* Move a whole file to a directory of @medium (MoveBlock). Without a medium, move it to the top
+ * tier unless it is unpersisted. A pinned file stays on the medium, and space is freed there for a
+ * retry. Blocking. NOT_FOUND: no such medium, or not cached. UNAVAILABLE: in use, or no space. */
 ALX_MUST_USE enum alx_code store_move(struct store *store, uint64_t file_id, const char *medium,
                                       struct alx_error *err);
 
 /* --- Blocks by path --- */
 
-/* A file that begins with a block, under a name that a client of any user can open for reading
- * (tier_dir_shared_path()). All zero when it is closed. */
+/* A file that starts with a block, under a path that any user's client can open for reading
+ * (tier_dir_shared_path()). All zero when closed. */
 struct block_share {
     char path[PATH_MAX];
-    struct cache_file *leased; /* private, as the next */
+    struct cache_file *leased; /* private from here */
     struct block_file *copy;
 };
-/* All pages of the block are ready. It stays as it is until the share is closed; the use of @file need not last. All
- * blocks but the first are copied for that, unless they were before: a copy that takes longer than @wait_ms is made for
- * later readers. Nothing is evicted to make one. After any error the block can still be read from @file. Blocks. */
+/* Share a block whose pages are all ready. It stays unchanged until the share is closed, even if
+ * the use of @file ends. Any block but the first needs a copy, which is reused. A copy that takes
+ * longer than @wait_ms is finished for later readers. Nothing is evicted for a copy. After an error
+ * the block can still be read from @file. Blocking. */
 ALX_MUST_USE enum alx_code block_share_open(struct cache_file *file, uint32_t sequence,
                                             uint32_t wait_ms, struct block_share *share,
                                             struct alx_error *err);
-void block_share_close(struct block_share *share); /* no-op for a closed one */
-/* Of such copies that nobody reads now. Their room counts as free. */
+void block_share_close(struct block_share *share); /* no-op if already closed */
+/* Return the size of block copies without readers. Their space counts as free. */
 uint64_t store_idle_bytes(struct store *store);
 
 /* --- Writing --- */
 
-/* What is written is not told to the observer: the writer commits it at the master, which must
- * know a block before it hears of a replica.
+/* The observer is not notified of written blocks. The writer commits them at the master, which must
+ * know a block before a replica is reported.
  *
- * A file of its own, outside the cache until it is committed: for a program on this host that
- * writes it itself. */
+ * A staging file is written directly by a local client and stays outside the cache until it is
+ * committed. */
 struct staging_file;
 
 struct staging_options {
-    uint64_t id; /* file id, or block id: two at once of one id are refused */
+    uint64_t id; /* file or block id; only one staging file per id */
     uint64_t reserve_bytes;
-    uint64_t expected_bytes; /* it is begun in a directory that can hold so much; 0: not known */
-    uint32_t timeout_ms;     /* how long to wait for room */
+    uint64_t expected_bytes; /* size hint for choosing the directory; 0 if unknown */
+    uint32_t timeout_ms;     /* how long to wait for space */
     const char *medium;      /* NULL or "": any */
-    bool shared;             /* the client opens it by path, as itself */
-    /* Should this worker end, the file stays for the next one, which store_take_left() tells this. Letters, digits,
-     * dots. NULL: it goes. */
+    bool shared;             /* the client opens it by path, as its own user */
+    /* If set, the file survives a worker restart and store_take_left() returns this note. Only
+     * letters, digits and dots. If NULL, the file is deleted. */
     const char *note;
 };
 #define STAGING_NOTE_BYTES 128u
 
-/* RESOURCE_EXHAUSTED: no room. ALREADY_EXISTS: one of that id is being written. Blocks. */
+/* RESOURCE_EXHAUSTED: no space. ALREADY_EXISTS: that id is being written. Blocking. */
 ALX_MUST_USE enum alx_code staging_create(struct store *store,
                                           const struct staging_options *options,
                                           struct staging_file **out_staging, struct alx_error *err);
 int staging_fd(const struct staging_file *staging_file); /* read-write */
 const char *staging_path(const struct staging_file *staging_file);
-/* Tell the observer of files that have been written for a second by now: as having the block
- * ID_SEQUENCE_WRITER, until their end. */
+/* Report staging files older than a second to the observer, as block ID_SEQUENCE_WRITER. The block
+ * is removed when the write ends. */
 void store_tell_writing(struct store *store);
-/* A descriptor for reading, the caller's, of what is being written as @id. NOT_FOUND: nothing is. */
+/* Open staging file @id for reading. The caller owns the descriptor. NOT_FOUND: there is none. */
 ALX_MUST_USE enum alx_code staging_open_incomplete(struct store *store, uint64_t id, int *out_fd,
                                                    struct alx_error *err);
-/* Would it be larger than its directory's quota with so much more? */
+/* Return true if @more_bytes would take the file beyond its directory's quota. */
 bool staging_outgrows(const struct staging_file *staging_file, uint64_t more_bytes);
-/* As staging_reserve(), for one that does: it is copied to a larger directory. staging_fd() is of that copy afterwards,
- * and what is written by an older descriptor is no part of the file. On an error nothing has changed. */
+/* Like staging_reserve(), but copy the file to a larger directory. staging_fd() then refers to the
+ * copy, and writes through older descriptors are lost. On error nothing changes. */
 ALX_MUST_USE enum alx_code staging_move(struct staging_file *staging_file, uint64_t more_bytes,
                                         uint32_t timeout_ms, struct alx_error *err);
-/* RESOURCE_EXHAUSTED: no room within @timeout_ms; at once where it outgrows its directory. Blocks. */
+/* Reserve more space. RESOURCE_EXHAUSTED: none within @timeout_ms, or immediately if the file
+ * outgrows its directory. Blocking. */
 ALX_MUST_USE enum alx_code staging_reserve(struct staging_file *staging_file, uint64_t more_bytes,
                                            uint32_t timeout_ms, struct alx_error *err);
 void staging_abort(struct staging_file *staging_file); /* NULL is a no-op */
-/* The same, but what has a note stays for the next worker. */
+/* Like staging_abort(), but keep a file that has a note for the next worker process. */
 void staging_leave(struct staging_file *staging_file);
-/* It has another note from now on, and is on the disk with all that was written so far. Blocks. */
+/* Replace the note and sync the file to disk. Blocking. */
 ALX_MUST_USE enum alx_code staging_keep(struct staging_file *staging_file, const char *note,
                                         struct alx_error *err);
-/* What a program was writing when the worker before this one ended, as staging_create() gave it; its id is @out_id. The
- * program may still be writing. NULL: there is no other one. What nobody takes stays for the next worker. */
+/* Take an orphaned staging file from the previous worker process, or return NULL if none is left.
+ * Its client may still be writing. Files not taken survive the next restart too. */
 struct staging_file *store_take_left(struct store *store, uint64_t *out_id,
                                      char out_note[STAGING_NOTE_BYTES]);
-/* The one of that id. NULL: there is none, or it was taken. */
+/* Take the orphan with this id. Return NULL if there is none or it was already taken. */
 struct staging_file *store_take_left_of(struct store *store, uint64_t id,
                                         char out_note[STAGING_NOTE_BYTES]);
-/* Back to the others, the last to be taken. Without a note it goes. */
+/* Put an orphan back at the end of the list. A file without a note is deleted. */
 void store_put_left(struct staging_file *staging_file);
-/* Its program goes on writing, as if this worker had made the file. On an error nothing has changed. ALREADY_EXISTS:
- * one of that id is being written. */
+/* Turn an orphan back into an active staging file. On error nothing changes. ALREADY_EXISTS: that
+ * id is being written. */
 ALX_MUST_USE enum alx_code staging_resume(struct staging_file *staging_file, struct alx_error *err);
-/* To be called before anything else is done with that one: there may be more of them than descriptors. No-op for
- * others. Blocks. */
+/* Open an orphan; required before any other use. Orphans are opened lazily because they may
+ * outnumber descriptors. No-op for other files. Blocking. */
 ALX_MUST_USE enum alx_code staging_open(struct staging_file *staging_file, struct alx_error *err);
-/* Does another process, or the kernel for one, still have it open? @unsure where its file system cannot tell. Blocks;
- * staging_fd() is another one afterwards. */
+/* Return true if another process, or the kernel on its behalf, has the file open. Return @unsure if
+ * the file system cannot determine that. Changes staging_fd(). Blocking. */
 bool staging_is_held(struct staging_file *staging_file, bool unsure);
-/* The private file has a hole where the content of the cached file @old shall be. Give it that without
- * copying it: what follows the hole is put behind @old's bytes on the disk, which both files have in
- * common from then on. staging_fd() is another one afterwards. FAILED_PRECONDITION, RESOURCE_EXHAUSTED:
- * nothing has changed. Blocks. */
+/* Fill the leading hole of a staging file with the cached file @old, without copying it. The data
+ * after the hole is appended to @old's inode, which both files then share. Changes staging_fd().
+ * FAILED_PRECONDITION, RESOURCE_EXHAUSTED: nothing changed. Blocking. */
 ALX_MUST_USE enum alx_code staging_continue(struct staging_file *staging_file,
                                             const struct file_facts *old, struct alx_error *err);
 
 struct staging_commit {
-    /* Of the file. Its length may be unknown: that of the private file. What a program writes behind it meanwhile
-     * stays in the private file's inode, but is no part of the cached one. */
+    /* An unknown length means that of the staging file. Data written past the length stays in the
+     * inode but is not part of the cached file. */
     struct file_facts facts;
-    bool sync;        /* on the disk before it returns */
-    bool unpersisted; /* the UFS has it not: never evict, until store_set_saved() */
-    /* The master may not know the file yet, and would have its blocks removed. So the observer does
-     * not hear of them before store_tell(). */
+    bool sync;        /* sync to disk before returning */
+    bool unpersisted; /* not in the UFS: never evict before store_set_saved() */
+    /* Do not notify the observer before store_tell(). The master may not know the file yet and
+     * would have its blocks removed. */
     bool withhold;
-    uint32_t timeout_ms; /* how long to wait for room, where it needs more than was reserved */
+    uint32_t timeout_ms; /* how long to wait for space beyond the reservation */
 };
-/* The whole file is there: it becomes the cache file. Takes @staging_file, also on errors. @out_file
- * (may be NULL): a use of it. FAILED_PRECONDITION: it is shorter than @facts say. ALREADY_EXISTS.
- * RESOURCE_EXHAUSTED: it grew beyond what there is room for. One that has outgrown its directory is moved first
- * (staging_move()). Blocks. */
+/* Turn a complete staging file into the cache file, moving it first if it has outgrown its
+ * directory. Consumes @staging_file, even on error. @out_file (optional) receives a use. Blocking.
+ *
+ * FAILED_PRECONDITION: shorter than @facts state. ALREADY_EXISTS. RESOURCE_EXHAUSTED: no space for
+ * its final size. */
 ALX_MUST_USE enum alx_code staging_commit_file(struct staging_file *staging_file,
                                                const struct staging_commit *commit,
                                                struct cache_file **out_file, struct alx_error *err);
-/* The observer hears now of the blocks of a file committed with @withhold. Harmless for others. */
+/* Notify the observer of the blocks of a file committed with @withhold. No-op for others. */
 void store_tell(struct cache_file *file);
-/* The private file is one block of a file. @facts' length is not looked at. */
+/* Commit a staging file as one block of a file. The length in @facts is ignored. */
 ALX_MUST_USE enum alx_code staging_commit_block(struct staging_file *staging_file,
                                                 uint64_t block_id,
                                                 const struct staging_commit *commit,
                                                 uint64_t *out_length_bytes, struct alx_error *err);
 
-/* A block written through this process, straight into its place in the cache file. */
+/* Writes a block directly into its place in the cache file. */
 struct block_writer;
 
 struct block_writer_options {
     struct file_facts facts; /* length unknown */
     uint32_t sequence;
     uint64_t reserve_bytes;
-    /* A block up to this long takes only what is written; 0: none does. */
+    /* Blocks up to this size reserve only what is written; 0 disables that. */
     uint64_t reserve_after_bytes;
-    uint32_t timeout_ms; /* each time room is needed */
+    uint32_t timeout_ms; /* for each wait for space */
     const char *medium;
-    bool sync;    /* on the disk before the commit returns */
-    bool copy;    /* others have the block, too, and the master knows it: the observer is told */
-    bool doubled; /* nobody asked for this copy: see store_double() */
+    bool sync;    /* sync to disk before the commit returns */
+    bool copy;    /* replica of a block known to the master: notify the observer */
+    bool doubled; /* an unrequested copy; see store_double() */
 };
-/* ALREADY_EXISTS: the block is here or being written. RESOURCE_EXHAUSTED: no room. Blocks. */
+/* ALREADY_EXISTS: the block is cached or being written. RESOURCE_EXHAUSTED: no space. Blocking. */
 ALX_MUST_USE enum alx_code block_writer_open(struct store *store,
                                              const struct block_writer_options *options,
                                              struct block_writer **out_writer,
                                              struct alx_error *err);
 ALX_MUST_USE enum alx_code block_writer_append(struct block_writer *writer, const void *data,
                                                size_t bytes, struct alx_error *err);
-/* What was written so far (to move it elsewhere): exactly @bytes at @offset. */
+/* Read back exactly @bytes of the written data, to move it elsewhere. */
 ALX_MUST_USE enum alx_code block_writer_read(struct block_writer *writer, uint64_t offset_bytes,
                                              void *data, size_t bytes, struct alx_error *err);
-/* Frees the writer, also on errors. @out_dir (may be NULL): where it lies, for CommitBlock. */
+/* Commit the block and free the writer, even on error. @out_dir (optional) receives its directory,
+ * for CommitBlock. */
 ALX_MUST_USE enum alx_code block_writer_commit(struct block_writer *writer,
                                                const struct tier_dir **out_dir,
                                                struct alx_error *err);
 void block_writer_abort(struct block_writer *writer); /* NULL is a no-op */
 
-/* --- What is never evicted --- */
+/* --- Pinned and unpersisted files --- */
 
-/* The master's list: these files are never evicted. Before the first list no file is. */
+/* Set the master's list of files that must not be evicted. Eviction starts after the first list. */
 ALX_MUST_USE enum alx_code store_set_pinned(struct store *store, const int64_t *file_ids,
                                             size_t count, struct alx_error *err);
-/* What was written here is never evicted either, until the master has said that the UFS has it: nobody
- * else may. These are the ids to ask about, at most @max; those that were not asked for longest come
- * first. Returns how many. */
+/* List up to @max unpersisted files to check with the master, least recently listed first, and
+ * return the count. Data written here may be the only copy, so it is not evicted until the master
+ * confirms that it is persisted. */
 size_t store_list_unpersisted(struct store *store, int64_t *out_ids, size_t max);
-/* Append to @ids (int64_t) all such files that lie on a tmpfs or ramfs. False: out of memory. */
+/* Append the ids (int64_t) of unpersisted files on tmpfs or ramfs. Return false if out of
+ * memory. */
 struct buf;
 ALX_MUST_USE bool store_list_unpersisted_in_memory(struct store *store, struct buf *ids);
 void store_set_saved(struct store *store, const int64_t *file_ids, size_t count);
 bool store_is_unpersisted(struct store *store, uint64_t file_id);
-/* Treat a copy of what others have as if it had been written here: they may go, and no UFS has it. Blocks.
- * NOT_FOUND: the block is not here any more. */
+/* Mark a replica as unpersisted, because the other replicas may go away and the UFS does not have
+ * it. Blocking. NOT_FOUND: the block is no longer cached. */
 ALX_MUST_USE enum alx_code store_keep_block(struct store *store, uint64_t block_id,
                                             struct alx_error *err);
 
-/* --- Whose files these are --- */
+/* --- Cluster identity --- */
 
 #define STORE_CLUSTER_ID_BYTES 64u
-/* As its leading master says. */
+/* As reported by the leader. */
 struct store_cluster {
     const char *id;        /* shorter than STORE_CLUSTER_ID_BYTES, without spaces */
-    int64_t namespace_ms;  /* when its namespace was made; a restored one is the same */
-    uint64_t last_version; /* store_last_version() of before it was told what is here */
+    int64_t namespace_ms;  /* creation time of the namespace; a restore preserves it */
+    uint64_t last_version; /* store_last_version() before the block report */
 };
-/* To be told before anything is removed for this master, or saved; and again each time, since a full disk notes it
- * later. Where its namespace is another one than before, all that was cached goes; what no UFS has goes to a folder
- * beside the data folder, and the log says so. Blocks. */
+/* Record the cluster identity. Call before removing blocks or marking files persisted for this
+ * master, every time, since a full disk delays the record. If the namespace changed, drop the
+ * cache, move unpersisted files to a sibling of the data folder, and log that. Blocking. */
 ALX_MUST_USE enum alx_code store_join(struct store *store, const struct store_cluster *cluster,
                                       struct alx_error *err);
 uint64_t store_last_version(const struct store *store);
 
-/* --- Numbers --- */
+/* --- Statistics --- */
 
 struct store_usage {
     uint64_t capacity_bytes, used_bytes;
@@ -495,24 +503,23 @@ struct store_usage {
 unsigned store_tier_count(const struct store *store);
 const char *store_tier_alias(const struct store *store, unsigned level);
 struct store_usage store_tier_usage(struct store *store, unsigned level);
-/* Storage directories, lost ones too; stay while the store does. */
+/* Return all storage directories, including lost ones. Valid until the store is closed. */
 const struct tiers *store_tiers(const struct store *store);
 bool store_dir_lost(struct store *store, const struct tier_dir *dir);
 size_t store_file_count(struct store *store);
-size_t store_block_count(struct store *store); /* wholly present */
+size_t store_block_count(struct store *store); /* fully present blocks */
 struct reuse_hits store_hits(struct store *store);
-/* Somebody began to read what lies there; @hit: all that he asks for is cached. Counted for its dataset; without a path
- * nowhere: what no UFS has is always cached. */
+/* Count a read for the dataset of a UFS path. @hit: the whole range is cached. No-op without a
+ * path, since unpersisted files are always cached. */
 void store_count_read(struct store *store, int64_t mount_id, const char *ufs_path, bool hit);
-/* The paths below which reads are counted apart, and those with a percent or a policy, as datasets_set().
- * What is cached already belongs to its part from the next read on. To be called with each heartbeat: it also renews
- * the metrics of which policy is in force. */
+/* Set the datasets; see datasets_set(). A cached file moves to its new part on its next read. Call
+ * on every heartbeat, since it also updates the policy metrics. */
 ALX_MUST_USE enum alx_code store_set_datasets(struct store *store,
                                               const struct dataset_place *places, size_t count,
                                               struct alx_error *err);
-/* Cache files whose last change a crash would forget. Blocks. */
+/* Return the number of cache files whose last change a crash would lose. Blocking. */
 size_t store_records_pending(struct store *store);
-/* One round of eviction, index writing and checking now, for tests. Blocks. */
+/* Run one round of eviction, index writing and checks. For tests. Blocking. */
 void store_run_once(struct store *store);
 
 #endif

@@ -1,45 +1,48 @@
-/* What of the things that are read is cached.
+/* Admission control.
  *
- * Where there is room, everything is. Else something colder goes for it, if that is worth less (policy_replaces()).
- * What another worker has, too, is evicted before all that. If not, the file is *passing*: it goes when nobody uses it and its room is needed, so that all who read it at the
- * same time still share one fetch. No master is told of it, and it is in no index. A file too large for that is cached in
- * the place of something else.
+ * While there is space, everything is cached. Otherwise a file is admitted if colder data is worth
+ * less (policy_replaces()); duplicates of other workers' data are evicted first. A file that is not
+ * admitted is transient: concurrent readers share one fetch, and it is dropped when it is unused
+ * and its space is needed. It is neither reported to the master nor indexed. A file too large to be
+ * transient is admitted.
  *
- * From the first time that room is short, a part of each directory is kept free for what comes: for passing files,
- * and for new ones until the evictor has made room for them. So no reader waits for it. The part is larger where
- * passing files are large. */
+ * After the first shortage, each directory keeps headroom for transient files, and for new files
+ * until the evictor catches up. Readers therefore never wait for space. The headroom grows with the
+ * size of transient files. */
 #include <inttypes.h>
 
 #include "common/base/assert.h"
 #include "common/metrics/metrics.h"
 #include "worker/store/store_internal.h"
 
-#define AHEAD_PART 256u
-#define AHEAD_BYTES_MIN (512u << 10)
-#define AHEAD_BYTES_MAX (256u << 20)
-#define AHEAD_FILES 4u          /* passing at a time, at least, if they are large */
-#define AHEAD_PART_MOST 16u     /* never more than this, whatever would be needed */
-#define TRANSIENT_PART_MOST 64u /* a larger file does not pass */
+#define HEADROOM_DIVISOR 256u
+#define HEADROOM_BYTES_MIN (512u << 10)
+#define HEADROOM_BYTES_MAX (256u << 20)
+#define HEADROOM_FILES 4u         /* minimum number of large transient files that fit */
+#define HEADROOM_MAX_DIVISOR 16u  /* headroom is at most 1/16 of the quota */
+#define TRANSIENT_MAX_DIVISOR 64u /* a file above 1/64 of the quota is never transient */
 
-static uint64_t least(uint64_t a, uint64_t b)
+static uint64_t min_u64(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
 
-static uint64_t most(uint64_t a, uint64_t b)
+static uint64_t max_u64(uint64_t a, uint64_t b)
 {
     return a > b ? a : b;
 }
 
 void dir_is_short(struct tier_dir *dir, uint64_t file_bytes)
 {
-    uint64_t usual = least(most(dir->quota_bytes / AHEAD_PART, AHEAD_BYTES_MIN), AHEAD_BYTES_MAX);
-    uint64_t wanted = most(usual, file_bytes * AHEAD_FILES);
+    uint64_t usual = min_u64(max_u64(dir->quota_bytes / HEADROOM_DIVISOR, HEADROOM_BYTES_MIN),
+                             HEADROOM_BYTES_MAX);
+    uint64_t wanted = max_u64(usual, file_bytes * HEADROOM_FILES);
 
-    dir->ahead_bytes = most(dir->ahead_bytes, least(wanted, dir->quota_bytes / AHEAD_PART_MOST));
+    dir->ahead_bytes =
+        max_u64(dir->ahead_bytes, min_u64(wanted, dir->quota_bytes / HEADROOM_MAX_DIVISOR));
 }
 
-/* What stays there if nothing is evicted. */
+/* Return the bytes that remain if nothing is evicted. */
 static uint64_t staying_bytes(const struct tier_dir *dir)
 {
     return dir->used_bytes - dir->leaving_bytes - dir->transient_bytes;
@@ -53,7 +56,7 @@ uint64_t dir_lacks_bytes(const struct tier_dir *dir)
     return dir->ahead_bytes > dir->transient_bytes ? dir->ahead_bytes - dir->transient_bytes : 0;
 }
 
-/* The master may have named it a moment ago. */
+/* Return the dataset's part, or 0 if that part has not been created yet. */
 static uint8_t part_of_locked(const struct store *store, unsigned dataset)
 {
     unsigned part = datasets_part(store->datasets, dataset);
@@ -61,7 +64,7 @@ static uint8_t part_of_locked(const struct store *store, unsigned dataset)
     return part < store->parts.count ? (uint8_t)part : 0;
 }
 
-static void rank_anew_locked(struct cache_file *file)
+static void rerank_locked(struct cache_file *file)
 {
     for (uint32_t i = 0; i < file->extent_count; i++) {
         if (file->extents[i].node.member) {
@@ -75,7 +78,7 @@ void file_set_part_locked(struct cache_file *file)
 {
     if (part_of_locked(file->store, file->dataset) != file->part) {
         file->part = part_of_locked(file->store, file->dataset);
-        rank_anew_locked(file);
+        rerank_locked(file);
     }
 }
 
@@ -99,10 +102,10 @@ void file_note_read_locked(struct cache_file *file, uint32_t page, bool cached)
     }
 }
 
-/* Will a file that becomes @added be cached? */
+/* Return true if a file described by @added would be admitted. */
 static bool is_admitted(struct store *store, const struct policy_node *added)
 {
-    bool passes = false;
+    bool can_be_transient = false;
 
     for (unsigned i = 0; i < store->tiers.dir_count; i++) {
         const struct tier_dir *dir = store->tiers.dirs[i];
@@ -112,9 +115,10 @@ static bool is_admitted(struct store *store, const struct policy_node *added)
              staying_bytes(dir) + dir->ahead_bytes + added->bytes <= dir->limit_bytes)) {
             return true;
         }
-        passes = passes || (!dir->lost && added->bytes <= dir->quota_bytes / TRANSIENT_PART_MOST);
+        can_be_transient = can_be_transient ||
+                           (!dir->lost && added->bytes <= dir->quota_bytes / TRANSIENT_MAX_DIVISOR);
     }
-    return !passes && !added->doubled;
+    return !can_be_transient && !added->doubled;
 }
 
 enum store_place store_admits(struct store *store, const struct store_ask *ask)
@@ -123,7 +127,7 @@ enum store_place store_admits(struct store *store, const struct store_ask *ask)
     enum store_place place = ask->elsewhere ? PLACE_DOUBLED : PLACE_OWN;
     struct policy_node added = {.bytes = ask->bytes, .doubled = ask->elsewhere};
     const struct cache_file *file;
-    bool often;
+    bool hot;
 
     store_lock(store);
     if (ask->ufs_path != NULL) {
@@ -131,12 +135,12 @@ enum store_place store_admits(struct store *store, const struct store_ask *ask)
             part_of_locked(store, datasets_find(store->datasets, ask->mount_id, ask->ufs_path));
     }
     if (id_sequence(ask->block_id) == 0) {
-        often = reuse_is_favourite(store->parts.at[added.part].reuse, file_id);
-    } else { /* a read of many blocks is one read: they follow the first one */
+        hot = reuse_is_favourite(store->parts.at[added.part].reuse, file_id);
+    } else { /* later blocks follow the decision for the first */
         file = file_find_locked(store, file_id);
-        often = file != NULL && file->wanted;
+        hot = file != NULL && file->wanted;
     }
-    if (often) {
+    if (hot) {
         place = PLACE_OWN;
     } else if (!is_admitted(store, &added)) {
         place = PLACE_NONE;
@@ -154,14 +158,14 @@ void file_admit_locked(struct cache_file *file, uint64_t bytes)
     }
     file->transient =
         !file->wanted && !file->doubled && !file->pinned && !is_admitted(file->store, &added);
-    if (file->transient && !file->judged) { /* not again when it is tried again for want of room */
+    if (file->transient && !file->judged) { /* count only once across retries */
         file->judged = true;
         file->wanted = reuse_is_favourite(file_reuse(file), file->file_id);
         file->transient = !file->wanted;
     }
 }
 
-/* Of the part for what comes, whatever passed: the next one must not wait until something has gone. */
+/* Fraction of the headroom kept free even of transient files, so the next one need not wait. */
 #define FREE_PART 4u
 static void keep_some_free_locked(struct store *store, const struct tier_dir *dir)
 {
@@ -179,9 +183,10 @@ void file_rest_locked(struct cache_file *file)
     keep_some_free_locked(store, file->dir);
 }
 
-/* Clients that do not know CACHE_HANDLE_TRANSIENT keep their leases. They close a file whose name is gone. One that is not
- * whole is being read. */
-static bool may_go(const struct cache_file *file)
+/* Return true if a transient file can be dropped. Clients that do not know CACHE_HANDLE_TRANSIENT
+ * keep their handles, but close a file once it is unlinked. An incomplete file with handles is
+ * being read. */
+static bool can_drop(const struct cache_file *file)
 {
     return !file_busy_locked(file) &&
            (file->handles == 0 || file->pages_present == file->page_count);
@@ -202,15 +207,15 @@ void transient_give_up_locked(struct store *store, const struct tier_dir *dir, u
                 break;
             }
             file = container_of(node, struct cache_file, transient_link);
-            if (may_go(file)) {
+            if (can_drop(file)) {
                 file_detach_locked(file, true);
-            } /* else it comes back at the end of its use */
+            } /* otherwise it is requeued when its use ends */
         }
     }
 }
 
-/* Nothing is evicted for a passing file at once. */
-static bool can_pass(struct cache_file *file, uint64_t bytes)
+/* Return true if a transient file fits now. It never waits for eviction. */
+static bool transient_fits(struct cache_file *file, uint64_t bytes)
 {
     struct store *store = file->store;
 
@@ -224,7 +229,7 @@ static bool can_pass(struct cache_file *file, uint64_t bytes)
             return true;
         }
         dir_is_short(dir, file->length_bytes);
-        transient_give_up_locked(store, dir, bytes, true); /* for the next one */
+        transient_give_up_locked(store, dir, bytes, true); /* for the next file */
     }
     (void)pthread_cond_signal(&store->wake);
     return false;
@@ -236,7 +241,7 @@ enum alx_code store_reserve(struct cache_file *file, uint64_t bytes, struct alx_
 
     store_lock(file->store);
     file_admit_locked(file, file->length_exact ? file->length_bytes : bytes);
-    if (file->transient && !can_pass(file, bytes)) {
+    if (file->transient && !transient_fits(file, bytes)) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED,
                         "no space for %" PRIu64 " bytes: what is cached is read more often", bytes);
     } else {
@@ -252,7 +257,7 @@ enum alx_code store_reserve(struct cache_file *file, uint64_t bytes, struct alx_
     return code;
 }
 
-/* It does not pass any more. */
+/* Turn a transient file into an admitted one. */
 static void stop_transient_locked(struct cache_file *file)
 {
     if (!file->transient) {
@@ -277,7 +282,7 @@ void file_stay_locked(struct cache_file *file)
         return;
     }
     file->doubled = false;
-    rank_anew_locked(file);
+    rerank_locked(file);
     if (file->dir != NULL && !file->detached) {
         mark_dirty_locked(file);
     }

@@ -1,15 +1,14 @@
 /* Appending to a cached file without copying it.
  *
- * A program that appends writes only what is new, into a private file with a hole where the old content
- * is. staging_continue() makes a second name for the old cache file's inode, copies what is new to its
- * end, and gives that to the private file, which is then committed as any other. So there are two cache
- * files with the same bytes on the disk, until the master has the older one removed. That one is read
- * up to its own length.
+ * The client writes only the new data, into a staging file with a hole in place of the old data.
+ * staging_continue() hard-links the old cache file, appends the new data to that inode, and makes
+ * it the staging file, which is committed as usual. Two cache files then share the inode until the
+ * master removes the older one. The older one is read only up to its own length.
  *
- * Only the newest of such files is continued, and only while nobody else can write to the inode. When a
- * commit comes to nothing, the older file is the newest again. What was put behind its end is cut off,
- * at the latest when it is opened next. After a restart the number of names tells whether there is a
- * newer file. */
+ * Only the newest file of a chain can be appended to, and only while no other process can write the
+ * inode. If a commit fails, the older file is the newest again, and the appended data is truncated
+ * no later than the next open. After a restart, the link count shows whether a newer file
+ * exists. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -22,13 +21,13 @@
 #include "common/base/io.h"
 #include "worker/store/store_internal.h"
 
-/* Opened anew, since the descriptor may not write, or by a second name. */
+/* Build the /proc path of @fd, to reopen it for writing or to link it. */
 static void fd_path(int fd, char out[32])
 {
     (void)snprintf(out, 32, "/proc/self/fd/%d", fd);
 }
 
-/* --- The end of a file --- */
+/* --- Truncation --- */
 
 void file_cut(struct cache_file *file, int fd)
 {
@@ -39,10 +38,10 @@ void file_cut(struct cache_file *file, int fd)
     int write_fd;
 
     store_lock(store);
-    alone = !file->unpunched; /* else there may be a newer file that we do not know of */
+    alone = !file->unpunched; /* otherwise an unknown newer file may exist */
     stamped = file->stamped;
     due = file->surplus && !file->continued;
-    file->continued = file->continued || due; /* nobody else does it */
+    file->continued = file->continued || due; /* exclude other threads */
     store_unlock(store);
     if (!due) {
         return;
@@ -58,7 +57,7 @@ void file_cut(struct cache_file *file, int fd)
         }
     }
     if (done && stamped) {
-        file_stamp(file, fd); /* the time of the inode has changed */
+        file_stamp(file, fd); /* the mtime has changed */
     }
     store_lock(store);
     file->continued = false;
@@ -101,7 +100,7 @@ void file_part_locked(struct cache_file *file)
         return;
     }
     file->older = older->newer = NULL;
-    /* Else a newer one has the bytes, and the room; or somebody reads this one to its end still. */
+    /* Return the space, unless a newer file has the data or a client still reads this one. */
     if (!file->continued && file->handles == 0) {
         ALX_ASSERT(file->used_bytes >= file->older_bytes);
         file->used_bytes -= file->older_bytes;
@@ -111,11 +110,11 @@ void file_part_locked(struct cache_file *file)
     }
 }
 
-/* --- Private files --- */
+/* --- Staging files --- */
 
-static void leave(struct cache_file *older)
+static void cancel_append(struct cache_file *older)
 {
-    struct alx_error ignored; /* it is cut when it is opened next */
+    struct alx_error ignored; /* the next open truncates it */
     int fd;
 
     store_lock(older->store);
@@ -131,13 +130,14 @@ static void leave(struct cache_file *older)
 void staging_part(struct staging_file *staging_file)
 {
     if (staging_file->older != NULL) {
-        leave(staging_file->older);
+        cancel_append(staging_file->older);
         staging_file->older = NULL;
     }
 }
 
-/* A use of the file, which nobody else continues meanwhile. NULL: it is another one, or not all here. */
-static struct cache_file *begin(struct store *store, const struct file_facts *old)
+/* Take a use of the file and the exclusive right to append. Return NULL if it does not match @old
+ * or is incomplete. */
+static struct cache_file *begin_append(struct store *store, const struct file_facts *old)
 {
     struct cache_file *file = store_get(store, old->file_id);
     bool fits;
@@ -161,10 +161,10 @@ static struct cache_file *begin(struct store *store, const struct file_facts *ol
     return fits ? file : NULL;
 }
 
-/* Another name for the inode, in @path; a descriptor to write to it. -1, with errno: somebody else has it,
- * too. */
-static int name_again(const struct staging_file *staging_file, struct cache_file *older, int fd,
-                      char path[PATH_MAX])
+/* Hard-link the inode as @path and return a write descriptor. Return -1 with errno set if another
+ * user has the inode. */
+static int link_for_append(const struct staging_file *staging_file, struct cache_file *older,
+                           int fd, char path[PATH_MAX])
 {
     char from[32];
     struct stat status;
@@ -197,7 +197,7 @@ static int name_again(const struct staging_file *staging_file, struct cache_file
     return -1;
 }
 
-static bool append(const struct staging_file *staging_file, int to, uint64_t at)
+static bool append_data(const struct staging_file *staging_file, int to, uint64_t at)
 {
     struct stat status;
 
@@ -209,9 +209,9 @@ static bool append(const struct staging_file *staging_file, int to, uint64_t at)
            ftruncate(to, status.st_size) == 0;
 }
 
-/* Room for what is new, where the older file lies. */
-static enum alx_code move_room(struct staging_file *staging_file, struct tier_dir *dir,
-                               struct alx_error *err)
+/* Move the reservation for the new data to the older file's directory. */
+static enum alx_code move_reservation(struct staging_file *staging_file, struct tier_dir *dir,
+                                      struct alx_error *err)
 {
     struct store *store = staging_file->store;
     uint64_t bytes = staging_file->reserved_bytes;
@@ -232,32 +232,32 @@ static enum alx_code move_room(struct staging_file *staging_file, struct tier_di
 enum alx_code staging_continue(struct staging_file *staging_file, const struct file_facts *old,
                                struct alx_error *err)
 {
-    struct cache_file *older = begin(staging_file->store, old);
+    struct cache_file *older = begin_append(staging_file->store, old);
     char path[PATH_MAX];
     int fd, write_fd = -1;
     enum alx_code code = ALX_OK;
 
     if (older == NULL) {
-        return alx_fail(err, ALX_FAILED_PRECONDITION, "file %" PRIu64 " is not all here",
+        return alx_fail(err, ALX_FAILED_PRECONDITION, "file %" PRIu64 " is not fully cached",
                         old->file_id);
     }
     if (cache_file_fd(older, &fd, err) == ALX_OK) {
-        write_fd = name_again(staging_file, older, fd, path);
+        write_fd = link_for_append(staging_file, older, fd, path);
     }
     if (write_fd < 0) {
         code = alx_fail(err, ALX_FAILED_PRECONDITION, "file %" PRIu64 " is in use", old->file_id);
-    } else if (!append(staging_file, write_fd, older->length_bytes)) {
+    } else if (!append_data(staging_file, write_fd, older->length_bytes)) {
         code = alx_from_errno(err, errno, "appending to file %" PRIu64, old->file_id);
     } else {
-        code = move_room(staging_file, older->dir, err);
+        code = move_reservation(staging_file, older->dir, err);
     }
     if (code != ALX_OK) {
         if (write_fd >= 0) {
             (void)close(write_fd);
             (void)unlink(path);
         }
-        leave(older);
-        err->code = ALX_FAILED_PRECONDITION; /* whatever it was: the caller copies the content */
+        cancel_append(older);
+        err->code = ALX_FAILED_PRECONDITION; /* on any error the caller falls back to copying */
         return err->code;
     }
     (void)unlink(staging_file->path);

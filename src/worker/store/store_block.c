@@ -1,6 +1,6 @@
-/* Blocks that come over the network, written straight into their place in the cache file. The writer
- * claims the whole block, takes room in steps, and sums the pages as they come. Nobody sees the block
- * before its commit; when it is given up, its place becomes a hole again. */
+/* Writes blocks from the network directly into the cache file. The writer claims the whole block,
+ * reserves space in steps and checksums pages as they arrive. The block is invisible until it is
+ * committed. An abort punches a hole over it. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -11,7 +11,7 @@
 #include "common/base/log.h"
 #include "worker/store/store_internal.h"
 
-/* Room is taken in steps, so that not every chunk takes the lock. They grow with the block, up to this. */
+/* Maximum reservation step. Steps grow with the block, so that few chunks take the lock. */
 #define RESERVE_STEP_BYTES (8u << 20)
 
 struct block_writer {
@@ -21,13 +21,13 @@ struct block_writer {
     uint32_t timeout_ms;
     bool sync, copy;
     uint64_t length_bytes, reserved_bytes;
-    uint64_t reserve_bytes, reserve_after_bytes; /* as in its options */
-    uint32_t *crcs;                              /* one a page written so far */
+    uint64_t reserve_bytes, reserve_after_bytes; /* from the options */
+    uint32_t *crcs;                              /* one per page written so far */
     size_t crc_capacity;
 };
 
-static enum alx_code take_room(struct block_writer *writer, uint64_t bytes, uint32_t timeout_ms,
-                               struct alx_error *err)
+static enum alx_code reserve_space(struct block_writer *writer, uint64_t bytes, uint32_t timeout_ms,
+                                   struct alx_error *err)
 {
     enum alx_code code = file_reserve_wait(writer->file, bytes, writer->medium, timeout_ms, err);
 
@@ -37,9 +37,9 @@ static enum alx_code take_room(struct block_writer *writer, uint64_t bytes, uint
     return code;
 }
 
-/* Its directory could never hold another block: it moves to one that can, in a lower tier most likely. Where that
- * fails, there is no room. */
-static void make_place(struct cache_file *file)
+/* Move the file if its directory can never hold another block, usually to a lower tier. If the move
+ * fails, so does the reservation. */
+static void move_if_outgrown(struct cache_file *file)
 {
     struct store *store = file->store;
     struct tier_dir *target = NULL;
@@ -54,7 +54,7 @@ static void make_place(struct cache_file *file)
     }
     store_unlock(store);
     if (target != NULL && file_move(file, target, &err) != ALX_OK) {
-        LOG_DEBUG("event=outgrown_file_stays file=%" PRIu64 " error=\"%s\"", file->file_id,
+        LOG_DEBUG("event=outgrown_file_move_failed file=%" PRIu64 " error=\"%s\"", file->file_id,
                   log_text(err.message));
     }
 }
@@ -78,9 +78,9 @@ enum alx_code block_writer_open(struct store *store, const struct block_writer_o
         if (options->doubled) {
             store_double(writer->file);
         } else {
-            store_want(writer->file); /* also if the block is here already */
+            store_want(writer->file); /* even if the block is already cached */
         }
-        make_place(writer->file);
+        move_if_outgrown(writer->file);
         code = block_claim(writer->file, options->sequence, &writer->claim, err);
     }
     if (code != ALX_OK) {
@@ -97,8 +97,8 @@ enum alx_code block_writer_open(struct store *store, const struct block_writer_o
         file_choose_dir(writer->file, reserve, writer->medium);
         reserve = 0;
     }
-    code = take_room(writer, reserve, writer->timeout_ms, err);
-    writer->medium = NULL; /* the directory is chosen; the text is the caller's */
+    code = reserve_space(writer, reserve, writer->timeout_ms, err);
+    writer->medium = NULL; /* no longer needed, and owned by the caller */
     if (code != ALX_OK) {
         block_writer_abort(writer);
         return code;
@@ -175,8 +175,8 @@ enum alx_code block_writer_append(struct block_writer *writer, const void *data,
     }
     need = writer->length_bytes + bytes;
     if (need > writer->reserve_after_bytes && writer->reserved_bytes < writer->reserve_bytes) {
-        code = take_room(writer, writer->reserve_bytes - writer->reserved_bytes, writer->timeout_ms,
-                         err);
+        code = reserve_space(writer, writer->reserve_bytes - writer->reserved_bytes,
+                             writer->timeout_ms, err);
         if (code != ALX_OK) {
             return code;
         }
@@ -189,9 +189,9 @@ enum alx_code block_writer_append(struct block_writer *writer, const void *data,
         if (step > file->block_size_bytes - writer->reserved_bytes) {
             step = file->block_size_bytes - writer->reserved_bytes;
         }
-        code = take_room(writer, step, 0, err); /* nobody waits for more than he needs */
+        code = reserve_space(writer, step, 0, err); /* do not wait for more than is needed */
         if (code == ALX_RESOURCE_EXHAUSTED) {
-            code = take_room(writer, need - writer->reserved_bytes, writer->timeout_ms, err);
+            code = reserve_space(writer, need - writer->reserved_bytes, writer->timeout_ms, err);
         }
         if (code != ALX_OK) {
             return code;
@@ -213,8 +213,8 @@ enum alx_code block_writer_read(struct block_writer *writer, uint64_t offset_byt
                : code;
 }
 
-/* Nobody was told of it; the file may have other blocks. */
-static void withdraw(struct block_writer *writer)
+/* Undo the publication of a block that was never reported. Other blocks are kept. */
+static void unpublish_block(struct block_writer *writer)
 {
     struct cache_file *file = writer->file;
 
@@ -227,7 +227,7 @@ static void withdraw(struct block_writer *writer)
         file_set_unpersisted_locked(file, false);
     }
     store_unlock(file->store);
-    (void)!claim_punch(&writer->claim); /* else its room comes back with the file's */
+    (void)!claim_punch(&writer->claim); /* on failure the space is freed with the file */
 }
 
 static void free_writer(struct block_writer *writer, uint64_t spare_bytes)
@@ -246,11 +246,11 @@ enum alx_code block_writer_commit(struct block_writer *writer, const struct tier
         block_publish(&writer->claim, writer->length_bytes, writer->crcs, writer->copy, err);
 
     ALX_ASSERT(writer->length_bytes <= writer->reserved_bytes);
-    /* A copy of what others have may be forgotten by a crash. */
+    /* A replica need not survive a crash. */
     if (code == ALX_OK && !writer->copy) {
         code = file_keep(writer->file, writer->sync, err);
         if (code != ALX_OK) {
-            withdraw(writer);
+            unpublish_block(writer);
             free_writer(writer, writer->reserved_bytes - writer->length_bytes);
             return code;
         }

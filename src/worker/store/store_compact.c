@@ -1,52 +1,52 @@
-/* A worker has millions of small files, and few of them are in use at a time. So one that nobody uses goes *dormant*: a
- * struct compact_file, of a quarter of the memory, takes its place in the table and in the order of eviction. Whoever
- * asks for it wakes it.
+/* Compact entries. A worker has millions of small files, of which few are in use at once. An unused
+ * one is replaced, in the table and the eviction order, by a struct compact_file of a quarter of
+ * the size. A lookup expands it again.
  *
- * Only the store's thread puts files to sleep, and only those to which nobody has a reference. So who holds the lock, or
- * a reference, notices nothing. */
+ * Only the store's thread compacts files, and only unreferenced ones. Compaction is therefore
+ * invisible to code that holds the lock or a reference. */
 #include <assert.h>
 #include <stdlib.h>
 
 #include "common/base/assert.h"
 #include "worker/store/store_internal.h"
 
-#define LULL_PER_LOCK 256u
+#define COMPACT_PER_LOCK 256u
 
-/* The members of struct cache_file that are true or false, and stay so while it is dormant. */
+/* The boolean fields of struct cache_file that a compact entry preserves. */
 /* clang-format off */
 #define KEPT_FLAGS(X) \
     X(length_exact) X(unpunched) X(lent) X(pinned) X(placed) X(wanted) X(foreseen) X(judged) X(doubled) \
     X(surplus) X(stamped)
 /* clang-format on */
 
-/* A file of one page, which is there. Its length is the node's bytes. */
+/* A file with a single, present page. Its length is node.bytes. */
 struct compact_file {
     union {
         struct file_entry entry;
-        struct { /* in the room that is left in that */
+        struct { /* uses the padding of @entry */
             uint8_t of_entry[offsetof(struct file_entry, compact) + 1];
-            uint8_t dir; /* its position; NO_DIR: none */
+            uint8_t dir; /* directory position, or NO_DIR */
             uint16_t dataset;
             uint32_t crc;
         };
     };
     struct policy_node node;
     uint64_t version;
-    int64_t mount_id, ufs_mtime_ms; /* of its identity, as the next */
+    int64_t mount_id, ufs_mtime_ms; /* these and @content_hash are the identity */
     uint64_t content_hash;
     int64_t mtime_ns;
     uint32_t block_size_bytes;
-    unsigned page_shift : 5; /* its pages have 2 to the power of this */
+    unsigned page_shift : 5; /* log2 of the page size */
     bool identity_known : 1;
     bool verified : 1;
-    bool read_below : 1; /* it has a lower_read_ms */
+    bool read_below : 1; /* lower_read_ms was set */
 #define AS_MEMBER(name) bool name : 1;
     KEPT_FLAGS(AS_MEMBER)
 #undef AS_MEMBER
 };
 #define NO_DIR UINT8_MAX
 
-static_assert(sizeof(struct compact_file) <= 112, "the next size that memory comes in is 128");
+static_assert(sizeof(struct compact_file) <= 112, "the next allocation size is 128");
 static_assert(TIER_DIRS_MAX <= NO_DIR, "a byte names the directory");
 
 static struct compact_file *compact_of(struct file_entry *entry)
@@ -55,10 +55,10 @@ static struct compact_file *compact_of(struct file_entry *entry)
     return container_of(entry, struct compact_file, entry);
 }
 
-/* --- From one form to the other --- */
+/* --- Conversion --- */
 
-/* Does a struct compact_file say all that it is? */
-static bool fits(const struct cache_file *file)
+/* Return true if a struct compact_file can represent the file's full state. */
+static bool is_compactable(const struct cache_file *file)
 {
     return file->page_count == 1 && file->pages_present == 1 && file->on_disk &&
            file->used_bytes == file->length_bytes &&
@@ -70,7 +70,7 @@ static bool fits(const struct cache_file *file)
            file->fd_read < 0 && file->fd_write < 0 && file->map == NULL;
 }
 
-/* NULL: no memory. */
+/* Return NULL if out of memory. */
 static struct compact_file *to_compact(struct cache_file *file)
 {
     struct compact_file *compact = calloc(1, sizeof(*compact));
@@ -103,8 +103,8 @@ static struct compact_file *to_compact(struct cache_file *file)
     return compact;
 }
 
-/* NULL: no memory. */
-static struct cache_file *to_awake(struct store *store, struct compact_file *compact)
+/* Return NULL if out of memory. */
+static struct cache_file *to_expanded(struct store *store, struct compact_file *compact)
 {
     struct cache_file *file = file_new_as(store, compact->entry.file_id, compact->version,
                                           compact->block_size_bytes, 1u << compact->page_shift);
@@ -125,7 +125,7 @@ static struct cache_file *to_awake(struct store *store, struct compact_file *com
                                               .mtime_ms = compact->ufs_mtime_ms,
                                               .content_hash = compact->content_hash};
     file->mtime_ns = compact->mtime_ns;
-    file->lower_read_ms = compact->read_below; /* long ago */
+    file->lower_read_ms = compact->read_below; /* 1 means long ago */
 #define TAKE(name) file->name = compact->name;
     KEPT_FLAGS(TAKE)
 #undef TAKE
@@ -137,7 +137,7 @@ static struct cache_file *to_awake(struct store *store, struct compact_file *com
 
 struct file_entry *file_pack(struct cache_file *file)
 {
-    struct compact_file *compact = fits(file) ? to_compact(file) : NULL;
+    struct compact_file *compact = is_compactable(file) ? to_compact(file) : NULL;
 
     if (compact == NULL) {
         return &file->entry;
@@ -153,7 +153,7 @@ struct cache_file *file_unpack(struct store *store, struct file_entry *entry)
     if (!entry->compact) {
         return entry_file(entry);
     }
-    file = to_awake(store, compact_of(entry));
+    file = to_expanded(store, compact_of(entry));
     if (file != NULL) {
         entry_free(entry);
     }
@@ -196,11 +196,11 @@ struct cache_file *file_wake_locked(struct store *store, struct file_entry *entr
     if (!entry->compact) {
         return entry_file(entry);
     }
-    file = to_awake(store, compact_of(entry));
+    file = to_expanded(store, compact_of(entry));
     if (file != NULL) {
         id_set_replace(&store->files, &file->file_id);
         entry_free(entry);
-        file->refs = 1; /* the table's */
+        file->refs = 1; /* the table's reference */
         file_doze_locked(file);
     }
     return file;
@@ -224,7 +224,7 @@ struct extent *extent_wake_locked(struct store *store, struct policy_node *node)
     return file == NULL ? NULL : &file->one_extent;
 }
 
-/* --- Going to sleep --- */
+/* --- Compaction --- */
 
 void file_doze_locked(struct cache_file *file)
 {
@@ -234,12 +234,13 @@ void file_doze_locked(struct cache_file *file)
     }
 }
 
-/* Whatever keeps it awake calls file_doze_locked() when that is over, unless it is only the time. */
-static void lull_locked(struct cache_file *file, uint64_t now_ms)
+/* Compact the file if possible. Each obstacle other than time calls file_doze_locked() when it
+ * ends. */
+static void try_compact_locked(struct cache_file *file, uint64_t now_ms)
 {
     struct compact_file *compact;
 
-    if (file->refs > 1 || !fits(file) || !list_empty(&file->claims) ||
+    if (file->refs > 1 || !is_compactable(file) || !list_empty(&file->claims) ||
         !list_empty(&file->dirty_link) || !list_empty(&file->climb_link)) {
         return;
     }
@@ -264,8 +265,8 @@ void store_lull(struct store *store)
     store_lock(store);
     list_splice_back(&drowsy, &store->drowsy);
     for (unsigned count = 1; (at = list_pop_front(&drowsy)) != NULL; count++) {
-        lull_locked(container_of(at, struct cache_file, reap_link), now_ms);
-        if (count % LULL_PER_LOCK == 0) {
+        try_compact_locked(container_of(at, struct cache_file, reap_link), now_ms);
+        if (count % COMPACT_PER_LOCK == 0) {
             store_unlock(store);
             store_lock(store);
         }

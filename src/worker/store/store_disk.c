@@ -1,11 +1,12 @@
-/* What a cache file needs of a disk: descriptors, and room in a directory's quota.
+/* Disk resources of a cache file: descriptors and quota space.
  *
- * file_reserve_locked() takes the room, and chooses the directory of a new file. file_write_fd() then
- * makes the file there. When there is no room, the store's thread is asked to make some. One that is full takes
- * nothing new for a while.
+ * file_reserve_locked() reserves space and chooses the directory of a new file. file_write_fd()
+ * then creates the file there. If there is no space, the store's thread is asked to evict. A full
+ * directory accepts nothing new for a while.
  *
- * A directory that fails is lost: nothing is written there any more, and what the under file system has is dropped,
- * to be had from there. The rest stays as long as it can be read, and moves to other directories (store_mover.c). */
+ * A directory that fails is marked lost. It is no longer written, and its persisted files are
+ * dropped. Unpersisted files stay while they are readable and are moved to other directories
+ * (store_mover.c). */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -21,10 +22,10 @@
 #include "common/metrics/metrics.h"
 #include "worker/store/store_internal.h"
 
-/* How long a directory whose disk is full takes nothing new. */
+/* How long a directory on a full disk accepts nothing new. */
 #define FULL_PAUSE_MS 5000u
-/* A file is prefetched only while 1/256 of a quota is free, plus room for 16 files of its size: as many
- * may come at the same time. */
+/* Prefetch a file only if 1/256 of a quota is free, plus space for 16 concurrent files of its
+ * size. */
 #define SPARE_PART 256u
 #define SPARE_TIMES 16u
 
@@ -37,13 +38,13 @@ bool set_aside(int folder_fd, const char *name)
     (void)snprintf(hidden, sizeof(hidden), "%.*s.%.*s", folder, name, PATH_MAX - folder - 2,
                    name + folder);
     if (renameat(folder_fd, name, folder_fd, hidden) != 0) {
-        LOG_WARN("event=unsaved_file_stays name=%s error=\"%s\"", name, strerrordesc_np(errno));
+        LOG_WARN("event=set_aside_failed name=%s error=\"%s\"", name, strerrordesc_np(errno));
         return false;
     }
     return true;
 }
 
-/* Put a descriptor that was opened without the lock in its place, unless another thread was faster. */
+/* Install a descriptor opened without the lock, unless another thread was faster. */
 static int install_fd(struct cache_file *file, int *place, int fd)
 {
     int spare = -1;
@@ -63,8 +64,8 @@ static int install_fd(struct cache_file *file, int *place, int fd)
     return fd;
 }
 
-/* ABORTED (ESTALE): the caller opens the file anew, or reads it through gRPC. */
-static enum alx_code was_dropped(const struct cache_file *file, struct alx_error *err)
+/* Fail with ABORTED (ESTALE). The caller reopens the file or reads it through gRPC. */
+static enum alx_code fail_dropped(const struct cache_file *file, struct alx_error *err)
 {
     return alx_fail_posix(err, ALX_ABORTED, ESTALE,
                           "the cached copy of file %" PRIu64 " was dropped", file->file_id);
@@ -79,8 +80,8 @@ static enum alx_code open_failed(struct cache_file *file, int error, const char 
         return alx_fail(err, ALX_UNAVAILABLE, "storage directory %s failed", file->dir->root);
     }
     if (error == ENOENT) {
-        store_detach(file, "its name is gone");
-        return was_dropped(file, err);
+        store_detach(file, "its file is missing");
+        return fail_dropped(file, err);
     }
     return code;
 }
@@ -110,7 +111,7 @@ enum alx_code cache_file_fd(struct cache_file *file, int *out_fd, struct alx_err
             return open_failed(file, errno, path, err);
         }
         fd = install_fd(file, &file->fd_read, fd);
-        file_notice_change(file); /* since it was open the last time */
+        file_notice_change(file); /* it may have changed while closed */
     }
     if (surplus) {
         file_cut(file, fd);
@@ -121,7 +122,7 @@ enum alx_code cache_file_fd(struct cache_file *file, int *out_fd, struct alx_err
 
 bool file_is_still_written(struct cache_file *file)
 {
-    struct alx_error ignored; /* who opens it for writing meets it, too */
+    struct alx_error ignored; /* opening for writing reports the same error */
     bool written;
     int fd;
 
@@ -131,15 +132,15 @@ bool file_is_still_written(struct cache_file *file)
     if (!written || cache_file_fd(file, &fd, &ignored) != ALX_OK) {
         return false;
     }
-    store_lock(file->store); /* so nobody opens it meanwhile, and takes us for the writer */
-    /* Where the disk cannot tell, a file of an earlier life has most likely been closed. */
+    store_lock(file->store); /* keeps others from opening it and seeing us as the writer */
+    /* If the file system cannot say, assume that a file from before the restart is closed. */
     written = file->lent && io_can_be_written(fd, !file->unpunched);
     file->lent = written;
     store_unlock(file->store);
     return written;
 }
 
-/* The first writer makes the file. */
+/* The first writer creates the file. */
 enum alx_code file_write_fd(struct cache_file *file, int *out_fd, struct alx_error *err)
 {
     char path[PATH_MAX];
@@ -164,12 +165,12 @@ enum alx_code file_write_fd(struct cache_file *file, int *out_fd, struct alx_err
     }
     if (!detached && lent && file_is_still_written(file)) {
         if (!unpersisted) {
-            store_detach(file, "the program that wrote it has it open still");
+            store_detach(file, "its writer still has it open");
         }
         detached = true;
     }
     if (detached) {
-        return was_dropped(file, err);
+        return fail_dropped(file, err);
     }
     fd = open(path, O_RDWR | O_CLOEXEC | (on_disk ? 0 : O_CREAT), 0644);
     if (fd < 0) {
@@ -187,7 +188,7 @@ enum alx_code file_write_fd(struct cache_file *file, int *out_fd, struct alx_err
     detached = file->detached;
     store_unlock(file->store);
     if (detached && !on_disk) {
-        (void)unlink(path); /* it was made after, or while, the file was dropped */
+        (void)unlink(path); /* created during or after the detach */
     }
     *out_fd = fd;
     return ALX_OK;
@@ -207,16 +208,16 @@ enum alx_code cache_file_materialize(struct cache_file *file, struct alx_error *
     return code == ALX_OK && !on_disk ? file_write_fd(file, &fd, err) : code;
 }
 
-/* --- Room --- */
+/* --- Space --- */
 
 static bool medium_fits(const struct tier_dir *dir, const char *medium)
 {
     return medium == NULL || medium[0] == '\0' || strcmp(dir->medium, medium) == 0;
 }
 
-/* Which directory is asked to make room for a file that has none yet: the emptiest of the top
- * tier that could ever hold it. */
-static struct tier_dir *dir_to_empty(struct store *store, uint64_t bytes, const char *medium)
+/* Choose where to evict for a file without a directory: the emptiest directory of the highest tier
+ * that can hold it. */
+static struct tier_dir *dir_to_evict_from(struct store *store, uint64_t bytes, const char *medium)
 {
     struct tier_dir *best = NULL;
 
@@ -238,7 +239,7 @@ static struct tier_dir *choose_dir(struct store *store, uint64_t bytes_now, uint
                                    const char *medium)
 {
     if (medium != NULL && medium[0] != '\0') {
-        struct tier_dir *dir = dir_to_empty(store, bytes_now, medium);
+        struct tier_dir *dir = dir_to_evict_from(store, bytes_now, medium);
 
         return dir != NULL && tier_dir_free_bytes(dir) >= bytes_now ? dir : NULL;
     }
@@ -246,15 +247,15 @@ static struct tier_dir *choose_dir(struct store *store, uint64_t bytes_now, uint
                         clock_mono_ms(store->clock), &store->allocator_cursor);
 }
 
-static enum alx_code no_room(struct store *store, struct tier_dir *dir, uint64_t bytes,
-                             struct alx_error *err)
+static enum alx_code fail_no_space(struct store *store, struct tier_dir *dir, uint64_t bytes,
+                                   struct alx_error *err)
 {
     if (dir == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED,
                         "no storage directory of this worker can hold %" PRIu64 " bytes", bytes);
     }
     dir_is_short(dir, 0);
-    /* For what could never fit the cache would be emptied in vain. */
+    /* Do not empty the cache for a request that can never fit. */
     if (dir->wanted_bytes < bytes && bytes <= dir->limit_bytes) {
         dir->wanted_bytes = bytes;
         (void)pthread_cond_signal(&store->wake);
@@ -272,15 +273,15 @@ enum alx_code room_take_locked(struct store *store, struct tier_dir **dir_place,
 
     if (dir == NULL) {
         struct tier_dir *large =
-            dir_to_empty(store, whole_bytes > bytes ? whole_bytes : bytes, medium);
+            dir_to_evict_from(store, whole_bytes > bytes ? whole_bytes : bytes, medium);
 
         dir = choose_dir(store, bytes > 0 ? bytes : 1, whole_bytes, medium);
         if (dir == NULL) {
-            return no_room(store, large != NULL ? large : dir_to_empty(store, bytes, medium), bytes,
-                           err);
+            return fail_no_space(
+                store, large != NULL ? large : dir_to_evict_from(store, bytes, medium), bytes, err);
         }
         if (large != NULL && dir->quota_bytes < whole_bytes) {
-            dir = large; /* though something has to go there */
+            dir = large; /* even though that requires eviction */
         }
     }
     if (dir->lost) {
@@ -290,19 +291,19 @@ enum alx_code room_take_locked(struct store *store, struct tier_dir **dir_place,
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "the disk under %s is full", dir->root);
     }
     if (tier_dir_free_bytes(dir) < bytes) {
-        return no_room(store, dir, bytes, err);
+        return fail_no_space(store, dir, bytes, err);
     }
     dir->used_bytes += bytes;
     block_files_give_way_locked(store, dir);
     if (*dir_place == NULL) {
-        *dir_place = dir; /* once: who uses a file reads it without the lock */
+        *dir_place = dir; /* set only once: users read it without the lock */
     }
     return ALX_OK;
 }
 
 bool room_exists_locked(struct store *store, uint64_t bytes)
 {
-    return dir_to_empty(store, bytes, NULL) != NULL;
+    return dir_to_evict_from(store, bytes, NULL) != NULL;
 }
 
 void room_give_locked(struct store *store, struct tier_dir *dir, uint64_t bytes)
@@ -324,7 +325,7 @@ enum alx_code file_reserve_locked(struct cache_file *file, uint64_t bytes, const
     enum alx_code code;
 
     if (file->detached) {
-        return was_dropped(file, err);
+        return fail_dropped(file, err);
     }
     code = room_take_locked(file->store, &file->dir, bytes, whole_bytes, medium, err);
     if (code == ALX_OK) {
@@ -342,7 +343,7 @@ void file_choose_dir(struct cache_file *file, uint64_t bytes, const char *medium
     if (file->dir == NULL && !file->detached && bytes > 0) {
         struct tier_dir *dir = choose_dir(store, bytes, bytes, medium);
 
-        dir = dir != NULL ? dir : dir_to_empty(store, bytes, medium);
+        dir = dir != NULL ? dir : dir_to_evict_from(store, bytes, medium);
         if (dir != NULL && tier_dir_free_bytes(dir) >= file->page_bytes) {
             file->dir = dir;
         }
@@ -386,7 +387,7 @@ bool store_has_spare(struct store *store, uint64_t bytes)
         uint64_t wanted = bytes * SPARE_TIMES + dir->quota_bytes / SPARE_PART;
 
         if (policy_replaces(store->policies[i], &added)) {
-            wanted += dir->ahead_bytes; /* something would go for it */
+            wanted += dir->ahead_bytes; /* otherwise it would cause an eviction */
         }
         spare = spare || (!dir->lost && tier_dir_free_bytes(dir) >= wanted);
     }
@@ -435,18 +436,18 @@ void dir_lost_locked(struct store *store, struct tier_dir *dir, const char *why)
             entry_dir(store, entry) == dir ? file_wake_locked(store, entry) : NULL;
 
         if (file != NULL && file->unpersisted) {
-            kept++; /* most disks that fail can still be read */
+            kept++; /* most failing disks are still readable */
         } else if (file != NULL) {
             files[count++] = file;
         }
     }
     for (size_t i = 0; i < count; i++) {
         metric_add(store_metrics()->blocks_lost, block_count_locked(files[i]));
-        file_detach_locked(files[i], false); /* its name goes with the directory */
+        file_detach_locked(files[i], false); /* do not unlink in a failed directory */
     }
     free(files);
-    LOG_ERROR("event=storage_lost dir=%s reason=\"%s\" dropped=%zu unsaved=%zu "
-              "action=serve_from_the_others mend=\"repair the directory and restart the worker\"",
+    LOG_ERROR("event=storage_lost dir=%s reason=\"%s\" dropped=%zu unpersisted=%zu "
+              "action=use_other_directories hint=\"repair the directory and restart the worker\"",
               dir->root, why, count, kept);
     (void)pthread_cond_broadcast(&store->changed);
     (void)pthread_cond_signal(&store->mover_wake);
@@ -466,7 +467,8 @@ bool dir_failed(struct store *store, struct tier_dir *dir, int error, const char
     bool lost =
         error == EIO || error == EROFS || error == ENODEV || error == ENXIO || error == EUCLEAN;
 
-    /* One cache file may vanish or change its mode by a careless hand; its directory may not. */
+    /* A single cache file may be deleted or chmod-ed by mistake. An inaccessible directory is
+     * lost. */
     if (!full && access(dir->temp, R_OK | W_OK | X_OK) != 0) {
         lost = true;
     }
@@ -475,15 +477,15 @@ bool dir_failed(struct store *store, struct tier_dir *dir, int error, const char
         static _Atomic long long last_ms;
         uint64_t now_ms = clock_mono_ms(store->clock);
 
-        if (dir->full_until_ms <= now_ms) { /* once for all who meet it at the same time */
+        if (dir->full_until_ms <= now_ms) { /* once for all concurrent failures */
             tier_dir_lower_limit(dir);
             dir->wanted_bytes =
-                dir->wanted_bytes > 0 ? dir->wanted_bytes : 1; /* something goes now */
+                dir->wanted_bytes > 0 ? dir->wanted_bytes : 1; /* trigger eviction now */
             dir->full_until_ms = now_ms + FULL_PAUSE_MS;
         }
         if (log_every(&last_ms, 10000)) {
             LOG_WARN("event=storage_full dir=%s path=%s action=serve_without_caching "
-                     "mend=\"free the disk or lower its quota\"",
+                     "hint=\"free the disk or lower its quota\"",
                      dir->root, what);
         }
     } else if (lost) {

@@ -1,10 +1,10 @@
-/* The life of a cache file.
+/* Life cycle of a cache file.
  *
- * store_obtain() makes it and puts it into the table. Whoever works with it holds a use, and ends it
- * by store_put(). A file that changed, failed or is evicted is detached: it leaves the table at once,
- * so that the next one who asks gets a new version, under another name. The reaper removes the old
- * name; when the last use and the last lease are over, it also frees the memory and closes the
- * descriptors. Only then does the disk have its space back. */
+ * store_obtain() creates the file and adds it to the table. Callers hold a use and end it with
+ * store_put(). A file that changed, failed or is evicted is detached: it leaves the table
+ * immediately, so the next lookup gets a new version under a new name. The reaper unlinks the old
+ * name. After the last use and cache handle, it also frees the memory and closes the descriptors,
+ * which releases the disk space. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,22 +19,21 @@
 #include "common/metrics/metrics.h"
 #include "worker/store/store_internal.h"
 
-#define CLIMBERS_MAX 1000u
+#define PROMOTE_QUEUE_MAX 1000u
 
 static struct store_metrics the_metrics;
 
 static void make_metrics(void)
 {
     the_metrics = (struct store_metrics){
-        .hits = metric_counter("Worker.CacheHits", "reads of what is cached, by a sample"),
-        .misses = metric_counter("Worker.CacheMisses", "reads of what is not, by a sample"),
-        .blocks_evicted = metric_counter("Worker.BlocksEvicted", "blocks evicted to make room"),
+        .hits = metric_counter("Worker.CacheHits", "cache hits, estimated by sampling"),
+        .misses = metric_counter("Worker.CacheMisses", "cache misses, estimated by sampling"),
+        .blocks_evicted = metric_counter("Worker.BlocksEvicted", "blocks evicted to free space"),
         .blocks_deleted = metric_counter("Worker.BlocksDeleted", "blocks removed on request"),
         .blocks_lost = metric_counter("Worker.BlocksLost", "blocks lost with their storage"),
         .pages_corrupted =
             metric_counter("Worker.PagesCorrupted", "cached pages whose checksum was wrong"),
-        .pages_lost =
-            metric_counter("Worker.PagesLost", "of these, pages that no under file system has"),
+        .pages_lost = metric_counter("Worker.PagesLost", "corrupt pages of unpersisted files"),
         .bytes_scrubbed =
             metric_counter("Worker.BytesScrubbed", "cached bytes checked in the background"),
         .block_files_made =
@@ -110,9 +109,9 @@ bool block_present_locked(const struct cache_file *file, uint32_t sequence)
     return first < end && all_set(file->present, first, end);
 }
 
-/* --- Life --- */
+/* --- Life cycle --- */
 
-/* A page never spans two blocks, since blocks come and go one by one. */
+/* A page never spans two blocks, since blocks are added and removed individually. */
 uint32_t page_bytes_for(uint32_t wanted_bytes, uint64_t block_size_bytes)
 {
     uint64_t pieces;
@@ -123,8 +122,8 @@ uint32_t page_bytes_for(uint32_t wanted_bytes, uint64_t block_size_bytes)
     if (block_size_bytes <= wanted_bytes) {
         return (uint32_t)block_size_bytes;
     }
-    /* An odd block size: the largest even division into pages not larger than wanted, if there is
-     * one nearby; else one page a block. */
+    /* For an odd block size, use the largest nearby divisor below the wanted size, or else one page
+     * per block. */
     pieces = (block_size_bytes + wanted_bytes - 1) / wanted_bytes;
     for (uint64_t i = pieces; i < pieces + 4096; i++) {
         if (block_size_bytes % i == 0) {
@@ -206,7 +205,7 @@ static bool grow_extents(struct cache_file *file, uint32_t page_count)
     if (count <= file->extent_count) {
         return true;
     }
-    /* Nodes are linked from the policy: they are taken out, and put in again where they will be. */
+    /* The policy links to the nodes, so remove them and reinsert them at their new addresses. */
     extents = calloc(count, sizeof(*extents));
     if (extents == NULL) {
         return false;
@@ -229,7 +228,7 @@ static bool grow_extents(struct cache_file *file, uint32_t page_count)
     return true;
 }
 
-/* Longer, never shorter. */
+/* The length can only grow. */
 bool file_set_length_locked(struct cache_file *file, uint64_t length_bytes)
 {
     uint64_t pages = (length_bytes + file->page_bytes - 1) / file->page_bytes;
@@ -261,7 +260,7 @@ bool file_set_length_locked(struct cache_file *file, uint64_t length_bytes)
     file->page_count = count > file->page_count ? count : file->page_count;
     file->length_bytes = length_bytes;
     if (was_whole && !block_present_locked(file, last - 1)) {
-        file->store->block_count--; /* the last block goes on now */
+        file->store->block_count--; /* the last block is no longer whole */
     }
     return true;
 }
@@ -269,7 +268,7 @@ bool file_set_length_locked(struct cache_file *file, uint64_t length_bytes)
 void file_free(struct cache_file *file)
 {
     ALX_ASSERT(list_empty(&file->claims));
-    /* Closing descriptors of files that are gone: no data is lost by an error. */
+    /* Close errors cannot lose data here. */
     if (file->fd_read >= 0) {
         (void)close(file->fd_read);
     }
@@ -319,7 +318,7 @@ bool file_insert_locked(struct cache_file *file)
         return false;
     }
     file->store->block_count += whole_blocks_locked(file);
-    file->refs++; /* the table's */
+    file->refs++; /* the table's reference */
     file->pinned = map_get(&file->store->pinned, file->file_id) != NULL;
     return true;
 }
@@ -350,7 +349,7 @@ void file_set_unpersisted_locked(struct cache_file *file, bool unpersisted)
         list_push_front(&file->store->unpersisted, &file->unpersisted_link);
     }
     if (!unpersisted && file->dir != NULL && file->dir->lost) {
-        file_detach_locked(file, false); /* it was kept there for that alone */
+        file_detach_locked(file, false); /* it was kept only because it was unpersisted */
     } else if (unpersisted != was) {
         file_rank_locked(file);
         file_doze_locked(file);
@@ -376,7 +375,7 @@ void file_climb_locked(struct cache_file *file)
 
     if (file->dir == NULL || file->dir->level == 0 || file->transient || file->unpersisted ||
         file->placed || file->detached || !list_empty(&file->climb_link) ||
-        store->climber_count == CLIMBERS_MAX ||
+        store->climber_count == PROMOTE_QUEUE_MAX ||
         !conf_bool(store->conf, CONF_ALLUXIO_WORKER_MANAGEMENT_TIER_PROMOTE_ENABLED)) {
         return;
     }
@@ -431,7 +430,7 @@ void file_detach_locked(struct cache_file *file, bool unlink_name)
     departures_note(store->departures, file->file_id);
     if (file->dir != NULL) {
         if (!file->transient && !file->dir->lost) {
-            /* A record that stays behind lists a file that is gone: dropped at the next start. */
+            /* If this fails, the next startup drops the stale record. */
             (void)!map_put(&store->deleted[file->dir->position], file->file_id, store);
         }
         file->dir->leaving_bytes += file->used_bytes;
@@ -439,12 +438,12 @@ void file_detach_locked(struct cache_file *file, bool unlink_name)
     }
     if (unlink_name && file->on_disk) {
         file->aside =
-            file->unpersisted && file->length_bytes > 0; /* also where all its pages are damaged */
-        file->refs++;                                    /* the reaper's */
+            file->unpersisted && file->length_bytes > 0; /* even if all its pages are corrupt */
+        file->refs++;                                    /* the reaper's reference */
         list_push_back(&store->unlinks, &file->reap_link);
         (void)pthread_cond_signal(&store->wake);
     }
-    file_unref_locked(file); /* the table's */
+    file_unref_locked(file); /* the table's reference */
 }
 
 void file_remove_locked(struct cache_file *file)
@@ -461,7 +460,7 @@ void file_use_ended_locked(struct cache_file *file)
     if (file->transient && file->pages_present > 0) {
         file_rest_locked(file);
     } else if (file->handles == 0 && file->pages_present == 0) {
-        file_detach_locked(file, true); /* nothing came of it */
+        file_detach_locked(file, true); /* it never received data */
     }
 }
 
@@ -499,10 +498,11 @@ static void unverify_locked(struct cache_file *file)
     block_files_drop_locked(file);
 }
 
-/* Whole, or checked in part with nothing of ours being written to it. */
-static bool is_still_locked(const struct cache_file *file)
+/* Return true if the store is not changing the file: it is whole, or partly verified with no write
+ * in progress. */
+static bool is_quiescent_locked(const struct cache_file *file)
 {
-    if (file->continued || file->surplus) { /* the change is ours */
+    if (file->continued || file->surplus) { /* the store changed it */
         return false;
     }
     if (file->pages_verified == file->page_count) {
@@ -525,13 +525,13 @@ void file_notice_change(struct cache_file *file)
     int fd;
 
     store_lock(file->store);
-    fd = is_still_locked(file) ? file->fd_read : -1;
+    fd = is_quiescent_locked(file) ? file->fd_read : -1;
     store_unlock(file->store);
     if (fd < 0 || fstat(fd, &status) != 0) {
         return;
     }
     store_lock(file->store);
-    if (is_still_locked(file)) {
+    if (is_quiescent_locked(file)) {
         changed = (file->pages_verified == file->page_count &&
                    (uint64_t)status.st_size < file->length_bytes) ||
                   (file->stamped && file->mtime_ns != mtime_ns(&status));
@@ -544,7 +544,7 @@ void file_notice_change(struct cache_file *file)
     }
     store_unlock(file->store);
     if (changed) {
-        LOG_WARN("event=cache_file_changed file=%" PRIu64 " action=check_its_pages", file->file_id);
+        LOG_WARN("event=cache_file_changed file=%" PRIu64 " action=verify_pages", file->file_id);
     }
 }
 
@@ -573,7 +573,7 @@ static bool matches_locked(const struct cache_file *file, const struct file_fact
     if (facts->length_bytes == STORE_LENGTH_UNKNOWN || facts->length_bytes == file->length_bytes) {
         return true;
     }
-    /* Longer than what is here fits as long as what is here ends with a whole block. */
+    /* A longer file matches if the cached data ends on a block boundary. */
     return !file->length_exact && facts->length_bytes > file->length_bytes &&
            file->length_bytes % file->block_size_bytes == 0;
 }
@@ -645,7 +645,7 @@ enum alx_code store_obtain(struct store *store, const struct file_facts *facts,
 void store_ref(struct cache_file *file)
 {
     store_lock(file->store);
-    ALX_ASSERT(file->refs > 0); /* else the reaper frees it */
+    ALX_ASSERT(file->refs > 0); /* otherwise the reaper is freeing it */
     file->refs++;
     file->uses++;
     store_unlock(file->store);
@@ -664,7 +664,7 @@ void file_touch_open_locked(struct cache_file *file)
     store->open_count = store->open_count + is - was;
 }
 
-/* Descriptors beyond the budget, taken off their files for the caller to close. */
+/* Detach descriptors above the limit from their files, for the caller to close. */
 static size_t trim_open_locked(struct store *store, int *out_fds, size_t max)
 {
     size_t count = 0;
@@ -672,7 +672,7 @@ static size_t trim_open_locked(struct store *store, int *out_fds, size_t max)
     if (store->open_count <= store->open_max) {
         return 0;
     }
-    /* Files in use keep theirs, and go to the end so that they are not met again at once. */
+    /* Files in use keep their descriptors and move to the back of the list. */
     for (unsigned tries = 0; tries < 16 && count + 2 <= max; tries++) {
         struct cache_file *file;
 
@@ -735,7 +735,7 @@ void store_put(struct cache_file *file)
     }
 }
 
-static void detach(struct cache_file *file, const char *reason, bool wanted)
+static void detach_with_reason(struct cache_file *file, const char *reason, bool wanted)
 {
     store_lock(file->store);
     if (!file->detached) {
@@ -748,10 +748,10 @@ static void detach(struct cache_file *file, const char *reason, bool wanted)
 
 void store_detach(struct cache_file *file, const char *reason)
 {
-    detach(file, reason, true);
+    detach_with_reason(file, reason, true);
 }
 
 void store_discard(struct cache_file *file, const char *reason)
 {
-    detach(file, reason, false);
+    detach_with_reason(file, reason, false);
 }

@@ -1,6 +1,6 @@
-/* Records of cache files on their way into the index of their directory. What changed is written in
- * batches by the store's thread; what was committed here, and may exist nowhere else, at once. An
- * index that failed is opened again when its disk has room, and gets all records anew. */
+/* Writes the records of cache files to their directory's index. The store's thread writes changes
+ * in batches. Commits, which may be the only copy, are written immediately. A failed index is
+ * reopened once its disk has space, and all records are rewritten. */
 #include <errno.h>
 
 #include "common/base/assert.h"
@@ -37,7 +37,7 @@ bool file_encode_locked(const struct cache_file *file, struct buf *out)
 
 static void add_record_locked(struct records *records, struct cache_file *file)
 {
-    ALX_ASSERT(!file->detached); /* the index would list what is gone */
+    ALX_ASSERT(!file->detached); /* the index would list a deleted file */
     buf_clear(&records->encoded);
     list_remove(&file->dirty_link);
     file_doze_locked(file);
@@ -51,7 +51,7 @@ static void add_record_locked(struct records *records, struct cache_file *file)
     records->count++;
 }
 
-/* Under the index's lock. */
+/* Requires the index lock. */
 static enum alx_code write_batch(struct store *store, struct tier_dir *dir,
                                  struct index_batch *batch, struct alx_error *err)
 {
@@ -66,7 +66,8 @@ static enum alx_code write_batch(struct store *store, struct tier_dir *dir,
     return code;
 }
 
-/* After a failed write, under the index's lock: all records again, once there is room. */
+/* Reopen a failed index once there is space, and mark all records dirty. Requires the index
+ * lock. */
 static bool repair_index(struct store *store, struct tier_dir *dir)
 {
     struct file_entry *entry;
@@ -74,7 +75,7 @@ static bool repair_index(struct store *store, struct tier_dir *dir)
     size_t cursor = 0;
 
     if (tier_disk_own_free_bytes(dir) < INDEX_OPEN_BYTES) {
-        (void)dir_failed(store, dir, ENOSPC, "its index"); /* until enough was evicted */
+        (void)dir_failed(store, dir, ENOSPC, "its index"); /* triggers more eviction */
         return false;
     }
     if (index_reopen(dir->index, &err) != ALX_OK) {
@@ -91,7 +92,7 @@ static bool repair_index(struct store *store, struct tier_dir *dir)
     }
     store_unlock(store);
     dir->index_failed = false;
-    LOG_INFO("event=index_mended dir=%s", dir->root);
+    LOG_INFO("event=index_repaired dir=%s", dir->root);
     return true;
 }
 
@@ -99,7 +100,7 @@ enum alx_code file_write_record(struct cache_file *file, struct alx_error *err)
 {
     struct store *store = file->store;
     struct records records = {.batch = index_batch_new()};
-    struct tier_dir *dir = file->dir; /* no file moves that another one uses */
+    struct tier_dir *dir = file->dir; /* a file in use does not move */
     enum alx_code code = ALX_OK;
     bool kept;
 
@@ -127,7 +128,7 @@ enum alx_code file_write_record(struct cache_file *file, struct alx_error *err)
     return code;
 }
 
-/* The next dirty files of the directory go into the batch. False when there are no more. */
+/* Add the directory's next dirty files to the batch. Return false if none remain. */
 static bool collect_locked(struct store *store, struct tier_dir *dir, struct records *records)
 {
     unsigned looked = 0;
@@ -152,8 +153,8 @@ static void write_records(struct store *store, struct tier_dir *dir, struct reco
 
         /* The index lags further: after a crash these pages are fetched again. */
         if (log_every(&last_ms, 10000)) {
-            LOG_WARN("event=index_write_failed dir=%s error=\"%s\" action=write_it_again_later",
-                     dir->root, log_text(err.message));
+            LOG_WARN("event=index_write_failed dir=%s error=\"%s\" action=retry_later", dir->root,
+                     log_text(err.message));
         }
         index_batch_free(records->batch);
         records->batch = index_batch_new();
@@ -161,7 +162,7 @@ static void write_records(struct store *store, struct tier_dir *dir, struct reco
     records->count = 0;
 }
 
-/* One batch, under the index's lock. False: there is no more to write now. */
+/* Write one batch under the index lock. Return false if there is nothing more to write now. */
 static bool write_some(struct store *store, struct tier_dir *dir, struct records *records)
 {
     struct map deleted;
@@ -169,7 +170,7 @@ static bool write_some(struct store *store, struct tier_dir *dir, struct records
     size_t cursor = 0;
     bool more = true;
 
-    /* One that cannot be read well would be begun anew, and what it lists would not come back. */
+    /* Do not reopen the index of a lost directory: read errors would get it emptied for good. */
     if (store_dir_lost(store, dir) || (dir->index_failed && !repair_index(store, dir))) {
         return false;
     }
@@ -177,9 +178,10 @@ static bool write_some(struct store *store, struct tier_dir *dir, struct records
     deleted = store->deleted[dir->position];
     store->deleted[dir->position] = (struct map){0};
     store_unlock(store);
-    /* Names go before their records: what has a name and no record may be an only copy. */
+    /* Unlink files before deleting their records, since a file without a record may be an only
+     * copy. */
     store_reap(store);
-    /* Deletions first: an id may have come back since. */
+    /* Deletions go first, since an id may have been cached again. */
     while (map_next(&deleted, &cursor, &slot)) {
         index_batch_delete(records->batch, slot.key);
         records->count++;
@@ -200,8 +202,8 @@ void store_write_dir_index(struct store *store, unsigned dir_index)
     struct records records = {.batch = index_batch_new()};
     bool more = true;
 
-    /* While a slow disk syncs the index the other directories are looked after. Between two batches a
-     * commit that waits gets its turn; what it writes is newer than any batch before. */
+    /* Use trylock so that a slow sync does not delay other directories. Unlock between batches to
+     * let commits in; their records are newer than any earlier batch. */
     while (more && dir->index != NULL && index_trylock(dir->index)) {
         more = write_some(store, dir, &records);
         index_unlock(dir->index);

@@ -1,4 +1,4 @@
-/* What the files of the store share. */
+/* Internals of the block store. */
 #ifndef ALX_WORKER_STORE_INTERNAL_H
 #define ALX_WORKER_STORE_INTERNAL_H
 
@@ -15,12 +15,12 @@
 
 /* The unit of eviction inside a large file. */
 #define STORE_EXTENT_BYTES (64u << 20)
-/* Odd block sizes make odd pages, as a page never spans two blocks; larger than this, and the file
- * is not cached. */
+/* Maximum page size. A page never spans two blocks, so odd block sizes give odd page sizes. Files
+ * that need larger pages are not cached. */
 #define STORE_PAGE_BYTES_MAX (64u << 20)
-/* Block files that are made at a time. Who would have to queue reads through the worker. */
+/* Maximum concurrent block file copies. Further readers stream through the worker. */
 #define STORE_COPIERS_MAX 4u
-/* Who reads a file does so in several steps. A read so much later is another one. */
+/* Accesses at least this far apart count as separate reads for promotion. */
 #define STORE_CLIMB_AFTER_MS 1000u
 
 struct extent {
@@ -28,101 +28,104 @@ struct extent {
     struct cache_file *file;
 };
 
-/* What the store's table has of a file: this begins a struct cache_file, or what stands for one (store_compact.c). */
+/* An entry of the file table: the head of a struct cache_file or a compact entry
+ * (store_compact.c). */
 struct file_entry {
     uint64_t file_id;
     bool compact;
 };
 
-/* A member that outlasts the uses of a small file needs a place in struct compact_file, or has to keep it awake. */
+/* A field that outlives the uses of a small file must either be stored in struct compact_file or
+ * prevent compaction. */
 struct cache_file {
     union {
         struct file_entry entry;
         uint64_t file_id;
     };
     struct store *store;
-    uint64_t version;      /* part of its name on the disk, which no other file ever had */
+    uint64_t version;      /* unique; part of the name on disk */
     uint64_t length_bytes; /* so far, unless exact */
     uint64_t block_size_bytes;
-    uint64_t used_bytes; /* of its directory: reserved or filled */
+    uint64_t used_bytes; /* charged to its directory: reserved or filled */
     struct record_identity identity;
     struct tier_dir *dir; /* NULL until the first reservation */
     uint32_t page_bytes, page_count, pages_present, pages_verified;
-    uint32_t refs; /* uses + leases + the table's + the reaper's; freed at 0 */
+    uint32_t refs; /* uses + handles + table + reaper; freed at 0 */
     uint32_t uses, handles;
-    uint8_t one_bits[2]; /* what @present and @verified point to, in a file of one page */
+    uint8_t one_bits[2]; /* storage for @present and @verified of a one-page file */
     uint16_t dataset;    /* as datasets_find() */
-    uint8_t part;        /* of the cache, that it belongs to */
+    uint8_t part;        /* its cache part */
     bool length_exact;
-    bool detached;  /* in no table; its name is gone or going */
-    bool unpunched; /* somebody may read it without a lease: from an earlier life, or so far */
-    bool lent;      /* who wrote it may have it open still, and write on: see file_write_fd() */
+    bool detached;  /* removed from the table; unlinked or about to be */
+    bool unpunched; /* may have readers without a cache handle, e.g. from before a restart */
+    bool lent;      /* its writer may still have it open; see file_write_fd() */
     bool on_disk;
-    bool dirty;       /* its record waits to be written */
+    bool dirty;       /* its index record is pending */
     bool pinned;      /* by the master's list */
-    bool placed;      /* pinned, and moved to a medium that was asked for: it does not go up */
+    bool placed;      /* pinned and moved to a requested medium: never promoted */
     bool unpersisted; /* written here, and not known to be in the UFS */
-    bool restored;    /* unsaved, and the master may have forgotten it: store_join.c */
-    bool aside;       /* detached while it was: its name becomes a hidden one, instead of going */
-    /* Its pages are being copied to another directory, and none came or went since that began. */
+    bool restored;    /* unpersisted, and a restored master may not know it; see store_join.c */
+    bool aside;       /* detached while unpersisted: hide it instead of unlinking */
+    /* Being copied to another directory, and no page was added or removed since the copy began. */
     bool moving;
     bool withheld;  /* until store_tell() */
     bool transient; /* store_admit.c */
-    bool wanted;    /* store_want(), or a favourite */
+    bool wanted;    /* by store_want(), or frequently read */
     bool foreseen;  /* store_foresee() */
-    bool judged;    /* it is known whether it is a favourite */
-    bool doubled;   /* another worker has it, too, and nobody wants it here: store_double() */
-    /* Its room is not that of its pages, since it has holes, or its bytes are also those of another
-     * file: so it goes only as a whole. */
+    bool judged;    /* reuse_is_favourite() was consulted */
+    bool doubled;   /* an unrequested duplicate; see store_double() */
+    /* Evicted only as a whole, because its disk usage differs from the size of its pages: it has
+     * holes or shares data with another file. */
     bool undivided;
-    bool continued; /* by a newer one, now or before: nobody else may write behind its end */
-    bool surplus;   /* what lies on the disk may be longer than the file: see file_cut() */
-    bool stamped;   /* mtime_ns is of the file on the disk as its pages were checked or written */
-    /* store_append.c: the files that this one continues, and that continues this one. They have the
-     * same bytes on the disk, and the newest has the room for them. */
+    bool continued; /* a newer file appends or has appended to it; no other may */
+    bool surplus;   /* the disk file may be too long; see file_cut() */
+    bool stamped;   /* @mtime_ns is from when the pages were verified or written */
+    /* The append chain (store_append.c). The files share an inode, and the newest is charged for
+     * the space. */
     struct cache_file *older, *newer;
-    uint64_t older_bytes; /* the room that came from the older one */
+    uint64_t older_bytes; /* space taken over from the older file */
     int64_t mtime_ns;
     int fd_read, fd_write, map_fd;
-    uint32_t one_crc;            /* what @crcs points to, in a file of one page */
-    uint8_t *map;                /* mapped presence map, then verified points to it */
+    uint32_t one_crc;            /* storage for @crcs of a one-page file */
+    uint8_t *map;                /* mapped presence map; if set, @verified points to it */
     uint8_t *present, *verified; /* bitmaps */
     uint32_t *crcs;
     uint32_t extent_pages, extent_count;
     struct extent *extents; /* of a large file, else &one_extent */
     struct extent one_extent;
     struct list_node claims;
-    struct list_node dirty_link; /* dirty */
+    struct list_node dirty_link; /* in store.dirty */
     struct list_node open_link;  /* has descriptors, least recently used first */
-    struct list_node reap_link;  /* drowsy; once it is detached: to unlink, or dead */
+    struct list_node reap_link;  /* in the compaction, unlink or dead list */
     struct list_node unpersisted_link;
-    struct list_node transient_link; /* passing, and in no use */
+    struct list_node transient_link; /* transient and unused */
     struct list_node climb_link;
-    uint64_t
-        recall_until_ms; /* store_reaper.c waits so long for its leases; 0: not recalled since the last one began */
-    uint64_t lower_read_ms; /* when it was first read in a lower tier; 0: not yet */
+    /* Deadline for releasing its recalled handles (store_reaper.c). 0 if not recalled since the
+     * last handle was taken. */
+    uint64_t recall_until_ms;
+    uint64_t lower_read_ms; /* time of the first read in a lower tier, or 0 */
 };
 
 struct staging_file {
     struct store *store;
     uint64_t id;
     struct tier_dir *dir;
-    uint64_t reserved_bytes; /* of @dir */
-    bool read_incomplete;    /* somebody has a descriptor, and no lease */
-    bool shared;             /* others can write it until it is committed */
+    uint64_t reserved_bytes; /* in @dir */
+    bool read_incomplete;    /* a reader has a descriptor but no cache handle */
+    bool shared;             /* world-writable until committed */
     uint64_t since_ms;
-    bool told; /* store_tell_writing() */
+    bool told; /* reported by store_tell_writing() */
     _Atomic int fd;
     char path[PATH_MAX];
     struct list_node left_link;
-    struct cache_file *older; /* whose content it continues, used; NULL: none */
+    struct cache_file *older; /* a use of the file that it appends to, or NULL */
 };
 
 struct store {
-    pthread_mutex_t lock;    /* taken after that of an index */
-    pthread_cond_t wake;     /* the thread has something to do */
-    pthread_cond_t changed;  /* room was made, or a file is not used any more */
-    unsigned unused_waiters; /* how many wait for the last of these */
+    pthread_mutex_t lock;    /* lock order: after an index lock */
+    pthread_cond_t wake;     /* the store's thread has work */
+    pthread_cond_t changed;  /* space was freed, or a file became unused */
+    unsigned unused_waiters; /* threads waiting for a file to become unused */
     pthread_cond_t mover_wake;
     pthread_t thread, mover;
     _Atomic bool stopping;
@@ -132,51 +135,51 @@ struct store {
     enum tier_allocator allocator;
     unsigned allocator_cursor;
     uint32_t page_bytes;
-    const struct conf *conf;                /* borrowed */
-    bool watermarks[TIER_LEVELS_MAX];       /* set by the operator */
-    unsigned promote_percent;               /* of a quota, to be filled so without a swap */
-    uint64_t move_bandwidth;                /* bytes a second */
-    struct policy *policies[TIER_DIRS_MAX]; /* of each directory */
-    struct cache_parts parts;               /* of the cache */
+    const struct conf *conf;          /* borrowed */
+    bool watermarks[TIER_LEVELS_MAX]; /* set by the operator */
+    unsigned promote_percent;         /* promote without swapping up to this share of a quota */
+    uint64_t move_bandwidth;          /* bytes per second */
+    struct policy *policies[TIER_DIRS_MAX]; /* per directory */
+    struct cache_parts parts;
     struct datasets *datasets;
     struct id_set files;           /* of struct file_entry */
-    struct list_node drowsy;       /* files that may be ready to go dormant */
-    struct departures *departures; /* from these */
-    size_t block_count;            /* wholly present, of these files */
+    struct list_node drowsy;       /* candidates for compaction */
+    struct departures *departures; /* files that left @files */
+    size_t block_count;            /* fully present blocks in @files */
     struct map writing;            /* id -> staging_file */
-    struct list_node left;         /* store_take_left() */
+    struct list_node left;         /* orphaned staging files */
     struct map pinned;             /* ids of the master's list */
     uint64_t pinned_hash;
     bool pins_known;
-    struct list_node dirty[TIER_DIRS_MAX]; /* files whose records wait to be written */
+    struct list_node dirty[TIER_DIRS_MAX]; /* files with pending index records */
     struct list_node open_files, unlinks, dead;
-    struct list_node late; /* store_move.c: old copies of files whose new ones have no record yet */
-    /* Passing files in no use, of each directory; the front is so for longest. Some are in use again. */
+    struct list_node late; /* old copies of moved files whose new record is pending */
+    /* Unused transient files per directory, oldest first. Some may be in use again. */
     struct list_node transient[TIER_DIRS_MAX], transient_leased[TIER_DIRS_MAX];
-    struct list_node climbers; /* in lower tiers, and read again: they may go up */
+    struct list_node climbers; /* promotion candidates: reread in a lower tier */
     size_t climber_count;
-    struct list_node unpersisted;      /* those that the master was asked about longest ago first */
-    _Atomic uint64_t damaged_pages;    /* of them */
-    struct map deleted[TIER_DIRS_MAX]; /* ids whose records go with the next batch */
+    struct list_node unpersisted;      /* least recently checked with the master first */
+    _Atomic uint64_t damaged_pages;    /* in unpersisted files */
+    struct map deleted[TIER_DIRS_MAX]; /* ids whose records the next batch deletes */
     struct map block_files;            /* store_share.c: block id -> block_file */
-    struct list_node idle_block_files[TIER_DIRS_MAX]; /* the front is so for longest */
+    struct list_node idle_block_files[TIER_DIRS_MAX]; /* longest idle first */
     struct list_node dropped_block_files;
     struct pool *copiers;
-    unsigned copier_count;    /* at work */
-    uint64_t shared_until_ms; /* so long somebody probably asks for blocks by path */
+    unsigned copier_count;    /* running copies */
+    uint64_t shared_until_ms; /* until then, expect requests for blocks by path */
     size_t open_count, open_max;
-    _Atomic uint64_t last_version; /* also numbers unfinished files */
+    _Atomic uint64_t last_version; /* also numbers staging files */
     uint64_t check_due_ms, write_due_ms;
-    pthread_mutex_t join_lock; /* of the next two; taken before all others */
+    pthread_mutex_t join_lock; /* protects the next two; taken before all other locks */
     int64_t namespace_ms;      /* 0: not known yet */
     char cluster_id[STORE_CLUSTER_ID_BYTES];
     bool run_now;
-    uint64_t rounds; /* of the thread, finished */
+    uint64_t rounds; /* finished rounds of the store's thread */
 };
 
 static inline void store_lock(struct store *store)
 {
-    (void)pthread_mutex_lock(&store->lock); /* fails only on our own bug */
+    (void)pthread_mutex_lock(&store->lock); /* fails only on misuse */
 }
 static inline void store_unlock(struct store *store)
 {
@@ -196,19 +199,20 @@ static inline void bit_clear(uint8_t *bits, uint32_t at)
     bits[at / 8] = (uint8_t)(bits[at / 8] & ~(1u << (at % 8)));
 }
 
-/* The files of the store, each of which calls only those above it; the first two call each other. "_locked": the caller holds the
- * lock. */
+/* Each source file below calls only those above it, except that the first two call each other. The
+ * suffix "_locked" means that the caller holds the store's lock. */
 
-/* --- store_file.c: life in the table, numbers --- */
+/* --- store_file.c: file table, life cycle, metrics --- */
 
-/* store_write.c: what store_tell_writing() told of. */
+/* Visit the staging files reported by store_tell_writing(). In store_write.c. */
 void staging_for_each_told_locked(struct store *store, store_block_fn visit, void *context);
-/* store_left.c: find what is left in @dir, and count its room. The store's threads do not run yet. */
+/* Load the orphaned staging files of @dir and charge their space. Runs before the store's threads
+ * start. In store_left.c. */
 ALX_MUST_USE enum alx_code left_load(struct store *store, struct tier_dir *dir,
                                      struct alx_error *err);
-/* What it is left with for the next worker. False: it goes. */
+/* Get the file's recovery note. Return false if it has none. */
 bool left_note(const struct staging_file *staging_file, char out_note[STAGING_NOTE_BYTES]);
-void left_free(struct store *store); /* those that nobody took */
+void left_free(struct store *store); /* free the orphans that were not taken */
 
 /* The counters of the store. */
 struct store_metrics {
@@ -222,242 +226,248 @@ static inline uint32_t pages_per_block(const struct cache_file *file)
 {
     return (uint32_t)(file->block_size_bytes / file->page_bytes);
 }
-/* Of a new file; 0: files of such blocks are not cached. Each file keeps its own, whatever is wanted later. */
+/* Return the page size for a new file, or 0 if the block size cannot be cached. Existing files keep
+ * their page size. */
 uint32_t page_bytes_for(uint32_t wanted_bytes, uint64_t block_size_bytes);
 uint32_t page_length_locked(const struct cache_file *file, uint32_t page);
 uint32_t block_count_locked(const struct cache_file *file);
-/* Pages [*out_first, return value) of the block. */
+/* Get the block's page range: [*out_first, return value). */
 uint32_t block_pages_locked(const struct cache_file *file, uint32_t sequence, uint32_t *out_first);
 bool block_present_locked(const struct cache_file *file, uint32_t sequence);
 struct policy *file_policy(const struct cache_file *file);
-/* What is known of the reads in its part of the cache. */
+/* Return the read statistics of the file's cache part. */
 static inline struct reuse *file_reuse(const struct cache_file *file)
 {
     return file->store->parts.at[file->part].reuse;
 }
 void mark_dirty_locked(struct cache_file *file);
 
-/* NULL: no memory, or @page_bytes is 0. */
+/* Return NULL if out of memory or @page_bytes is 0. */
 struct cache_file *file_new(struct store *store, uint64_t file_id, uint64_t block_size_bytes,
                             uint32_t page_bytes);
-/* The same under a version that it had before. */
+/* Like file_new(), with an existing version. */
 struct cache_file *file_new_as(struct store *store, uint64_t file_id, uint64_t version,
                                uint64_t block_size_bytes, uint32_t page_bytes);
 ALX_MUST_USE bool file_set_length_locked(struct cache_file *file, uint64_t length_bytes);
-/* Where it lies, or would lie, in @dir. */
+/* Build the file's path in @dir. */
 void file_path(const struct cache_file *file, const struct tier_dir *dir, char out[PATH_MAX]);
-/* The same under another version. */
+/* Like file_path(), for another version. */
 void file_version_path(const struct cache_file *file, uint64_t version, const struct tier_dir *dir,
                        char out[PATH_MAX]);
-void file_free(struct cache_file *file); /* no references; closes what is open */
+void file_free(struct cache_file *file); /* must be unreferenced; closes its descriptors */
 void file_unref_locked(struct cache_file *file);
-/* False: no memory, or the table has a file of that id. */
+/* Return false if out of memory or the id is already in the table. */
 ALX_MUST_USE bool file_insert_locked(struct cache_file *file);
-/* With @unlink_name the name goes, too; that of an unsaved file is set aside instead. */
+/* Remove the file from the table. With @unlink_name also unlink it, or hide it if unpersisted. */
 void file_detach_locked(struct cache_file *file, bool unlink_name);
-/* It goes, even if it is unsaved: the master has removed it, its writer hears that it failed, or all of it is
- * elsewhere. */
+/* Delete the file even if it is unpersisted: the master removed it, the write failed, or a full
+ * copy exists elsewhere. */
 void file_remove_locked(struct cache_file *file);
-/* Into the order of eviction, or out of it, after what keeps it has changed. */
+/* Add the file to the eviction order or remove it, according to its flags. */
 void file_rank_locked(struct cache_file *file);
 void file_set_unpersisted_locked(struct cache_file *file, bool unpersisted);
 bool file_busy_locked(const struct cache_file *file);
-/* A use or a lease is over, perhaps the last one. */
+/* Call when a use or cache handle has ended. */
 void file_use_ended_locked(struct cache_file *file);
-/* It can be evicted from now on. */
+/* Add an extent to the eviction order. */
 void extent_rank_locked(struct cache_file *file, uint32_t extent);
-/* Tell the observer of all blocks that are there. */
+/* Notify the observer of all present blocks. */
 void file_tell_locked(struct cache_file *file);
 void file_touch_open_locked(struct cache_file *file);
-/* It was read. Where it is read again after a while, and lies in a lower tier, it is to go up. What is unsaved stays
- * there: a tier above may be memory, which a reboot empties. */
+/* Record a read, and queue a file for promotion if it is reread in a lower tier. Unpersisted files
+ * are not promoted, since the upper tier may be volatile memory. */
 void file_climb_locked(struct cache_file *file);
-/* It is not any more. */
+/* Cancel a pending promotion. */
 void file_rest_below_locked(struct cache_file *file);
-/* @fd: of the file, while its pages are what the store thinks. */
+/* Record the mtime of @fd. Call while the pages are known to be valid. */
 void file_stamp(struct cache_file *file, int fd);
-/* Has somebody else cut or written the file on the disk since? Then its pages are to be checked
- * again. The caller has a use of it. Does not wait. */
+/* Mark all pages unverified if another process truncated or modified the file on disk. The caller
+ * holds a use. Does not block. */
 void file_notice_change(struct cache_file *file);
 
-/* --- store_compact.c: the table, in which small files that nobody uses take little memory --- */
+/* --- store_compact.c: compact entries for small unused files --- */
 
-/* The file, awake until the lock is given up, and then as long as it has a reference. NULL: there is none, or no
- * memory to wake it. */
+/* Look up a file and expand it. It stays expanded while the lock or a reference is held. Return
+ * NULL if it is missing or memory runs out. */
 struct cache_file *file_find_locked(struct store *store, uint64_t file_id);
 struct cache_file *file_wake_locked(struct store *store, struct file_entry *entry);
-/* The same for a member of a policy (may be NULL). The result's node takes the place of @node. */
+/* Likewise for a policy member, which may be NULL. The result's node replaces @node. */
 struct extent *extent_wake_locked(struct store *store, struct policy_node *node);
-/* Start with *cursor = 0; NULL at the end. Meanwhile files may be woken, and none may come or go. */
+/* Iterate over the table from *cursor = 0 until NULL. During iteration files may be expanded, but
+ * not added or removed. */
 struct file_entry *entry_next_locked(const struct store *store, size_t *cursor);
-/* NULL: it is dormant. Then it has one block, which is there and was told of. It is saved, and not passing. */
+/* Return NULL for a compact entry. Such a file has one present, reported block, and is persisted
+ * and not transient. */
 static inline struct cache_file *entry_file(struct file_entry *entry)
 {
     return entry->compact ? NULL : container_of(entry, struct cache_file, entry);
 }
 struct tier_dir *entry_dir(const struct store *store, struct file_entry *entry);
 bool entry_is_pinned(struct file_entry *entry);
-/* What has kept it awake may be over. */
+/* Queue the file for compaction if it may have become eligible. */
 void file_doze_locked(struct cache_file *file);
-/* Those of them that are ready go dormant. Takes the lock. */
+/* Compact the eligible queued files. Takes the lock. */
 void store_lull(struct store *store);
-/* A file that is in no table, order or list, as small as it can be; and back. The first one cannot fail. The second one
- * leaves @entry as it is where memory runs out (NULL). */
+/* Compact or expand a file that is in no table, policy or list. Packing cannot fail. If out of
+ * memory, unpacking returns NULL and leaves @entry unchanged. */
 struct file_entry *file_pack(struct cache_file *file);
 struct cache_file *file_unpack(struct store *store, struct file_entry *entry);
 void entry_free(struct file_entry *entry); /* as file_free() */
 
-/* --- store_disk.c: descriptors, room, failing directories --- */
+/* --- store_disk.c: descriptors, space, failing directories --- */
 
-/* Modes of cache files. An only copy says so by itself, since the index could get lost: without a record it is
- * set aside at the next start, while all others are removed. */
+/* Modes of cache files. The sticky bit marks an only copy in case the index is lost. At startup,
+ * marked files without a record are set aside, and others are removed. */
 #define MODE_SAVED 0644
 #define MODE_UNPERSISTED (MODE_SAVED | S_ISVTX)
-/* Whoever finds it may know what it is: the cache file @name in @folder_fd gets a hidden name, and is out of the quota.
- * @name may be a path. False: it has its old one still (a WARN line says why). */
+/* Give cache file @name in @folder_fd a hidden name, outside the quota, for manual recovery. @name
+ * may be a path. On failure, log a warning and return false. */
 bool set_aside(int folder_fd, const char *name);
 
-/* For the pages that the store fills and the holes that it punches. ABORTED: a program has the inode open from
- * when it wrote it. Its bytes are that one's, so the store drops the file, unless it is in no UFS. */
+/* Get the descriptor for filling pages and punching holes. ABORTED: the original writer still has
+ * the inode open, so it must not be changed; the file is dropped unless it is unpersisted. */
 ALX_MUST_USE enum alx_code file_write_fd(struct cache_file *file, int *out_fd,
                                          struct alx_error *err);
 ALX_MUST_USE enum alx_code file_reserve_locked(struct cache_file *file, uint64_t bytes,
                                                const char *medium, struct alx_error *err);
-/* A file without a directory gets the one in which @bytes would be reserved, unless that is full. No room is taken. */
+/* If the file has no directory, assign the one where @bytes would be reserved, unless it is full.
+ * Reserves nothing. */
 void file_choose_dir(struct cache_file *file, uint64_t bytes, const char *medium);
 void file_unreserve_locked(struct cache_file *file, uint64_t bytes);
-/* Take @bytes of *dir's quota, choosing a directory when it is NULL: if there is any, one that can hold @whole_bytes. */
+/* Reserve @bytes in *@dir_place. If that is NULL, choose a directory, preferably one that can hold
+ * @whole_bytes. */
 ALX_MUST_USE enum alx_code room_take_locked(struct store *store, struct tier_dir **dir_place,
                                             uint64_t bytes, uint64_t whole_bytes,
                                             const char *medium, struct alx_error *err);
-bool room_exists_locked(struct store *store, uint64_t bytes); /* is any directory so large? */
+/* true if any directory is large enough */
+bool room_exists_locked(struct store *store, uint64_t bytes);
 void room_give_locked(struct store *store, struct tier_dir *dir, uint64_t bytes);
-/* Something may have become free: try again. False: the deadline passed, or the store closes. */
+/* Wait until space may have been freed. Return false on timeout or if the store is closing. */
 bool room_wait_locked(struct store *store, uint64_t deadline_ns);
-/* As file_reserve_locked(), waiting for room. Called without the lock. */
+/* Like file_reserve_locked(), but wait for space. Call without the lock. */
 ALX_MUST_USE enum alx_code file_reserve_wait(struct cache_file *file, uint64_t bytes,
                                              const char *medium, uint32_t timeout_ms,
                                              struct alx_error *err);
-/* What an errno of a cache file says about its directory. True when it is full or lost now. */
+/* Update the directory's state after an I/O error. Return true if it is now full or lost. */
 bool dir_failed(struct store *store, struct tier_dir *dir, int error, const char *what);
 void dir_lost_locked(struct store *store, struct tier_dir *dir, const char *why);
-/* A mount goes on reading and writing the inode of a file after its commit, until the last open(2) of it ends.
- * It holds no lease for that. The caller has a use of it. */
+/* Return true if the writer still has the file open. A mount keeps using the inode after the
+ * commit, without a cache handle, until the last close. The caller holds a use. */
 bool file_is_still_written(struct cache_file *file);
 
-/* --- store_admit.c: what is cached of what is read --- */
+/* --- store_admit.c: admission --- */
 
-/* It had no room for something: from now on some is kept free, for passing files of @file_bytes, too. */
+/* Record a space shortage. From now on keep headroom, also for transient files of @file_bytes. */
 void dir_is_short(struct tier_dir *dir, uint64_t file_bytes);
-/* How much the evictor shall make free for that; 0: there is enough. */
+/* Return the bytes that the evictor must free for headroom, or 0. */
 uint64_t dir_lacks_bytes(const struct tier_dir *dir);
-/* Does a new file of @bytes stay, or pass? No-op once that is settled. */
+/* Decide whether a new file of @bytes is admitted or transient. No-op once decided. */
 void file_admit_locked(struct cache_file *file, uint64_t bytes);
-/* The asker may know where it lies. */
+/* Set the file's dataset if @facts has a UFS path. */
 void file_set_dataset_locked(struct cache_file *file, const struct file_facts *facts);
-/* That of its dataset may be another one by now. */
+/* Move the file to the current part of its dataset. */
 void file_set_part_locked(struct cache_file *file);
-/* Somebody reads it there. @cached: he need not wait for the under file system. */
+/* Record a read of @page. @cached: no UFS read is needed. */
 void file_note_read_locked(struct cache_file *file, uint32_t page, bool cached);
-/* Nobody uses a passing file just now: it goes when its room is needed. */
+/* Make an unused transient file available for dropping. */
 void file_rest_locked(struct cache_file *file);
-/* Have @bytes free, or about to be, by giving up such files; @leased_too: also whole ones that have leases. */
+/* Drop transient files until @bytes are free or about to be. @leased_too includes whole files that
+ * have cache handles. */
 void transient_give_up_locked(struct store *store, const struct tier_dir *dir, uint64_t bytes,
                               bool leased_too);
-/* It stays when nobody uses it any more. */
+/* Admit the file, so that it stays cached after its last use. */
 void file_stay_locked(struct cache_file *file);
 
 /* --- store_index.c: records --- */
 
-/* Its record is appended to @out. False: it has no pages, or memory runs out. */
+/* Append the file's record to @out. Return false if it has no pages or memory runs out. */
 ALX_MUST_USE bool file_encode_locked(const struct cache_file *file, struct buf *out);
-/* Write the record of a file before its commit is answered. This may be the only copy, and with its
- * record the file is adopted after a crash. Blocks. */
+/* Write a file's record before replying to its commit. It may be the only copy, and recovery needs
+ * the record. Blocking. */
 ALX_MUST_USE enum alx_code file_write_record(struct cache_file *file, struct alx_error *err);
 void store_write_dir_index(struct store *store, unsigned dir_index);
 void store_write_index(struct store *store);
 
 /* --- store_page.c: pages, claims, blocks --- */
 
-/* The page's bytes are in the file: present, verified, and with @tell told to the observer. */
+/* Mark a written page present and verified. With @tell, notify the observer. */
 void page_commit_locked(struct cache_file *file, uint32_t page, uint32_t crc, bool tell);
 void page_clear_locked(struct cache_file *file, uint32_t page);
-/* A claimed page could not be written: @error is the errno. Returns the code in @err. */
+/* Handle errno @error from writing a claimed page. Return the code set in @err. */
 enum alx_code page_write_failed(struct cache_file *file, int error, struct alx_error *err);
-/* It was, and is ready from now on. @fd: of the file. */
+/* Mark a page ready after writing it through @fd. */
 void page_written(struct page_claim *claim, uint32_t page, uint32_t crc, int fd);
-/* It is as it was, and ready from now on. */
+/* Mark a page ready after verifying it. */
 void page_checked(struct page_claim *claim, uint32_t page, uint32_t crc);
 struct page_claim *claim_over_locked(struct cache_file *file, uint32_t first, uint32_t count);
 void claim_begin_locked(struct cache_file *file, uint32_t first, uint32_t count,
                         struct page_claim *claim);
-/* Give back to the disk what the claimed pages take. False: the file keeps it until it goes. */
+/* Punch a hole over the claimed pages. On failure the space is freed only with the file. */
 ALX_MUST_USE bool claim_punch(const struct page_claim *claim);
 
 /* --- store_scrub.c --- */
 
-/* Checksum of a piece of a cache file, read into @buffer of SUM_BUFFER_BYTES. Holes are not read. *crc
- * is 0, or that of the bytes before in the same page.
- * DATA_LOSS: the file is too short. */
+/* Checksum a range of a cache file, using @buffer of SUM_BUFFER_BYTES and skipping holes. *crc
+ * starts as 0 or as the checksum of the page's earlier bytes. DATA_LOSS: the file is too short. */
 #define SUM_BUFFER_BYTES (256u << 10)
 ALX_MUST_USE enum alx_code sum_page(int fd, uint64_t offset_bytes, size_t bytes, uint8_t *buffer,
                                     uint32_t *crc, struct alx_error *err);
 
 /* --- store_append.c --- */
 
-/* @file becomes the cache file of a private file that continues staging_file->older: it takes over the
- * room. */
+/* Make @file the successor of staging_file->older and transfer the space to it. */
 void file_continue_locked(struct cache_file *file, struct staging_file *staging_file);
-/* @file goes: what it continued is the newest again, and has its room back. */
+/* Remove @file from its append chain. Its predecessor becomes the newest and regains its space. */
 void file_part_locked(struct cache_file *file);
-/* Cut off what is behind the end of the file, left there by a commit that came to nothing. @fd: of the
- * file, for reading. Blocks. */
+/* Truncate data past the end of the file, left by a failed commit. @fd is a read descriptor.
+ * Blocking. */
 void file_cut(struct cache_file *file, int fd);
-/* Another descriptor instead of the old one, which is closed. Takes @fd; -1: none. */
+/* Close the descriptor and take ownership of @fd, which may be -1. */
 void staging_set_fd(struct staging_file *staging_file, int fd);
-/* A private file that is given up continues nothing any more. Blocks. */
+/* Detach an aborted staging file from the file that it appends to. Blocking. */
 void staging_part(struct staging_file *staging_file);
 
 /* --- store_write.c, and above it store_block.c --- */
 
-/* What a commit promises: after a crash the file is adopted; with @sync after a power cut, too. Blocks. */
+/* Make a commit survive a process crash and, with @sync, a power failure. Blocking. */
 ALX_MUST_USE enum alx_code file_keep(struct cache_file *file, bool sync, struct alx_error *err);
-/* Claim all pages of a block that is wholly absent. ALREADY_EXISTS. */
+/* Claim all pages of a fully absent block. Otherwise fail with ALREADY_EXISTS. */
 ALX_MUST_USE enum alx_code block_claim(struct cache_file *file, uint32_t sequence,
                                        struct page_claim *claim, struct alx_error *err);
-/* Its first @length_bytes are in the file, reserved, with one checksum a page. */
+/* Publish a block whose @length_bytes are written and reserved. @crcs has one checksum per page. */
 ALX_MUST_USE enum alx_code block_publish(struct page_claim *claim, uint64_t length_bytes,
                                          const uint32_t *crcs, bool copy, struct alx_error *err);
 
-/* --- store_share.c: block files. Those above tell it what becomes of blocks and room. --- */
+/* --- store_share.c: block files. The files above call it when blocks or space change. --- */
 
-/* The block has become whole. */
+/* Call when a block becomes whole; may start copying it in advance. */
 void block_file_foresee_locked(struct cache_file *file, uint32_t sequence);
-/* The block of @page may not be what its copy is; or any block of the file. Who reads a copy keeps it. */
+/* Invalidate the copy of the block that holds @page, or all copies of the file. Current readers
+ * keep theirs. */
 void block_file_drop_locked(const struct cache_file *file, uint32_t page);
 void block_files_drop_locked(const struct cache_file *file);
-/* @dir has less room than it had. */
+/* Drop idle copies after free space in @dir has shrunk. */
 void block_files_give_way_locked(struct store *store, const struct tier_dir *dir);
-/* Unlink those that were dropped. Blocks. */
+/* Unlink dropped copies. Blocking. */
 void block_files_reap(struct store *store);
-/* The store closes: no more are made, and all are dropped. Blocks. */
+/* Stop copying and drop all copies, at shutdown. Blocking. */
 void block_files_close(struct store *store);
 
 /* --- store_move.c, store_load.c --- */
 
-/* Move @file (used by the caller alone) to @target. Blocks. */
+/* Move @file to @target. The caller holds the only use. Blocking. */
 ALX_MUST_USE enum alx_code file_move(struct cache_file *file, struct tier_dir *target,
                                      struct alx_error *err);
-/* Old copies of moved files, which stay as long as the new ones have no record: look again. Blocks. */
+/* Remove the old copies of moved files whose new record can now be written. Blocking. */
 void store_settle_late(struct store *store);
-/* The store closes: the next start sorts them out. */
+/* Forget those copies at shutdown. The next startup resolves them. */
 void store_forget_late(struct store *store);
 ALX_MUST_USE enum alx_code store_load(struct store *store, struct alx_error *err);
 
-/* --- store_mover.c: another thread of the store --- */
+/* --- store_mover.c: the mover thread --- */
 
 void *store_run_mover(void *store);
-/* Have @bytes free by moving files to other directories. False: it cannot be left to that, or not now. */
+/* Ask the mover to free @bytes by moving files. Return false if the caller cannot rely on that. */
 bool mover_ask_locked(struct store *store, struct tier_dir *dir, uint64_t bytes, bool urgent);
 
 /* --- store_reaper.c: the store's thread; store.c --- */

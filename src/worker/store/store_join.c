@@ -1,12 +1,13 @@
-/* Whose files these are. Each storage directory notes the namespace and the cluster of the leading master
- * (D/<data folder>/.cluster).
+/* Cluster identity. Each storage directory records the leader's namespace and cluster id in D/<data
+ * folder>/.cluster.
  *
- * Another namespace gives its files the numbers that others had, and its master has all removed that it does not know.
- * So what only this cache has leaves it then, as a data folder of its own with an index: a worker of the former cluster
- * can go on with that. The rest is in stores, and is dropped.
+ * A different namespace reuses file ids, and its master removes all blocks that it does not know.
+ * Unpersisted files are therefore moved to a separate data folder with its own index, which a
+ * worker of the former cluster can use. Persisted files are dropped.
  *
- * Where the namespace is the same and the cluster another one, the masters were restored from a backup or from one of
- * them. They may lack what was written last. So what is here by then is set aside when they want it removed. */
+ * The same namespace with a different cluster id means that the masters were restored from a backup
+ * or from one master. They may lack the latest writes, so existing unpersisted files are set aside
+ * when the master asks to remove them. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -22,14 +23,14 @@
 
 #define FOLDER_BYTES (PATH_MAX - 64)
 
-/* What a directory notes. */
-struct note {
+/* Contents of the .cluster file. */
+struct dir_identity {
     int64_t namespace_ms;
     char id[STORE_CLUSTER_ID_BYTES];
 };
 
-/* False: it belongs to nobody yet. */
-static bool read_note(const char *folder, struct note *out)
+/* Return false if the directory has no identity yet. */
+static bool read_identity(const char *folder, struct dir_identity *out)
 {
     char path[PATH_MAX];
     FILE *file;
@@ -40,12 +41,13 @@ static bool read_note(const char *folder, struct note *out)
     good = file != NULL &&
            fscanf(file, "namespace=%" SCNd64 "\ncluster=%63s", &out->namespace_ms, out->id) == 2;
     if (file != NULL) {
-        (void)fclose(file); /* only read */
+        (void)fclose(file); /* read-only */
     }
     return good;
 }
 
-static enum alx_code write_note(const char *folder, const struct note *note, struct alx_error *err)
+static enum alx_code write_identity(const char *folder, const struct dir_identity *dir_identity,
+                                    struct alx_error *err)
 {
     char path[PATH_MAX], temporary[PATH_MAX];
     FILE *file;
@@ -55,7 +57,8 @@ static enum alx_code write_note(const char *folder, const struct note *note, str
     (void)snprintf(temporary, sizeof(temporary), "%.*s/.cluster.new", FOLDER_BYTES, folder);
     file = fopen(temporary, "we");
     good = file != NULL &&
-           fprintf(file, "namespace=%" PRId64 "\ncluster=%s\n", note->namespace_ms, note->id) > 0 &&
+           fprintf(file, "namespace=%" PRId64 "\ncluster=%s\n", dir_identity->namespace_ms,
+                   dir_identity->id) > 0 &&
            fflush(file) == 0 && fsync(fileno(file)) == 0;
     if (file != NULL) {
         good = fclose(file) == 0 && good;
@@ -120,7 +123,7 @@ static enum alx_code write_records(const struct leaving *leaving, struct alx_err
     return code;
 }
 
-/* Of those that were here when the master was told what there is; later ones are of its own namespace. */
+/* Select files that existed at the block report. Later ones belong to the new namespace. */
 static void choose_files(struct leaving *leaving, uint64_t last_version)
 {
     struct store *store = leaving->store;
@@ -134,7 +137,7 @@ static void choose_files(struct leaving *leaving, uint64_t last_version)
             entry_dir(store, entry) == leaving->dir ? file_wake_locked(store, entry) : NULL;
 
         if (file == NULL && entry_dir(store, entry) == leaving->dir) {
-            free(leaving->files); /* as if there had been no memory for that */
+            free(leaving->files); /* treat like a failed allocation of the list */
             leaving->files = NULL;
             count = 0;
         } else if (file != NULL && file->version <= last_version) {
@@ -154,8 +157,8 @@ static void choose_files(struct leaving *leaving, uint64_t last_version)
     store_unlock(store);
 }
 
-/* Those that cannot move are set aside where they are. The lock is held for each rename(2), so that the mover does not
- * take the file elsewhere meanwhile. */
+/* Move the files, and set aside those that cannot be moved. Hold the lock across each rename(2) to
+ * exclude the mover. */
 static void move_files(struct leaving *leaving, bool listed)
 {
     char from[PATH_MAX], to[PATH_MAX];
@@ -177,8 +180,8 @@ static void move_files(struct leaving *leaving, bool listed)
     }
 }
 
-static void leave(struct store *store, struct tier_dir *dir, const struct note *old,
-                  uint64_t last_version)
+static void leave_namespace(struct store *store, struct tier_dir *dir,
+                            const struct dir_identity *old, uint64_t last_version)
 {
     struct leaving leaving = {.store = store, .dir = dir};
     struct alx_error err = {0};
@@ -190,12 +193,11 @@ static void leave(struct store *store, struct tier_dir *dir, const struct note *
     choose_files(&leaving, last_version);
     if (leaving.count > 0) {
         listed = make_folders(&leaving) && write_records(&leaving, &err) == ALX_OK &&
-                 write_note(leaving.folder, old, &err) == ALX_OK;
+                 write_identity(leaving.folder, old, &err) == ALX_OK;
         move_files(&leaving, listed);
-        LOG_ERROR("event=other_namespace dir=%s unsaved_files=%zu moved=%zu bytes=%" PRIu64
-                  " to=%s error=\"%s\" reason=\"the master has another namespace than the one that "
-                  "they are "
-                  "of\" mend=\"delete the folder; or start a worker of the former cluster with "
+        LOG_ERROR("event=other_namespace dir=%s unpersisted_files=%zu moved=%zu bytes=%" PRIu64
+                  " to=%s error=\"%s\" reason=\"the files are not from the master's namespace\" "
+                  "hint=\"delete the folder; or start a worker of the former cluster with "
                   "alluxio.worker.data.folder=%s\"",
                   dir->root, leaving.count, leaving.moved, leaving.bytes, leaving.folder,
                   log_text(err.message), leaving.folder + strlen(dir->root) + 1);
@@ -205,8 +207,7 @@ static void leave(struct store *store, struct tier_dir *dir, const struct note *
 
 /* --- Joining --- */
 
-static void distrust_removals(struct store *store, const struct tier_dir *dir,
-                              uint64_t last_version)
+static void mark_restored(struct store *store, const struct tier_dir *dir, uint64_t last_version)
 {
     store_lock(store);
     list_for_each (at, &store->unpersisted) {
@@ -217,22 +218,22 @@ static void distrust_removals(struct store *store, const struct tier_dir *dir,
     store_unlock(store);
 }
 
-static enum alx_code join(struct store *store, struct tier_dir *dir,
-                          const struct store_cluster *cluster, struct alx_error *err)
+static enum alx_code join_dir(struct store *store, struct tier_dir *dir,
+                              const struct store_cluster *cluster, struct alx_error *err)
 {
-    struct note now = {.namespace_ms = cluster->namespace_ms}, old;
+    struct dir_identity now = {.namespace_ms = cluster->namespace_ms}, old;
 
     (void)snprintf(now.id, sizeof(now.id), "%s", cluster->id);
-    if (read_note(dir->data, &old)) {
+    if (read_identity(dir->data, &old)) {
         if (old.namespace_ms != now.namespace_ms) {
-            leave(store, dir, &old, cluster->last_version);
+            leave_namespace(store, dir, &old, cluster->last_version);
         } else if (strcmp(old.id, now.id) == 0) {
             return ALX_OK;
         } else {
-            distrust_removals(store, dir, cluster->last_version);
+            mark_restored(store, dir, cluster->last_version);
         }
     }
-    return write_note(dir->data, &now, err);
+    return write_identity(dir->data, &now, err);
 }
 
 enum alx_code store_join(struct store *store, const struct store_cluster *cluster,
@@ -248,9 +249,9 @@ enum alx_code store_join(struct store *store, const struct store_cluster *cluste
             struct tier_dir *dir = store->tiers.dirs[i];
 
             if (!store_dir_lost(store, dir)) {
-                code = join(store, dir, cluster, err);
+                code = join_dir(store, dir, cluster, err);
             }
-            /* On a full disk it is noted the next time: nothing is evicted before the worker has joined. */
+            /* On a full disk, retry next time: eviction starts only after the worker has joined. */
             if (code != ALX_OK && dir_failed(store, dir, err->posix, dir->data)) {
                 noted = store_dir_lost(store, dir) && noted;
                 code = ALX_OK;

@@ -1,5 +1,5 @@
-/* Files that programs were writing when the worker ended, perhaps with its whole host. They are in a folder of their
- * own, named "<id>.<version>.<note>". What was synced of them is there, as in any local file. */
+/* Orphaned staging files: those being written when the worker or its host stopped. They have their
+ * own folder and are named "<id>.<version>.<note>". Synced data survives, as in any local file. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -14,9 +14,9 @@
 #include "common/base/log.h"
 #include "worker/store/store_internal.h"
 
-/* False: it is none of ours. */
-static bool read_name(const char *name, uint64_t *out_id, uint64_t *out_version,
-                      char out_note[STAGING_NOTE_BYTES])
+/* Parse a file name. Return false if it is not that of a staging file. */
+static bool parse_name(const char *name, uint64_t *out_id, uint64_t *out_version,
+                       char out_note[STAGING_NOTE_BYTES])
 {
     char canonical[NAME_MAX + 1];
 
@@ -29,8 +29,8 @@ static bool read_name(const char *name, uint64_t *out_id, uint64_t *out_version,
     return strcmp(canonical, name) == 0 && id_is_file(*out_id);
 }
 
-static enum alx_code load_one(struct store *store, struct tier_dir *dir, int folder_fd,
-                              const char *name, uint64_t id, struct alx_error *err)
+static enum alx_code load_orphan(struct store *store, struct tier_dir *dir, int folder_fd,
+                                 const char *name, uint64_t id, struct alx_error *err)
 {
     struct staging_file *staging_file = calloc(1, sizeof(*staging_file));
     struct stat status;
@@ -60,19 +60,20 @@ static uint64_t version_of(const struct staging_file *staging_file)
     char note[STAGING_NOTE_BYTES];
     uint64_t id, version = 0;
 
-    (void)!read_name(strrchr(staging_file->path, '/') + 1, &id, &version, note);
+    (void)!parse_name(strrchr(staging_file->path, '/') + 1, &id, &version, note);
     return version;
 }
 
-static void forget(struct staging_file *staging_file)
+static void delete_orphan(struct staging_file *staging_file)
 {
-    (void)unlink(staging_file->path); /* else it is found again at the next start */
+    (void)unlink(staging_file->path); /* on failure the next startup finds it again */
     staging_file->dir->used_bytes -= staging_file->reserved_bytes;
     list_remove(&staging_file->left_link);
     free(staging_file);
 }
 
-/* A writer that outlived a worker has begun the file anew. When the next worker ended, too, there are both. */
+/* Keep only the newest file of each id. A writer that outlives a worker may restart its file, so a
+ * second crash leaves two. */
 static enum alx_code keep_newest(struct store *store, struct alx_error *err)
 {
     struct map newest = {0};
@@ -83,7 +84,7 @@ static enum alx_code keep_newest(struct store *store, struct alx_error *err)
         struct staging_file *other = map_get(&newest, found->id);
 
         if (other != NULL && version_of(other) > version_of(found)) {
-            forget(found);
+            delete_orphan(found);
             continue;
         }
         if (!map_put(&newest, found->id, found)) {
@@ -91,7 +92,7 @@ static enum alx_code keep_newest(struct store *store, struct alx_error *err)
             break;
         }
         if (other != NULL) {
-            forget(other);
+            delete_orphan(other);
         }
     }
     map_deinit(&newest);
@@ -112,24 +113,24 @@ enum alx_code left_load(struct store *store, struct tier_dir *dir, struct alx_er
         char note[STAGING_NOTE_BYTES];
         uint64_t id, version;
 
-        if (read_name(entry->d_name, &id, &version, note)) {
+        if (parse_name(entry->d_name, &id, &version, note)) {
             if (store->last_version < version) {
                 store->last_version = version;
             }
-            code = load_one(store, dir, dirfd(folder), entry->d_name, id, err);
+            code = load_orphan(store, dir, dirfd(folder), entry->d_name, id, err);
             count++;
         } else if (entry->d_type == DT_REG) {
-            (void)unlinkat(dirfd(folder), entry->d_name, 0); /* not ours: no harm if it stays */
+            (void)unlinkat(dirfd(folder), entry->d_name, 0); /* a stray file; failure is harmless */
         }
     }
-    (void)closedir(folder); /* only read */
+    (void)closedir(folder); /* read-only */
     if (count > 0) {
         LOG_INFO("event=unfinished_files_found dir=%s files=%u", dir->root, count);
     }
     return code == ALX_OK ? keep_newest(store, err) : code;
 }
 
-/* Else it is in the folder of those that go. */
+/* Return true if the file is in the folder for recoverable files. */
 static bool has_note(const struct staging_file *staging_file)
 {
     const char *left = staging_file->dir == NULL ? "" : staging_file->dir->left;
@@ -142,7 +143,7 @@ bool left_note(const struct staging_file *staging_file, char out_note[STAGING_NO
     uint64_t id, version;
 
     return has_note(staging_file) &&
-           read_name(strrchr(staging_file->path, '/') + 1, &id, &version, out_note);
+           parse_name(strrchr(staging_file->path, '/') + 1, &id, &version, out_note);
 }
 
 void staging_leave(struct staging_file *staging_file)
@@ -165,11 +166,11 @@ enum alx_code staging_keep(struct staging_file *staging_file, const char *note,
         return alx_from_errno(err, errno, "keeping %s", staging_file->path);
     }
     memcpy(staging_file->path, path, sizeof(path));
-    /* With its new name: a file that was given another one has changed. */
+    /* The rename changed the inode, so this also syncs the new name. */
     return fsync(staging_file->fd) == 0 ? ALX_OK : alx_from_errno(err, errno, "syncing %s", path);
 }
 
-static struct staging_file *take(struct store *store, uint64_t id)
+static struct staging_file *take_orphan(struct store *store, uint64_t id)
 {
     struct staging_file *found = NULL;
 
@@ -190,11 +191,11 @@ static struct staging_file *take(struct store *store, uint64_t id)
 struct staging_file *store_take_left(struct store *store, uint64_t *out_id,
                                      char out_note[STAGING_NOTE_BYTES])
 {
-    struct staging_file *staging_file = take(store, 0);
+    struct staging_file *staging_file = take_orphan(store, 0);
     uint64_t version;
 
     if (staging_file != NULL) {
-        (void)!read_name(strrchr(staging_file->path, '/') + 1, out_id, &version, out_note);
+        (void)!parse_name(strrchr(staging_file->path, '/') + 1, out_id, &version, out_note);
     }
     return staging_file;
 }
@@ -202,11 +203,11 @@ struct staging_file *store_take_left(struct store *store, uint64_t *out_id,
 struct staging_file *store_take_left_of(struct store *store, uint64_t id,
                                         char out_note[STAGING_NOTE_BYTES])
 {
-    struct staging_file *staging_file = take(store, id);
+    struct staging_file *staging_file = take_orphan(store, id);
     uint64_t version;
 
     if (staging_file != NULL) {
-        (void)!read_name(strrchr(staging_file->path, '/') + 1, &id, &version, out_note);
+        (void)!parse_name(strrchr(staging_file->path, '/') + 1, &id, &version, out_note);
     }
     return staging_file;
 }
@@ -242,7 +243,7 @@ enum alx_code staging_resume(struct staging_file *staging_file, struct alx_error
     if (other != NULL && other != staging_file) {
         code = alx_fail(err, ALX_ALREADY_EXISTS, "%" PRIu64 " is being written", staging_file->id);
     } else if (other == NULL && !map_put(&store->writing, staging_file->id, staging_file)) {
-        code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "private file: out of memory");
+        code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "staging file: out of memory");
     }
     store_unlock(store);
     return code;
@@ -263,11 +264,12 @@ enum alx_code staging_open(struct staging_file *staging_file, struct alx_error *
     return ALX_OK;
 }
 
-/* A lease for writing is given only to who is alone with the file. Ours is shared with the program that got it, so it is
- * opened anew first. Whoever opens the file in between would have us sent a signal, by default a deadly one. */
+/* The kernel grants a write lease (F_SETLEASE) only if no other open file refers to the inode. Our
+ * open file is shared with the client, so reopen it first. A concurrent open would send us a signal
+ * that is fatal by default, hence F_SETSIG. */
 bool staging_is_held(struct staging_file *staging_file, bool unsure)
 {
-    struct alx_error ignored; /* whoever wants its content hears it, too */
+    struct alx_error ignored; /* a later read reports the same error */
     char path[64];
     bool held;
     int fd;
@@ -284,7 +286,7 @@ bool staging_is_held(struct staging_file *staging_file, bool unsure)
     store_lock(staging_file->store); /* for staging_open_incomplete() */
     held = fcntl(fd, F_SETSIG, SIGURG) != 0 || fcntl(fd, F_SETLEASE, F_WRLCK) != 0;
     held = held && (unsure || errno == EAGAIN || errno == EBUSY);
-    (void)fcntl(fd, F_SETLEASE, F_UNLCK); /* fails where there is none */
+    (void)fcntl(fd, F_SETLEASE, F_UNLCK); /* fails if there is no lease */
     store_unlock(staging_file->store);
     return held;
 }

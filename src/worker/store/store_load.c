@@ -1,6 +1,6 @@
-/* After a restart the cache is warm: what the index lists and a file is there for is adopted, as
- * unverified pages. Every other file in the data folders is removed, unless it says that it may be an only copy
- * (MODE_UNPERSISTED): then its record got lost, and it is set aside. */
+/* Warm restart. Files that are both indexed and on disk are adopted with unverified pages. Other
+ * files in the data folders are removed, except possible only copies (MODE_UNPERSISTED) whose
+ * record was lost. Those are set aside. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -18,13 +18,13 @@ struct load {
     struct store *store;
     struct tier_dir *dir;
     unsigned dir_index;
-    struct map waiting; /* file id -> file_entry: listed, its file not seen yet */
+    struct map waiting; /* file id -> file_entry: indexed, not yet seen on disk */
     struct buf storage;
-    bool damaged; /* the index: not all that it lists was met */
+    bool damaged; /* the index could not be read completely */
     uint64_t adopted, adopted_bytes, broken, removed, set_aside;
 };
 
-/* A file of the record, with nothing taken from the quota yet; NULL when it cannot be used. */
+/* Build a file from a record without charging the quota. Return NULL if the record is unusable. */
 static struct cache_file *file_of_record(struct load *load, uint64_t file_id,
                                          const struct record *record)
 {
@@ -50,7 +50,7 @@ static struct cache_file *file_of_record(struct load *load, uint64_t file_id,
     file->doubled = record->doubled;
     file->identity = record->identity;
     file->unpunched = true;
-    file->lent = record->length_exact; /* else it may be written block by block */
+    file->lent = record->length_exact; /* otherwise it may be written block by block */
     file->on_disk = true;
     file->surplus = record->length_exact;
     for (uint32_t page = 0; page < record->page_count; page++) {
@@ -89,7 +89,7 @@ static void visit_record(void *context, uint64_t file_id, const uint8_t *data, s
         entry = NULL;
     }
     if (entry == NULL) {
-        /* What cannot be noted is met, and dropped, at the next start. */
+        /* If this fails, the next startup drops the record. */
         (void)!map_put(&load->store->deleted[load->dir_index], file_id, load->store);
     }
 }
@@ -110,37 +110,37 @@ static bool has_pages_of(const struct cache_file *file, const struct cache_file 
     return true;
 }
 
-/* Is nothing lost with @other? */
-static bool stands_for(const struct cache_file *file, const struct cache_file *other)
+/* Return true if @other can be dropped in favor of @file without losing data. */
+static bool supersedes(const struct cache_file *file, const struct cache_file *other)
 {
     return file->identity.known || other->identity.known || has_pages_of(file, other);
 }
 
-/* One file is in two directories: after a crash in a move, or since one of them failed for a while. Then blocks may have
- * been written to the other one alone. */
+/* Choose between two copies of a file. Duplicates result from a crash during a move, or from a
+ * temporary directory failure, during which blocks may have been written to only one copy. */
 static bool is_better(const struct cache_file *file, const struct cache_file *than)
 {
-    if (stands_for(file, than) != stands_for(than, file)) {
-        return stands_for(file, than);
+    if (supersedes(file, than) != supersedes(than, file)) {
+        return supersedes(file, than);
     }
-    return stands_for(file, than) && file->version != than->version
+    return supersedes(file, than) && file->version != than->version
                ? file->version > than->version
                : file->pages_present > than->pages_present;
 }
 
-enum meeting { ADOPTED, NEEDED_NO_MORE, NOT_ADOPTED };
+enum adopt_result { ADOPTED, SUPERSEDED, NOT_ADOPTED };
 
-/* The store's thread does not run yet, so nothing is locked. Which files were saved since they were written
- * here, the master will say. */
-static enum meeting adopt(struct load *load, struct cache_file *file)
+/* Add a file to the table. No lock is needed, since the threads have not started. The master later
+ * reports which written files have been persisted. */
+static enum adopt_result adopt_file(struct load *load, struct cache_file *file)
 {
     struct store *store = load->store;
     struct cache_file *other = file_find_locked(store, file->file_id);
 
     if (other != NULL && !is_better(file, other)) {
-        return stands_for(other, file) ? NEEDED_NO_MORE : NOT_ADOPTED;
+        return supersedes(other, file) ? SUPERSEDED : NOT_ADOPTED;
     }
-    if (other != NULL && stands_for(file, other)) {
+    if (other != NULL && supersedes(file, other)) {
         file_remove_locked(other);
     } else if (other != NULL) {
         file_detach_locked(other, true);
@@ -167,7 +167,7 @@ static enum meeting adopt(struct load *load, struct cache_file *file)
     return ADOPTED;
 }
 
-/* The listed file of this name, not seen before, or NULL. */
+/* Return the indexed file with this id and version that has not been seen yet, or NULL. */
 static struct cache_file *find_listed(struct load *load, uint64_t file_id, uint64_t version)
 {
     struct file_entry *entry = map_get(&load->waiting, file_id);
@@ -181,7 +181,7 @@ static struct cache_file *find_listed(struct load *load, uint64_t file_id, uint6
     file = entry == NULL ? NULL : file_unpack(load->store, entry);
     if (file != NULL && file->version != version) {
         (void)!map_put(&load->waiting, file_id,
-                       &file->entry); /* in its own place: it cannot fail */
+                       &file->entry); /* replaces an entry, so it cannot fail */
         return NULL;
     }
     if (file != NULL) {
@@ -190,17 +190,17 @@ static struct cache_file *find_listed(struct load *load, uint64_t file_id, uint6
     return file;
 }
 
-/* Nobody else may have what is in it. Another name of the same inode has it as well (store_append.c). */
+/* Return true if the file is marked unpersisted and has no other link (store_append.c). */
 static bool is_only_copy(const struct stat *status)
 {
     return (status->st_mode & S_ISVTX) != 0 && status->st_nlink == 1;
 }
 
-static void meet_file(struct load *load, int bucket_fd, const char *name)
+static void load_file(struct load *load, int bucket_fd, const char *name)
 {
     uint64_t file_id = 0, version = 0;
     struct cache_file *file = NULL;
-    enum meeting meeting = NOT_ADOPTED;
+    enum adopt_result adopt_result = NOT_ADOPTED;
     char canonical[48];
     struct stat status;
 
@@ -213,28 +213,28 @@ static void meet_file(struct load *load, int bucket_fd, const char *name)
         file->used_bytes = (uint64_t)status.st_blocks * 512;
     }
     if (file != NULL) {
-        meeting = adopt(load, file);
+        adopt_result = adopt_file(load, file);
     }
-    if (meeting == ADOPTED) {
+    if (adopt_result == ADOPTED) {
         return;
     }
     if (file != NULL) {
         (void)!map_put(&load->store->deleted[load->dir_index], file_id, load->store);
         file_free(file);
     }
-    if (meeting == NOT_ADOPTED && fstatat(bucket_fd, name, &status, AT_SYMLINK_NOFOLLOW) == 0 &&
-        is_only_copy(&status)) {
+    if (adopt_result == NOT_ADOPTED &&
+        fstatat(bucket_fd, name, &status, AT_SYMLINK_NOFOLLOW) == 0 && is_only_copy(&status)) {
         load->set_aside += set_aside(bucket_fd, name);
         return;
     }
     load->removed++;
     if (unlinkat(bucket_fd, name, 0) != 0) {
-        LOG_WARN("event=unknown_file_stays dir=%s name=\"%s\" error=\"%s\"", load->dir->data,
+        LOG_WARN("event=unknown_file_not_removed dir=%s name=\"%s\" error=\"%s\"", load->dir->data,
                  log_text(name), strerrordesc_np(errno));
     }
 }
 
-/* Not ours, and in the way of a file. */
+/* Remove a stray directory that could collide with a cache file. */
 static enum alx_code remove_folder(const char *bucket, const char *name, struct alx_error *err)
 {
     char path[PATH_MAX];
@@ -267,21 +267,20 @@ static enum alx_code walk_bucket(struct load *load, unsigned bucket, struct alx_
             }
             load->removed++;
         } else if (entry->d_name[0] != '.') {
-            meet_file(load, dirfd(dir), entry->d_name);
+            load_file(load, dirfd(dir), entry->d_name);
         }
     }
-    (void)closedir(dir); /* only read */
+    (void)closedir(dir); /* read-only */
     return code;
 }
 
-/* What the index lists. Where a part of it is damaged, the files that were not met are looked up one by
- * one. */
+/* Load the index. If part of it is damaged, the remaining files are later looked up one by one. */
 static enum alx_code read_index(struct load *load, struct alx_error *err)
 {
     enum alx_code code = index_for_each(load->dir->index, visit_record, load, err);
 
     if (code == ALX_DATA_LOSS) {
-        LOG_WARN("event=index_damaged dir=%s error=\"%s\" action=keep_what_it_still_lists",
+        LOG_WARN("event=index_damaged dir=%s error=\"%s\" action=keep_readable_records",
                  load->dir->root, log_text(err->message));
         load->damaged = true;
         code = ALX_OK;
@@ -289,9 +288,9 @@ static enum alx_code read_index(struct load *load, struct alx_error *err)
     return code;
 }
 
-/* All that was adopted into a new index. It is written in the folder of unfinished files, which is
- * emptied at each start. */
-static enum alx_code renew_index(struct load *load, struct alx_error *err)
+/* Write all adopted files to a new index. It is built in the temporary folder, which every startup
+ * empties. */
+static enum alx_code rebuild_index(struct load *load, struct alx_error *err)
 {
     struct index *old = load->dir->index, *new = NULL;
     char path[PATH_MAX];
@@ -314,12 +313,12 @@ static enum alx_code renew_index(struct load *load, struct alx_error *err)
     return code == ALX_OK ? tier_remove_tree(load->dir->temp, err) : code;
 }
 
-static void tell_set_aside(const struct load *load)
+static void log_set_aside(const struct load *load)
 {
     if (load->set_aside > 0) {
         LOG_ERROR(
             "event=files_set_aside dir=%s files=%" PRIu64
-            " reason=\"their records are lost\" mend=\"look in %s/*/.<file id>.* for what was "
+            " reason=\"their records are lost\" hint=\"look in %s/*/.<file id>.* for what was "
             "not persisted, then delete them\"",
             load->dir->root, load->set_aside, load->dir->data);
     }
@@ -329,15 +328,15 @@ static void repair_damage(struct load *load)
 {
     struct alx_error err = {0};
 
-    if (renew_index(load, &err) != ALX_OK) {
-        LOG_WARN("event=index_not_renewed dir=%s error=\"%s\" action=go_on_with_the_damaged_one",
+    if (rebuild_index(load, &err) != ALX_OK) {
+        LOG_WARN("event=index_rebuild_failed dir=%s error=\"%s\" action=keep_damaged_index",
                  load->dir->root, log_text(err.message));
         load->dir->index_failed = true;
     }
 }
 
-/* The quota was lowered, or others fill the disk: what the UFS has as well goes. What was written here and
- * may be nowhere else stays, and new data waits until there is room. */
+/* Drop persisted files if the quota was lowered or the disk is full. Unpersisted files stay, and
+ * new data waits for space. */
 static void fit_quota(struct load *load)
 {
     struct policy *policy = load->store->policies[load->dir->position];
@@ -351,12 +350,12 @@ static void fit_quota(struct load *load)
         dropped++;
     }
     if (dropped > 0) {
-        LOG_INFO("event=quota_is_less dir=%s quota=%" PRIu64 " files_dropped=%" PRIu64
+        LOG_INFO("event=quota_reduced dir=%s quota=%" PRIu64 " files_dropped=%" PRIu64
                  " reason=\"the under file system has them\"",
                  dir->root, dir->quota_bytes, dropped);
     }
     if (dir->used_bytes - dir->leaving_bytes > dir->limit_bytes) {
-        LOG_WARN("event=over_quota dir=%s quota=%" PRIu64 " room=%" PRIu64 " bytes=%" PRIu64
+        LOG_WARN("event=over_quota dir=%s quota=%" PRIu64 " limit=%" PRIu64 " bytes=%" PRIu64
                  " reason=\"files that may be nowhere else\" action=keep_them",
                  dir->root, dir->quota_bytes, dir->limit_bytes,
                  dir->used_bytes - dir->leaving_bytes);
@@ -389,7 +388,7 @@ static enum alx_code load_dir(struct store *store, unsigned dir_index, struct al
         (void)!map_put(&store->deleted[dir_index], slot.key, store);
         entry_free(slot.value);
     }
-    tell_set_aside(&load);
+    log_set_aside(&load);
     if (code == ALX_OK && load.damaged) {
         repair_damage(&load);
     }

@@ -1,9 +1,10 @@
-/* A whole file moves to another directory: its pages are copied beside what is there, the copy gets
- * its name, and the file changes over to it under the lock. The old copy and its record go once the new directory
- * has both safely. Until then a restart finds two, and takes the new one by its higher version. The move is given up
- * when anybody uses the file at the changeover, or when a page came or went since the copying began. Leases of a
- * whole file go on with the old inode, which nobody changes any more. It takes room where it was until they end: in
- * a directory that failed, or a lower tier. */
+/* Moves a whole file to another directory. The pages are copied, the copy is renamed into place,
+ * and the file switches to it under the lock. The old copy and its record are removed once the new
+ * ones are durable. Until then a restart finds both and picks the higher version.
+ *
+ * The move is abandoned if the file is in use at the switch, or if a page was added or removed
+ * during the copy. Cache handles of a whole file keep the old, now immutable inode. It occupies
+ * space in the failed directory or lower tier until they are released. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -17,14 +18,14 @@
 #include "common/base/log.h"
 #include "worker/store/store_internal.h"
 
-/* Where it was. */
+/* The file's previous location. */
 struct old_copy {
     struct tier_dir *dir;
     char path[PATH_MAX];
     int fd_read, fd_write;
 };
 
-/* One that stays until the record of the new copy is written, and takes its room. */
+/* An old copy that is kept, and charged, until the new copy's record is written. */
 struct late_copy {
     struct list_node link;
     struct cache_file *file; /* a reference */
@@ -32,9 +33,9 @@ struct late_copy {
     uint64_t bytes;
 };
 
-/* But for the mover itself. Nobody continues it, or was continued by it: they share their room. And the master knows
- * of it, if it is to hear that it moved. */
-static bool is_free_locked(const struct cache_file *file, const struct tier_dir *target)
+/* Return true if the file can move: the caller has the only use, it shares no space in an append
+ * chain, and the master knows it and can be notified. */
+static bool can_move_locked(const struct cache_file *file, const struct tier_dir *target)
 {
     bool whole = file->length_exact && file->pages_present == file->page_count;
 
@@ -43,7 +44,7 @@ static bool is_free_locked(const struct cache_file *file, const struct tier_dir 
            (file->handles == 0 || (whole && (file->dir->lost || target->level < file->dir->level)));
 }
 
-/* By errno. */
+/* Handle errno from writing to @target. */
 static enum alx_code target_failed(struct store *store, struct tier_dir *target, const char *path,
                                    struct alx_error *err)
 {
@@ -81,7 +82,8 @@ static enum alx_code copy_pages(const struct page_claim *claim, int from, int to
                           file->file_id);
 }
 
-/* A copy in @target, under the name of @version. With @sync its data is on the disk before any record lists it. */
+/* Copy the file to @target as @version. With @sync, the data is on disk before any record lists
+ * it. */
 static enum alx_code make_copy(const struct page_claim *claim, struct tier_dir *target,
                                uint64_t version, bool sync, int *out_fd, struct alx_error *err)
 {
@@ -109,7 +111,8 @@ static enum alx_code make_copy(const struct page_claim *claim, struct tier_dir *
         code = copy_pages(claim, from, to, err);
         if (code != ALX_OK &&
             (err->posix == ENOSPC || err->posix == EDQUOT || err->posix == EROFS)) {
-            (void)dir_failed(store, target, err->posix, temp_path); /* no read fails so */
+            /* only writes fail with these errors */
+            (void)dir_failed(store, target, err->posix, temp_path);
         }
     }
     if (code == ALX_OK &&
@@ -118,16 +121,16 @@ static enum alx_code make_copy(const struct page_claim *claim, struct tier_dir *
     }
     if (code != ALX_OK) {
         (void)unlink(temp_path);
-        (void)close(to); /* it is gone */
+        (void)close(to); /* already unlinked */
         return code;
     }
     *out_fd = to;
     return ALX_OK;
 }
 
-/* The file is what @fd is of from now on. Its room in @target is the caller's reservation. */
-static void change_over_locked(struct cache_file *file, struct tier_dir *target, uint64_t version,
-                               int fd, struct old_copy *old)
+/* Switch the file to the copy @fd. The caller has reserved its space in @target. */
+static void switch_to_copy_locked(struct cache_file *file, struct tier_dir *target,
+                                  uint64_t version, int fd, struct old_copy *old)
 {
     struct store *store = file->store;
 
@@ -141,7 +144,7 @@ static void change_over_locked(struct cache_file *file, struct tier_dir *target,
                          &file->extents[i].node);
     }
     room_give_locked(store, file->dir, file->used_bytes);
-    list_remove(&file->dirty_link); /* of the old directory */
+    list_remove(&file->dirty_link); /* the old directory's list */
     file->dir = target;
     file->version = version;
     file->unpunched = file->lent = false;
@@ -154,7 +157,8 @@ static void change_over_locked(struct cache_file *file, struct tier_dir *target,
     file_tell_locked(file);
 }
 
-/* A directory that failed keeps what it has: should the new copy be lost, a restart finds the old one. */
+/* Remove the old copy, except in a failed directory: a restart can use it if the new copy is
+ * lost. */
 static void remove_old(struct cache_file *file, const struct old_copy *old)
 {
     struct store *store = file->store;
@@ -165,25 +169,25 @@ static void remove_old(struct cache_file *file, const struct old_copy *old)
     }
     store_lock(store);
     now = file_find_locked(store, file->file_id);
-    /* Else its successor is there, whose record takes the place of the old one. */
+    /* If a successor is in that directory, its record replaces the old one. */
     if (!old->dir->lost && (now == NULL || now->dir != old->dir)) {
         (void)!map_put(&store->deleted[old->dir->position], file->file_id, store);
     }
     store_unlock(store);
 }
 
-static void keep_late(struct cache_file *file, const struct old_copy *old)
+static void defer_removal(struct cache_file *file, const struct old_copy *old)
 {
     struct late_copy *late = calloc(1, sizeof(*late));
 
     if (late == NULL) {
-        return; /* it is sorted out at the next start */
+        return; /* the next startup resolves it */
     }
     late->file = file;
     late->old = *old;
     store_lock(file->store);
     late->bytes = file->used_bytes;
-    old->dir->used_bytes += late->bytes; /* it may be more than the quota now */
+    old->dir->used_bytes += late->bytes; /* may exceed the quota */
     file->refs++;
     list_push_back(&file->store->late, &late->link);
     store_unlock(file->store);
@@ -196,21 +200,22 @@ static void free_late_locked(struct late_copy *late)
     free(late);
 }
 
-/* Can the old copy go by now? What was removed needs none, and what was lost with its new directory needs it. */
-static bool is_settled(struct late_copy *late)
+/* Return true if the old copy can be deleted. A removed file does not need it; a file whose new
+ * directory was lost does. */
+static bool can_remove_old(struct late_copy *late)
 {
     struct cache_file *file = late->file;
-    struct alx_error ignored; /* it was logged once */
-    bool needed, there;
+    struct alx_error ignored; /* already logged */
+    bool needed, in_place;
 
     store_lock(file->store);
     needed = file->unpersisted;
-    there = !file->detached && !file->dir->lost;
+    in_place = !file->detached && !file->dir->lost;
     store_unlock(file->store);
-    if (!needed || !there) {
+    if (!needed || !in_place) {
         return !needed;
     }
-    store_ref(file); /* so it does not move */
+    store_ref(file); /* keeps it from moving */
     needed = file_keep(file, true, &ignored) != ALX_OK;
     store_put(file);
     return !needed;
@@ -226,7 +231,7 @@ void store_settle_late(struct store *store)
     store_unlock(store);
     for (struct list_node *at = list_pop_front(&copies); at != NULL; at = list_pop_front(&copies)) {
         struct late_copy *late = container_of(at, struct late_copy, link);
-        bool settled = is_settled(late);
+        bool settled = can_remove_old(late);
 
         if (settled) {
             remove_old(late->file, &late->old);
@@ -251,15 +256,15 @@ void store_forget_late(struct store *store)
     store_unlock(store);
 }
 
-/* After the changeover. What may be nowhere else keeps its old copy until the new one is safe. */
-static void settle(struct cache_file *file, const struct old_copy *old, bool sync)
+/* Finish a move. A possible only copy keeps its old copy until the new one is durable. */
+static void finish_move(struct cache_file *file, const struct old_copy *old, bool sync)
 {
     struct alx_error err = {0};
     bool safe = file_keep(file, sync, &err) == ALX_OK;
     bool gone;
 
     store_lock(file->store);
-    gone = file->detached && !file->dir->lost; /* somebody removed it meanwhile */
+    gone = file->detached && !file->dir->lost; /* removed concurrently */
     store_unlock(file->store);
     if (!safe && !gone) {
         LOG_WARN("event=record_late file=%" PRIu64 " error=\"%s\" old_copy=%s", file->file_id,
@@ -268,7 +273,7 @@ static void settle(struct cache_file *file, const struct old_copy *old, bool syn
     if (safe || gone || !sync) {
         remove_old(file, old);
     } else {
-        keep_late(file, old);
+        defer_removal(file, old);
     }
     if (old->fd_read >= 0) {
         (void)close(old->fd_read);
@@ -278,7 +283,7 @@ static void settle(struct cache_file *file, const struct old_copy *old, bool syn
     }
 }
 
-/* The claim, over all pages there are, is the only use. @bytes are reserved in @target. */
+/* Move a file whose only use is @claim, which covers all pages. @bytes are reserved in @target. */
 static enum alx_code move_claimed(const struct page_claim *claim, struct tier_dir *target,
                                   uint64_t bytes, struct alx_error *err)
 {
@@ -299,19 +304,19 @@ static enum alx_code move_claimed(const struct page_claim *claim, struct tier_di
         return code;
     }
     store_lock(store);
-    done = file->moving && is_free_locked(file, target) && !target->lost &&
+    done = file->moving && can_move_locked(file, target) && !target->lost &&
            file->used_bytes == bytes && (sync || !file->unpersisted);
     if (done) {
-        change_over_locked(file, target, version, fd, &old);
+        switch_to_copy_locked(file, target, version, fd, &old);
     }
     store_unlock(store);
     if (!done) {
         file_version_path(file, version, target, path);
         (void)unlink(path);
-        (void)close(fd); /* it is gone */
+        (void)close(fd); /* already unlinked */
         return alx_fail(err, ALX_UNAVAILABLE, "file %" PRIu64 " is in use", file->file_id);
     }
-    settle(file, &old, sync);
+    finish_move(file, &old, sync);
     return ALX_OK;
 }
 
@@ -327,7 +332,7 @@ enum alx_code file_move(struct cache_file *file, struct tier_dir *target, struct
     bytes = file->used_bytes;
     if (file->dir == NULL || file->pages_present == 0) {
         code = alx_fail(err, ALX_NOT_FOUND, "nothing of file %" PRIu64 " is cached", file->file_id);
-    } else if (!is_free_locked(file, target) || written || file->transient ||
+    } else if (!can_move_locked(file, target) || written || file->transient ||
                !list_empty(&file->claims)) {
         code = alx_fail(err, ALX_UNAVAILABLE, "file %" PRIu64 " is in use", file->file_id);
     } else if (target->lost || tier_dir_free_bytes(target) < bytes) {
@@ -336,7 +341,7 @@ enum alx_code file_move(struct cache_file *file, struct tier_dir *target, struct
         target->used_bytes += bytes;
         block_files_give_way_locked(store, target);
         file->moving = true;
-        /* Over all pages: nobody fills or checks any meanwhile. It is no use of its own. */
+        /* Claim all pages to block filling and verification. The claim does not count as a use. */
         claim_begin_locked(file, 0, file->page_count, &claim);
         file->uses--;
         file->refs--;
@@ -364,7 +369,7 @@ enum alx_code store_move(struct store *store, uint64_t file_id, const char *medi
     struct cache_file *file = store_get(store, file_id);
     struct tier_dir *target = NULL;
     enum alx_code code;
-    bool known = medium[0] == '\0', there = false;
+    bool known = medium[0] == '\0', in_place = false;
 
     if (file == NULL) {
         return alx_fail(err, ALX_NOT_FOUND, "nothing of file %" PRIu64 " is cached", file_id);
@@ -375,25 +380,25 @@ enum alx_code store_move(struct store *store, uint64_t file_id, const char *medi
         bool fits = medium[0] == '\0' ? dir->level == 0 : strcmp(dir->medium, medium) == 0;
 
         known = known || fits;
-        there = there || (fits && file->dir == dir);
+        in_place = in_place || (fits && file->dir == dir);
         if (fits && !dir->lost &&
             (target == NULL || tier_dir_free_bytes(dir) > tier_dir_free_bytes(target))) {
             target = dir;
         }
     }
-    there = there || (medium[0] == '\0' &&
-                      (file->unpersisted || file->placed)); /* as in file_climb_locked() */
+    in_place = in_place || (medium[0] == '\0' &&
+                            (file->unpersisted || file->placed)); /* as in file_climb_locked() */
     if (medium[0] != '\0' && target != NULL && file->pinned) {
-        struct alx_error ignored; /* room is made for the next try */
+        struct alx_error ignored; /* only triggers eviction for a retry */
 
         file->placed = true;
-        if (!there &&
+        if (!in_place &&
             room_take_locked(store, &target, file->used_bytes, 0, NULL, &ignored) == ALX_OK) {
-            room_give_locked(store, target, file->used_bytes); /* file_move() takes it */
+            room_give_locked(store, target, file->used_bytes); /* file_move() reserves it again */
         }
     }
     store_unlock(store);
-    if (there) {
+    if (in_place) {
         code = ALX_OK;
     } else if (target == NULL) {
         code = alx_fail(err, known ? ALX_UNAVAILABLE : ALX_NOT_FOUND,

@@ -1,11 +1,12 @@
-/* Another thread of the store, for what copies whole files. Nobody waits for it.
+/* The mover thread copies whole files between directories. No request waits for it.
  *
- * Between tiers files move at a limited rate (alluxd.worker.tier.bandwidth). When a directory is short of room, what is
- * cold there goes down. So does what may not be evicted, or to another directory of the same tier. What is read again
- * in a lower tier goes up: where there is room, or in the place of something that is worth less (policy_replaces()).
+ * Moves between tiers are rate limited (alluxd.worker.tier.bandwidth). When a directory is short of
+ * space, its cold files are demoted. Files that cannot be evicted are demoted too, or moved within
+ * the tier. Files reread in a lower tier are promoted into free space or in place of less valuable
+ * data (policy_replaces()).
  *
- * What no under file system has leaves a directory that failed, as long as it can be read: to whichever directory
- * has room, or makes some. What cannot be moved now, since somebody uses it or there is no room, is tried again. */
+ * Readable unpersisted files are moved out of a failed directory to any directory that has or can
+ * free space. Moves that fail because the file is in use or space is short are retried. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -17,13 +18,13 @@
 #include "worker/store/store_internal.h"
 
 #define RETRY_MS 1000u
-#define TRIES_MAX 64u          /* of files that are in use, for one that is not */
-#define UNPERSISTED_MAX 10000u /* likewise, under the lock */
-#define SPARE_PART 16u         /* of a quota: so that files do not go back and forth */
+#define TRIES_MAX 64u          /* busy files to skip when looking for an idle one */
+#define UNPERSISTED_MAX 10000u /* unpersisted files to scan under the lock */
+#define SPARE_PART 16u         /* 1/16 of a quota, so that files do not bounce back */
 
 struct mover {
     struct store *store;
-    int64_t budget_bytes; /* of the tiers' bandwidth; below 0 the last file is still paid for */
+    int64_t budget_bytes; /* token bucket; negative while paying off the last file */
     uint64_t filled_ms;
 };
 
@@ -42,7 +43,7 @@ static bool any_lost_locked(const struct store *store)
     return false;
 }
 
-/* The ids of all unsaved files in lost directories; the caller's to free. */
+/* Return the ids of all unpersisted files in lost directories. The caller frees the array. */
 static uint64_t *list_stranded(struct store *store, size_t *out_count)
 {
     size_t count = 0;
@@ -69,7 +70,7 @@ static uint64_t *list_stranded(struct store *store, size_t *out_count)
     return ids;
 }
 
-/* Its name is still there. */
+/* Return true if the file still exists on disk. */
 static bool can_be_opened(struct cache_file *file)
 {
     struct alx_error err;
@@ -78,12 +79,12 @@ static bool can_be_opened(struct cache_file *file)
     return cache_file_fd(file, &fd, &err) == ALX_OK || err.code == ALX_RESOURCE_EXHAUSTED;
 }
 
-/* All that there is of it. */
+/* Return true if the whole file is readable. */
 static bool can_be_read(struct cache_file *file)
 {
     uint8_t *buffer = io_memory_new(SUM_BUFFER_BYTES);
     struct cache_facts facts = cache_file_facts(file);
-    struct alx_error ignored; /* another time, then */
+    struct alx_error ignored; /* retried later */
     bool good = true;
     int fd;
 
@@ -98,18 +99,18 @@ static bool can_be_read(struct cache_file *file)
     return good;
 }
 
-static void give_up(struct cache_file *file)
+static void drop_unreadable(struct cache_file *file)
 {
-    LOG_ERROR("event=unsaved_file_lost file=%" PRIu64 " dir=%s reason=\"it cannot be read\" "
-              "mend=\"repair the directory and restart the worker\"",
+    LOG_ERROR("event=unpersisted_file_lost file=%" PRIu64 " dir=%s reason=\"it cannot be read\" "
+              "hint=\"repair the directory and restart the worker\"",
               file->file_id, file->dir->root);
     store_lock(file->store);
     file_detach_locked(file, false);
     store_unlock(file->store);
 }
 
-/* Not memory, which a reboot empties, if there is another one. */
-static struct tier_dir *choose_refuge_locked(struct store *store, uint64_t bytes)
+/* Choose a target directory that is not volatile memory, or return NULL. */
+static struct tier_dir *choose_rescue_dir_locked(struct store *store, uint64_t bytes)
 {
     uint64_t now_ms = clock_mono_ms(store->clock);
     struct tier_dir *best = NULL;
@@ -126,8 +127,8 @@ static struct tier_dir *choose_refuge_locked(struct store *store, uint64_t bytes
     return best;
 }
 
-/* Returns the bytes that were moved. */
-static uint64_t rescue(struct store *store, uint64_t file_id)
+/* Move a file out of a lost directory. Return the bytes moved. */
+static uint64_t rescue_file(struct store *store, uint64_t file_id)
 {
     struct cache_file *file = store_get(store, file_id);
     struct tier_dir *target = NULL;
@@ -140,32 +141,32 @@ static uint64_t rescue(struct store *store, uint64_t file_id)
         return 0;
     }
     store_lock(store);
-    busy = file->uses > 1 || !list_empty(&file->claims); /* its name may not be there yet */
+    busy = file->uses > 1 || !list_empty(&file->claims); /* it may not exist on disk yet */
     store_unlock(store);
     if (busy) {
         store_put(file);
         return 0;
     }
     if (!can_be_opened(file)) {
-        give_up(file);
+        drop_unreadable(file);
         store_put(file);
         return 0;
     }
     store_lock(store);
     bytes = file->used_bytes;
     if (is_stranded_locked(file)) {
-        target = choose_refuge_locked(store, bytes);
+        target = choose_rescue_dir_locked(store, bytes);
         code = room_take_locked(store, &target, bytes, bytes, NULL, &err);
     }
     if (code == ALX_OK) {
-        room_give_locked(store, target, bytes); /* file_move() takes it */
+        room_give_locked(store, target, bytes); /* file_move() reserves it again */
     }
     store_unlock(store);
     if (code == ALX_OK) {
         code = file_move(file, target, &err);
     }
     if (code != ALX_OK && err.posix != 0 && !can_be_read(file)) {
-        give_up(file);
+        drop_unreadable(file);
     }
     store_put(file);
     return code == ALX_OK ? bytes : 0;
@@ -178,14 +179,14 @@ static void rescue_all(struct store *store)
     uint64_t bytes = 0;
 
     for (size_t i = 0; i < count && !atomic_load(&store->stopping); i++) {
-        uint64_t more = rescue(store, ids[i]);
+        uint64_t more = rescue_file(store, ids[i]);
 
         moved += more > 0;
         bytes += more;
     }
     free(ids);
     if (moved > 0) {
-        LOG_INFO("event=unsaved_files_moved files=%zu bytes=%" PRIu64 " left=%zu "
+        LOG_INFO("event=unpersisted_files_moved files=%zu bytes=%" PRIu64 " left=%zu "
                  "reason=\"their storage directory failed\"",
                  moved, bytes, count - moved);
     }
@@ -196,10 +197,10 @@ static void rescue_all(struct store *store)
 static bool may_move(struct mover *mover)
 {
     struct store *store = mover->store;
-    uint64_t now_ms = clock_mono_ms(clock_real()); /* it copies in real time */
+    uint64_t now_ms = clock_mono_ms(clock_real()); /* copying takes real time */
     uint64_t elapsed_ms = clock_elapsed(now_ms, mover->filled_ms);
 
-    elapsed_ms = elapsed_ms < 1000 ? elapsed_ms : 1000; /* what was not used is over */
+    elapsed_ms = elapsed_ms < 1000 ? elapsed_ms : 1000; /* cap the burst at one second */
     mover->budget_bytes += (int64_t)(store->move_bandwidth * elapsed_ms / 1000);
     if (mover->budget_bytes > (int64_t)store->move_bandwidth) {
         mover->budget_bytes = (int64_t)store->move_bandwidth;
@@ -213,8 +214,8 @@ static bool lacks_locked(const struct tier_dir *dir, uint64_t bytes)
     return !dir->lost && dir->limit_bytes + dir->leaving_bytes < dir->used_bytes + bytes;
 }
 
-static struct tier_dir *room_below_locked(struct store *store, const struct tier_dir *dir,
-                                          uint64_t bytes)
+static struct tier_dir *dir_below_locked(struct store *store, const struct tier_dir *dir,
+                                         uint64_t bytes)
 {
     return dir->level + 1 < store->tiers.level_count
                ? tiers_choose(&store->tiers, store->allocator, dir->level + 1, bytes, bytes,
@@ -228,9 +229,9 @@ static bool is_idle_locked(const struct cache_file *file)
            file->older == NULL;
 }
 
-/* Another directory of the same tier that has much more room. */
-static struct tier_dir *room_beside_locked(struct store *store, const struct tier_dir *dir,
-                                           uint64_t bytes)
+/* Return another directory of the same tier with ample free space. */
+static struct tier_dir *dir_beside_locked(struct store *store, const struct tier_dir *dir,
+                                          uint64_t bytes)
 {
     struct tier_dir *best = NULL;
 
@@ -246,7 +247,7 @@ static struct tier_dir *room_beside_locked(struct store *store, const struct tie
     return best;
 }
 
-/* The coldest file that nobody uses, and where it goes. */
+/* Choose the coldest unused file and its target directory. */
 static struct cache_file *choose_cold_locked(struct store *store, const struct tier_dir *dir,
                                              struct tier_dir **out_target)
 {
@@ -264,11 +265,11 @@ static struct cache_file *choose_cold_locked(struct store *store, const struct t
         extent = extent_wake_locked(store, policy_coldest(policy));
     }
     policy_restore_aside(policy);
-    *out_target = file != NULL ? room_below_locked(store, dir, file->used_bytes) : NULL;
+    *out_target = file != NULL ? dir_below_locked(store, dir, file->used_bytes) : NULL;
     return *out_target != NULL ? file : NULL;
 }
 
-/* The same for what may not be evicted, since no under file system has it. */
+/* Likewise for unpersisted files, which cannot be evicted. */
 static struct cache_file *choose_unpersisted_locked(struct store *store, const struct tier_dir *dir,
                                                     struct tier_dir **out_target)
 {
@@ -283,9 +284,9 @@ static struct cache_file *choose_unpersisted_locked(struct store *store, const s
         if (file->dir != dir || !is_idle_locked(file)) {
             continue;
         }
-        *out_target = room_below_locked(store, dir, file->used_bytes);
+        *out_target = dir_below_locked(store, dir, file->used_bytes);
         if (*out_target == NULL) {
-            *out_target = room_beside_locked(store, dir, file->used_bytes);
+            *out_target = dir_beside_locked(store, dir, file->used_bytes);
         }
         if (*out_target != NULL) {
             return file;
@@ -294,7 +295,7 @@ static struct cache_file *choose_unpersisted_locked(struct store *store, const s
     return NULL;
 }
 
-/* One file leaves the directory. False: none can, or there is enough room. */
+/* Move one file out of @dir. Return false if none can move or there is enough space. */
 static bool demote_one(struct mover *mover, struct tier_dir *dir, uint64_t bytes)
 {
     struct store *store = mover->store;
@@ -334,7 +335,7 @@ bool mover_ask_locked(struct store *store, struct tier_dir *dir, uint64_t bytes,
     const struct extent *coldest =
         extent_wake_locked(store, policy_coldest(store->policies[dir->position]));
     const struct cache_file *file = coldest != NULL ? coldest->file : NULL;
-    bool vain = dir->demoted_in_vain;
+    bool failed_before = dir->demoted_in_vain;
 
     if (!lacks_locked(dir, bytes) || store->tiers.dir_count == 1) {
         return false;
@@ -342,10 +343,11 @@ bool mover_ask_locked(struct store *store, struct tier_dir *dir, uint64_t bytes,
     dir->demote_bytes = bytes;
     dir->demoted_in_vain = false;
     (void)pthread_cond_signal(&store->mover_wake);
-    return !urgent && !vain && file != NULL && room_below_locked(store, dir, file->used_bytes);
+    return !urgent && !failed_before && file != NULL &&
+           dir_below_locked(store, dir, file->used_bytes);
 }
 
-/* False: it is to go on soon. */
+/* Return false if the rate limit left work to do. */
 static bool demote_all(struct mover *mover)
 {
     struct store *store = mover->store;
@@ -372,7 +374,7 @@ static bool demote_all(struct mover *mover)
     return done;
 }
 
-/* In the next tier above: where there is room, or else where what goes for it is worth less. */
+/* Choose a directory one tier up that has space or, with @swap, less valuable data. */
 static struct tier_dir *choose_above_locked(struct store *store, const struct cache_file *file,
                                             bool swap)
 {
@@ -394,7 +396,7 @@ static struct tier_dir *choose_above_locked(struct store *store, const struct ca
     return best;
 }
 
-static void promote(struct mover *mover, struct cache_file *file)
+static void promote_file(struct mover *mover, struct cache_file *file)
 {
     struct store *store = mover->store;
     struct alx_error err = {0};
@@ -421,7 +423,7 @@ static void promote(struct mover *mover, struct cache_file *file)
     }
 }
 
-/* False: it is to go on soon. */
+/* Return false if the rate limit left work to do. */
 static bool promote_all(struct mover *mover)
 {
     struct store *store = mover->store;
@@ -434,7 +436,7 @@ static bool promote_all(struct mover *mover)
                    ? NULL
                    : container_of(store->climbers.next, struct cache_file, climb_link);
         if (file != NULL) {
-            file_rest_below_locked(file); /* whatever comes of it */
+            file_rest_below_locked(file); /* dequeue it even if promotion fails */
             file->refs++;
             file->uses++;
         }
@@ -442,7 +444,7 @@ static bool promote_all(struct mover *mover)
         if (file == NULL) {
             break;
         }
-        promote(mover, file);
+        promote_file(mover, file);
         store_put(file);
     }
     return may;
@@ -454,7 +456,7 @@ void *store_run_mover(void *arg)
     struct mover mover = {.store = store, .filled_ms = clock_mono_ms(clock_real())};
     bool done;
 
-    (void)pthread_setname_np(pthread_self(), "store-mover"); /* only for the eyes of a human */
+    (void)pthread_setname_np(pthread_self(), "store-mover"); /* only for debugging */
     while (!atomic_load(&store->stopping)) {
         rescue_all(store);
         store_settle_late(store);

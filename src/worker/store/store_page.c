@@ -1,9 +1,9 @@
 /* Pages and blocks of a cache file.
  *
- * A fetch claims absent pages, reserves room for them, writes each with store_write_page(), which
- * wakes who waits for that page, and ends the claim. Pages of an earlier life are claimed and checked
- * by store_verify() instead. When the fetch fails, all who still wait on its claim get its error.
- * When a page's checksum is wrong, the page is dropped and can be fetched again. */
+ * A fetch claims absent pages, reserves space, writes each page with store_write_page(), which
+ * wakes that page's waiters, and ends the claim. Pages from before a restart are claimed and
+ * checked by store_verify() instead. If the fetch fails, the remaining waiters get its error. A
+ * page with a bad checksum is dropped and can be fetched again. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -81,7 +81,7 @@ static void access_locked(struct cache_file *file, uint32_t page)
     }
 }
 
-/* What is read by a descriptor is not seen. */
+/* Count an access to every extent, since reads through a cache handle are invisible. */
 static void access_all_locked(struct cache_file *file)
 {
     for (uint32_t extent = 0; extent < file->extent_count; extent++) {
@@ -123,7 +123,7 @@ uint32_t store_first_not_ready(struct cache_file *file, uint32_t first, uint32_t
     return page;
 }
 
-void page_commit_locked(struct cache_file *file, uint32_t page, uint32_t crc, bool tell)
+void page_commit_locked(struct cache_file *file, uint32_t page, uint32_t crc, bool notify)
 {
     struct extent *extent = &file->extents[page / file->extent_pages];
     uint32_t sequence = page / pages_per_block(file);
@@ -162,7 +162,7 @@ void page_commit_locked(struct cache_file *file, uint32_t page, uint32_t crc, bo
     }
     file->store->block_count++;
     block_file_foresee_locked(file, sequence);
-    if (tell && !file->transient && file->store->observer.block_added != NULL) {
+    if (notify && !file->transient && file->store->observer.block_added != NULL) {
         file->store->observer.block_added(file->store->observer.context,
                                           id_block(id_container(file->file_id), sequence),
                                           file->dir);
@@ -260,7 +260,7 @@ bool store_claim(struct cache_file *file, enum page_state state, uint32_t first,
     return end > first;
 }
 
-static void wake(struct list_node *waiters, const struct alx_error *error)
+static void wake_waiters(struct list_node *waiters, const struct alx_error *error)
 {
     for (struct list_node *node = list_pop_front(waiters); node != NULL;
          node = list_pop_front(waiters)) {
@@ -280,7 +280,7 @@ void store_claim_end(struct page_claim *claim, const struct alx_error *error)
     list_remove(&claim->link);
     list_splice_back(&waiters, &claim->waiters);
     store_unlock(file->store);
-    wake(&waiters, error);
+    wake_waiters(&waiters, error);
     store_put(file);
 }
 
@@ -290,7 +290,7 @@ bool store_wait(struct cache_file *file, uint32_t page, struct page_waiter *wait
 
     store_lock(file->store);
     claim = claim_over_locked(file, page, 1);
-    /* A page of the claim that is ready by now needs no waiting. */
+    /* Do not wait for a claimed page that is already ready. */
     if (claim != NULL && (page >= file->page_count || !bit_get(file->verified, page))) {
         waiter->page = page;
         list_push_back(&claim->waiters, &waiter->link);
@@ -301,7 +301,7 @@ bool store_wait(struct cache_file *file, uint32_t page, struct page_waiter *wait
     return claim != NULL;
 }
 
-/* Commit under the lock, then wake who waited for this page. Returns whether the file is complete. */
+/* Commit a page under the lock, then wake its waiters. Return true if the file is complete. */
 static bool commit_and_wake(struct page_claim *claim, uint32_t page, uint32_t crc, bool written)
 {
     struct cache_file *file = claim->file;
@@ -320,7 +320,7 @@ static bool commit_and_wake(struct page_claim *claim, uint32_t page, uint32_t cr
         }
     }
     store_unlock(file->store);
-    wake(&waiters, NULL);
+    wake_waiters(&waiters, NULL);
     return complete;
 }
 
@@ -418,7 +418,7 @@ void store_set_identity(struct cache_file *file, const struct record_identity *i
     store_unlock(file->store);
 }
 
-/* --- Leases --- */
+/* --- Cache handles --- */
 
 static void cache_handle_locked(struct cache_file *file)
 {
@@ -426,7 +426,7 @@ static void cache_handle_locked(struct cache_file *file)
     file->refs++;
     file->handles++;
     file->recall_until_ms = 0;
-    if (!file->foreseen) { /* else this read was noted when the file came */
+    if (!file->foreseen) { /* a prefetch already counted this read */
         access_all_locked(file);
     }
 }
@@ -492,7 +492,7 @@ bool store_note_read(struct store *store, uint64_t file_id)
     return !failed;
 }
 
-/* A shared memory file with the bits of the verified pages, which from now on live in it. */
+/* The map is a shared memory file. The verified bitmap moves into it. */
 enum alx_code store_handle_map(struct cache_file *file, int *out_fd, struct alx_error *err)
 {
     size_t bytes;
@@ -521,7 +521,7 @@ enum alx_code store_handle_map(struct cache_file *file, int *out_fd, struct alx_
         code = alx_from_errno(err, errno, "mapping a presence map");
         goto out;
     }
-    /* Opened again, for reading only: what the client gets it cannot write. */
+    /* Reopen read-only, so that the client cannot write the map. */
     (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", memory_fd);
     read_fd = open(path, O_RDONLY | O_CLOEXEC);
     if (read_fd < 0) {
@@ -550,10 +550,10 @@ out:
     return code;
 }
 
-/* Opening a file in memory keeps nobody waiting. */
+/* Open the file if it is in memory, where opening does not block. */
 static void open_if_in_memory(struct store *store, uint64_t file_id)
 {
-    struct alx_error ignored; /* the slow way meets it again */
+    struct alx_error ignored; /* the slow path reports it */
     struct cache_file *file;
     bool closed;
     int fd;
@@ -657,7 +657,7 @@ void store_wait_unused(struct store *store, uint64_t file_id, uint64_t wait_ms)
     store_unlock(store);
 }
 
-/* Is there anything of the file beside the block and those in @also? */
+/* Return true if the file has pages outside this block and the blocks in @also. */
 static bool other_blocks_locked(const struct cache_file *file, uint32_t sequence,
                                 const struct map *also)
 {
@@ -677,7 +677,7 @@ static bool other_blocks_locked(const struct cache_file *file, uint32_t sequence
     return false;
 }
 
-enum removal { NOT_THERE, NOT_NOW, WITH_ITS_FILE, ALONE };
+enum removal { REMOVE_ABSENT, REMOVE_BUSY, REMOVE_FILE, REMOVE_BLOCK };
 
 static enum removal removal_locked(struct cache_file *file, uint32_t sequence,
                                    const struct map *also)
@@ -686,19 +686,19 @@ static enum removal removal_locked(struct cache_file *file, uint32_t sequence,
     uint32_t end = block_pages_locked(file, sequence, &first);
 
     if (first == end) {
-        return NOT_THERE;
+        return REMOVE_ABSENT;
     }
     if (claim_over_locked(file, first, end - first) != NULL) {
-        return NOT_NOW;
+        return REMOVE_BUSY;
     }
     if (!other_blocks_locked(file, sequence, also)) {
-        return WITH_ITS_FILE;
+        return REMOVE_FILE;
     }
     if (file->handles == 0 && file->uses == 0 && !file->unpunched && !file->undivided) {
-        return ALONE;
+        return REMOVE_BLOCK;
     }
-    /* It can only go whole. Its other blocks may go too if the UFS has them. */
-    return file->identity.known ? WITH_ITS_FILE : NOT_NOW;
+    /* The file can only be removed whole, which is safe if the UFS has it. */
+    return file->identity.known ? REMOVE_FILE : REMOVE_BUSY;
 }
 
 enum alx_code store_remove_block(struct store *store, uint64_t block_id, const struct map *also,
@@ -711,12 +711,12 @@ enum alx_code store_remove_block(struct store *store, uint64_t block_id, const s
 
     store_lock(store);
     file = file_find_locked(store, id_file_of_block(block_id));
-    removal = file != NULL ? removal_locked(file, id_sequence(block_id), also) : NOT_THERE;
-    if (removal == WITH_ITS_FILE && file->restored) {
+    removal = file != NULL ? removal_locked(file, id_sequence(block_id), also) : REMOVE_ABSENT;
+    if (removal == REMOVE_FILE && file->restored) {
         file_detach_locked(file, true);
-    } else if (removal == WITH_ITS_FILE) {
+    } else if (removal == REMOVE_FILE) {
         file_remove_locked(file);
-    } else if (removal == ALONE) {
+    } else if (removal == REMOVE_BLOCK) {
         end = block_pages_locked(file, id_sequence(block_id), &first);
         for (uint32_t page = first; page < end; page++) {
             page_clear_locked(file, page);
@@ -724,14 +724,14 @@ enum alx_code store_remove_block(struct store *store, uint64_t block_id, const s
         claim_begin_locked(file, first, end - first, &claim);
     }
     store_unlock(store);
-    if (removal == NOT_NOW) {
+    if (removal == REMOVE_BUSY) {
         return alx_fail(err, ALX_UNAVAILABLE, "block %" PRIu64 " is in use", block_id);
     }
-    if (removal == ALONE) {
-        (void)!claim_punch(&claim); /* its other blocks may exist nowhere else */
+    if (removal == REMOVE_BLOCK) {
+        (void)!claim_punch(&claim); /* keep the file: its other blocks may be unique */
         store_claim_end(&claim, NULL);
     }
-    metric_add(store_metrics()->blocks_deleted, removal != NOT_THERE);
+    metric_add(store_metrics()->blocks_deleted, removal != REMOVE_ABSENT);
     return ALX_OK;
 }
 

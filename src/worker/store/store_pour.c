@@ -1,7 +1,7 @@
-/* Pages whose bytes come piece by piece, from a thread that must not wait.
+/* Streams data into pages from a thread that must not block.
  *
- * The checksum is taken while a piece is still in the processor's cache. It lies here, not in the cache
- * file, until store_keep_poured(): before that nobody else may see the page. */
+ * Checksums are computed while the data is still in the CPU cache. They are kept here until
+ * store_keep_poured(), because the page must be invisible until then. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,23 +11,23 @@
 #include "common/base/io_memory.h"
 #include "worker/store/store_internal.h"
 
-/* What is written at a time. Libcurl hands on 16 KiB, which begin anywhere in its memory and end within a page
- * of the file: writing each of them took a sixth more of this thread's time. */
+/* Write size. libcurl delivers unaligned 16 KiB pieces; writing each one cost this thread a sixth
+ * more time. */
 #define STEP_BYTES ((size_t)192 << 10)
 
 struct page_pour {
     struct sink sink;
     struct page_claim *claim;
     int fd;
-    int error; /* errno of the write that failed; 0: none did */
+    int error; /* errno of the failed write, or 0 */
     bool kept;
-    uint8_t *step; /* what came last, and is not written yet */
+    uint8_t *step; /* buffered data not yet written */
     size_t step_bytes, step_bytes_max;
     uint64_t written_bytes;
     uint32_t crcs[];
 };
 
-/* False: it failed. */
+/* Flush the buffer. Return false on error. */
 static bool write_step(struct page_pour *pour)
 {
     uint64_t page_bytes = pour->claim->file->page_bytes, at = pour->written_bytes;
@@ -50,7 +50,7 @@ static bool write_step(struct page_pour *pour)
     return true;
 }
 
-static bool take(struct sink *sink, uint64_t at, const void *data, size_t bytes)
+static bool sink_write(struct sink *sink, uint64_t at, const void *data, size_t bytes)
 {
     struct page_pour *pour = container_of(sink, struct page_pour, sink);
 
@@ -58,8 +58,8 @@ static bool take(struct sink *sink, uint64_t at, const void *data, size_t bytes)
         pour->written_bytes = pour->step_bytes = 0;
     }
     for (size_t done = 0; done < bytes;) {
-        size_t room = pour->step_bytes_max - pour->step_bytes;
-        size_t some = bytes - done < room ? bytes - done : room;
+        size_t space = pour->step_bytes_max - pour->step_bytes;
+        size_t some = bytes - done < space ? bytes - done : space;
 
         memcpy(pour->step + pour->step_bytes, (const uint8_t *)data + done, some);
         pour->step_bytes += some;
@@ -71,8 +71,8 @@ static bool take(struct sink *sink, uint64_t at, const void *data, size_t bytes)
     return true;
 }
 
-/* Who has leases from an earlier life may count pages as ready that we do not know of. These are written over
- * with the same bytes, never with others nor with a hole. */
+/* Return true if cache handles from before a restart may treat pages as ready that are absent here.
+ * Such pages may only be overwritten with identical data, never with other data or a hole. */
 static bool may_hold_unknown(struct cache_file *file)
 {
     bool result;
@@ -83,7 +83,7 @@ static bool may_hold_unknown(struct cache_file *file)
     return result;
 }
 
-/* All of a small file at once. */
+/* Return the buffer size. A small file is written in one step. */
 static size_t step_for(const struct page_claim *claim)
 {
     struct cache_file *file = claim->file;
@@ -100,7 +100,7 @@ struct page_pour *store_pour_new(struct page_claim *claim)
 {
     struct cache_file *file = claim->file;
     struct page_pour *pour;
-    struct alx_error ignored; /* who writes the pages himself is told */
+    struct alx_error ignored; /* the store_write_page() fallback reports it */
 
     if (!file->dir->memory_backed || may_hold_unknown(file)) {
         return NULL;
@@ -117,10 +117,10 @@ struct page_pour *store_pour_new(struct page_claim *claim)
         return NULL;
     }
     store_lock(file->store);
-    file->stamped = false; /* its time changes from now on, and that is us */
+    file->stamped = false; /* our own writes change the mtime */
     store_unlock(file->store);
     pour->claim = claim;
-    pour->sink.take = take;
+    pour->sink.sink_write = sink_write;
     return pour;
 }
 
@@ -148,7 +148,7 @@ void store_pour_free(struct page_pour *pour)
         return;
     }
     if (!pour->kept) {
-        (void)!claim_punch(pour->claim); /* its room is given back, so nothing may stay there */
+        (void)!claim_punch(pour->claim); /* the reservation is released, so free the space */
     }
     free(pour->step);
     free(pour);

@@ -1,13 +1,14 @@
-/* The store's thread. In each round it unlinks what was detached, makes room, writes the index in
- * batches, puts unused files to sleep, and looks after the directories. So no reader waits for any of it.
+/* The store's thread. Each round unlinks detached files, frees space, writes index batches,
+ * compacts unused files and checks the directories, so that readers wait for none of this.
  *
- * A directory needs room when a reservation was refused, or a watermark was passed. Where nobody waits for that, the
- * coldest files move to a tier below (store_mover.c). Else, or when there is none with room, they are evicted. What
- * the UFS has not is in no order of eviction: it can only move.
+ * A directory needs space when a reservation was refused or a watermark exceeded. If no request is
+ * waiting, the coldest files are demoted (store_mover.c). Otherwise, or if no lower tier has space,
+ * they are evicted. Unpersisted files are not in the eviction order and can only be moved.
  *
- * A mount keeps the leases of files that nobody has open any more. So a leased file whose turn has come is *recalled*, and
- * nothing warmer goes in its place for a while. What is not given back by then is being read. That goes last: its room
- * comes when its reader is done. */
+ * A mount keeps cache handles of closed files. A victim with handles is therefore recalled, and for
+ * a while no warmer file is evicted in its place. If its handles are not released by then, it is
+ * being read. Such files are evicted last, since their space is freed only when the reader
+ * finishes. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -26,14 +27,14 @@
 #define CHECK_EVERY_MS 60000u
 #define VICTIMS_PER_LOCK 64u
 #define RETRY_MS 50u /* when there was nothing to evict */
-#define AHEAD_BYTES_MAX (256ull << 20)
-#define RECALL_MS 2000u /* a mount looks once a second */
-/* So much of a quota, in so many extents at most, is recalled before its turn. Else each piece of room would be waited
- * for by itself. */
+#define FREE_AHEAD_BYTES_MAX (256ull << 20)
+#define RECALL_MS 2000u /* a mount checks once per second */
+/* Recall up to this fraction of a quota, and this many extents, in advance. Otherwise each eviction
+ * would wait for its own recall. */
 #define RECALL_PART 4u
 #define RECALL_EXTENTS_MAX 1024u
 
-/* --- Names and memory of files that are gone --- */
+/* --- Cleaning up detached files --- */
 
 static void unlink_one(struct store *store, struct cache_file *file)
 {
@@ -43,13 +44,13 @@ static void unlink_one(struct store *store, struct cache_file *file)
     if (file->aside && !file->dir->lost) {
         if (set_aside(AT_FDCWD, path)) {
             LOG_WARN("event=file_set_aside file=%" PRIu64 " dir=%s bytes=%" PRIu64
-                     " reason=\"no under file system has it\" mend=\"look in %s/*/.<file id>.* for "
+                     " reason=\"no under file system has it\" hint=\"look in %s/*/.<file id>.* for "
                      "what is still "
                      "wanted, then delete it\"",
                      file->file_id, file->dir->root, file->length_bytes, file->dir->data);
         }
     } else if (!file->dir->lost && remove(path) != 0 && errno != ENOENT) {
-        /* remove(): somebody may have put a directory there. */
+        /* remove() also handles a directory put in the file's place. */
         (void)dir_failed(store, file->dir, errno, path);
     }
     store_lock(store);
@@ -57,7 +58,7 @@ static void unlink_one(struct store *store, struct cache_file *file)
     store_unlock(store);
 }
 
-static void bury_one(struct store *store, struct cache_file *file)
+static void free_dead_file(struct store *store, struct cache_file *file)
 {
     struct tier_dir *dir = file->dir;
     uint64_t used = file->used_bytes;
@@ -68,7 +69,7 @@ static void bury_one(struct store *store, struct cache_file *file)
         store->open_count--;
     }
     store_unlock(store);
-    file_free(file); /* its descriptors: only now has the disk its space back */
+    file_free(file); /* closing the descriptors releases the disk space */
     if (dir != NULL) {
         store_lock(store);
         ALX_ASSERT(dir->leaving_bytes >= used);
@@ -83,7 +84,7 @@ void store_reap(struct store *store)
     for (;;) {
         struct list_node *to_unlink, *dead = NULL;
 
-        block_files_reap(store); /* first: their room is given away already */
+        block_files_reap(store); /* first, because their space is already reassigned */
         store_lock(store);
         to_unlink = list_pop_front(&store->unlinks);
         if (to_unlink == NULL) {
@@ -93,14 +94,14 @@ void store_reap(struct store *store)
         if (to_unlink != NULL) {
             unlink_one(store, container_of(to_unlink, struct cache_file, reap_link));
         } else if (dead != NULL) {
-            bury_one(store, container_of(dead, struct cache_file, reap_link));
+            free_dead_file(store, container_of(dead, struct cache_file, reap_link));
         } else {
             break;
         }
     }
 }
 
-/* --- Room --- */
+/* --- Eviction --- */
 
 struct punch {
     struct page_claim claim;
@@ -136,7 +137,7 @@ static bool only_extent_locked(const struct cache_file *file, uint32_t extent)
     return true;
 }
 
-/* Give up @extent; a partial one is added to @punches. Returns the bytes that come free. */
+/* Evict @extent. If the rest of its file stays, add a hole to @punches. Return the bytes freed. */
 static uint64_t evict_locked(struct extent *extent, struct list_node *punches)
 {
     struct cache_file *file = extent->file;
@@ -168,7 +169,7 @@ static uint64_t evict_locked(struct extent *extent, struct list_node *punches)
     return before - file->used_bytes;
 }
 
-/* True: it may still be given back. */
+/* Recall the file's cache handles. Return true while the grace period lasts. */
 static bool recall_locked(struct cache_file *file)
 {
     uint64_t now_ms = clock_mono_ms(file->store->clock);
@@ -180,8 +181,8 @@ static bool recall_locked(struct cache_file *file)
     return now_ms < file->recall_until_ms;
 }
 
-/* The coldest of those that are not set aside yet. They are then. */
-static void recall_ahead_locked(struct policy *policy, const struct tier_dir *dir)
+/* Recall the coldest extents that are not set aside, and set them aside. */
+static void recall_coldest_locked(struct policy *policy, const struct tier_dir *dir)
 {
     uint64_t bytes = 0;
 
@@ -194,7 +195,7 @@ static void recall_ahead_locked(struct policy *policy, const struct tier_dir *di
         }
         file = node->compact ? NULL : container_of(node, struct extent, node)->file;
         if (file != NULL && file->handles > 0) {
-            (void)recall_locked(file); /* nobody waits for these */
+            (void)recall_locked(file); /* not waited for */
         }
         bytes += node->bytes;
         policy_set_aside(policy, node);
@@ -203,7 +204,8 @@ static void recall_ahead_locked(struct policy *policy, const struct tier_dir *di
 
 enum evicted { EVICTED_ENOUGH, EVICTED_SOME, EVICTED_NONE };
 
-/* Some files go, so that @free_bytes are (or are about to be) free. @read_too: also those that were recalled in vain. */
+/* Evict a batch of files toward @free_bytes of free space. @read_too includes files whose recall
+ * timed out. */
 static enum evicted evict_some(struct store *store, unsigned dir_index, uint64_t free_bytes,
                                bool read_too)
 {
@@ -236,10 +238,10 @@ static enum evicted evict_some(struct store *store, unsigned dir_index, uint64_t
         } else if (evict_locked(extent, &punches) > 0) {
             victims++;
             any = true;
-        } /* else it was an extent without pages */
+        } /* otherwise the extent had no pages */
     }
     if (recalls) {
-        recall_ahead_locked(policy, dir);
+        recall_coldest_locked(policy, dir);
     }
     policy_restore_aside(policy);
     store_unlock(store);
@@ -255,11 +257,11 @@ static uint64_t wanted_free_locked(struct store *store, struct tier_dir *dir)
 {
     const struct tier *tier = &store->tiers.levels[dir->level];
     uint64_t ahead =
-        dir->quota_bytes / 64 < AHEAD_BYTES_MAX ? dir->quota_bytes / 64 : AHEAD_BYTES_MAX;
+        dir->quota_bytes / 64 < FREE_AHEAD_BYTES_MAX ? dir->quota_bytes / 64 : FREE_AHEAD_BYTES_MAX;
     uint64_t wanted = dir_lacks_bytes(dir);
 
     if (dir->wanted_bytes > 0) {
-        /* More than what was asked for, so that the next ones find room at once. */
+        /* Free more than requested, so that the next reservations succeed immediately. */
         uint64_t least =
             (uint64_t)conf_bytes(store->conf, CONF_ALLUXIO_WORKER_TIEREDSTORE_FREE_AHEAD_BYTES);
 
@@ -279,7 +281,7 @@ static uint64_t wanted_free_locked(struct store *store, struct tier_dir *dir)
     return wanted < dir->limit_bytes ? wanted : dir->limit_bytes;
 }
 
-static void make_room(struct store *store, unsigned dir_index)
+static void free_space(struct store *store, unsigned dir_index)
 {
     struct tier_dir *dir = store->tiers.dirs[dir_index];
     uint64_t free_bytes;
@@ -287,9 +289,9 @@ static void make_room(struct store *store, unsigned dir_index)
     bool urgent;
 
     store_lock(store);
-    block_files_give_way_locked(store, dir); /* it may be lost, or have a lower limit */
-    urgent = dir->wanted_bytes > 0;          /* somebody waits for it, or serves without caching */
-    /* What may not be evicted is not known before the master said so. */
+    block_files_give_way_locked(store, dir); /* it may be lost or have a lower limit */
+    urgent = dir->wanted_bytes > 0;          /* a request is waiting or bypassing the cache */
+    /* Evict nothing before the master has sent the pin list. */
     free_bytes = store->pins_known ? wanted_free_locked(store, dir) : 0;
     if (free_bytes > 0) {
         transient_give_up_locked(store, dir, free_bytes, false);
@@ -314,7 +316,7 @@ static void make_room(struct store *store, unsigned dir_index)
     store_unlock(store);
 }
 
-/* --- Looking after the directories --- */
+/* --- Directory checks --- */
 
 static void check_dir(struct store *store, struct tier_dir *dir)
 {
@@ -341,7 +343,7 @@ static void check_dir(struct store *store, struct tier_dir *dir)
     }
 }
 
-static void look_for_room(struct store *store, struct tier_dir *dir)
+static void update_limit(struct store *store, struct tier_dir *dir)
 {
     uint64_t free_bytes;
     bool limited;
@@ -375,7 +377,7 @@ static void wait_for_work(struct store *store)
             if (dir->retry_ms <= now_ms) {
                 return;
             }
-            wait_ms = dir->wanted_bytes > 0 ? RETRY_MS : wait_ms; /* somebody may wait for it */
+            wait_ms = dir->wanted_bytes > 0 ? RETRY_MS : wait_ms; /* a request may be waiting */
         }
     }
     (void)cond_wait_ms(&store->wake, &store->lock, wait_ms);
@@ -387,7 +389,7 @@ static void run_round(struct store *store, bool all)
 
     store_reap(store);
     for (unsigned i = 0; i < store->tiers.dir_count; i++) {
-        make_room(store, i);
+        free_space(store, i);
     }
     if (all || now_ms >= store->write_due_ms) {
         store_write_index(store);
@@ -396,7 +398,7 @@ static void run_round(struct store *store, bool all)
     }
     if (all || now_ms >= store->check_due_ms) {
         for (unsigned i = 0; i < store->tiers.dir_count; i++) {
-            look_for_room(store, store->tiers.dirs[i]);
+            update_limit(store, store->tiers.dirs[i]);
             if (conf_bool(store->conf, CONF_ALLUXIO_WORKER_STORAGE_CHECKER_ENABLED)) {
                 check_dir(store, store->tiers.dirs[i]);
             }
@@ -410,7 +412,7 @@ void *store_run_thread(void *arg)
     struct store *store = arg;
     bool all;
 
-    (void)pthread_setname_np(pthread_self(), "store"); /* only for the eyes of a human */
+    (void)pthread_setname_np(pthread_self(), "store"); /* only for debugging */
     for (;;) {
         store_lock(store);
         wait_for_work(store);
@@ -435,7 +437,7 @@ void store_run_once(struct store *store)
 
     store_lock(store);
     store->run_now = true;
-    after = store->rounds + 2; /* the one that runs now may have begun before */
+    after = store->rounds + 2; /* the current round may have started earlier */
     while (store->rounds < after && !store->stopping) {
         store->run_now = store->run_now || store->rounds + 1 >= after;
         (void)pthread_cond_signal(&store->wake);

@@ -1,8 +1,8 @@
-/* Are the bytes in a cache file still those that were put there? Each page has a checksum.
+/* Verifies cached data against its per-page checksums.
  *
- * store_verify() checks the pages of an earlier life of the worker, before they are read. store_scrub() goes round all
- * pages, so that damage is found before somebody reads it. It reads past the page cache: there a page may still be as it
- * was, while the disk has it otherwise; and what others read stays there. */
+ * store_verify() checks pages from before a restart on their first read. store_scrub() cycles
+ * through all pages to find corruption before a reader does. It bypasses the page cache, which
+ * could hide corruption on disk and should not be polluted. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -19,7 +19,8 @@
 
 /* --- Checksums --- */
 
-/* Of so many zeros; the last answer is kept, since most pages are of one size. */
+/* Return the checksum of @bytes zeros. The last result is cached, since most pages have one
+ * size. */
 static uint32_t sum_zeros(uint32_t bytes)
 {
     static const uint8_t zeros[65536];
@@ -37,7 +38,7 @@ static uint32_t sum_zeros(uint32_t bytes)
     return crc;
 }
 
-/* All of it; past the end of the file there is neither data nor a hole. */
+/* Return true if the whole range is a hole within the file. */
 static bool is_hole(int fd, uint64_t offset_bytes, size_t bytes)
 {
     uint64_t end = offset_bytes + bytes;
@@ -47,15 +48,14 @@ static bool is_hole(int fd, uint64_t offset_bytes, size_t bytes)
            (uint64_t)status.st_size >= end;
 }
 
-/* At least @bytes, and what follows them up to a whole sector: else a file that was opened with O_DIRECT cannot be
- * read. */
+/* Read at least @bytes, rounded up to whole sectors as O_DIRECT requires. */
 static enum alx_code read_sectors(int fd, uint8_t *buffer, size_t bytes, uint64_t offset_bytes,
                                   struct alx_error *err)
 {
-    size_t room = (bytes + IO_MEMORY_ALIGN - 1) / IO_MEMORY_ALIGN * IO_MEMORY_ALIGN;
+    size_t aligned_bytes = (bytes + IO_MEMORY_ALIGN - 1) / IO_MEMORY_ALIGN * IO_MEMORY_ALIGN;
 
     for (size_t done = 0; done < bytes;) {
-        ssize_t got = pread(fd, buffer + done, room - done, (off_t)(offset_bytes + done));
+        ssize_t got = pread(fd, buffer + done, aligned_bytes - done, (off_t)(offset_bytes + done));
 
         if (got < 0 && errno != EINTR) {
             return alx_from_errno(err, errno, "reading a cache file");
@@ -88,13 +88,13 @@ enum alx_code sum_page(int fd, uint64_t offset_bytes, size_t bytes, uint8_t *buf
     return ALX_OK;
 }
 
-/* --- Before they are read --- */
+/* --- Verification on read --- */
 
-/* What is on the disk stays there. @fd: of the file. */
+/* Mark a corrupt page absent, leaving its data on disk. @fd refers to the file. */
 static void drop_page(struct page_claim *claim, uint32_t page, int fd, const char *why)
 {
     struct cache_file *file = claim->file;
-    bool written = file_is_still_written(file); /* so the change is the writer's */
+    bool written = file_is_still_written(file); /* if so, the writer made the change */
     bool stamped, unpersisted;
     char path[PATH_MAX];
 
@@ -103,15 +103,15 @@ static void drop_page(struct page_claim *claim, uint32_t page, int fd, const cha
     unpersisted = file->unpersisted && !written;
     file_path(file, file->dir, path);
     page_clear_locked(file, page);
-    file->stamped = stamped; /* nothing was written: another's change is still to be noticed */
+    file->stamped = stamped; /* we wrote nothing, so keep detecting external changes */
     store_unlock(file->store);
-    (void)futimens(fd, NULL); /* who keeps it open sees that it changed, and asks anew */
+    (void)futimens(fd, NULL); /* clients with the file open see a change and reopen */
     metric_add(store_metrics()->pages_corrupted, 1);
     if (unpersisted) {
         metric_add(store_metrics()->pages_lost, 1);
         atomic_fetch_add(&file->store->damaged_pages, 1);
-        LOG_ERROR("event=unsaved_page_damaged file=%" PRIu64 " page=%u bytes=%u reason=\"%s\" "
-                  "mend=\"no under file system has this file: write it anew; the rest of it is in "
+        LOG_ERROR("event=unpersisted_page_damaged file=%" PRIu64 " page=%u bytes=%u reason=\"%s\" "
+                  "hint=\"no under file system has this file: write it again; the rest of it is in "
                   "%s\"",
                   file->file_id, page, file->page_bytes, why, path);
     } else {
@@ -120,7 +120,7 @@ static void drop_page(struct page_claim *claim, uint32_t page, int fd, const cha
     }
 }
 
-/* A file that nobody has checked since the worker began. */
+/* Record the mtime of a file that has not been checked since startup. */
 static void stamp_first(struct cache_file *file, int fd)
 {
     bool stamped;
@@ -129,7 +129,7 @@ static void stamp_first(struct cache_file *file, int fd)
     stamped = file->stamped;
     store_unlock(file->store);
     if (!stamped) {
-        file_stamp(file, fd); /* before: what changes from now on is noticed */
+        file_stamp(file, fd); /* before verifying, so that later changes are detected */
     }
 }
 
@@ -167,15 +167,15 @@ enum alx_code store_verify(struct page_claim *claim, struct alx_error *err)
     free(buffer);
     if (code != ALX_OK && err->posix != 0) {
         (void)dir_failed(file->store, file->dir, err->posix, file->dir->data);
-        if (cache_file_facts(file).detached) { /* with its directory: it is had from elsewhere */
+        if (cache_file_facts(file).detached) { /* its directory was lost: read it elsewhere */
             code = err->code = ALX_ABORTED;
             err->posix = ESTALE;
         }
     }
     if (code == ALX_NOT_FOUND || code == ALX_INVALID_ARGUMENT || code == ALX_PERMISSION_DENIED) {
-        /* What has its name now, if anything, is no file of ours: the pages are gone. */
+        /* The path no longer refers to our file, so the pages are lost. */
         store_detach(file, err->message);
-        code = err->code = ALX_ABORTED; /* who reads it begins anew */
+        code = err->code = ALX_ABORTED; /* the reader starts over */
     }
     return code;
 }
@@ -226,9 +226,9 @@ uint64_t store_damaged_pages(const struct store *store)
     return atomic_load(&store->damaged_pages);
 }
 
-/* --- All the time --- */
+/* --- Background scrubbing --- */
 
-/* Of one step. */
+/* Limits of one step. */
 #define STEP_BYTES (1u << 20)
 #define STEP_SLOTS 4096u
 #define STEP_PAGES 1024u
@@ -247,7 +247,7 @@ static struct cache_file *use_locked(struct cache_file *file)
     return file;
 }
 
-/* The file that the walk is at, with a use of it. NULL: none in this step. */
+/* Take a use of the file at the cursor. Return NULL if this step finds none. */
 static struct cache_file *find_file(struct store *store, struct scrub *scrub, bool *out_round)
 {
     struct cache_file *found = NULL;
@@ -274,7 +274,7 @@ static struct cache_file *find_file(struct store *store, struct scrub *scrub, bo
         }
         found = file_wake_locked(store, entry);
         if (found == NULL) {
-            break; /* in the next round */
+            break; /* retried in the next round */
         }
         scrub->file_id = found->file_id;
         scrub->left = found->page_count;
@@ -291,7 +291,7 @@ static struct cache_file *find_file(struct store *store, struct scrub *scrub, bo
     return found;
 }
 
-/* Where the file system can, past the page cache. Then *out_direct. */
+/* Open the file, with O_DIRECT if supported; *out_direct reports which. */
 static int open_file(struct cache_file *file, bool *out_direct)
 {
     char path[PATH_MAX];
@@ -307,41 +307,41 @@ static int open_file(struct cache_file *file, bool *out_direct)
     return fd >= 0 ? fd : open(path, O_RDONLY | O_CLOEXEC);
 }
 
-/* The disk has the page otherwise. Does the memory have it still as it was? Then the disk gets it from there. */
+/* Rewrite a page that is corrupt on disk from the page cache, if that copy is intact. */
 static bool repair_from_memory(struct page_claim *claim, uint32_t crc, size_t length)
 {
     struct cache_file *file = claim->file;
     uint64_t offset = (uint64_t)claim->first * file->page_bytes;
     uint8_t *data = io_memory_new(length);
-    struct alx_error ignored; /* it counts as damaged, then */
+    struct alx_error ignored; /* on error the page counts as corrupt */
     int fd, write_fd;
-    bool mended = data != NULL && cache_file_fd(file, &fd, &ignored) == ALX_OK &&
-                  io_read(fd, data, length, offset) == (ssize_t)length &&
-                  crc32c(0, data, length) == crc &&
-                  file_write_fd(file, &write_fd, &ignored) == ALX_OK &&
-                  io_write(write_fd, data, length, offset);
+    bool repaired = data != NULL && cache_file_fd(file, &fd, &ignored) == ALX_OK &&
+                    io_read(fd, data, length, offset) == (ssize_t)length &&
+                    crc32c(0, data, length) == crc &&
+                    file_write_fd(file, &write_fd, &ignored) == ALX_OK &&
+                    io_write(write_fd, data, length, offset);
 
-    if (mended) {
+    if (repaired) {
         file_stamp(file, write_fd);
         store_lock(file->store);
-        block_file_drop_locked(file, claim->first); /* it may share the place on the disk */
+        block_file_drop_locked(file, claim->first); /* the copy may share the disk blocks */
         store_unlock(file->store);
-        LOG_WARN("event=page_mended file=%" PRIu64 " page=%u from=\"the page cache\"",
+        LOG_WARN("event=page_repaired file=%" PRIu64 " page=%u from=\"the page cache\"",
                  file->file_id, claim->first);
     }
     free(data);
-    return mended;
+    return repaired;
 }
 
-/* How the page that the walk is at was when it was claimed. */
-struct look {
+/* State of the current page when it was claimed. */
+struct scrub_page {
     struct page_claim claim;
     uint32_t crc, length;
     bool ready;
 };
 
-/* False: there is none, or somebody else has it. */
-static bool claim_page(struct cache_file *file, uint32_t page, struct look *out)
+/* Return false if the page is absent or already claimed. */
+static bool claim_page(struct cache_file *file, uint32_t page, struct scrub_page *out)
 {
     bool claimed;
 
@@ -356,30 +356,31 @@ static bool claim_page(struct cache_file *file, uint32_t page, struct look *out)
         out->ready = bit_get(file->verified, page);
     }
     if (page % pages_per_block(file) == 0) {
-        block_file_drop_locked(file, page); /* it is not checked, so it lasts for one round */
+        /* block files are not scrubbed, so drop them every round */
+        block_file_drop_locked(file, page);
     }
     store_unlock(file->store);
     return claimed;
 }
 
-/* False: it is damaged, and was dropped. A sector that cannot be read is one page's damage: should the disk be dead,
- * it takes no new page either. */
-static bool check_page(struct look *look, int fd, bool direct, uint8_t *buffer)
+/* Verify a page. If it is corrupt, drop it and return false. An unreadable sector costs only this
+ * page; a dead disk is detected on the next write. */
+static bool check_page(struct scrub_page *scrub_page, int fd, bool direct, uint8_t *buffer)
 {
-    struct page_claim *claim = &look->claim;
+    struct page_claim *claim = &scrub_page->claim;
     uint64_t offset = (uint64_t)claim->first * claim->file->page_bytes;
     struct alx_error err = {0};
     uint32_t crc = 0;
-    enum alx_code code = sum_page(fd, offset, look->length, buffer, &crc, &err);
-    bool good = code == ALX_OK && crc == look->crc;
+    enum alx_code code = sum_page(fd, offset, scrub_page->length, buffer, &crc, &err);
+    bool good = code == ALX_OK && crc == scrub_page->crc;
 
     if (!good && direct) {
-        good = repair_from_memory(claim, look->crc, look->length);
+        good = repair_from_memory(claim, scrub_page->crc, scrub_page->length);
     }
     if (!good) {
         drop_page(claim, claim->first, fd, code == ALX_OK ? "checksum" : log_text(err.message));
-    } else if (!look->ready) {
-        page_checked(claim, claim->first, look->crc);
+    } else if (!scrub_page->ready) {
+        page_checked(claim, claim->first, scrub_page->crc);
     }
     return good;
 }
@@ -392,7 +393,7 @@ static void scrub_file(struct cache_file *file, struct scrub *scrub, struct scru
     int fd = buffer == NULL || file_is_still_written(file) ? -1 : open_file(file, &direct);
 
     if (fd < 0) {
-        /* If its name is gone, this finds out. */
+        /* Detects a missing file. */
         (void)!cache_file_fd(file, &fd, &ignored);
         scrub->left = 0;
         free(buffer);
@@ -402,23 +403,25 @@ static void scrub_file(struct cache_file *file, struct scrub *scrub, struct scru
     for (unsigned i = 0;
          i < STEP_PAGES && scrub->left > 0 && out->bytes < STEP_BYTES && out->damaged == NULL;
          i++) {
-        struct look look;
+        struct scrub_page scrub_page;
 
         scrub->page = scrub->page < cache_file_facts(file).page_count ? scrub->page : 0;
-        if (claim_page(file, scrub->page, &look)) {
-            if (!check_page(&look, fd, direct, buffer)) {
+        if (claim_page(file, scrub->page, &scrub_page)) {
+            if (!check_page(&scrub_page, fd, direct, buffer)) {
                 store_ref(file);
-                *out = (struct scrubbed){
-                    .bytes = out->bytes, .damaged = file, .page = scrub->page, .crc = look.crc};
+                *out = (struct scrubbed){.bytes = out->bytes,
+                                         .damaged = file,
+                                         .page = scrub->page,
+                                         .crc = scrub_page.crc};
             }
-            out->bytes += look.length;
-            store_claim_end(&look.claim, NULL);
+            out->bytes += scrub_page.length;
+            store_claim_end(&scrub_page.claim, NULL);
         }
         scrub->page++;
         scrub->left--;
     }
     free(buffer);
-    (void)close(fd); /* it was read */
+    (void)close(fd); /* read-only */
 }
 
 void store_scrub(struct store *store, struct scrub *scrub, struct scrubbed *out)

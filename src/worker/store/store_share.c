@@ -1,16 +1,18 @@
-/* Paths of blocks, for Alluxio's Java clients: they map a file that begins where the block begins.
+/* Block paths for Alluxio's Java clients, which map a file that starts at the block's first byte.
  *
- * For the first block that is the cache file. Each other one is copied into a *block file* when it is asked for, and
- * the next one meanwhile. A reader gets a name of its own for either. He waits a moment for the copy; when it takes
- * longer, or there is no room, he reads through the worker. Where such readers have been lately, blocks that are
- * written or loaded are copied as soon as they are whole.
+ * For the first block that is the cache file. Any other block is copied to a block file on request,
+ * and the next block is copied in advance. Each reader gets its own hard link. The reader waits
+ * briefly for the copy, and streams through the worker if it takes longer or there is no space. If
+ * such readers were seen recently, written or loaded blocks are copied as soon as they are whole.
  *
- * A block file is kept for later readers, in room that nobody wants. Only while it is awaited or read is it part of its
- * directory's used bytes. Otherwise its room counts as free, and it goes as soon as less than a part of the quota really
- * is: so it is gone before what comes instead is written. (Passing files count until they are gone. As many of them
- * would send new files to lower tiers, and end prefetching.)
+ * Block files are kept for later readers in otherwise unused space. They count as used bytes only
+ * while awaited or read. An idle one is dropped as soon as real free space falls below a fraction
+ * of the quota, so it is gone before new data needs the space. (Transient files count until they
+ * are dropped. Counting block files that way would push new files to lower tiers and stop
+ * prefetching.)
  *
- * It has no record and no checksums: it goes with a restart, and with any doubt about its block. */
+ * A block file has no record or checksums. It is dropped on restart and whenever its block may have
+ * changed. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -26,25 +28,25 @@
 #include "common/metrics/metrics.h"
 #include "worker/store/store_internal.h"
 
-#define FREE_PART 8u /* of a quota: no block file lies there */
+#define FREE_PART 8u /* block files leave 1/8 of a quota free */
 #define STEP_BYTES (8u << 20)
-/* One that was read since then does not go for another. Else who reads here and there in more blocks than there is
- * room for would have one copied for each read. */
+/* A copy read within this time is not dropped for another. Otherwise random reads over more blocks
+ * than fit would each cause a copy. */
 #define KEEP_MS 60000u
-#define LATELY_MS 3600000u
+#define RECENT_MS 3600000u
 
 struct block_file {
     struct store *store;
     struct tier_dir *dir;
     uint64_t block_id, bytes;
     uint64_t version; /* part of its name */
-    uint64_t read_ms; /* when its last user was done, or it was begun */
-    unsigned users;   /* who waits for it or reads it */
+    uint64_t read_ms; /* time of creation or last release */
+    unsigned users;   /* waiters and readers */
     bool made;
-    bool dropped;              /* in no table: it goes with its last user, and its maker */
-    struct timespec mtime;     /* when it was made */
-    struct list_node link;     /* without users: idle, or dropped */
-    struct cache_file *source; /* a use, while it is being made */
+    bool dropped;              /* not in the table; freed after its users and copier finish */
+    struct timespec mtime;     /* when the copy finished */
+    struct list_node link;     /* in the idle or dropped list, if it has no users */
+    struct cache_file *source; /* a use, held while copying */
     struct pool_job job;
 };
 
@@ -59,9 +61,9 @@ static uint64_t block_id_of(const struct cache_file *file, uint32_t sequence)
     return id_block(id_container(file->file_id), sequence);
 }
 
-/* --- Room --- */
+/* --- Space --- */
 
-/* It was dropped. Unless somebody still has it. */
+/* Hand a dropped copy to the reaper unless it is still in use. */
 static void to_reaper_locked(struct block_file *copy)
 {
     if (copy->users == 0 && copy->source == NULL) {
@@ -109,7 +111,7 @@ void block_files_drop_locked(const struct cache_file *file)
     }
 }
 
-/* How full a directory may be with block files. Below its watermark, where something would be evicted. */
+/* Return the usage limit including block files. It is below the eviction watermark. */
 static uint64_t ceiling_bytes(const struct store *store, const struct tier_dir *dir)
 {
     uint64_t bytes = dir->lost ? 0 : dir->limit_bytes;
@@ -120,8 +122,8 @@ static uint64_t ceiling_bytes(const struct store *store, const struct tier_dir *
     return bytes - bytes / FREE_PART;
 }
 
-/* Drop those that nobody has read for @unread_ms, until @bytes more fit. False: they do not. */
-static bool make_room_locked(struct store *store, const struct tier_dir *dir, uint64_t bytes,
+/* Drop copies idle for @unread_ms until @bytes more fit. Return false if they do not. */
+static bool drop_idle_locked(struct store *store, const struct tier_dir *dir, uint64_t bytes,
                              uint64_t unread_ms)
 {
     struct list_node *idle = &store->idle_block_files[dir->position];
@@ -141,7 +143,7 @@ static bool make_room_locked(struct store *store, const struct tier_dir *dir, ui
 
 void block_files_give_way_locked(struct store *store, const struct tier_dir *dir)
 {
-    (void)make_room_locked(store, dir, 0, 0); /* the rest is the evictor's */
+    (void)drop_idle_locked(store, dir, 0, 0); /* the evictor does the rest */
 }
 
 static void use_locked(struct block_file *copy)
@@ -183,7 +185,7 @@ void block_files_reap(struct store *store)
             break;
         }
         copy_path(container_of(node, struct block_file, link), path);
-        (void)unlink(path); /* what stays behind is removed at the next start */
+        (void)unlink(path); /* leftovers are removed at the next startup */
         free(container_of(node, struct block_file, link));
     }
 }
@@ -201,11 +203,11 @@ void block_files_close(struct store *store)
     store_unlock(store);
 }
 
-/* --- Making one --- */
+/* --- Copying --- */
 
-/* Does the disk have what is left of the quota? Else it would be full while block files are still kept, and a writer
- * would fail for them. */
-static bool disk_has_room(const struct block_file *copy)
+/* Return true if the disk can hold the rest of the quota. Otherwise block files could fill the disk
+ * and make a writer fail. */
+static bool disk_has_space(const struct block_file *copy)
 {
     const struct tier_dir *dir = copy->dir;
     uint64_t taken, limit;
@@ -226,7 +228,7 @@ static bool is_wanted(const struct block_file *copy)
     return wanted;
 }
 
-/* A file system that can shares the bytes instead (copy_file_range(2)). */
+/* Copy the block. copy_file_range(2) uses a reflink where supported. */
 static enum alx_code copy_bytes(struct block_file *copy, int from, int to, struct alx_error *err)
 {
     uint64_t begin = id_sequence(copy->block_id) * copy->source->block_size_bytes;
@@ -266,8 +268,8 @@ static enum alx_code write_copy(struct block_file *copy, struct alx_error *err)
     if (file_is_still_written(copy->source)) {
         return alx_fail(err, ALX_CANCELLED, "the program that wrote it may still change it");
     }
-    if (!disk_has_room(copy)) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "the disk has less room than the quota says");
+    if (!disk_has_space(copy)) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "the disk has less space than the quota says");
     }
     copy_path(copy, path);
     to = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, MODE_SAVED);
@@ -281,8 +283,9 @@ static enum alx_code write_copy(struct block_file *copy, struct alx_error *err)
     return code;
 }
 
-/* A failure says nothing of the directory: the reader reads through the worker now, and that finds out. */
-static void make_job(struct pool_job *job)
+/* A failure does not mark the directory lost. The reader falls back to streaming, which detects
+ * that. */
+static void copy_job(struct pool_job *job)
 {
     static _Atomic long long last_ms;
     struct block_file *copy = container_of(job, struct block_file, job);
@@ -291,15 +294,15 @@ static void make_job(struct pool_job *job)
     struct alx_error err = {0};
     enum alx_code code;
 
-    block_files_reap(store); /* it may come in their place */
+    block_files_reap(store); /* the copy may need their space */
     code = write_copy(copy, &err);
     if (code == ALX_OK) {
         metric_add(store_metrics()->block_files_made, 1);
     } else if (code != ALX_CANCELLED && log_every(&last_ms, 60000)) {
-        LOG_WARN("event=block_file_failed block=%" PRIu64 " dir=%s error=\"%s\" action=stream_it",
+        LOG_WARN("event=block_file_failed block=%" PRIu64 " dir=%s error=\"%s\" action=stream",
                  copy->block_id, copy->dir->root, log_text(err.message));
     }
-    file_notice_change(source); /* meanwhile: that drops it */
+    file_notice_change(source); /* drops the copy if the source changed */
     store_lock(store);
     copy->made = code == ALX_OK;
     copy->source = NULL;
@@ -327,13 +330,13 @@ static bool is_ready_locked(const struct cache_file *file, uint32_t sequence)
     return first < end && !file->detached;
 }
 
-/* The one that is there, or is being made, if need be from now on. NULL: none can be. */
+/* Return the block's copy, starting one if needed, or NULL if that is not possible. */
 static struct block_file *obtain_locked(struct cache_file *file, uint32_t sequence)
 {
     struct store *store = file->store;
     struct tier_dir *dir = file->dir;
     uint64_t bytes = piece_length(file->length_bytes, file->block_size_bytes, sequence);
-    struct alx_error ignored; /* it is read through the worker */
+    struct alx_error ignored; /* the reader falls back to streaming */
     struct block_file *copy;
 
     if (!is_ready_locked(file, sequence)) {
@@ -346,7 +349,7 @@ static struct block_file *obtain_locked(struct cache_file *file, uint32_t sequen
     drop_locked(copy); /* the last block has grown */
     if (store->copier_count == STORE_COPIERS_MAX ||
         dir->used_bytes + bytes > ceiling_bytes(store, dir) ||
-        !make_room_locked(store, dir, bytes, KEEP_MS) || (copy = malloc(sizeof(*copy))) == NULL) {
+        !drop_idle_locked(store, dir, bytes, KEEP_MS) || (copy = malloc(sizeof(*copy))) == NULL) {
         return NULL;
     }
     *copy = (struct block_file){
@@ -356,7 +359,7 @@ static struct block_file *obtain_locked(struct cache_file *file, uint32_t sequen
         .bytes = bytes,
         .version = ++store->last_version,
         .source = file,
-        .job.run = make_job,
+        .job.run = copy_job,
     };
     list_init(&copy->link);
     if (!map_put(&store->block_files, copy->block_id, copy) ||
@@ -366,27 +369,27 @@ static struct block_file *obtain_locked(struct cache_file *file, uint32_t sequen
         return NULL;
     }
     store->copier_count++;
-    begin_idle_locked(copy); /* no writer lacks room for it */
+    begin_idle_locked(copy); /* idle, so it takes no space from writers */
     file->refs++;
     file->uses++;
     return copy;
 }
 
-/* Not for what is only read: its reader is there already, and may be a mount. */
+/* Skip blocks cached by a read: their reader is already active and may be a mount. */
 void block_file_foresee_locked(struct cache_file *file, uint32_t sequence)
 {
     const struct store *store = file->store;
 
     if (sequence > 0 && file->wanted && !file->lent && !file->undivided &&
         clock_mono_ms(store->clock) < store->shared_until_ms) {
-        (void)obtain_locked(file, sequence); /* else when it is asked for */
+        (void)obtain_locked(file, sequence); /* on failure it is copied on request */
     }
 }
 
 /* --- Names --- */
 
-/* Not by its own name, which may be gone by now. */
-static enum alx_code name_for_client(int fd, const struct tier_dir *dir, char out_path[PATH_MAX],
+/* Link @fd under a shared path. Use the descriptor, since the original name may be gone. */
+static enum alx_code link_for_client(int fd, const struct tier_dir *dir, char out_path[PATH_MAX],
                                      struct alx_error *err)
 {
     char open_path[32];
@@ -395,7 +398,7 @@ static enum alx_code name_for_client(int fd, const struct tier_dir *dir, char ou
     tier_dir_shared_path(dir, out_path);
     (void)snprintf(open_path, sizeof(open_path), "/proc/self/fd/%d", fd);
     if (fstat(fd, &status) != 0 ||
-        ((status.st_mode & MODE_SAVED) != MODE_SAVED && /* by the umask */
+        ((status.st_mode & MODE_SAVED) != MODE_SAVED && /* the umask removed bits */
          fchmod(fd, (status.st_mode & 07777) | MODE_SAVED) != 0) ||
         linkat(AT_FDCWD, open_path, AT_FDCWD, out_path, AT_SYMLINK_FOLLOW) != 0) {
         return alx_from_errno(err, errno, "linking %s", out_path);
@@ -403,7 +406,7 @@ static enum alx_code name_for_client(int fd, const struct tier_dir *dir, char ou
     return ALX_OK;
 }
 
-static enum alx_code name_copy(const struct block_file *copy, char out_path[PATH_MAX],
+static enum alx_code link_copy(const struct block_file *copy, char out_path[PATH_MAX],
                                struct alx_error *err)
 {
     char path[PATH_MAX];
@@ -419,15 +422,15 @@ static enum alx_code name_copy(const struct block_file *copy, char out_path[PATH
     if (fstat(fd, &status) != 0 || (uint64_t)status.st_size != copy->bytes ||
         status.st_mtim.tv_sec != copy->mtime.tv_sec ||
         status.st_mtim.tv_nsec != copy->mtime.tv_nsec) {
-        code = alx_fail(err, ALX_DATA_LOSS, "somebody has changed %s", path);
+        code = alx_fail(err, ALX_DATA_LOSS, "%s was modified externally", path);
     } else {
-        code = name_for_client(fd, copy->dir, out_path, err);
+        code = link_for_client(fd, copy->dir, out_path, err);
     }
     (void)close(fd); /* nothing was written */
     return code;
 }
 
-/* A use of it, made. NULL: not within @wait_ms. */
+/* Take a use of the finished copy. Return NULL if it is not ready within @wait_ms. */
 static struct block_file *await_copy(struct cache_file *file, uint32_t sequence, uint32_t wait_ms)
 {
     struct store *store = file->store;
@@ -439,7 +442,7 @@ static struct block_file *await_copy(struct cache_file *file, uint32_t sequence,
     if (copy != NULL) {
         use_locked(copy);
         if (sequence + 1 < block_count_locked(file)) {
-            (void)obtain_locked(file, sequence + 1); /* most go on there */
+            (void)obtain_locked(file, sequence + 1); /* most readers are sequential */
         }
         while (!copy->made && !copy->dropped && room_wait_locked(store, deadline_ns)) {
         }
@@ -462,7 +465,7 @@ static enum alx_code share_copy(struct cache_file *file, uint32_t sequence, uint
         return alx_fail(err, ALX_UNAVAILABLE, "block %" PRIu64 " has no file of its own now",
                         block_id_of(file, sequence));
     }
-    code = name_copy(copy, share->path, err);
+    code = link_copy(copy, share->path, err);
     if (code != ALX_OK) {
         store_lock(file->store);
         drop_locked(copy);
@@ -470,7 +473,7 @@ static enum alx_code share_copy(struct cache_file *file, uint32_t sequence, uint
         store_unlock(file->store);
         return code;
     }
-    /* For the order of eviction the block itself was read. */
+    /* Count an access to the block for the eviction order. */
     (void)store_ready_bytes(file, sequence * file->block_size_bytes, 1);
     share->copy = copy;
     return ALX_OK;
@@ -483,7 +486,7 @@ static enum alx_code share_whole(struct cache_file *file, struct block_share *sh
     enum alx_code code = cache_file_fd(file, &fd, err);
 
     if (code == ALX_OK) {
-        code = name_for_client(fd, cache_file_facts(file).dir, share->path, err);
+        code = link_for_client(fd, cache_file_facts(file).dir, share->path, err);
     }
     if (code == ALX_OK) {
         store_open_handle(file);
@@ -502,7 +505,7 @@ enum alx_code block_share_open(struct cache_file *file, uint32_t sequence, uint3
         store_lock(file->store);
         datasets_count(file->store->datasets, file->dataset, true);
         if (sequence > 0) {
-            file->store->shared_until_ms = clock_mono_ms(file->store->clock) + LATELY_MS;
+            file->store->shared_until_ms = clock_mono_ms(file->store->clock) + RECENT_MS;
         }
         store_unlock(file->store);
     }
@@ -512,7 +515,7 @@ enum alx_code block_share_open(struct cache_file *file, uint32_t sequence, uint3
 void block_share_close(struct block_share *share)
 {
     if (share->leased != NULL || share->copy != NULL) {
-        (void)unlink(share->path); /* what stays behind is removed at the next start */
+        (void)unlink(share->path); /* leftovers are removed at the next startup */
     }
     if (share->leased != NULL) {
         store_unlease(share->leased);

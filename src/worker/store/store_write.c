@@ -1,11 +1,10 @@
-/* Private files of local programs, and how they become cache files.
+/* Staging files of local clients, and their commit into the cache.
  *
- * staging_create() takes room and makes a file in the folder of unfinished ones; the program writes
- * it by itself. One that becomes larger than its directory is copied to another. At the commit its
- * pages are summed, it enters the table as a cache file whose pages are all claimed, it is renamed to
- * its place, and its record is written before the program gets its answer. One block of several is
- * copied into its cache file instead. Whatever fails before the rename leaves nothing behind; what
- * fails after it drops the cache file. */
+ * staging_create() reserves space and creates a temporary file, which the client writes directly. A
+ * file that outgrows its directory is copied to another. The commit checksums the pages, adds a
+ * fully claimed cache file to the table, renames it into place and writes its record before
+ * replying. A single block of a larger file is copied into the cache file instead. A failure before
+ * the rename leaves nothing behind; a failure after it drops the cache file. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -23,15 +22,15 @@
 #include "worker/store/index.h"
 #include "worker/store/store_internal.h"
 
-#define HOLES_MIN_BYTES (1u << 20) /* what is less is not worth a count of its own */
-#define TELL_AFTER_MS 1000u        /* most files are complete before */
+#define HOLES_MIN_BYTES (1u << 20) /* smaller holes are charged as data */
+#define REPORT_AFTER_MS 1000u      /* most files are complete sooner */
 
 static uint64_t writer_block(const struct staging_file *staging_file)
 {
     return id_block(id_container(staging_file->id), ID_SEQUENCE_WRITER);
 }
 
-static void give_back(struct staging_file *staging_file)
+static void release_staging(struct staging_file *staging_file)
 {
     struct store *store = staging_file->store;
 
@@ -58,7 +57,7 @@ void staging_set_fd(struct staging_file *staging_file, int fd)
     staging_file->fd = fd;
     store_unlock(staging_file->store);
     if (old >= 0) {
-        (void)close(old); /* what matters was synced */
+        (void)close(old); /* important data was already synced */
     }
 }
 
@@ -68,11 +67,11 @@ void staging_abort(struct staging_file *staging_file)
         return;
     }
     if (staging_file->path[0] != '\0') {
-        (void)unlink(staging_file->path); /* what stays behind is removed at the next start */
+        (void)unlink(staging_file->path); /* leftovers are removed at the next startup */
     }
     staging_set_fd(staging_file, -1);
     staging_part(staging_file);
-    give_back(staging_file);
+    release_staging(staging_file);
 }
 
 bool staging_outgrows(const struct staging_file *staging_file, uint64_t more_bytes)
@@ -90,8 +89,8 @@ static enum alx_code too_large(const struct staging_file *staging_file, uint64_t
                     staging_file->dir->quota_bytes);
 }
 
-static enum alx_code take_more(struct staging_file *staging_file, uint64_t more_bytes,
-                               uint64_t deadline_ns, struct alx_error *err)
+static enum alx_code reserve_more(struct staging_file *staging_file, uint64_t more_bytes,
+                                  uint64_t deadline_ns, struct alx_error *err)
 {
     struct store *store = staging_file->store;
     enum alx_code code;
@@ -110,8 +109,8 @@ static enum alx_code take_more(struct staging_file *staging_file, uint64_t more_
     return code;
 }
 
-/* Who writes the file would meet the full disk alone, and nothing would be evicted for it. Then
- * @more_bytes are given back. */
+/* If the disk cannot hold @more_bytes, release them and return true. Otherwise only the client
+ * would see ENOSPC, and nothing would be evicted. */
 static bool is_disk_full(struct staging_file *staging_file, uint64_t more_bytes)
 {
     struct store *store = staging_file->store;
@@ -139,13 +138,13 @@ enum alx_code staging_reserve(struct staging_file *staging_file, uint64_t more_b
                         more_bytes);
     }
     do {
-        code = take_more(staging_file, more_bytes, deadline_ns, err);
+        code = reserve_more(staging_file, more_bytes, deadline_ns, err);
     } while (code == ALX_OK && is_disk_full(staging_file, more_bytes));
     return code;
 }
 
-static enum alx_code take_room(struct staging_file *staging_file,
-                               const struct staging_options *options, struct alx_error *err)
+static enum alx_code reserve_initial(struct staging_file *staging_file,
+                                     const struct staging_options *options, struct alx_error *err)
 {
     struct store *store = staging_file->store;
     uint64_t deadline_ns = cond_deadline_ns(options->timeout_ms);
@@ -208,7 +207,7 @@ enum alx_code staging_create(struct store *store, const struct staging_options *
     enum alx_code code = ALX_OK;
 
     if (staging_file == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "private file: out of memory");
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "staging file: out of memory");
     }
     staging_file->store = store;
     staging_file->id = options->id;
@@ -218,11 +217,11 @@ enum alx_code staging_create(struct store *store, const struct staging_options *
     if (map_get(&store->writing, options->id) != NULL) {
         code = alx_fail(err, ALX_ALREADY_EXISTS, "%" PRIu64 " is being written", options->id);
     } else if (!map_put(&store->writing, options->id, staging_file)) {
-        code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "private file: out of memory");
+        code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "staging file: out of memory");
     }
     store_unlock(store);
     if (code == ALX_OK) {
-        code = take_room(staging_file, options, err);
+        code = reserve_initial(staging_file, options, err);
     }
     if (code == ALX_OK) {
         code = make_staging(staging_file, options, err);
@@ -256,7 +255,7 @@ void store_tell_writing(struct store *store)
         struct staging_file *staging_file = slot.value;
 
         if (!staging_file->told && id_is_file(staging_file->id) && staging_file->fd >= 0 &&
-            clock_elapsed(now_ms, staging_file->since_ms) >= TELL_AFTER_MS &&
+            clock_elapsed(now_ms, staging_file->since_ms) >= REPORT_AFTER_MS &&
             store->observer.block_added != NULL) {
             staging_file->told = true;
             store->observer.block_added(store->observer.context, writer_block(staging_file),
@@ -287,7 +286,7 @@ enum alx_code staging_open_incomplete(struct store *store, uint64_t id, int *out
     char path[64];
     int fd = -1, error = ENOENT;
 
-    store_lock(store); /* the file stays, and opening it once more waits for no disk */
+    store_lock(store); /* keeps the file alive; reopening does no disk I/O */
     staging_file = map_get(&store->writing, id);
     if (staging_file != NULL && staging_file->fd >= 0) {
         staging_file->read_incomplete = true;
@@ -301,15 +300,16 @@ enum alx_code staging_open_incomplete(struct store *store, uint64_t id, int *out
     }
     store_unlock(store);
     if (fd < 0) {
-        return alx_from_errno(err, error, "what is written as %" PRIu64, id);
+        return alx_from_errno(err, error, "staging file %" PRIu64, id);
     }
     *out_fd = fd;
     return ALX_OK;
 }
 
-/* --- To a larger directory --- */
+/* --- Moving to a larger directory --- */
 
-/* @copy has its room. With a note it counts instead of @from at the next start, since it is the newer one. */
+/* Copy @from into @copy, whose space is reserved. With a note, the newer @copy wins at the next
+ * startup. */
 static enum alx_code copy_staging(const struct staging_file *from, struct staging_file *copy,
                                   struct alx_error *err)
 {
@@ -330,8 +330,8 @@ static enum alx_code copy_staging(const struct staging_file *from, struct stagin
     return noted ? staging_keep(copy, note, err) : ALX_OK;
 }
 
-/* Each has the other's directory, room, name and descriptor afterwards. */
-static void change_places(struct staging_file *staging_file, struct staging_file *copy)
+/* Swap directory, reservation, path and descriptor. */
+static void swap_staging(struct staging_file *staging_file, struct staging_file *copy)
 {
     struct staging_file old;
 
@@ -367,7 +367,7 @@ enum alx_code staging_move(struct staging_file *staging_file, uint64_t more_byte
     }
     copy = calloc(1, sizeof(*copy));
     if (copy == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "private file: out of memory");
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "staging file: out of memory");
     }
     copy->store = store;
     copy->id = staging_file->id;
@@ -377,16 +377,17 @@ enum alx_code staging_move(struct staging_file *staging_file, uint64_t more_byte
         code = copy_staging(staging_file, copy, err);
     }
     if (code == ALX_OK) {
-        change_places(staging_file, copy);
+        swap_staging(staging_file, copy);
     }
     staging_abort(copy);
     return code;
 }
 
-/* --- Checksums of what others wrote --- */
+/* --- Checksums of client-written data --- */
 
-/* A hole may have millions of pages. The one before @at lies in it, as all that follow up to @data; the last
- * of these is left, so that a file that became shorter is noticed. Returns where it begins. */
+/* Fill in the checksums of a hole, which may have millions of pages. It covers the page before @at
+ * and extends to @data. Skip the last page, so that truncation is detected, and return its
+ * offset. */
 static uint64_t sum_hole(uint32_t page_bytes, uint64_t at, uint64_t data, uint32_t *crcs)
 {
     for (; at + page_bytes < data; at += page_bytes) {
@@ -395,7 +396,8 @@ static uint64_t sum_hole(uint32_t page_bytes, uint64_t at, uint64_t data, uint32
     return at;
 }
 
-/* CRC32C of each page of [0, length_bytes) of @fd into @crcs, which has those of the first @at bytes. */
+/* Compute the CRC32C of each page of [0, length_bytes). @crcs already covers the first @at
+ * bytes. */
 static enum alx_code sum_pages(int fd, uint32_t page_bytes, uint64_t at, uint64_t length_bytes,
                                uint32_t *crcs, struct alx_error *err)
 {
@@ -420,15 +422,16 @@ static enum alx_code sum_pages(int fd, uint32_t page_bytes, uint64_t at, uint64_
                : code;
 }
 
-/* A file with holes takes what its data take. */
-static uint64_t room_of(const struct stat *status, uint64_t length)
+/* Return the space to charge. A sparse file is charged only for its data. */
+static uint64_t charged_bytes(const struct stat *status, uint64_t length)
 {
     uint64_t taken = (uint64_t)status->st_blocks * 512;
 
     return taken + HOLES_MIN_BYTES < length ? taken : length;
 }
 
-/* Programs may go on writing while the file is committed. What is behind the announced length is none of it. */
+/* Determine the length to commit. The client may keep writing; data past the announced length is
+ * excluded. */
 static enum alx_code find_length(const struct staging_file *staging_file, const struct stat *status,
                                  uint64_t announced, uint64_t *out_length, struct alx_error *err)
 {
@@ -443,15 +446,15 @@ static enum alx_code find_length(const struct staging_file *staging_file, const 
     return ALX_OK;
 }
 
-/* How long it is, and room for all that is in it: a client that writes by itself may have written more
- * than it reserved. */
-static enum alx_code settle_room(struct staging_file *staging_file,
-                                 const struct staging_commit *commit, uint64_t *out_length,
-                                 struct alx_error *err)
+/* Determine the length and adjust the reservation to it. The client may have written more than it
+ * reserved. */
+static enum alx_code adjust_reservation(struct staging_file *staging_file,
+                                        const struct staging_commit *commit, uint64_t *out_length,
+                                        struct alx_error *err)
 {
     struct store *store = staging_file->store;
     struct stat status;
-    uint64_t room;
+    uint64_t space;
     enum alx_code code;
 
     if (fstat(staging_file->fd, &status) != 0) {
@@ -461,27 +464,27 @@ static enum alx_code settle_room(struct staging_file *staging_file,
     if (code != ALX_OK) {
         return code;
     }
-    room = room_of(&status, *out_length);
+    space = charged_bytes(&status, *out_length);
     store_lock(store);
-    if (staging_file->older != NULL) { /* it comes with its room */
-        room -= room < staging_file->older->used_bytes ? room : staging_file->older->used_bytes;
+    if (staging_file->older != NULL) { /* the older data is already charged */
+        space -= space < staging_file->older->used_bytes ? space : staging_file->older->used_bytes;
     }
-    if (room <= staging_file->reserved_bytes) {
-        room_give_locked(store, staging_file->dir, staging_file->reserved_bytes - room);
-        staging_file->reserved_bytes = room;
+    if (space <= staging_file->reserved_bytes) {
+        room_give_locked(store, staging_file->dir, staging_file->reserved_bytes - space);
+        staging_file->reserved_bytes = space;
     }
     store_unlock(store);
-    room -= staging_file->reserved_bytes;
-    if (staging_outgrows(staging_file, room)) {
-        return staging_move(staging_file, room, commit->timeout_ms, err);
+    space -= staging_file->reserved_bytes;
+    if (staging_outgrows(staging_file, space)) {
+        return staging_move(staging_file, space, commit->timeout_ms, err);
     }
-    return room > 0 ? take_more(staging_file, room, cond_deadline_ns(commit->timeout_ms), err)
-                    : ALX_OK;
+    return space > 0 ? reserve_more(staging_file, space, cond_deadline_ns(commit->timeout_ms), err)
+                     : ALX_OK;
 }
 
-/* --- Becoming a cache file --- */
+/* --- Commit --- */
 
-/* fsync(2) of a file does not cover its name. */
+/* Sync the file and its directory entry, which fsync(2) of the file does not cover. */
 static int sync_with_name(const struct cache_file *file, int fd)
 {
     char folder[PATH_MAX];
@@ -494,7 +497,7 @@ static int sync_with_name(const struct cache_file *file, int fd)
         error = errno;
     }
     if (folder_fd >= 0) {
-        (void)close(folder_fd); /* only synced */
+        (void)close(folder_fd); /* nothing was written */
     }
     return error;
 }
@@ -511,8 +514,7 @@ enum alx_code file_keep(struct cache_file *file, bool sync, struct alx_error *er
     file_path(file, file->dir, path);
     store_unlock(file->store);
     if (code == ALX_OK && unpersisted) {
-        (void)chmod(path,
-                    MODE_UNPERSISTED); /* its record is there: this is for when that gets lost */
+        (void)chmod(path, MODE_UNPERSISTED); /* only a fallback in case the record is lost */
     }
     if (code != ALX_OK || !sync || file->dir->memory_backed) {
         return code;
@@ -529,7 +531,8 @@ enum alx_code file_keep(struct cache_file *file, bool sync, struct alx_error *er
     return index_sync(file->dir->index, err);
 }
 
-/* A cache file of what was written, complete, in no table yet. The checksums of an older file count for its pages. */
+/* Create a cache file for the written data, not yet in the table. An append keeps the older page
+ * size, so that its checksums stay valid. */
 static struct cache_file *whole_file(struct staging_file *staging_file,
                                      const struct file_facts *facts, uint64_t length_bytes)
 {
@@ -547,7 +550,7 @@ static struct cache_file *whole_file(struct staging_file *staging_file,
     return file;
 }
 
-/* Under the table's name from here on. On success the file has the room and descriptor. */
+/* Add the file to the table. On success it takes over the space and descriptor. */
 static enum alx_code adopt_locked(struct staging_file *staging_file, struct cache_file *file,
                                   const struct staging_commit *commit, struct page_claim *claim,
                                   struct alx_error *err)
@@ -575,7 +578,7 @@ static enum alx_code adopt_locked(struct staging_file *staging_file, struct cach
     file->withheld = commit->withhold;
     file->unpunched = staging_file->read_incomplete;
     file->lent = commit->withhold;
-    claim_begin_locked(file, 0, file->page_count, claim); /* until it has its name */
+    claim_begin_locked(file, 0, file->page_count, claim); /* until it is renamed */
     if (commit->unpersisted) {
         file_set_unpersisted_locked(file, true);
     }
@@ -584,8 +587,8 @@ static enum alx_code adopt_locked(struct staging_file *staging_file, struct cach
     return ALX_OK;
 }
 
-static enum alx_code name_and_publish(struct staging_file *staging_file, struct cache_file *file,
-                                      const uint32_t *crcs, struct alx_error *err)
+static enum alx_code rename_and_publish(struct staging_file *staging_file, struct cache_file *file,
+                                        const uint32_t *crcs, struct alx_error *err)
 {
     char path[PATH_MAX];
     struct stat status;
@@ -596,7 +599,7 @@ static enum alx_code name_and_publish(struct staging_file *staging_file, struct 
         int error = errno;
 
         (void)dir_failed(file->store, file->dir, error, path);
-        store_detach(file, "it got no name");
+        store_detach(file, "rename failed");
         return alx_from_errno(err, error, "renaming to %s", path);
     }
     staging_file->path[0] = '\0';
@@ -606,21 +609,21 @@ static enum alx_code name_and_publish(struct staging_file *staging_file, struct 
     grown = fstat(staging_file->fd, &status) == 0 && (uint64_t)status.st_size > file->length_bytes;
     store_lock(file->store);
     file->on_disk = true;
-    file->surplus = grown; /* by a program that goes on writing: cut when it has ended */
+    file->surplus = grown; /* the client kept writing; truncate after it closes */
     detached = file->detached;
     for (uint32_t page = 0; page < file->page_count; page++) {
         page_commit_locked(file, page, crcs[page], false);
     }
     store_unlock(file->store);
     if (detached) {
-        (void)unlink(path); /* removed before it had its name */
+        (void)unlink(path); /* detached before the rename */
     }
     file_stamp(file, staging_file->fd);
     return ALX_OK;
 }
 
-/* Of the older file, whose bytes are not read again. Returns how many these are. */
-static uint64_t take_sums(const struct staging_file *staging_file, uint32_t *crcs)
+/* Copy the older file's checksums to avoid rereading it. Return the bytes that they cover. */
+static uint64_t copy_older_crcs(const struct staging_file *staging_file, uint32_t *crcs)
 {
     const struct cache_file *older = staging_file->older;
 
@@ -644,13 +647,13 @@ enum alx_code staging_commit_file(struct staging_file *staging_file,
     uint64_t length = 0;
     struct page_claim claim;
     bool adopted = false;
-    enum alx_code code = settle_room(staging_file, commit, &length, err);
+    enum alx_code code = adjust_reservation(staging_file, commit, &length, err);
 
     if (code == ALX_OK) {
         file = whole_file(staging_file, &commit->facts, length);
         crcs = file != NULL ? calloc((size_t)file->page_count + 1, sizeof(*crcs)) : NULL;
         code = crcs != NULL ? sum_pages(staging_file->fd, file->page_bytes,
-                                        take_sums(staging_file, crcs), length, crcs, err)
+                                        copy_older_crcs(staging_file, crcs), length, crcs, err)
                             : alx_fail(err, ALX_RESOURCE_EXHAUSTED,
                                        "a file of %" PRIu64 " bytes in blocks of %" PRIu64
                                        " cannot be cached",
@@ -663,7 +666,7 @@ enum alx_code staging_commit_file(struct staging_file *staging_file,
         store_unlock(store);
     }
     if (code == ALX_OK) {
-        code = name_and_publish(staging_file, file, crcs, err);
+        code = rename_and_publish(staging_file, file, crcs, err);
         if (code == ALX_OK) {
             code = file_keep(file, commit->sync, err);
             if (code != ALX_OK) {
@@ -681,7 +684,7 @@ enum alx_code staging_commit_file(struct staging_file *staging_file,
         *out_file = file;
     }
     free(crcs);
-    staging_abort(staging_file); /* its name is gone when all went well */
+    staging_abort(staging_file); /* on success it was already renamed */
     store_put(adopted ? older : NULL);
     return code;
 }
@@ -714,7 +717,7 @@ enum alx_code block_claim(struct cache_file *file, uint32_t sequence, struct pag
                 : ALX_OK;
 }
 
-/* The pages of a claimed block are in the file: the length grows, the block is there. */
+/* Extend the file if needed and mark the block's pages present. */
 enum alx_code block_publish(struct page_claim *claim, uint64_t length_bytes, const uint32_t *crcs,
                             bool copy, struct alx_error *err)
 {
@@ -820,7 +823,7 @@ enum alx_code staging_commit_block(struct staging_file *staging_file, uint64_t b
     *out_length_bytes = (uint64_t)status.st_size;
     file = store_get(store, facts.file_id);
     if (file == NULL && id_sequence(block_id) == 0) {
-        /* The first block is the file so far: it needs a name, not a copy. */
+        /* The first block is the whole file so far, so rename it instead of copying. */
         return staging_commit_file(staging_file, &whole, NULL, err);
     }
     if (file == NULL) {

@@ -1,8 +1,8 @@
-/* tiers_open() reads the tiers from the configuration and checks them. Then it makes and locks the
- * folders of each storage directory, and compares the quota with the size of the disk.
+/* tiers_open() reads and validates the tier configuration, creates and locks the folders of each
+ * storage directory, and checks the quota against the disk size.
  *
- * Afterwards the store asks tiers_choose() for the directory of each new file. When a disk is full
- * before the quota is, the store lowers the directory's limit, and raises it when there is room. */
+ * The store calls tiers_choose() to place each new file. If a disk fills before its quota does, the
+ * store lowers the directory's limit, and raises it again when there is space. */
 #include "worker/store/tier.h"
 
 #include <dirent.h>
@@ -25,7 +25,7 @@
 #define TMPFS_MAGIC 0x01021994
 #define RAMFS_MAGIC 0x858458f6
 #define KEY_BYTES 128
-#define DISK_MARGIN_PART 64u /* of the quota */
+#define DISK_MARGIN_PART 64u /* 1/64 of the quota */
 
 /* "alluxio.worker.tieredstore.level<n>.<what>" */
 static const char *level_key(char *out, unsigned level, const char *what)
@@ -65,7 +65,7 @@ static bool join_path(char *out, const char *dir, const char *name)
     while (name_bytes > 0 && name[name_bytes - 1] == '/') {
         name_bytes--;
     }
-    /* Room for what is put below it: a bucket, a file's number. */
+    /* Leave space for a bucket and a file name. */
     if (dir_bytes + 1 + name_bytes + 64 > PATH_MAX) {
         return false;
     }
@@ -73,7 +73,7 @@ static bool join_path(char *out, const char *dir, const char *name)
     return true;
 }
 
-/* Of the level's directory number @at. */
+/* Read the quota of directory @at of @level. */
 static enum alx_code read_quota(const struct conf *conf, unsigned level, size_t at,
                                 uint64_t *out_bytes, struct alx_error *err)
 {
@@ -135,7 +135,7 @@ static enum alx_code fill_dir(const struct conf *conf, unsigned level, size_t at
         !join_path(dir->temp, dir->data, conf_string(conf, CONF_ALLUXIO_WORKER_DATA_FOLDER_TMP))) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "%s: the path is too long", path_key);
     }
-    dir->root[strlen(dir->root) - 1] = '\0'; /* the joint's slash */
+    dir->root[strlen(dir->root) - 1] = '\0'; /* strip the slash added by join_path() */
     (void)snprintf(dir->left, sizeof(dir->left), "%.*s/.left", PATH_MAX - 8, dir->data);
     (void)snprintf(dir->shared, sizeof(dir->shared), "%.*s.shared", PATH_MAX - 8, dir->data);
     return ALX_OK;
@@ -215,7 +215,7 @@ static enum alx_code read_tiers(const struct conf *conf, struct tiers *tiers, st
     return code;
 }
 
-/* Who may enter the data folder: as ls(1) shows a mode. */
+/* Parse the mode of the data folder, given in ls(1) notation. */
 static enum alx_code read_mode(const struct conf *conf, mode_t *out_mode, struct alx_error *err)
 {
     const char *text = conf_string(conf, CONF_ALLUXIO_WORKER_DATA_FOLDER_PERMISSIONS);
@@ -235,7 +235,7 @@ static enum alx_code read_mode(const struct conf *conf, mode_t *out_mode, struct
     return ALX_OK;
 }
 
-static enum alx_code refuse_stranger(const char *path, uid_t owner, struct alx_error *err)
+static enum alx_code fail_foreign_owner(const char *path, uid_t owner, struct alx_error *err)
 {
     return alx_fail(err, ALX_FAILED_PRECONDITION,
                     "%s belongs to user %u, who could read and change what this worker (user %u) "
@@ -243,7 +243,8 @@ static enum alx_code refuse_stranger(const char *path, uid_t owner, struct alx_e
                     path, owner, geteuid());
 }
 
-/* One that is there gets the mode, too: another version of the worker may have left it open. */
+/* Create a directory, or fix the mode of an existing one: another worker version may have left it
+ * more permissive. */
 static enum alx_code make_dir(const char *path, mode_t mode, struct alx_error *err)
 {
     struct stat status;
@@ -257,7 +258,7 @@ static enum alx_code make_dir(const char *path, mode_t mode, struct alx_error *e
     if (fd < 0 || fstat(fd, &status) != 0) {
         code = alx_from_errno(err, errno, "opening %s", path);
     } else if (status.st_uid != geteuid()) {
-        code = refuse_stranger(path, status.st_uid, err);
+        code = fail_foreign_owner(path, status.st_uid, err);
     } else if ((status.st_mode & 07777) != mode && fchmod(fd, mode) != 0) {
         code = alx_from_errno(err, errno, "chmod of %s", path);
     }
@@ -267,9 +268,9 @@ static enum alx_code make_dir(const char *path, mode_t mode, struct alx_error *e
     return code;
 }
 
-/* The tier's own directory: made when its parent is there, as Alluxio does. A missing parent is
- * most likely a disk that is not mounted, and then filling the root disk would be the worse end. */
-static enum alx_code need_root(const struct tier_dir *dir, struct alx_error *err)
+/* Create the storage directory only if its parent exists, as Alluxio does. A missing parent usually
+ * means an unmounted disk, and filling the root disk would be worse than failing. */
+static enum alx_code ensure_root(const struct tier_dir *dir, struct alx_error *err)
 {
     char key[KEY_BYTES];
     struct stat status;
@@ -296,7 +297,7 @@ static enum alx_code need_root(const struct tier_dir *dir, struct alx_error *err
         return alx_wrap(err, "%s: this worker cannot write the storage directory", key);
     }
     if (status.st_uid != 0 && status.st_uid != geteuid()) {
-        (void)refuse_stranger(dir->root, status.st_uid, err);
+        (void)fail_foreign_owner(dir->root, status.st_uid, err);
         return alx_wrap(err, "%s", key);
     }
     return ALX_OK;
@@ -323,8 +324,8 @@ static enum alx_code lock_dir(struct tier_dir *dir, struct alx_error *err)
     return ALX_OK;
 }
 
-/* A quota that the disk can never hold would end in writes that fail. A file system that does not
- * know its size says 0 (ramfs). */
+/* Reject a quota larger than the disk, which would cause write failures. A file system of unknown
+ * size (ramfs) reports 0. */
 static enum alx_code check_quota(unsigned level, const char *root, uint64_t quota_bytes,
                                  uint64_t disk_bytes, struct alx_error *err)
 {
@@ -339,7 +340,7 @@ static enum alx_code check_quota(unsigned level, const char *root, uint64_t quot
                     level_key(key, level, "dirs.quota"), quota_bytes, root, disk_bytes);
 }
 
-/* Of the file system on which @root lies, or would be made. 0: not known. */
+/* Return the size of the file system that holds or would hold @root, or 0 if unknown. */
 static uint64_t disk_size_bytes(const char *root)
 {
     char parent[PATH_MAX];
@@ -368,8 +369,8 @@ enum alx_code tier_read_quotas(const struct conf *conf, unsigned level,
     return code;
 }
 
-/* @key is what the quotas of @level may come from. */
-static void take_back_if_wrong(struct conf *conf, unsigned level, const char *key)
+/* Drop a cluster update of @key if it makes the quotas of @level invalid. */
+static void revert_if_invalid(struct conf *conf, unsigned level, const char *key)
 {
     uint64_t quotas[TIER_DIRS_MAX];
     struct alx_error err = {0};
@@ -378,7 +379,7 @@ static void take_back_if_wrong(struct conf *conf, unsigned level, const char *ke
         tier_read_quotas(conf, level, quotas, &err) != ALX_OK) {
         LOG_WARN("event=conf_update_skipped key=%s error=\"%s\"", key, log_text(err.message));
         (void)!conf_set(conf, key, NULL, CONF_SOURCE_CLUSTER_UPDATE,
-                        &err); /* else it is said again */
+                        &err); /* on failure the error is reported again */
     }
 }
 
@@ -387,9 +388,9 @@ void tiers_take_back_wrong_quotas(struct conf *conf)
     char key[KEY_BYTES];
 
     for (unsigned level = 0; level < TIER_LEVELS_MAX; level++) {
-        take_back_if_wrong(conf, level, level_key(key, level, "dirs.quota"));
+        revert_if_invalid(conf, level, level_key(key, level, "dirs.quota"));
     }
-    take_back_if_wrong(conf, 0, CONF_ALLUXIO_WORKER_RAMDISK_SIZE);
+    revert_if_invalid(conf, 0, CONF_ALLUXIO_WORKER_RAMDISK_SIZE);
 }
 
 static enum alx_code prepare_dir(struct tier_dir *dir, mode_t mode, struct alx_error *err)
@@ -398,7 +399,7 @@ static enum alx_code prepare_dir(struct tier_dir *dir, mode_t mode, struct alx_e
     struct statfs file_system;
     enum alx_code code;
 
-    code = need_root(dir, err);
+    code = ensure_root(dir, err);
     if (code != ALX_OK) {
         return code;
     }
@@ -454,7 +455,7 @@ static enum alx_code open_all(const struct conf *conf, bool can_spare, struct ti
         code = prepare_dir(tiers.dirs[i], mode, err);
         if (code != ALX_OK && can_spare && tiers_can_spare(&tiers, tiers.dirs[i], code)) {
             LOG_ERROR("event=storage_lost dir=%s reason=\"%s\" action=start_without_it "
-                      "mend=\"repair the directory and restart the worker\"",
+                      "hint=\"repair the directory and restart the worker\"",
                       tiers.dirs[i]->root, log_text(err->message));
             tiers.dirs[i]->lost = true;
             code = ALX_OK;
@@ -490,7 +491,7 @@ void tiers_close(struct tiers *tiers)
 {
     for (unsigned i = 0; i < tiers->dir_count; i++) {
         if (tiers->dirs[i]->lock_fd >= 0) {
-            (void)close(tiers->dirs[i]->lock_fd); /* a lock file: nothing to lose */
+            (void)close(tiers->dirs[i]->lock_fd); /* only a lock file */
         }
         free(tiers->dirs[i]);
     }
@@ -533,7 +534,7 @@ enum alx_code tier_remove_tree(const char *path, struct alx_error *err)
             code = remove_entry(dirfd(dir), path, entry->d_name, err);
         }
     }
-    (void)closedir(dir); /* only read */
+    (void)closedir(dir); /* read-only */
     return code;
 }
 
@@ -550,7 +551,7 @@ enum alx_code tiers_format(const struct conf *conf, struct alx_error *err)
         if (code == ALX_OK) {
             code = tier_remove_tree(tiers.dirs[i]->shared, err);
         }
-        /* The worker makes them anew, perhaps as another user. */
+        /* The worker recreates them, possibly as another user. */
         (void)rmdir(tiers.dirs[i]->data);
         (void)rmdir(tiers.dirs[i]->shared);
     }
@@ -566,7 +567,7 @@ void tier_dir_shared_path(const struct tier_dir *dir, char out[PATH_MAX])
     (void)snprintf(out, PATH_MAX, "%.*s/%s", PATH_MAX - UUID_BYTES - 1, dir->shared, name);
 }
 
-/* What the disk keeps free of a limited cache. */
+/* Return the disk space to leave free when the limit is lowered. */
 static uint64_t disk_margin_bytes(const struct tier_dir *dir)
 {
     return dir->quota_bytes / DISK_MARGIN_PART;
@@ -584,7 +585,7 @@ void tier_dir_raise_limit(struct tier_dir *dir, uint64_t free_bytes)
 {
     uint64_t taken = tier_dir_free_bytes(dir) + 2 * disk_margin_bytes(dir);
 
-    /* Not for every byte: a full disk would be met again and again. */
+    /* Keep a margin, or the disk would fill up repeatedly. */
     if (free_bytes > taken) {
         uint64_t more = free_bytes - taken;
 
