@@ -95,7 +95,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Unpersisted data on {{ $labels.instance }} is corrupt
-          action: The worker's log names the files (event=unsaved_page_damaged). Rewrite them, and check for disk and memory errors.
+          action: The worker's log names the files (event=unpersisted_page_damaged). Rewrite them, and check for disk and memory errors.
 
       # A full cache is normal: a worker evicts only when it needs space.
       - alert: AlluxioCacheTooSmall

@@ -27,23 +27,23 @@ static const char usage[] =
     "  -C DIR        directory of alluxio-site.properties\n"
     "  -Dkey=value   set a property\n"
     "  --format      empty the storage directories (what is cached only there is lost) and exit\n"
-    "  --validate-conf  say what of the configuration keeps a worker from starting, and exit\n";
+    "  --validate-conf  report settings that keep a worker from starting, and exit\n";
 
-struct life {
-    struct worker *_Atomic worker; /* once it was started */
+struct run_state {
+    struct worker *_Atomic worker; /* set once started */
     atomic_bool gave_up;
 };
 
-/* One line, for a human at a terminal or in the journal of systemd. */
-static int say_failure(const struct alx_error *err)
+/* Print one line for the terminal or the systemd journal. */
+static int print_failure(const struct alx_error *err)
 {
     (void)fprintf(stderr, "alluxio-worker: %s\n", err->message);
     return EXIT_FAILURE;
 }
 
-static void say_serving(struct life *life)
+static void log_serving(struct run_state *run_state)
 {
-    struct worker *worker = atomic_load(&life->worker);
+    struct worker *worker = atomic_load(&run_state->worker);
 
     LOG_INFO("event=serving rpc=%s:%u web=%u version=%s", worker->address.host,
              worker->address.rpc_port, worker->address.web_port, ALLUXD_VERSION);
@@ -52,29 +52,29 @@ static void say_serving(struct life *life)
 
 static void registered(void *context)
 {
-    struct life *life = context;
+    struct run_state *run_state = context;
 
-    /* The thread that registers may be faster than worker_start() returns. */
-    while (atomic_load(&life->worker) == NULL) {
+    /* The heartbeat thread may get here before worker_start() returns. */
+    while (atomic_load(&run_state->worker) == NULL) {
         (void)usleep(1000);
     }
-    say_serving(life);
+    log_serving(run_state);
 }
 
 static void gave_up(void *context, const struct alx_error *error)
 {
-    struct life *life = context;
+    struct run_state *run_state = context;
 
-    (void)say_failure(error);
-    atomic_store(&life->gave_up, true);
+    (void)print_failure(error);
+    atomic_store(&run_state->gave_up, true);
     (void)kill(getpid(), SIGTERM);
 }
 
 static int serve(struct conf *conf)
 {
-    struct life life = {0};
+    struct run_state run_state = {0};
     struct worker_options options = {
-        .conf = conf, .registered = registered, .gave_up = gave_up, .context = &life};
+        .conf = conf, .registered = registered, .gave_up = gave_up, .context = &run_state};
     struct worker *worker;
     char updates[PATH_MAX];
     struct alx_error err = {0};
@@ -86,24 +86,24 @@ static int serve(struct conf *conf)
     tiers_take_back_wrong_quotas(conf);
     conf_limit_log(conf, "worker");
     if (log_keep(LOG_KEPT_BYTES, &err) != ALX_OK) {
-        return say_failure(&err);
+        return print_failure(&err);
     }
     conf_warn_no_effect(conf, CONF_SCOPE_WORKER);
     if (worker_start(&options, &worker, &err) != ALX_OK) {
-        return say_failure(&err);
+        return print_failure(&err);
     }
     LOG_INFO("event=started rpc=%s:%u lease_socket=%s action=register_at_the_master=%s",
              worker->address.host, worker->address.rpc_port,
              conf_string(conf, CONF_ALLUXD_WORKER_LEASE_SOCKET),
              master_name_at(master_client_link(worker->master), 0));
     daemon_notify("STATUS=waiting for a master");
-    atomic_store(&life.worker, worker);
+    atomic_store(&run_state.worker, worker);
     int signal_number = daemon_wait();
     daemon_notify("STOPPING=1");
     LOG_INFO("event=stopping signal=%d", signal_number);
     worker_stop(worker);
     LOG_INFO("event=stopped");
-    return atomic_load(&life.gave_up) ? EXIT_FAILURE : EXIT_SUCCESS;
+    return atomic_load(&run_state.gave_up) ? EXIT_FAILURE : EXIT_SUCCESS;
 }
 
 int main(int argc, char **argv)
@@ -117,7 +117,7 @@ int main(int argc, char **argv)
     daemon_set_revision(ALLUXD_REVISION);
     daemon_init("alluxio-worker");
     if (conf_parse_args(&argc, argv, &args, &err) != ALX_OK) {
-        return say_failure(&err);
+        return print_failure(&err);
     }
     for (int i = 1; i < argc; i++) {
         if (strcmp(argv[i], "-h") == 0 || strcmp(argv[i], "--help") == 0) {
@@ -138,17 +138,17 @@ int main(int argc, char **argv)
     /* `alluxio validateConf` reports unknown keys itself. */
     if (log_open(NULL, validate ? LOG_LEVEL_ERROR : LOG_LEVEL_INFO, &err) != ALX_OK ||
         conf_load(&args, &conf, &err) != ALX_OK) {
-        result = say_failure(&err);
+        result = print_failure(&err);
     } else if (validate) {
-        result = worker_check_conf(conf, &err) == ALX_OK ? EXIT_SUCCESS : say_failure(&err);
+        result = worker_check_conf(conf, &err) == ALX_OK ? EXIT_SUCCESS : print_failure(&err);
     } else if (!format) {
         ufs_set_site(conf);
         metrics_watch_pools();
         result = serve(conf);
     } else {
-        /* Formatting says nothing when it went well. */
+        /* Formatting is silent on success. */
         log_set_level(LOG_LEVEL_WARN);
-        result = tiers_format(conf, &err) == ALX_OK ? EXIT_SUCCESS : say_failure(&err);
+        result = tiers_format(conf, &err) == ALX_OK ? EXIT_SUCCESS : print_failure(&err);
     }
     conf_free(conf);
     free(args.overrides);

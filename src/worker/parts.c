@@ -35,7 +35,7 @@ enum alx_code worker_write_facts(struct worker *worker, const struct rpc_call *c
     }
     if (info.completed) {
         return alx_fail(err, ALX_FAILED_PRECONDITION,
-                        "file %" PRIu64 " is complete: nobody writes its blocks any more", file_id);
+                        "file %" PRIu64 " is complete: its blocks cannot be written", file_id);
     }
     *out = (struct file_facts){.file_id = file_id,
                                .length_bytes = STORE_LENGTH_UNKNOWN,
@@ -56,10 +56,10 @@ enum alx_code worker_commit_block(struct worker *worker, uint64_t block_id, uint
     enum alx_code code = master_client_commit_block(worker->master, &commit, err);
 
     if (code != ALX_OK) {
-        /* The writer is told that it failed, so it must not be here; what cannot go now is listed
-         * at the next registration, and freed then. */
+        /* The writer gets an error, so remove the block. If that fails, the next registration
+         * reports it and the master frees it. */
         (void)!store_remove_block(worker->store, block_id, NULL, &ignored);
-    } else { /* the leader alone knows of it: another may lead soon */
+    } else { /* only the leader knows the block; report it to the standbys too */
         store_tell_block(worker->store, block_id);
     }
     return code;
@@ -67,7 +67,8 @@ enum alx_code worker_commit_block(struct worker *worker, uint64_t block_id, uint
 
 enum alx_code worker_write_begin(struct worker *worker, struct alx_error *err)
 {
-    atomic_fetch_add(&worker->writes, 1); /* first: who leaves looks at it after telling so */
+    /* before the check: shutdown sets leaving, then reads this */
+    atomic_fetch_add(&worker->writes, 1);
     if (atomic_load(&worker->leaving)) {
         worker_write_end(worker);
         return alx_fail(err, ALX_UNAVAILABLE, "the worker is being stopped");
@@ -91,24 +92,25 @@ bool worker_call_is_local(const struct rpc_call *call)
     return peer == NULL || strchr(peer, ':') == NULL || strncmp(peer, "unix", 4) == 0;
 }
 
-static uint32_t within(int64_t value, uint32_t lowest, uint32_t highest)
+static uint32_t clamp_u32(int64_t value, uint32_t lowest, uint32_t highest)
 {
     return value < lowest ? lowest : value > highest ? highest : (uint32_t)value;
 }
 
 uint32_t worker_chunk_bytes_max(const struct worker *worker)
 {
-    return within(conf_bytes(worker->conf, CONF_ALLUXIO_WORKER_NETWORK_READER_MAX_CHUNK_SIZE_BYTES),
-                  4096, 64u << 20);
+    return clamp_u32(
+        conf_bytes(worker->conf, CONF_ALLUXIO_WORKER_NETWORK_READER_MAX_CHUNK_SIZE_BYTES), 4096,
+        64u << 20);
 }
 
 uint32_t worker_read_buffer_bytes(const struct worker *worker)
 {
-    return within(conf_bytes(worker->conf, CONF_ALLUXIO_WORKER_NETWORK_READER_BUFFER_SIZE),
-                  1u << 20 /* on_writable()'s mark */, 256u << 20);
+    return clamp_u32(conf_bytes(worker->conf, CONF_ALLUXIO_WORKER_NETWORK_READER_BUFFER_SIZE),
+                     1u << 20 /* the on_writable() threshold */, 256u << 20);
 }
 
 uint32_t worker_space_wait_ms(const struct worker *worker)
 {
-    return within(conf_ms(worker->conf, CONF_ALLUXIO_WORKER_FREE_SPACE_TIMEOUT), 0, 600000);
+    return clamp_u32(conf_ms(worker->conf, CONF_ALLUXIO_WORKER_FREE_SPACE_TIMEOUT), 0, 600000);
 }

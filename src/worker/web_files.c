@@ -1,5 +1,5 @@
-/* The store knows files by number. So the leading master is asked for the names of those that one page
- * shows, by a user that nobody is: then it refuses what others may not see. */
+/* The block store knows only file ids, so the names for one page come from the leader. The requests
+ * use an unprivileged user, so the master refuses names that are not public. */
 #include "worker/web_files.h"
 
 #include <stdlib.h>
@@ -15,7 +15,7 @@
 #define WAIT_MS 5000
 #define PAGE_FILES 20
 #define PAGE_FILES_MAX 100
-#define BLOCKS_MAX 100000u /* looked at */
+#define BLOCKS_MAX 100000u /* maximum blocks scanned */
 #define REPLY_BYTES (64u << 20)
 
 struct web_files {
@@ -34,7 +34,7 @@ struct blocks {
     size_t count;
 };
 
-static bool note(void *context, uint64_t block_id, const struct tier_dir *dir)
+static bool collect_block(void *context, uint64_t block_id, const struct tier_dir *dir)
 {
     struct blocks *blocks = context;
 
@@ -42,7 +42,7 @@ static bool note(void *context, uint64_t block_id, const struct tier_dir *dir)
     return blocks->count < BLOCKS_MAX;
 }
 
-static int compare(const void *a, const void *b)
+static int compare_block_ids(const void *a, const void *b)
 {
     uint64_t left = ((const struct cached_block *)a)->id;
     uint64_t right = ((const struct cached_block *)b)->id;
@@ -50,9 +50,10 @@ static int compare(const void *a, const void *b)
     return left < right ? -1 : left > right;
 }
 
-/* NULL: it has no name for us, or the master is away. */
-static const Alluxio__Grpc__File__FileInfo *ask(struct web_files *files, struct deadline *deadline,
-                                                struct arena *arena, uint64_t file_id)
+/* Get a file's status. Return NULL if it is not visible or the master is unavailable. */
+static const Alluxio__Grpc__File__FileInfo *get_file_info(struct web_files *files,
+                                                          struct deadline *deadline,
+                                                          struct arena *arena, uint64_t file_id)
 {
     Alluxio__Grpc__File__GetFilePathPRequest by_id =
         ALLUXIO__GRPC__FILE__GET_FILE_PATH_PREQUEST__INIT;
@@ -112,7 +113,7 @@ static json_t *file_json(struct web_files *files, struct deadline *deadline, str
                          const struct cached_block *blocks, size_t count)
 {
     uint64_t file_id = id_file_of_block(blocks[0].id);
-    const Alluxio__Grpc__File__FileInfo *info = ask(files, deadline, arena, file_id);
+    const Alluxio__Grpc__File__FileInfo *info = get_file_info(files, deadline, arena, file_id);
 
     return json_pack("{s:I, s:o, s:o, s:o, s:o, s:I, s:i, s:b, s:b, s:i, s:o}", "id",
                      (json_int_t)file_id, "name", web_text(info == NULL ? NULL : info->name),
@@ -153,10 +154,10 @@ int web_files_serve(void *context, const struct web_request *request, struct web
     }
     shown = json_array();
     tiers = json_array();
-    store_for_each_block(store, note, &blocks);
-    qsort(blocks.list, blocks.count, sizeof(*blocks.list), compare);
+    store_for_each_block(store, collect_block, &blocks);
+    qsort(blocks.list, blocks.count, sizeof(*blocks.list), compare_block_ids);
     deadline_start(&deadline, WAIT_MS, NULL);
-    deadline.strict = true; /* files that nobody has named by then are shown without names */
+    deadline.strict = true; /* files not resolved in time are shown without names */
     for (size_t i = 0, end; i < blocks.count; i = end, number++) {
         for (end = i + 1; end < blocks.count &&
                           id_container(blocks.list[end].id) == id_container(blocks.list[i].id);) {

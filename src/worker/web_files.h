@@ -1,4 +1,4 @@
-/* /api/v1/worker/webui_blockinfo: the files of which blocks are cached here, with their names as far as
+/* /api/v1/worker/webui_blockinfo: lists the files with blocks cached here. Names are shown only if
  * every user may see them. */
 #ifndef ALX_WORKER_WEB_FILES_H
 #define ALX_WORKER_WEB_FILES_H
@@ -12,8 +12,8 @@ ALX_MUST_USE enum alx_code web_files_new(struct worker *worker, struct web_files
                                          struct alx_error *err);
 void web_files_free(struct web_files *files); /* NULL is a no-op */
 
-/* The handler; @context is the struct web_files. ?offset= and limit= count files:
- * those of 100,000 blocks at most, "ntotalFile" of the "cachedFiles". */
+/* The HTTP handler; @context is the struct web_files. The offset and limit parameters count files.
+ * Only the files of the first 100,000 blocks are listed: "ntotalFile" out of "cachedFiles". */
 int web_files_serve(void *context, const struct web_request *request, struct web_answer *answer);
 
 #endif

@@ -1,9 +1,10 @@
-/* Starting and stopping a worker, and what its services share.
+/* Starting and stopping a worker.
  *
- * worker_start() makes the pools of threads, opens the cache, and listens: gRPC, the web port and the
- * lease socket. The heartbeats begin last, since they tell the masters these ports.
- * worker_stop() lets running writes finish, and has what is only in memory persisted (drain.h).
- * Then it ends what others ask through, the jobs that still run, and last what those used. */
+ * worker_start() creates the thread pools, opens the cache, and listens on gRPC, the web port and
+ * the cache handle socket. Heartbeats start last, since they report these ports to the masters.
+ *
+ * worker_stop() lets running writes finish and persists files that exist only in memory (drain.h).
+ * It then stops the listeners, the running jobs, and finally the resources that they used. */
 #include "worker/worker.h"
 
 #include <inttypes.h>
@@ -24,9 +25,8 @@
 #include "worker/tasks/scrubber.h"
 #include "worker/worker_web.h"
 
-#define MOUNT_TRUST_MS                                                                             \
-    10000u /* of a mount that keeps its id, an administrator may change the keys */
-#define HELD_MAX_BYTES (64u << 20) /* a client's many writers share a connection */
+#define MOUNT_TTL_MS 10000u        /* a mount's credentials can change under the same id */
+#define HELD_MAX_BYTES (64u << 20) /* many writers share a connection */
 #define LOOKUP_THREADS 64u
 #define DISK_THREADS 32u
 #define QUEUE_MAX 65536u
@@ -52,7 +52,7 @@ static void make_metrics(struct worker_metrics *metrics)
             metric_counter("Worker.BlocksReadRemote", "blocks read through this process"),
         .blocks_read_ufs =
             metric_counter("Worker.BlocksReadUfs", "blocks read that were not wholly cached"),
-        .blocks_cancelled = metric_counter("Worker.BlocksCancelled", "blocks given up in writing"),
+        .blocks_cancelled = metric_counter("Worker.BlocksCancelled", "block writes cancelled"),
         .bytes_read_remote =
             metric_counter("Worker.BytesReadRemote", "bytes sent to readers over the network"),
         .bytes_read_domain =
@@ -69,8 +69,9 @@ static void make_metrics(struct worker_metrics *metrics)
             metric_counter("Worker.BytesWrittenUfsAll", "bytes written to all UFSs"),
         .cache_requests = metric_counter("Worker.CacheRequests", "requests to cache a block"),
         .cache_requests_async =
-            metric_counter("Worker.CacheRequestsAsync", "of these, nobody waited for"),
-        .cache_requests_sync = metric_counter("Worker.CacheRequestsSync", "of these, waited for"),
+            metric_counter("Worker.CacheRequestsAsync", "asynchronous cache requests"),
+        .cache_requests_sync =
+            metric_counter("Worker.CacheRequestsSync", "synchronous cache requests"),
         .cache_succeeded =
             metric_counter("Worker.CacheSucceededBlocks", "blocks cached on request"),
         .cache_failed = metric_counter("Worker.CacheFailedBlocks", "blocks not cached on request"),
@@ -79,27 +80,27 @@ static void make_metrics(struct worker_metrics *metrics)
                                        "blocks cached on request from another worker"),
         .cache_bytes = metric_counter("Worker.CacheBlocksSize", "bytes cached on request"),
         .async_requests = metric_counter_once("Worker.AsyncCacheRequests",
-                                              "requests to cache a block that nobody waits for"),
+                                              "asynchronous requests to cache a block"),
         .async_duplicates = metric_counter_once("Worker.AsyncCacheDuplicateRequests",
-                                                "of these, for a block that is here"),
-        .async_succeeded = metric_counter_once("Worker.AsyncCacheSucceededBlocks",
-                                               "blocks cached on such a request"),
+                                                "asynchronous requests for a cached block"),
+        .async_succeeded =
+            metric_counter_once("Worker.AsyncCacheSucceededBlocks", "blocks cached asynchronously"),
         .async_failed = metric_counter_once("Worker.AsyncCacheFailedBlocks",
-                                            "blocks not cached on such a request"),
-        .async_ufs =
-            metric_counter_once("Worker.AsyncCacheUfsBlocks", "blocks cached so from a UFS"),
+                                            "failed asynchronous cache requests"),
+        .async_ufs = metric_counter_once("Worker.AsyncCacheUfsBlocks",
+                                         "blocks cached asynchronously from a UFS"),
         .async_remote = metric_counter_once("Worker.AsyncCacheRemoteBlocks",
-                                            "blocks cached so from another worker"),
-        .handles_opened = metric_counter("Worker.LeasesOpened", "cache files leased to programs"),
-        .handles_foreseen = metric_counter("Worker.LeasesForeseen",
-                                           "those of them that were fetched ahead of their reader"),
+                                            "blocks cached asynchronously from another worker"),
+        .handles_opened = metric_counter("Worker.LeasesOpened", "cache handles opened"),
+        .handles_foreseen =
+            metric_counter("Worker.LeasesForeseen", "cache handles opened on prefetched files"),
         .handles_missed =
-            metric_counter("Worker.LeasesMissed", "leases of files that were not complete at once"),
-        .handles_now = metric_gauge("Worker.LeasesNow", "leases held now"),
+            metric_counter("Worker.LeasesMissed", "cache handle opens that missed the fast path"),
+        .handles_now = metric_gauge("Worker.LeasesNow", "cache handles held now"),
     };
 }
 
-/* Beside the worker's other calls. */
+/* Create the cache handle timers as part of the RPC timer. */
 static void make_handle_metrics(struct worker_metrics *metrics)
 {
     struct metric *calls =
@@ -178,7 +179,7 @@ static int64_t read_expected_hits(void *context)
     return (int64_t)(100 * store_hits(((struct worker *)context)->store).expected + 0.5);
 }
 
-/* A gauge of one tier needs to know which: these live as long as the registry, for ever. */
+/* Context of a per-tier gauge. It is static because the metrics registry is never freed. */
 struct tier_gauge {
     struct worker *worker;
     unsigned level;
@@ -200,7 +201,7 @@ static int64_t read_tier_free(void *context)
     struct tier_gauge *gauge = context;
     struct store_usage usage = store_tier_usage(gauge->worker->store, gauge->level);
 
-    /* A quota may have been lowered below what is used. */
+    /* A quota may have been lowered below the usage. */
     return usage.used_bytes < usage.capacity_bytes
                ? (int64_t)(usage.capacity_bytes - usage.used_bytes)
                : 0;
@@ -214,17 +215,16 @@ static void make_gauges(struct worker *worker)
 
     metric_gauge_fn("Worker.CapacityTotal", "bytes of all tiers", read_capacity, worker);
     metric_gauge_fn("Worker.CapacityUsed", "bytes used of all tiers", read_used, worker);
-    metric_gauge_fn("Worker.CacheHitRatio", "percent of the last reads that were of what is cached",
-                    read_hits, worker);
-    metric_gauge_fn("Worker.CacheHitRatioExpected", "percent of them that should have been",
-                    read_expected_hits, worker);
+    metric_gauge_fn("Worker.CacheHitRatio", "cache hits in percent of recent reads", read_hits,
+                    worker);
+    metric_gauge_fn("Worker.CacheHitRatioExpected",
+                    "expected cache hits in percent of recent reads", read_expected_hits, worker);
     metric_gauge_fn("Worker.CapacityFree", "bytes free in all tiers", read_free, worker);
     metric_gauge_fn("Worker.BlockFilesIdleBytes",
                     "free bytes that hold copies of blocks for short circuit", read_idle, worker);
-    metric_gauge_fn("Worker.FilesCached", "files of which something is cached", read_files, worker);
-    metric_gauge_fn("Worker.IndexRecordsPending",
-                    "files whose last change in the cache a crash would forget", read_records,
-                    worker);
+    metric_gauge_fn("Worker.FilesCached", "files with cached data", read_files, worker);
+    metric_gauge_fn("Worker.IndexRecordsPending", "files whose index record is not written yet",
+                    read_records, worker);
     metric_gauge_fn("Worker.BlocksCached", "blocks wholly cached", read_blocks, worker);
     metric_gauge_fn("Worker.StorageDirsLost", "storage directories that failed", read_dirs_lost,
                     worker);
@@ -267,8 +267,8 @@ static enum alx_code copy_text(char *out, size_t out_bytes, const char *key, con
     return ALX_OK;
 }
 
-/* alluxio.worker.hostname, else the node of the locality, else the host's name; the same text
- * everywhere. */
+/* Fill in the host names. The host is alluxio.worker.hostname, else the locality node, else the
+ * system host name, and must be spelled the same everywhere. */
 static enum alx_code fill_names(const struct conf *conf, struct worker_address *address,
                                 struct alx_error *err)
 {
@@ -300,7 +300,7 @@ static enum alx_code make_pools(struct worker *worker, struct alx_error *err)
     int64_t queue = conf_int(conf, CONF_ALLUXIO_WORKER_NETWORK_ASYNC_CACHE_MANAGER_QUEUE_MAX);
     enum alx_code code;
 
-    /* Threads start as work comes. A worker's disks are not served better by a thousand. */
+    /* Threads start on demand. Cap them, since more would not speed up the disks. */
     writers = writers < 1 ? 1 : writers > 256 ? 256 : writers;
     cachers = cachers < 1 ? 1 : cachers > 256 ? 256 : cachers;
     queue = queue < 1 ? 1 : queue;
@@ -335,7 +335,7 @@ static enum alx_code open_cache(struct worker *worker, struct alx_error *err)
         return code;
     }
     worker->report = report_new((unsigned)master_count(master_client_link(worker->master)),
-                                CONF_MASTERS_MAX); /* the store fills it */
+                                CONF_MASTERS_MAX); /* filled by the block store */
     if (worker->report == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "worker: out of memory");
     }
@@ -344,7 +344,7 @@ static enum alx_code open_cache(struct worker *worker, struct alx_error *err)
         const struct mounts_limits limits = {
             .flight_bytes_max =
                 (uint64_t)conf_bytes(worker->conf, CONF_ALLUXD_WORKER_UFS_FLIGHT_SIZE),
-            .trust_ms = MOUNT_TRUST_MS,
+            .trust_ms = MOUNT_TTL_MS,
         };
 
         code =
@@ -414,8 +414,8 @@ static enum alx_code make_server(struct worker *worker, struct alx_error *err)
     return ALX_OK;
 }
 
-/* With as.uuid the property is a directory, and the name of the socket in it a random UUID, which
- * clients in other containers look for. */
+/* Build the domain socket path. With as.uuid, the property names a directory and the socket gets a
+ * random UUID as its name, which clients in other containers search for. */
 static enum alx_code domain_socket_path(const struct conf *conf, struct worker_address *address,
                                         struct alx_error *err)
 {
@@ -560,7 +560,7 @@ enum alx_code worker_start(const struct worker_options *options, struct worker *
     return ALX_OK;
 }
 
-/* What is read can be had elsewhere; of what is being written, this worker may have the only copy. */
+/* Wait for running writes, which may be the only copy. Reads can be served elsewhere. */
 static void finish_writes(struct worker *worker)
 {
     int64_t left_ms = conf_ms(worker->conf, CONF_ALLUXIO_WORKER_NETWORK_SHUTDOWN_TIMEOUT);
@@ -576,7 +576,7 @@ static void finish_writes(struct worker *worker)
         left_ms -= WRITES_POLL_MS;
     }
     if (atomic_load(&worker->writes) > 0) {
-        LOG_WARN("event=writes_cut count=%u waited=%s", atomic_load(&worker->writes),
+        LOG_WARN("event=writes_aborted count=%u waited=%s", atomic_load(&worker->writes),
                  CONF_ALLUXIO_WORKER_NETWORK_SHUTDOWN_TIMEOUT);
     }
     if (drains) {
@@ -584,13 +584,13 @@ static void finish_writes(struct worker *worker)
     }
 }
 
-/* From the outside in: nobody asks any more, then what runs ends, then what it used goes. */
+/* Stop from the outside in: the listeners, then running jobs, then the resources that they use. */
 void worker_stop(struct worker *worker)
 {
     if (worker == NULL) {
         return;
     }
-    worker_web_stop(worker); /* its gauges look into the store */
+    worker_web_stop(worker); /* its gauges read the block store */
     finish_writes(worker);
     ufs_stop_all();
     if (worker->master != NULL) {
@@ -603,7 +603,7 @@ void worker_stop(struct worker *worker)
     }
     heartbeat_free(worker->heartbeat);
     scrubber_stop(worker->scrubber);
-    /* Their jobs give each other work and hold mounts: first all of them end. */
+    /* Jobs submit to other pools and hold mounts, so close all pools before freeing any. */
     pool_close(worker->cache_pool);
     pool_close(worker->write_pool);
     pool_close(worker->lookup_pool);

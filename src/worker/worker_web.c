@@ -11,7 +11,7 @@
 
 enum line {
     LINE_CACHE,
-    LINE_STORE,
+    LINE_UFS,
     LINE_WRITTEN,
     LINE_BLOCKS,
     LINE_USED,
@@ -22,21 +22,21 @@ enum line {
 
 static const struct web_line lines[LINES] = {
     [LINE_CACHE] = {"Sent from the cache", "bytes", true},
-    [LINE_STORE] = {"Read from the stores", "bytes", true},
+    [LINE_UFS] = {"Read from UFS", "bytes", true},
     [LINE_WRITTEN] = {"Written", "bytes", true},
     [LINE_BLOCKS] = {"Blocks read", "", true},
     [LINE_USED] = {"Cache used", "percent", false},
-    [LINE_HITS] = {"Reads of what is cached", "percent", false},
-    [LINE_EXPECTED] = {"Such reads expected", "percent", false},
+    [LINE_HITS] = {"Cache hits", "percent", false},
+    [LINE_EXPECTED] = {"Cache hits expected", "percent", false},
 };
 
 struct worker_web {
     struct worker *worker;
     struct web_server *server;
-    struct web_server *job_server; /* NULL: none */
+    struct web_server *job_server; /* may be NULL */
     struct web_site site;
     struct web_files *files;
-    struct metric *from_stores; /* bytes */
+    struct metric *ufs_bytes_read; /* bytes */
     int64_t start_ms;
 };
 
@@ -64,7 +64,7 @@ static void read_lines(void *context, double *values)
     values[LINE_HITS] = 100 * hits.found;
     values[LINE_EXPECTED] = 100 * hits.expected;
     values[LINE_CACHE] = (double)metric_value(metrics->bytes_read_cache);
-    values[LINE_STORE] = (double)metric_value(web->from_stores);
+    values[LINE_UFS] = (double)metric_value(web->ufs_bytes_read);
     values[LINE_WRITTEN] = (double)(metric_value(metrics->bytes_written_remote) +
                                     metric_value(metrics->bytes_written_domain));
     values[LINE_BLOCKS] = (double)metric_value(metrics->blocks_accessed);
@@ -210,7 +210,7 @@ static int serve_info(void *context, const struct web_request *request, struct w
     const struct worker *worker = web->worker;
     struct store_usage usage = usage_of(worker);
 
-    (void)request; /* raw_configuration: values are shown as they are in effect */
+    (void)request; /* raw_configuration is ignored: effective values are shown */
     return web_reply(
         answer,
         json_pack("{s:o, s:o, s:o, s:o, s:I, s:o, s:o, s:I, s:s, s:s}", "capacity",
@@ -246,7 +246,7 @@ static int serve_value(void *context, const struct web_request *request, struct 
     return web_reply(answer, value_of(context, strrchr(web_path(request), '/') + 1));
 }
 
-/* --- Life --- */
+/* --- Life cycle --- */
 
 static enum alx_code start_server(struct worker_web *web, struct alx_error *err)
 {
@@ -258,7 +258,7 @@ static enum alx_code start_server(struct worker_web *web, struct alx_error *err)
         {"/api/v1/worker/webui_config", web_site_config, site},
         {"/api/v1/worker/webui_logs", web_site_logs, site},
         {"/api/v1/worker/info", serve_info, web},
-        {"/api/v1/webui_init", serve_init, web}, /* whose pages they are */
+        {"/api/v1/webui_init", serve_init, web}, /* identifies the server's role */
         {"/api/v1/worker/webui_init", serve_init, web},
         {"/api/v1/worker/webui_overview", serve_overview, web},
         {"/api/v1/worker/webui_blockinfo", web_files_serve, web->files},
@@ -312,7 +312,7 @@ enum alx_code worker_web_start(struct worker *worker, struct alx_error *err)
     }
     memcpy(charts.lines, lines, sizeof(lines));
     web->worker = worker;
-    web->from_stores = metric_counter("Worker.BytesReadUfsAll", "Bytes read from UFSs");
+    web->ufs_bytes_read = metric_counter("Worker.BytesReadUfsAll", "Bytes read from UFSs");
     web->start_ms = clock_wall_ms(clock_real());
     web->site = (struct web_site){.conf = worker->conf, .role = "worker"};
     code = web_files_new(worker, &web->files, err);

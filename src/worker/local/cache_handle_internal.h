@@ -1,4 +1,4 @@
-/* What the files of the lease server share. */
+/* Internals of the cache handle server. */
 #ifndef ALX_WORKER_CACHE_HANDLE_INTERNAL_H
 #define ALX_WORKER_CACHE_HANDLE_INTERNAL_H
 
@@ -9,39 +9,39 @@
 
 #define CACHE_HANDLE_CONNECTIONS_MAX 16384u
 #define HANDLES_PER_CONNECTION_MAX (1u << 20)
-/* A file up to this is fetched within OPEN, so that the reply is complete at once. */
+/* OPEN fetches files up to this size, so that its reply is already complete. */
 #define CACHE_HANDLE_FETCH_IN_OPEN_BYTES (1u << 20)
-/* A file that an earlier life left is checked within OPEN up to this. */
+/* OPEN verifies files from before a restart up to this size. */
 #define CACHE_HANDLE_VERIFY_IN_OPEN_BYTES (64u << 20)
 
-/* What is needed of a file whose writer dies, or comes back. */
+/* State for recovering a file whose writer dies or reconnects. */
 struct cache_handle_left {
     bool outlives;     /* CACHE_HANDLE_RECOVERABLE */
-    int64_t client_id; /* the writer, as the master knows him */
-    /* CACHE_HANDLE_KEEP. */
+    int64_t client_id; /* the writer's id at the master */
+    /* Set by CACHE_HANDLE_KEEP. */
     struct cache_handle_kept {
-        uint64_t replaced_id; /* 0: it has its place already */
+        uint64_t replaced_id; /* 0 if it already has its final name */
         uint64_t continued_id, continued_bytes;
     } kept;
     char path[]; /* in the namespace */
 };
 
 struct cache_handle {
-    struct cache_file *file;      /* reading: leased */
+    struct cache_file *file;      /* reading: held by store_open_handle() */
     struct staging_file *staging; /* writing */
-    struct fetch_source *source;  /* reading what is not all here */
+    struct fetch_source *source;  /* reading a partly cached file */
     uint64_t file_id, block_size_bytes;
-    /* Of a reader that reads in order: where it began, and goes on, and how far it was fetched ahead. */
+    /* Sequential read detection: start, next expected offset and end of readahead. */
     uint64_t order_begin, next_offset, ahead_end;
-    uint32_t generation; /* part of the id, so that the id of a lease given back names no other */
+    uint32_t generation; /* part of the id, so that a stale id matches no new handle */
     bool used, unpersisted, complete;
-    bool writes;                    /* made by CREATE: worker->writes counts it until its end */
-    bool cached_only;               /* as CREATE said */
-    struct cache_handle_left *left; /* NULL: it goes with its writer */
-    bool withheld; /* committed here: the master hears of @file when the lease ends */
+    bool writes;                    /* from CREATE: counted in worker->writes until released */
+    bool cached_only;               /* from CREATE */
+    struct cache_handle_left *left; /* NULL: not recoverable */
+    bool withheld;                  /* committed here; @file is reported to the master on release */
 };
 
-/* Owned by the server's thread, or by the one job that works for it. */
+/* Owned by the server's thread, or by the connection's one running job. */
 struct cache_handle_connection {
     struct cache_handle_server *server;
     int fd;
@@ -51,15 +51,15 @@ struct cache_handle_connection {
     uint32_t *free_slots;
     uint32_t free_count;
 
-    /* The request that a job works on. */
+    /* The current request. */
     struct cache_handle_request request;
     uint64_t began_ns;
     char path[CACHE_HANDLE_PACKET_MAX_BYTES];
     struct cache_handle *handle;
     struct cache_file *file; /* a use */
     struct fetch_source *source;
-    bool again;  /* another version was cached and dropped: this is the second attempt */
-    bool cached; /* all of the file was there when it was asked for */
+    bool again;  /* a stale version was dropped; this is the second attempt */
+    bool cached; /* the whole file was cached when requested */
     struct fetch fetch;
     struct pool_job job;
 };
@@ -72,12 +72,12 @@ struct cache_handle_server {
     atomic_bool stopping;
     struct cache_handle_connection **connections;
     unsigned connection_count, connection_capacity;
-    pthread_mutex_t lock; /* of what follows */
+    pthread_mutex_t lock; /* protects the rest */
     pthread_cond_t idle;
     unsigned jobs;
     struct list_node orphans; /* cache_handle_orphans.c */
-    unsigned inherited;       /* of these */
-    /* The last client about whom the master was asked. */
+    unsigned inherited;       /* orphans taken from the block store's list */
+    /* Result of the last client liveness check at the master. */
     struct cache_handle_client_seen {
         int64_t client_id;
         bool heard;
@@ -85,30 +85,30 @@ struct cache_handle_server {
     } seen;
 };
 
-/* cache_handle_requests.c: deal with connection->request. Answers now, or begins a job that will. */
+/* Handle connection->request: reply now, or start a job that will. In cache_handle_requests.c. */
 void cache_handle_dispatch(struct cache_handle_connection *connection);
 void cache_handle_release(struct cache_handle_connection *connection, struct cache_handle *handle);
-/* @reply's text and descriptors may be NULL. */
+/* Send a reply. @text and @fds may be NULL. */
 void cache_handle_answer(struct cache_handle_connection *connection,
                          const struct cache_handle_reply *reply, const char *text, const int *fds);
 void cache_handle_answer_fail(struct cache_handle_connection *connection, enum alx_code code,
                               const char *text);
 void cache_handle_answer_error(struct cache_handle_connection *connection,
                                const struct alx_error *error);
-/* A new one, counted. */
+/* Allocate a handle and count it in the metrics. */
 struct cache_handle *cache_handle_take(struct cache_handle_connection *connection,
                                        struct alx_error *err);
-/* A lease of a file that is all here, and what OPEN answers with it. The caller has a use of lease->file, for as long as
- * he needs *out_fd. NULL: it cannot be had without waiting. */
+/* Take a handle of a complete file and build the OPEN reply. The caller receives a use of
+ * handle->file, to hold while it needs *out_fd. Return NULL if that would block. */
 struct cache_handle *cache_handle_take_complete(struct cache_handle_connection *connection,
                                                 const struct file_facts *facts,
                                                 struct cache_handle_reply *out_reply, int *out_fd);
-/* @run ends with cache_handle_finish_job(), which answers an @error. */
+/* @run must end with cache_handle_finish_job(), which replies with @error if there is one. */
 void cache_handle_start_job(struct cache_handle_connection *connection, struct pool *pool,
                             void (*run)(struct pool_job *job));
 void cache_handle_finish_job(struct cache_handle_connection *connection,
                              const struct alx_error *error);
-/* Are the numbers of an OPEN or a CREATE in their range? */
+/* Return true if the numbers of an OPEN or CREATE are in range. */
 bool cache_handle_good_open(const struct cache_handle_request *request);
 
 /* cache_handle_prefetch.c */
@@ -125,18 +125,19 @@ void cache_handle_serve_commit(struct cache_handle_connection *connection,
                                struct cache_handle *handle);
 
 /* cache_handle_orphans.c */
-/* Before cache_handle_release(), when the client has hung up. */
+/* Hand an unfinished write over to recovery. Call before cache_handle_release() when the client has
+ * disconnected. */
 void cache_handle_leave(struct cache_handle_connection *connection, struct cache_handle *handle);
-/* For the next worker: what it has to know of a private file, and what it does with those that it finds. */
+/* Encode a staging file's recovery note, and recover the files of the previous worker process. */
 void cache_handle_write_note(const struct cache_handle *handle, char out_note[STAGING_NOTE_BYTES]);
 void cache_handle_take_left(struct cache_handle_server *server);
-/* The writer of a file is back: he has its descriptor, and goes on. *out_kept: as he said by CACHE_HANDLE_KEEP. NULL: it is not
- * here any more, or is being completed. */
+/* Return a staging file to its reconnected writer, which still has the descriptor. *out_kept
+ * receives its CACHE_HANDLE_KEEP state. Return NULL if the file is gone or being completed. */
 struct staging_file *cache_handle_take_back(struct cache_handle_server *server, uint64_t file_id,
                                             struct cache_handle_kept *out_kept);
 
 /* cache_handle_server.c */
-/* A job begins; the connection is not listened to until cache_handle_job_end(). */
+/* Stop polling the connection until cache_handle_job_end(). */
 void cache_handle_job_begin(struct cache_handle_connection *connection);
 void cache_handle_job_end(struct cache_handle_connection *connection);
 struct cache_handle *cache_handle_new(struct cache_handle_connection *connection,

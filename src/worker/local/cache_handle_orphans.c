@@ -43,8 +43,8 @@
 #define TRY_PAUSE_MS 100
 #define TRY_DOUBLINGS_MAX 3u
 #define PERSIST_WAIT_MS 300 /* by then the file has its name */
-#define TURN_MS 10000u      /* in which nobody else changes it */
-#define LEFT_AT_ONCE 64u    /* of an earlier worker, or of who has not come back for a while */
+#define PATH_LOCK_MS 10000u /* in which nobody else changes it */
+#define ORPHANS_AT_ONCE 64u /* of an earlier worker, or of who has not come back for a while */
 
 struct orphan {
     struct cache_handle_server *server;
@@ -81,7 +81,7 @@ static void find_process(struct orphan *orphan, int socket)
 }
 
 /* He may have left many files: the first of them finds it out for all. False: nobody has found it out. */
-static bool know_silence(const struct orphan *orphan, bool *out_silent)
+static bool get_cached_liveness(const struct orphan *orphan, bool *out_silent)
 {
     struct cache_handle_server *server = orphan->server;
     struct cache_handle_client_seen seen;
@@ -95,7 +95,7 @@ static bool know_silence(const struct orphan *orphan, bool *out_silent)
 }
 
 /* A master that is away says nothing; nor does it know a worker's files before that has registered. */
-static bool ask_master(const struct orphan *orphan, bool *out_heard)
+static bool query_liveness(const struct orphan *orphan, bool *out_heard)
 {
     struct master_client *master = orphan->server->worker->master;
     struct alx_error ignored; /* it is asked again */
@@ -112,13 +112,13 @@ static bool is_silent(const struct orphan *orphan)
     unsigned silent_times = 0;
     bool silent = false, heard;
 
-    while (!know_silence(orphan, &silent)) {
+    while (!get_cached_liveness(orphan, &silent)) {
         uint64_t now_ms = clock_mono_ms(clock_real());
 
         if (atomic_load(&server->stopping)) {
             return false;
         }
-        if (!ask_master(orphan, &heard)) {
+        if (!query_liveness(orphan, &heard)) {
             if (atomic_load(&server->worker->leaving)) {
                 return false; /* who stops the cluster has stopped the master first */
             }
@@ -163,7 +163,7 @@ static bool is_held(struct orphan *orphan, bool unsure)
 /* Who is cut off from the master, or stands still, is silent, too. But he has the file open, and goes on writing it. So
  * it is with a program that writes on past a dead mount, as the kernel lets it. @unsure: does he live where nobody can
  * tell whether he has it open? */
-static bool is_let_go(struct orphan *orphan, bool unsure)
+static bool wait_until_closed(struct orphan *orphan, bool unsure)
 {
     struct pollfd died = {.fd = orphan->process, .events = POLLIN};
     const struct cache_handle_server *server = orphan->server;
@@ -187,8 +187,9 @@ static bool has_died(struct orphan *orphan)
     if (!is_held(orphan, true)) {
         return true; /* nobody has it: he will write no more */
     }
-    return orphan->unseen ? orphan->left->client_id != 0 && is_let_go(orphan, !is_silent(orphan))
-                          : orphan->process < 0 || is_let_go(orphan, true);
+    return orphan->unseen
+               ? orphan->left->client_id != 0 && wait_until_closed(orphan, !is_silent(orphan))
+               : orphan->process < 0 || wait_until_closed(orphan, true);
 }
 
 /* Who lives, and has let go of a file, has perhaps written it anew: that is not to be joined with it. */
@@ -209,7 +210,7 @@ static bool has_ended(const struct orphan *orphan)
 }
 
 /* From now on he comes too late. False: he was here. */
-static bool is_given_up(struct orphan *orphan)
+static bool claim_orphan(struct orphan *orphan)
 {
     struct cache_handle_server *server = orphan->server;
 
@@ -262,8 +263,7 @@ static enum alx_code find_newest(const struct orphan *orphan, struct arena *aren
     }
     info = ((const Alluxio__Grpc__File__GetStatusPResponse *)reply)->fileinfo;
     if (info == NULL || info->displacedid != (int64_t)orphan->facts.file_id) {
-        return alx_fail(err, ALX_NOT_FOUND, "%s is another file by now, or was written anew",
-                        orphan->left->path);
+        return alx_fail(err, ALX_NOT_FOUND, "%s was replaced or rewritten", orphan->left->path);
     }
     *out_info = info;
     return info->completed ? ALX_OK
@@ -271,7 +271,7 @@ static enum alx_code find_newest(const struct orphan *orphan, struct arena *aren
 }
 
 /* Else those who append all the time would always be faster. */
-static void take_turn(const struct orphan *orphan, int64_t asker, struct arena *arena)
+static void acquire_path_lock(const struct orphan *orphan, int64_t requester, struct arena *arena)
 {
     Alluxd__Posix__TakeTurnPRequest request = ALLUXD__POSIX__TAKE_TURN_PREQUEST__INIT;
     Alluxio__Grpc__File__FsOpPId operation = ALLUXIO__GRPC__FILE__FS_OP_PID__INIT;
@@ -279,21 +279,21 @@ static void take_turn(const struct orphan *orphan, int64_t asker, struct arena *
     ProtobufCMessage *reply;
 
     operation.has_mostsignificantbits = operation.has_leastsignificantbits = true;
-    operation.mostsignificantbits = asker;
+    operation.mostsignificantbits = requester;
     random_fill(&operation.leastsignificantbits, sizeof(operation.leastsignificantbits));
     request.path = orphan->left->path;
     request.operation_id = &operation;
     request.has_ms = true;
-    request.ms = TURN_MS;
+    request.ms = PATH_LOCK_MS;
     (void)!master_client_call(orphan->server->worker->master, "/alluxd.posix.PosixService/TakeTurn",
                               &request.base, &alluxd__posix__take_turn_presponse__descriptor, arena,
                               &reply, &ignored);
 }
 
 /* @operation is the same each time: the answer to one that went well may have been lost. */
-static enum alx_code join_once(const struct orphan *orphan, const struct copy_front *front,
-                               int64_t asker, int64_t operation, struct arena *arena,
-                               struct alx_error *err)
+static enum alx_code prepend_once(const struct orphan *orphan, const struct copy_front *front,
+                                  int64_t requester, int64_t operation, struct arena *arena,
+                                  struct alx_error *err)
 {
     Alluxd__Worker__CopyRequest request = ALLUXD__WORKER__COPY_REQUEST__INIT;
     Alluxd__Worker__Piece piece = ALLUXD__WORKER__PIECE__INIT;
@@ -317,19 +317,19 @@ static enum alx_code join_once(const struct orphan *orphan, const struct copy_fr
     request.mode = info->mode;
     request.overwrite = true;
     request.persist = info->persisted || !orphan->cached_only;
-    request.job_id = asker;
+    request.job_id = requester;
     request.has_operation = true;
     request.operation = operation;
     code = copy_behind(orphan->server->worker, front, &request, err);
     if (code == ALX_ABORTED) {
-        take_turn(orphan, asker, arena);
+        acquire_path_lock(orphan, requester, arena);
     }
     return code;
 }
 
 /* Back off, and return true if the call is to be retried. The data may have no other copy, so only
  * a definite result or the worker's shutdown ends the retries. *retries is 0 at first. */
-static bool may_ask_again(const struct orphan *orphan, enum alx_code code, unsigned *retries)
+static bool back_off_and_retry(const struct orphan *orphan, enum alx_code code, unsigned *retries)
 {
     const struct timespec pause = {.tv_nsec = (TRY_PAUSE_MS * 1000000L) << *retries};
 
@@ -342,8 +342,8 @@ static bool may_ask_again(const struct orphan *orphan, enum alx_code code, unsig
 }
 
 /* Until the master answers. A worker that is to go leaves the question to the next one. */
-static enum alx_code ask_info(const struct orphan *orphan, struct file_info *out_info,
-                              struct alx_error *err)
+static enum alx_code fetch_file_info(const struct orphan *orphan, struct file_info *out_info,
+                                     struct alx_error *err)
 {
     const struct worker *worker = orphan->server->worker;
     unsigned retries = 0;
@@ -351,34 +351,34 @@ static enum alx_code ask_info(const struct orphan *orphan, struct file_info *out
 
     do {
         code = master_client_file_info(worker->master, orphan->facts.file_id, true, out_info, err);
-    } while (!atomic_load(&worker->leaving) && may_ask_again(orphan, code, &retries));
+    } while (!atomic_load(&worker->leaving) && back_off_and_retry(orphan, code, &retries));
     return code;
 }
 
-static enum alx_code join(const struct orphan *orphan, int fd, struct alx_error *err)
+static enum alx_code prepend_orphan(const struct orphan *orphan, int fd, struct alx_error *err)
 {
     const struct copy_front front = {.fd = fd, .length_bytes = orphan->facts.length_bytes};
     uint64_t end_ms = clock_mono_ms(clock_real()) + TRY_MAX_MS;
-    int64_t asker, operation;
+    int64_t requester, operation;
     unsigned retries = 0;
     enum alx_code code;
 
     if (orphan->left->path[0] == '\0') {
-        return alx_fail(err, ALX_NOT_FOUND, "the worker before this one knew where it was");
+        return alx_fail(err, ALX_NOT_FOUND, "its path was lost in a worker restart");
     }
-    random_fill(&asker, sizeof(asker));
+    random_fill(&requester, sizeof(requester));
     random_fill(&operation, sizeof(operation));
     do {
         struct arena *arena = arena_new(REPLY_BYTES);
 
         code = arena == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
-                             : join_once(orphan, &front, asker, operation, arena, err);
+                             : prepend_once(orphan, &front, requester, operation, arena, err);
         arena_free(arena);
         if (code == ALX_ABORTED && clock_mono_ms(clock_real()) < end_ms) { /* others were faster */
             code = ALX_UNAVAILABLE;
             retries = 0; /* the turn that was just taken is short */
         }
-    } while (may_ask_again(orphan, code, &retries));
+    } while (back_off_and_retry(orphan, code, &retries));
     return code;
 }
 
@@ -394,7 +394,7 @@ static enum alx_code write_old(void *context, const void *data, size_t bytes, st
     struct old_content *old = context;
 
     if (data != NULL && !io_write(old->fd, data, bytes, old->written_bytes)) {
-        return alx_from_errno(err, errno, "private file");
+        return alx_from_errno(err, errno, "staging file");
     }
     old->written_bytes += bytes;
     return ALX_OK;
@@ -414,7 +414,7 @@ static enum alx_code read_old(const struct orphan *orphan, struct alx_error *err
         return code;
     }
     if (!info.completed || info.length_bytes != orphan->left->kept.continued_bytes) {
-        return alx_fail(err, ALX_DATA_LOSS, "what it was appended to has changed");
+        return alx_fail(err, ALX_DATA_LOSS, "the base of the append has changed");
     }
     content.facts = (struct file_facts){.file_id = info.file_id,
                                         .length_bytes = info.length_bytes,
@@ -453,18 +453,18 @@ static enum alx_code fill_hole(const struct orphan *orphan, struct alx_error *er
         code = cache_file_fd(old, &fd, err);
         if (code == ALX_OK &&
             !io_copy_data(fd, staging_fd(orphan->staging), 0, left->continued_bytes)) {
-            code = alx_from_errno(err, errno, "private file");
+            code = alx_from_errno(err, errno, "staging file");
         }
     } else {
         unsigned retries = 0;
 
         do {
             code = read_old(orphan, err);
-        } while (may_ask_again(orphan, code, &retries));
+        } while (back_off_and_retry(orphan, code, &retries));
     }
     store_put(old);
     return code == ALX_NOT_FOUND
-               ? alx_fail(err, ALX_DATA_LOSS, "what it was appended to is nowhere any more")
+               ? alx_fail(err, ALX_DATA_LOSS, "the base of the append no longer exists")
                : code;
 }
 
@@ -530,14 +530,14 @@ static enum alx_code put_in_place(const struct orphan *orphan, struct alx_error 
         code = arena == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
                              : put_in_place_once(orphan, &operation, arena, err);
         arena_free(arena);
-    } while (may_ask_again(orphan, code, &retries));
+    } while (back_off_and_retry(orphan, code, &retries));
     return code;
 }
 
 /* --- One --- */
 
 /* A cache file of what was written; @code tells what came of it. */
-static void drop(struct cache_file *file, enum alx_code code)
+static void drop_cache_file(struct cache_file *file, enum alx_code code)
 {
     if (code == ALX_OK || code == ALX_NOT_FOUND || code == ALX_ALREADY_EXISTS) {
         store_discard(file, "its writer has died, and another file has its content, or its place");
@@ -547,8 +547,8 @@ static void drop(struct cache_file *file, enum alx_code code)
 }
 
 /* What there is, and how long it is. */
-static enum alx_code look(struct orphan *orphan, int *out_fd, struct stat *out_written,
-                          struct alx_error *err)
+static enum alx_code stat_orphan(struct orphan *orphan, int *out_fd, struct stat *out_written,
+                                 struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
 
@@ -559,7 +559,7 @@ static enum alx_code look(struct orphan *orphan, int *out_fd, struct stat *out_w
         *out_fd = staging_fd(orphan->staging);
     }
     if (code == ALX_OK && fstat(*out_fd, out_written) != 0) {
-        code = alx_from_errno(err, errno, "what a writer has left");
+        code = alx_from_errno(err, errno, "orphaned staging file");
     }
     if (code == ALX_OK) {
         orphan->facts.length_bytes = orphan->file != NULL
@@ -595,7 +595,7 @@ static enum alx_code complete_itself(struct orphan *orphan, const struct stat *w
     random_fill(left.operation, sizeof(left.operation));
     do {
         code = master_client_complete_left(orphan->server->worker->master, &left, err);
-    } while (may_ask_again(orphan, code, &retries));
+    } while (back_off_and_retry(orphan, code, &retries));
     return code;
 }
 
@@ -621,19 +621,19 @@ static enum alx_code restore_ufs_version(const struct orphan *orphan, struct alx
     return code == ALX_FAILED_PRECONDITION ? ALX_NOT_FOUND : code;
 }
 
-static enum alx_code complete(struct orphan *orphan, struct alx_error *err)
+static enum alx_code complete_orphan(struct orphan *orphan, struct alx_error *err)
 {
     bool replaces = orphan->left->kept.replaced_id != 0;
     bool committed = orphan->file != NULL, joined = false;
     struct file_info info;
     struct stat written;
     int fd;
-    enum alx_code code = look(orphan, &fd, &written, err);
+    enum alx_code code = stat_orphan(orphan, &fd, &written, err);
 
     if (code != ALX_OK) {
         return code;
     }
-    code = ask_info(orphan, &info, err);
+    code = fetch_file_info(orphan, &info, err);
     if (code == ALX_OK && info.completed) {
         code = alx_fail(err, ALX_ALREADY_EXISTS, "it is complete");
     } else if (code == ALX_OK) {
@@ -647,8 +647,8 @@ static enum alx_code complete(struct orphan *orphan, struct alx_error *err)
     }
     if (code == ALX_NOT_FOUND && !replaces && orphan->facts.length_bytes > 0 &&
         (orphan->file != NULL || orphan->staging != NULL) && has_ended(orphan) &&
-        look(orphan, &fd, &written, err) == ALX_OK) {
-        code = join(orphan, fd, err);
+        stat_orphan(orphan, &fd, &written, err) == ALX_OK) {
+        code = prepend_orphan(orphan, fd, err);
         joined = true;
     }
     /* Where nobody knows what the master has done, the file stays: it may be complete. */
@@ -656,7 +656,7 @@ static enum alx_code complete(struct orphan *orphan, struct alx_error *err)
         if (!joined && (code == ALX_OK || (committed && code == ALX_ALREADY_EXISTS))) {
             store_tell(orphan->file);
         } else {
-            drop(orphan->file, code);
+            drop_cache_file(orphan->file, code);
         }
         store_put(orphan->file);
         orphan->file = NULL;
@@ -665,11 +665,11 @@ static enum alx_code complete(struct orphan *orphan, struct alx_error *err)
                                                                       : code;
 }
 
-static void end(struct orphan *orphan)
+static void end_orphan(struct orphan *orphan)
 {
     struct cache_handle_server *server = orphan->server;
 
-    (void)is_given_up(orphan);  /* else he could take it back while it goes */
+    (void)claim_orphan(orphan); /* else he could take it back while it goes */
     if (orphan->file != NULL) { /* as if the client had given it back */
         store_tell(orphan->file);
         store_put(orphan->file);
@@ -701,16 +701,16 @@ static void put_back(struct orphan *orphan)
     (void)pthread_mutex_unlock(&orphan->server->lock);
 }
 
-static void take_next(struct cache_handle_server *server);
+static void adopt_next_orphan(struct cache_handle_server *server);
 
-static void run(struct pool_job *job)
+static void orphan_job(struct pool_job *job)
 {
     struct orphan *orphan = container_of(job, struct orphan, job);
     struct cache_handle_server *server = orphan->server;
     struct alx_error err = {0};
-    bool died = has_died(orphan) && is_given_up(orphan);
+    bool died = has_died(orphan) && claim_orphan(orphan);
     bool wanted = died && (orphan->left->outlives || orphan->left->kept.replaced_id != 0);
-    enum alx_code code = wanted ? complete(orphan, &err) : ALX_OK;
+    enum alx_code code = wanted ? complete_orphan(orphan, &err) : ALX_OK;
     bool stays = is_undecided(code) || code == ALX_RESOURCE_EXHAUSTED;
 
     if (orphan->restored) {
@@ -718,38 +718,38 @@ static void run(struct pool_job *job)
                  "close\" action=restore_ufs_version",
                  orphan->facts.file_id);
     } else if (wanted && code == ALX_OK) {
-        LOG_INFO("event=left_file_completed file=%" PRIu64 " bytes=%" PRIu64
+        LOG_INFO("event=orphan_completed file=%" PRIu64 " bytes=%" PRIu64
                  " reason=\"its writer has died\"",
                  orphan->facts.file_id, orphan->facts.length_bytes);
     } else if (wanted && code != ALX_NOT_FOUND && code != ALX_ALREADY_EXISTS) {
         LOG_WARN("event=%s file=%" PRIu64 " error=\"%s\"",
-                 stays && (orphan->staging != NULL || orphan->file != NULL) ? "left_file_waits"
-                                                                            : "left_file_lost",
+                 stays && (orphan->staging != NULL || orphan->file != NULL) ? "orphan_deferred"
+                                                                            : "orphan_lost",
                  orphan->facts.file_id, log_text(err.message));
     }
     if (stays || orphan->undecided || (!died && atomic_load(&server->worker->leaving))) {
         put_back(orphan);
     }
     if (!atomic_load(&server->stopping) && !atomic_load(&server->worker->leaving)) {
-        take_next(server);
+        adopt_next_orphan(server);
     }
-    end(orphan);
+    end_orphan(orphan);
 }
 
 /* Takes it. The write is counted already. */
-static void start(struct orphan *orphan)
+static void start_orphan(struct orphan *orphan)
 {
     struct cache_handle_server *server = orphan->server;
     struct alx_error err;
 
-    orphan->job.run = run;
+    orphan->job.run = orphan_job;
     (void)pthread_mutex_lock(&server->lock);
     server->jobs++;
     list_push_back(&server->orphans, &orphan->link);
     (void)pthread_mutex_unlock(&server->lock);
     if (pool_submit(server->worker->write_pool, &orphan->job, &err) != ALX_OK) {
         put_back(orphan);
-        end(orphan);
+        end_orphan(orphan);
     }
 }
 
@@ -781,7 +781,7 @@ void cache_handle_leave(struct cache_handle_connection *connection, struct cache
     orphan->cached_only = handle->cached_only;
     handle->staging = NULL;
     handle->writes = false; /* it counts until the orphan's end */
-    start(orphan);
+    start_orphan(orphan);
 }
 
 /* --- Of an earlier worker --- */
@@ -844,8 +844,8 @@ struct staging_file *cache_handle_take_back(struct cache_handle_server *server, 
 }
 
 /* False: no memory, or the worker is to stop. */
-static bool take_one(struct cache_handle_server *server, struct staging_file *staging,
-                     uint64_t file_id, const char *note)
+static bool adopt_orphan(struct cache_handle_server *server, struct staging_file *staging,
+                         uint64_t file_id, const char *note)
 {
     struct orphan *orphan = calloc(1, sizeof(*orphan));
     struct cache_handle_left *left = calloc(1, sizeof(*left) + 1); /* its path is not known */
@@ -873,7 +873,7 @@ static bool take_one(struct cache_handle_server *server, struct staging_file *st
         .process = -1,
         .unseen = true,
     };
-    start(orphan);
+    start_orphan(orphan);
     return true;
 }
 
@@ -883,13 +883,13 @@ static bool may_take_another(struct cache_handle_server *server)
     bool may;
 
     (void)pthread_mutex_lock(&server->lock);
-    may = server->inherited < LEFT_AT_ONCE;
+    may = server->inherited < ORPHANS_AT_ONCE;
     server->inherited += may;
     (void)pthread_mutex_unlock(&server->lock);
     return may;
 }
 
-static void take_next(struct cache_handle_server *server)
+static void adopt_next_orphan(struct cache_handle_server *server)
 {
     char note[STAGING_NOTE_BYTES];
     struct staging_file *staging;
@@ -899,7 +899,7 @@ static void take_next(struct cache_handle_server *server)
         return;
     }
     staging = store_take_left(server->worker->store, &file_id, note);
-    if (staging != NULL && take_one(server, staging, file_id, note)) {
+    if (staging != NULL && adopt_orphan(server, staging, file_id, note)) {
         return;
     }
     if (staging != NULL) {
@@ -912,7 +912,7 @@ static void take_next(struct cache_handle_server *server)
 
 void cache_handle_take_left(struct cache_handle_server *server)
 {
-    for (unsigned i = 0; i < LEFT_AT_ONCE; i++) {
-        take_next(server); /* each brings another one at its end */
+    for (unsigned i = 0; i < ORPHANS_AT_ONCE; i++) {
+        adopt_next_orphan(server); /* each brings another one at its end */
     }
 }

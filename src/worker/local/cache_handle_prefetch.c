@@ -1,5 +1,6 @@
-/* The requests for many files, whose reader is still to come. CACHE_HANDLE_PREFETCH is a load (load.h), which ends at the first
- * trouble that is not of one file alone. CACHE_HANDLE_OPEN_MANY leases what is here. */
+/* Batch requests made ahead of a reader. CACHE_HANDLE_PREFETCH runs a load (load.h), which stops at
+ * the first error that is not specific to one file. CACHE_HANDLE_OPEN_MANY opens handles for files
+ * that are already cached. */
 #include <stdlib.h>
 
 #include "worker/local/cache_handle_internal.h"
@@ -15,25 +16,25 @@ static struct file_facts facts_of(const struct cache_handle_connection *connecti
                                .mount_id = connection->request.mount_id};
 }
 
-/* --- AHEAD --- */
+/* --- PREFETCH --- */
 
-struct ahead_load {
+struct prefetch_load {
     struct load load;
     struct cache_handle_connection *connection;
     atomic_bool failed;
-    struct alx_error error; /* of who has set @failed */
+    struct alx_error error; /* written by the thread that set @failed */
     struct load_piece pieces[CACHE_HANDLE_PREFETCH_MAX];
 };
 
 static bool is_over(struct load *load)
 {
-    const struct ahead_load *ahead = container_of(load, struct ahead_load, load);
+    const struct prefetch_load *ahead = container_of(load, struct prefetch_load, load);
 
     return atomic_load(&ahead->failed) || atomic_load(&ahead->connection->server->stopping);
 }
 
-/* Its reader will hear of that. */
-static bool is_of_file(enum alx_code code)
+/* Return true if the error concerns only one file. A later read reports it. */
+static bool is_per_file_error(enum alx_code code)
 {
     return code == ALX_NOT_FOUND || code == ALX_ABORTED || code == ALX_PERMISSION_DENIED ||
            code == ALX_FAILED_PRECONDITION || code == ALX_OUT_OF_RANGE;
@@ -41,17 +42,18 @@ static bool is_of_file(enum alx_code code)
 
 static void note_piece(struct load *load, size_t index, const struct alx_error *error)
 {
-    struct ahead_load *ahead = container_of(load, struct ahead_load, load);
+    struct prefetch_load *ahead = container_of(load, struct prefetch_load, load);
 
     (void)index;
-    if (error != NULL && !is_of_file(error->code) && !atomic_exchange(&ahead->failed, true)) {
+    if (error != NULL && !is_per_file_error(error->code) &&
+        !atomic_exchange(&ahead->failed, true)) {
         ahead->error = *error;
     }
 }
 
-static void answer(struct load *load, const struct alx_error *error)
+static void reply_prefetch(struct load *load, const struct alx_error *error)
 {
-    struct ahead_load *ahead = container_of(load, struct ahead_load, load);
+    struct prefetch_load *ahead = container_of(load, struct prefetch_load, load);
 
     if (error == NULL && atomic_load(&ahead->failed)) {
         error = &ahead->error;
@@ -63,8 +65,8 @@ static void answer(struct load *load, const struct alx_error *error)
     free(ahead);
 }
 
-/* False: the request has no list of files. */
-static bool take_files(struct ahead_load *ahead)
+/* Parse the request's file list. Return false if it is malformed. */
+static bool parse_files(struct prefetch_load *ahead)
 {
     char *text = ahead->connection->path;
     struct cache_handle_prefetch_file file;
@@ -85,10 +87,10 @@ static bool take_files(struct ahead_load *ahead)
 
 void cache_handle_serve_prefetch(struct cache_handle_connection *connection)
 {
-    struct ahead_load *ahead = calloc(1, sizeof(*ahead));
+    struct prefetch_load *ahead = calloc(1, sizeof(*ahead));
 
     if (ahead == NULL) {
-        cache_handle_answer_fail(connection, ALX_RESOURCE_EXHAUSTED, "AHEAD: out of memory");
+        cache_handle_answer_fail(connection, ALX_RESOURCE_EXHAUSTED, "PREFETCH: out of memory");
         return;
     }
     ahead->connection = connection;
@@ -98,11 +100,10 @@ void cache_handle_serve_prefetch(struct cache_handle_connection *connection)
                                 .ahead = true,
                                 .is_over = is_over,
                                 .ended = note_piece,
-                                .done = answer};
-    if (!take_files(ahead)) {
+                                .done = reply_prefetch};
+    if (!parse_files(ahead)) {
         free(ahead);
-        cache_handle_answer_fail(connection, ALX_INVALID_ARGUMENT,
-                                 "AHEAD: what follows are no files");
+        cache_handle_answer_fail(connection, ALX_INVALID_ARGUMENT, "PREFETCH: malformed file list");
         return;
     }
     cache_handle_job_begin(connection);
@@ -114,20 +115,20 @@ void cache_handle_serve_prefetch(struct cache_handle_connection *connection)
 struct many {
     struct cache_handle_connection *connection;
     struct pool_job job;
-    atomic_size_t checking; /* files, and the job itself */
+    atomic_size_t checking; /* files being verified, plus one for the job */
     size_t count;
     struct one_of_many {
         struct many *many;
         struct file_facts facts;
-        struct fetch check; /* .file: a use; NULL: it is not all here */
+        struct fetch check; /* .file is a use, or NULL if not fully cached */
     } files[CACHE_HANDLE_MANY_MAX];
 };
 
-static void cache_handle_and_answer(struct many *many)
+static void open_and_reply(struct many *many)
 {
     struct cache_handle_connection *connection = many->connection;
     char text[2 * CACHE_HANDLE_ID_DIGITS * CACHE_HANDLE_MANY_MAX + 1] = "";
-    struct cache_file *leased[CACHE_HANDLE_MANY_MAX];
+    struct cache_file *opened[CACHE_HANDLE_MANY_MAX];
     int fds[CACHE_HANDLE_MANY_MAX] = {0};
     uint32_t count = 0;
 
@@ -135,14 +136,14 @@ static void cache_handle_and_answer(struct many *many)
         struct cache_file *file = many->files[i].check.file;
         struct cache_handle_reply one = {0};
         struct cache_handle *handle = NULL;
-        struct alx_error ignored; /* its reader will hear */
+        struct alx_error ignored; /* a later open reports it */
 
         if (file != NULL && cache_file_fd(file, &fds[count], &ignored) == ALX_OK) {
             handle =
                 cache_handle_take_complete(connection, &many->files[i].facts, &one, &fds[count]);
         }
         if (handle != NULL) {
-            leased[count++] = handle->file;
+            opened[count++] = handle->file;
         }
         store_put(file);
         cache_handle_put_id(text + 2 * i * CACHE_HANDLE_ID_DIGITS, one.cache_handle_id);
@@ -150,7 +151,7 @@ static void cache_handle_and_answer(struct many *many)
     }
     cache_handle_answer(connection, &(struct cache_handle_reply){.fd_count = count}, text, fds);
     while (count > 0) {
-        store_put(leased[--count]);
+        store_put(opened[--count]);
     }
     cache_handle_finish_job(connection, NULL);
     free(many);
@@ -159,17 +160,17 @@ static void cache_handle_and_answer(struct many *many)
 static void end_check(struct many *many)
 {
     if (atomic_fetch_sub(&many->checking, 1) == 1) {
-        cache_handle_and_answer(many);
+        open_and_reply(many);
     }
 }
 
-static void checked(struct fetch *check, const struct alx_error *error)
+static void on_checked(struct fetch *check, const struct alx_error *error)
 {
-    (void)error; /* then the file is not complete, and gets no lease */
+    (void)error; /* an incomplete file just gets no handle */
     end_check(container_of(check, struct one_of_many, check)->many);
 }
 
-/* In the pool of the disks. What an earlier life has left is checked first. */
+/* Verify files from before a restart, then reply. Runs in the disk pool. */
 static void check_many(struct pool_job *job)
 {
     struct many *many = container_of(job, struct many, job);
@@ -187,8 +188,10 @@ static void check_many(struct pool_job *job)
             continue;
         }
         one->many = many;
-        one->check = (struct fetch){
-            .fetcher = worker->fetcher, .file = file, .count = cached.page_count, .done = checked};
+        one->check = (struct fetch){.fetcher = worker->fetcher,
+                                    .file = file,
+                                    .count = cached.page_count,
+                                    .done = on_checked};
         if (!cached.complete) {
             atomic_fetch_add(&many->checking, 1);
             fetch_start(&one->check);
@@ -197,13 +200,13 @@ static void check_many(struct pool_job *job)
     end_check(many);
 }
 
-static enum alx_code take_many(struct many *many, struct alx_error *err)
+static enum alx_code parse_many(struct many *many, struct alx_error *err)
 {
     struct cache_handle_prefetch_file file;
 
     for (char *text = many->connection->path; *text != '\0';) {
         if (many->count == CACHE_HANDLE_MANY_MAX || !cache_handle_get_file(&text, &file)) {
-            return alx_fail(err, ALX_INVALID_ARGUMENT, "OPEN_MANY: what follows are no files");
+            return alx_fail(err, ALX_INVALID_ARGUMENT, "OPEN_MANY: malformed file list");
         }
         many->files[many->count++].facts = facts_of(many->connection, &file);
     }
@@ -222,7 +225,7 @@ void cache_handle_serve_open_many(struct cache_handle_connection *connection)
     many->connection = connection;
     many->job.run = check_many;
     cache_handle_job_begin(connection);
-    if (take_many(many, &err) != ALX_OK ||
+    if (parse_many(many, &err) != ALX_OK ||
         pool_submit(connection->server->worker->disk_pool, &many->job, &err) != ALX_OK) {
         free(many);
         cache_handle_finish_job(connection, &err);

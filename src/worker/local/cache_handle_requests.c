@@ -1,8 +1,8 @@
-/* The requests of the lease socket. The server's thread answers what needs no waiting, above all the
- * OPEN of a complete file. Any other request becomes a job, which answers when it is done.
+/* Requests on the cache handle socket. The server's thread answers those that need no waiting,
+ * above all OPEN of a complete file. Any other request becomes a job, which replies when done.
  *
- * Reading: OPEN brings a small file whole, and leases a large one as it is. FETCH brings missing pages.
- * Writing: see cache_handle_writes.c. */
+ * Reading: OPEN fetches a small file whole and opens a large one as it is. FETCH fetches missing
+ * pages. For writing, see cache_handle_writes.c. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -19,12 +19,12 @@
 #include "common/base/trace.h"
 #include "worker/local/cache_handle_internal.h"
 
-/* How far a reader in order may step back: the kernel asks for several pieces at a time. */
+/* How far a sequential reader may step back. The kernel issues several reads concurrently. */
 #define ORDER_SLACK_BYTES (8u << 20)
 
-/* --- Answers --- */
+/* --- Replies --- */
 
-/* Leases count among the worker's calls. */
+/* Record the request in the RPC metrics, and log it if it was slow. */
 static void count(const struct cache_handle_connection *connection, enum alx_code code)
 {
     static struct log_rate slow_rate;
@@ -34,7 +34,7 @@ static void count(const struct cache_handle_connection *connection, enum alx_cod
     struct trace_waits waits = {0};
     char waited[TRACE_TEXT_BYTES], file[32] = "";
     bool known = request->op >= CACHE_HANDLE_OPEN && request->op < CACHE_HANDLE_OPS;
-    bool has_path = connection->path[0] != '\0' && /* others have lists in its place */
+    bool has_path = connection->path[0] != '\0' && /* other requests carry lists there */
                     (request->op == CACHE_HANDLE_OPEN || request->op == CACHE_HANDLE_CREATE ||
                      request->op == CACHE_HANDLE_KEEP);
 
@@ -44,10 +44,10 @@ static void count(const struct cache_handle_connection *connection, enum alx_cod
     if (worker->slow_ns != 0 && ns >= worker->slow_ns && log_some(&slow_rate)) {
         trace_take_waits(&waits);
         trace_print_waits(&waits, waited);
-        if (request->file_id != 0) { /* else it goes by a lease */
+        if (request->file_id != 0) { /* otherwise the request names a handle */
             (void)snprintf(file, sizeof(file), " file=%" PRIu64, request->file_id);
         }
-        LOG_WARN("event=slow_lease operation=%s%s%s%s code=%s ms=%" PRIu64 "%s",
+        LOG_WARN("event=slow_cache_handle operation=%s%s%s%s code=%s ms=%" PRIu64 "%s",
                  known ? worker_handle_op_names[request->op] : "unknown", file,
                  has_path ? " path=" : "", has_path ? log_text(connection->path) : "",
                  alx_code_name(code), ns / 1000000u, waited);
@@ -71,8 +71,9 @@ void cache_handle_answer(struct cache_handle_connection *connection,
     }
     if (cache_handle_send(connection->fd, packet, sizeof(head) + text_bytes, fds, head.fd_count,
                           &err) != ALX_OK) {
-        LOG_DEBUG("event=lease_answer_lost error=\"%s\" action=hang_up", log_text(err.message));
-        /* It reads none of its replies. Waiting for it would hold up all others. */
+        LOG_DEBUG("event=cache_handle_reply_failed error=\"%s\" action=hang_up",
+                  log_text(err.message));
+        /* The client is not reading its replies. Waiting for it would block all others. */
         (void)shutdown(connection->fd, SHUT_RDWR);
     }
 }
@@ -98,11 +99,11 @@ void cache_handle_release(struct cache_handle_connection *connection, struct cac
 {
     if (handle->file != NULL) {
         if (handle->withheld) {
-            store_tell(handle->file); /* the master knows it now, or never will */
+            store_tell(handle->file); /* the master knows it by now, or never will */
         }
         store_unlease(handle->file);
     }
-    if (atomic_load(&connection->server->stopping)) { /* and perhaps all of this host */
+    if (atomic_load(&connection->server->stopping)) { /* the whole host may be going down */
         staging_leave(handle->staging);
     } else {
         staging_abort(handle->staging);
@@ -133,7 +134,7 @@ struct cache_handle *cache_handle_take(struct cache_handle_connection *connectio
 
 /* --- Jobs --- */
 
-/* Gives back what the job held, answers an @error, and listens to the connection again. */
+/* Release the job's resources, reply with @error if set, and resume polling the connection. */
 void cache_handle_finish_job(struct cache_handle_connection *connection,
                              const struct alx_error *error)
 {
@@ -182,15 +183,15 @@ bool cache_handle_good_open(const struct cache_handle_request *request)
            request->block_size_bytes <= LIMIT_BLOCK_BYTES;
 }
 
-/* What was fetched ahead for this reader is no hit. */
+/* Count an open. A prefetched file is not a hit. */
 static void count_open(struct worker *worker, const struct file_facts *facts,
                        struct cache_file *file, bool cached)
 {
-    bool foreseen = store_take_foreseen(file);
+    bool prefetched = store_take_foreseen(file);
 
     metric_add(worker->metrics.handles_opened, 1);
-    metric_add(worker->metrics.handles_foreseen, foreseen);
-    store_count_read(worker->store, facts->mount_id, facts->ufs_path, cached && !foreseen);
+    metric_add(worker->metrics.handles_foreseen, prefetched);
+    store_count_read(worker->store, facts->mount_id, facts->ufs_path, cached && !prefetched);
 }
 
 struct cache_handle *cache_handle_take_complete(struct cache_handle_connection *connection,
@@ -199,7 +200,7 @@ struct cache_handle *cache_handle_take_complete(struct cache_handle_connection *
 {
     struct worker *worker = connection->server->worker;
     struct cache_file *file = store_open_complete_handle(worker->store, facts, out_fd);
-    struct alx_error ignored; /* who asks for the file alone will hear */
+    struct alx_error ignored; /* the slow path reports it */
     struct cache_handle *handle = file == NULL ? NULL : cache_handle_take(connection, &ignored);
 
     if (handle != NULL) {
@@ -222,7 +223,7 @@ struct cache_handle *cache_handle_take_complete(struct cache_handle_connection *
     return handle;
 }
 
-/* The file is all here: true, and answered, without any waiting. */
+/* Reply immediately and return true if the file is fully cached. */
 static bool open_fast(struct cache_handle_connection *connection)
 {
     const struct file_facts facts = facts_of(connection);
@@ -239,8 +240,8 @@ static bool open_fast(struct cache_handle_connection *connection)
 
 static void open_failed(struct cache_handle_connection *connection, struct alx_error *err);
 
-/* connection->file is ready to be leased, wholly or in part. */
-static void grant(struct cache_handle_connection *connection)
+/* Grant a handle for connection->file, which may be only partly cached. */
+static void grant_handle(struct cache_handle_connection *connection)
 {
     struct cache_file *file = connection->file;
     struct alx_error err = {0};
@@ -288,7 +289,7 @@ static void grant(struct cache_handle_connection *connection)
                   (cache_file_facts(file).transient ? CACHE_HANDLE_TRANSIENT : 0);
     cache_handle_answer(connection, &reply, NULL, fds);
     if (fds[2] >= 0) {
-        (void)close(fds[2]); /* it was sent, or not */
+        (void)close(fds[2]); /* whether or not it was sent */
     }
     count_open(connection->server->worker, &facts, file, connection->cached);
     cache_handle_finish_job(connection, NULL);
@@ -297,7 +298,7 @@ static void grant(struct cache_handle_connection *connection)
 static void open_job(struct pool_job *job);
 static void resolve_job(struct pool_job *job);
 
-/* To the pool where the UFS of the source may be waited for. */
+/* Resubmit the job to a pool that may block on the source's UFS. */
 static void resubmit_open(struct cache_handle_connection *connection)
 {
     struct mount *mount = fetch_source_mount_if_known(connection->source);
@@ -320,7 +321,7 @@ static void open_failed(struct cache_handle_connection *connection, struct alx_e
         return;
     }
     if (err->code == ALX_RESOURCE_EXHAUSTED) {
-        err->code = ALX_NOT_FOUND; /* not to be cached now: read by gRPC */
+        err->code = ALX_NOT_FOUND; /* not cacheable now: the client reads through gRPC */
     }
     cache_handle_finish_job(connection, err);
 }
@@ -332,14 +333,14 @@ static void open_fetched(struct fetch *fetch, const struct alx_error *error)
     struct alx_error err;
 
     if (error == NULL) {
-        grant(connection);
+        grant_handle(connection);
     } else {
         err = *error;
         open_failed(connection, &err);
     }
 }
 
-/* In a pool: the mount's, so that its UFS may be waited for, or the disks'. */
+/* Runs in the mount's pool, where it may block on the UFS, or in the disk pool. */
 static void open_job(struct pool_job *job)
 {
     struct cache_handle_connection *connection =
@@ -382,18 +383,18 @@ static void open_job(struct pool_job *job)
             return;
         }
     }
-    /* OPEN waits for all pages of a file up to this length. The limit is higher for pages of an
-     * earlier life, which are only checked. Without a UFS there is none: nothing can come later. */
+    /* OPEN waits for all pages of a file up to this length. The limit is higher for pages that only
+     * need verification. Without a UFS there is no limit, since nothing can be fetched later. */
     in_open = !from_ufs ? UINT64_MAX
               : store_page_state(connection->file, 0) == PAGE_UNVERIFIED
                   ? CACHE_HANDLE_VERIFY_IN_OPEN_BYTES
                   : CACHE_HANDLE_FETCH_IN_OPEN_BYTES;
     if (facts.length_bytes > in_open) {
-        /* The path may belong to another file by now. Then the open fails, not a later read. */
+        /* The path may now belong to another file. Fail the open rather than a later read. */
         if (from_ufs && fetch_source_check(connection->source, connection->file, &err) != ALX_OK) {
             open_failed(connection, &err);
         } else {
-            grant(connection);
+            grant_handle(connection);
         }
         return;
     }
@@ -407,7 +408,7 @@ static void open_job(struct pool_job *job)
     fetch_start(&connection->fetch);
 }
 
-/* In the look-up pool: which UFS is it? Then in the pool of that. */
+/* Resolve the mount in the lookup pool, then continue in the mount's pool. */
 static void resolve_job(struct pool_job *job)
 {
     struct cache_handle_connection *connection =
@@ -425,7 +426,7 @@ static void resolve_job(struct pool_job *job)
     }
 }
 
-static bool all_here(struct cache_handle_connection *connection)
+static bool is_fully_cached(struct cache_handle_connection *connection)
 {
     struct file_facts facts = facts_of(connection);
     struct cache_file *file =
@@ -436,7 +437,7 @@ static bool all_here(struct cache_handle_connection *connection)
     return whole;
 }
 
-/* In a pool. The writer has just committed it, and the master may not have heard of that yet. */
+/* Open a file that was just committed, which the master may not know yet. Runs in a pool. */
 static void open_committed(struct pool_job *job)
 {
     struct cache_handle_connection *connection =
@@ -445,15 +446,16 @@ static void open_committed(struct pool_job *job)
 
     connection->file = store_get(connection->server->worker->store, connection->request.file_id);
     if (connection->file != NULL && cache_file_facts(connection->file).complete) {
-        grant(connection);
+        grant_handle(connection);
         return;
     }
-    (void)alx_fail(&err, ALX_NOT_FOUND, "nobody writes file %" PRIu64 " on this host",
+    (void)alx_fail(&err, ALX_NOT_FOUND, "file %" PRIu64 " is not being written on this host",
                    connection->request.file_id);
     cache_handle_finish_job(connection, &err);
 }
 
-/* The lease holds nothing: what is being written stays as long as the descriptor. */
+/* Open a file that is being written. The handle holds nothing: the descriptor keeps the data
+ * alive. */
 static void open_incomplete(struct cache_handle_connection *connection)
 {
     struct worker *worker = connection->server->worker;
@@ -473,7 +475,7 @@ static void open_incomplete(struct cache_handle_connection *connection)
         reply.cache_handle_id = cache_handle_id_of(connection, handle);
         cache_handle_answer(connection, &reply, NULL, &fd);
     }
-    (void)close(fd); /* it was sent, or not */
+    (void)close(fd); /* whether or not it was sent */
 }
 
 static void handle_open(struct cache_handle_connection *connection)
@@ -492,7 +494,7 @@ static void handle_open(struct cache_handle_connection *connection)
         return;
     }
     if (request->length_bytes == 0) {
-        cache_handle_answer_fail(connection, ALX_NOT_FOUND, "an empty file has nothing to lease");
+        cache_handle_answer_fail(connection, ALX_NOT_FOUND, "an empty file has no cache handle");
         return;
     }
     if (open_fast(connection)) {
@@ -500,7 +502,7 @@ static void handle_open(struct cache_handle_connection *connection)
     }
     metric_add(worker->metrics.handles_missed, 1);
     connection->again = false;
-    connection->cached = all_here(connection);
+    connection->cached = is_fully_cached(connection);
     if (request->path_bytes > 0) {
         connection->source = fetch_source_new(worker->fetcher, request->mount_id, connection->path,
                                               request->content_hash);
@@ -509,8 +511,8 @@ static void handle_open(struct cache_handle_connection *connection)
             return;
         }
     }
-    /* What is all here must not wait behind a UFS that is dead; the source is only for a page whose
-     * checksum turns out wrong. */
+    /* A fully cached file must not queue behind a dead UFS. Its source is needed only if a checksum
+     * fails. */
     if (connection->source == NULL || connection->cached) {
         cache_handle_start_job(connection, worker->disk_pool, open_job);
         return;
@@ -521,7 +523,7 @@ static void handle_open(struct cache_handle_connection *connection)
 
 /* --- FETCH --- */
 
-static void answer_fetched(struct cache_handle_connection *connection, struct cache_handle *handle)
+static void reply_fetched(struct cache_handle_connection *connection, struct cache_handle *handle)
 {
     struct cache_handle_reply reply = {.cache_handle_id = connection->request.cache_handle_id};
 
@@ -538,21 +540,22 @@ static void cache_handle_fetched(struct fetch *fetch, const struct alx_error *er
     struct alx_error err;
 
     if (error == NULL) {
-        answer_fetched(connection, connection->handle);
+        reply_fetched(connection, connection->handle);
         cache_handle_finish_job(connection, NULL);
         return;
     }
     err = *error;
     if (err.code == ALX_ABORTED && err.posix == ESTALE) {
-        err.code = ALX_NOT_FOUND; /* evicted under the lease: the same bytes are read by gRPC */
+        err.code = ALX_NOT_FOUND; /* evicted while open: the client reads through gRPC */
     }
     cache_handle_finish_job(connection, &err);
 }
 
-/* Bring what a reader in order will want next. @offset to @end is what it asks for now. It may pass over what
- * it finds, up to where it was fetched ahead; and the kernel reads a little out of order. */
-static void fetch_on(struct cache_handle_connection *connection, struct cache_handle *handle,
-                     uint64_t offset, uint64_t end)
+/* Read ahead for a sequential reader that now requests @offset to @end. It still counts as
+ * sequential if it skips cached data within the readahead window, or reads slightly out of
+ * order. */
+static void read_ahead(struct cache_handle_connection *connection, struct cache_handle *handle,
+                       uint64_t offset, uint64_t end)
 {
     struct cache_facts cached = cache_file_facts(handle->file);
     uint64_t most =
@@ -574,7 +577,7 @@ static void fetch_on(struct cache_handle_connection *connection, struct cache_ha
     from = offset > handle->ahead_end ? offset : handle->ahead_end;
     if (to <= from ||
         (handle->ahead_end > end && to < cached.length_bytes && to - from < ahead_bytes / 2)) {
-        return; /* more at a time, so that requests are large */
+        return; /* batch readahead into large requests */
     }
     fetch_readahead(
         connection->server->worker->fetcher, handle->file, handle->source,
@@ -583,8 +586,8 @@ static void fetch_on(struct cache_handle_connection *connection, struct cache_ha
     handle->ahead_end = to;
 }
 
-/* Of the @count pages from @first on that a FETCH asks for: how many its answer waits for. Those of a local store come
- * at once, and an answer for each would cost more than waiting for all. */
+/* Return how many of the @count requested pages the reply waits for. For a local UFS wait for all,
+ * since they arrive quickly and a reply per page would cost more. */
 static uint32_t pages_awaited(struct cache_handle_connection *connection,
                               struct cache_handle *handle, uint32_t first, uint32_t count)
 {
@@ -615,14 +618,14 @@ static void handle_fetch(struct cache_handle_connection *connection, struct cach
 
     if (handle->file == NULL) {
         cache_handle_answer_fail(connection, ALX_INVALID_ARGUMENT,
-                                 "FETCH: the lease is one of writing");
+                                 "FETCH: the cache handle is for writing");
         return;
     }
     cached = cache_file_facts(handle->file);
     length = cached.length_bytes;
     page_bytes = cached.page_bytes;
     if (request->offset_bytes >= length || request->length_bytes == 0) {
-        answer_fetched(connection, handle);
+        reply_fetched(connection, handle);
         return;
     }
     end = request->length_bytes < length - request->offset_bytes
@@ -630,10 +633,10 @@ static void handle_fetch(struct cache_handle_connection *connection, struct cach
               : length;
     first = (uint32_t)(request->offset_bytes / page_bytes);
     count = (uint32_t)((end + page_bytes - 1) / page_bytes) - first;
-    fetch_on(connection, handle, request->offset_bytes, end);
+    read_ahead(connection, handle, request->offset_bytes, end);
     count = pages_awaited(connection, handle, first, count);
     if (store_first_not_ready(handle->file, first, count) == first + count) {
-        answer_fetched(connection, handle);
+        reply_fetched(connection, handle);
         return;
     }
     connection->handle = handle;
@@ -652,7 +655,7 @@ static void handle_fetch(struct cache_handle_connection *connection, struct cach
     fetch_start(&connection->fetch);
 }
 
-/* --- All --- */
+/* --- Dispatch --- */
 
 static void handle_read_again(struct cache_handle_connection *connection)
 {
@@ -660,10 +663,10 @@ static void handle_read_again(struct cache_handle_connection *connection)
     uint64_t file_id;
 
     for (size_t at = 0; at < connection->request.path_bytes; at += CACHE_HANDLE_ID_DIGITS) {
-        /* The path ends with a NUL, which is no digit. */
+        /* The terminating NUL is not a digit, so parsing stops there. */
         if (!cache_handle_get_id(connection->path + at, &file_id)) {
             cache_handle_answer_fail(connection, ALX_INVALID_ARGUMENT,
-                                     "READ_AGAIN: what follows are no ids");
+                                     "READ_AGAIN: malformed id list");
             return;
         }
         if (!store_note_read(connection->server->worker->store, file_id)) {
@@ -728,8 +731,7 @@ void cache_handle_dispatch(struct cache_handle_connection *connection)
     }
     handle = cache_handle_find(connection, request->cache_handle_id);
     if (handle == NULL) {
-        cache_handle_answer_fail(connection, ALX_FAILED_PRECONDITION,
-                                 "this lease is not held here");
+        cache_handle_answer_fail(connection, ALX_FAILED_PRECONDITION, "unknown cache handle");
         return;
     }
     switch (request->op) {

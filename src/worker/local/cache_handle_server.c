@@ -1,9 +1,9 @@
-/* The lease socket, its connections, and the table of leases that each connection has.
+/* The cache handle socket, its connections and their handle tables.
  *
- * The server's thread accepts a connection, receives a packet, checks it, and gives the request to
- * cache_handle_dispatch() (cache_handle_requests.c). A request that must wait becomes a job. The thread does not listen
- * to the connection from cache_handle_job_begin() to cache_handle_job_end(). When the client hangs up, the thread
- * releases all leases of the connection. */
+ * The server's thread accepts connections, receives and validates packets, and passes requests to
+ * cache_handle_dispatch() (cache_handle_requests.c). A request that must wait becomes a job. The
+ * connection is not polled between cache_handle_job_begin() and cache_handle_job_end(). When a
+ * client disconnects, the thread releases all its handles. */
 #include "worker/local/cache_handle_server.h"
 
 #include <errno.h>
@@ -28,7 +28,7 @@
 
 #define EVENTS_MAX 64
 
-/* --- Leases of a connection --- */
+/* --- Handles of a connection --- */
 
 uint64_t cache_handle_id_of(const struct cache_handle_connection *connection,
                             const struct cache_handle *handle)
@@ -68,7 +68,7 @@ struct cache_handle *cache_handle_new(struct cache_handle_connection *connection
         }
         if (handles == NULL || slots == NULL) {
             (void)alx_fail(err, ALX_RESOURCE_EXHAUSTED,
-                           "this connection holds %u leases; give some back",
+                           "this connection holds %u cache handles; close some",
                            connection->cache_handle_count);
             return NULL;
         }
@@ -92,14 +92,14 @@ void cache_handle_forget(struct cache_handle_connection *connection, struct cach
 
 /* --- Connections --- */
 
-static void listen_to(struct cache_handle_connection *connection, int operation, uint32_t events)
+static void poll_connection(struct cache_handle_connection *connection, int operation,
+                            uint32_t events)
 {
     struct epoll_event event = {.events = events, .data.ptr = connection};
 
-    /* Fails only for want of memory when adding; a connection that is not listened to is ended by
-     * the client's own deadline. */
+    /* Only adding can fail, for lack of memory. The client's deadline then ends the connection. */
     if (epoll_ctl(connection->server->epoll_fd, operation, connection->fd, &event) != 0) {
-        LOG_WARN("event=lease_epoll_failed error=\"%s\"", strerrordesc_np(errno));
+        LOG_WARN("event=cache_handle_epoll_failed error=\"%s\"", strerrordesc_np(errno));
     }
 }
 
@@ -107,7 +107,7 @@ void cache_handle_job_begin(struct cache_handle_connection *connection)
 {
     struct cache_handle_server *server = connection->server;
 
-    /* Taken out altogether: a hang-up would be reported whatever events are asked for. */
+    /* Remove it entirely, since epoll reports a hangup regardless of the event mask. */
     (void)epoll_ctl(server->epoll_fd, EPOLL_CTL_DEL, connection->fd, NULL);
     (void)pthread_mutex_lock(&server->lock);
     server->jobs++;
@@ -120,7 +120,7 @@ void cache_handle_job_end(struct cache_handle_connection *connection)
 
     /* Under the lock: a stopping server frees connections once there are no jobs. */
     (void)pthread_mutex_lock(&server->lock);
-    listen_to(connection, EPOLL_CTL_ADD, EPOLLIN);
+    poll_connection(connection, EPOLL_CTL_ADD, EPOLLIN);
     server->jobs--;
     if (server->jobs == 0) {
         (void)pthread_cond_signal(&server->idle);
@@ -141,7 +141,7 @@ static void close_connection(struct cache_handle_connection *connection)
             cache_handle_release(connection, &connection->handles[i]);
         }
     }
-    (void)close(connection->fd); /* takes it out of the epoll set */
+    (void)close(connection->fd); /* also removes it from the epoll set */
     free(connection->handles);
     free(connection->free_slots);
     free(connection);
@@ -153,7 +153,7 @@ static void accept_connection(struct cache_handle_server *server)
     int fd = accept4(server->listen_fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
 
     if (fd < 0) {
-        return; /* the peer went already, or descriptors are short: it tries again */
+        return; /* the peer is gone or descriptors are short; it will retry */
     }
     if (server->connection_count == CACHE_HANDLE_CONNECTIONS_MAX) {
         (void)close(fd);
@@ -180,11 +180,11 @@ static void accept_connection(struct cache_handle_server *server)
     connection->fd = fd;
     connection->position = server->connection_count;
     server->connections[server->connection_count++] = connection;
-    listen_to(connection, EPOLL_CTL_ADD, EPOLLIN);
+    poll_connection(connection, EPOLL_CTL_ADD, EPOLLIN);
 }
 
-static bool good_request(const struct cache_handle_connection *connection, const uint8_t *packet,
-                         size_t bytes)
+static bool is_valid_request(const struct cache_handle_connection *connection,
+                             const uint8_t *packet, size_t bytes)
 {
     const struct cache_handle_request *request = &connection->request;
 
@@ -194,7 +194,7 @@ static bool good_request(const struct cache_handle_connection *connection, const
            memchr(packet + sizeof(*request), '\0', request->path_bytes) == NULL;
 }
 
-static void receive(struct cache_handle_connection *connection)
+static void receive_request(struct cache_handle_connection *connection)
 {
     uint8_t packet[CACHE_HANDLE_PACKET_MAX_BYTES];
     int fds[CACHE_HANDLE_FDS_MAX];
@@ -207,16 +207,16 @@ static void receive(struct cache_handle_connection *connection)
         return;
     }
     for (size_t i = 0; i < fd_count; i++) {
-        (void)close(fds[i]); /* requests bring none */
+        (void)close(fds[i]); /* requests carry no descriptors */
     }
     if (bytes >= sizeof(connection->request)) {
         memcpy(&connection->request, packet, sizeof(connection->request));
     }
-    if (!good_request(connection, packet, bytes)) {
+    if (!is_valid_request(connection, packet, bytes)) {
         static _Atomic long long last_ms;
 
         if (log_every(&last_ms, 10000)) {
-            LOG_WARN("event=lease_bad_packet bytes=%zu action=close", bytes);
+            LOG_WARN("event=cache_handle_bad_packet bytes=%zu action=close", bytes);
         }
         close_connection(connection);
         return;
@@ -235,7 +235,7 @@ static void *run_thread(void *arg)
     struct cache_handle_server *server = arg;
     struct epoll_event events[EVENTS_MAX];
 
-    (void)pthread_setname_np(pthread_self(), "leases"); /* only for the eyes of a human */
+    (void)pthread_setname_np(pthread_self(), "leases"); /* only for debugging */
     while (!atomic_load(&server->stopping)) {
         int count = epoll_wait(server->epoll_fd, events, EVENTS_MAX, -1);
 
@@ -243,7 +243,7 @@ static void *run_thread(void *arg)
             if (events[i].data.ptr == server) {
                 accept_connection(server);
             } else if (events[i].data.ptr != NULL) {
-                receive(events[i].data.ptr);
+                receive_request(events[i].data.ptr);
             }
         }
     }
@@ -264,7 +264,7 @@ static enum alx_code make_parents(const char *path, struct alx_error *err)
     return ALX_OK;
 }
 
-/* A socket file that nobody listens on is left from a crash. */
+/* Remove a socket file without a listener, which a crash left behind. */
 static enum alx_code remove_stale(const struct sockaddr_un *address, struct alx_error *err)
 {
     int probe = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
@@ -279,13 +279,14 @@ static enum alx_code remove_stale(const struct sockaddr_un *address, struct alx_
         return alx_fail(err, ALX_ALREADY_EXISTS, "another worker listens on %s: stop it, or set %s",
                         address->sun_path, CONF_ALLUXD_WORKER_LEASE_SOCKET);
     }
-    (void)unlink(address->sun_path); /* what cannot be removed is met by bind(2) */
+    (void)unlink(address->sun_path); /* on failure bind(2) reports the error */
     return ALX_OK;
 }
 
-/* Who has a lease has the file, whoever may read it in the namespace: so root, the worker's own user,
- * and whom the site names. */
-static enum alx_code admit(const char *socket_path, const char *group, struct alx_error *err)
+/* Restrict the socket to root, the worker's user and the configured group, since a cache handle
+ * bypasses namespace permissions. */
+static enum alx_code restrict_access(const char *socket_path, const char *group,
+                                     struct alx_error *err)
 {
     mode_t mode = 0600;
     gid_t gid;
@@ -340,9 +341,9 @@ static enum alx_code open_socket(struct cache_handle_server *server, const char 
         return alx_from_errno(err, errno, "binding %s", socket_path);
     }
     memcpy(server->socket_path, socket_path, strlen(socket_path) + 1);
-    code = admit(socket_path,
-                 conf_string(server->worker->conf, CONF_ALLUXD_WORKER_LEASE_SOCKET_GROUP), err);
-    /* Nobody can connect before this. */
+    code = restrict_access(
+        socket_path, conf_string(server->worker->conf, CONF_ALLUXD_WORKER_LEASE_SOCKET_GROUP), err);
+    /* Listen only now that the permissions are set. */
     if (code == ALX_OK && listen(server->listen_fd, 1024) != 0) {
         code = alx_from_errno(err, errno, "listening on %s", socket_path);
     }
@@ -406,7 +407,7 @@ enum alx_code cache_handle_server_start(struct worker *worker, const char *socke
     if (code == ALX_OK) {
         int error = pthread_create(&server->thread, NULL, run_thread, server);
 
-        code = error == 0 ? ALX_OK : alx_from_errno(err, error, "starting the lease thread");
+        code = error == 0 ? ALX_OK : alx_from_errno(err, error, "starting the cache handle thread");
     }
     if (code != ALX_OK) {
         free_server(server);

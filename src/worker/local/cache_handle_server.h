@@ -1,8 +1,9 @@
-/* The lease socket: programs on this host get descriptors of cache files (net/lease.h).
+/* The cache handle socket, which passes descriptors of cache files to local clients
+ * (net/cache_handle.h).
  *
- * One thread waits on all connections and answers by itself what needs no waiting: opening a
- * complete file above all. The rest goes to a pool, and whoever finishes it answers; until then the
- * connection is not listened to, so that requests of one connection are answered in order. */
+ * One thread polls all connections and answers requests that need no waiting, above all opening a
+ * complete file. Other requests go to a pool, and the thread that finishes one replies. The
+ * connection is not polled meanwhile, so its requests are answered in order. */
 #ifndef ALX_WORKER_CACHE_HANDLE_SERVER_H
 #define ALX_WORKER_CACHE_HANDLE_SERVER_H
 
@@ -14,12 +15,12 @@ struct cache_handle_server;
 ALX_MUST_USE enum alx_code cache_handle_server_check_path(const char *socket_path,
                                                           struct alx_error *err);
 
-/* Missing folders above @socket_path are made. A stale socket is replaced.
- * ALREADY_EXISTS: another worker listens there. */
+/* Start the server, creating missing parent directories and replacing a stale socket.
+ * ALREADY_EXISTS: another worker is listening there. */
 ALX_MUST_USE enum alx_code cache_handle_server_start(struct worker *worker, const char *socket_path,
                                                      struct cache_handle_server **out_server,
                                                      struct alx_error *err);
-/* Ends all connections and leases, waits for what runs. NULL is a no-op. */
+/* Close all connections and handles, and wait for running jobs. NULL is a no-op. */
 void cache_handle_server_stop(struct cache_handle_server *server);
 
 #endif

@@ -1,5 +1,5 @@
-/* The requests of those who write: CREATE makes a private file, or lends one again to who has it already. RESERVE takes
- * room for it, KEEP has it outlive its writer, and COMMIT makes it the cache file. */
+/* Write requests. CREATE makes a staging file, or returns an existing one to its writer. RESERVE
+ * reserves space for it, KEEP makes it recoverable, and COMMIT turns it into the cache file. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,8 +8,9 @@
 #include "common/base/limits.h"
 #include "worker/local/cache_handle_internal.h"
 
-/* NULL: no memory. */
-static struct cache_handle_left *note_left(const struct cache_handle_connection *connection)
+/* Return NULL if out of memory. */
+static struct cache_handle_left *
+new_recovery_state(const struct cache_handle_connection *connection)
 {
     size_t bytes = connection->request.path_bytes + 1;
     struct cache_handle_left *left = calloc(1, sizeof(*left) + bytes);
@@ -43,11 +44,12 @@ void cache_handle_serve_keep(struct cache_handle_connection *connection,
                              struct cache_handle *handle)
 {
     const struct cache_handle_request *request = &connection->request;
-    struct cache_handle_left *left = handle->staging == NULL ? NULL : note_left(connection);
+    struct cache_handle_left *left =
+        handle->staging == NULL ? NULL : new_recovery_state(connection);
 
     if (handle->staging == NULL) {
         cache_handle_answer_fail(connection, ALX_INVALID_ARGUMENT,
-                                 "KEEP: the lease is one of reading");
+                                 "KEEP: the cache handle is for reading");
         return;
     }
     if (left == NULL) {
@@ -65,7 +67,7 @@ void cache_handle_serve_keep(struct cache_handle_connection *connection,
     cache_handle_start_job(connection, connection->server->worker->write_pool, keep_job);
 }
 
-/* A new private file, or the one that the client has already. */
+/* Create a staging file, or reclaim the one that the client already has. */
 static enum alx_code make_staging(struct cache_handle_connection *connection,
                                   struct cache_handle *handle, uint32_t timeout_ms,
                                   struct alx_error *err)
@@ -101,9 +103,9 @@ static enum alx_code make_staging(struct cache_handle_connection *connection,
     return staging_create(worker->store, &options, &handle->staging, err);
 }
 
-/* A private file and its lease, answered. */
-static enum alx_code create(struct cache_handle_connection *connection, uint32_t timeout_ms,
-                            struct alx_error *err)
+/* Create a staging file and its handle, and reply on success. */
+static enum alx_code create_and_reply(struct cache_handle_connection *connection,
+                                      uint32_t timeout_ms, struct alx_error *err)
 {
     const struct cache_handle_request *request = &connection->request;
     struct worker *worker = connection->server->worker;
@@ -130,7 +132,7 @@ static enum alx_code create(struct cache_handle_connection *connection, uint32_t
     handle->block_size_bytes = request->block_size_bytes;
     handle->unpersisted = (request->flags & CACHE_HANDLE_UNPERSISTED) != 0;
     handle->cached_only = (request->flags & CACHE_HANDLE_CACHED_ONLY) != 0;
-    handle->left = note_left(connection);
+    handle->left = new_recovery_state(connection);
     if (handle->left == NULL) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "CREATE: out of memory");
     } else {
@@ -153,7 +155,8 @@ static void create_job(struct pool_job *job)
     struct cache_handle_connection *connection =
         container_of(job, struct cache_handle_connection, job);
     struct alx_error err = {0};
-    enum alx_code code = create(connection, worker_space_wait_ms(connection->server->worker), &err);
+    enum alx_code code =
+        create_and_reply(connection, worker_space_wait_ms(connection->server->worker), &err);
 
     cache_handle_finish_job(connection, code == ALX_OK ? NULL : &err);
 }
@@ -169,8 +172,8 @@ void cache_handle_serve_create(struct cache_handle_connection *connection)
                                  "CREATE: a number is out of its range");
         return;
     }
-    /* An empty file takes microseconds; only room is to be waited for. */
-    code = create(connection, 0, &err);
+    /* Creating an empty file takes microseconds. Use a job only to wait for space. */
+    code = create_and_reply(connection, 0, &err);
     if (code == ALX_RESOURCE_EXHAUSTED) {
         cache_handle_start_job(connection, connection->server->worker->write_pool, create_job);
     } else if (code != ALX_OK) {
@@ -210,7 +213,7 @@ void cache_handle_serve_reserve(struct cache_handle_connection *connection,
 
     if (handle->staging == NULL) {
         cache_handle_answer_fail(connection, ALX_INVALID_ARGUMENT,
-                                 "RESERVE: the lease is one of reading");
+                                 "RESERVE: the cache handle is for reading");
         return;
     }
     code = staging_reserve(handle->staging, connection->request.length_bytes, 0, &err);
@@ -274,7 +277,7 @@ void cache_handle_serve_commit(struct cache_handle_connection *connection,
 {
     if (handle->staging == NULL) {
         cache_handle_answer_fail(connection, ALX_INVALID_ARGUMENT,
-                                 "COMMIT: the lease is one of reading");
+                                 "COMMIT: the cache handle is for reading");
         return;
     }
     if (connection->request.length_bytes > LIMIT_FILE_BYTES) {

@@ -1,7 +1,7 @@
-/* Tells every master of this worker, on a thread for each: it registers with the list of its blocks,
- * reports what changed, does what the master answers, and fetches the pin list. Standbys are told as
- * much as the leader, so that the next leader knows every block at once. A master that does not
- * answer is asked again; the worker serves meanwhile. */
+/* Registers this worker with every master and sends heartbeats, on one thread per master. Each
+ * thread reports block changes, executes the master's commands and fetches the pin list. Standbys
+ * get the same reports as the leader, so a new leader knows every block immediately. An unavailable
+ * master is retried while the worker keeps serving. */
 #ifndef ALX_WORKER_HEARTBEAT_H
 #define ALX_WORKER_HEARTBEAT_H
 
@@ -23,26 +23,27 @@ struct worker_address {
 };
 
 struct heartbeat_options {
-    struct conf *conf; /* borrowed until heartbeat_stop(); changed as the leader tells */
+    struct conf *conf; /* borrowed until heartbeat_stop(); receives the leader's updates */
     struct master_client *client;
     struct store *store;
     struct report *report;
     const struct worker_address *address;
-    const char *user; /* as whom it calls, for the name of a metric */
-    /* Told to the masters, in this order of reading: once it leaves, no write begins. */
+    const char *user; /* the calling user, for a metric name */
+    /* Reported to the masters. Read in this order, since no write starts once @leaving is set. */
     const atomic_bool *leaving;
     const _Atomic unsigned *writes;
     /* Called once, when the leader knows the worker. On a heartbeat thread; may be NULL. */
     void (*registered)(void *context);
-    /* No master answered for alluxio.worker.block.heartbeat.timeout: the worker should end, with
-     * @error for the operator. On a heartbeat thread, perhaps on several. */
+    /* Called when no master has replied for alluxio.worker.block.heartbeat.timeout. The worker
+     * should exit and show @error. May run on several heartbeat threads. */
     void (*gave_up)(void *context, const struct alx_error *error);
     void *context;
 };
 
 ALX_MUST_USE enum alx_code heartbeat_start(const struct heartbeat_options *options,
                                            struct heartbeat **out_heartbeat, struct alx_error *err);
-/* The next heartbeats are sent at once. Thread: any, until heartbeat_free(). NULL is a no-op, as for the next two. */
+/* Send the next heartbeats immediately. Thread: any, until heartbeat_free(). NULL is a no-op for
+ * these three functions. */
 void heartbeat_hurry(struct heartbeat *heartbeat);
 void heartbeat_stop(struct heartbeat *heartbeat);
 void heartbeat_free(struct heartbeat *heartbeat); /* after heartbeat_stop() */

@@ -1,8 +1,8 @@
-/* A message and all its parts lie in one arena, and messages_end() frees them together. Texts are
- * borrowed from the store, the configuration and the worker's address.
+/* Messages are built in one arena, which messages_end() frees. Strings are borrowed from the block
+ * store, the configuration and the worker's address.
  *
- * A registration lists the blocks that it is given, a heartbeat those that came or went. Both group
- * the blocks by tier and medium (group_blocks()), and name the storage that was lost. */
+ * A registration lists the given blocks, a heartbeat the added and removed ones. Both group blocks
+ * by tier and medium (group_blocks()) and list lost storage directories. */
 #include "worker/master/heartbeat_messages.h"
 
 #include <stdlib.h>
@@ -52,7 +52,7 @@ struct arena *messages_arena(struct messages *messages)
 
 static char *text(const char *borrowed)
 {
-    return (char *)(uintptr_t)borrowed; /* protobuf-c's structs know no const */
+    return (char *)(uintptr_t)borrowed; /* protobuf-c structs have no const */
 }
 
 static Alluxio__Grpc__LocalityTier *locality(struct arena *arena, const char *name,
@@ -68,8 +68,8 @@ static Alluxio__Grpc__LocalityTier *locality(struct arena *arena, const char *na
     return tier;
 }
 
-/* Every field as it is everywhere else: clients compare addresses byte by byte. The node comes
- * first, and is the host. */
+/* Build the worker's address. Clients compare addresses byte by byte, so every field must be
+ * identical everywhere. The first locality tier is the node, with the host as its value. */
 Alluxio__Grpc__WorkerNetAddress *messages_address(struct messages *messages)
 {
     const struct worker_address *from = messages->address;
@@ -138,7 +138,7 @@ static bool same_kind(const struct tier_dir *a, const struct tier_dir *b)
     return strcmp(a->alias, b->alias) == 0 && strcmp(a->medium, b->medium) == 0;
 }
 
-/* One entry for each pair of tier and medium that occurs. */
+/* Build one entry per pair of tier and medium that has blocks. */
 static bool group_blocks(struct messages *messages, const struct block_entry *blocks, size_t count,
                          size_t *out_count, Alluxio__Grpc__Block__LocationBlockIdListEntry ***out)
 {
@@ -193,7 +193,7 @@ static bool group_blocks(struct messages *messages, const struct block_entry *bl
     return entries != NULL;
 }
 
-/* --- Maps from tier alias to bytes: one struct type each, all of one shape --- */
+/* --- Maps from tier alias to bytes: distinct struct types with one layout --- */
 
 #define FILL_TIER_MAP(arena, store, type, init, member, out, out_count)                            \
     do {                                                                                           \
@@ -272,7 +272,7 @@ static void add_config(void *context, const char *key, const char *value, const 
     }
     entry = arena_alloc(list->arena, sizeof(*entry));
     if (entry == NULL) {
-        return; /* for the master's comparison of configurations alone */
+        return; /* only the master's configuration check needs it */
     }
     alluxio__grpc__config_property__init(entry);
     entry->name = text(key);

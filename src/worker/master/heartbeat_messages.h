@@ -8,15 +8,14 @@
 
 struct messages;
 
-/* All functions here that build something return NULL when memory runs out. What they build lives until
- * messages_end(). */
+/* The builders return NULL if out of memory. Their results live until messages_end(). */
 struct messages *messages_begin(struct store *store, const struct worker_address *address);
 void messages_end(struct messages *messages); /* NULL is a no-op */
 struct arena *messages_arena(struct messages *messages);
 
 Alluxio__Grpc__WorkerNetAddress *messages_address(struct messages *messages);
 
-/* Blocks with where they lie. */
+/* A block and its directory. */
 struct block_entry {
     uint64_t block_id;
     const struct tier_dir *dir;
@@ -29,7 +28,8 @@ struct block_list {
 ALX_MUST_USE bool block_list_fill(struct block_list *list, struct store *store);
 void block_list_deinit(struct block_list *list);
 
-/* @first: with tiers, sizes and configuration. The master knows the first message by them. */
+/* With @first, include the tiers, sizes and configuration, by which the master recognizes the first
+ * message. */
 const ProtobufCMessage *messages_register(struct messages *messages, const struct conf *conf,
                                           int64_t worker_id, const struct block_entry *blocks,
                                           size_t block_count, bool first);

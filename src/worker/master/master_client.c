@@ -1,6 +1,6 @@
-/* Each question is one call to the leading master. Its answer about a complete file is kept for a
- * while. The commit of a block is repeated while no master leads, or the leader does not know this
- * worker yet. Nobody waits for a leader when no master was heard for some heartbeats. */
+/* Each request is one call to the leader. Replies about complete files are cached briefly. A block
+ * commit is retried while there is no leader or the leader does not know this worker yet. Calls do
+ * not wait for an election if no master has replied for several heartbeats. */
 #include "worker/master/master_client.h"
 
 #include <inttypes.h>
@@ -28,10 +28,10 @@
 #define BEATS_MISSED 4
 #define CALL_MS 30000u
 #define REPLY_MAX_BYTES (8u << 20)
-/* An answer of the master about a file is believed this long. What matters, the identity of the UFS
- * file, is looked at anew with each opening. */
+/* TTL of cached file information. The identity of the UFS file is checked on every open
+ * regardless. */
 #define INFO_MS 10000u
-#define INFOS_MAX 2048u /* of some 4 KiB each */
+#define INFOS_MAX 2048u /* about 4 KiB each */
 #define READER_MS 5000u
 #define READERS_MAX 4096u
 #define CONFIRMED_MS 10000u
@@ -40,14 +40,14 @@
 #define COMMIT_MS 30000u
 
 #define LEARN_MS 1000u
-#define SETTLE_MS 3000u /* for all that are configured to say who they are */
+#define SETTLE_MS 3000u /* time for all configured masters to identify themselves */
 
 struct info_entry {
     struct file_info info;
     uint64_t until_ms;
 };
 
-/* Who may read a file, as the master said. A longer name is asked for each time. */
+/* A cached read permission. Longer user names are not cached. */
 struct reader {
     uint64_t file_id, until_ms;
     char user[48];
@@ -62,7 +62,7 @@ struct confirmed {
 struct master_client {
     struct master_link *link;
     uint64_t began_ms;
-    /* What each master is called among them; "": it has not said. Under the lock. */
+    /* Each master's name within the cluster, or "" if not yet reported. Under the lock. */
     char known_as[CONF_MASTERS_MAX][KNOWN_MASTER_BYTES];
     _Atomic int64_t worker_id;
     _Atomic uint64_t heard_ms;
@@ -76,7 +76,7 @@ struct master_client {
     struct confirmed workers[CONFIRMED_MAX]; /* "host:port" */
 };
 
-/* While no master is heard, nobody is kept waiting for an election. */
+/* Return true if a master replied recently. Only then do calls wait for an election. */
 static bool is_in_touch(const void *context)
 {
     const struct master_client *client = context;
@@ -144,9 +144,10 @@ void master_client_heard(struct master_client *client)
     atomic_store(&client->heard_ms, clock_mono_ms(clock_real()));
 }
 
-/* Two names may lead to one master, and it should be told of each block once: so those are new that
- * have a name among masters which nobody here has; asked when all have said theirs, or are away. */
-static bool is_new(const struct master_client *client, const struct known_master *known)
+/* Return true if @known is not yet a known master. Two addresses may lead to one master, which must
+ * get only one block report, so compare cluster names. Decide only after all known masters have
+ * reported theirs, or after SETTLE_MS. */
+static bool is_new_master(const struct master_client *client, const struct known_master *known)
 {
     bool settled = clock_mono_ms(clock_real()) >= client->began_ms + SETTLE_MS;
 
@@ -162,7 +163,7 @@ static bool is_new(const struct master_client *client, const struct known_master
 void master_client_learn(struct master_client *client, unsigned master)
 {
     struct known_masters known;
-    struct alx_error err; /* asked again soon */
+    struct alx_error err; /* retried soon */
 
     if (known_masters_ask(master_channel_at(client->link, master), LEARN_MS, &known, &err) !=
         ALX_OK) {
@@ -171,7 +172,8 @@ void master_client_learn(struct master_client *client, unsigned master)
     (void)pthread_mutex_lock(&client->lock);
     memcpy(client->known_as[master], known.told_by, sizeof(known.told_by));
     for (size_t i = 0; i < known.count; i++) {
-        if (is_new(client, &known.all[i]) && master_link_add(client->link, &known.all[i].at)) {
+        if (is_new_master(client, &known.all[i]) &&
+            master_link_add(client->link, &known.all[i].at)) {
             size_t added = master_count(client->link) - 1;
 
             memcpy(client->known_as[added], known.all[i].name, sizeof(client->known_as[added]));
@@ -198,7 +200,7 @@ void master_client_stop(struct master_client *client)
     atomic_store(&client->stopping, true);
 }
 
-/* The client of this thread's call: a budget's callback has no argument. */
+/* The client of this thread's call. A deadline's callback takes no argument. */
 static _Thread_local const struct master_client *calling;
 
 static bool is_stopping(void)
@@ -245,14 +247,14 @@ static bool cached_info(struct master_client *client, uint64_t file_id, struct f
     return found;
 }
 
-static void keep_info(struct master_client *client, const struct file_info *info)
+static void cache_info(struct master_client *client, const struct file_info *info)
 {
     struct info_entry *entry;
 
     (void)pthread_mutex_lock(&client->lock);
     entry = map_get(&client->infos, info->file_id);
     if (entry == NULL && client->infos.count >= INFOS_MAX) {
-        clear_infos_locked(client); /* rare; asking again is cheap */
+        clear_infos_locked(client); /* rare, and refetching is cheap */
     }
     if (entry == NULL) {
         entry = calloc(1, sizeof(*entry));
@@ -268,9 +270,9 @@ static void keep_info(struct master_client *client, const struct file_info *info
     (void)pthread_mutex_unlock(&client->lock);
 }
 
-/* @file_id: 0 where it is the question. */
-static enum alx_code read_info(const Alluxio__Grpc__File__FileInfo *wire, uint64_t file_id,
-                               struct file_info *out, struct alx_error *err)
+/* @file_id is 0 if it should be taken from the reply. */
+static enum alx_code parse_info(const Alluxio__Grpc__File__FileInfo *wire, uint64_t file_id,
+                                struct file_info *out, struct alx_error *err)
 {
     file_id = file_id == 0 && wire != NULL ? (uint64_t)wire->fileid : file_id;
     if (wire == NULL || !wire->has_length || wire->length < 0 ||
@@ -295,9 +297,9 @@ static enum alx_code read_info(const Alluxio__Grpc__File__FileInfo *wire, uint64
     return ALX_OK;
 }
 
-static enum alx_code ask_info(struct master_client *client, const char *path,
-                              const ProtobufCMessage *request, uint64_t file_id,
-                              struct file_info *out, struct alx_error *err)
+static enum alx_code fetch_info(struct master_client *client, const char *path,
+                                const ProtobufCMessage *request, uint64_t file_id,
+                                struct file_info *out, struct alx_error *err)
 {
     struct arena *arena = arena_new(REPLY_MAX_BYTES);
     ProtobufCMessage *reply = NULL;
@@ -310,18 +312,18 @@ static enum alx_code ask_info(struct master_client *client, const char *path,
                               &alluxio__grpc__file__get_file_info_presponse__descriptor, arena,
                               &reply, err);
     if (code == ALX_OK) {
-        code = read_info(((Alluxio__Grpc__File__GetFileInfoPResponse *)reply)->fileinfo, file_id,
-                         out, err);
+        code = parse_info(((Alluxio__Grpc__File__GetFileInfoPResponse *)reply)->fileinfo, file_id,
+                          out, err);
     }
     if (code == ALX_OK && out->completed) {
-        keep_info(client, out);
+        cache_info(client, out);
     }
     arena_free(arena);
     return code;
 }
 
-static enum alx_code ask_info_by_id(struct master_client *client, uint64_t file_id, bool compare,
-                                    struct file_info *out, struct alx_error *err)
+static enum alx_code fetch_info_by_id(struct master_client *client, uint64_t file_id, bool compare,
+                                      struct file_info *out, struct alx_error *err)
 {
     Alluxio__Grpc__File__GetFileInfoPRequest request =
         ALLUXIO__GRPC__FILE__GET_FILE_INFO_PREQUEST__INIT;
@@ -329,8 +331,8 @@ static enum alx_code ask_info_by_id(struct master_client *client, uint64_t file_
     request.has_fileid = true;
     request.fileid = (int64_t)file_id;
     request.has_compare = request.compare = compare;
-    return ask_info(client, "/alluxio.grpc.file.FileSystemMasterWorkerService/GetFileInfo",
-                    &request.base, file_id, out, err);
+    return fetch_info(client, "/alluxio.grpc.file.FileSystemMasterWorkerService/GetFileInfo",
+                      &request.base, file_id, out, err);
 }
 
 enum alx_code master_client_file_info(struct master_client *client, uint64_t file_id, bool fresh,
@@ -338,17 +340,18 @@ enum alx_code master_client_file_info(struct master_client *client, uint64_t fil
 {
     return !fresh && cached_info(client, file_id, out)
                ? ALX_OK
-               : ask_info_by_id(client, file_id, false, out, err);
+               : fetch_info_by_id(client, file_id, false, out, err);
 }
 
 enum alx_code master_client_compare_file(struct master_client *client, uint64_t file_id,
                                          struct file_info *out, struct alx_error *err)
 {
-    return ask_info_by_id(client, file_id, true, out, err);
+    return fetch_info_by_id(client, file_id, true, out, err);
 }
 
-static enum alx_code ask_info_for(struct master_client *client, uint64_t file_id, const char *user,
-                                  uint32_t bits, struct file_info *out, struct alx_error *err)
+static enum alx_code fetch_info_for(struct master_client *client, uint64_t file_id,
+                                    const char *user, uint32_t bits, struct file_info *out,
+                                    struct alx_error *err)
 {
     Alluxd__Posix__GetFileInfoForPRequest request = ALLUXD__POSIX__GET_FILE_INFO_FOR_PREQUEST__INIT;
     enum alx_code code;
@@ -357,18 +360,18 @@ static enum alx_code ask_info_for(struct master_client *client, uint64_t file_id
     request.file_id = (int64_t)file_id;
     request.user = (char *)(uintptr_t)user;
     request.bits = bits;
-    code = ask_info(client, "/alluxd.posix.PosixService/GetFileInfoFor", &request.base, file_id,
-                    out, err);
+    code = fetch_info(client, "/alluxd.posix.PosixService/GetFileInfoFor", &request.base, file_id,
+                      out, err);
     return code == ALX_OK
                ? code
-               : alx_wrap(err, "asking the master for the right to file %" PRIu64, file_id);
+               : alx_wrap(err, "checking access at the master to file %" PRIu64, file_id);
 }
 
 enum alx_code master_client_file_to_write(struct master_client *client, uint64_t file_id,
                                           const char *user, struct file_info *out,
                                           struct alx_error *err)
 {
-    return ask_info_for(client, file_id, user, 2, out, err);
+    return fetch_info_for(client, file_id, user, 2, out, err);
 }
 
 enum alx_code master_client_grown_file(struct master_client *client, uint64_t file_id,
@@ -378,8 +381,8 @@ enum alx_code master_client_grown_file(struct master_client *client, uint64_t fi
 
     request.has_file_id = request.has_grown = request.grown = true;
     request.file_id = (int64_t)file_id;
-    return ask_info(client, "/alluxd.posix.PosixService/GetFileInfoFor", &request.base, 0, out,
-                    err);
+    return fetch_info(client, "/alluxd.posix.PosixService/GetFileInfoFor", &request.base, 0, out,
+                      err);
 }
 
 enum alx_code master_client_file_at(struct master_client *client, int64_t mount_id,
@@ -393,8 +396,8 @@ enum alx_code master_client_file_at(struct master_client *client, int64_t mount_
     request.ufs_path = (char *)(uintptr_t)ufs_path;
     request.user = (char *)(uintptr_t)user;
     request.bits = 2;
-    return ask_info(client, "/alluxd.posix.PosixService/GetFileInfoFor", &request.base, 0, out,
-                    err);
+    return fetch_info(client, "/alluxd.posix.PosixService/GetFileInfoFor", &request.base, 0, out,
+                      err);
 }
 
 static struct reader *reader_at(struct master_client *client, uint64_t file_id, const char *user)
@@ -402,8 +405,9 @@ static struct reader *reader_at(struct master_client *client, uint64_t file_id, 
     return &client->readers[(id_container(file_id) ^ hash_bytes(user, strlen(user))) % READERS_MAX];
 }
 
-/* "": without authentication all act as the masters' own user. */
-static bool may_do_all(const struct master_client *client, const char *user)
+/* Return true if @user needs no permission check. Without authentication the user is "" and acts as
+ * the masters' own user. */
+static bool is_privileged(const struct master_client *client, const char *user)
 {
     return client->own_user == NULL || user[0] == '\0' || strcmp(user, client->own_user) == 0;
 }
@@ -420,7 +424,8 @@ static bool is_confirmed(struct master_client *client, const struct confirmed *t
     return confirmed;
 }
 
-static void confirm(struct master_client *client, struct confirmed *table, const char *name)
+static void cache_confirmation(struct master_client *client, struct confirmed *table,
+                               const char *name)
 {
     struct confirmed *entry = &table[hash_bytes(name, strlen(name)) % CONFIRMED_MAX];
 
@@ -434,7 +439,7 @@ static void confirm(struct master_client *client, struct confirmed *table, const
 
 bool master_client_knows_superuser(struct master_client *client, const char *user)
 {
-    return may_do_all(client, user) || is_confirmed(client, client->superusers, user);
+    return is_privileged(client, user) || is_confirmed(client, client->superusers, user);
 }
 
 enum alx_code master_client_check_writer(struct master_client *client, uint64_t file_id,
@@ -444,7 +449,7 @@ enum alx_code master_client_check_writer(struct master_client *client, uint64_t 
 
     return master_client_knows_superuser(client, user)
                ? ALX_OK
-               : ask_info_for(client, file_id, user, 2, &info, err);
+               : fetch_info_for(client, file_id, user, 2, &info, err);
 }
 
 bool master_client_knows_reader(struct master_client *client, uint64_t file_id, const char *user)
@@ -452,7 +457,7 @@ bool master_client_knows_reader(struct master_client *client, uint64_t file_id, 
     const struct reader *reader = reader_at(client, file_id, user);
     bool known;
 
-    if (may_do_all(client, user)) {
+    if (is_privileged(client, user)) {
         return true;
     }
     (void)pthread_mutex_lock(&client->lock);
@@ -472,7 +477,7 @@ enum alx_code master_client_check_reader(struct master_client *client, uint64_t 
     if (master_client_knows_reader(client, file_id, user)) {
         return ALX_OK;
     }
-    code = ask_info_for(client, file_id, user, 4, &info, err);
+    code = fetch_info_for(client, file_id, user, 4, &info, err);
     if (code == ALX_OK && strlen(user) < sizeof(reader->user)) {
         (void)pthread_mutex_lock(&client->lock);
         reader->file_id = file_id;
@@ -505,7 +510,7 @@ enum alx_code master_client_check_superuser(struct master_client *client, const 
                            &alluxd__master__check_superuser_reply__descriptor, arena, &reply, err);
     arena_free(arena);
     if (code == ALX_OK) {
-        confirm(client, client->superusers, user);
+        cache_confirmation(client, client->superusers, user);
     }
     return code;
 }
@@ -553,7 +558,7 @@ enum alx_code master_client_check_worker(struct master_client *client, const cha
     }
     arena_free(arena);
     if (code == ALX_OK) {
-        confirm(client, client->workers, name);
+        cache_confirmation(client, client->workers, name);
     }
     return code;
 }
@@ -632,11 +637,11 @@ enum alx_code master_client_lookup_mount(void *context, int64_t mount_id, struct
 
 /* --- Commits --- */
 
-/* A commit may be repeated: the master takes the same one twice. */
-static enum alx_code call_until_done(struct master_client *client, const char *path,
-                                     const ProtobufCMessage *request, int64_t *worker_id,
-                                     const ProtobufCMessageDescriptor *reply_type,
-                                     struct alx_error *err)
+/* Call with retries. Commits are idempotent at the master. */
+static enum alx_code call_with_retries(struct master_client *client, const char *path,
+                                       const ProtobufCMessage *request, int64_t *worker_id,
+                                       const ProtobufCMessageDescriptor *reply_type,
+                                       struct alx_error *err)
 {
     struct arena *arena = arena_new(REPLY_MAX_BYTES);
     struct timespec pause = {.tv_nsec = 50 * 1000 * 1000};
@@ -649,18 +654,19 @@ static enum alx_code call_until_done(struct master_client *client, const char *p
     }
     for (;;) {
         if (worker_id != NULL) {
-            *worker_id = master_client_worker_id(client); /* a new worker learns it meanwhile */
+            /* a new worker may have got its id meanwhile */
+            *worker_id = master_client_worker_id(client);
         }
         code = master_client_call(client, path, request, reply_type, arena, &reply, err);
         if (end_ms == 0) {
             end_ms = clock_mono_ms(clock_real()) + COMMIT_MS;
         }
-        /* NOT_FOUND: the leader was started a moment ago, and this worker has yet to register there. */
+        /* NOT_FOUND: the leader has just started and this worker has not registered with it yet. */
         if ((code != ALX_UNAVAILABLE && (code != ALX_NOT_FOUND || worker_id == NULL)) ||
             !is_in_touch(client) || clock_mono_ms(clock_real()) >= end_ms) {
             break;
         }
-        (void)nanosleep(&pause, NULL); /* woken early it only asks earlier */
+        (void)nanosleep(&pause, NULL); /* an early wakeup is harmless */
         pause.tv_nsec = pause.tv_nsec < 400 * 1000 * 1000 ? pause.tv_nsec * 2 : pause.tv_nsec;
     }
     arena_free(arena);
@@ -683,9 +689,9 @@ enum alx_code master_client_commit_block(struct master_client *client,
     request.has_length = true;
     request.length = (int64_t)commit->length_bytes;
     request.mediumtype = (char *)(uintptr_t)commit->dir->medium;
-    code = call_until_done(client, "/alluxio.grpc.block.BlockMasterWorkerService/CommitBlock",
-                           &request.base, &request.workerid,
-                           &alluxio__grpc__block__commit_block_presponse__descriptor, err);
+    code = call_with_retries(client, "/alluxio.grpc.block.BlockMasterWorkerService/CommitBlock",
+                             &request.base, &request.workerid,
+                             &alluxio__grpc__block__commit_block_presponse__descriptor, err);
     return code == ALX_OK ? code : alx_wrap(err, "committing block %" PRIu64, commit->block_id);
 }
 
@@ -699,9 +705,9 @@ enum alx_code master_client_commit_in_ufs(struct master_client *client, uint64_t
     request.blockid = (int64_t)block_id;
     request.has_length = true;
     request.length = (int64_t)length_bytes;
-    return call_until_done(client, "/alluxio.grpc.block.BlockMasterWorkerService/CommitBlockInUfs",
-                           &request.base, NULL,
-                           &alluxio__grpc__block__commit_block_in_ufs_presponse__descriptor, err);
+    return call_with_retries(
+        client, "/alluxio.grpc.block.BlockMasterWorkerService/CommitBlockInUfs", &request.base,
+        NULL, &alluxio__grpc__block__commit_block_in_ufs_presponse__descriptor, err);
 }
 
 enum alx_code master_client_place_file(struct master_client *client,
@@ -719,8 +725,8 @@ enum alx_code master_client_place_file(struct master_client *client,
     request.user = (char *)(uintptr_t)file->user;
     request.has_complete = true;
     request.complete = file->complete;
-    return call_until_done(client, "/alluxd.posix.PosixService/PlaceFile", &request.base, NULL,
-                           &alluxd__posix__place_file_presponse__descriptor, err);
+    return call_with_retries(client, "/alluxd.posix.PosixService/PlaceFile", &request.base, NULL,
+                             &alluxd__posix__place_file_presponse__descriptor, err);
 }
 
 enum alx_code master_client_complete_left(struct master_client *client,
@@ -748,8 +754,8 @@ enum alx_code master_client_complete_left(struct master_client *client,
     request.has_persist_wait_ms = file->persist_wait_ms > 0;
     request.persist_wait_ms = file->persist_wait_ms;
     request.unsent = file->unsent;
-    return call_until_done(client, "/alluxd.posix.PosixService/CommitFile", &request.base, NULL,
-                           &alluxd__posix__commit_file_presponse__descriptor, err);
+    return call_with_retries(client, "/alluxd.posix.PosixService/CommitFile", &request.base, NULL,
+                             &alluxd__posix__commit_file_presponse__descriptor, err);
 }
 
 enum alx_code master_client_find_client(struct master_client *client, int64_t client_id,

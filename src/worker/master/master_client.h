@@ -1,6 +1,7 @@
-/* What a worker asks the leading master: facts of files and mounts, and to note committed blocks. Knows
- * the masters of the configuration, and others that they tell of.
- * Thread: any but a network loop: every call blocks. */
+/* The worker's calls to the leader: file and mount lookups, and block commits. It knows the
+ * configured masters and those that they report.
+ *
+ * Thread: any except a network loop, since calls block. */
 #ifndef ALX_WORKER_MASTER_CLIENT_H
 #define ALX_WORKER_MASTER_CLIENT_H
 
@@ -18,7 +19,7 @@ struct master_client;
 
 #define MOUNT_OPTIONS_MAX 256u
 
-/* What the master says of a mount. Ownership: mount_info_free(). */
+/* A mount as described by the master. Free it with mount_info_free(). */
 struct mount_info {
     char *uri;
     struct ufs_option *options; /* keys and values owned */
@@ -26,7 +27,7 @@ struct mount_info {
 };
 void mount_info_free(struct mount_info *info);
 
-/* @conf and @rpc are borrowed. INVALID_ARGUMENT: an address in the configuration is none. */
+/* @conf and @rpc are borrowed. INVALID_ARGUMENT: a configured address is invalid. */
 ALX_MUST_USE enum alx_code master_client_new(const struct conf *conf, struct rpc_client *rpc,
                                              struct master_client **out_client,
                                              struct alx_error *err);
@@ -36,17 +37,16 @@ void master_client_free(struct master_client *client); /* NULL is a no-op */
 
 /* The link to all masters that are known so far. */
 struct master_link *master_client_link(struct master_client *client);
-/* Ask @master whom it knows. The configuration may lack some that were added later. */
+/* Ask @master for the other masters. The configuration may lack those added later. */
 void master_client_learn(struct master_client *client, unsigned master);
-/* A master answered. While none does, those who ask are not kept waiting for an election. */
+/* Record a reply from a master. Without recent replies, calls do not wait for an election. */
 void master_client_heard(struct master_client *client);
 
-/* What the master gave this worker; 0 until it registered. */
+/* The id assigned by the master; 0 before registration. */
 void master_client_set_worker_id(struct master_client *client, int64_t worker_id);
 int64_t master_client_worker_id(struct master_client *client);
 
-/* Call the leading master. Where there are several it waits for the next one to be elected.
- * UNAVAILABLE: none leads. */
+/* Call the leader. With several masters, wait for an election. UNAVAILABLE: there is no leader. */
 ALX_MUST_USE enum alx_code master_client_call(struct master_client *client, const char *path,
                                               const ProtobufCMessage *request,
                                               const ProtobufCMessageDescriptor *reply_type,
@@ -59,31 +59,31 @@ struct file_info {
     uint64_t block_size_bytes;
     bool completed, persisted;
     int64_t mount_id;
-    char ufs_path[PATH_MAX]; /* "": none, or longer */
+    char ufs_path[PATH_MAX]; /* "" if there is none or it is too long */
     uint64_t content_hash;   /* fingerprint_content_hash(), as the master knows it */
 };
-/* @fresh: ask even if an answer of the last seconds is there. NOT_FOUND: no such file. */
+/* Get file information. @fresh bypasses the cache. NOT_FOUND: no such file. */
 ALX_MUST_USE enum alx_code master_client_file_info(struct master_client *client, uint64_t file_id,
                                                    bool fresh, struct file_info *out,
                                                    struct alx_error *err);
-/* The same, when the master has compared the file with its store. NOT_FOUND: that has another content by now. */
+/* Likewise, after a metadata sync of the file. NOT_FOUND: the UFS now has another version. */
 ALX_MUST_USE enum alx_code master_client_compare_file(struct master_client *client,
                                                       uint64_t file_id, struct file_info *out,
                                                       struct alx_error *err);
-/* The same, asked anew, of a file that @user wants to write a block of. PERMISSION_DENIED: he may not. */
+/* Likewise, uncached, for a block write by @user. PERMISSION_DENIED: @user may not write it. */
 ALX_MUST_USE enum alx_code master_client_file_to_write(struct master_client *client,
                                                        uint64_t file_id, const char *user,
                                                        struct file_info *out,
                                                        struct alx_error *err);
-/* The same, asked anew, of the newest content of a file, if that begins with all that the file had. */
+/* Likewise, uncached, for the newest version of the file if it was only appended to. */
 ALX_MUST_USE enum alx_code master_client_grown_file(struct master_client *client, uint64_t file_id,
                                                     struct file_info *out, struct alx_error *err);
-/* The same, of a file that @user wants to write through, by where it lies in its UFS. */
+/* Likewise, by UFS path, for a write-through by @user. */
 ALX_MUST_USE enum alx_code master_client_file_at(struct master_client *client, int64_t mount_id,
                                                  const char *ufs_path, const char *user,
                                                  struct file_info *out, struct alx_error *err);
-/* PERMISSION_DENIED: @user is neither this worker's own nor a superuser of the masters, who are asked.
- * They log a refusal as one of @command. */
+/* PERMISSION_DENIED: @user is neither this worker's user nor a superuser according to the master,
+ * which logs the refusal under @command. */
 ALX_MUST_USE enum alx_code master_client_check_superuser(struct master_client *client,
                                                          const char *user, const char *command,
                                                          struct alx_error *err);
@@ -98,12 +98,12 @@ ALX_MUST_USE enum alx_code master_client_check_writer(struct master_client *clie
 ALX_MUST_USE enum alx_code master_client_check_worker(struct master_client *client,
                                                       const char *host, uint16_t port,
                                                       struct alx_error *err);
-/* PERMISSION_DENIED: @user may not read the file. The master is asked once in some seconds, and not at
- * all for this worker's own user, as whom other workers come, or where permissions are off. */
+/* PERMISSION_DENIED: @user may not read the file. Success is cached for a few seconds. The check is
+ * skipped if permissions are off, and for this worker's own user, which other workers also use. */
 ALX_MUST_USE enum alx_code master_client_check_reader(struct master_client *client,
                                                       uint64_t file_id, const char *user,
                                                       struct alx_error *err);
-/* Is that known, so that the master need not be asked? Never blocks. */
+/* Return true if master_client_check_reader() would succeed without a call. Never blocks. */
 bool master_client_knows_reader(struct master_client *client, uint64_t file_id, const char *user);
 
 /* A mount_lookup_fn; @context is the client. */
@@ -123,40 +123,41 @@ ALX_MUST_USE enum alx_code master_client_commit_in_ufs(struct master_client *cli
                                                        uint64_t block_id, uint64_t length_bytes,
                                                        struct alx_error *err);
 
-/* What was written of a file to its UFS, under a hidden name. */
+/* A file written to the UFS under a hidden name. */
 struct written_file {
     uint64_t file_id;
-    const char *directory; /* below the root of the mount */
+    const char *directory; /* relative to the mount's root */
     uint64_t temporary;    /* for ufs_temporary_name() */
-    const char *ticket;    /* of ufs_commit_hidden() */
+    const char *ticket;    /* from ufs_commit_hidden() */
     uint64_t length_bytes;
     int64_t mtime_ms;
-    const char *user; /* who writes it */
-    bool complete;    /* so the file is complete; else its writer says so */
+    const char *user; /* the writer */
+    bool complete;    /* also complete the file; otherwise the client does */
 };
-/* What a writer has left that has died. It is cached here. */
+/* A file orphaned by a dead writer and cached here. */
 struct left_file {
     uint64_t file_id;
     uint64_t length_bytes;
     int64_t modification_ms;
-    const struct tier_dir *dir; /* NULL: it is empty */
-    bool persists;              /* the UFS is to get it */
-    int64_t persist_wait_ms;    /* not before */
-    bool unsent;                /* it was to be there before it was complete */
-    int64_t operation[2];       /* random, and the same each time: an answer may get lost */
+    const struct tier_dir *dir; /* NULL if the file is empty */
+    bool persists;              /* persist it to the UFS */
+    int64_t persist_wait_ms;    /* delay before persisting */
+    bool unsent;                /* it should have reached the UFS before completion */
+    int64_t operation[2];       /* random id, constant across retries */
 };
-/* So the file is complete. NOT_FOUND, ALREADY_EXISTS: others have made another one of it, or it is complete. */
+/* Complete an orphaned file. NOT_FOUND, ALREADY_EXISTS: it was replaced or is already complete. */
 ALX_MUST_USE enum alx_code master_client_complete_left(struct master_client *client,
                                                        const struct left_file *file,
                                                        struct alx_error *err);
 
-/* Does the master still hear this client? It takes a second or two to notice that one has died. */
+/* Ask whether the client is still connected to the master, which takes a second or two to notice
+ * its death. */
 ALX_MUST_USE enum alx_code master_client_find_client(struct master_client *client,
                                                      int64_t client_id, bool *out_heard,
                                                      struct alx_error *err);
 
-/* Have the master put it in its place. NOT_FOUND: there is no such file any more. ABORTED: it has
- * another place by now, for which it must be written again. */
+/* Ask the master to publish the file. NOT_FOUND: the file no longer exists. ABORTED: it has moved
+ * and must be written again. */
 ALX_MUST_USE enum alx_code master_client_place_file(struct master_client *client,
                                                     const struct written_file *file,
                                                     struct alx_error *err);

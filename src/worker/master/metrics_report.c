@@ -5,11 +5,11 @@
 
 #include "common/metrics/metrics.h"
 
-#define REPORTED_MAX 2176u /* the fixed ones, three of each UFS and four of each dataset */
+#define REPORTED_MAX 2176u /* the fixed ones, three per UFS and four per dataset */
 
 static const char *const tags[] = {"UFS", "PATH"};
 
-/* Those that the master adds up under Cluster.*; the last six for each UFS and path. */
+/* Metrics that the master sums under Cluster.*, some of them per UFS or path. */
 static const char *const names[] = {"Worker.BytesReadDirect",
                                     "Worker.BytesReadDomain",
                                     "Worker.BytesReadRemote",
@@ -25,11 +25,11 @@ static const char *const names[] = {"Worker.BytesReadDirect",
                                     "Server.UfsCalls",
                                     "Server.UfsWriteErrors"};
 
-/* No sum: it is told as it is. */
+/* A gauge: reported as is, not summed. */
 #define POLICY_NAME "Worker.CachePolicyPerPath."
 
 struct reported {
-    char *name; /* whole, owned */
+    char *name; /* full name, owned */
     double now, taken;
 };
 
@@ -71,7 +71,7 @@ static bool is_reported(const char *name)
     return is_policy(name);
 }
 
-static void note(void *context, const char *name, enum metric_kind kind, double value)
+static void collect_metric(void *context, const char *name, enum metric_kind kind, double value)
 {
     struct metrics_report *report = context;
     struct reported *entry = report->entries;
@@ -99,7 +99,7 @@ static void note(void *context, const char *name, enum metric_kind kind, double 
     }
 }
 
-/* Where "NAME.UFS:VALUE" has its tag; NULL: it has none. The value has no dots. */
+/* Find the tag in "NAME.UFS:VALUE", or return NULL. The value has no dots. */
 static const char *find_tag(const char *name, const char **out_key)
 {
     const char *dot = strrchr(name, '.');
@@ -115,8 +115,9 @@ static const char *find_tag(const char *name, const char **out_key)
     return NULL;
 }
 
-/* "Worker.BytesReadPerUfs.UFS:%2Fdata" is told as BytesReadPerUfs with a tag. */
-static Alluxio__Grpc__Metric *build(struct arena *arena, const struct reported *entry)
+/* Build a metric. "Worker.BytesReadPerUfs.UFS:%2Fdata" is reported as BytesReadPerUfs with a
+ * tag. */
+static Alluxio__Grpc__Metric *build_metric(struct arena *arena, const struct reported *entry)
 {
     Alluxio__Grpc__Metric *metric = arena_alloc(arena, sizeof(*metric));
     const char *short_name = strchr(entry->name, '.') + 1, *key = NULL;
@@ -152,8 +153,8 @@ static Alluxio__Grpc__Metric *build(struct arena *arena, const struct reported *
     return metric->name == NULL ? NULL : metric;
 }
 
-/* A policy is told with the reads of its path, too. So a master that has started anew hears it, and the word of a
- * worker that has no such reads does not stand. */
+/* Return true if the entry must be reported. A policy is also resent with the reads of its path, so
+ * that a restarted master learns it and an idle worker's value does not prevail. */
 static bool is_due(const struct metrics_report *report, const struct reported *entry)
 {
     if (entry->now != entry->taken || !is_policy(entry->name)) {
@@ -175,7 +176,7 @@ bool metrics_report_take(struct metrics_report *report, struct arena *arena,
     Alluxio__Grpc__Metric **metrics;
 
     report->failed = false;
-    metrics_for_each_kept(note, report);
+    metrics_for_each_kept(collect_metric, report);
     metrics = arena_alloc(arena, (report->count + 1) * sizeof(*metrics));
     if (metrics == NULL || report->failed) {
         return false;
@@ -186,7 +187,7 @@ bool metrics_report_take(struct metrics_report *report, struct arena *arena,
         if (!is_due(report, entry)) {
             continue;
         }
-        metrics[count] = build(arena, entry);
+        metrics[count] = build_metric(arena, entry);
         if (metrics[count++] == NULL) {
             return false;
         }

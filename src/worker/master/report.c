@@ -6,7 +6,7 @@
 struct report {
     pthread_mutex_t lock;
     unsigned count;
-    struct untold { /* to one master */
+    struct pending { /* per master */
         struct map changes;
         bool overflowed;
     } masters[];
@@ -43,25 +43,25 @@ void report_free(struct report *report)
     }
 }
 
-static void note(struct report *report, uint64_t block_id, void *what)
+static void record_change(struct report *report, uint64_t block_id, void *what)
 {
     (void)pthread_mutex_lock(&report->lock);
     for (unsigned i = 0; i < report->count; i++) {
-        struct untold *untold = &report->masters[i];
+        struct pending *pending = &report->masters[i];
 
-        untold->overflowed |= !map_put(&untold->changes, block_id, what);
+        pending->overflowed |= !map_put(&pending->changes, block_id, what);
     }
     (void)pthread_mutex_unlock(&report->lock);
 }
 
 void report_added(struct report *report, uint64_t block_id, const struct tier_dir *dir)
 {
-    note(report, block_id, (void *)(uintptr_t)dir);
+    record_change(report, block_id, (void *)(uintptr_t)dir);
 }
 
 void report_removed(struct report *report, uint64_t block_id)
 {
-    note(report, block_id, REPORT_REMOVED);
+    record_change(report, block_id, REPORT_REMOVED);
 }
 
 struct map report_take(struct report *report, unsigned master)
@@ -77,15 +77,15 @@ struct map report_take(struct report *report, unsigned master)
 
 void report_put_back(struct report *report, unsigned master, struct map *changes)
 {
-    struct untold *untold = &report->masters[master];
+    struct pending *pending = &report->masters[master];
     size_t cursor = 0;
     struct map_slot slot;
 
     (void)pthread_mutex_lock(&report->lock);
     while (map_next(changes, &cursor, &slot)) {
-        if (map_get(&untold->changes, slot.key) == NULL &&
-            !map_put(&untold->changes, slot.key, slot.value)) {
-            untold->overflowed = true;
+        if (map_get(&pending->changes, slot.key) == NULL &&
+            !map_put(&pending->changes, slot.key, slot.value)) {
+            pending->overflowed = true;
         }
     }
     (void)pthread_mutex_unlock(&report->lock);

@@ -1,5 +1,6 @@
-/* Blocks that came and went since each master was last told. The latest change of a block wins.
- * Thread: any; never waits for more than memory work. */
+/* Blocks added and removed since the last report to each master. The latest change of a block wins.
+ *
+ * Thread: any; does no I/O. */
 #ifndef ALX_WORKER_REPORT_H
 #define ALX_WORKER_REPORT_H
 
@@ -11,9 +12,9 @@
 
 struct report;
 
-/* For @masters masters now, and at most @masters_max later. NULL when memory runs out. */
+/* Track @masters masters now and up to @masters_max later. Return NULL if out of memory. */
 struct report *report_new(unsigned masters, unsigned masters_max);
-/* From now on changes are noted for @masters masters. */
+/* Track changes for @masters masters from now on. */
 void report_grow(struct report *report, unsigned masters);
 void report_free(struct report *report); /* NULL is a no-op */
 
@@ -24,10 +25,10 @@ void report_removed(struct report *report, uint64_t block_id);
 #define REPORT_REMOVED ((void *)&report_removed_mark)
 extern char report_removed_mark;
 struct map report_take(struct report *report, unsigned master);
-/* The master was not reached: @changes wait for the next time. Where a block changed again
- * meanwhile, the later change wins. Takes @changes. */
+/* Requeue @changes after a failed heartbeat, taking ownership. Newer changes win. */
 void report_put_back(struct report *report, unsigned master, struct map *changes);
-/* Was a change not noted for want of memory? Then the worker must register again. Asking clears it. */
+/* Return and clear the flag that a change was lost for lack of memory. If it was set, the worker
+ * must register again. */
 bool report_overflowed(struct report *report, unsigned master);
 
 #endif

@@ -1,5 +1,5 @@
-/* WorkerControl: writing a cached file to its UFS because the master asked. Nobody sees it before the master publishes it, when it
- * has looked whether it is still wanted. */
+/* WorkerControl: persists a cached file at the master's request. The UFS file stays hidden until
+ * the master confirms that it is still wanted and publishes it. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,9 +26,9 @@ struct persist_call {
     char ticket[UFS_TICKET_BYTES];
     struct pool_job job;
     struct mount *mount;
-    struct cache_file *file; /* a use; NULL: nothing of it is cached here */
+    struct cache_file *file; /* a use; NULL if nothing is cached here */
     struct ufs_writer *writer;
-    uint64_t written_bytes; /* its part of worker->persisted_bytes */
+    uint64_t written_bytes; /* its share of worker->persisted_bytes */
 };
 
 static void end_persist(struct persist_call *persist, const struct alx_error *error)
@@ -37,14 +37,14 @@ static void end_persist(struct persist_call *persist, const struct alx_error *er
 
     atomic_fetch_sub(&persist->worker->persisted_bytes, persist->written_bytes);
     store_put(persist->file);
-    /* The last touch: it lies in the call. */
+    /* Must come last: @persist is in the call's arena. */
     rpc_call_fail(call, error);
 }
 
 static enum alx_code check_awaited(const struct persist_call *persist, struct alx_error *err)
 {
     return rpc_call_cancelled(persist->call)
-               ? alx_fail(err, ALX_CANCELLED, "the master does not wait any more")
+               ? alx_fail(err, ALX_CANCELLED, "the master cancelled the call")
                : ALX_OK;
 }
 
@@ -115,14 +115,14 @@ static enum alx_code write_file(struct persist_call *persist, struct ufs_status 
     code = ufs_commit_hidden(persist->writer, status, persist->ticket, err);
     if (code == ALX_OK) {
         code = check_awaited(persist, err);
-        if (code != ALX_OK) { /* nobody else knows of it */
+        if (code != ALX_OK) { /* only we know the hidden file */
             ufs_discard(ufs, &file);
         }
     }
     return code;
 }
 
-/* In the pool of the mount. */
+/* Runs in the mount's pool. */
 static void write_job(struct pool_job *job)
 {
     struct persist_call *persist = container_of(job, struct persist_call, job);
@@ -144,7 +144,7 @@ static void write_job(struct pool_job *job)
     rpc_call_reply(call, &reply.base);
 }
 
-/* The UFS had the file once, and has it no more: until it has it again, nobody may evict it. */
+/* Protect a file that the UFS has lost from eviction until it is persisted again. */
 static void keep_cached(const struct persist_call *persist)
 {
     const Alluxd__Worker__PersistFileRequest *request = persist->request;
@@ -154,12 +154,12 @@ static void keep_cached(const struct persist_call *persist)
     struct alx_error err;
 
     for (int64_t i = 0; i < blocks && !store_is_unpersisted(store, file_id); i++) {
-        /* One that is not here is read elsewhere. */
+        /* A block that is not cached here is read from another worker. */
         (void)!store_keep_block(store, id_block(id_container(file_id), (uint32_t)i), &err);
     }
 }
 
-/* In the look-up pool. */
+/* Runs in the lookup pool. */
 static void begin_job(struct pool_job *job)
 {
     struct persist_call *persist = container_of(job, struct persist_call, job);
@@ -178,10 +178,10 @@ static void begin_job(struct pool_job *job)
     }
     if (persist->file != NULL && !store_matches(persist->file, &facts)) {
         code = alx_fail(&err, ALX_NOT_FOUND,
-                        "what is cached of file %" PRIu64 " has not %" PRId64 " bytes",
+                        "the cached copy of file %" PRIu64 " does not have %" PRId64 " bytes",
                         facts.file_id, request->length);
     } else if (persist->file != NULL) {
-        /* The length is final now; what was written by blocks did not know it. */
+        /* Set the final length, which block writes did not know. */
         store_put(persist->file);
         persist->file = NULL;
         code = store_obtain(persist->worker->store, &facts, &persist->file, &err);

@@ -1,13 +1,13 @@
-/* WorkerControl/Copy: the content goes from the cache, or through it, into a private file. That becomes a file of
- * the namespace under a hidden name, by the same calls as a client's, and then gets its own name in one step. The
- * calls are made for the owner of the copy, who may do no more by them than he could himself.
+/* WorkerControl/Copy. The source is read through the cache into a staging file. That is committed
+ * under a hidden name, with the same calls that a client makes, and then renamed atomically. The
+ * calls run as the owner of the copy, with the owner's permissions.
  *
- * Where the cache has no room for a copy that is to be persisted, that is written through instead.
+ * If the cache has no space for a copy that is to be persisted, it is written through instead.
  *
- * The master may have given this copy up, and asked for another one of the same file, which runs at the same time.
- * So each has a hidden name of its own.
+ * The master may abandon a copy and start another of the same file concurrently, so each has a
+ * unique hidden name.
  *
- * copy_behind() is the same with something before the content, and takes the place of the file that is copied. */
+ * copy_behind() does the same with a prefix, and replaces the source file. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -31,24 +31,24 @@
 #define FS(name) "/alluxio.grpc.file.FileSystemMasterClientService/" name
 #define POSIX(name) "/alluxd.posix.PosixService/" name
 #define REPLIES_BYTES (4u << 20)
-#define PERSIST_WAIT_MS 300 /* by then the file has its name */
-#define ROOM_WAIT_MS 200u   /* for the evictor, where the copy can be written through */
-#define PAUSE_US 20000u     /* under a bandwidth */
+#define PERSIST_WAIT_MS 300 /* long enough for the rename */
+#define SPACE_WAIT_MS 200u  /* wait for the evictor, if write-through is possible */
+#define PAUSE_US 20000u     /* when the bandwidth is limited */
 
 struct copy_call {
     struct worker *worker;
-    struct rpc_call *call;          /* NULL: copy_behind() */
-    const struct copy_front *front; /* and what it is given; else NULL */
+    struct rpc_call *call;          /* NULL for copy_behind() */
+    const struct copy_front *front; /* set only for copy_behind() */
     const Alluxd__Worker__CopyRequest *request;
     struct pool_job job;
     bool through;
-    int fd; /* of the private file; or, with @through, */
+    int fd; /* the staging file; with @through, @ufs is used instead */
     struct ufs_file ufs;
     uint64_t written_bytes;
-    uint64_t began_ms;              /* monotonic: with the first of them */
-    struct arena *arena;            /* of the master's answers */
-    char hidden[PATH_BUFFER_BYTES]; /* a file's name until it is whole */
-    /* RequestExtension.user, as it is sent. */
+    uint64_t began_ms;              /* monotonic; when writing started */
+    struct arena *arena;            /* for the master's replies */
+    char hidden[PATH_BUFFER_BYTES]; /* the file's name until it is complete */
+    /* RequestExtension.user, encoded. */
     uint8_t *user;
     size_t user_bytes;
 };
@@ -56,20 +56,20 @@ struct copy_call {
 static enum alx_code check_wanted(const struct copy_call *copy, struct alx_error *err)
 {
     return copy->call != NULL && rpc_call_cancelled(copy->call)
-               ? alx_fail(err, ALX_CANCELLED, "the master does not wait any more")
+               ? alx_fail(err, ALX_CANCELLED, "the master cancelled the call")
                : ALX_OK;
 }
 
-/* Of the new file. */
+/* Return the length of the new file. */
 static uint64_t length_of(const struct copy_call *copy)
 {
     return (uint64_t)copy->request->file->file_length +
            (copy->front == NULL ? 0 : copy->front->length_bytes);
 }
 
-/* --- What is asked of the master --- */
+/* --- Calls to the master --- */
 
-/* So that a call that is repeated changes nothing twice. */
+/* Create an operation id, which makes retries idempotent. */
 static Alluxio__Grpc__File__FsOpPId new_operation(void)
 {
     Alluxio__Grpc__File__FsOpPId id = ALLUXIO__GRPC__FILE__FS_OP_PID__INIT;
@@ -80,7 +80,7 @@ static Alluxio__Grpc__File__FsOpPId new_operation(void)
     return id;
 }
 
-/* The one that gives the copy its name: the master may know it again. */
+/* Return the id for the operation that names the copy. The master may supply it. */
 static Alluxio__Grpc__File__FsOpPId naming_operation(const struct copy_call *copy)
 {
     Alluxio__Grpc__File__FsOpPId id = new_operation();
@@ -111,7 +111,7 @@ static Alluxio__Grpc__File__WritePType write_type(const struct copy_call *copy)
                                   : ALLUXIO__GRPC__FILE__WRITE_PTYPE__MUST_CACHE;
 }
 
-#define USER_TAG_BYTES 2u /* before what protobuf-c has as the data of an unknown field */
+#define USER_TAG_BYTES 2u /* tag bytes before the data of a protobuf-c unknown field */
 
 static enum alx_code set_user(struct copy_call *copy, struct alx_error *err)
 {
@@ -128,9 +128,10 @@ static enum alx_code set_user(struct copy_call *copy, struct alx_error *err)
     return ALX_OK;
 }
 
-static enum alx_code ask(struct copy_call *copy, const char *path, ProtobufCMessage *request,
-                         const ProtobufCMessageDescriptor *reply_type, ProtobufCMessage **out_reply,
-                         struct alx_error *err)
+static enum alx_code call_master(struct copy_call *copy, const char *path,
+                                 ProtobufCMessage *request,
+                                 const ProtobufCMessageDescriptor *reply_type,
+                                 ProtobufCMessage **out_reply, struct alx_error *err)
 {
     ProtobufCMessageUnknownField user = {
         .tag = REQUEST_USER_FIELD,
@@ -186,11 +187,11 @@ static enum alx_code create_file(struct copy_call *copy,
     common.ttlaction = (Alluxio__Grpc__TtlAction)wanted->ttl_action;
     request.path = copy->hidden;
     request.options = &options;
-    code = ask(copy, FS("CreateFile"), &request.base,
-               &alluxio__grpc__file__create_file_presponse__descriptor, &reply, err);
+    code = call_master(copy, FS("CreateFile"), &request.base,
+                       &alluxio__grpc__file__create_file_presponse__descriptor, &reply, err);
     response = code == ALX_OK ? (const void *)reply : NULL;
     if (response != NULL && (response->fileinfo == NULL || response->fileinfo->fileid <= 0)) {
-        return alx_fail(err, ALX_INTERNAL, "CreateFile: an answer without the file");
+        return alx_fail(err, ALX_INTERNAL, "CreateFile: the reply lacks the file");
     }
     *out_info = response == NULL ? NULL : response->fileinfo;
     return code;
@@ -217,8 +218,8 @@ static enum alx_code complete_file(struct copy_call *copy, uint64_t file_id,
     request.async_persist = copy->request->persist;
     request.persist_wait_ms = PERSIST_WAIT_MS;
     request.operation_id = &operation;
-    return ask(copy, POSIX("CommitFile"), &request.base,
-               &alluxd__posix__commit_file_presponse__descriptor, &reply, err);
+    return call_master(copy, POSIX("CommitFile"), &request.base,
+                       &alluxd__posix__commit_file_presponse__descriptor, &reply, err);
 }
 
 static enum alx_code name_file(struct copy_call *copy, struct alx_error *err)
@@ -235,8 +236,8 @@ static enum alx_code name_file(struct copy_call *copy, struct alx_error *err)
         request.has_existing_id = copy->front != NULL;
         request.existing_id = wanted->file->file_id;
         request.operation_id = &operation;
-        return ask(copy, POSIX("RenameReplace"), &request.base,
-                   &alluxd__posix__rename_replace_presponse__descriptor, &reply, err);
+        return call_master(copy, POSIX("RenameReplace"), &request.base,
+                           &alluxd__posix__rename_replace_presponse__descriptor, &reply, err);
     }
     Alluxio__Grpc__File__RenamePRequest request = ALLUXIO__GRPC__FILE__RENAME_PREQUEST__INIT;
     Alluxio__Grpc__File__RenamePOptions options = ALLUXIO__GRPC__FILE__RENAME_POPTIONS__INIT;
@@ -248,8 +249,8 @@ static enum alx_code name_file(struct copy_call *copy, struct alx_error *err)
     request.path = copy->hidden;
     request.dstpath = wanted->target;
     request.options = &options;
-    return ask(copy, FS("Rename"), &request.base,
-               &alluxio__grpc__file__rename_presponse__descriptor, &reply, err);
+    return call_master(copy, FS("Rename"), &request.base,
+                       &alluxio__grpc__file__rename_presponse__descriptor, &reply, err);
 }
 
 static enum alx_code remove_with(struct copy_call *copy, char *path,
@@ -261,8 +262,8 @@ static enum alx_code remove_with(struct copy_call *copy, char *path,
 
     request.path = path;
     request.options = options;
-    return ask(copy, FS("Remove"), &request.base,
-               &alluxio__grpc__file__delete_presponse__descriptor, &reply, err);
+    return call_master(copy, FS("Remove"), &request.base,
+                       &alluxio__grpc__file__delete_presponse__descriptor, &reply, err);
 }
 
 static enum alx_code remove_path(struct copy_call *copy, char *path, struct alx_error *err)
@@ -270,7 +271,7 @@ static enum alx_code remove_path(struct copy_call *copy, char *path, struct alx_
     return remove_with(copy, path, NULL, err);
 }
 
-/* What was moved, if it is still that, in its store, too. */
+/* Remove the source of a move, from the UFS too, unless it has changed. */
 static enum alx_code remove_wanted(struct copy_call *copy, struct alx_error *err)
 {
     const Alluxd__Worker__CopyRequest *wanted = copy->request;
@@ -279,11 +280,11 @@ static enum alx_code remove_wanted(struct copy_call *copy, struct alx_error *err
         ALLUXIO__GRPC__FILE__FILE_SYSTEM_MASTER_COMMON_POPTIONS__INIT;
     Alluxio__Grpc__File__FsOpPId operation = new_operation();
 
-    /* Without an id: what may be a repetition is not compared with the store under a new leader. To remove it twice is
-     * harmless. */
+    /* Omit the id, because a new leader skips the metadata sync for a possible retry. Removing
+     * twice is harmless. */
     common.operationid = wanted->has_version ? NULL : &operation;
     common.has_syncintervalms = true;
-    common.syncintervalms = 0; /* compare them now */
+    common.syncintervalms = 0; /* force a metadata sync */
     options.commonoptions = &common;
     options.has_folder = true;
     options.folder = wanted->directory;
@@ -292,10 +293,10 @@ static enum alx_code remove_wanted(struct copy_call *copy, struct alx_error *err
     return remove_with(copy, wanted->target, &options, err);
 }
 
-/* --- A file --- */
+/* --- Files --- */
 
-/* Until the bandwidth allows for what was written so far. */
-static enum alx_code await_turn(const struct copy_call *copy, struct alx_error *err)
+/* Wait until the bandwidth covers the bytes written so far. */
+static enum alx_code throttle(const struct copy_call *copy, struct alx_error *err)
 {
     uint64_t bandwidth = copy->request->bandwidth;
 
@@ -304,7 +305,7 @@ static enum alx_code await_turn(const struct copy_call *copy, struct alx_error *
                                   copy->began_ms + copy->written_bytes * 1000 / bandwidth) {
             return ALX_OK;
         }
-        (void)usleep(PAUSE_US); /* woken early it only looks earlier */
+        (void)usleep(PAUSE_US); /* an early wakeup is harmless */
     }
     return err->code;
 }
@@ -314,7 +315,7 @@ static enum alx_code write_copy(void *context, const void *data, size_t bytes,
 {
     struct copy_call *copy = context;
 
-    if (await_turn(copy, err) != ALX_OK) {
+    if (throttle(copy, err) != ALX_OK) {
         return err->code;
     }
     if (copy->through) {
@@ -330,7 +331,7 @@ static enum alx_code write_copy(void *context, const void *data, size_t bytes,
     return ALX_OK;
 }
 
-static enum alx_code fill(struct copy_call *copy, struct alx_error *err)
+static enum alx_code copy_content(struct copy_call *copy, struct alx_error *err)
 {
     const Alluxd__Worker__Piece *wire = copy->request->file;
     struct content content = {
@@ -374,7 +375,8 @@ static bool may_go_through(const struct copy_call *copy)
     return copy->request->persist && copy->front == NULL && !copy->through;
 }
 
-/* That completes it, too. Not in the pool of its mount: that may be the one which has to read the source meanwhile. */
+/* Write the copy through to the UFS and complete it. Do not use the mount's pool, which may be
+ * needed to read the source. */
 static enum alx_code write_through(struct copy_call *copy,
                                    const Alluxio__Grpc__File__FileInfo *info, struct alx_error *err)
 {
@@ -392,13 +394,13 @@ static enum alx_code write_through(struct copy_call *copy,
     };
     code = ufs_file_locate(&copy->ufs, info->mountid, text_or_empty(info->ufspath), err);
     code = code == ALX_OK ? ufs_file_create(&copy->ufs, err) : code;
-    code = code == ALX_OK ? fill(copy, err) : code;
+    code = code == ALX_OK ? copy_content(copy, err) : code;
     code = code == ALX_OK ? ufs_file_commit(&copy->ufs, wanted->owner, err) : code;
     ufs_file_deinit(&copy->ufs);
     return code;
 }
 
-/* *out_file: a use of the new cache file. */
+/* Write the copy to the cache. *out_file receives a use. */
 static enum alx_code cache_copy(struct copy_call *copy, uint64_t file_id,
                                 struct cache_file **out_file, struct alx_error *err)
 {
@@ -406,7 +408,7 @@ static enum alx_code cache_copy(struct copy_call *copy, uint64_t file_id,
     const struct staging_options options = {
         .id = file_id,
         .reserve_bytes = length_of(copy),
-        .timeout_ms = may_go_through(copy) ? ROOM_WAIT_MS : worker_space_wait_ms(copy->worker),
+        .timeout_ms = may_go_through(copy) ? SPACE_WAIT_MS : worker_space_wait_ms(copy->worker),
     };
     const struct staging_commit commit = {
         .facts = {.file_id = file_id,
@@ -424,7 +426,7 @@ static enum alx_code cache_copy(struct copy_call *copy, uint64_t file_id,
         return code;
     }
     copy->fd = staging_fd(staging);
-    code = fill(copy, err);
+    code = copy_content(copy, err);
     if (code != ALX_OK) {
         staging_abort(staging);
         return code;
@@ -432,7 +434,7 @@ static enum alx_code cache_copy(struct copy_call *copy, uint64_t file_id,
     return staging_commit_file(staging, &commit, out_file, err);
 }
 
-static enum alx_code hide(struct copy_call *copy, struct alx_error *err)
+static enum alx_code choose_hidden_name(struct copy_call *copy, struct alx_error *err)
 {
     char parent[PATH_BUFFER_BYTES], name[64];
     uint64_t number;
@@ -449,9 +451,9 @@ static enum alx_code hide(struct copy_call *copy, struct alx_error *err)
 static enum alx_code try_copy(struct copy_call *copy, struct alx_error *err)
 {
     struct cache_file *file = NULL;
-    struct alx_error ignored; /* where the master is away: it looks for what is left */
+    struct alx_error ignored; /* the master cleans up leftovers */
     const Alluxio__Grpc__File__FileInfo *info = NULL;
-    enum alx_code code = hide(copy, err);
+    enum alx_code code = choose_hidden_name(copy, err);
 
     code = code == ALX_OK ? create_file(copy, &info, err) : code;
     if (code != ALX_OK) {
@@ -474,11 +476,11 @@ static enum alx_code try_copy(struct copy_call *copy, struct alx_error *err)
         code = check_wanted(copy, err);
         code = code == ALX_OK ? name_file(copy, err) : code;
     } else if (file != NULL) {
-        store_discard(file, "its copy was given up");
+        store_discard(file, "the copy was aborted");
     }
     store_put(file);
-    /* Where the master knows the operation, another attempt may have named its own copy by it: then this one is
-     * still there. */
+    /* With an operation id from the master, another attempt may have won the rename, leaving our
+     * hidden file behind. */
     if (code != ALX_OK || copy->request->has_operation) {
         (void)remove_path(copy, copy->hidden, &ignored);
     }
@@ -513,8 +515,8 @@ static enum alx_code make_link(struct copy_call *copy, struct alx_error *err)
     request.operation_id = &operation;
     request.owner = wanted->owner;
     request.group = wanted->group;
-    return ask(copy, POSIX("MakeLink"), &request.base,
-               &alluxd__posix__make_link_presponse__descriptor, &reply, err);
+    return call_master(copy, POSIX("MakeLink"), &request.base,
+                       &alluxd__posix__make_link_presponse__descriptor, &reply, err);
 }
 
 static enum alx_code copy_link(struct copy_call *copy, struct alx_error *err)
@@ -546,8 +548,8 @@ static enum alx_code make_directory(struct copy_call *copy, struct alx_error *er
     options.group = wanted->group;
     request.path = wanted->target;
     request.options = &options;
-    return ask(copy, FS("CreateDirectory"), &request.base,
-               &alluxio__grpc__file__create_directory_presponse__descriptor, &reply, err);
+    return call_master(copy, FS("CreateDirectory"), &request.base,
+                       &alluxio__grpc__file__create_directory_presponse__descriptor, &reply, err);
 }
 
 static enum alx_code set_mode(struct copy_call *copy, struct alx_error *err)
@@ -562,8 +564,8 @@ static enum alx_code set_mode(struct copy_call *copy, struct alx_error *err)
     options.mode = &mode;
     request.path = copy->request->target;
     request.options = &options;
-    return ask(copy, FS("SetAttribute"), &request.base,
-               &alluxio__grpc__file__set_attribute_presponse__descriptor, &reply, err);
+    return call_master(copy, FS("SetAttribute"), &request.base,
+                       &alluxio__grpc__file__set_attribute_presponse__descriptor, &reply, err);
 }
 
 /* --- The call --- */
@@ -583,7 +585,7 @@ enum alx_code copy_behind(struct worker *worker, const struct copy_front *front,
 static enum alx_code copy_one(struct copy_call *copy, struct alx_error *err)
 {
     const Alluxd__Worker__CopyRequest *request = copy->request;
-    enum alx_code code = check_wanted(copy, err); /* it may have waited in the pool */
+    enum alx_code code = check_wanted(copy, err); /* it may have been cancelled while queued */
 
     code = code == ALX_OK ? set_user(copy, err) : code;
     code = code == ALX_OK ? worker_write_begin(copy->worker, err) : code;
@@ -618,7 +620,7 @@ static void copy_job(struct pool_job *job)
     }
 }
 
-static bool is_good(const Alluxd__Worker__CopyRequest *request)
+static bool is_valid_request(const Alluxd__Worker__CopyRequest *request)
 {
     const Alluxd__Worker__Piece *file = request->file;
 
@@ -642,8 +644,8 @@ void copy_unary(void *service, struct rpc_call *call, struct rpc_bytes message)
         (const Alluxd__Worker__CopyRequest *)rpc_call_unpack(
             call, &alluxd__worker__copy_request__descriptor, message, &err);
 
-    if (request != NULL && !is_good(request)) {
-        (void)alx_fail(&err, ALX_INVALID_ARGUMENT, "Copy: it does not say what to copy whereto");
+    if (request != NULL && !is_valid_request(request)) {
+        (void)alx_fail(&err, ALX_INVALID_ARGUMENT, "Copy: invalid source or target");
         request = NULL;
     }
     if (request == NULL) {

@@ -1,4 +1,4 @@
-/* ReadSoFar: what a program on this host is still writing, for clients on others. */
+/* ReadSoFar: lets remote clients read a file that a local client is still writing. */
 #include <errno.h>
 #include <inttypes.h>
 #include <sys/stat.h>
@@ -11,7 +11,7 @@
 #include "worker/parts.h"
 #include "worker/rpc/services.h"
 
-#define ANSWER_BYTES_MAX (1u << 20)
+#define REPLY_BYTES_MAX (1u << 20)
 
 struct incomplete_reader_call {
     struct worker *worker;
@@ -25,7 +25,7 @@ static enum alx_code read_incomplete(const struct incomplete_reader_call *incomp
 {
     const Alluxd__Worker__ReadSoFarRequest *request = incomplete_reader->request;
     size_t bytes =
-        request->length < ANSWER_BYTES_MAX ? (size_t)request->length : (size_t)ANSWER_BYTES_MAX;
+        request->length < REPLY_BYTES_MAX ? (size_t)request->length : (size_t)REPLY_BYTES_MAX;
     uint8_t *data = arena_alloc(rpc_call_arena(incomplete_reader->call), bytes + 1);
     struct stat status;
     ssize_t got;
@@ -35,7 +35,7 @@ static enum alx_code read_incomplete(const struct incomplete_reader_call *incomp
     }
     got = io_read(fd, data, bytes, (uint64_t)request->offset);
     if (got < 0 || fstat(fd, &status) != 0) {
-        return alx_from_errno(err, errno, "what is written of file %" PRId64, request->file_id);
+        return alx_from_errno(err, errno, "reading staging file %" PRId64, request->file_id);
     }
     out->has_data = out->has_length = true;
     out->data = (ProtobufCBinaryData){.data = data, .len = (size_t)got};
@@ -43,7 +43,7 @@ static enum alx_code read_incomplete(const struct incomplete_reader_call *incomp
     return ALX_OK;
 }
 
-/* In the look-up pool: the master may have to be asked for the right. */
+/* Runs in the lookup pool, since the permission check may call the master. */
 static void read_job(struct pool_job *job)
 {
     struct incomplete_reader_call *incomplete_reader =
@@ -61,7 +61,7 @@ static void read_job(struct pool_job *job)
     }
     if (code == ALX_OK) {
         code = read_incomplete(incomplete_reader, fd, &reply, &err);
-        (void)close(fd); /* only read */
+        (void)close(fd); /* read-only */
     }
     if (code == ALX_OK) {
         rpc_call_reply(incomplete_reader->call, &reply.base);

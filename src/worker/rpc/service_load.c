@@ -1,4 +1,5 @@
-/* WorkerControl/LoadPieces: a load (load.h) for a job of the master. The answer names the pieces that have failed. */
+/* WorkerControl/LoadPieces: runs a load (load.h) for a master job. The reply lists the failed
+ * pieces. */
 #include <pthread.h>
 
 #include "alluxd/worker.pb-c.h"
@@ -7,14 +8,13 @@
 #include "worker/tasks/load.h"
 
 #define PIECES_MAX 10000u
-#define SPARE_PART                                                                                 \
-    4u /* of a request: store_has_spare() wants room for many times what it is given */
+#define SPARE_PART 4u /* store_has_spare() multiplies the size it is given */
 
-/* Lies in the call's arena. */
+/* Allocated in the call's arena. */
 struct load_call {
     struct load load;
     struct rpc_call *call;
-    pthread_mutex_t lock; /* of the answer, and of the arena while pieces run */
+    pthread_mutex_t lock; /* protects the reply, and the arena while pieces run */
     Alluxd__Worker__LoadPiecesResponse reply;
     uint64_t bytes; /* of all pieces */
     bool memory_short;
@@ -25,22 +25,22 @@ static bool is_cancelled(struct load *load)
     return rpc_call_cancelled(container_of(load, struct load_call, load)->call);
 }
 
-static void note_failure(struct load_call *asked, size_t index, const struct alx_error *error)
+static void note_failure(struct load_call *context, size_t index, const struct alx_error *error)
 {
-    struct arena *arena = rpc_call_arena(asked->call);
+    struct arena *arena = rpc_call_arena(context->call);
     Alluxd__Worker__PieceFailure *failure;
 
-    pthread_mutex_lock(&asked->lock);
+    pthread_mutex_lock(&context->lock);
     failure = message_new(arena, &alluxd__worker__piece_failure__descriptor);
     if (failure != NULL) {
         failure->has_index = failure->has_code = true;
         failure->index = (uint32_t)index;
         failure->code = (int32_t)error->code;
         failure->message = arena_strdup(arena, error->message);
-        asked->reply.failures[asked->reply.n_failures++] = failure;
+        context->reply.failures[context->reply.n_failures++] = failure;
     }
-    asked->memory_short |= failure == NULL || failure->message == NULL;
-    pthread_mutex_unlock(&asked->lock);
+    context->memory_short |= failure == NULL || failure->message == NULL;
+    pthread_mutex_unlock(&context->lock);
 }
 
 static void count_piece(struct load *load, size_t index, const struct alx_error *error)
@@ -57,29 +57,31 @@ static void count_piece(struct load *load, size_t index, const struct alx_error 
     }
 }
 
-/* Before and after: what is evicted may leave much room. */
-static void note_room(struct load_call *asked)
+/* Record whether the cache is short of space. Called before and after the load, since eviction may
+ * free a lot. */
+static void note_crowded(struct load_call *context)
 {
-    asked->reply.has_crowded = true;
-    asked->reply.crowded |= !store_has_spare(asked->load.worker->store, asked->bytes / SPARE_PART);
+    context->reply.has_crowded = true;
+    context->reply.crowded |=
+        !store_has_spare(context->load.worker->store, context->bytes / SPARE_PART);
 }
 
-static void answer(struct load *load, const struct alx_error *error)
+static void send_reply(struct load *load, const struct alx_error *error)
 {
-    struct load_call *asked = container_of(load, struct load_call, load);
+    struct load_call *context = container_of(load, struct load_call, load);
 
-    pthread_mutex_destroy(&asked->lock);
-    note_room(asked);
+    pthread_mutex_destroy(&context->lock);
+    note_crowded(context);
     if (error != NULL) {
-        rpc_call_fail(asked->call, error);
-    } else if (asked->memory_short) {
-        rpc_call_fail_memory(asked->call);
+        rpc_call_fail(context->call, error);
+    } else if (context->memory_short) {
+        rpc_call_fail_memory(context->call);
     } else {
-        rpc_call_reply(asked->call, &asked->reply.base);
+        rpc_call_reply(context->call, &context->reply.base);
     }
 }
 
-/* A negative number becomes one that is too large, which the load refuses. */
+/* A negative number wraps to a huge one, which the load rejects. */
 static struct load_piece piece_of(const Alluxd__Worker__Piece *wire)
 {
     return (struct load_piece){
@@ -97,7 +99,7 @@ void load_pieces_unary(void *service, struct rpc_call *call, struct rpc_bytes me
 {
     struct worker *worker = service;
     struct arena *arena = rpc_call_arena(call);
-    struct load_call *asked = arena_zalloc(arena, sizeof(*asked));
+    struct load_call *context = arena_zalloc(arena, sizeof(*context));
     struct load_piece *pieces = NULL;
     struct alx_error err = {0};
     const Alluxd__Worker__LoadPiecesRequest *request =
@@ -112,31 +114,31 @@ void load_pieces_unary(void *service, struct rpc_call *call, struct rpc_bytes me
         rpc_call_fail(call, &err);
         return;
     }
-    if (asked != NULL) {
-        alluxd__worker__load_pieces_response__init(&asked->reply);
+    if (context != NULL) {
+        alluxd__worker__load_pieces_response__init(&context->reply);
         pieces = arena_alloc(arena, (request->n_pieces + 1) * sizeof(*pieces));
-        asked->reply.failures =
-            arena_alloc(arena, (request->n_pieces + 1) * sizeof(*asked->reply.failures));
+        context->reply.failures =
+            arena_alloc(arena, (request->n_pieces + 1) * sizeof(*context->reply.failures));
     }
-    if (pieces == NULL || asked->reply.failures == NULL) {
+    if (pieces == NULL || context->reply.failures == NULL) {
         rpc_call_fail_memory(call);
         return;
     }
     for (size_t i = 0; i < request->n_pieces; i++) {
         pieces[i] = piece_of(request->pieces[i]);
-        asked->bytes += pieces[i].length_bytes;
+        context->bytes += pieces[i].length_bytes;
     }
-    asked->call = call;
-    pthread_mutex_init(&asked->lock, NULL);
-    asked->load = (struct load){.worker = worker,
-                                .mount_id = request->mount_id,
-                                .pieces = pieces,
-                                .count = request->n_pieces,
-                                .bandwidth_bytes = request->bandwidth,
-                                .is_over = is_cancelled,
-                                .ended = count_piece,
-                                .done = answer};
+    context->call = call;
+    pthread_mutex_init(&context->lock, NULL);
+    context->load = (struct load){.worker = worker,
+                                  .mount_id = request->mount_id,
+                                  .pieces = pieces,
+                                  .count = request->n_pieces,
+                                  .bandwidth_bytes = request->bandwidth,
+                                  .is_over = is_cancelled,
+                                  .ended = count_piece,
+                                  .done = send_reply};
     metric_add(worker->metrics.cache_requests, 1);
-    note_room(asked);
-    load_start(&asked->load);
+    note_crowded(context);
+    load_start(&context->load);
 }

@@ -1,5 +1,6 @@
-/* Short circuit for Alluxio's own clients: the path of a cached block, and of a file to write one
- * into. Each stream is one request at a time, worked on in a pool; the stream lies in its call. */
+/* Short circuit for Alluxio's own clients: returns the path of a cached block, or of a file to
+ * write a block into. A stream handles one request at a time, in a pool, and is allocated in its
+ * call's arena. */
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -14,24 +15,24 @@
 
 /* --- OpenLocalBlock --- */
 
-/* For the copy of a block. About what streaming it would take. */
+/* How long to wait for a block copy: about the time that streaming it would take. */
 #define COPY_WAIT_MS 100u
 
 struct open_local {
     struct worker *worker;
     struct rpc_call *call;
     pthread_mutex_t lock;
-    bool asked, busy, half_closed, cancelled, ended;
+    bool requested, busy, half_closed, cancelled, ended;
     uint64_t block_id;
     bool promote;
-    struct cache_file *file; /* a use, while somebody works on it */
+    struct cache_file *file; /* a use, held while a job runs */
     struct block_share share;
     struct pool_job job;
     struct fetch fetch;
 };
 
-/* End it if nobody works on it and there is a reason. @error: one; else half-close or cancel. */
-static void settle_open(struct open_local *stream, const struct alx_error *error)
+/* End the stream if no job is running and there is an @error, a half-close or a cancellation. */
+static void maybe_end_open(struct open_local *stream, const struct alx_error *error)
 {
     struct alx_error cancelled = {0};
     bool end, was_cancelled;
@@ -64,17 +65,18 @@ static void end_open_job(struct open_local *stream, const struct alx_error *erro
     (void)pthread_mutex_lock(&stream->lock);
     stream->busy = false;
     (void)pthread_mutex_unlock(&stream->lock);
-    settle_open(stream, error);
+    maybe_end_open(stream, error);
 }
 
-/* For this code alone the client reads through this process, instead of giving up the worker. */
+/* Fail with NOT_FOUND, the only code that makes the client stream from this worker instead of
+ * abandoning it. */
 static void end_without_path(struct open_local *stream, struct alx_error err)
 {
     err.code = ALX_NOT_FOUND;
     end_open_job(stream, &err);
 }
 
-/* All pages of the block are ready: what its reader gets is right. */
+/* Share a block whose pages are all verified. */
 static void share_job(struct pool_job *job)
 {
     struct open_local *stream = container_of(job, struct open_local, job);
@@ -93,7 +95,7 @@ static void share_job(struct pool_job *job)
     end_open_job(stream, NULL);
 }
 
-/* On the thread that checked the last page, which must not wait for a copy. */
+/* Runs on the thread that verified the last page, which must not wait for a copy. */
 static void block_checked(struct fetch *fetch, const struct alx_error *error)
 {
     struct open_local *stream = container_of(fetch, struct open_local, fetch);
@@ -137,7 +139,7 @@ static void open_job(struct pool_job *job)
     uint64_t file_id = id_file_of_block(stream->block_id);
 
     if (!conf_bool(stream->worker->conf, CONF_ALLUXIO_USER_SHORT_CIRCUIT_ENABLED)) {
-        (void)alx_fail(&err, ALX_NOT_FOUND, /* the client reads through this process */
+        (void)alx_fail(&err, ALX_NOT_FOUND, /* the client falls back to streaming */
                        "alluxio.user.short.circuit.enabled=false: no block is given by path");
         end_open_job(stream, &err);
         return;
@@ -195,24 +197,24 @@ void open_local_message(void *service, struct rpc_call *call, struct rpc_bytes m
         (void)alx_fail(&err, ALX_INVALID_ARGUMENT, "OpenLocalBlock: %" PRId64 " is no block id",
                        wire->block_id);
         wire = NULL;
-    } else if (wire != NULL && stream->asked) {
+    } else if (wire != NULL && stream->requested) {
         (void)alx_fail(&err, ALX_INTERNAL, "OpenLocalBlock: one request a stream");
         wire = NULL;
     } else if (wire != NULL) {
-        stream->asked = stream->busy = true;
+        stream->requested = stream->busy = true;
         stream->block_id = (uint64_t)wire->block_id;
         stream->promote = wire->promote;
         stream->job.run = open_job;
     }
     (void)pthread_mutex_unlock(&stream->lock);
     if (wire == NULL) {
-        settle_open(stream, &err);
+        maybe_end_open(stream, &err);
     } else if (pool_submit(worker->lookup_pool, &stream->job, &err) != ALX_OK) {
         end_open_job(stream, &err);
     }
 }
 
-static void open_ends(struct open_local *stream, bool cancelled)
+static void end_open_input(struct open_local *stream, bool cancelled)
 {
     if (stream == NULL) {
         return;
@@ -221,19 +223,19 @@ static void open_ends(struct open_local *stream, bool cancelled)
     stream->half_closed = true;
     stream->cancelled = stream->cancelled || cancelled;
     (void)pthread_mutex_unlock(&stream->lock);
-    settle_open(stream, NULL);
+    maybe_end_open(stream, NULL);
 }
 
 void open_local_half_close(void *service, struct rpc_call *call)
 {
     (void)service;
-    open_ends(rpc_call_state(call), false);
+    end_open_input(rpc_call_state(call), false);
 }
 
 void open_local_cancel(void *service, struct rpc_call *call)
 {
     (void)service;
-    open_ends(rpc_call_state(call), true);
+    end_open_input(rpc_call_state(call), true);
 }
 
 /* --- CreateLocalBlock --- */
@@ -251,9 +253,9 @@ struct create_local {
     pthread_mutex_t lock;
     struct list_node items; /* in the call's arena */
     bool half_closed, cancelled, running, ended;
-    struct alx_error refused; /* a message that could not be taken */
+    struct alx_error refused; /* error of a rejected message */
     struct pool_job job;
-    /* The job's alone. */
+    /* Used only by the job. */
     struct staging_file *file;
     uint64_t block_id;
     bool keep_on_failure, pin;
@@ -296,7 +298,7 @@ static enum alx_code create_block(struct create_local *stream, const struct crea
     }
     code = staging_create(worker->store, &options, &stream->file, err);
     if (code == ALX_ALREADY_EXISTS) {
-        err->code = code = ALX_INTERNAL; /* what Alluxio's worker answers */
+        err->code = code = ALX_INTERNAL; /* as in Alluxio */
     }
     if (code != ALX_OK) {
         return code;
@@ -312,7 +314,7 @@ static enum alx_code create_block(struct create_local *stream, const struct crea
 static enum alx_code reserve_more(struct create_local *stream, const struct create_item *item,
                                   struct alx_error *err)
 {
-    /* Without a path: with one the client would fail. */
+    /* The reply must have no path, or the client fails. */
     Alluxio__Grpc__Block__CreateLocalBlockResponse reply =
         ALLUXIO__GRPC__BLOCK__CREATE_LOCAL_BLOCK_RESPONSE__INIT;
     enum alx_code code;
@@ -331,7 +333,7 @@ static enum alx_code reserve_more(struct create_local *stream, const struct crea
 static enum alx_code commit_created(struct create_local *stream, struct alx_error *err)
 {
     struct worker *worker = stream->worker;
-    /* It is pinned because it is to be persisted later. */
+    /* A pin means that it will be persisted later, so sync it. */
     struct staging_commit commit = {
         .unpersisted = true, .sync = stream->pin, .timeout_ms = worker_space_wait_ms(worker)};
     struct staging_file *file = stream->file;
@@ -400,7 +402,7 @@ static void create_job(struct pool_job *job)
     }
 }
 
-/* Under the lock: start the job unless it runs; it then looks again. */
+/* Start the job unless it is running, in which case it rechecks. Releases the lock. */
 static void run_create_and_unlock(struct create_local *stream)
 {
     struct alx_error err = {0};
@@ -429,8 +431,8 @@ void create_local_start(void *service, struct rpc_call *call)
     rpc_call_set_state(call, stream);
 }
 
-static struct create_item *read_item(struct rpc_call *call, struct rpc_bytes message,
-                                     struct alx_error *err)
+static struct create_item *parse_item(struct rpc_call *call, struct rpc_bytes message,
+                                      struct alx_error *err)
 {
     const Alluxio__Grpc__Block__CreateLocalBlockRequest *wire =
         (const Alluxio__Grpc__Block__CreateLocalBlockRequest *)rpc_call_unpack(
@@ -475,7 +477,7 @@ void create_local_message(void *service, struct rpc_call *call, struct rpc_bytes
     if (stream == NULL) {
         return;
     }
-    item = read_item(call, message, &err);
+    item = parse_item(call, message, &err);
     (void)pthread_mutex_lock(&stream->lock);
     if (item != NULL) {
         list_push_back(&stream->items, &item->link);

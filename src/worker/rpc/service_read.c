@@ -1,10 +1,10 @@
-/* ReadBlock. A stream is a small machine: whoever has news of it (the client asks or half-closes,
- * the transport drains, pages arrive) signals it, and one thread at a time runs it as far as it
- * goes: pages that are ready are handed to the transport by descriptor, missing ones are fetched
- * ahead, and what cannot be cached is read around the cache.
+/* ReadBlock. A stream is a state machine. Each event (a request, half-close, drained transport or
+ * fetched page) signals it, and one thread at a time advances it as far as possible. Ready pages go
+ * to the transport by descriptor, missing pages are prefetched, and data that cannot be cached is
+ * read directly from the UFS.
  *
- * The call's arena holds only a box that points to the stream: jobs keep the stream alive after
- * the call was finished, and callbacks that come late find the box empty. */
+ * The call's arena holds only a box that points to the stream. Jobs keep the stream alive after the
+ * call ends, and late callbacks find the box empty. */
 #include <errno.h>
 #include <inttypes.h>
 #include <pthread.h>
@@ -25,16 +25,15 @@
 #include "worker/rpc/services.h"
 #include "worker/tasks/content.h"
 
-#define CHUNK_TAG                                                                                  \
-    0x0a /* a ReadResponse of this field alone: the Java client's decoder takes no other */
+#define CHUNK_TAG 0x0a /* the only field that the Java client's decoder accepts */
 #define WARM_BYTES (256u << 10)
 #define PROBE_BYTES (64u << 10)
 #define DIRECT_BYTES_MAX (1u << 20)
 
 struct read_box {
     pthread_mutex_t lock;
-    struct read_stream *stream; /* NULL: not begun, or finished */
-    bool ended;                 /* finished, or cancelled before it began */
+    struct read_stream *stream; /* NULL before the start and after the end */
+    bool ended;                 /* finished, or cancelled before it started */
 };
 
 struct read_stream {
@@ -45,38 +44,38 @@ struct read_stream {
     atomic_bool half_closed, cancelled;
     bool counted;
 
-    /* Touched by the runner alone, or by the one job it waits for. */
+    /* Used only by the running thread, or by the one job that it waits for. */
     bool finished, looked_up;
-    atomic_bool waiting;    /* a job runs; its end signals */
+    atomic_bool waiting;    /* a job is running and will signal */
     struct alx_error error; /* of that job */
     uint64_t block_id;
-    uint64_t position, end, begin; /* in the block */
+    uint64_t position, end, start_stream; /* in the block */
     uint32_t chunk_bytes;
     bool promote, no_cache, ufs_tier, only_known, checked;
-    bool again; /* what was cached was another version; looked up once more */
+    bool retried; /* the cached version was stale; this is the second lookup */
     int64_t mount_id;
-    uint64_t block_length;   /* as the client says; 0: it does not */
+    uint64_t block_length;   /* according to the client; 0 if not given */
     uint64_t offset_in_file; /* likewise */
     char *ufs_path;          /* NULL: none */
-    uint64_t content_hash;   /* as in struct file_info, once the master was asked */
+    uint64_t content_hash;   /* from struct file_info, after the lookup */
 
-    struct cache_file *file; /* a use; NULL: around the cache */
-    uint64_t file_base;      /* of the block in it */
+    struct cache_file *file; /* a use; NULL when bypassing the cache */
+    uint64_t file_base;      /* block offset in @file */
     struct fetch_source *source;
-    uint64_t source_base;       /* of the block in the UFS file */
-    uint32_t ahead_page;        /* pages before it were asked for */
-    uint64_t warm_until;        /* bytes of the file that were just read into the page cache */
-    uint64_t checked_until;     /* and that were as they had been, where this is asked for */
-    struct cache_file *version; /* a use: bytes of it were sent, so others must be of the same */
+    uint64_t source_base;       /* block offset in the UFS file */
+    uint32_t readahead_page;    /* pages before this one were requested */
+    uint64_t warm_until;        /* file offset up to which the page cache was warmed */
+    uint64_t checked_until;     /* file offset up to which data was verified, if @checked */
+    struct cache_file *version; /* a use of the version already sent, which the rest must match */
     struct pool_job job;
     struct fetch fetch;
     struct direct_read direct;
     uint8_t *direct_data;
     bool direct_done;
-    char user[]; /* who reads: the call may end before a job does */
+    char user[]; /* copied, since a job may outlive the call */
 };
 
-static void unref(struct read_stream *stream)
+static void stream_unref(struct read_stream *stream)
 {
     if (atomic_fetch_sub(&stream->refs, 1) != 1) {
         return;
@@ -89,7 +88,7 @@ static void unref(struct read_stream *stream)
     free(stream);
 }
 
-static void run(struct read_stream *stream);
+static void run_stream(struct read_stream *stream);
 
 /* The caller holds a reference. */
 static void signal_stream(struct read_stream *stream)
@@ -97,15 +96,15 @@ static void signal_stream(struct read_stream *stream)
     unsigned seen;
 
     if (atomic_fetch_add(&stream->signals, 1) != 0) {
-        return; /* the one who runs it looks again */
+        return; /* the running thread checks again */
     }
     do {
         seen = atomic_load(&stream->signals);
-        run(stream);
+        run_stream(stream);
     } while (!atomic_compare_exchange_strong(&stream->signals, &seen, 0));
 }
 
-/* A job begins: it has a reference, and exactly one end_job() follows. */
+/* Take a reference for a job. Exactly one end_job() must follow. */
 static void begin_job(struct read_stream *stream)
 {
     (void)atomic_fetch_add(&stream->refs, 1);
@@ -116,7 +115,7 @@ static void end_job(struct read_stream *stream)
 {
     atomic_store(&stream->waiting, false);
     signal_stream(stream);
-    unref(stream);
+    stream_unref(stream);
 }
 
 /* --- Ending --- */
@@ -136,10 +135,10 @@ static void end_call(struct read_stream *stream, const struct alx_error *error)
     } else {
         rpc_call_finish(call);
     }
-    unref(stream); /* the call's */
+    stream_unref(stream); /* the call's reference */
 }
 
-static void fail(struct read_stream *stream, enum alx_code code, const char *what)
+static void fail_stream(struct read_stream *stream, enum alx_code code, const char *what)
 {
     struct alx_error error = {0};
 
@@ -163,8 +162,8 @@ static void count_sent(struct read_stream *stream, uint64_t bytes)
                (int64_t)bytes);
 }
 
-/* Is it in the page cache, so that sendfile(2) on the loop does not wait for the disk? */
-static bool resident(int fd, uint64_t offset_bytes, uint64_t bytes)
+/* Return true if the range is in the page cache, so that sendfile(2) will not block the loop. */
+static bool is_resident(int fd, uint64_t offset_bytes, uint64_t bytes)
 {
     for (uint64_t at = 0; at < bytes; at += PROBE_BYTES) {
         char byte;
@@ -172,17 +171,17 @@ static bool resident(int fd, uint64_t offset_bytes, uint64_t bytes)
 
         if (preadv2(fd, &vector, 1, (off_t)(offset_bytes + at), RWF_NOWAIT) < 0 &&
             errno != EOPNOTSUPP) {
-            return false; /* or the disk is broken: warm_job() meets it */
+            return false; /* or a disk error, which warm_job() reports */
         }
     }
     return true;
 }
 
-/* What the cache had is had from the UFS, if that can be: around the cache; or from the beginning, as if it had not
- * been cached; or by another call. */
+/* Handle a cache read error. Fall back to reading the UFS directly, to restarting as a miss, or to
+ * a retry by the client. */
 static void disk_failed(struct read_stream *stream, int error)
 {
-    bool unread = stream->position == stream->begin && !stream->again;
+    bool unread = stream->position == stream->start_stream && !stream->retried;
 
     store_read_failed(stream->file, error);
     (void)alx_from_errno(&stream->error, error, "reading a cache file");
@@ -207,7 +206,7 @@ static void warm_job(struct pool_job *job)
                 disk_failed(stream, errno);
             }
             if (n <= 0) {
-                break; /* the transport meets the end, too, and says so */
+                break; /* the transport reports the short file */
             }
             at += (uint64_t)n;
         }
@@ -238,7 +237,7 @@ static void start_disk_job(struct read_stream *stream, void (*run_job)(struct po
     }
 }
 
-/* False: a job was started that comes back to this. */
+/* Send cached data. Return false if a job had to be started first. */
 static bool send_cached(struct read_stream *stream, uint64_t bytes)
 {
     uint64_t offset = stream->file_base + stream->position;
@@ -250,7 +249,7 @@ static bool send_cached(struct read_stream *stream, uint64_t bytes)
         return false;
     }
     if (cached.fd < 0 || (offset + bytes > stream->warm_until && !cached.dir->memory_backed &&
-                          !resident(cached.fd, offset, bytes))) {
+                          !is_resident(cached.fd, offset, bytes))) {
         stream->warm_until = offset + bytes;
         start_disk_job(stream, warm_job);
         return false;
@@ -272,7 +271,7 @@ static bool send_cached(struct read_stream *stream, uint64_t bytes)
     return true;
 }
 
-/* --- Around the cache --- */
+/* --- Bypassing the cache --- */
 
 static void direct_read_done(struct direct_read *read)
 {
@@ -290,7 +289,7 @@ static void start_direct(struct read_stream *stream)
     bytes = bytes < DIRECT_BYTES_MAX ? bytes : DIRECT_BYTES_MAX;
     stream->direct_data = io_memory_new(bytes);
     if (stream->direct_data == NULL) {
-        fail(stream, ALX_RESOURCE_EXHAUSTED, "reading from the UFS: out of memory");
+        fail_stream(stream, ALX_RESOURCE_EXHAUSTED, "reading from the UFS: out of memory");
         return;
     }
     stream->direct = (struct direct_read){
@@ -305,8 +304,9 @@ static void start_direct(struct read_stream *stream)
     direct_read_start(&stream->direct);
 }
 
-/* What a UFS says of a read, as Alluxio's workers put it. A refusal is UNAVAILABLE, too: another worker may have other
- * keys or rights. Our client hears that the store is to blame, and so asks around for seconds, not minutes. */
+/* Fail with a UFS error, mapped as in Alluxio. A refusal is also UNAVAILABLE, since another worker
+ * may have other credentials. Our client learns that the UFS is at fault and retries for seconds
+ * rather than minutes. */
 static void fail_from_ufs(struct read_stream *stream, const struct alx_error *error)
 {
     static _Atomic long long last_ms;
@@ -319,7 +319,7 @@ static void fail_from_ufs(struct read_stream *stream, const struct alx_error *er
     case ALX_RESOURCE_EXHAUSTED:
     case ALX_INVALID_ARGUMENT:
         break;
-    case ALX_UNAVAILABLE: /* these say themselves whether it is the store, or the master */
+    case ALX_UNAVAILABLE: /* these already say whether the UFS or the master failed */
     case ALX_DEADLINE_EXCEEDED:
     case ALX_CANCELLED:
     case ALX_UNAUTHENTICATED:
@@ -333,7 +333,7 @@ static void fail_from_ufs(struct read_stream *stream, const struct alx_error *er
         break;
     }
     if ((archived || alx_error_is_ufs(&mapped)) && log_every(&last_ms, 10000)) {
-        LOG_WARN("event=store_read_failed block=%" PRIu64 " code=%s error=\"%s\"", stream->block_id,
+        LOG_WARN("event=ufs_read_failed block=%" PRIu64 " code=%s error=\"%s\"", stream->block_id,
                  alx_code_name((int)error->code), log_text(error->message));
     }
     end_call(stream, &mapped);
@@ -369,14 +369,14 @@ static void finish_direct(struct read_stream *stream)
         stream->direct_data = NULL;
     }
     if (bytes < stream->direct.length_bytes) {
-        stream->end = stream->position; /* shorter than it should be: the client sees that */
+        stream->end = stream->position; /* short read: the client detects it */
     }
 }
 
-/* From here on without the cache; if bytes of it were sent, only with the same version. */
-static void leave_cache(struct read_stream *stream)
+/* Bypass the cache from now on. If data was already sent, require the same version. */
+static void bypass_cache(struct read_stream *stream)
 {
-    if (stream->position > stream->begin) {
+    if (stream->position > stream->start_stream) {
         stream->version = stream->file;
     } else {
         store_put(stream->file);
@@ -386,7 +386,7 @@ static void leave_cache(struct read_stream *stream)
 
 /* --- Fetching --- */
 
-static void fetched(struct fetch *fetch, const struct alx_error *error)
+static void on_fetched(struct fetch *fetch, const struct alx_error *error)
 {
     struct read_stream *stream = container_of(fetch, struct read_stream, fetch);
 
@@ -396,29 +396,29 @@ static void fetched(struct fetch *fetch, const struct alx_error *error)
     end_job(stream);
 }
 
-static void ask_ahead(struct read_stream *stream)
+static void start_readahead(struct read_stream *stream)
 {
     uint64_t page_bytes = cache_file_facts(stream->file).page_bytes;
     uint64_t from = stream->file_base + stream->position;
     uint64_t to = stream->file_base + stream->end;
     uint32_t first = (uint32_t)(from / page_bytes);
-    /* Who begins with a block has probably read those before it. */
-    uint64_t begin = stream->begin > 0 ? stream->file_base + stream->begin : 0;
-    uint64_t ahead_bytes = fetch_readahead_bytes(stream->source, from - begin);
+    /* A reader that starts at a block boundary has probably read the earlier blocks. */
+    uint64_t start_stream = stream->start_stream > 0 ? stream->file_base + stream->start_stream : 0;
+    uint64_t ahead_bytes = fetch_readahead_bytes(stream->source, from - start_stream);
     uint32_t end;
 
     if (to - from > ahead_bytes) {
         to = from + ahead_bytes;
     }
     end = (uint32_t)((to + page_bytes - 1) / page_bytes);
-    first = first > stream->ahead_page ? first : stream->ahead_page;
+    first = first > stream->readahead_page ? first : stream->readahead_page;
     /* In steps of half the window, so that requests stay large. */
     if (first < end &&
-        (stream->ahead_page == 0 ||
+        (stream->readahead_page == 0 ||
          end == (uint32_t)((stream->file_base + stream->end + page_bytes - 1) / page_bytes) ||
          (uint64_t)(end - first) * page_bytes >= ahead_bytes / 2)) {
         fetch_readahead(stream->worker->fetcher, stream->file, stream->source, first, end - first);
-        stream->ahead_page = end;
+        stream->readahead_page = end;
     }
 }
 
@@ -426,23 +426,23 @@ static void start_fetch(struct read_stream *stream)
 {
     uint64_t offset = stream->file_base + stream->position;
 
-    stream->ahead_page = 0; /* it may be that what was asked for failed, or went again */
-    ask_ahead(stream);
+    stream->readahead_page = 0; /* earlier readahead may have failed or been evicted */
+    start_readahead(stream);
     stream->fetch = (struct fetch){
         .fetcher = stream->worker->fetcher,
         .file = stream->file,
         .source = stream->source,
         .first = (uint32_t)(offset / cache_file_facts(stream->file).page_bytes),
         .count = 1,
-        .done = fetched,
+        .done = on_fetched,
     };
     begin_job(stream);
     fetch_start(&stream->fetch);
 }
 
-/* --- Looking up --- */
+/* --- Lookup --- */
 
-/* The block's bytes go up to here, as far as the cache file knows. */
+/* Limit the range to the block's length in the cache file. */
 static void bound_by_file(struct read_stream *stream)
 {
     struct cache_facts cached = cache_file_facts(stream->file);
@@ -453,10 +453,11 @@ static void bound_by_file(struct read_stream *stream)
     stream->end = stream->end < length ? stream->end : length;
 }
 
-/* Its cache file, if it may be cached. NOT_FOUND: the file is gone, or the UFS path is not its own.
- * *out_may_read, also on failure: the caller may read the UFS path that the request names. */
-static enum alx_code take_file(struct read_stream *stream, bool *out_may_read,
-                               struct alx_error *err)
+/* Obtain the cache file, if caching is allowed. NOT_FOUND: the file is gone or has another UFS
+ * path. *out_may_read, set even on failure, is true if the caller may read the requested UFS
+ * path. */
+static enum alx_code obtain_file(struct read_stream *stream, bool *out_may_read,
+                                 struct alx_error *err)
 {
     struct worker *worker = stream->worker;
     bool trusted = master_client_knows_superuser(worker->master, stream->user);
@@ -469,7 +470,7 @@ static enum alx_code take_file(struct read_stream *stream, bool *out_may_read,
 
     *out_may_read = trusted;
     for (unsigned tries = 0; tries < 2; tries++) {
-        code = master_client_file_info(worker->master, file_id, stream->again || tries > 0, &info,
+        code = master_client_file_info(worker->master, file_id, stream->retried || tries > 0, &info,
                                        err);
         if (code != ALX_OK) {
             return code;
@@ -481,7 +482,7 @@ static enum alx_code take_file(struct read_stream *stream, bool *out_may_read,
             info.ufs_path[0] == '\0' ? trusted : strcmp(info.ufs_path, stream->ufs_path) == 0;
         if (same_path && (trusted || info.mount_id == stream->mount_id) &&
             (stream->block_length == 0 || length == stream->block_length)) {
-            break; /* else an old answer, or the client has one */
+            break; /* on a mismatch, our information or the client's is stale */
         }
     }
     if (!same_path) {
@@ -506,8 +507,8 @@ static enum alx_code take_file(struct read_stream *stream, bool *out_may_read,
     return store_obtain(worker->store, &facts, &stream->file, err);
 }
 
-/* The cached block, whole, and of the length the client knows (else it is of an older version, and
- * the master has not said so yet): a use of its file, or NULL. */
+/* Return a use of the file if the whole block is cached with the length that the client expects, or
+ * else NULL. Another length means a stale version that the master has not removed yet. */
 static struct cache_file *cached_block(struct read_stream *stream)
 {
     struct store *store = stream->worker->store;
@@ -527,7 +528,7 @@ static struct cache_file *cached_block(struct read_stream *stream)
     return file;
 }
 
-static void look_up(struct pool_job *job)
+static void lookup_job(struct pool_job *job)
 {
     struct read_stream *stream = container_of(job, struct read_stream, job);
     struct worker *worker = stream->worker;
@@ -553,7 +554,7 @@ static void look_up(struct pool_job *job)
         return;
     }
     if (stream->file == NULL && stream->ufs_path != NULL) {
-        code = take_file(stream, &may_read, &err);
+        code = obtain_file(stream, &may_read, &err);
     }
     if (code == ALX_NOT_FOUND || !may_read) {
         stream->error = err;
@@ -569,8 +570,7 @@ static void look_up(struct pool_job *job)
                                           stream->content_hash);
         stream->source_base = stream->offset_in_file;
     }
-    /* Without the master the length of the file is not known, so nothing can be cached; the UFS is
-     * read all the same. */
+    /* Without the master the file length is unknown, so read the UFS without caching. */
     if (code != ALX_OK) {
         static _Atomic long long last_ms;
 
@@ -585,7 +585,7 @@ static void look_up(struct pool_job *job)
     end_job(stream);
 }
 
-static void start_look_up(struct read_stream *stream)
+static void start_lookup(struct read_stream *stream)
 {
     store_put(stream->file);
     stream->file = NULL;
@@ -593,14 +593,14 @@ static void start_look_up(struct read_stream *stream)
     stream->source = NULL;
     stream->looked_up = false;
     stream->checked_until = 0;
-    stream->job.run = look_up;
+    stream->job.run = lookup_job;
     begin_job(stream);
     if (pool_submit(stream->worker->lookup_pool, &stream->job, &stream->error) != ALX_OK) {
         end_job(stream);
     }
 }
 
-static void after_look_up(struct read_stream *stream)
+static void after_lookup(struct read_stream *stream)
 {
     stream->looked_up = true;
     if (stream->file != NULL) {
@@ -608,34 +608,34 @@ static void after_look_up(struct read_stream *stream)
     } else if (stream->block_length != 0 && stream->end > stream->block_length) {
         stream->end = stream->block_length;
     }
-    if (stream->begin > stream->end) {
-        fail(stream, ALX_INVALID_ARGUMENT, "the offset lies behind the end of the block");
+    if (stream->start_stream > stream->end) {
+        fail_stream(stream, ALX_INVALID_ARGUMENT, "the offset lies behind the end of the block");
     } else if (stream->file == NULL && stream->source == NULL) {
-        fail(stream, ALX_RESOURCE_EXHAUSTED, "reading a block: out of memory");
+        fail_stream(stream, ALX_RESOURCE_EXHAUSTED, "reading a block: out of memory");
     }
 }
 
-/* --- The machine --- */
+/* --- State machine --- */
 
 static void handle_error(struct read_stream *stream)
 {
     struct alx_error error = stream->error;
 
     alx_error_clear(&stream->error);
-    if (error.code == ALX_ABORTED && stream->file != NULL && stream->position == stream->begin &&
-        !stream->again) {
-        stream->again = true;
-        start_look_up(stream);
+    if (error.code == ALX_ABORTED && stream->file != NULL &&
+        stream->position == stream->start_stream && !stream->retried) {
+        stream->retried = true;
+        start_lookup(stream);
         return;
     }
     if (stream->only_known && error.code == ALX_ABORTED && error.posix != ESTALE) {
-        end_call(stream, &error); /* the client has the master look, and asks for that file */
+        end_call(stream, &error); /* the client syncs the metadata and retries */
         return;
     }
     if (stream->file != NULL && stream->source != NULL &&
         (error.code == ALX_RESOURCE_EXHAUSTED ||
-         (error.code == ALX_ABORTED && stream->position == stream->begin))) {
-        leave_cache(stream);
+         (error.code == ALX_ABORTED && stream->position == stream->start_stream))) {
+        bypass_cache(stream);
         return;
     }
     if (stream->source == NULL && (stream->file == NULL || error.code == ALX_NOT_FOUND)) {
@@ -645,30 +645,30 @@ static void handle_error(struct read_stream *stream)
     fail_from_ufs(stream, &error);
 }
 
-static void run(struct read_stream *stream)
+static void run_stream(struct read_stream *stream)
 {
     while (!stream->finished) {
         uint64_t left;
 
         if (atomic_load(&stream->cancelled)) {
-            fail(stream, ALX_CANCELLED, "the client went away");
+            fail_stream(stream, ALX_CANCELLED, "the client went away");
             return;
         }
         if (atomic_load(&stream->half_closed)) {
-            end_call(stream, NULL); /* it wants no more, and waits for the end */
+            end_call(stream, NULL); /* the client wants no more data */
             return;
         }
         if (atomic_load(&stream->waiting)) {
             return;
         }
-        /* Of the job, which cannot do it: the call may end before it. */
+        /* Record the job's waits here, since the call may end before a job does. */
         rpc_call_keep_waits(stream->call);
         if (stream->error.code != ALX_OK) {
             handle_error(stream);
             continue;
         }
         if (!stream->looked_up) {
-            after_look_up(stream);
+            after_lookup(stream);
             continue;
         }
         if (stream->direct_done) {
@@ -681,7 +681,7 @@ static void run(struct read_stream *stream)
             return;
         }
         if (rpc_call_queued_bytes(stream->call) >= worker_read_buffer_bytes(stream->worker)) {
-            return; /* on_writable comes */
+            return; /* on_writable resumes the stream */
         }
         if (stream->file == NULL) {
             start_direct(stream);
@@ -692,7 +692,7 @@ static void run(struct read_stream *stream)
         if (ready == 0) {
             start_fetch(stream);
         } else if (send_cached(stream, ready) && stream->source != NULL) {
-            ask_ahead(stream);
+            start_readahead(stream);
         }
     }
 }
@@ -708,12 +708,12 @@ void read_block_start(void *service, struct rpc_call *call)
         rpc_call_fail_memory(call);
         return;
     }
-    /* In the arena, so never destroyed: a mutex that is not locked owns nothing. */
+    /* Never destroyed: it is in the arena, and an unlocked mutex holds no resources. */
     (void)pthread_mutex_init(&box->lock, NULL);
     rpc_call_set_state(call, box);
 }
 
-/* The stream with a reference, or NULL. */
+/* Return a reference to the stream, or NULL. */
 static struct read_stream *stream_of(struct rpc_call *call)
 {
     struct read_box *box = rpc_call_state(call);
@@ -740,9 +740,9 @@ static bool has_ended(struct read_box *box)
     return ended;
 }
 
-static enum alx_code read_request(struct read_stream *stream,
-                                  const Alluxio__Grpc__Block__ReadRequest *wire,
-                                  struct alx_error *err)
+static enum alx_code parse_request(struct read_stream *stream,
+                                   const Alluxio__Grpc__Block__ReadRequest *wire,
+                                   struct alx_error *err)
 {
     const Alluxio__Proto__Dataserver__OpenUfsBlockOptions *ufs = wire->open_ufs_block_options;
     int64_t chunk = wire->has_chunk_size && wire->chunk_size > 0 ? wire->chunk_size : 1 << 20;
@@ -754,17 +754,17 @@ static enum alx_code read_request(struct read_stream *stream,
                         wire->block_id, wire->offset, wire->length);
     }
     stream->block_id = (uint64_t)wire->block_id;
-    stream->position = stream->begin = (uint64_t)wire->offset;
+    stream->position = stream->start_stream = (uint64_t)wire->offset;
     stream->end = (uint64_t)wire->length > LIMIT_BLOCK_BYTES
-                      ? stream->begin + LIMIT_BLOCK_BYTES
-                      : stream->begin + (uint64_t)wire->length;
+                      ? stream->start_stream + LIMIT_BLOCK_BYTES
+                      : stream->start_stream + (uint64_t)wire->length;
     stream->chunk_bytes = chunk < worker_chunk_bytes_max(stream->worker)
                               ? (uint32_t)chunk
                               : worker_chunk_bytes_max(stream->worker);
     stream->only_known = wire->only_known;
     stream->checked = wire->checked;
     if (stream->checked && stream->chunk_bytes > CONTENT_CHECK_BYTES) {
-        stream->chunk_bytes = CONTENT_CHECK_BYTES; /* each is checked at once */
+        stream->chunk_bytes = CONTENT_CHECK_BYTES; /* each chunk is verified in one job */
     }
     stream->promote = wire->promote && store_tier_count(stream->worker->store) > 1;
     if (ufs == NULL) {
@@ -790,8 +790,8 @@ static enum alx_code read_request(struct read_stream *stream,
     return ALX_OK;
 }
 
-/* A cached block is served at once; the rest is found out in a pool. */
-static void begin(struct read_stream *stream)
+/* Serve a cached block immediately. Otherwise look it up in a pool. */
+static void start_stream(struct read_stream *stream)
 {
     struct worker *worker = stream->worker;
 
@@ -805,8 +805,8 @@ static void begin(struct read_stream *stream)
     }
     if (stream->file == NULL || (stream->ufs_path != NULL &&
                                  (stream->checked || !cache_file_facts(stream->file).complete))) {
-        /* Also for a block that is all here, where a page of it may turn out bad. */
-        start_look_up(stream);
+        /* A fully cached block needs a source too if a page may fail verification. */
+        start_lookup(stream);
         return;
     }
     signal_stream(stream);
@@ -823,7 +823,7 @@ void read_block_message(void *service, struct rpc_call *call, struct rpc_bytes m
     enum alx_code code = ALX_OK;
 
     if (stream != NULL) {
-        unref(stream); /* a receipt (offset_received): the transport's own flow control is enough */
+        stream_unref(stream); /* an ack (offset_received); transport flow control suffices */
         return;
     }
     if (box == NULL || has_ended(box)) {
@@ -832,7 +832,7 @@ void read_block_message(void *service, struct rpc_call *call, struct rpc_bytes m
     wire = (Alluxio__Grpc__Block__ReadRequest *)rpc_call_unpack(
         call, &alluxio__grpc__block__read_request__descriptor, message, &err);
     if (wire != NULL && wire->has_offset_received) {
-        return; /* a receipt of nothing */
+        return; /* an ack without a request */
     }
     stream = wire != NULL ? calloc(1, sizeof(*stream) + strlen(user) + 1) : NULL;
     if (wire == NULL) {
@@ -844,8 +844,8 @@ void read_block_message(void *service, struct rpc_call *call, struct rpc_bytes m
         stream->call = call;
         stream->box = box;
         memcpy(stream->user, user, strlen(user) + 1);
-        atomic_init(&stream->refs, 2); /* the call's, and ours */
-        code = read_request(stream, wire, &err);
+        atomic_init(&stream->refs, 2); /* the call's and ours */
+        code = parse_request(stream, wire, &err);
     }
     if (code != ALX_OK) {
         (void)pthread_mutex_lock(&box->lock);
@@ -862,12 +862,12 @@ void read_block_message(void *service, struct rpc_call *call, struct rpc_bytes m
     (void)pthread_mutex_lock(&box->lock);
     box->stream = stream;
     (void)pthread_mutex_unlock(&box->lock);
-    begin(stream);
-    unref(stream);
+    start_stream(stream);
+    stream_unref(stream);
 }
 
-/* False: the call has ended already, or never began. */
-static bool end_unasked(struct read_box *box)
+/* End a call that has no stream. Return false if it already ended or never started. */
+static bool end_unstarted(struct read_box *box)
 {
     bool ended = true;
 
@@ -888,8 +888,8 @@ void read_block_half_close(void *service, struct rpc_call *call)
     if (stream != NULL) {
         atomic_store(&stream->half_closed, true);
         signal_stream(stream);
-        unref(stream);
-    } else if (end_unasked(rpc_call_state(call))) {
+        stream_unref(stream);
+    } else if (end_unstarted(rpc_call_state(call))) {
         rpc_call_finish(call);
     }
 }
@@ -901,7 +901,7 @@ void read_block_writable(void *service, struct rpc_call *call)
     (void)service;
     if (stream != NULL) {
         signal_stream(stream);
-        unref(stream);
+        stream_unref(stream);
     }
 }
 
@@ -913,8 +913,8 @@ void read_block_cancel(void *service, struct rpc_call *call)
     if (stream != NULL) {
         atomic_store(&stream->cancelled, true);
         signal_stream(stream);
-        unref(stream);
-    } else if (end_unasked(rpc_call_state(call))) {
+        stream_unref(stream);
+    } else if (end_unstarted(rpc_call_state(call))) {
         rpc_call_fail_with(call, ALX_CANCELLED, "cancelled");
     }
 }

@@ -1,5 +1,5 @@
-/* What a master asks so that a worker may go: another one takes a replica of what it has, and it takes no new
- * writes itself. */
+/* Master requests for decommissioning: TakeReplica copies a block from the leaving worker, and
+ * SetLeaving makes that worker refuse new writes. */
 #include <inttypes.h>
 
 #include "alluxd/worker.pb-c.h"
@@ -15,7 +15,7 @@ struct replica_call {
     struct pool_job job;
 };
 
-static void take_job(struct pool_job *job)
+static void replica_job(struct pool_job *job)
 {
     struct replica_call *replica = container_of(job, struct replica_call, job);
     const Alluxd__Worker__TakeReplicaRequest *request = replica->request;
@@ -31,7 +31,7 @@ static void take_job(struct pool_job *job)
     struct alx_error err = {0};
     enum alx_code code = cache_task_run(worker, &task, &err);
 
-    if (code != ALX_OK && code != ALX_RESOURCE_EXHAUSTED) { /* which is no room here */
+    if (code != ALX_OK && code != ALX_RESOURCE_EXHAUSTED) { /* which means no space here */
         err.code = code = ALX_ABORTED;
     }
     if (code == ALX_OK && request->unpersisted) {
@@ -68,7 +68,7 @@ void take_replica_unary(void *service, struct rpc_call *call, struct rpc_bytes m
         return;
     }
     *replica = (struct replica_call){
-        .worker = worker, .call = call, .request = request, .job.run = take_job};
+        .worker = worker, .call = call, .request = request, .job.run = replica_job};
     if (pool_submit(worker->cache_pool, &replica->job, &err) != ALX_OK) {
         rpc_call_fail(call, &err);
     }

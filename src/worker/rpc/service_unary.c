@@ -1,5 +1,5 @@
-/* The unary calls of BlockWorker, and the table of all its methods. What may block runs in a pool;
- * the request lives in the call's arena until it is answered. */
+/* The unary calls of BlockWorker, and its method table. Blocking work runs in a pool. A request
+ * lives in the call's arena until the reply. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,9 +13,9 @@
 #include "worker/rpc/services.h"
 #include "worker/tasks/cache_task.h"
 
-/* Nobody waits for these: a thread of the pool is better used for the next one. */
-#define ASYNC_ROOM_WAIT_MS 1000u
-/* RemoveBlock and MoveBlock come right after the block was written or cached, too. */
+/* Asynchronous requests wait only briefly for space, to free the pool thread. */
+#define ASYNC_SPACE_WAIT_MS 1000u
+/* RemoveBlock and MoveBlock may arrive while the block is still in use after a write or fetch. */
 #define IN_USE_WAIT_MS 1000u
 
 #define SERVICE "/alluxio.grpc.block.BlockWorker/"
@@ -25,7 +25,7 @@
 
 struct cache_call {
     struct worker *worker;
-    struct rpc_call *call; /* NULL: answered already */
+    struct rpc_call *call; /* NULL if already answered */
     struct cache_task task;
     struct pool_job job;
     char *texts; /* owned: source host, UFS path */
@@ -60,7 +60,7 @@ static void cache_job(struct pool_job *job)
         rpc_call_reply(call->call, &reply.base);
     } else if (call->call != NULL) {
         if (code == ALX_RESOURCE_EXHAUSTED) {
-            err.code = ALX_CANCELLED; /* as Alluxio's worker puts a lack of room */
+            err.code = ALX_CANCELLED; /* Alluxio's code for lack of space */
         }
         rpc_call_fail(call->call, &err);
     } else if (code != ALX_OK) {
@@ -90,7 +90,7 @@ static bool is_this_worker(const struct worker *worker, const char *host, int32_
              strcmp(host, worker->address.container_host) == 0));
 }
 
-/* Is it to be copied from another worker? */
+/* Return true if the block is to be copied from another worker. */
 static bool is_elsewhere(const struct worker *worker, const struct cache_wire *wire)
 {
     return wire->source_host != NULL && wire->source_host[0] != '\0' &&
@@ -135,7 +135,7 @@ static struct cache_call *new_cache_call(struct worker *worker, const struct cac
     return call;
 }
 
-/* The caller may read the file. */
+/* Cache a block. The caller's read permission has been checked. */
 static void cache_block(struct worker *worker, struct rpc_call *rpc, const struct cache_wire *wire,
                         bool async)
 {
@@ -143,17 +143,18 @@ static void cache_block(struct worker *worker, struct rpc_call *rpc, const struc
     struct alx_error err = {0};
     enum store_place place = PLACE_OWN;
     struct cache_call *call;
-    bool wait = !async, here;
+    bool wait = !async, cached;
 
     metric_add(worker->metrics.cache_requests, 1);
     metric_add(async ? worker->metrics.cache_requests_async : worker->metrics.cache_requests_sync,
                1);
-    here = wire->block_id >= 0 && (wait ? store_want_block(worker->store, (uint64_t)wire->block_id)
-                                        : store_has_block(worker->store, (uint64_t)wire->block_id));
+    cached =
+        wire->block_id >= 0 && (wait ? store_want_block(worker->store, (uint64_t)wire->block_id)
+                                     : store_has_block(worker->store, (uint64_t)wire->block_id));
     metric_add(worker->metrics.async_requests, async);
-    metric_add(worker->metrics.async_duplicates, async && here);
-    if (async && !here && wire->block_id >= 0 && wire->length > 0) {
-        const struct store_ask ask = {
+    metric_add(worker->metrics.async_duplicates, async && cached);
+    if (async && !cached && wire->block_id >= 0 && wire->length > 0) {
+        const struct store_ask admission = {
             .block_id = (uint64_t)wire->block_id,
             .bytes = (uint64_t)wire->length,
             .elsewhere = is_elsewhere(worker, wire),
@@ -161,9 +162,9 @@ static void cache_block(struct worker *worker, struct rpc_call *rpc, const struc
             .mount_id = wire->ufs != NULL ? wire->ufs->mountid : -1,
         };
 
-        place = store_admits(worker->store, &ask);
+        place = store_admits(worker->store, &admission);
     }
-    if (here || place == PLACE_NONE) {
+    if (cached || place == PLACE_NONE) {
         rpc_call_reply_bytes(rpc, reply);
         return;
     }
@@ -176,7 +177,7 @@ static void cache_block(struct worker *worker, struct rpc_call *rpc, const struc
     call->task.untrusted = !master_client_knows_superuser(worker->master, rpc_call_user(rpc));
     call->task.wanted = wait;
     call->task.doubled = place == PLACE_DOUBLED;
-    call->task.room_wait_ms = wait ? worker_space_wait_ms(worker) : ASYNC_ROOM_WAIT_MS;
+    call->task.room_wait_ms = wait ? worker_space_wait_ms(worker) : ASYNC_SPACE_WAIT_MS;
     if (pool_submit(worker->cache_pool, &call->job, &err) != ALX_OK) {
         count_cached(worker, &call->task, err.code);
         free(call->texts);
@@ -270,7 +271,7 @@ static void async_cache_unary(void *service, struct rpc_call *call, struct rpc_b
     start_cache(service, call, &fields, true);
 }
 
-/* --- Calls of one job --- */
+/* --- Calls that run as one job --- */
 
 struct unary_call {
     struct worker *worker;
@@ -279,7 +280,7 @@ struct unary_call {
     struct pool_job job;
 };
 
-/* Runs @run in @pool, or fails the call. Lives in the call's arena: gone with the answer. */
+/* Run @run in @pool, or fail the call. The state is in the call's arena, which the reply frees. */
 static void unary_start(struct worker *worker, struct rpc_call *call,
                         const ProtobufCMessageDescriptor *type, struct rpc_bytes request,
                         void (*run)(struct pool_job *job), struct pool *pool)
@@ -415,7 +416,7 @@ static void remove_job(struct pool_job *job)
     if (!require_writer(unary, request->block_id)) {
         return;
     }
-    /* Masters say with the heartbeat what is to go. */
+    /* Unpersisted blocks are removed only by a heartbeat command. */
     if (store_is_unpersisted(unary->worker->store, id_file_of_block((uint64_t)request->block_id))) {
         rpc_call_fail_with(unary->call, ALX_FAILED_PRECONDITION,
                            "block %" PRId64 " stays: no under file system has its file yet",
@@ -479,8 +480,8 @@ static void move_block_unary(void *service, struct rpc_call *call, struct rpc_by
                 move_job, worker->disk_pool);
 }
 
-/* False: answered. */
-static bool is_of_superuser(const struct unary_call *unary, const char *command)
+/* Fail the call and return false unless the caller is a superuser. */
+static bool require_superuser(const struct unary_call *unary, const char *command)
 {
     struct alx_error err;
 
@@ -498,7 +499,7 @@ static void clear_metrics_job(struct pool_job *job)
     Alluxio__Grpc__Block__ClearMetricsResponse reply =
         ALLUXIO__GRPC__BLOCK__CLEAR_METRICS_RESPONSE__INIT;
 
-    if (is_of_superuser(unary, "clearMetrics")) {
+    if (require_superuser(unary, "clearMetrics")) {
         metrics_clear();
         LOG_INFO("event=metrics_cleared by=%s", log_text(rpc_call_user(unary->call)));
         rpc_call_reply(unary->call, &reply.base);
@@ -520,11 +521,11 @@ static void free_job(struct pool_job *job)
         ALLUXIO__GRPC__BLOCK__FREE_WORKER_RESPONSE__INIT;
     size_t unpersisted;
 
-    if (!is_of_superuser(unary, "freeWorker")) {
+    if (!require_superuser(unary, "freeWorker")) {
         return;
     }
     unpersisted = store_free_all(unary->worker->store);
-    LOG_INFO("event=worker_freed by=%s unsaved_files_kept=%zu",
+    LOG_INFO("event=worker_freed by=%s unpersisted_files_kept=%zu",
              log_text(rpc_call_user(unary->call)), unpersisted);
     rpc_call_reply(unary->call, &reply.base);
 }

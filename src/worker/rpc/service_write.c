@@ -1,8 +1,8 @@
-/* WriteBlock. Messages are copied off the loop into a queue; a job in the write pool (for a UFS
- * file: in the pool of its mount) works through it and gives the window back, one job at a time.
- * Only that job touches the target, and it alone ends the call.
+/* WriteBlock. The loop copies messages into a queue. One job at a time drains it and returns flow
+ * control credit. The job runs in the write pool, or for a UFS file in its mount's pool. Only the
+ * job touches the target and ends the call.
  *
- * A UFS file is written as ufs_file.h says. */
+ * See ufs_file.h for how UFS files are written. */
 #include <errno.h>
 #include <inttypes.h>
 #include <pthread.h>
@@ -24,11 +24,11 @@
 #include "worker/tasks/ufs_file.h"
 
 #define COPY_BYTES (1u << 20)
-#define CREDIT_BYTES (16u << 10) /* a part of every window: for less nobody wakes the loop */
+#define CREDIT_BYTES (16u << 10) /* smallest credit worth waking the loop; below any window */
 
 struct write_item {
     struct list_node link;
-    size_t length_bytes; /* of the message, for the window */
+    size_t length_bytes; /* message size, for flow control */
     uint8_t message[];
 };
 
@@ -43,20 +43,20 @@ struct write_stream {
     bool half_closed, cancelled, failed_memory;
     bool running; /* the job is submitted or runs */
     bool ended;
-    struct pool *pool; /* where it runs: of the UFS as soon as that is known */
+    struct pool *pool; /* switches to the mount's pool once the UFS is known */
     struct pool_job job;
 
-    /* The job's alone. */
-    size_t handled_bytes; /* of messages, not yet given back to the window */
+    /* Used only by the job. */
+    size_t handled_bytes; /* processed, but not yet credited to the window */
     bool begun, may_fall_back;
-    bool retake; /* the message is to be taken once more, where the UFS may be waited for */
+    bool reprocess; /* process the message again in the mount's pool */
     int64_t fall_back_mount_id;
     enum write_target target;
     uint64_t block_id;
-    uint64_t written_bytes; /* of a whole file: where the next go */
+    uint64_t written_bytes; /* for a whole file, the next write offset */
     struct whole_file *file;
     struct block_writer *block;
-    struct ufs_file ufs; /* of a UFS block, too */
+    struct ufs_file ufs; /* also used for a UFS block */
     char owner[UFS_USER_BYTES], group[UFS_USER_BYTES];
 };
 
@@ -79,7 +79,7 @@ static enum alx_code open_block(struct write_stream *stream,
     enum alx_code code = block_writer_open(worker->store, &options, &stream->block, err);
 
     if (code == ALX_ALREADY_EXISTS) {
-        err->code = code = ALX_INTERNAL; /* what Alluxio's worker answers */
+        err->code = code = ALX_INTERNAL; /* as in Alluxio */
     }
     if (code == ALX_OK) {
         stream->target = TARGET_BLOCK;
@@ -102,7 +102,7 @@ static enum alx_code open_whole_file(struct write_stream *stream,
                : code;
 }
 
-/* It is cached, and the client can tell the master where. */
+/* Commit the file and reply with its location, which the client reports to the master. */
 static enum alx_code commit_whole_file(struct write_stream *stream, struct alx_error *err)
 {
     Alluxio__Grpc__Block__WriteResponse reply = ALLUXIO__GRPC__BLOCK__WRITE_RESPONSE__INIT;
@@ -142,16 +142,16 @@ static void copy_user(char *out, const char *name, const char **place)
     }
 }
 
-/* @info: as the master has it by now. */
-static enum alx_code take_place(struct write_stream *stream, const struct file_info *info,
-                                struct alx_error *err)
+/* Apply the file id and current UFS path from the master. */
+static enum alx_code apply_file_info(struct write_stream *stream, const struct file_info *info,
+                                     struct alx_error *err)
 {
     if (info->completed) {
-        return alx_fail(err, ALX_FAILED_PRECONDITION, "%s is complete: nobody writes it any more",
+        return alx_fail(err, ALX_FAILED_PRECONDITION, "%s is complete: it cannot be written",
                         stream->ufs.path);
     }
     stream->ufs.file_id = info->file_id;
-    if (info->ufs_path[0] == '\0') { /* too long to be told: the writer's word */
+    if (info->ufs_path[0] == '\0') { /* too long to report: use the client's path */
         return ALX_OK;
     }
     return open_ufs_path(stream, info->mount_id, info->ufs_path, err);
@@ -185,10 +185,10 @@ static enum alx_code open_ufs_file(struct write_stream *stream,
         code = master_client_file_at(stream->worker->master, options->mount_id, stream->ufs.path,
                                      rpc_call_user(stream->call), &info, err);
     }
-    return code == ALX_OK ? take_place(stream, &info, err) : code;
+    return code == ALX_OK ? apply_file_info(stream, &info, err) : code;
 }
 
-/* What was written of the block before there was no more room for it. */
+/* Copy the part of the block that was cached before space ran out to the UFS. */
 static enum alx_code copy_block(struct write_stream *stream, struct alx_error *err)
 {
     uint8_t *buffer = io_memory_new(COPY_BYTES);
@@ -212,8 +212,8 @@ static enum alx_code copy_block(struct write_stream *stream, struct alx_error *e
     return code;
 }
 
-/* The file itself is made with its first byte, or at the end. */
-static enum alx_code need_ufs_writer(struct write_stream *stream, struct alx_error *err)
+/* Create the UFS file lazily, on the first byte or at the end. */
+static enum alx_code ensure_ufs_writer(struct write_stream *stream, struct alx_error *err)
 {
     struct ufs *ufs;
     enum alx_code code;
@@ -231,7 +231,7 @@ static enum alx_code need_ufs_writer(struct write_stream *stream, struct alx_err
     return code == ALX_OK && stream->block != NULL ? copy_block(stream, err) : code;
 }
 
-/* No room for the block here: a file in the UFS takes it, with what was written so far. */
+/* Switch to a UFS block file because the cache has no space. Data written so far is copied. */
 static enum alx_code fall_back(struct write_stream *stream, int64_t mount_id, struct alx_error *err)
 {
     stream->ufs.attributes = (struct ufs_attributes){.mode = -1, .mtime_ns = UFS_TIME_LEAVE};
@@ -286,11 +286,11 @@ static enum alx_code begin_write(struct write_stream *stream,
     return code;
 }
 
-/* Our own client sends no holes. */
+/* Write zeros up to @offset_bytes. Our own client does not send holes. */
 static enum alx_code skip_to(struct write_stream *stream, uint64_t offset_bytes,
                              struct alx_error *err)
 {
-    enum alx_code code = need_ufs_writer(stream, err);
+    enum alx_code code = ensure_ufs_writer(stream, err);
 
     if (code == ALX_OK) {
         code = ufs_write(stream->ufs.writer, NULL, (size_t)(offset_bytes - stream->written_bytes),
@@ -302,9 +302,9 @@ static enum alx_code skip_to(struct write_stream *stream, uint64_t offset_bytes,
     return code;
 }
 
-static enum alx_code take_command(struct write_stream *stream,
-                                  const Alluxio__Grpc__Block__WriteRequestCommand *command,
-                                  struct alx_error *err)
+static enum alx_code handle_command(struct write_stream *stream,
+                                    const Alluxio__Grpc__Block__WriteRequestCommand *command,
+                                    struct alx_error *err)
 {
     Alluxio__Grpc__Block__WriteResponse reply = ALLUXIO__GRPC__BLOCK__WRITE_RESPONSE__INIT;
 
@@ -327,7 +327,8 @@ static enum alx_code take_command(struct write_stream *stream,
                         command->offset, stream->written_bytes);
     }
     if (command->has_flush && command->flush) {
-        /* Blocks need none; what a UFS has is durable at its commit, and not to be seen before. */
+        /* Nothing to flush: blocks need none, and UFS data is invisible until its commit makes it
+         * durable. */
         reply.has_offset = true;
         reply.offset = (int64_t)stream->written_bytes;
         rpc_call_send(stream->call, &reply.base);
@@ -335,8 +336,8 @@ static enum alx_code take_command(struct write_stream *stream,
     return ALX_OK;
 }
 
-static enum alx_code take_chunk(struct write_stream *stream, ProtobufCBinaryData data,
-                                struct alx_error *err)
+static enum alx_code handle_chunk(struct write_stream *stream, ProtobufCBinaryData data,
+                                  struct alx_error *err)
 {
     struct worker_metrics *metrics = &stream->worker->metrics;
     enum alx_code code;
@@ -351,8 +352,8 @@ static enum alx_code take_chunk(struct write_stream *stream, ProtobufCBinaryData
         code = block_writer_append(stream->block, data.data, data.len, err);
         if (code == ALX_RESOURCE_EXHAUSTED && stream->may_fall_back) {
             alx_error_clear(err);
-            /* What it wrote of this chunk before it failed is written again. */
-            stream->retake = true;
+            /* The whole chunk is written again, including any part already written. */
+            stream->reprocess = true;
             return fall_back(stream, stream->fall_back_mount_id, err);
         }
         stream->written_bytes += code == ALX_OK ? data.len : 0;
@@ -367,7 +368,7 @@ static enum alx_code take_chunk(struct write_stream *stream, ProtobufCBinaryData
         metric_add(metrics->bytes_written_remote, (int64_t)data.len);
         return code;
     }
-    code = need_ufs_writer(stream, err);
+    code = ensure_ufs_writer(stream, err);
     if (code == ALX_OK) {
         code = ufs_write(stream->ufs.writer, data.data, data.len, err);
     }
@@ -379,11 +380,11 @@ static enum alx_code take_chunk(struct write_stream *stream, ProtobufCBinaryData
     return code;
 }
 
-static enum alx_code take_item(struct write_stream *stream, struct write_item *item,
-                               struct alx_error *err)
+static enum alx_code handle_message(struct write_stream *stream, struct write_item *item,
+                                    struct alx_error *err)
 {
     struct rpc_bytes bytes = {.data = item->message, .length_bytes = item->length_bytes};
-    /* Not in the call's arena: that only grows, and a block has many messages. */
+    /* Do not use the call's arena, which only grows; a block has many messages. */
     struct arena *arena = arena_new(2 * item->length_bytes + 65536);
     Alluxio__Grpc__Block__WriteRequest *wire =
         arena == NULL ? NULL
@@ -396,9 +397,9 @@ static enum alx_code take_item(struct write_stream *stream, struct write_item *i
     } else if (wire == NULL) {
         code = alx_fail(err, ALX_INVALID_ARGUMENT, "WriteRequest: malformed");
     } else if (wire->value_case == ALLUXIO__GRPC__BLOCK__WRITE_REQUEST__VALUE_COMMAND) {
-        code = take_command(stream, wire->command, err);
+        code = handle_command(stream, wire->command, err);
     } else if (wire->value_case == ALLUXIO__GRPC__BLOCK__WRITE_REQUEST__VALUE_CHUNK) {
-        code = take_chunk(stream, wire->chunk->data, err);
+        code = handle_chunk(stream, wire->chunk->data, err);
     } else {
         code = alx_fail(err, ALX_INVALID_ARGUMENT, "WriteRequest: neither command nor chunk");
     }
@@ -406,7 +407,7 @@ static enum alx_code take_item(struct write_stream *stream, struct write_item *i
     return code;
 }
 
-/* --- The end --- */
+/* --- Completion --- */
 
 static enum alx_code finish_block(struct write_stream *stream, struct alx_error *err)
 {
@@ -428,7 +429,7 @@ static enum alx_code finish_ufs(struct write_stream *stream, struct alx_error *e
     Alluxio__Grpc__Block__WriteResponse reply = ALLUXIO__GRPC__BLOCK__WRITE_RESPONSE__INIT;
     char written[32];
     struct ufs_status status;
-    enum alx_code code = need_ufs_writer(stream, err); /* an empty file */
+    enum alx_code code = ensure_ufs_writer(stream, err); /* for an empty file */
 
     if (code != ALX_OK) {
         return code;
@@ -480,7 +481,7 @@ static void end_write(struct write_stream *stream, enum alx_code code,
     for (struct list_node *at = list_pop_front(&items); at != NULL; at = list_pop_front(&items)) {
         free(container_of(at, struct write_item, link));
     }
-    /* The last touch: the stream lies in the call. */
+    /* Must come last: the stream is in the call's arena. */
     if (code == ALX_OK) {
         rpc_call_finish(stream->call);
     } else {
@@ -490,8 +491,8 @@ static void end_write(struct write_stream *stream, enum alx_code code,
 
 /* --- The job --- */
 
-/* By whoever set @running: the pool stays what it is until the job has run. */
-static void submit(struct write_stream *stream)
+/* Submit the job. The caller has set @running, so @pool is stable until the job has run. */
+static void submit_job(struct write_stream *stream)
 {
     struct alx_error err = {0};
 
@@ -500,14 +501,14 @@ static void submit(struct write_stream *stream)
     }
 }
 
-/* Frees the message, or leaves it for the next run. */
-static enum alx_code work_off(struct write_stream *stream, struct write_item *item,
-                              struct alx_error *err)
+/* Process a message, then free it or requeue it for the next run. */
+static enum alx_code process_item(struct write_stream *stream, struct write_item *item,
+                                  struct alx_error *err)
 {
-    enum alx_code code = take_item(stream, item, err);
+    enum alx_code code = handle_message(stream, item, err);
 
-    if (code == ALX_OK && stream->retake) {
-        stream->retake = false;
+    if (code == ALX_OK && stream->reprocess) {
+        stream->reprocess = false;
         (void)pthread_mutex_lock(&stream->lock);
         list_push_front(&stream->items, &item->link);
         (void)pthread_mutex_unlock(&stream->lock);
@@ -522,7 +523,7 @@ static enum alx_code work_off(struct write_stream *stream, struct write_item *it
     return code;
 }
 
-/* One message a run, so that streams share the threads fairly. */
+/* Process one message per run, so that streams share the threads fairly. */
 static void run_job(struct pool_job *job)
 {
     struct write_stream *stream = container_of(job, struct write_stream, job);
@@ -542,11 +543,11 @@ static void run_job(struct pool_job *job)
     } else if (no_memory) {
         code = alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "WriteBlock: out of memory");
     } else if (node != NULL) {
-        code = work_off(stream, container_of(node, struct write_item, link), &err);
+        code = process_item(stream, container_of(node, struct write_item, link), &err);
     } else if (half_closed) {
         code = stream->target == TARGET_BLOCK ? finish_block(stream, &err)
                : stream->target == TARGET_NONE || stream->target == TARGET_FILE
-                   ? ALX_OK /* drop_target() has the masters told */
+                   ? ALX_OK /* drop_target() reports the file to the masters */
                    : finish_ufs(stream, &err);
         end_write(stream, code, &err);
         return;
@@ -562,11 +563,11 @@ static void run_job(struct pool_job *job)
     stream->pool = stream->ufs.mount != NULL ? mount_pool(stream->ufs.mount) : stream->pool;
     (void)pthread_mutex_unlock(&stream->lock);
     if (more) {
-        submit(stream);
+        submit_job(stream);
     }
 }
 
-/* Under the lock. True: the caller submits the job. */
+/* Return true if the caller must submit the job. Requires the lock. */
 static bool need_job_locked(struct write_stream *stream)
 {
     if (stream->running || stream->ended) {
@@ -629,7 +630,7 @@ void write_block_message(void *service, struct rpc_call *call, struct rpc_bytes 
     start = need_job_locked(stream);
     (void)pthread_mutex_unlock(&stream->lock);
     if (start) {
-        submit(stream);
+        submit_job(stream);
     }
 }
 
@@ -643,12 +644,13 @@ static void end_input(struct rpc_call *call, bool cancelled)
     }
     (void)pthread_mutex_lock(&stream->lock);
     stream->half_closed = stream->half_closed || !cancelled;
-    /* The writer may have given all of it to another worker since, and replaced the file. */
+    /* Treat an abandoned call as cancelled: the client may have rewritten the file through another
+     * worker. */
     stream->cancelled = stream->cancelled || cancelled || rpc_call_abandoned(call);
     start = need_job_locked(stream);
     (void)pthread_mutex_unlock(&stream->lock);
     if (start) {
-        submit(stream);
+        submit_job(stream);
     }
 }
 

@@ -1,5 +1,6 @@
-/* Happy path: whole_file_open() makes a private file, as for a program on this host. Where the new content begins with
- * one that is cached, and only adds to it, staging_continue() joins the two at the end; else that is copied first. */
+/* whole_file_open() creates a staging file, as for a local client. If the new version only appends
+ * to a cached one, staging_continue() joins them at the commit. Otherwise the old data is copied
+ * first. */
 #include "worker/rpc/whole_file.h"
 
 #include <errno.h>
@@ -11,18 +12,18 @@
 #include "common/base/io.h"
 #include "common/base/limits.h"
 
-#define ROOM_STEP_BYTES (16u << 20)
+#define RESERVE_STEP_BYTES (16u << 20)
 
 struct whole_file {
     struct worker *worker;
-    struct staging_file *staging; /* NULL: committed */
-    struct cache_file *file;      /* a use, once it is */
-    struct file_facts facts, old; /* old.file_id 0: it begins with no other */
+    struct staging_file *staging; /* NULL once committed */
+    struct cache_file *file;      /* a use, once committed */
+    struct file_facts facts, old; /* old.file_id is 0 if there is no base version */
     bool unpersisted, sync;
     uint64_t reserved_bytes, taken_bytes;
 };
 
-static enum alx_code reserve(struct whole_file *file, uint64_t bytes, struct alx_error *err)
+static enum alx_code reserve_space(struct whole_file *file, uint64_t bytes, struct alx_error *err)
 {
     uint64_t more_bytes;
     enum alx_code code;
@@ -32,15 +33,15 @@ static enum alx_code reserve(struct whole_file *file, uint64_t bytes, struct alx
         return ALX_OK;
     }
     more_bytes = file->taken_bytes - file->reserved_bytes;
-    more_bytes = more_bytes < ROOM_STEP_BYTES && file->taken_bytes > ROOM_STEP_BYTES
-                     ? ROOM_STEP_BYTES
+    more_bytes = more_bytes < RESERVE_STEP_BYTES && file->taken_bytes > RESERVE_STEP_BYTES
+                     ? RESERVE_STEP_BYTES
                      : more_bytes;
     code = staging_reserve(file->staging, more_bytes, worker_space_wait_ms(file->worker), err);
     file->reserved_bytes += code == ALX_OK ? more_bytes : 0;
     return code;
 }
 
-/* Some of it will be written over. */
+/* Copy the base version, part of which will be overwritten. */
 static enum alx_code copy_old(struct whole_file *file, uint64_t bytes, struct alx_error *err)
 {
     struct cache_file *old = store_get(file->worker->store, file->old.file_id);
@@ -50,7 +51,7 @@ static enum alx_code copy_old(struct whole_file *file, uint64_t bytes, struct al
 
     if (old == NULL || !cache_file_facts(old).complete || !store_matches(old, &file->old)) {
         store_put(old);
-        return alx_fail(err, ALX_FAILED_PRECONDITION, "file %" PRIu64 " is not all here",
+        return alx_fail(err, ALX_FAILED_PRECONDITION, "file %" PRIu64 " is not fully cached",
                         file->old.file_id);
     }
     file->old.file_id = 0;
@@ -59,9 +60,9 @@ static enum alx_code copy_old(struct whole_file *file, uint64_t bytes, struct al
         code = alx_from_errno(err, errno, "file %" PRIu64, file->old.file_id);
     }
     if (code == ALX_OK) {
-        uint64_t room = (uint64_t)status.st_blocks * 512;
+        uint64_t disk_bytes = (uint64_t)status.st_blocks * 512;
 
-        code = reserve(file, room < bytes ? room : bytes, err);
+        code = reserve_space(file, disk_bytes < bytes ? disk_bytes : bytes, err);
     }
     if (code == ALX_OK && !io_copy_data(fd, staging_fd(file->staging), 0, bytes)) {
         code = alx_from_errno(err, errno, "copying file %" PRIu64, cache_file_facts(old).file_id);
@@ -70,8 +71,8 @@ static enum alx_code copy_old(struct whole_file *file, uint64_t bytes, struct al
     return code;
 }
 
-static enum alx_code begin(struct whole_file *file, const Alluxd__Write__WholeFile *wire,
-                           struct alx_error *err)
+static enum alx_code create_staging(struct whole_file *file, const Alluxd__Write__WholeFile *wire,
+                                    struct alx_error *err)
 {
     uint64_t kept =
         (uint64_t)(wire->old_kept < wire->old_length ? wire->old_kept : wire->old_length);
@@ -81,8 +82,7 @@ static enum alx_code begin(struct whole_file *file, const Alluxd__Write__WholeFi
                                             .timeout_ms = worker_space_wait_ms(file->worker)};
     enum alx_code code = staging_create(file->worker->store, &options, &file->staging, err);
 
-    if (code ==
-        ALX_ALREADY_EXISTS) { /* an earlier try of the same client, whose end has not come here yet */
+    if (code == ALX_ALREADY_EXISTS) { /* the client's previous attempt has not ended here yet */
         err->code = code = ALX_UNAVAILABLE;
     }
     if (code == ALX_OK && file->old.file_id != 0 && !wire->appends) {
@@ -117,7 +117,7 @@ enum alx_code whole_file_open(struct worker *worker, const struct file_facts *fa
                                     .block_size_bytes = facts->block_size_bytes};
     file->unpersisted = wire->unpersisted;
     file->sync = wire->sync;
-    code = begin(file, wire, err);
+    code = create_staging(file, wire, err);
     if (code != ALX_OK) {
         whole_file_close(file);
         return code;
@@ -135,7 +135,7 @@ enum alx_code whole_file_write(struct whole_file *file, const void *data, size_t
         bytes > file->facts.length_bytes - offset_bytes) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "WriteBlock: data behind the end of the file");
     }
-    code = reserve(file, bytes, err);
+    code = reserve_space(file, bytes, err);
     if (code == ALX_OK && !io_write(staging_fd(file->staging), data, bytes, offset_bytes)) {
         code = alx_from_errno(err, errno, "file %" PRIu64, file->facts.file_id);
     }
@@ -165,7 +165,7 @@ enum alx_code whole_file_commit(struct whole_file *file, const struct tier_dir *
         file->staging = NULL;
         code = staging_commit_file(staging, &commit, &file->file, err);
     }
-    if (code == ALX_ALREADY_EXISTS) { /* by an earlier try, whose answer was lost */
+    if (code == ALX_ALREADY_EXISTS) { /* an earlier attempt succeeded, but its reply was lost */
         file->file = store_get(file->worker->store, file->facts.file_id);
         code = file->file != NULL && store_matches(file->file, &file->facts) ? ALX_OK : code;
     }

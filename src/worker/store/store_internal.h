@@ -390,8 +390,8 @@ void store_write_index(struct store *store);
 
 /* --- store_page.c: pages, claims, blocks --- */
 
-/* Mark a written page present and verified. With @tell, notify the observer. */
-void page_commit_locked(struct cache_file *file, uint32_t page, uint32_t crc, bool tell);
+/* Mark a written page present and verified. With @notify, notify the observer. */
+void page_commit_locked(struct cache_file *file, uint32_t page, uint32_t crc, bool notify);
 void page_clear_locked(struct cache_file *file, uint32_t page);
 /* Handle errno @error from writing a claimed page. Return the code set in @err. */
 enum alx_code page_write_failed(struct cache_file *file, int error, struct alx_error *err);

@@ -120,7 +120,7 @@ struct page_pour *store_pour_new(struct page_claim *claim)
     file->stamped = false; /* our own writes change the mtime */
     store_unlock(file->store);
     pour->claim = claim;
-    pour->sink.sink_write = sink_write;
+    pour->sink.take = sink_write;
     return pour;
 }
 

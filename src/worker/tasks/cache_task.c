@@ -8,8 +8,8 @@
 #include "common/base/clock.h"
 #include "common/base/ids.h"
 
-#define ROOM_PAUSE_NS (50l * 1000 * 1000)
-#define REMOTE_MS 60000u /* of silence */
+#define SPACE_RETRY_NS (50l * 1000 * 1000)
+#define REMOTE_MS 60000u /* idle timeout */
 
 /* --- From the UFS --- */
 
@@ -41,16 +41,16 @@ static enum alx_code cache_from_ufs(struct worker *worker, struct cache_task *ta
     if (code == ALX_OK && task->wanted) {
         store_want(file);
     }
-    /* A lack of room tells the evictor. What it evicts while a mount keeps it open is given back some
-     * seconds later. */
+    /* A failed reservation wakes the evictor. Space held open by a mount is freed a few seconds
+     * later. */
     while (code == ALX_OK) {
-        struct timespec pause = {.tv_nsec = ROOM_PAUSE_NS};
+        struct timespec pause = {.tv_nsec = SPACE_RETRY_NS};
 
         code = fetch_block(worker->fetcher, file, source, id_sequence(task->block_id), err);
         if (code != ALX_RESOURCE_EXHAUSTED || clock_mono_ms(clock_real()) >= until_ms) {
             break;
         }
-        (void)nanosleep(&pause, NULL); /* woken early it only tries earlier */
+        (void)nanosleep(&pause, NULL); /* an early wakeup is harmless */
         code = ALX_OK;
     }
     if (code == ALX_OK) {
@@ -104,8 +104,9 @@ enum alx_code remote_block_read(struct worker *worker, const struct remote_block
                                 struct alx_error *err)
 {
     Alluxio__Grpc__Block__ReadRequest request = ALLUXIO__GRPC__BLOCK__READ_REQUEST__INIT;
+    /* empty: read only from its cache */
     Alluxio__Proto__Dataserver__OpenUfsBlockOptions ufs =
-        ALLUXIO__PROTO__DATASERVER__OPEN_UFS_BLOCK_OPTIONS__INIT; /* empty: from its cache only */
+        ALLUXIO__PROTO__DATASERVER__OPEN_UFS_BLOCK_OPTIONS__INIT;
     struct rpc_channel_options options = {
         .address = {.host = block->host, .port = block->port},
         .group = RPC_GROUP_STREAMING,
@@ -224,7 +225,7 @@ enum alx_code cache_task_run(struct worker *worker, struct cache_task *task, str
         if (code == ALX_OK || !info.persisted || info.ufs_path[0] == '\0') {
             return code;
         }
-        alx_error_clear(err); /* it is in the UFS, too */
+        alx_error_clear(err); /* fall back to the UFS */
         task->source_host = NULL;
     }
     return cache_from_ufs(worker, task, &info, err);

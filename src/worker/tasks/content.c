@@ -29,8 +29,8 @@ static enum alx_code take(void *context, const void *data, size_t bytes, struct 
     return reading->content->take(reading->content->context, data, bytes, err);
 }
 
-/* Every page is checked, that of an earlier life of the worker before, others on the way: wrong bytes must not become
- * the truth. */
+/* Read a block from the cache and verify every page, so that corrupt data is never propagated.
+ * Pages from before a restart are verified up front, others while reading. */
 static enum alx_code read_cached(struct reading *reading, uint32_t sequence, struct alx_error *err)
 {
     struct cache_file *file = reading->content->file;
@@ -46,7 +46,8 @@ static enum alx_code read_cached(struct reading *reading, uint32_t sequence, str
     }
     while (code == ALX_OK && at < end) {
         uint64_t data = io_skip_hole(fd, at, end);
-        size_t hole = data < end ? data % cached.page_bytes : 0; /* of the page where data begin */
+        /* within the first page with data */
+        size_t hole = data < end ? data % cached.page_bytes : 0;
         size_t want = reading->buffer_bytes;
 
         data -= hole;
@@ -62,7 +63,7 @@ static enum alx_code read_cached(struct reading *reading, uint32_t sequence, str
         }
         if (code == ALX_OK && !store_is_intact(file, data, reading->buffer, want)) {
             code = alx_fail(err, ALX_UNAVAILABLE, "file %" PRIu64 " was damaged in the cache",
-                            cached.file_id); /* the next try checks it */
+                            cached.file_id); /* the retry verifies the page */
         }
         if (code == ALX_OK && want > 0) {
             code = take(reading, reading->buffer + hole, want - hole, err);
@@ -79,17 +80,17 @@ struct awaited_read {
 
 static void read_done(struct direct_read *read)
 {
-    (void)sem_post(&container_of(read, struct awaited_read, read)->done); /* it is 0 */
+    (void)sem_post(&container_of(read, struct awaited_read, read)->done); /* cannot overflow */
 }
 
-/* From the UFS, around the cache, up to byte @end. */
-static enum alx_code read_around(struct reading *reading, uint64_t end, struct alx_error *err)
+/* Read from the UFS up to byte @end, bypassing the cache. */
+static enum alx_code read_uncached(struct reading *reading, uint64_t end, struct alx_error *err)
 {
     struct awaited_read awaited;
     struct direct_read *read = &awaited.read;
     enum alx_code code = ALX_OK;
 
-    (void)sem_init(&awaited.done, 0, 0); /* cannot fail so */
+    (void)sem_init(&awaited.done, 0, 0); /* cannot fail with these arguments */
     while (code == ALX_OK && reading->taken_bytes < end) {
         uint64_t left = end - reading->taken_bytes;
 
@@ -102,7 +103,7 @@ static enum alx_code read_around(struct reading *reading, uint64_t end, struct a
             .done = read_done,
         };
         direct_read_start(read);
-        while (sem_wait(&awaited.done) != 0) { /* a signal */
+        while (sem_wait(&awaited.done) != 0) { /* interrupted by a signal */
         }
         if (read->error.code != ALX_OK) {
             *err = read->error;
@@ -115,7 +116,7 @@ static enum alx_code read_around(struct reading *reading, uint64_t end, struct a
                         read->read_bytes, err);
         }
     }
-    (void)sem_destroy(&awaited.done); /* nobody waits */
+    (void)sem_destroy(&awaited.done); /* there are no waiters */
     return code;
 }
 
@@ -197,7 +198,7 @@ enum alx_code content_read(struct worker *worker, const struct content *content,
     struct reading reading = {
         .worker = worker,
         .content = content,
-        /* In whole pages: others cannot be checked. */
+        /* Use whole pages, since only those can be verified. */
         .buffer_bytes = page_bytes > COPY_BYTES ? page_bytes : COPY_BYTES / page_bytes * page_bytes,
     };
     enum alx_code code = ALX_OK;
@@ -222,7 +223,7 @@ enum alx_code content_read(struct worker *worker, const struct content *content,
         } else if (code == ALX_RESOURCE_EXHAUSTED && content->source != NULL &&
                    reading.taken_bytes == i * facts->block_size_bytes) {
             alx_error_clear(err);
-            code = read_around(&reading, reading.taken_bytes + block.length_bytes, err);
+            code = read_uncached(&reading, reading.taken_bytes + block.length_bytes, err);
         }
     }
     free(reading.buffer);

@@ -32,7 +32,7 @@ struct round {
     Alluxd__Posix__FindPersistedPRequest__Drain kind;
     /* Results. */
     size_t left;            /* files that exist and are not persisted */
-    size_t pending;         /* of these: worth waiting for */
+    size_t pending;         /* subset that is worth waiting for */
     size_t unsettled;       /* incomplete files, and those that the master does not know */
     uint64_t largest_bytes; /* of the pending files */
 };
@@ -94,7 +94,8 @@ static void count_file(struct round *round, const Alluxd__Posix__UnpersistedFile
     }
 }
 
-/* A lone master that is down fails the call at once; of several, the next leader is awaited. */
+/* Call the leader. A single master that is down fails immediately; with several, wait for an
+ * election. */
 static enum alx_code call_master(struct worker *worker, const ProtobufCMessage *request,
                                  struct arena *arena, ProtobufCMessage **out_reply,
                                  struct alx_error *err)
@@ -161,7 +162,7 @@ static enum alx_code run_round(struct worker *worker, struct round *round, struc
 
 struct progress {
     size_t left_min;
-    uint64_t bytes_max; /* of worker->persisted_bytes, which falls when an attempt fails */
+    uint64_t bytes_max; /* peak of worker->persisted_bytes, which drops on a failure */
     uint64_t last_ms;
 };
 
@@ -225,7 +226,7 @@ static enum alx_code wait_for_files(struct worker *worker, struct alx_error *err
     }
 }
 
-/* Only the master knows paths. Returns how many files are left. */
+/* Log the remaining files by id, since only the master knows paths. Return their number. */
 static size_t log_file_ids(struct worker *worker)
 {
     struct buf list = {0};
@@ -251,7 +252,7 @@ void drain_run(struct worker *worker)
         LOG_WARN("event=persisting_impossible error=\"%s\" action=stop", log_text(err.message));
         last.left = log_file_ids(worker);
     }
-    /* The store does not list what is still open, although a part of it may have been synced. */
+    /* The block store does not list open files, although they may be partly synced. */
     unsigned writes = atomic_load(&worker->writes);
 
     if (last.left > 0 || writes > 0) {

@@ -1,5 +1,6 @@
-/* Persisting, before a worker stops, the files that it has in memory and no UFS has. A tmpfs keeps
- * them over a restart of the worker, but the worker cannot know whether the host goes down next.
+/* Persists unpersisted files in memory before the worker stops. A tmpfs survives a worker restart,
+ * but the host may be going down too.
+ *
  * Thread: the one that stops the worker. */
 #ifndef ALX_WORKER_DRAIN_H
 #define ALX_WORKER_DRAIN_H

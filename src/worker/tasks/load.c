@@ -7,21 +7,21 @@
 #include "common/base/ids.h"
 #include "common/base/limits.h"
 
-#define INLINE_BYTES (1u << 20) /* a file up to here is read whole, on the thread of the load */
+#define INLINE_BYTES (1u << 20) /* files up to this size are fetched inline */
 #define PAUSE_NS (50l * 1000 * 1000)
-#define STEPS_A_SECOND 10u /* under a bandwidth */
+#define STEPS_A_SECOND 10u /* when the bandwidth is limited */
 
-static void leave(struct load *load);
+static void load_unref(struct load *load);
 
-/* @error NULL: it is there. */
+/* Release a piece and report its result. @error is NULL if it is cached. */
 static void release_piece(struct load_piece *piece, const struct alx_error *error)
 {
     struct load *load = piece->load;
-    struct alx_error ignored; /* its reader will hear of that */
+    struct alx_error ignored; /* a later read reports it */
     int fd;
 
     if (load->ahead &&
-        error == NULL) { /* so that he is answered at once: store_open_complete_handle() */
+        error == NULL) { /* open it for the fast path, store_open_complete_handle() */
         (void)!cache_file_fd(piece->file, &fd, &ignored);
     }
     store_put(piece->file);
@@ -32,7 +32,7 @@ static void release_piece(struct load_piece *piece, const struct alx_error *erro
 static void end_piece(struct load_piece *piece, const struct alx_error *error)
 {
     release_piece(piece, error);
-    leave(piece->load);
+    load_unref(piece->load);
 }
 
 static bool may_wait(struct load *load)
@@ -41,7 +41,7 @@ static bool may_wait(struct load *load)
            clock_mono_ms(clock_real()) < load->room_until_ms;
 }
 
-/* No eviction helps a file that fills its directory by itself. */
+/* Return false if the file alone fills its directory, so that eviction cannot help. */
 static bool could_fit(const struct load_piece *piece)
 {
     struct cache_facts cached = cache_file_facts(piece->file);
@@ -56,13 +56,13 @@ static void piece_fetched(struct fetch *fetch, const struct alx_error *error)
     piece->refused = error != NULL && error->code == ALX_RESOURCE_EXHAUSTED &&
                      may_wait(piece->load) && could_fit(piece);
     if (piece->refused) {
-        leave(piece->load);
+        load_unref(piece->load);
     } else {
         end_piece(piece, error);
     }
 }
 
-static bool is_good(const struct load_piece *piece)
+static bool is_valid_piece(const struct load_piece *piece)
 {
     const struct file_facts *facts = &piece->facts;
 
@@ -73,33 +73,35 @@ static bool is_good(const struct load_piece *piece)
            piece->length_bytes <= facts->length_bytes - piece->offset_bytes;
 }
 
-/* Where room is short, the evictor has been told of it. */
-static bool wait_for_room(struct load *load)
+/* Sleep before a retry; the failed reservation has woken the evictor. Return false to give up. */
+static bool wait_for_space(struct load *load)
 {
     struct timespec pause = {.tv_nsec = PAUSE_NS};
 
     if (!may_wait(load)) {
         return false;
     }
-    (void)nanosleep(&pause, NULL); /* woken early it only tries earlier */
+    (void)nanosleep(&pause, NULL); /* an early wakeup is harmless */
     return true;
 }
 
-/* Wait until the bandwidth allows for all that was asked for before these @bytes. False: the load is over. */
-static bool await_turn(struct load *load, uint64_t bytes)
+/* Wait until the bandwidth covers all earlier requests, then charge @bytes. Return false if the
+ * load was cancelled. */
+static bool throttle(struct load *load, uint64_t bytes)
 {
     struct timespec pause = {.tv_nsec = PAUSE_NS};
     uint64_t due_ms = load->began_ms + load->paced_bytes * 1000 / load->bandwidth_bytes;
 
     while (clock_mono_ms(clock_real()) < due_ms && !load->is_over(load)) {
-        (void)nanosleep(&pause, NULL); /* woken early it only looks earlier */
+        (void)nanosleep(&pause, NULL); /* an early wakeup is harmless */
     }
     load->paced_bytes += bytes;
     return !load->is_over(load);
 }
 
-/* Ask for the piece step by step, and wait for the turn of the last one. False: the load is over. */
-static bool pace(struct load_piece *piece)
+/* Prefetch the piece in paced steps, and wait until the last step is due. Return false if the load
+ * was cancelled. */
+static bool pace_piece(struct load_piece *piece)
 {
     struct load *load = piece->load;
     uint64_t page_bytes = cache_file_facts(piece->file).page_bytes;
@@ -107,21 +109,21 @@ static bool pace(struct load_piece *piece)
     uint64_t at = piece->offset_bytes, end = at + piece->length_bytes;
 
     for (; end - at > pages * page_bytes; at += pages * page_bytes) {
-        if (!await_turn(load, pages * page_bytes)) {
+        if (!throttle(load, pages * page_bytes)) {
             return false;
         }
         fetch_readahead(load->worker->fetcher, piece->file, piece->source,
                         (uint32_t)(at / page_bytes), (uint32_t)pages);
     }
-    return await_turn(load, end - at);
+    return throttle(load, end - at);
 }
 
-/* In the pool of the mount. One thread waits for all of them. */
+/* Retry the pieces that found no space. Runs in the mount's pool; one thread waits for all. */
 static void fetch_refused(struct pool_job *job)
 {
     struct load *load = container_of(job, struct load, job);
 
-    (void)wait_for_room(load); /* else they end with this try */
+    (void)wait_for_space(load); /* if time is up, this is the last attempt */
     atomic_store(&load->running, 1);
     for (size_t i = 0; i < load->count; i++) {
         if (load->pieces[i].refused) {
@@ -129,10 +131,10 @@ static void fetch_refused(struct pool_job *job)
             fetch_start(&load->pieces[i].fetch);
         }
     }
-    leave(load);
+    load_unref(load);
 }
 
-static void leave(struct load *load)
+static void load_unref(struct load *load)
 {
     struct alx_error err = {0};
     bool refused = false;
@@ -155,8 +157,8 @@ static void leave(struct load *load)
     load->done(load, NULL);
 }
 
-/* False: somebody else brings it, or it is to be fetched. */
-static bool bring_here(struct load_piece *piece)
+/* Fetch a small file on this thread. Return false if it needs fetch_start() instead. */
+static bool fetch_small_file(struct load_piece *piece)
 {
     struct fetch_inline inlined;
 
@@ -164,7 +166,7 @@ static bool bring_here(struct load_piece *piece)
         if (!fetch_run_inline(piece->load->worker->fetcher, piece->file, piece->source, &inlined)) {
             return false;
         }
-    } while (inlined.code == ALX_RESOURCE_EXHAUSTED && wait_for_room(piece->load));
+    } while (inlined.code == ALX_RESOURCE_EXHAUSTED && wait_for_space(piece->load));
     end_piece(piece, inlined.code == ALX_OK ? NULL : &inlined.error);
     return true;
 }
@@ -176,17 +178,17 @@ static enum alx_code open_piece(struct load_piece *piece, struct alx_error *err)
     const struct file_facts *facts = &piece->facts;
 
     if (load->is_over(load)) {
-        return alx_fail(err, ALX_CANCELLED, "nobody waits for it any more");
+        return alx_fail(err, ALX_CANCELLED, "the load was cancelled");
     }
-    if (!is_good(piece)) {
+    if (!is_valid_piece(piece)) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
                         "file %" PRIu64 ": %" PRIu64 " bytes from %" PRIu64 " on of %" PRIu64,
                         facts->file_id, piece->length_bytes, piece->offset_bytes,
                         facts->length_bytes);
     }
-    /* What is on its way has not taken its room yet, and several such loads run at a time. */
+    /* Pieces in flight have not reserved their space yet, and several prefetches run at once. */
     if (load->ahead && !store_has_spare(store, piece->length_bytes + load->coming_bytes / 2)) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "no room to spare for file %" PRIu64,
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "no spare space for file %" PRIu64,
                         facts->file_id);
     }
     piece->source = fetch_source_new(load->worker->fetcher, load->mount_id, facts->ufs_path,
@@ -215,12 +217,12 @@ static void begin_piece(struct load_piece *piece)
         end_piece(piece, &err);
         return;
     }
-    if (piece->load->bandwidth_bytes > 0 && !pace(piece)) {
-        (void)alx_fail(&err, ALX_CANCELLED, "nobody waits for it any more");
+    if (piece->load->bandwidth_bytes > 0 && !pace_piece(piece)) {
+        (void)alx_fail(&err, ALX_CANCELLED, "the load was cancelled");
         end_piece(piece, &err);
         return;
     }
-    if (piece->facts.length_bytes <= INLINE_BYTES && bring_here(piece)) {
+    if (piece->facts.length_bytes <= INLINE_BYTES && fetch_small_file(piece)) {
         return;
     }
     page_bytes = cache_file_facts(piece->file).page_bytes;
@@ -237,7 +239,7 @@ static void begin_piece(struct load_piece *piece)
     fetch_start(&piece->fetch);
 }
 
-/* In the pool of the mount. */
+/* Runs in the mount's pool. */
 static void begin_pieces(struct pool_job *job)
 {
     struct load *load = container_of(job, struct load, job);
@@ -251,10 +253,10 @@ static void begin_pieces(struct pool_job *job)
         load->pieces[i].facts.mount_id = load->mount_id;
         begin_piece(&load->pieces[i]);
     }
-    leave(load);
+    load_unref(load);
 }
 
-/* In the look-up pool: the master may have to be asked which store it is. */
+/* Runs in the lookup pool, since resolving the mount may call the master. */
 static void find_mount(struct pool_job *job)
 {
     struct load *load = container_of(job, struct load, job);

@@ -15,54 +15,55 @@
 #include "worker/tasks/content.h"
 
 #define TICK_MS 250u
-#define REST_TIMES 9u /* as long as it has read, it rests so often */
+#define REST_TIMES 9u /* ratio of sleep time to read time */
 
 struct scrubber {
     struct worker *worker;
     pthread_t thread;
-    pthread_mutex_t lock; /* of @stopping */
+    pthread_mutex_t lock; /* protects @stopping */
     pthread_cond_t wake;
     bool stopping;
     struct scrub walk;
     double budget_bytes;
 };
 
-/* --- What was damaged --- */
+/* --- Repair --- */
 
-struct taken {
+struct page_buffer {
     uint8_t *data;
     uint64_t bytes, capacity;
 };
 
 static enum alx_code take(void *context, const void *data, size_t bytes, struct alx_error *err)
 {
-    struct taken *taken = context;
+    struct page_buffer *page_buffer = context;
 
-    if (bytes > taken->capacity - taken->bytes) {
+    if (bytes > page_buffer->capacity - page_buffer->bytes) {
         return alx_fail(err, ALX_INTERNAL, "the other worker sends more than was wanted");
     }
-    memcpy(taken->data + taken->bytes, data, bytes);
-    taken->bytes += bytes;
+    memcpy(page_buffer->data + page_buffer->bytes, data, bytes);
+    page_buffer->bytes += bytes;
     return ALX_OK;
 }
 
-static enum alx_code keep(const struct scrubbed *found, const struct taken *taken,
-                          struct alx_error *err)
+static enum alx_code store_repaired_page(const struct scrubbed *found,
+                                         const struct page_buffer *page_buffer,
+                                         struct alx_error *err)
 {
     struct page_claim claim;
     enum alx_code code;
 
-    if (crc32c(0, taken->data, taken->bytes) != found->crc) {
-        return alx_fail(err, ALX_DATA_LOSS, "the other worker has something else");
+    if (crc32c(0, page_buffer->data, page_buffer->bytes) != found->crc) {
+        return alx_fail(err, ALX_DATA_LOSS, "the other worker's copy differs");
     }
     if (!store_claim(found->damaged, PAGE_ABSENT, found->page, 1, &claim)) {
         return ALX_OK; /* a reader was faster */
     }
-    code = store_reserve(found->damaged, taken->bytes, err);
+    code = store_reserve(found->damaged, page_buffer->bytes, err);
     if (code == ALX_OK) {
-        code = store_write_page(&claim, found->page, taken->data, taken->bytes, err);
+        code = store_write_page(&claim, found->page, page_buffer->data, page_buffer->bytes, err);
         if (code != ALX_OK) {
-            store_unreserve(found->damaged, taken->bytes);
+            store_unreserve(found->damaged, page_buffer->bytes);
         }
     }
     store_claim_end(&claim, code == ALX_OK ? NULL : err);
@@ -74,27 +75,27 @@ static enum alx_code repair_from_worker(struct worker *worker, const struct scru
 {
     struct cache_facts facts = cache_file_facts(found->damaged);
     uint64_t offset = (uint64_t)found->page * facts.page_bytes;
-    struct taken taken = {.capacity =
-                              piece_length(facts.length_bytes, facts.page_bytes, found->page)};
+    struct page_buffer page_buffer = {
+        .capacity = piece_length(facts.length_bytes, facts.page_bytes, found->page)};
     struct remote_block block = {
         .block_id =
             id_block(id_container(facts.file_id), (uint32_t)(offset / facts.block_size_bytes)),
         .offset_bytes = offset % facts.block_size_bytes,
-        .length_bytes = taken.capacity,
+        .length_bytes = page_buffer.capacity,
         .take = take,
-        .context = &taken,
+        .context = &page_buffer,
     };
     enum alx_code code;
 
-    taken.data = io_memory_new(taken.capacity);
-    if (taken.data == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "mending a page: out of memory");
+    page_buffer.data = io_memory_new(page_buffer.capacity);
+    if (page_buffer.data == NULL) {
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "repairing a page: out of memory");
     }
-    code = content_read_elsewhere(worker, &block, &taken.bytes, err);
+    code = content_read_elsewhere(worker, &block, &page_buffer.bytes, err);
     if (code == ALX_OK) {
-        code = keep(found, &taken, err);
+        code = store_repaired_page(found, &page_buffer, err);
     }
-    free(taken.data);
+    free(page_buffer.data);
     return code;
 }
 
@@ -106,7 +107,7 @@ static enum alx_code repair_from_ufs(struct worker *worker, const struct scrubbe
     enum alx_code code;
 
     if (source == NULL) {
-        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "mending a page: out of memory");
+        return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "repairing a page: out of memory");
     }
     code = fetch_pages(worker->fetcher, found->damaged, source,
                        (struct page_range){.first = found->page, .count = 1}, err);
@@ -114,9 +115,9 @@ static enum alx_code repair_from_ufs(struct worker *worker, const struct scrubbe
     return code;
 }
 
-/* Programs may have the file open, and read it without asking. Should it fail, the next one who asks has the page
- * fetched. */
-static void repair(struct worker *worker, const struct scrubbed *found)
+/* Refetch a corrupt page now, since clients with the file open read it directly. If this fails, the
+ * next request fetches it. */
+static void repair_page(struct worker *worker, const struct scrubbed *found)
 {
     uint64_t file_id = cache_file_facts(found->damaged).file_id;
     struct file_info info;
@@ -129,15 +130,15 @@ static void repair(struct worker *worker, const struct scrubbed *found)
                          : repair_from_worker(worker, found, &err);
     }
     if (code == ALX_OK) {
-        LOG_INFO("event=page_mended file=%" PRIu64 " page=%u from=\"%s\"", file_id, found->page,
+        LOG_INFO("event=page_repaired file=%" PRIu64 " page=%u from=\"%s\"", file_id, found->page,
                  persisted ? "the under file system" : "another worker");
     } else {
-        LOG_WARN("event=page_not_mended file=%" PRIu64 " page=%u error=\"%s\"", file_id,
+        LOG_WARN("event=page_repair_failed file=%" PRIu64 " page=%u error=\"%s\"", file_id,
                  found->page, log_text(err.message));
     }
 }
 
-/* --- The walk --- */
+/* --- Scanning --- */
 
 static uint64_t cached_bytes(struct store *store)
 {
@@ -149,8 +150,8 @@ static uint64_t cached_bytes(struct store *store)
     return sum;
 }
 
-/* How long it has read. */
-static uint64_t read_some(struct scrubber *scrubber, uint64_t most_ms)
+/* Scrub for up to @most_ms. Return the time spent. */
+static uint64_t scrub_some(struct scrubber *scrubber, uint64_t most_ms)
 {
     struct worker *worker = scrubber->worker;
     uint64_t began_ms = clock_mono_ms(clock_real()), spent_ms = 0;
@@ -161,9 +162,9 @@ static uint64_t read_some(struct scrubber *scrubber, uint64_t most_ms)
         scrubber->budget_bytes -= (double)found.bytes;
         spent_ms = clock_elapsed(clock_mono_ms(clock_real()), began_ms);
         if (found.damaged != NULL) {
-            repair(worker, &found);
+            repair_page(worker, &found);
             store_put(found.damaged);
-            break; /* that took as long as it did */
+            break; /* repair time is not counted */
         }
     }
     return spent_ms;
@@ -182,13 +183,13 @@ static bool wait_ms(struct scrubber *scrubber, uint64_t ms)
     return !stopping;
 }
 
-static void *run(void *context)
+static void *run_scrubber(void *context)
 {
     struct scrubber *scrubber = context;
     struct worker *worker = scrubber->worker;
     uint64_t rest_ms = TICK_MS;
 
-    (void)pthread_setname_np(pthread_self(), "scrubber"); /* only for the eyes of a human */
+    (void)pthread_setname_np(pthread_self(), "scrubber"); /* only for debugging */
     while (wait_ms(scrubber, rest_ms)) {
         int64_t period_ms = conf_ms(worker->conf, CONF_ALLUXD_WORKER_SCRUB_PERIOD);
         double bytes = (double)cached_bytes(worker->store);
@@ -199,9 +200,9 @@ static void *run(void *context)
         }
         scrubber->budget_bytes += bytes * (double)rest_ms / (double)period_ms;
         if (scrubber->budget_bytes > bytes) {
-            scrubber->budget_bytes = bytes; /* the disks are slower than that */
+            scrubber->budget_bytes = bytes; /* the disks cannot keep up */
         }
-        rest_ms = REST_TIMES * read_some(scrubber, TICK_MS / REST_TIMES);
+        rest_ms = REST_TIMES * scrub_some(scrubber, TICK_MS / REST_TIMES);
         rest_ms = rest_ms > TICK_MS ? rest_ms : TICK_MS;
     }
     return NULL;
@@ -219,14 +220,14 @@ enum alx_code scrubber_start(struct worker *worker, struct scrubber **out_scrubb
     }
     scrubber->worker = worker;
     if (period_ms > 0) {
-        /* About where it would be, had the worker not been restarted. */
+        /* Resume about where the scan would be without the restart. */
         uint64_t now_ms = (uint64_t)clock_wall_ms(clock_real());
 
         scrubber->walk.from = (double)(now_ms % (uint64_t)period_ms) / (double)period_ms;
     }
     (void)pthread_mutex_init(&scrubber->lock, NULL); /* cannot fail with default attributes */
     (void)pthread_cond_init(&scrubber->wake, NULL);
-    error = pthread_create(&scrubber->thread, NULL, run, scrubber);
+    error = pthread_create(&scrubber->thread, NULL, run_scrubber, scrubber);
     if (error != 0) {
         free(scrubber);
         return alx_from_errno(err, error, "starting the scrubber");

@@ -26,11 +26,11 @@ enum alx_code ufs_file_locate(struct ufs_file *file, int64_t mount_id, const cha
     return code == ALX_OK ? ufs_file_set_path(file, path, err) : code;
 }
 
-/* Where it is written: in the directory of the file, or above where there is none or its path is very
- * long. @path becomes the hidden one. */
-static struct ufs_hidden hidden_place(const struct ufs_file *file,
-                                      char directory[PATH_BUFFER_BYTES],
-                                      char path[PATH_BUFFER_BYTES])
+/* Build the temporary path in @path. It is in the file's directory, or in an ancestor if that is
+ * missing or its path is too long. */
+static struct ufs_hidden hidden_location(const struct ufs_file *file,
+                                         char directory[PATH_BUFFER_BYTES],
+                                         char path[PATH_BUFFER_BYTES])
 {
     char name[UFS_TEMPORARY_BYTES];
 
@@ -42,8 +42,9 @@ static struct ufs_hidden hidden_place(const struct ufs_file *file,
     return (struct ufs_hidden){.hidden = path, .path = file->path};
 }
 
-/* A missing directory may have another name by now, or the UFS does not have it yet: the master, who knows,
- * makes it when the file gets its place. Made here, one that was renamed would come back. */
+/* Create the temporary file without creating directories. A missing directory may have been
+ * renamed, and creating it would bring it back. The master creates it when it publishes the
+ * file. */
 static enum alx_code create_hidden(struct ufs_file *file, struct ufs *ufs, struct alx_error *err)
 {
     char directory[PATH_BUFFER_BYTES], path[PATH_BUFFER_BYTES];
@@ -51,20 +52,20 @@ static enum alx_code create_hidden(struct ufs_file *file, struct ufs *ufs, struc
     enum alx_code code;
 
     random_fill(&file->temporary, sizeof(file->temporary));
-    hidden = hidden_place(file, directory, path);
+    hidden = hidden_location(file, directory, path);
     code = ufs_create_hidden(ufs, &hidden, &file->attributes, &file->writer, err);
     while (code == ALX_NOT_FOUND && strcmp(directory, "/") != 0) {
         alx_error_clear(err);
         file->levels_up++;
-        hidden = hidden_place(file, directory, path);
+        hidden = hidden_location(file, directory, path);
         code = ufs_create_hidden(ufs, &hidden, &file->attributes, &file->writer, err);
     }
     return code;
 }
 
-/* Our own client names the file, and the path that it had when it was opened. That is good enough for a
- * store that renames. */
-static enum alx_code follow_file(struct ufs_file *file, struct ufs **ufs, struct alx_error *err)
+/* Refresh the UFS path. Our own client sends the file id and the path at open time, which is
+ * sufficient only for a UFS that can rename. */
+static enum alx_code refresh_path(struct ufs_file *file, struct ufs **ufs, struct alx_error *err)
 {
     struct file_info info;
     enum alx_code code;
@@ -86,14 +87,14 @@ enum alx_code ufs_file_create(struct ufs_file *file, struct alx_error *err)
     enum alx_code code = mount_open_ufs(file->mount, &ufs, err);
 
     if (code == ALX_OK) {
-        code = follow_file(file, &ufs, err);
+        code = refresh_path(file, &ufs, err);
     }
     return code == ALX_OK ? create_hidden(file, ufs, err) : code;
 }
 
-/* It is whole, and nobody sees it yet. */
-static enum alx_code place(struct ufs_file *file, const struct ufs_status *status,
-                           const char *ticket, const char *user, struct alx_error *err)
+/* Ask the master to publish the complete temporary file. */
+static enum alx_code publish_file(struct ufs_file *file, const struct ufs_status *status,
+                                  const char *ticket, const char *user, struct alx_error *err)
 {
     char directory[PATH_BUFFER_BYTES], path[PATH_BUFFER_BYTES];
     struct written_file written = {.file_id = file->file_id,
@@ -104,7 +105,7 @@ static enum alx_code place(struct ufs_file *file, const struct ufs_status *statu
                                    .mtime_ms = times_to_ms(status->mtime_ns),
                                    .user = user,
                                    .complete = file->completes};
-    struct ufs_hidden hidden = hidden_place(file, directory, path);
+    struct ufs_hidden hidden = hidden_location(file, directory, path);
     struct alx_error ignored;
     struct ufs *ufs;
     enum alx_code code;
@@ -115,7 +116,7 @@ static enum alx_code place(struct ufs_file *file, const struct ufs_status *statu
         ufs_discard(ufs, &hidden);
     }
     if (code == ALX_ABORTED) {
-        err->code = code = ALX_UNAVAILABLE; /* so the writer sends it again */
+        err->code = code = ALX_UNAVAILABLE; /* makes the writer resend the file */
     }
     return code;
 }
@@ -127,7 +128,7 @@ enum alx_code ufs_file_commit(struct ufs_file *file, const char *user, struct al
     enum alx_code code = ufs_commit_hidden(file->writer, &status, ticket, err);
 
     file->writer = NULL;
-    return code == ALX_OK ? place(file, &status, ticket, user, err) : code;
+    return code == ALX_OK ? publish_file(file, &status, ticket, user, err) : code;
 }
 
 void ufs_file_deinit(struct ufs_file *file)

@@ -1,43 +1,43 @@
-/* A file of the namespace that is written through to its UFS. It has a hidden name there, and the master puts it in its
- * place: it may have been removed, replaced or renamed since.
+/* Writes a file through to its UFS. It is written under a hidden name and published by the master,
+ * since it may have been removed, replaced or renamed meanwhile.
  *
- *   ufs_file_locate() -> ufs_file_create() -> ufs_write() to its writer -> ufs_file_commit()
+ *   ufs_file_locate() -> ufs_file_create() -> ufs_write() on its writer -> ufs_file_commit()
  *
- * Thread: one at a time, of a pool: all of these block. */
+ * Thread: one pool thread at a time. All functions block. */
 #ifndef ALX_WORKER_UFS_FILE_H
 #define ALX_WORKER_UFS_FILE_H
 
 #include "worker/parts.h"
 
-/* Embedded, and all zero but for what the caller sets. */
+/* Embedded. Fields that the caller does not set must be zero. */
 struct ufs_file {
     /* Set by the caller. */
     struct worker *worker;
     uint64_t file_id;
-    bool completes; /* the writer is done with the commit; else he tells the master himself */
+    bool completes;                   /* the commit completes the file; otherwise the client does */
     struct ufs_attributes attributes; /* the names are borrowed */
     /* Set here. */
     struct mount *mount;
-    char *path; /* owned; below the mount's root, as it was when last asked for */
+    char *path; /* owned; relative to the mount's root, as of the last lookup */
     struct ufs_writer *writer;
     /* Private. */
-    uint64_t temporary; /* under which it is written: for ufs_temporary_name() */
-    unsigned levels_up; /* that it is written above its directory */
+    uint64_t temporary; /* for ufs_temporary_name() */
+    unsigned levels_up; /* levels above its directory where it is written */
 };
 
-/* Arguments and errors as of mount_locate(). */
+/* Arguments and errors as for mount_locate(). */
 ALX_MUST_USE enum alx_code ufs_file_locate(struct ufs_file *file, int64_t mount_id,
                                            const char *ufs_path, struct alx_error *err);
-/* For who has set the mount himself. @path is copied. */
+/* Set the path when the caller has set the mount. @path is copied. */
 ALX_MUST_USE enum alx_code ufs_file_set_path(struct ufs_file *file, const char *path,
                                              struct alx_error *err);
-/* Sets the writer. Errors: of the UFS. */
+/* Create the writer. Errors come from the UFS. */
 ALX_MUST_USE enum alx_code ufs_file_create(struct ufs_file *file, struct alx_error *err);
-/* Ends the writer, also when it fails. @user: who has written it. NOT_FOUND: there is no such file any more.
- * UNAVAILABLE: it must be written again. */
+/* Commit the file written by @user and end the writer, even on error. NOT_FOUND: the file no longer
+ * exists. UNAVAILABLE: it must be written again. */
 ALX_MUST_USE enum alx_code ufs_file_commit(struct ufs_file *file, const char *user,
                                            struct alx_error *err);
-/* What was not committed goes. */
+/* Discard anything uncommitted. */
 void ufs_file_deinit(struct ufs_file *file);
 
 #endif

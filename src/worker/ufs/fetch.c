@@ -1,11 +1,12 @@
-/* A fetch claims runs of absent pages, starts a job for each in the pool of the mount, and waits
- * for the claim of its first missing page, whosever it is. A job reads the run, sees that the UFS
- * file is still the one cached, and commits page by page; whatever goes wrong ends its claim with
- * the error, for all who wait.
+/* A fetch claims runs of absent pages, starts a job for each in the mount's pool, and waits on the
+ * claim of its first missing page, which may belong to another fetch. A job reads its run, checks
+ * that the UFS file is still the cached version, and commits page by page. On error it ends the
+ * claim, which fails all waiters.
  *
- * From a store that can be read without a thread for each request, the job only asks for the run
- * (begin_flight()), and another one takes what has come (land()). No page of it counts before all have come, since only
- * the whole answer tells their version. So a run that comes slowly is broken off, and asked for page by page. */
+ * With an asynchronous UFS, the job only starts the read (start_async_read()), and a second job
+ * commits the result (commit_async_read()). No page is committed before all have arrived, since
+ * only the complete reply confirms the version. A slow run is therefore aborted and requested page
+ * by page. */
 #include "worker/ufs/fetch_internal.h"
 
 #include <errno.h>
@@ -23,15 +24,15 @@
 #include "common/metrics/metrics.h"
 #include "worker/ufs/fetch_rate.h"
 
-/* Of one UFS request, and of one claim. */
+/* Maximum size of one UFS request and one claim. */
 #define RUN_BYTES_MAX (4u << 20)
-#define TRACED_NS 1000000u /* shorter waits are in no log */
-/* Claims a fetch starts ahead of its first missing page. */
+#define TRACED_NS 1000000u /* shorter waits are not traced */
+/* Number of claims that a fetch starts from its first missing page. */
 #define RUNS_AHEAD 4u
-#define AHEAD_BYTES (8u << 20)
-/* Where a page takes so long, nothing is fetched ahead: it may be the line, which the page that somebody waits for then
- * has to itself. */
-#define CRAWLING_PAGE_MS 30000u
+#define READAHEAD_BYTES (8u << 20)
+/* Disable readahead if a page takes this long. The link may be the bottleneck, and the awaited page
+ * should get all of it. */
+#define VERY_SLOW_PAGE_MS 30000u
 
 enum alx_code fetcher_new(const struct fetcher_options *options, struct fetcher **out_fetcher,
                           struct alx_error *err)
@@ -58,20 +59,20 @@ void fetcher_free(struct fetcher *fetcher)
 struct run {
     struct pool_job job;
     struct fetcher *fetcher;
-    struct fetch_source *source; /* a reference; NULL: check what is there */
+    struct fetch_source *source; /* a reference; NULL for a verification run */
     struct page_claim claim;
-    struct cache_facts cached; /* while it is filled */
-    /* Of a run that keeps no thread waiting. */
+    struct cache_facts cached; /* snapshot, valid while filling */
+    /* For asynchronous reads. */
     struct inflight_limit_pass pass;
     struct ufs_read read;
     struct sink sink;
-    struct page_pour *pour; /* NULL: what comes is collected in @data */
+    struct page_pour *pour; /* if NULL, the data is collected in @data */
     uint8_t *data;
     struct fetch_rate fetch_rate;
 };
 
-/* After each request: @code and @err tell how it went, @got of @bytes came from @offset_bytes on. */
-static enum alx_code judge_read(struct run *run, enum alx_code code, size_t got, size_t bytes,
+/* Count a finished read of @got out of @bytes. A short read means that the UFS file changed. */
+static enum alx_code check_read(struct run *run, enum alx_code code, size_t got, size_t bytes,
                                 uint64_t offset_bytes, struct alx_error *err)
 {
     metric_add(run->fetcher->blocks_read, 1);
@@ -92,15 +93,15 @@ static enum alx_code read_exact(struct run *run, struct ufs_reader *reader, uint
                                 size_t bytes, uint64_t offset_bytes, struct alx_error *err)
 {
     size_t got = 0;
-    /* A file in several pieces gains more from the kernel's readahead than it loses by the copy. */
+    /* A file read in several pieces gains more from kernel readahead than the extra copy costs. */
     bool once = run->source->for_load || (offset_bytes == 0 && bytes == run->cached.length_bytes);
     enum alx_code code = once ? ufs_pread_once(reader, data, bytes, offset_bytes, &got, err)
                               : ufs_pread(reader, data, bytes, offset_bytes, &got, err);
 
-    return judge_read(run, code, got, bytes, offset_bytes, err);
+    return check_read(run, code, got, bytes, offset_bytes, err);
 }
 
-/* Of pages [first, first + count). */
+/* Return the size of pages [first, first + count). */
 static uint64_t pages_bytes(const struct run *run, uint32_t first, uint32_t count)
 {
     uint64_t page_bytes = run->cached.page_bytes;
@@ -110,13 +111,13 @@ static uint64_t pages_bytes(const struct run *run, uint32_t first, uint32_t coun
            piece_length(run->cached.length_bytes, page_bytes, first + count - 1);
 }
 
-/* Pages [first, first + count) of the claim have been read, into @buffer or run->pour. */
-static enum alx_code keep_pages(struct run *run, struct ufs_reader *reader, uint32_t first,
-                                uint32_t count, const uint8_t *buffer, uint32_t *done,
-                                struct alx_error *err)
+/* Commit pages [first, first + count), which were read into @buffer or run->pour. */
+static enum alx_code commit_pages(struct run *run, struct ufs_reader *reader, uint32_t first,
+                                  uint32_t count, const uint8_t *buffer, uint32_t *done,
+                                  struct alx_error *err)
 {
     uint64_t page_bytes = run->cached.page_bytes;
-    /* After the read: had it been overwritten meanwhile, its hash would be another by now. */
+    /* Check after the read, so that a concurrent overwrite shows as a different hash. */
     enum alx_code code = fetch_source_check_reader(run->source, reader, run->claim.file, err);
 
     for (uint32_t i = 0; code == ALX_OK && i < count; i++) {
@@ -131,7 +132,7 @@ static enum alx_code keep_pages(struct run *run, struct ufs_reader *reader, uint
     return code;
 }
 
-/* They come in one request. */
+/* Read and commit pages with one request. */
 static enum alx_code fill_pages(struct run *run, struct ufs_reader *reader, uint32_t first,
                                 uint32_t count, uint8_t *buffer, uint32_t *done,
                                 struct alx_error *err)
@@ -139,7 +140,7 @@ static enum alx_code fill_pages(struct run *run, struct ufs_reader *reader, uint
     enum alx_code code = read_exact(run, reader, buffer, (size_t)pages_bytes(run, first, count),
                                     first * (uint64_t)run->cached.page_bytes, err);
 
-    return code == ALX_OK ? keep_pages(run, reader, first, count, buffer, done, err) : code;
+    return code == ALX_OK ? commit_pages(run, reader, first, count, buffer, done, err) : code;
 }
 
 static void unreserve_missing(struct run *run, uint32_t done)
@@ -165,7 +166,7 @@ static enum alx_code fill_run(struct run *run, struct ufs_reader *reader, struct
         return code;
     }
     if (ufs_reader_fd(reader) >= 0) {
-        step = 1; /* a local file: smaller pieces stay in the processor's cache, and come earlier */
+        step = 1; /* local file: single pages stay in the CPU cache and arrive sooner */
     }
     buffer = io_memory_new((size_t)pages_bytes(run, run->claim.first,
                                                step < run->claim.count ? step : run->claim.count));
@@ -189,8 +190,8 @@ static void finish_run(struct run *run, const struct alx_error *error)
     free(run);
 }
 
-/* On a thread of the store. */
-static bool take_bytes(struct sink *sink, uint64_t at, const void *data, size_t bytes)
+/* Sink callback. Runs on a UFS driver thread. */
+static bool receive_bytes(struct sink *sink, uint64_t at, const void *data, size_t bytes)
 {
     struct run *run = container_of(sink, struct run, sink);
     struct fetch_rate_piece piece = {
@@ -211,8 +212,8 @@ static bool take_bytes(struct sink *sink, uint64_t at, const void *data, size_t 
     return true;
 }
 
-/* In the pool: what was asked for has come, or will not. */
-static void land(struct pool_job *job)
+/* Finish an asynchronous read that succeeded or failed. Runs in the pool. */
+static void commit_async_read(struct pool_job *job)
 {
     struct run *run = container_of(job, struct run, job);
     struct inflight_limit *inflight_limit = mount_flight(run->source->mount);
@@ -221,30 +222,30 @@ static void land(struct pool_job *job)
     uint32_t done = 0;
     enum alx_code code = run->pour != NULL ? store_pour_end(run->pour, err) : ALX_OK;
 
-    code = judge_read(run, code != ALX_OK ? code : err->code, run->read.read_bytes,
+    code = check_read(run, code != ALX_OK ? code : err->code, run->read.read_bytes,
                       run->read.length_bytes, run->read.offset_bytes, err);
     if (code == ALX_OK) {
-        code = keep_pages(run, run->read.reader, run->claim.first, run->claim.count, run->data,
-                          &done, err);
+        code = commit_pages(run, run->read.reader, run->claim.first, run->claim.count, run->data,
+                            &done, err);
     }
     free(run->data);
     store_pour_free(run->pour);
     unreserve_missing(run, done);
-    inflight_limit_leave(inflight_limit, bytes); /* first: others have waited longer than we need */
-    /* Who waits for a run that was broken off looks again. */
+    inflight_limit_leave(inflight_limit, bytes); /* first, to start queued reads early */
+    /* Waiters on a run aborted for slowness retry instead of failing. */
     finish_run(run, code == ALX_OK || run->fetch_rate.too_slow ? NULL : err);
 }
 
-/* On a thread of the store. */
-static void end_flight(struct ufs_read *read)
+/* Completion callback. Runs on a UFS driver thread. */
+static void on_async_read_done(struct ufs_read *read)
 {
     struct run *run = container_of(read, struct run, read);
     struct alx_error refused;
 
-    run->job.run = land;
+    run->job.run = commit_async_read;
     if (pool_submit(mount_pool(run->source->mount), &run->job, &refused) != ALX_OK) {
         read->error = refused; /* the worker is closing */
-        land(&run->job);
+        commit_async_read(&run->job);
     }
 }
 
@@ -270,8 +271,9 @@ static bool begin_read(struct inflight_limit_pass *pass)
     return code == ALX_OK;
 }
 
-/* The answers say of which version they are, so that nobody has to ask before. */
-static enum alx_code begin_flight(struct run *run, struct ufs_reader *reader, struct alx_error *err)
+/* Start an asynchronous read. The reply carries the version, so no prior check is needed. */
+static enum alx_code start_async_read(struct run *run, struct ufs_reader *reader,
+                                      struct alx_error *err)
 {
     uint64_t bytes;
     enum alx_code code;
@@ -282,7 +284,7 @@ static enum alx_code begin_flight(struct run *run, struct ufs_reader *reader, st
     if (code != ALX_OK) {
         return code;
     }
-    run->sink.take = take_bytes;
+    run->sink.take = receive_bytes;
     run->fetch_rate =
         (struct fetch_rate){.page_bytes = run->cached.page_bytes, .length_bytes = bytes};
     run->read = (struct ufs_read){
@@ -290,7 +292,7 @@ static enum alx_code begin_flight(struct run *run, struct ufs_reader *reader, st
         .sink = &run->sink,
         .length_bytes = (size_t)bytes,
         .offset_bytes = run->claim.first * (uint64_t)run->cached.page_bytes,
-        .done = end_flight,
+        .done = on_async_read_done,
     };
     run->pass = (struct inflight_limit_pass){.bytes = bytes, .begin = begin_read};
     inflight_limit_enter(mount_flight(run->source->mount), &run->pass);
@@ -305,7 +307,7 @@ static void run_fill(struct pool_job *job)
     enum alx_code code = fetch_source_open(run->source, &reader, &err);
 
     if (code == ALX_OK && mount_flight(run->source->mount) != NULL) {
-        code = begin_flight(run, reader, &err);
+        code = start_async_read(run, reader, &err);
         if (code == ALX_OK) {
             return;
         }
@@ -363,8 +365,8 @@ static bool is_slower(const struct fetch_source *source, uint64_t page_ms)
     return source != NULL && atomic_load(&source->page_ms) >= page_ms;
 }
 
-/* The next run of pages to bring or to check from @page on; NULL: it is ready, claimed, or there
- * is nowhere to bring it from. */
+/* Claim the next run to fetch or verify from @page. Return NULL if the page is ready, claimed, or
+ * has no source. */
 static struct run *claim_run(struct fetcher *fetcher, struct cache_file *file,
                              struct fetch_source *source, uint32_t page, uint32_t count)
 {
@@ -397,7 +399,7 @@ uint64_t fetch_readahead_bytes(struct fetch_source *source, uint64_t read_bytes)
     uint64_t most = inflight_limit != NULL ? inflight_limit->bytes_max / 2 : 0;
     uint64_t bytes = read_bytes < most ? read_bytes : most;
 
-    return bytes > AHEAD_BYTES ? bytes : AHEAD_BYTES;
+    return bytes > READAHEAD_BYTES ? bytes : READAHEAD_BYTES;
 }
 
 void fetch_readahead(struct fetcher *fetcher, struct cache_file *file, struct fetch_source *source,
@@ -406,7 +408,7 @@ void fetch_readahead(struct fetcher *fetcher, struct cache_file *file, struct fe
     uint32_t page_count = cache_file_facts(file).page_count;
     uint32_t end = first + count < page_count ? first + count : page_count;
 
-    for (uint32_t page = first; page < end && !is_slower(source, CRAWLING_PAGE_MS);) {
+    for (uint32_t page = first; page < end && !is_slower(source, VERY_SLOW_PAGE_MS);) {
         struct run *run = claim_run(fetcher, file, source, page, end - page);
 
         if (run != NULL) {
@@ -422,17 +424,17 @@ void fetch_readahead(struct fetcher *fetcher, struct cache_file *file, struct fe
 
 static void step(struct fetch *fetch);
 
-/* Whoever waited for the pages goes on, on the thread that brought the last one. */
+/* Complete a fetch. The callback runs on the thread that delivered the last page. */
 static void end_fetch(struct fetch *fetch, const struct alx_error *error)
 {
     uint64_t waited_ns = clock_elapsed(clock_mono_ns(clock_real()), fetch->began_ns);
     uint64_t before = trace_set_request(fetch->trace);
 
     if (waited_ns >= TRACED_NS) {
-        trace_take_waits(NULL); /* of that thread: they are a part of this time */
+        trace_take_waits(NULL); /* this thread's waits are included in waited_ns */
         trace_waited(TRACE_STORE, waited_ns);
     }
-    fetch->done(fetch, error); /* @fetch may be gone */
+    fetch->done(fetch, error); /* may free @fetch */
     (void)trace_set_request(before);
 }
 
@@ -463,8 +465,8 @@ static void step(struct fetch *fetch)
         }
         run = claim_run(fetch->fetcher, fetch->file, fetch->source, page, end - page);
         if (run != NULL) {
-            /* The claim is ours, so the wait cannot be refused; it begins before the job does.
-             * From the submit on the fetch may be over: only the run's own numbers count. */
+            /* We own the claim, so the wait succeeds, and it starts before the job. The fetch may
+             * complete once the run is submitted, so use only local copies after that. */
             struct fetcher *fetcher = fetch->fetcher;
             struct cache_file *file = fetch->file;
             struct fetch_source *source =
@@ -494,7 +496,7 @@ static void step(struct fetch *fetch)
             end_fetch(fetch, &err);
             return;
         }
-        /* It changed between the looks: look again. */
+        /* The page state changed between the checks: retry. */
     }
     (void)alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "file %" PRIu64 ": no memory for a fetch",
                    cache_file_facts(fetch->file).file_id);
@@ -592,7 +594,7 @@ bool fetch_run_inline(struct fetcher *fetcher, struct cache_file *file, struct f
     return true;
 }
 
-/* --- Around the cache --- */
+/* --- Bypassing the cache --- */
 
 static enum alx_code read_direct(struct direct_read *read)
 {
@@ -607,7 +609,7 @@ static enum alx_code read_direct(struct direct_read *read)
     if (code == ALX_OK && read->same_as != NULL) {
         code = fetch_source_check_reader(read->source, reader, read->same_as, &read->error);
         if (code == ALX_ABORTED && read->error.posix == ESTALE) {
-            /* It left the cache for want of room: then the file it began with is often evicted. */
+            /* The reader bypasses a full cache, so its original cache file is often evicted. */
             alx_error_clear(&read->error);
             code = ALX_OK;
         }
@@ -624,7 +626,7 @@ static void run_direct(struct pool_job *job)
 {
     struct direct_read *read = container_of(job, struct direct_read, job);
 
-    (void)read_direct(read); /* read->error tells */
+    (void)read_direct(read); /* the result is in read->error */
     read->done(read);
 }
 

@@ -1,10 +1,11 @@
-/* Only the page that is coming counts, so that a line that turns slow in the middle is seen as soon. */
+/* Only the current page is measured, so a slowdown in mid-transfer is detected just as quickly. */
 #include "worker/ufs/fetch_rate.h"
 
 #define PAUSE_MS 1000u
 
-/* A good line may stand still once, and then all its requests do: that says nothing of what follows. */
-static void pass_over_pause(struct fetch_rate *fetch_rate, uint64_t now_ms)
+/* Ignore the first stall. A healthy link may stall once, which affects all its requests and
+ * predicts nothing. */
+static void ignore_first_stall(struct fetch_rate *fetch_rate, uint64_t now_ms)
 {
     if (!fetch_rate->has_paused && now_ms - fetch_rate->last_ms >= PAUSE_MS) {
         fetch_rate->has_paused = true;
@@ -22,7 +23,7 @@ bool fetch_rate_note(struct fetch_rate *fetch_rate, struct fetch_rate_piece piec
     if (piece.offset_bytes == 0) {
         fetch_rate->page_began_ms = fetch_rate->last_ms = piece.now_ms;
     }
-    pass_over_pause(fetch_rate, piece.now_ms);
+    ignore_first_stall(fetch_rate, piece.now_ms);
     took_ms = piece.now_ms - fetch_rate->page_began_ms;
     if (got >= fetch_rate->page_bytes) {
         fetch_rate->page_ms = took_ms;

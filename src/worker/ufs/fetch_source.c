@@ -1,5 +1,5 @@
-/* Where the bytes of a fetch come from, and whether that is still the file which is cached. Mostly the store's hash of it
- * says so. Where it is another one, or none is known, the master is asked. */
+/* The UFS source of a fetch, and the check that it is still the cached file. The UFS content hash
+ * usually decides. If it differs or is unknown, the master is asked. */
 #include "worker/ufs/fetch_internal.h"
 
 #include <fcntl.h>
@@ -13,9 +13,9 @@
 #include "common/base/path.h"
 #include "common/base/times.h"
 
-/* At a UFS file that the namespace does not know like this. */
-#define LOOKS_MAX 5u
-#define LOOK_AGAIN_US 4000u
+/* Retries for a UFS file whose state the namespace does not know yet. */
+#define RETRIES_MAX 5u
+#define RETRY_DELAY_US 4000u
 
 struct fetch_source *fetch_source_new(struct fetcher *fetcher, int64_t mount_id,
                                       const char *ufs_path, uint64_t content_hash)
@@ -126,9 +126,9 @@ enum alx_code fetch_source_open(struct fetch_source *source, struct ufs_reader *
     return code;
 }
 
-/* Ask the namespace whether the UFS file, never seen like this with @file, is that file's. */
-static enum alx_code identify(struct fetch_source *source, struct cache_file *file,
-                              const struct record_identity *identity, struct alx_error *err)
+/* Ask the master whether a UFS file with an unfamiliar identity belongs to @file. */
+static enum alx_code confirm_identity(struct fetch_source *source, struct cache_file *file,
+                                      const struct record_identity *identity, struct alx_error *err)
 {
     struct master_client *master = source->fetcher->options.master;
     uint64_t file_id = cache_file_facts(file).file_id;
@@ -136,8 +136,9 @@ static enum alx_code identify(struct fetch_source *source, struct cache_file *fi
     enum alx_code code = master_client_file_info(master, file_id, true, &info, err);
     bool same = false;
 
-    /* Somebody has changed the file in its store, and the master does not know yet whether its content, or its mode
-     * alone. Who reads on here may have had its beginning from another worker, which has the content of before. */
+    /* The file changed in the UFS, and the master does not know yet whether the data or only the
+     * mode changed. Sync the metadata: the reader may have got the old version's first part from
+     * another worker. */
     if (code == ALX_OK && info.completed && info.persisted && info.content_hash != 0 &&
         info.content_hash != identity->content_hash) {
         code = master_client_compare_file(master, file_id, &info, err);
@@ -158,7 +159,7 @@ static enum alx_code identify(struct fetch_source *source, struct cache_file *fi
     return code;
 }
 
-/* A change of its mode, owner or name gives a file another hash, and leaves the content's time alone. */
+/* Return true if only the hash differs, as after a change of mode, owner or name. */
 static bool has_only_other_hash(const struct cache_facts *cached,
                                 const struct record_identity *seen)
 {
@@ -168,7 +169,7 @@ static bool has_only_other_hash(const struct cache_facts *cached,
            known->mtime_ms == seen->mtime_ms && known->mount_id == seen->mount_id;
 }
 
-/* Does only the namespace know whether @seen is the file that is cached? */
+/* Return true if only the master can decide whether @seen is the cached file. */
 static bool is_in_doubt(const struct fetch_source *source, const struct cache_facts *cached,
                         const struct record_identity *seen)
 {
@@ -178,21 +179,21 @@ static bool is_in_doubt(const struct fetch_source *source, const struct cache_fa
            has_only_other_hash(cached, seen);
 }
 
-/* The UFS file is longer than the cached one. Was something only put at its end, as the namespace knows? Then all that the
- * cached one has is still there. */
+/* Return true if the master confirms that a longer UFS file was only appended to, so that the
+ * cached data is still valid. */
 static bool has_grown(struct fetch_source *source, struct cache_file *file,
                       const struct record_identity *seen, uint64_t length_bytes)
 {
     struct master_client *master = source->fetcher->options.master;
     struct cache_facts cached = cache_file_facts(file);
     struct file_info info;
-    struct alx_error ignored; /* then it was changed */
+    struct alx_error ignored; /* an error counts as a change */
 
     if (cached.identity_state == IDENTITY_KNOWN &&
         cached.identity.content_hash == seen->content_hash) {
-        return true; /* so it was found before */
+        return true; /* confirmed earlier */
     }
-    for (unsigned i = 0; i <= LOOKS_MAX; i++) {
+    for (unsigned i = 0; i <= RETRIES_MAX; i++) {
         if (master_client_grown_file(master, cached.file_id, &info, &ignored) != ALX_OK) {
             return false;
         }
@@ -201,15 +202,15 @@ static bool has_grown(struct fetch_source *source, struct cache_file *file,
             store_set_identity(file, seen);
             return true;
         }
-        (void)usleep(LOOK_AGAIN_US); /* the under file system knows it first */
+        (void)usleep(RETRY_DELAY_US); /* the UFS is updated before the master */
     }
     return false;
 }
 
-/* What the reader reads, unless that cannot be what the cache file is of. */
-static enum alx_code see_version(struct fetch_source *source, struct ufs_reader *reader,
-                                 struct cache_file *file, struct record_identity *out,
-                                 struct alx_error *err)
+/* Get the identity of @reader's file. Fail if it cannot be the cached file. */
+static enum alx_code read_identity(struct fetch_source *source, struct ufs_reader *reader,
+                                   struct cache_file *file, struct record_identity *out,
+                                   struct alx_error *err)
 {
     struct cache_facts cached = cache_file_facts(file);
     struct ufs_status status;
@@ -236,7 +237,7 @@ static enum alx_code see_version(struct fetch_source *source, struct ufs_reader 
         store_detach(file, err->message);
         return ALX_ABORTED;
     }
-    return is_in_doubt(source, &cached, out) ? identify(source, file, out, err) : ALX_OK;
+    return is_in_doubt(source, &cached, out) ? confirm_identity(source, file, out, err) : ALX_OK;
 }
 
 enum alx_code fetch_source_check_reader(struct fetch_source *source, struct ufs_reader *reader,
@@ -246,14 +247,14 @@ enum alx_code fetch_source_check_reader(struct fetch_source *source, struct ufs_
     struct cache_facts cached;
     enum alx_code code;
 
-    /* When it is changed just now the under file system knows that before the namespace does. */
+    /* During a change the UFS is updated before the namespace, so retry briefly. */
     for (unsigned i = 0;; i++) {
-        code = see_version(source, reader, file, &identity, err);
+        code = read_identity(source, reader, file, &identity, err);
         cached = cache_file_facts(file);
-        if (code != ALX_OK || i == LOOKS_MAX || !has_only_other_hash(&cached, &identity)) {
+        if (code != ALX_OK || i == RETRIES_MAX || !has_only_other_hash(&cached, &identity)) {
             break;
         }
-        (void)usleep(LOOK_AGAIN_US);
+        (void)usleep(RETRY_DELAY_US);
     }
     return code == ALX_OK ? store_check_identity(file, &identity, err) : code;
 }
@@ -276,8 +277,8 @@ enum alx_code fetch_source_check(struct fetch_source *source, struct cache_file 
     if (code == ALX_OK && cached.identity_state == IDENTITY_KNOWN) {
         return fetch_source_check_reader(source, reader, file, err);
     }
-    /* What the file is of is settled by its first bytes. */
-    return code == ALX_OK ? see_version(source, reader, file, &identity, err) : code;
+    /* The identity is recorded only with the first cached bytes. */
+    return code == ALX_OK ? read_identity(source, reader, file, &identity, err) : code;
 }
 
 int fetch_source_fd(struct fetch_source *source, struct cache_file *file)
@@ -287,7 +288,7 @@ int fetch_source_fd(struct fetch_source *source, struct cache_file *file)
                                                             : source->content_hash;
     struct ufs_reader *reader;
     struct ufs_status status;
-    struct alx_error ignored; /* who reads it will hear */
+    struct alx_error ignored; /* a later read reports it */
     char path[64];
 
     if (fetch_source_open(source, &reader, &ignored) != ALX_OK || ufs_reader_fd(reader) < 0 ||
@@ -296,7 +297,7 @@ int fetch_source_fd(struct fetch_source *source, struct cache_file *file)
         hash_bytes(status.content_hash, strlen(status.content_hash)) != hash) {
         return -1;
     }
-    /* Opened again: how the reader reads it is its own affair. */
+    /* Reopen it, so that the descriptor does not share the reader's flags. */
     (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", ufs_reader_fd(reader));
     return open(path, O_RDONLY | O_CLOEXEC);
 }

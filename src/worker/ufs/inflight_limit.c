@@ -16,8 +16,8 @@ void inflight_limit_deinit(struct inflight_limit *inflight_limit)
     (void)pthread_mutex_destroy(&inflight_limit->lock);
 }
 
-/* Let those begin for whom there is room, after @left bytes have arrived. It is a loop, since each of
- * thousands may end at once. */
+/* Release @left bytes and start the queued reads that fit. This loops instead of recursing, since
+ * thousands may fail immediately. */
 static void begin_waiting(struct inflight_limit *inflight_limit, uint64_t left)
 {
     for (;;) {

@@ -1,5 +1,5 @@
-/* How much may be on its way from one store at a time. Small objects come by the hundred then, and large
- * pieces leave memory for others. Who finds no room waits, in turn. Thread: any. */
+/* Limits the bytes in flight from one UFS. This allows hundreds of small reads at once while
+ * bounding the memory of large ones. Reads that do not fit wait in FIFO order. Thread: any. */
 #ifndef ALX_WORKER_INFLIGHT_LIMIT_H
 #define ALX_WORKER_INFLIGHT_LIMIT_H
 
@@ -15,13 +15,14 @@ struct inflight_limit {
     struct list_node waiting;
 };
 void inflight_limit_init(struct inflight_limit *inflight_limit, uint64_t bytes_max);
-void inflight_limit_deinit(struct inflight_limit *inflight_limit); /* nobody may be on the way */
+void inflight_limit_deinit(struct inflight_limit *inflight_limit); /* nothing may be in flight */
 
-/* Embedded; belongs to the flight from inflight_limit_enter() until @begin. */
+/* Embedded in the caller's struct. The limiter owns it from inflight_limit_enter() until @begin. */
 struct inflight_limit_pass {
-    uint64_t bytes; /* more than ever fits goes alone */
-    /* There is room: runs once, within inflight_limit_enter(), or within the inflight_limit_leave() of another one. False:
-     * it has ended already, and its memory may be gone; nobody calls inflight_limit_leave() for it. */
+    uint64_t bytes; /* a pass above the limit runs alone */
+    /* Called once when the pass fits, from inflight_limit_enter() or another pass's
+     * inflight_limit_leave(). Return false if it has already ended: it may then be freed, and
+     * inflight_limit_leave() must not be called for it. */
     bool (*begin)(struct inflight_limit_pass *pass);
     struct list_node link; /* private */
 };

@@ -1,9 +1,9 @@
-/* mount_get() finds the mount in the table, or asks the master and puts it there. mount_open_ufs()
- * opens the UFS when it is first needed.
+/* mount_get() finds a mount in the table, or fetches it from the master. mount_open_ufs() opens the
+ * UFS on first use.
  *
- * The master may change a mount. So it is asked again after a while, when the UFS could not be opened, or
- * when a path does not lie under the mount's root. If it describes another mount now, that one takes the
- * place in the table. The old one stays in memory for those who still use it. */
+ * The master may change a mount, so it is fetched again when its TTL expires, when the UFS could
+ * not be opened, or when a path is outside its root. A changed mount replaces the table entry. The
+ * old one stays in memory for its remaining users. */
 #include "worker/ufs/ufs_mounts.h"
 
 #include <inttypes.h>
@@ -25,10 +25,10 @@
 struct mount {
     int64_t id;
     struct mount_info info;
-    pthread_mutex_t lock;      /* held while the UFS is opened */
-    struct ufs *ufs;           /* NULL before the first use */
-    _Atomic uint64_t asked_ms; /* when the master last said what it is */
-    _Atomic bool failed; /* it could not be opened: the master may have changed the mount since */
+    pthread_mutex_t lock;          /* held while the UFS is opened */
+    struct ufs *ufs;               /* NULL before the first use */
+    _Atomic uint64_t refreshed_ms; /* time of the last lookup at the master */
+    _Atomic bool failed;           /* the open failed; the mount may have changed since */
     struct pool *pool;
     bool is_async;
     struct inflight_limit inflight_limit;
@@ -42,7 +42,7 @@ struct mounts {
     void *context;
     struct mounts_limits limits;
     struct map table;  /* id -> mount */
-    struct mount *all; /* also those that were replaced: what runs may still use them */
+    struct mount *all; /* includes replaced mounts, which may still be in use */
 };
 
 enum alx_code mounts_new(mount_lookup_fn lookup, void *context, const struct mounts_limits *limits,
@@ -80,7 +80,7 @@ void mounts_close(struct mounts *mounts)
     if (mounts == NULL) {
         return;
     }
-    /* New ones come in at the head: whoever could open one is gone. */
+    /* New mounts are added at the head, and no thread can add one any more. */
     (void)pthread_mutex_lock(&mounts->lock);
     mount = mounts->all;
     (void)pthread_mutex_unlock(&mounts->lock);
@@ -115,24 +115,25 @@ static struct mount *find_known(struct mounts *mounts, int64_t mount_id)
     return mount != NULL && !atomic_load(&mount->failed) ? mount : NULL;
 }
 
-static void trust(struct mount *mount)
+static void renew_ttl(struct mount *mount)
 {
-    atomic_store(&mount->asked_ms, clock_mono_ms(clock_real()));
+    atomic_store(&mount->refreshed_ms, clock_mono_ms(clock_real()));
 }
 
 struct mount *mount_find(struct mounts *mounts, int64_t mount_id)
 {
     struct mount *mount = find_known(mounts, mount_id);
 
-    return mount != NULL && clock_elapsed(clock_mono_ms(clock_real()),
-                                          atomic_load(&mount->asked_ms)) < mounts->limits.trust_ms
+    return mount != NULL &&
+                   clock_elapsed(clock_mono_ms(clock_real()), atomic_load(&mount->refreshed_ms)) <
+                       mounts->limits.trust_ms
                ? mount
                : NULL;
 }
 
-/* What the master says, its URI without a slash at the end, except "/" itself. */
-static enum alx_code look_up(struct mounts *mounts, int64_t mount_id, struct mount_info *out,
-                             struct alx_error *err)
+/* Fetch a mount from the master and strip trailing slashes from its URI, except "/" itself. */
+static enum alx_code fetch_mount_info(struct mounts *mounts, int64_t mount_id,
+                                      struct mount_info *out, struct alx_error *err)
 {
     enum alx_code code = mounts->lookup(mounts->context, mount_id, out, err);
 
@@ -145,7 +146,7 @@ static enum alx_code look_up(struct mounts *mounts, int64_t mount_id, struct mou
     return code;
 }
 
-/* Takes @info. */
+/* Takes ownership of @info. */
 static enum alx_code new_mount(const struct mounts *mounts, int64_t mount_id,
                                const struct mount_info *info, struct mount **out_mount,
                                struct alx_error *err)
@@ -162,7 +163,7 @@ static enum alx_code new_mount(const struct mounts *mounts, int64_t mount_id,
     }
     mount->id = mount_id;
     mount->info = taken;
-    trust(mount);
+    renew_ttl(mount);
     (void)pthread_mutex_init(&mount->lock, NULL); /* cannot fail with default attributes */
     mount->is_async = can != NULL && can->async;
     inflight_limit_init(&mount->inflight_limit, mounts->limits.flight_bytes_max);
@@ -196,13 +197,14 @@ static bool same_info(const struct mount_info *a, const struct mount_info *b)
     return same;
 }
 
-/* What the master says the mount is now: the one that is there, or a new one in its place. */
-static enum alx_code ask_for_mount(struct mounts *mounts, int64_t mount_id,
+/* Fetch a mount from the master. Return the existing entry if it is unchanged, or else replace
+ * it. */
+static enum alx_code refresh_mount(struct mounts *mounts, int64_t mount_id,
                                    struct mount **out_mount, struct alx_error *err)
 {
     struct mount_info info = {0};
     struct mount *fresh = NULL, *mount, *spare = NULL;
-    enum alx_code code = look_up(mounts, mount_id, &info, err);
+    enum alx_code code = fetch_mount_info(mounts, mount_id, &info, err);
 
     if (code == ALX_OK) {
         code = new_mount(mounts, mount_id, &info, &fresh, err);
@@ -241,19 +243,19 @@ enum alx_code mount_get(struct mounts *mounts, int64_t mount_id, struct mount **
         return ALX_OK;
     }
     mount = find_known(mounts, mount_id);
-    if (mount != NULL) { /* others use it meanwhile */
-        trust(mount);
+    if (mount != NULL) { /* let others use it during the refresh */
+        renew_ttl(mount);
     }
-    code = ask_for_mount(mounts, mount_id, out_mount, err);
+    code = refresh_mount(mounts, mount_id, out_mount, err);
     if (mount != NULL && code != ALX_OK && code != ALX_NOT_FOUND) {
-        alx_error_clear(err); /* nobody says that it is another one */
+        alx_error_clear(err); /* keep the old entry if the master is unavailable */
         *out_mount = mount;
         code = ALX_OK;
     }
     return code;
 }
 
-/* INVALID_ARGUMENT: it lies elsewhere. */
+/* INVALID_ARGUMENT: the path is outside the mount. */
 static enum alx_code relative_path(const struct mount *mount, const char *ufs_path, char *out,
                                    struct alx_error *err)
 {
@@ -276,7 +278,7 @@ enum alx_code mount_locate(struct mounts *mounts, int64_t mount_id, const char *
     enum alx_code code = mount_get(mounts, mount_id, &mount, err);
 
     if (code == ALX_OK && relative_path(mount, ufs_path, out_path, &elsewhere) != ALX_OK) {
-        code = ask_for_mount(mounts, mount_id, &mount, err);
+        code = refresh_mount(mounts, mount_id, &mount, err);
         if (code == ALX_OK) {
             code = relative_path(mount, ufs_path, out_path, err);
         }
@@ -295,7 +297,7 @@ enum alx_code mount_open_ufs(struct mount *mount, struct ufs **out_ufs, struct a
     if (mount->ufs == NULL) {
         code = ufs_open(mount->info.uri, mount->info.options, mount->info.option_count, &mount->ufs,
                         err);
-        if (code == ALX_NOT_FOUND) { /* which would say that a file is absent */
+        if (code == ALX_NOT_FOUND) { /* callers would take that for a missing file */
             code = alx_fail_posix(err, ALX_UNAVAILABLE, ALX_ERRNO_UFS,
                                   "the under file system %.300s is not there", mount->info.uri);
         }
