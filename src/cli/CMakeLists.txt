@@ -5,7 +5,7 @@ add_dependencies(alx_cli revision)
 foreach(script start stop collect-info copy-dir)
     configure_file(alluxio-${script}.sh ${CMAKE_BINARY_DIR}/bin/alluxio-${script}.sh COPYONLY)
 endforeach()
-# Its name tells it whose hosts are meant.
+# The script selects the host list by its own name.
 configure_file(alluxio-hosts.sh ${CMAKE_BINARY_DIR}/bin/alluxio-masters.sh COPYONLY)
 configure_file(alluxio-hosts.sh ${CMAKE_BINARY_DIR}/bin/alluxio-workers.sh COPYONLY)
 foreach(script start stop collect-info copy-dir masters workers)
@@ -14,7 +14,7 @@ endforeach()
 
 install(FILES alluxio.bash-completion DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions RENAME alluxio)
 
-# Manual pages: `alluxio` makes its own of its table of commands, the others of what they say with --help.
+# Man pages: alluxio(1) is generated from the command tables, the others from --help output.
 if(NOT ALLUXD_SANITIZE)
     foreach(program alluxio alluxio-master alluxio-worker alluxio-fuse)
         set(section 8)

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
 # alluxio-collect-info.sh [-h] [--local] [-C DIR] [-Dkey=value ...] [WHAT] DIR
 #
-# Packs what tells how a cluster is, for somebody who is to find a fault, into DIR/alluxio-info-TIME.tar.gz:
-# a folder for each host of conf/masters and conf/workers, which ssh reaches (alluxio-masters.sh -h).
-#   WHAT     all                 what follows (the default)
-#            collectAlluxioInfo  what the leading master reports
+# Collects a support bundle into DIR/alluxio-info-TIME.tar.gz, with a folder for each host in
+# conf/masters and conf/workers. Hosts are reached over ssh (see alluxio-masters.sh -h).
+#   WHAT     all                 all of the following (default)
+#            collectAlluxioInfo  reports from the leading master
 #            collectConfig       the configuration, without passwords and keys
 #            collectEnv          the machine: processes, memory, disks, mounts, network, limits
 #            collectLog          the logs
 #            collectMetrics      the metrics, three times
-#   --local  this host alone
+#   --local  only this host
 #   -C DIR   the directory of alluxio-site.properties (also ALLUXIO_CONF_DIR)
 set -u -o pipefail
 bin=$(cd "$(dirname "$(readlink -f "$0")")" && pwd)
@@ -21,7 +21,7 @@ while [ $# -gt 0 ]; do
     case $1 in
     -h | --help) usage; exit 0 ;;
     --local) here=1 ;;
-    --max-threads) shift ;; # all hosts work at once
+    --max-threads) shift ;; # ignored: all hosts run in parallel
     -C) [ $# -ge 2 ] || fail '-C needs a directory'; export ALLUXIO_CONF_DIR=$2; shift ;;
     -D*) overrides+=("$1") ;;
     -?*) usage >&2; fail "unknown option $1" ;;
@@ -29,11 +29,11 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-if [ -n "${ALLUXIO_CONF_DIR:-}" ]; then # it lies at the same place on all hosts
+if [ -n "${ALLUXIO_CONF_DIR:-}" ]; then # same path on all hosts
     ALLUXIO_CONF_DIR=$(cd "$ALLUXIO_CONF_DIR" && pwd) || exit 1
 fi
 [ ${#words[@]} = 1 ] && words=(all "${words[@]}")
-[ ${#words[@]} = 2 ] || { usage >&2; fail 'one DIR, please'; }
+[ ${#words[@]} = 2 ] || { usage >&2; fail 'expected one DIR'; }
 what=${words[0]} dir=${words[1]}
 case $what in
 all | collectAlluxioInfo | collectConfig | collectEnv | collectLog | collectMetrics) ;;
@@ -41,7 +41,7 @@ all | collectAlluxioInfo | collectConfig | collectEnv | collectLog | collectMetr
 esac
 alluxio() { "$bin/alluxio" "${overrides[@]}" "$@"; }
 
-note() { # FILE COMMAND [ARGUMENT ...]: what it says goes to FILE, with its name
+note() { # FILE COMMAND [ARGUMENT ...]: append the command and its output to FILE
     local file=$work/$1
     shift
     { echo "\$ $*"; timeout 60 "$@" 2>&1 || echo "(exit code $?)"; echo; } >>"$file"
@@ -71,7 +71,7 @@ collectEnv() {
 collectLog() {
     local logs
     logs=$(alluxio getConf alluxio.logs.dir) && [ -d "$logs" ] || { echo "no logs: $logs" >"$work/logs.txt"; return; }
-    cp -r "$logs" "$work/logs" 2>>"$work/logs.txt" # what cannot be read is named there
+    cp -r "$logs" "$work/logs" 2>>"$work/logs.txt" # records unreadable files
 }
 collectMetrics() {
     local _
@@ -82,12 +82,12 @@ collectMetrics() {
     done
 }
 
-top=$(mktemp -d) || fail 'no temporary directory can be made'
+top=$(mktemp -d) || fail 'cannot create a temporary directory'
 trap 'rm -rf "$top"' EXIT
 if [ "$dir" = - ]; then # called by another host: the archive goes to standard output
     work=$top
 else
-    mkdir -p "$dir" || fail "$dir cannot be made"
+    mkdir -p "$dir" || fail "cannot create $dir"
     hosts=localhost
     if [ -z "$here" ]; then
         hosts=$({ "$bin/alluxio-masters.sh" -l "${overrides[@]}" && "$bin/alluxio-workers.sh" -l "${overrides[@]}"; } |

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # alluxio-copy-dir.sh [-h] [-C DIR] PATH
 #
-# Copies a file or directory, such as conf/, to the same place on all hosts of conf/masters and conf/workers, with rsync
-# over ssh (alluxio-masters.sh -h). What is there and not here stays there.
+# Copies a file or directory, such as conf/, to the same path on all hosts in conf/masters and
+# conf/workers, with rsync over ssh (see alluxio-masters.sh -h). Extra remote files are kept.
 #   -C DIR  the directory of alluxio-site.properties (also ALLUXIO_CONF_DIR)
 set -u -o pipefail
 bin=$(cd "$(dirname "$(readlink -f "$0")")" && pwd)
@@ -16,11 +16,11 @@ while [ $# -gt 0 ]; do
     -C) [ $# -ge 2 ] || fail '-C needs a directory'; export ALLUXIO_CONF_DIR=$2; shift ;;
     -D*) overrides+=("$1") ;;
     -*) usage >&2; fail "unknown option $1" ;;
-    *) [ -z "$path" ] || fail 'one PATH, please'; path=$1 ;;
+    *) [ -z "$path" ] || fail 'expected one PATH'; path=$1 ;;
     esac
     shift
 done
-if [ -n "${ALLUXIO_CONF_DIR:-}" ]; then # it lies at the same place on all hosts
+if [ -n "${ALLUXIO_CONF_DIR:-}" ]; then # same path on all hosts
     ALLUXIO_CONF_DIR=$(cd "$ALLUXIO_CONF_DIR" && pwd) || exit 1
 fi
 [ -n "$path" ] || { usage >&2; fail 'no PATH'; }

@@ -2,15 +2,16 @@
 # alluxio-masters.sh [-h] [-l] [-n N] [-C DIR] [-Dkey=value ...] COMMAND [ARGUMENT ...]
 # alluxio-workers.sh [-h] [-l] [-n N] [-C DIR] [-Dkey=value ...] COMMAND [ARGUMENT ...]
 #
-# Runs a command on all hosts of masters or workers at once. Exit status: 0; 1 where it failed on all; 3 on some.
-# The hosts stand in the file "masters" or "workers" beside alluxio-site.properties, one a line; # begins a
-# comment. ssh reaches them without a password, and programs and configuration lie at the same places on all.
-# localhost is this host, without ssh; where there is no such file, this host is the only one.
-# The command finds in ALLUXD_HOST by which of these names its host goes.
-#   -l      print the hosts instead, one a line
+# Runs a command on all master or worker hosts in parallel.
+# Exit status: 0 on success, 1 if it failed on all hosts, 3 if it failed on some.
+# The file "masters" or "workers" next to alluxio-site.properties lists one host per line; # starts
+# a comment. Without that file, only this host is used. localhost runs without ssh. Other hosts
+# need passwordless ssh, and the programs and configuration at the same paths.
+# ALLUXD_HOST gives the command its host's name as listed.
+#   -l      print the hosts instead, one per line
 #   -n N    only the first N hosts, with -N the last N; 0: all
-#   -C DIR  the directory of these files (also ALLUXIO_CONF_DIR), which the command gets, too
-#   -D...   goes to the command
+#   -C DIR  the directory of these files (also ALLUXIO_CONF_DIR); passed on to the command
+#   -D...   passed on to the command
 set -u -o pipefail
 bin=$(cd "$(dirname "$(readlink -f "$0")")" && pwd)
 name=$(basename "$0" .sh)
@@ -34,7 +35,7 @@ done
 [ $# -gt 0 ] || [ -n "$list_only" ] || { usage >&2; fail 'no COMMAND'; }
 set -- "$@" "${overrides[@]}"
 
-# Beside the site file, which the programs look for in the same way.
+# Find the directory of the site file the same way the programs do.
 if [ -n "${ALLUXIO_CONF_DIR:-}" ]; then
     place=$(cd "$ALLUXIO_CONF_DIR" 2>/dev/null && pwd) ||
         fail "the directory of configuration files $ALLUXIO_CONF_DIR (-C or ALLUXIO_CONF_DIR) cannot be used"
@@ -67,11 +68,11 @@ run_on() { # HOST COMMAND [ARGUMENT ...]
         "env ALLUXD_HOST=${host@Q} ${ALLUXIO_CONF_DIR:+ALLUXIO_CONF_DIR=${ALLUXIO_CONF_DIR@Q} }${*@Q}"
 }
 
-name_lines() { # HOST COMMAND [ARGUMENT ...]: each line gets its host's name, and stays on its stream
+name_lines() { # HOST COMMAND [ARGUMENT ...]: prefix stdout and stderr lines with the host
     { run_on "$@" 2>&1 >&3 3>&- | sed -u "s/^/[$1] /" >&2; } 3>&1 | sed -u "s/^/[$1] /"
 }
 
-# This host alone: as if the command had been called itself, also for Ctrl-C.
+# For this host only, exec the command so that Ctrl-C reaches it.
 [ ${#hosts[@]} = 1 ] && is_here "${hosts[0]}" && ALLUXD_HOST=${hosts[0]} exec "$@"
 
 jobs=() failed=()

@@ -2,13 +2,13 @@
 # alluxio-stop.sh [-h] [-s] [-C DIR] [-Dkey=value ...] ACTION
 #
 # Stops the daemons that alluxio-start.sh started.
-#   ACTION  local              the worker, then the master, of this host
-#           master / worker    that of this host
-#           masters / workers  those of all hosts in conf/masters or conf/workers, by ssh and at once
-#                              (alluxio-masters.sh -h); without such a file, that of this host
+#   ACTION  local              the worker, then the master, on this host
+#           master / worker    that daemon on this host
+#           masters / workers  on all hosts in conf/masters or conf/workers, in parallel over ssh
+#                              (see alluxio-masters.sh -h); on this host if the file is missing
 #           all                workers, then masters
-#   -s      never kill -9: fail if a daemon has not ended
-# A daemon gets 120 s. A worker gets longer while it persists files that it has only in memory.
+#   -s      never kill -9: fail if a daemon does not exit
+# The timeout is 120 s. It is extended while a worker persists files that exist only in memory.
 set -u
 bin=$(cd "$(dirname "$(readlink -f "$0")")" && pwd)
 usage() { sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; }
@@ -23,7 +23,7 @@ while [ $# -gt 0 ]; do
     -C) [ $# -ge 2 ] || fail '-C needs a directory'; conf=(-C "$2"); shift ;;
     -D*) overrides+=("$1") ;;
     -*) usage >&2; fail "unknown option $1" ;;
-    *) [ -z "$action" ] || fail "one ACTION, please: $action or $1?"; action=$1 ;;
+    *) [ -z "$action" ] || fail "expected one ACTION, got $action and $1"; action=$1 ;;
     esac
     shift
 done
@@ -48,12 +48,12 @@ esac
 
 logs=$("$bin/alluxio" getConf "${conf[@]}" "${overrides[@]}" alluxio.logs.dir) || fail "$logs"
 
-# A zombie has ended, also where nobody collects it (PID 1 of many containers).
+# A zombie counts as stopped: PID 1 of many containers never reaps it.
 running() { # PID NAME
     [ "$(cat "/proc/$1/comm" 2>/dev/null)" = "alluxio-$2" ] && ! grep -qs '^State:.Z' "/proc/$1/status"
 }
 
-# The last line by which a worker says that it is still persisting files.
+# Print the worker's latest log line about persisting files before it stops.
 progress() { # NAME
     tail -n 10000 "$logs/$1.out" 2>/dev/null | grep -a ' event=persisting_before_stop ' | tail -n 1
 }
@@ -75,7 +75,7 @@ stop() { # master|worker
         fi
         if [ "$i" = 1200 ]; then
             [ -n "$soft" ] && fail "the $name (pid $pid) is still running after 120 s"
-            echo "The $name (pid $pid) does not end: kill -9" >&2
+            echo "The $name (pid $pid) did not exit: kill -9" >&2
             kill -9 "$pid"
         fi
         [ "$i" = 1300 ] && fail "the $name (pid $pid) hangs in the kernel, perhaps on a dead under file system"

@@ -1,5 +1,5 @@
-/* What the commands share. A command parses its options (cli_option()), and cli_for_paths() calls it back for each path
- * that a pattern matches. */
+/* Helpers shared by the commands. A command parses its options with cli_option(), and
+ * cli_for_paths() calls it back for each path that matches a pattern. */
 #include "cli/cli.h"
 
 #include <getopt.h>
@@ -16,8 +16,8 @@
 #include "common/base/path.h"
 
 #define PROGRESS_INTERVAL_MS 200
-#define AWAY_MS 120000u /* so long a cluster may be without a leader */
-#define AWAY_PAUSE_US 50000u
+#define UNAVAILABLE_MS 120000u /* how long to wait for a leader */
+#define RETRY_PAUSE_US 50000u
 #define THREADS_MAX 256
 
 enum alx_code cli_configure(struct cli *cli, const struct conf_args *args, struct alx_error *err)
@@ -31,7 +31,8 @@ enum alx_code cli_configure(struct cli *cli, const struct conf_args *args, struc
     return code;
 }
 
-/* What is asked at a prompt should not wait for minutes: as Alluxio's shell, unless it was set. */
+/* Limit RPC retries to 5 s unless configured, as Alluxio's shell does. An interactive command
+ * should not block for minutes. */
 static enum alx_code shorten_retries(struct conf *conf, struct alx_error *err)
 {
     if (conf_is_set(conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION)) {
@@ -74,7 +75,7 @@ int cli_fail(const struct alx_error *err)
 
 int cli_option(int argc, char **argv, const char *short_options, const struct option *long_options)
 {
-    /* Without a list getopt would take "--word" for the letters of short options. */
+    /* Without a list, getopt would parse "--word" as a group of short options. */
     static const struct option none[] = {{NULL, 0, NULL, 0}};
     int option;
 
@@ -82,7 +83,7 @@ int cli_option(int argc, char **argv, const char *short_options, const struct op
     long_options = long_options != NULL ? long_options : none;
     option = getopt_long_only(argc, argv, short_options, long_options, NULL);
     if (option == '?') {
-        /* optopt is the letter of a short option, or of a long one without its argument. */
+        /* optopt is the letter of a short option, or of a long option that lacks its argument. */
         const char *text = argv[optind - 1 > 0 ? optind - 1 : 1];
         bool letters = strchr(short_options, text[1]) != NULL;
         bool known = optopt != 0 && (!letters || strchr(short_options, optopt) != NULL);
@@ -153,7 +154,7 @@ bool cli_parse_bandwidth(const char *text, uint64_t *out_bytes)
     int64_t bytes = 0;
 
     if (conf_parse_bytes(text, &bytes, &err) != ALX_OK || bytes <= 0) {
-        printf("--bandwidth %s: bytes a second are wanted, such as 100MB\n", text);
+        printf("--bandwidth %s: expected bytes per second, such as 100MB\n", text);
         return false;
     }
     *out_bytes = (uint64_t)bytes;
@@ -165,13 +166,13 @@ bool cli_parse_bandwidth(const char *text, uint64_t *out_bytes)
 struct matches {
     char **paths;
     size_t count;
-    const char *pattern; /* of one name */
+    const char *pattern; /* for one path component */
     const char *dir;
     bool failed;
 };
 
-/* '*' is the one wildcard, as in Alluxio: '?' and brackets stand for themselves. Steps back to the
- * last '*' alone, so that no pattern takes more than length x length steps. */
+/* Return true if @name matches @pattern. As in Alluxio, '*' is the only wildcard; '?' and brackets
+ * are literal. Backtracking goes only to the last '*', so the worst case is quadratic. */
 static bool name_matches(const char *pattern, const char *name)
 {
     const char *star = NULL, *retry = NULL;
@@ -231,7 +232,8 @@ static void free_paths(char **paths, size_t count)
     free(paths);
 }
 
-/* Expand one component below each of *paths; names without a wildcard are joined unseen. */
+/* Expand one component below each of *paths. A name without a wildcard is appended without checking
+ * that it exists. */
 static enum alx_code expand_component(struct alx_fs *fs, const char *name, char ***paths,
                                       size_t *count, struct alx_error *err)
 {
@@ -248,7 +250,7 @@ static enum alx_code expand_component(struct alx_fs *fs, const char *name, char 
                 code = ALX_OK;
             }
         } else {
-            (void)collect_path(&matches, name); /* matches.failed tells */
+            (void)collect_path(&matches, name); /* sets matches.failed on error */
         }
     }
     if (code == ALX_OK && matches.failed) {
@@ -265,7 +267,7 @@ static int compare_text(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* Names behind the last wildcard were joined unseen: leave what does not exist. */
+/* Drop the paths that do not exist. Components after the last wildcard were not checked. */
 static enum alx_code keep_existing(struct alx_fs *fs, char **paths, size_t *count,
                                    struct alx_error *err)
 {
@@ -342,7 +344,7 @@ int cli_for_paths(struct cli *cli, const char *pattern, cli_path_fn each, void *
     return result;
 }
 
-/* --- Bytes --- */
+/* --- Reading files --- */
 
 enum alx_code cli_read(struct alx_fs *fs, const struct alx_status *status, uint64_t offset,
                        uint64_t length, cli_sink_fn sink, void *context, struct alx_error *err)
@@ -414,22 +416,22 @@ void cli_progress(const char *format, ...)
     (void)fputs("\r\033[K", stderr);
     (void)vfprintf(stderr, format, args);
     va_end(args);
-    (void)fflush(stderr); /* a lost progress line is no loss */
+    (void)fflush(stderr); /* errors do not matter for a progress line */
 }
 
 bool cli_tries_on(const struct alx_error *err, uint64_t *since_ms)
 {
     uint64_t now_ms = clock_mono_ms(clock_real());
 
-    if (err->code != ALX_UNAVAILABLE || (*since_ms != 0 && now_ms >= *since_ms + AWAY_MS)) {
+    if (err->code != ALX_UNAVAILABLE || (*since_ms != 0 && now_ms >= *since_ms + UNAVAILABLE_MS)) {
         return false;
     }
     if (*since_ms == 0) {
         *since_ms = now_ms;
         cli_progress_clear();
-        (void)fprintf(stderr, "%s; trying on for %u s\n", err->message, AWAY_MS / 1000);
+        (void)fprintf(stderr, "%s; retrying for %u s\n", err->message, UNAVAILABLE_MS / 1000);
     }
-    (void)usleep(AWAY_PAUSE_US); /* a signal only makes it shorter */
+    (void)usleep(RETRY_PAUSE_US); /* a signal only shortens the pause */
     return true;
 }
 

@@ -1,5 +1,6 @@
-/* All commands, and how one is found. Happy path: cli_choose() goes down from the root's table by the words that it is
- * given, until a command runs. Who asks for help, or misspells a word, gets his answer there, without a configuration. */
+/* The command tree and lookup. cli_choose() descends from the root table, word by word, until it
+ * reaches a runnable command. It handles help and unknown commands itself, without loading the
+ * configuration. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -28,42 +29,39 @@ static const struct cli_command root_commands[] = {
     {.commands = cli_offline_commands},
     {.commands = cli_conf_commands},
     {.commands = cli_tool_commands},
-    {"fs", .description = "Works with files.", .commands = fs_commands},
-    {"fsadmin", .description = "Reports on the cluster, and administers it.",
+    {"fs", .description = "Runs file system operations.", .commands = fs_commands},
+    {"fsadmin", .description = "Administers the cluster and reports its state.",
      .commands = cli_fsadmin_commands},
-    {"job", .description = "Shows and stops the masters' jobs.", .commands = cli_job_commands},
+    {"job", .description = "Lists, inspects and cancels jobs.", .commands = cli_job_commands},
     {.name = "raft",
      .usage = "raft COMMAND [--json]",
-     .description = "Looks after the masters, which are named by the address of their Raft "
-                    "endpoint (port 19200). Each "
-                    "command takes --json. Exit codes: 0 done, and all is well; 1 wrong usage; 2 "
-                    "the cluster works, "
-                    "but not all of its masters; 3 no master leads, or none answers; 4 refused as "
-                    "things stand; 255 "
-                    "failed.",
+     .description = "Manages the masters, identified by their Raft address (port 19200). Every "
+                    "command accepts --json. Exit codes: 0 success, cluster healthy; 1 usage "
+                    "error; 2 cluster degraded; 3 no leader, or no master reachable; 4 refused in "
+                    "the current state; 255 failed.",
      .run = cli_raft,
      .commands = cli_raft_commands},
-    {"stress", .description = "Measures what a cluster can do, and prints it as JSON.",
+    {"stress", .description = "Runs benchmarks and prints the results as JSON.",
      .commands = cli_stress_commands},
     {NULL, NULL, NULL, NULL},
 };
 
 const struct cli_command cli_alluxio = {"alluxio", .commands = root_commands};
 
-/* Commands of Alluxio's that there are none of here: docs/commands.md has them, too. */
+/* Alluxio commands that Alluxd does not provide. docs/commands.md lists them too. */
 static const struct {
     const char *name, *reason;
 } absent[] = {
     {"docGen", "'alluxio getConf' lists the properties, and /metrics/prometheus/ of a web port "
                "describes the metrics"},
-    {"extensions", "all stores are built in, there is nothing to install"},
-    {"killAll", "alluxio-stop.sh ends the servers"},
-    {"runHdfsMountTests", "'alluxio fs mount' makes these checks, and says what is wrong"},
+    {"extensions", "all UFS types are built in; there is nothing to install"},
+    {"killAll", "use alluxio-stop.sh to stop the servers"},
+    {"runHdfsMountTests", "'alluxio fs mount' runs these checks and reports any problem"},
     {"runHmsTests", "there is no catalog"},
-    {"runJournalCrashTest", "it is one of the tests of the source"},
-    {"runUfsTests", "it is one of the tests of the source (ufs_test_ufs_suite)"},
+    {"runJournalCrashTest", "it is part of the source tree's test suite"},
+    {"runUfsTests", "it is part of the source tree's test suite (ufs_test_ufs_suite)"},
     {"table", "there is no catalog"},
-    {"upgradeJournal", "Alluxio's journals cannot be read: mount the stores anew"},
+    {"upgradeJournal", "Alluxio's journals cannot be read: mount each UFS again"},
 };
 
 /* --- Lists of commands --- */
@@ -113,7 +111,7 @@ bool cli_asks_help(const char *word)
     return strcmp(word, "help") == 0 || strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0;
 }
 
-/* @path: how @family is called. */
+/* Print the commands of @family, which is invoked as @path. */
 static void print_commands(const struct cli_command *family, const char *path)
 {
     struct cli_list list;
@@ -189,7 +187,8 @@ const char *cli_unknown(const struct cli_command *family, const char *path, cons
     return out;
 }
 
-/* Some commands have an option -h of their own. Behind "--" nothing is an option. */
+/* Return true if the arguments before "--" ask for help. -h counts only if the command has no such
+ * option of its own. */
 static bool has_help_option(const struct cli_command *command, int argc, char **argv)
 {
     struct usage_word word = {.text = command->usage};
@@ -221,7 +220,7 @@ const struct cli_command *cli_choose(int *argc, char ***argv, int *out_result)
         (*argc)--;
         (*argv)++;
         if (cli_asks_help((*argv)[0])) {
-            help = true; /* of what is named behind it, if anything is */
+            help = true; /* for the command that follows, if any */
             continue;
         }
         next = cli_find(command, (*argv)[0]);

@@ -13,11 +13,11 @@
 
 struct get_conf {
     const char *key;
-    const char *unit; /* NULL: the text */
+    const char *unit; /* NULL: print the value unconverted */
     bool source, found, failed;
 };
 
-/* The value in whole units ("KB", "S"), or false after saying why not. */
+/* Print @value in whole units ("KB", "S"). Print an error and return false on failure. */
 static bool print_in_unit(const char *value, const char *unit)
 {
     static const struct {
@@ -72,7 +72,8 @@ static void print_property(void *context, const char *key, const char *value, co
         get->failed = !print_in_unit(value != NULL ? value : "", get->unit);
     } else {
         printf("%s\n", value != NULL ? value : "");
-        if (strncmp(source, "CLUSTER_UPDATE (", 16) == 0) { /* scripts read the value alone */
+        /* keep stdout to the value, for scripts */
+        if (strncmp(source, "CLUSTER_UPDATE (", 16) == 0) {
             (void)fprintf(stderr, "%s\n", source);
         }
     }
@@ -100,7 +101,7 @@ static int run_get_conf(struct cli *cli, int argc, char **argv)
             get.source = true;
             break;
         case 'a':
-            break; /* what no key means, said aloud */
+            break; /* the default without a key */
         case 'u':
             get.unit = optarg;
             break;
@@ -129,15 +130,15 @@ static int run_get_conf(struct cli *cli, int argc, char **argv)
     return get.failed ? 1 : 0;
 }
 
-/* --- validateConf: values were checked while loading, each by itself --- */
+/* --- validateConf (individual values were already checked during loading) --- */
 
 struct validation {
     const struct conf *conf;
     size_t wrong_count;
 };
 
-/* One line. @key NULL: it is about all of them together. */
-static void say_finding(const char *key, const char *source, bool wrong, const char *message)
+/* Print one finding. @key is NULL if it concerns the configuration as a whole. */
+static void print_finding(const char *key, const char *source, bool wrong, const char *message)
 {
     if (cli_json()) {
         cli_write_json(stdout, json_pack("{s:o, s:o, s:b, s:o}", "key", cli_text_json(key),
@@ -155,18 +156,18 @@ static void check_property(void *context, const char *key, const char *value, co
     struct validation *validation = context;
     const char *reason = conf_no_effect(validation->conf, key);
     const char *nearest;
-    char message[2048]; /* cutting is meant */
+    char message[2048]; /* truncation is intended */
     struct alx_error err;
 
     if (reason != NULL) {
         (void)snprintf(message, sizeof(message), "%s=%.1000s has no effect here%s %s", key, value,
                        strncmp(reason, "unless ", 7) == 0 ? "" : ":", reason);
-        say_finding(key, source, false, message);
+        print_finding(key, source, false, message);
     }
     if (conf_is_set(validation->conf, key) &&
         conf_check_value(validation->conf, key, &err) != ALX_OK) {
         validation->wrong_count++;
-        say_finding(key, source, true, err.message);
+        print_finding(key, source, true, err.message);
     }
     if (conf_key_known(key) || (strncmp(key, "alluxio.", 8) != 0 && strncmp(key, "alluxd.", 7))) {
         return;
@@ -176,7 +177,7 @@ static void check_property(void *context, const char *key, const char *value, co
     (void)snprintf(message, sizeof(message), "%s is not a valid configuration key%s%s%s", key,
                    nearest != NULL ? ", did you mean " : "", nearest != NULL ? nearest : "",
                    nearest != NULL ? "?" : "");
-    say_finding(key, source, true, message);
+    print_finding(key, source, true, message);
 }
 
 #define FINDING_BYTES (2 * ALX_ERROR_MESSAGE_MAX)
@@ -189,34 +190,34 @@ static const char *without_program(const char *line, const char *program)
     return strncmp(line, program, bytes) == 0 && line[bytes] == ':' ? line + bytes + 1 : line;
 }
 
-/* Lets @program run its own start-up checks, and prints its findings. @last holds the previous
- * finding, which is not repeated: all daemons object to the settings that they share. Returns false
- * if @program would not start. */
-static bool ask_daemon(const struct cli *cli, const char *program, char last[FINDING_BYTES])
+/* Run the start-up checks of @program and print its findings. Return false if it would not start.
+ * @last holds the previous finding, which is not repeated: every daemon reports errors in shared
+ * settings. */
+static bool validate_daemon(const struct cli *cli, const char *program, char last[FINDING_BYTES])
 {
     static const char *const arguments[] = {"--validate-conf", NULL};
-    FILE *said = tmpfile(); /* without one the program prints by itself */
-    bool valid = cli_run_program(cli, program, arguments, said) == 0;
+    FILE *output = tmpfile(); /* if NULL, the program prints directly */
+    bool valid = cli_run_program(cli, program, arguments, output) == 0;
     char line[FINDING_BYTES];
 
-    if (said == NULL) {
+    if (output == NULL) {
         return valid;
     }
-    rewind(said);
-    while (fgets(line, sizeof(line), said) != NULL) {
+    rewind(output);
+    while (fgets(line, sizeof(line), output) != NULL) {
         line[strcspn(line, "\n")] = '\0';
-        if (isdigit((unsigned char)line[0]) || /* lines of its log begin with the year */
+        if (isdigit((unsigned char)line[0]) || /* log lines start with the year */
             strcmp(without_program(line, program), last) == 0) {
             continue;
         }
         (void)snprintf(last, FINDING_BYTES, "%s", without_program(line, program));
-        say_finding(NULL, NULL, !valid, line);
+        print_finding(NULL, NULL, !valid, line);
     }
-    (void)fclose(said); /* it was only read */
+    (void)fclose(output); /* read-only */
     return valid;
 }
 
-static void say_site_file(const struct conf *conf)
+static void print_site_file(const struct conf *conf)
 {
     const char *path = conf_site_file(conf);
     bool named =
@@ -243,11 +244,11 @@ static int run_validate_conf(struct cli *cli, int argc, char **argv)
         return 1;
     }
     if (!cli_json()) {
-        say_site_file(cli->conf);
+        print_site_file(cli->conf);
     }
     conf_for_each(cli->conf, true, check_property, &validation);
     for (size_t i = 0; i < sizeof(daemons) / sizeof(daemons[0]); i++) {
-        validation.wrong_count += !ask_daemon(cli, daemons[i], last);
+        validation.wrong_count += !validate_daemon(cli, daemons[i], last);
     }
     valid = validation.wrong_count == 0;
     if (cli_json()) {
@@ -293,19 +294,18 @@ static int run_bootstrap_conf(struct cli *cli, int argc, char **argv)
 
 const struct cli_command cli_conf_commands[] = {
     {"bootstrapConf", "bootstrapConf <master host>",
-     "Makes a site file that names the master, where there is none yet.", run_bootstrap_conf},
+     "Creates a site file with the master's hostname, unless one exists.", run_bootstrap_conf},
     {"getConf",
      "getConf [--all|--master|--source|--unit <B|KB|MB|GB|TB|PB|MS|S|M|H|D>] [--json] [<key>]",
      "Shows the configuration of this host, or with --master that of the leading master.",
      run_get_conf},
     {"validateConf", "validateConf [--json]",
-     "Tells of keys that nothing understands, of those that have no effect here, of values that no "
-     "cluster works with, and of what keeps a master, worker or mount from starting.",
+     "Checks for unknown, ignored and invalid settings, and for settings that prevent a master, "
+     "worker or FUSE mount from starting.",
      run_validate_conf},
-    {"validateEnv",
-     "validateEnv [local|master|worker|masters|workers|all|list] [<beginning of a name>]",
-     "Checks whether masters and workers can run here, or with masters, workers, all: on all their "
-     "hosts.",
+    {"validateEnv", "validateEnv [local|master|worker|masters|workers|all|list] [<name prefix>]",
+     "Checks that this host can run a master or worker. With masters, workers or all, checks all "
+     "of their hosts.",
      cli_validate_env},
     {NULL, NULL, NULL, NULL},
 };

@@ -1,5 +1,5 @@
-/* A copy has a source, which is opened first, and a target that is complete or not there: a file of
- * ours is cancelled, a local one has a temporary name until it is whole. */
+/* Parallel file copies. The source is opened first. A failed copy leaves no target: an Alluxio file
+ * is cancelled, and a local file has a temporary name until it is complete. */
 #include "cli/copy.h"
 
 #include <fcntl.h>
@@ -20,12 +20,12 @@ struct copy {
     struct alx_fs *fs;
     struct copy_options options;
     struct pool *pool;
-    struct alx_error walk_err; /* the walker's */
-    pthread_mutex_t lock;      /* of what follows */
+    struct alx_error walk_err; /* used only by the walking thread */
+    pthread_mutex_t lock;      /* protects the fields below */
     pthread_cond_t changed;
     unsigned running;
     uint64_t files, bytes;
-    struct alx_error err; /* the first */
+    struct alx_error err; /* the first error */
 };
 
 struct copy_job {
@@ -34,9 +34,9 @@ struct copy_job {
     char *from, *to;
 };
 
-static void fail(struct copy *copy, const struct alx_error *err)
+static void record_error(struct copy *copy, const struct alx_error *err)
 {
-    (void)pthread_mutex_lock(&copy->lock); /* a valid mutex, not ours already */
+    (void)pthread_mutex_lock(&copy->lock); /* cannot fail: valid and not held */
     if (copy->err.code == ALX_OK) {
         copy->err = *err;
     }
@@ -53,7 +53,7 @@ static bool has_failed(struct copy *copy)
     return failed;
 }
 
-static void count(struct copy *copy, uint64_t files, uint64_t bytes)
+static void add_progress(struct copy *copy, uint64_t files, uint64_t bytes)
 {
     char size[32];
 
@@ -69,14 +69,14 @@ static void count(struct copy *copy, uint64_t files, uint64_t bytes)
 
 struct source {
     const char *path;
-    int fd;                    /* local */
-    struct alx_status *status; /* ours; NULL: it is local */
+    int fd;                    /* local source */
+    struct alx_status *status; /* Alluxio source; NULL if local */
 };
 
 struct target {
     struct copy *copy;
-    int fd;                /* local */
-    struct alx_file *file; /* ours; NULL: it is local */
+    int fd;                /* local target */
+    struct alx_file *file; /* Alluxio target; NULL if local */
 };
 
 static enum alx_code open_source(const struct copy_job *job, struct source *out,
@@ -95,7 +95,7 @@ static void close_source(struct source *source)
     if (source->status != NULL) {
         alx_status_free(source->status);
     } else {
-        (void)close(source->fd); /* only read from */
+        (void)close(source->fd); /* read-only */
     }
 }
 
@@ -103,7 +103,7 @@ static bool write_target(void *context, const void *data, size_t bytes, struct a
 {
     struct target *target = context;
 
-    count(target->copy, 0, bytes);
+    add_progress(target->copy, 0, bytes);
     if (target->file != NULL) {
         return alx_file_write(target->file, data, bytes, err) == ALX_OK;
     }
@@ -144,7 +144,7 @@ static enum alx_code copy_bytes(const struct source *source, struct target *targ
                           write_target, target, err);
 }
 
-/* 0: not known. */
+/* Return the length of @source, or 0 if unknown. */
 static uint64_t length_of(const struct source *source)
 {
     struct stat status;
@@ -156,8 +156,8 @@ static uint64_t length_of(const struct source *source)
                                                                       : 0;
 }
 
-static enum alx_code copy_to_ours(const struct copy_job *job, const struct source *source,
-                                  struct alx_error *err)
+static enum alx_code copy_to_alluxio(const struct copy_job *job, const struct source *source,
+                                     struct alx_error *err)
 {
     struct alx_create_options options = {.recursive = true, .expected_bytes = length_of(source)};
     struct target target = {.copy = job->copy};
@@ -181,7 +181,8 @@ static enum alx_code copy_to_ours(const struct copy_job *job, const struct sourc
     return code;
 }
 
-/* Into a temporary name beside the target, then renamed: no half file is ever seen. */
+/* Write to a temporary name next to the target and rename it, so that a partial file is never
+ * visible. */
 static enum alx_code copy_to_local(const struct copy_job *job, const struct source *source,
                                    struct alx_error *err)
 {
@@ -191,7 +192,7 @@ static enum alx_code copy_to_local(const struct copy_job *job, const struct sour
     struct target target = {.copy = job->copy};
     enum alx_code code;
 
-    /* A name of its own: the target's may have all the bytes that a name can have. */
+    /* Do not extend the target's name: it may already have the maximum length. */
     (void)snprintf(temporary, sizeof(temporary), "%.*s.alluxio.%ld.%u.tmp",
                    slash == NULL ? 0 : (int)(slash - job->to) + 1, job->to, (long)getpid(),
                    atomic_fetch_add(&number, 1));
@@ -207,7 +208,7 @@ static enum alx_code copy_to_local(const struct copy_job *job, const struct sour
         code = alx_from_errno(err, errno, "%s", job->to);
     }
     if (code != ALX_OK) {
-        (void)unlink(temporary); /* best effort: the copy has failed and says so */
+        (void)unlink(temporary); /* best effort; the copy reports its own error */
     }
     return code;
 }
@@ -221,12 +222,12 @@ static enum alx_code copy_file(const struct copy_job *job, struct alx_error *err
         return code;
     }
     code = job->copy->options.kind == COPY_TO_LOCAL ? copy_to_local(job, &source, err)
-                                                    : copy_to_ours(job, &source, err);
+                                                    : copy_to_alluxio(job, &source, err);
     close_source(&source);
     return code;
 }
 
-/* --- Many --- */
+/* --- The thread pool --- */
 
 static void free_job(struct copy_job *job)
 {
@@ -237,7 +238,7 @@ static void free_job(struct copy_job *job)
     }
 }
 
-static void say_copied(const struct copy_job *job)
+static void print_copied(const struct copy_job *job)
 {
     int kind = job->copy->options.kind;
 
@@ -254,10 +255,10 @@ static void run_job(struct pool_job *pool_job)
 
     if (!has_failed(copy)) {
         if (copy_file(job, &err) != ALX_OK) {
-            fail(copy, &err);
+            record_error(copy, &err);
         } else if (!has_failed(copy)) {
-            count(copy, 1, 0);
-            say_copied(job);
+            add_progress(copy, 1, 0);
+            print_copied(job);
         }
     }
     free_job(job);
@@ -274,7 +275,7 @@ bool copy_add(struct copy *copy, const char *from, const char *to)
 
     if (job == NULL || (job->from = strdup(from)) == NULL || (job->to = strdup(to)) == NULL) {
         (void)alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-        fail(copy, &err);
+        record_error(copy, &err);
         free_job(job);
         return false;
     }
@@ -287,7 +288,7 @@ bool copy_add(struct copy *copy, const char *from, const char *to)
     copy->running++;
     (void)pthread_mutex_unlock(&copy->lock);
     if (pool_submit(copy->pool, &job->job, &err) != ALX_OK) {
-        fail(copy, &err);
+        record_error(copy, &err);
         (void)pthread_mutex_lock(&copy->lock);
         copy->running--;
         (void)pthread_mutex_unlock(&copy->lock);

@@ -1,31 +1,30 @@
-/* Copies of files, several at a time. Whoever wants a tree copied walks it and hands in its files one
- * by one. When a copy fails, what has not begun is left out; when the walk fails, what was handed in is
- * still copied. Either is what copy_finish() tells. Each file that is done is said on standard output.
- * Thread: all functions are the walker's. */
+/* Copy files in parallel. The caller walks a tree and adds its files one by one. After a failed
+ * copy, files that have not started are skipped. After a failed walk, files already added are still
+ * copied. copy_finish() returns either error. Each completed file is printed to standard output.
+ * Thread: call all functions from the walking thread. */
 #ifndef ALX_CLI_COPY_H
 #define ALX_CLI_COPY_H
 
 #include "alluxd/alluxd.h"
 
-#define COPY_LOCAL_SCHEME                                                                          \
-    "file://" /* before a local path on the command line and in what is said */
+#define COPY_LOCAL_SCHEME "file://" /* prefix of local paths in arguments and output */
 
 struct copy;
 
 struct copy_options {
     enum { COPY_INSIDE, COPY_FROM_LOCAL, COPY_TO_LOCAL } kind;
     unsigned threads;
-    bool preserve; /* inside: mode, owner and group of the source */
+    bool preserve; /* COPY_INSIDE: keep mode, owner and group */
 };
 
 ALX_MUST_USE enum alx_code copy_start(struct alx_fs *fs, const struct copy_options *options,
                                       struct copy **out_copy, struct alx_error *err);
-/* Copy the file @from to @to; both are copied. Waits while all threads are busy. False: something has
- * failed, walk no further. */
+/* Queue a copy of the file @from to @to; the strings are duplicated. Block while all threads are
+ * busy. Return false after any failure: the caller should stop walking. */
 bool copy_add(struct copy *copy, const char *from, const char *to);
-/* The walk has failed and is over. */
+/* Record that the walk ended with @err. */
 void copy_fail_walk(struct copy *copy, const struct alx_error *err);
-/* Waits for what has begun; frees. */
+/* Wait for the running copies and free @copy. */
 ALX_MUST_USE enum alx_code copy_finish(struct copy *copy, struct alx_error *err);
 
 #endif

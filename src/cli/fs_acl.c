@@ -1,5 +1,5 @@
-/* `alluxio fs setfacl`. An entry is "[default:]user:NAME:rwx", with group, mask or other for user; no
- * name: the owner, or the owning group. */
+/* `alluxio fs setfacl`. An entry is "[default:]TYPE:NAME:rwx", where TYPE is user, group, mask or
+ * other. An empty NAME means the owner or the owning group. */
 #include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,20 +7,20 @@
 
 #include "cli/cli.h"
 
-#define ENTRIES_MAX 1024u /* of one ACL, as the master has it */
+#define ENTRIES_MAX 1024u /* per ACL; same limit as in the master */
 struct setfacl {
     struct alx_acl_options options;
     struct alx_acl_entry entries[ENTRIES_MAX];
 };
 
-/* In the words of Alluxio's command. */
+/* Print an error in the wording of Alluxio's command and return false. */
 static bool refuse(const char *why, const char *what)
 {
     printf("%s: %s\n", why, what);
     return false;
 }
 
-/* "rwx" with '-' for what is not granted. */
+/* Parse "rwx", with '-' for a permission that is not granted. */
 static bool parse_bits(const char *text, uint32_t *out)
 {
     *out = 0;
@@ -50,7 +50,7 @@ static bool parse_type(const char *word, bool named, enum alx_acl_type *out)
     return true;
 }
 
-/* Cuts @text, whose pieces stay in the entry. */
+/* Parse one entry. Splits @text in place; the entry points into it. */
 static bool parse_entry(char *text, bool with_bits, struct alx_acl_entry *out)
 {
     char whole[512];
@@ -104,7 +104,7 @@ static bool parse_entries(char *text, struct setfacl *out)
     return true;
 }
 
-/* False after saying what is wrong. */
+/* Parse the options. Print an error and return false if they are invalid. */
 static bool parse_options(int argc, char **argv, struct setfacl *out)
 {
     static const struct option long_options[] = {{"set", required_argument, NULL, 's'},

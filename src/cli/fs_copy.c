@@ -1,5 +1,5 @@
-/* `alluxio fs` commands that copy: cp, copyFromLocal, copyToLocal. They find where a source goes and walk
- * it; its files are copied by copy.h. */
+/* `alluxio fs cp`, `copyFromLocal` and `copyToLocal`. These resolve the target and walk the source;
+ * copy.h copies the files. */
 #include <dirent.h>
 #include <getopt.h>
 #include <stdlib.h>
@@ -34,7 +34,8 @@ static enum alx_code make_directory(struct alx_fs *fs, const char *path, struct 
 
 /* --- From the local file system --- */
 
-/* As it is: a link within the copied tree leads to the copy of what it led to. */
+/* Create a symlink with @target unchanged, so that a relative link inside the tree points into the
+ * copy. */
 static enum alx_code make_link(struct alx_fs *fs, const char *target, const char *path,
                                struct alx_error *err)
 {
@@ -61,7 +62,7 @@ static enum alx_code copy_local_link(struct alx_fs *fs, const char *from, const 
     return make_link(fs, target, to, err);
 }
 
-/* Depth first; names in the directory's own order. */
+/* Copy a local tree depth first, in readdir order. */
 static enum alx_code walk_local(struct alx_fs *fs, struct copy *copy, const char *from,
                                 const char *to, struct alx_error *err)
 {
@@ -99,11 +100,12 @@ static enum alx_code walk_local(struct alx_fs *fs, struct copy *copy, const char
             break;
         }
     }
-    (void)closedir(dir); /* only read from */
+    (void)closedir(dir); /* read-only */
     return code;
 }
 
-/* The target of copying @name to @to: inside it when @to is an existing directory of ours. */
+/* Resolve the target for copying @name to @to: @to/@name if @to is an existing Alluxio
+ * directory. */
 static enum alx_code target_inside(struct cli *cli, const char *name, const char *to, char *out,
                                    struct alx_error *err)
 {
@@ -130,7 +132,8 @@ static enum alx_code target_inside(struct cli *cli, const char *name, const char
     return ALX_OK;
 }
 
-/* The absolute path of a local source: a link keeps its own name. False: errno tells why. */
+/* Make a local source path absolute without resolving a final symlink. Set errno and return false
+ * on failure. */
 static bool resolve_source(const char *text, char *out)
 {
     char parent[PATH_BUFFER_BYTES];
@@ -165,14 +168,15 @@ static int copy_from_local(struct cli *cli, unsigned threads, const char *from_t
         printf("%s (%s)\n", local_path(from_text), strerror(errno));
         return CLI_FAILED;
     }
-    /* A directory is copied as the target itself, as Alluxio does; a file goes into a directory. */
+    /* As in Alluxio, a directory becomes the target itself, while a file goes into a target
+     * directory. */
     code = S_ISDIR(st.st_mode) ? uri_path(cli->conf, to_text, to, &err)
                                : target_inside(cli, path_name(from), to_text, to, &err);
     if (code != ALX_OK || copy_start(cli->fs, &options, &copy, &err) != ALX_OK) {
         return cli_fail(&err);
     }
     if (!S_ISDIR(st.st_mode)) {
-        (void)copy_add(copy, from, to); /* copy_finish() tells */
+        (void)copy_add(copy, from, to); /* copy_finish() returns the error */
     } else if (walk_local(cli->fs, copy, from, to, &err) != ALX_OK) {
         copy_fail_walk(copy, &err);
     }
@@ -185,16 +189,16 @@ static int copy_from_local(struct cli *cli, unsigned threads, const char *from_t
     return 0;
 }
 
-/* --- From ours --- */
+/* --- From Alluxio --- */
 
 struct walk {
     struct alx_fs *fs;
     struct copy *copy;
     bool to_local;
-    const char *from, *to; /* what lies below @from goes to the same place below @to */
+    const char *from, *to; /* roots of the source and target trees */
 };
 
-/* With its parents. */
+/* Create a local directory and its parents. */
 static enum alx_code make_local_directory(const char *path, struct alx_error *err)
 {
     char part[PATH_BUFFER_BYTES];
@@ -206,7 +210,7 @@ static enum alx_code make_local_directory(const char *path, struct alx_error *er
     (void)strcpy(part, path);
     for (char *slash = strchr(part, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
         *slash = '\0';
-        (void)mkdir(part, 0777); /* the last one tells */
+        (void)mkdir(part, 0777); /* the final mkdir() reports errors */
         *slash = '/';
     }
     if (mkdir(part, 0777) == 0) {
@@ -269,20 +273,20 @@ static bool walk_entry(void *context, const struct alx_status *status)
     return false;
 }
 
-static void walk_ours(struct walk *walk, const struct alx_status *status)
+static void walk_alluxio(struct walk *walk, const struct alx_status *status)
 {
     struct alx_list_options options = {.recursive = true, .sync_interval_ms = ALX_SYNC_DEFAULT};
     struct alx_error err;
 
     if (!status->folder) {
-        (void)copy_add(walk->copy, status->path, walk->to); /* copy_finish() tells */
+        (void)copy_add(walk->copy, status->path, walk->to); /* copy_finish() returns the error */
     } else if (make_target(walk, walk->to, &err) != ALX_OK ||
                alx_fs_list(walk->fs, status->path, &options, walk_entry, walk, &err) != ALX_OK) {
         copy_fail_walk(walk->copy, &err);
     }
 }
 
-/* As target_inside(), of the local file system. @name NULL: not inside it. */
+/* Like target_inside(), for a local target. If @name is NULL, the target is @to itself. */
 static enum alx_code target_local(const char *name, const char *to, char *out,
                                   struct alx_error *err)
 {
@@ -302,7 +306,7 @@ struct copy_request {
     struct copy_options options;
     const char *to;
     bool recursive;
-    /* Of a pattern: all that it matches goes into one directory. */
+    /* State of the target directory that receives all matches of a pattern. */
     enum { DIRECTORY_UNSEEN, DIRECTORY_READY, DIRECTORY_REFUSED } directory;
 };
 
@@ -315,7 +319,7 @@ static int copy_status(struct cli *cli, const struct copy_request *request,
                         .from = strcmp(status->path, "/") == 0 ? "" : status->path,
                         .to = to};
     struct alx_error err;
-    /* Alluxio copies a directory into an existing one of ours, but onto a local one. */
+    /* Alluxio copies a directory into an existing Alluxio directory, but onto a local one. */
     bool onto = walk.to_local && status->folder && request->directory == DIRECTORY_UNSEEN;
     enum alx_code code = walk.to_local
                              ? target_local(onto ? NULL : status->name, request->to, to, &err)
@@ -328,7 +332,7 @@ static int copy_status(struct cli *cli, const struct copy_request *request,
     if (code != ALX_OK || copy_start(cli->fs, &request->options, &walk.copy, &err) != ALX_OK) {
         return cli_fail(&err);
     }
-    walk_ours(&walk, status);
+    walk_alluxio(&walk, status);
     return copy_finish(walk.copy, &err) == ALX_OK ? 0 : cli_fail(&err);
 }
 
@@ -353,7 +357,7 @@ static int copy_path(struct cli *cli, const char *path, void *context)
     return result;
 }
 
-/* Make the directory that a pattern's matches go into, unless it is there. */
+/* Create the target directory for a pattern's matches, unless it exists. */
 static enum alx_code open_directory(struct cli *cli, const struct copy_request *request,
                                     struct alx_error *err)
 {
@@ -424,7 +428,7 @@ static int run_copy(struct cli *cli, int argc, char **argv)
             }
             break;
         case 'b':
-            break; /* Alluxio's knob; our buffer is one size */
+            break; /* accepted for compatibility; the buffer size is fixed */
         case 'p':
             request.options.preserve = true;
             break;
@@ -461,6 +465,6 @@ const struct cli_command fs_copy_commands[] = {
      "Copies a file or directory to the local file system.", run_copy},
     {"cp",
      "cp [-R|-r|--recursive] [--thread <n>] [--buffersize <bytes>] [--preserve] <path> <path>",
-     "Copies a file or directory; file:// on either side is the local file system.", run_copy},
+     "Copies a file or directory; use file:// on either side for a local path.", run_copy},
     {NULL, NULL, NULL, NULL},
 };

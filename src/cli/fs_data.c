@@ -1,4 +1,4 @@
-/* `alluxio fs` commands on the bytes of files: cat, head, tail, checksum, touch. */
+/* `alluxio fs` commands on file contents: cat, head, tail, checksum, touch. */
 #include <getopt.h>
 #include <string.h>
 
@@ -22,7 +22,7 @@ static bool write_out(void *context, const void *data, size_t bytes, struct alx_
     return true;
 }
 
-/* NULL, after saying why, unless the path is a file. */
+/* Return the status of the file at @path. Print an error and return NULL if it is not a file. */
 static struct alx_status *file_status(struct cli *cli, const char *path)
 {
     struct alx_status *status;
@@ -171,9 +171,11 @@ static int run_touch(struct cli *cli, int argc, char **argv)
 
 const struct cli_command fs_data_commands[] = {
     {"cat", "cat <path>", "Prints a file.", run_range},
-    {"checksum", "checksum <path>", "Prints the MD5 of a file.", run_checksum},
-    {"head", "head [-c <bytes>] <path>", "Prints the first bytes of a file (1KB).", run_range},
-    {"tail", "tail [-c <bytes>] <path>", "Prints the last bytes of a file (1KB).", run_range},
-    {"touch", "touch <path>", "Makes an empty file.", run_touch},
+    {"checksum", "checksum <path>", "Prints the MD5 checksum of a file.", run_checksum},
+    {"head", "head [-c <bytes>] <path>", "Prints the first bytes of a file (default 1KB).",
+     run_range},
+    {"tail", "tail [-c <bytes>] <path>", "Prints the last bytes of a file (default 1KB).",
+     run_range},
+    {"touch", "touch <path>", "Creates an empty file.", run_touch},
     {NULL, NULL, NULL, NULL},
 };

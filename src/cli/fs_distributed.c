@@ -1,5 +1,5 @@
-/* `alluxio fs distributedLoad`: submits a job for each path, and shows how they are until all have ended. The master
- * does the work: when this command is interrupted, the jobs go on. */
+/* `alluxio fs distributedLoad`: submit a job for each path and show progress until all have ended.
+ * The master runs the jobs, so they continue if this command is interrupted. */
 #include <errno.h>
 #include <getopt.h>
 #include <inttypes.h>
@@ -17,22 +17,22 @@
 #include "common/base/path.h"
 
 #define SOME_FAILED 1
-#define AT_ONCE 8u      /* jobs, where a file names many paths */
-#define PAUSE_MIN_MS 5u /* between two questions */
+#define CONCURRENT_JOBS 8u /* concurrent jobs with --index */
+#define PAUSE_MIN_MS 5u    /* between status polls */
 #define PAUSE_MAX_MS 500u
 #define JSON_PAUSE_MS 1000u
-#define NAMES_MAX 10000u /* in one list of hosts */
-#define NAMED_MAX 100u   /* files that have failed, of all jobs together */
+#define NAMES_MAX 10000u /* per host list */
+#define NAMED_MAX 100u   /* failed files listed, over all jobs */
 #define BAR_WIDTH 30
-#define BASE_ACL_ENTRIES 3u /* those that the mode has */
+#define BASE_ACL_ENTRIES 3u /* the entries implied by the mode */
 
-/* A list that grows, ended by NULL. */
+/* A growable, NULL-terminated list. */
 struct names {
     char **names;
     size_t count;
 };
 
-/* The first files that have failed. */
+/* The first failed files. */
 struct named {
     struct names paths, reasons;
 };
@@ -45,24 +45,24 @@ struct command {
     struct names paths;
     struct alx_load_options options;
     bool index, async, json;
-    uint64_t began_ms; /* monotonic */
-    uint64_t away_ms;  /* see cli_tries_on() */
-    /* Of the jobs that have ended: */
+    uint64_t began_ms;       /* monotonic */
+    uint64_t unavailable_ms; /* see cli_tries_on() */
+    /* Totals of the finished jobs. */
     uint64_t files, bytes, failed;
-    uint64_t unsubmitted;             /* the part of @failed that are paths without a job */
-    struct named named, named_before; /* the second: before the last look */
-    struct names begun;               /* paths whose jobs have come to their files */
-    bool trouble;                     /* one did not end well */
-    bool refused;                     /* all paths together do not fit */
-    bool crowded;                     /* one may have evicted what others have loaded */
-    int64_t end_ms;                   /* of the last one */
+    uint64_t unsubmitted;             /* paths in @failed that never got a job */
+    struct named named, named_before; /* @named_before: from before the final check */
+    struct names begun;               /* paths whose jobs got as far as loading files */
+    bool trouble;                     /* a job did not succeed */
+    bool refused;                     /* the paths do not fit in the cache together */
+    bool crowded;                     /* a job may have evicted another job's data */
+    int64_t end_ms;                   /* end time of the last job */
     json_t *failures;                 /* --json */
 };
 
 struct running {
-    int64_t id; /* 0: free */
+    int64_t id; /* 0: unused slot */
     const char *path;
-    struct alx_job *job; /* as it was last; NULL: not asked yet */
+    struct alx_job *job; /* latest status; NULL before the first poll */
 };
 
 /* --- Options --- */
@@ -104,7 +104,7 @@ static bool add_names(struct names *to, const char *list)
     return good;
 }
 
-/* One a line. */
+/* Read names from @file, one per line. */
 static bool read_names(struct names *to, const char *file)
 {
     FILE *in = fopen(file, "re");
@@ -121,16 +121,16 @@ static bool read_names(struct names *to, const char *file)
         good = line[0] == '\0' || add_name(to, line);
     }
     if (good && ferror(in) != 0) {
-        printf("%s: it cannot be read\n", file);
+        printf("%s: read error\n", file);
         good = false;
     }
     free(line);
-    (void)fclose(in); /* only read */
+    (void)fclose(in); /* read-only */
     return good;
 }
 
 enum option_letter {
-    HOST_LIST = 256, /* those of WORKER_LISTS follow each other, and so do their files */
+    HOST_LIST = 256, /* followed by one value per worker list; so is HOST_FILE */
     HOST_FILE = HOST_LIST + WORKER_LISTS,
     REPLICATION = HOST_FILE + WORKER_LISTS,
     BANDWIDTH,
@@ -158,8 +158,8 @@ static const struct option options[] = {
     {"index", no_argument, NULL, INDEX},
     {"wait", required_argument, NULL, WAIT},
     {"async", no_argument, NULL, ASYNC},
-    /* How Alluxio's job service divides the work; here the master knows by itself. Files that are cached are
-     * passed over in any case. */
+    /* Accepted for compatibility. The master divides the work itself, and always skips cached
+     * files. */
     {"active-jobs", required_argument, NULL, IGNORED},
     {"batch-size", required_argument, NULL, IGNORED},
     {"passive-cache", no_argument, NULL, IGNORED},
@@ -167,20 +167,20 @@ static const struct option options[] = {
     {"skip-if-exists", no_argument, NULL, IGNORED},
     {NULL, 0, NULL, 0}};
 
-static bool take_replication(struct command *command, const char *text)
+static bool parse_replication(struct command *command, const char *text)
 {
     char *end;
     unsigned long copies = strtoul(text, &end, 10);
 
     if (text[0] < '0' || text[0] > '9' || *end != '\0' || copies == 0 || copies > 1000) {
-        printf("--replication %s: a number of copies is wanted\n", text);
+        printf("--replication %s: expected a number of replicas\n", text);
         return false;
     }
     command->options.replication = (unsigned)copies;
     return true;
 }
 
-static bool take_option(struct command *command, int option)
+static bool parse_option(struct command *command, int option)
 {
     bool wait;
 
@@ -192,7 +192,7 @@ static bool take_option(struct command *command, int option)
     }
     switch (option) {
     case REPLICATION:
-        return take_replication(command, optarg);
+        return parse_replication(command, optarg);
     case BANDWIDTH:
         return cli_parse_bandwidth(optarg, &command->options.bandwidth_bytes);
     case VERIFY:
@@ -220,13 +220,13 @@ static bool take_option(struct command *command, int option)
     }
 }
 
-static bool parse(struct command *command, int argc, char **argv)
+static bool parse_arguments(struct command *command, int argc, char **argv)
 {
     const struct names *workers = command->workers;
     int option;
 
     while ((option = cli_option(argc, argv, "", options)) != -1) {
-        if (!take_option(command, option)) {
+        if (!parse_option(command, option)) {
             return false;
         }
     }
@@ -235,7 +235,7 @@ static bool parse(struct command *command, int argc, char **argv)
     }
     if (workers[HOSTS].count + workers[LOCALITIES].count > 0 &&
         workers[EXCLUDED_HOSTS].count + workers[EXCLUDED_LOCALITIES].count > 0) {
-        printf("Workers are either named or excluded, not both\n");
+        printf("Workers can be either included or excluded, not both\n");
         return false;
     }
     for (size_t i = 0; i < WORKER_LISTS; i++) {
@@ -265,7 +265,7 @@ static struct sums sum_up(const struct command *command, const struct running *a
 
     sums.files_total = sums.files;
     sums.bytes_total = sums.bytes;
-    for (size_t i = 0; i < AT_ONCE; i++) {
+    for (size_t i = 0; i < CONCURRENT_JOBS; i++) {
         const struct alx_job *job = all[i].job;
 
         if (all[i].id != 0 && job != NULL) {
@@ -280,7 +280,7 @@ static struct sums sum_up(const struct command *command, const struct running *a
     return sums;
 }
 
-/* 0: not known. */
+/* Estimate the remaining seconds; 0 if unknown. */
 static uint64_t seconds_left(const struct sums *sums)
 {
     uint64_t left = sums->bytes_total > sums->bytes ? sums->bytes_total - sums->bytes : 0;
@@ -290,7 +290,7 @@ static uint64_t seconds_left(const struct sums *sums)
                : (uint64_t)((double)left * (double)sums->run_ms / 1000 / (double)sums->bytes);
 }
 
-static int64_t bytes_a_second(const struct sums *sums)
+static int64_t bytes_per_second(const struct sums *sums)
 {
     return sums->run_ms == 0 ? 0 : (int64_t)(sums->bytes * 1000 / sums->run_ms);
 }
@@ -301,9 +301,9 @@ static void show_bar(const struct sums *sums)
     uint64_t left_s = seconds_left(sums);
     int filled;
 
-    if (sums->bytes_total <= sums->bytes) { /* nobody has counted, or it is nearly done */
+    if (sums->bytes_total <= sums->bytes) { /* total unknown, or nearly done */
         cli_progress("%" PRIu64 " files, %s loaded, %s/s", sums->files,
-                     cli_size((int64_t)sums->bytes, bytes), cli_size(bytes_a_second(sums), rate));
+                     cli_size((int64_t)sums->bytes, bytes), cli_size(bytes_per_second(sums), rate));
         return;
     }
     filled = (int)(BAR_WIDTH * (double)sums->bytes / (double)sums->bytes_total);
@@ -312,28 +312,28 @@ static void show_bar(const struct sums *sums)
     bar[BAR_WIDTH] = '\0';
     cli_progress("[%s] %" PRIu64 " of %" PRIu64 " files, %s of %s, %s/s, %" PRIu64 ":%02u left",
                  bar, sums->files, sums->files_total, cli_size((int64_t)sums->bytes, bytes),
-                 cli_size((int64_t)sums->bytes_total, total), cli_size(bytes_a_second(sums), rate),
-                 left_s / 60, (unsigned)(left_s % 60));
+                 cli_size((int64_t)sums->bytes_total, total),
+                 cli_size(bytes_per_second(sums), rate), left_s / 60, (unsigned)(left_s % 60));
 }
 
-/* One object a line. */
+/* Print the progress as one line of JSON. */
 static void print_json(const struct sums *sums, const char *state, json_t *failures)
 {
-    json_t *root =
-        json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "state", state, "files",
-                  (json_int_t)sums->files, "filesTotal", (json_int_t)sums->files_total,
-                  "filesFailed", (json_int_t)sums->failed, "bytes", (json_int_t)sums->bytes,
-                  "bytesTotal", (json_int_t)sums->bytes_total, "bytesPerSecond",
-                  (json_int_t)bytes_a_second(sums), "secondsLeft", (json_int_t)seconds_left(sums));
+    json_t *root = json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "state", state, "files",
+                             (json_int_t)sums->files, "filesTotal", (json_int_t)sums->files_total,
+                             "filesFailed", (json_int_t)sums->failed, "bytes",
+                             (json_int_t)sums->bytes, "bytesTotal", (json_int_t)sums->bytes_total,
+                             "bytesPerSecond", (json_int_t)bytes_per_second(sums), "secondsLeft",
+                             (json_int_t)seconds_left(sums));
 
     if (failures != NULL) {
         (void)json_object_set(root, "failures", failures);
     }
     cli_write_json(stdout, root);
-    (void)fflush(stdout); /* whoever reads it wants it now */
+    (void)fflush(stdout); /* the reader needs progress promptly */
 }
 
-static void show(const struct command *command, const struct running *all)
+static void show_progress(const struct command *command, const struct running *all)
 {
     static uint64_t last_ms;
     uint64_t now_ms = clock_mono_ms(clock_real());
@@ -353,22 +353,23 @@ struct lengths {
     uint64_t cached_bytes, other_bytes;
 };
 
-/* Of one path. The master is not asked for each file whether it may be read, but for the first one where that is in
- * doubt. Its answer holds for those with the same rights; the rest is left out. */
+/* State for summing the file sizes of one path. Read access is checked with the master only for the
+ * first file where it is in doubt (@sample). The result applies to files with the same permissions;
+ * other doubtful files are not counted. */
 struct summing {
     const struct command *command;
     struct lengths *readable, doubtful;
     struct alx_status *sample;
 };
 
-static bool has_same_rights(const struct alx_status *one, const struct alx_status *other)
+static bool has_same_permissions(const struct alx_status *one, const struct alx_status *other)
 {
     return one->mode == other->mode && one->acl_count <= BASE_ACL_ENTRIES &&
            other->acl_count <= BASE_ACL_ENTRIES && strcmp(one->owner, other->owner) == 0 &&
            strcmp(one->group, other->group) == 0;
 }
 
-/* Where it counts; NULL: nowhere. */
+/* Return the sum that @status counts towards, or NULL. */
 static struct lengths *sum_for(struct summing *summing, const struct alx_status *status)
 {
     if (((status->mode & 0444) == 0444 && status->acl_count <= BASE_ACL_ENTRIES) ||
@@ -378,7 +379,7 @@ static struct lengths *sum_for(struct summing *summing, const struct alx_status 
     if (summing->sample == NULL) {
         summing->sample = alx_status_ref(status);
     }
-    return has_same_rights(status, summing->sample) ? &summing->doubtful : NULL;
+    return has_same_permissions(status, summing->sample) ? &summing->doubtful : NULL;
 }
 
 static bool add_length(void *context, const struct alx_status *status)
@@ -387,7 +388,8 @@ static bool add_length(void *context, const struct alx_status *status)
     bool cached = status->in_alluxio_percentage > 0, elsewhere = false;
     struct lengths *sum;
 
-    for (size_t i = 0; i < WORKER_LISTS; i++) { /* it may be on a worker that gets nothing */
+    /* it may be cached on a worker that is not selected */
+    for (size_t i = 0; i < WORKER_LISTS; i++) {
         elsewhere |= summing->command->workers[i].count > 0;
     }
     if (status->folder || status->link != NULL || !status->persisted ||
@@ -403,7 +405,7 @@ static bool add_length(void *context, const struct alx_status *status)
     return true;
 }
 
-/* False: no master answers. */
+/* Add the file sizes under @path to @sum. Return false if no master is reachable. */
 static bool add_lengths(const struct command *command, const char *path, struct lengths *sum)
 {
     const struct alx_list_options how = {.recursive = true, .sync_interval_ms = ALX_SYNC_DEFAULT};
@@ -422,8 +424,9 @@ static bool add_lengths(const struct command *command, const char *path, struct 
     return code != ALX_UNAVAILABLE;
 }
 
-/* Cached files that are longer than all that the workers hold have holes: nobody knows what they take. */
-static uint64_t room_for(struct alx_fs *fs, const struct lengths *sum)
+/* Return the cache space needed for @sum. If the cached files are longer than the workers' used
+ * space, they are sparse and their real size is unknown. */
+static uint64_t space_needed(struct alx_fs *fs, const struct lengths *sum)
 {
     struct alx_space space;
     struct alx_error err;
@@ -447,8 +450,9 @@ static bool is_below_any(const struct map *paths, const char *path)
     return false;
 }
 
-/* Each job counts only its own path. Here a file counts once, however many paths name it. What cannot be listed is left
- * out: its job will say why. */
+/* Compute the space needed by all paths together, since each job counts only its own path. A file
+ * counts once even if several paths cover it. A path that cannot be listed is skipped; its job
+ * reports the error. */
 static void sum_up_lengths(struct command *command)
 {
     char path[PATH_BUFFER_BYTES];
@@ -469,14 +473,14 @@ static void sum_up_lengths(struct command *command)
         cli_progress("counting %s", normal.names[i]);
         good = is_below_any(&known, normal.names[i]) || add_lengths(command, normal.names[i], &sum);
     }
-    command->options.together_bytes = room_for(command->cli->fs, &sum);
+    command->options.together_bytes = space_needed(command->cli->fs, &sum);
     map_deinit(&known);
     free_names(&normal);
 }
 
 /* --- Jobs --- */
 
-static void tell_failure(struct command *command, const char *path, const char *reason)
+static void report_failure(struct command *command, const char *path, const char *reason)
 {
     if (command->json) {
         (void)json_array_append_new(command->failures,
@@ -487,8 +491,8 @@ static void tell_failure(struct command *command, const char *path, const char *
     printf("%s: %s\n", path, reason);
 }
 
-/* False: it could not be submitted, and that was said. */
-static bool submit(struct command *command, const char *path, struct running *running)
+/* Submit the job for @path. Report the error and return false on failure. */
+static bool submit_job(struct command *command, const char *path, struct running *running)
 {
     struct alx_error err;
     enum alx_code code;
@@ -496,17 +500,17 @@ static bool submit(struct command *command, const char *path, struct running *ru
 
     do {
         code = alx_job_load(command->cli->fs, path, &command->options, &running->id, &is_new, &err);
-    } while (code != ALX_OK && cli_tries_on(&err, &command->away_ms));
+    } while (code != ALX_OK && cli_tries_on(&err, &command->unavailable_ms));
     if (code != ALX_OK) {
         running->id = 0;
         command->trouble = true;
         command->failed++;
         command->unsubmitted++;
-        tell_failure(command, path, err.message);
+        report_failure(command, path, err.message);
         return false;
     }
     running->path = path;
-    command->away_ms = 0;
+    command->unavailable_ms = 0;
     if (command->async && command->json) {
         cli_write_json(stdout, json_pack("{s:o, s:I}", "path", cli_text_json(path), "id",
                                          (json_int_t)running->id));
@@ -516,8 +520,9 @@ static bool submit(struct command *command, const char *path, struct running *ru
     return true;
 }
 
-/* The last look sees only that a file is missing. Where its load has failed, that knew why. */
-static void name_failure(struct command *command, const struct alx_job_failure *failure)
+/* Record a failed file. The final check sees only that a file is missing, so prefer the reason from
+ * its failed load. */
+static void record_failure(struct command *command, const struct alx_job_failure *failure)
 {
     const struct named *before = &command->named_before;
     struct named *named = &command->named;
@@ -529,7 +534,7 @@ static void name_failure(struct command *command, const struct alx_job_failure *
         }
     }
     if (named->paths.count < NAMED_MAX && named->paths.count == named->reasons.count) {
-        /* Without memory it is counted, and neither it nor later ones are named. */
+        /* If out of memory, this and later failures are counted but not listed. */
         (void)(add_name(&named->paths, failure->path) && add_name(&named->reasons, reason));
     }
 }
@@ -540,7 +545,7 @@ static void free_named(struct named *named)
     free_names(&named->reasons);
 }
 
-static void take_end(struct command *command, struct running *running)
+static void record_result(struct command *command, struct running *running)
 {
     const struct alx_job *job = running->job;
 
@@ -550,7 +555,7 @@ static void take_end(struct command *command, struct running *running)
     command->bytes += job->bytes;
     command->failed += job->files_failed;
     for (size_t i = 0; i < job->failure_count; i++) {
-        name_failure(command, &job->failures[i]);
+        record_failure(command, &job->failures[i]);
     }
     if (job->state == ALX_JOB_SUCCEEDED ||
         (job->state == ALX_JOB_FAILED && job->files_failed > 0)) {
@@ -558,15 +563,15 @@ static void take_end(struct command *command, struct running *running)
     }
     if (job->state != ALX_JOB_SUCCEEDED) {
         command->trouble = true;
-        if (job->files_failed == 0) { /* it never began, or was stopped */
-            tell_failure(command, running->path,
-                         job->state == ALX_JOB_STOPPED ? "it was stopped" : job->reason);
+        if (job->files_failed == 0) { /* it never started, or was stopped */
+            report_failure(command, running->path,
+                           job->state == ALX_JOB_STOPPED ? "it was stopped" : job->reason);
         }
     }
 }
 
-/* Does it still run? */
-static bool look(struct command *command, struct running *running)
+/* Poll a job. Return true if it is still running. */
+static bool poll_job(struct command *command, struct running *running)
 {
     struct alx_job *job;
     struct alx_error err;
@@ -574,7 +579,7 @@ static bool look(struct command *command, struct running *running)
     if (alx_job_get(command->cli->fs, running->id, &job, &err) == ALX_OK) {
         alx_job_free(running->job);
         running->job = job;
-        command->away_ms = 0;
+        command->unavailable_ms = 0;
         if (command->options.together_bytes > 0 && (job->fits || job->refused || job->files > 0)) {
             command->options.together_bytes = 0;
             command->refused = job->refused;
@@ -582,26 +587,26 @@ static bool look(struct command *command, struct running *running)
         if (job->state == ALX_JOB_RUNNING || job->state == ALX_JOB_VERIFYING) {
             return true;
         }
-        take_end(command, running);
-    } else if (cli_tries_on(&err, &command->away_ms)) {
-        return true; /* another master goes on with it */
+        record_result(command, running);
+    } else if (cli_tries_on(&err, &command->unavailable_ms)) {
+        return true; /* the next leader resumes the job */
     } else {
         command->trouble = true;
-        tell_failure(command, running->path, err.message);
+        report_failure(command, running->path, err.message);
     }
     alx_job_free(running->job);
     *running = (struct running){0};
     return false;
 }
 
-/* So that its end is noticed soon, for the time that it took. */
+/* Sleep in proportion to the elapsed @ms, so that a short job's end is noticed quickly. */
 static void pause_after(uint64_t ms)
 {
     uint64_t pause_ms = ms / 16;
 
     pause_ms = pause_ms < PAUSE_MIN_MS ? PAUSE_MIN_MS : pause_ms;
     pause_ms = pause_ms > PAUSE_MAX_MS ? PAUSE_MAX_MS : pause_ms;
-    (void)usleep((unsigned)pause_ms * 1000); /* a signal only makes it shorter */
+    (void)usleep((unsigned)pause_ms * 1000); /* a signal only shortens the pause */
 }
 
 static bool is_throttled(const struct command *command)
@@ -609,7 +614,8 @@ static bool is_throttled(const struct command *command)
     return command->options.bandwidth_bytes > 0 && command->options.look_at_ms == 0;
 }
 
-/* The master keeps the bandwidth within a job, whose first bytes do not wait. So the next job does, for them. */
+/* Return true if the bandwidth limit allows the next job. The master throttles within a job, but
+ * not its first bytes, so the next job is delayed to account for them. */
 static bool is_next_due(const struct command *command)
 {
     uint64_t ms = clock_mono_ms(clock_real()) - command->began_ms;
@@ -620,37 +626,38 @@ static bool is_next_due(const struct command *command)
 
 static void run_all(struct command *command)
 {
-    struct running all[AT_ONCE] = {0};
-    size_t at_once = is_throttled(command) ? 1 : AT_ONCE; /* each has the whole bandwidth */
+    struct running all[CONCURRENT_JOBS] = {0};
+    size_t at_once =
+        is_throttled(command) ? 1 : CONCURRENT_JOBS; /* each job gets the full bandwidth */
     size_t next = 0, running;
     uint64_t begin_ms = clock_mono_ms(clock_real());
 
     do {
         running = 0;
         for (size_t i = 0; i < at_once; i++) {
-            if (all[i].id != 0 && !look(command, &all[i])) {
+            if (all[i].id != 0 && !poll_job(command, &all[i])) {
                 begin_ms = clock_mono_ms(clock_real());
             }
             next = command->refused ? command->paths.count : next;
-            /* One job has to find room for all, before others begin. */
+            /* The first job must find space for all paths before the others start. */
             while (all[i].id == 0 && next < command->paths.count && is_next_due(command) &&
                    (i == 0 || command->options.together_bytes == 0)) {
-                if (submit(command, command->paths.names[next++], &all[i]) && command->async) {
+                if (submit_job(command, command->paths.names[next++], &all[i]) && command->async) {
                     all[i].id = 0;
                 }
             }
             running += all[i].id != 0;
         }
         if (running > 0 || next < command->paths.count) {
-            show(command, all);
+            show_progress(command, all);
             pause_after(clock_mono_ms(clock_real()) - begin_ms);
         }
     } while (running > 0 || next < command->paths.count);
 }
 
-/* Each job has answered for its own path, at its own end, and what it loaded may have gone since. So the files are
- * counted anew. */
-static void look_at_all(struct command *command)
+/* Check all paths again and recount the files. Each job verified only its own path when it ended,
+ * and its data may have been evicted since. */
+static void recheck_all(struct command *command)
 {
     command->options.look_at_ms = command->end_ms;
     command->options.together_bytes = 0;
@@ -664,7 +671,7 @@ static void look_at_all(struct command *command)
     run_all(command);
 }
 
-static void conclude(struct command *command)
+static void print_summary(struct command *command)
 {
     const struct sums sums = {.files = command->files,
                               .files_total = command->files + command->failed,
@@ -678,7 +685,7 @@ static void conclude(struct command *command)
 
     cli_progress_clear();
     for (size_t i = 0; i < named->reasons.count; i++) {
-        tell_failure(command, named->paths.names[i], named->reasons.names[i]);
+        report_failure(command, named->paths.names[i], named->reasons.names[i]);
     }
     if (command->json) {
         print_json(&sums, command->trouble ? "FAILED" : "SUCCEEDED", command->failures);
@@ -697,17 +704,17 @@ static int run_distributed_load(struct cli *cli, int argc, char **argv)
         .cli = cli, .json = cli_json(), .began_ms = clock_mono_ms(clock_real())};
     int code = CLI_FAILED;
 
-    if (parse(&command, argc, argv) && cli_fs(cli) != NULL) {
+    if (parse_arguments(&command, argc, argv) && cli_fs(cli) != NULL) {
         command.failures = json_array();
         if (command.paths.count > 1 && !command.async && !command.options.partial_listing) {
             sum_up_lengths(&command);
         }
         run_all(&command);
         if (command.paths.count > 1 && command.crowded) {
-            look_at_all(&command);
+            recheck_all(&command);
         }
         if (!command.async) {
-            conclude(&command);
+            print_summary(&command);
         }
         code = command.trouble ? SOME_FAILED : 0;
         json_decref(command.failures);
@@ -730,9 +737,8 @@ const struct cli_command fs_distributed_commands[] = {
      "[--locality <a,b>|--locality-file <local path>|--excluded-locality "
      "<a,b>|--excluded-locality-file <local path>] "
      "[--index] [--async|--wait true|false] [--json] <path>",
-     "Has the workers load all files at and below a path, and waits; with --index: of each path "
-     "that a local "
-     "file names.",
+     "Loads all files under a path into the workers' caches and waits. With --index, the argument "
+     "is a local file that lists the paths.",
      run_distributed_load},
     {NULL, NULL, NULL, NULL},
 };

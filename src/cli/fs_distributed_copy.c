@@ -1,5 +1,6 @@
-/* `alluxio fs distributedCp` submits a job that has the workers copy a tree, and waits for it. When this command is
- * interrupted, the job goes on. distributedMv renames within a mount, and submits a job between two. */
+/* `alluxio fs distributedCp` submits a job in which the workers copy a tree, and waits for it. The
+ * job continues if the command is interrupted. `distributedMv` renames within a mount, and submits
+ * a job to move between mounts. */
 #include <getopt.h>
 #include <inttypes.h>
 #include <string.h>
@@ -14,26 +15,25 @@
 
 #define SOME_FAILED 1
 #define PAUSE_US 50000u
-#define LISTED_MAX 10000u /* files; an answer has all their paths */
+#define LISTED_MAX 10000u /* files; a single reply holds all their paths */
 
 struct copy {
     struct cli *cli;
     char from[PATH_BUFFER_BYTES], to[PATH_BUFFER_BYTES];
-    bool keep; /* what is there already */
+    bool keep; /* do not overwrite existing files */
     uint64_t bandwidth_bytes;
     bool async;
     bool move;
 };
 
-/* "true" or "false". */
-static bool parse(struct copy *copy, int argc, char **argv)
+static bool parse_arguments(struct copy *copy, int argc, char **argv)
 {
     static const struct option options[] = {
         {"overwrite", required_argument, NULL, 'o'},
         {"bandwidth", required_argument, NULL, 'b'},
         {"wait", required_argument, NULL, 'w'},
         {"async", no_argument, NULL, 'a'},
-        /* How Alluxio's job service divides the work; here the master knows by itself. */
+        /* Accepted for compatibility. The master divides the work itself. */
         {"active-jobs", required_argument, NULL, 'i'},
         {"batch-size", required_argument, NULL, 'i'},
         {NULL, 0, NULL, 0}};
@@ -61,10 +61,11 @@ static bool parse(struct copy *copy, int argc, char **argv)
     return cli_fs(copy->cli) != NULL;
 }
 
-/* Until it has ended. NULL, after saying it: nobody knows. */
+/* Wait for the job to end and return it. Print an error and return NULL if its state is
+ * unavailable. */
 static struct alx_job *await_end(struct copy *copy, int64_t id)
 {
-    uint64_t away_ms = 0;
+    uint64_t unavailable_ms = 0;
     struct alx_error err;
 
     for (;;) {
@@ -77,16 +78,16 @@ static struct alx_job *await_end(struct copy *copy, int64_t id)
             return job;
         }
         if (code == ALX_OK) {
-            away_ms = 0;
+            unavailable_ms = 0;
             cli_progress("%" PRIu64 " files, %s copied%s%s", job->files,
                          cli_size((int64_t)job->bytes, size), job->reason[0] == '\0' ? "" : "; it ",
                          job->reason);
-        } else if (!cli_tries_on(&err, &away_ms)) {
+        } else if (!cli_tries_on(&err, &unavailable_ms)) {
             (void)cli_fail(&err);
             return NULL;
-        } /* else another master goes on with it */
+        } /* otherwise the next leader resumes the job */
         alx_job_free(job);
-        (void)usleep(PAUSE_US); /* a signal only makes it shorter */
+        (void)usleep(PAUSE_US); /* a signal only shortens the pause */
     }
 }
 
@@ -98,7 +99,7 @@ static void print_copied(void *context, const char *path, bool failed)
     }
 }
 
-/* As the last line of distributedLoad. */
+/* Print the result like the last line of distributedLoad. */
 static void report_json(const struct alx_job *job)
 {
     json_t *failures = json_array();
@@ -117,7 +118,7 @@ static void report_json(const struct alx_job *job)
                                      "failures", failures));
 }
 
-static void report(struct copy *copy, const struct alx_job *job)
+static void print_result(struct copy *copy, const struct alx_job *job)
 {
     struct alx_error err;
 
@@ -127,7 +128,8 @@ static void report(struct copy *copy, const struct alx_job *job)
     } else if (job->files > LISTED_MAX) {
         printf("More than %u files were copied: they are not listed\n", LISTED_MAX);
     } else if (alx_job_files(copy->cli->fs, job->id, print_copied, NULL, &err) != ALX_OK) {
-        printf("The copied files cannot be listed: %s\n", err.message); /* copied they are */
+        /* the copy itself is unaffected */
+        printf("The copied files cannot be listed: %s\n", err.message);
     }
     printf("Total completed file count is %" PRIu64 ", failed file count is %" PRIu64 "\n",
            job->files, job->files_failed);
@@ -153,13 +155,13 @@ static int copy_all(struct copy *copy)
     struct alx_fs *fs = copy->cli->fs;
     struct alx_job *job;
     struct alx_error err;
-    uint64_t away_ms = 0;
+    uint64_t unavailable_ms = 0;
     int64_t id;
     int code;
 
     while ((copy->move ? alx_job_move : alx_job_copy)(fs, copy->from, copy->to, &options, &id,
                                                       &err) != ALX_OK) {
-        if (!cli_tries_on(&err, &away_ms)) {
+        if (!cli_tries_on(&err, &unavailable_ms)) {
             return cli_fail(&err);
         }
     }
@@ -172,7 +174,7 @@ static int copy_all(struct copy *copy)
     if (copy->async) {
         return 0;
     }
-    (void)fflush(stdout); /* whoever waits may want the number */
+    (void)fflush(stdout); /* show the job ID before waiting */
     job = await_end(copy, id);
     if (job == NULL) {
         return CLI_FAILED;
@@ -180,7 +182,7 @@ static int copy_all(struct copy *copy)
     if (cli_json()) {
         report_json(job);
     } else {
-        report(copy, job);
+        print_result(copy, job);
     }
     code = job->state == ALX_JOB_SUCCEEDED ? 0 : SOME_FAILED;
     alx_job_free(job);
@@ -191,12 +193,12 @@ static int run_copy(struct cli *cli, int argc, char **argv)
 {
     struct copy copy = {.cli = cli};
 
-    return parse(&copy, argc, argv) ? copy_all(&copy) : CLI_FAILED;
+    return parse_arguments(&copy, argc, argv) ? copy_all(&copy) : CLI_FAILED;
 }
 
 /* --- distributedMv --- */
 
-/* The mount that a path is in, or would be. */
+/* Find the mount that contains @path, which need not exist. */
 static enum alx_code mount_of(struct alx_fs *fs, const char *path, int64_t *out_id,
                               struct alx_error *err)
 {
@@ -221,15 +223,15 @@ static int run_move(struct cli *cli, int argc, char **argv)
 {
     struct copy copy = {.cli = cli, .move = true};
     int64_t from_id = 0, to_id = 0;
-    uint64_t away_ms = 0;
+    uint64_t unavailable_ms = 0;
     struct alx_error err;
 
-    if (!parse(&copy, argc, argv)) {
+    if (!parse_arguments(&copy, argc, argv)) {
         return CLI_FAILED;
     }
     while (mount_of(cli->fs, copy.from, &from_id, &err) != ALX_OK ||
            mount_of(cli->fs, copy.to, &to_id, &err) != ALX_OK) {
-        if (!cli_tries_on(&err, &away_ms)) {
+        if (!cli_tries_on(&err, &unavailable_ms)) {
             return cli_fail(&err);
         }
     }
@@ -252,10 +254,10 @@ const struct cli_command fs_distributed_copy_commands[] = {
     {"distributedCp",
      "distributedCp [--overwrite true|false] [--bandwidth <bytes>] [--async|--wait true|false] "
      "[--active-jobs <n>] [--batch-size <n>] [--json] <path> <path>",
-     "Has the workers copy a file or a tree, and waits. --active-jobs and --batch-size have no "
-     "effect here.",
+     "Copies a file or directory tree on the workers and waits. --active-jobs and --batch-size are "
+     "ignored.",
      run_copy},
     {"distributedMv", "distributedMv [--bandwidth <bytes>] [--json] <path> <path>",
-     "Moves a file or a tree, between mounts by copying it.", run_move},
+     "Moves a file or directory tree, copying it if the mounts differ.", run_move},
     {NULL, NULL, NULL, NULL},
 };

@@ -1,6 +1,5 @@
-/* `alluxio fs` commands that look: ls, du, count, location, test, getfacl. Each run_X() takes
- * the options and has cli_for_paths() call X_path() for each path; that asks the library and
- * prints. */
+/* Read-only `alluxio fs` commands: ls, du, count, location, test, getfacl. Each run_X() parses the
+ * options, and cli_for_paths() calls X_path() to query and print each path. */
 #include <getopt.h>
 #include <stdlib.h>
 #include <string.h>
@@ -130,7 +129,7 @@ static bool ls_visit(void *context, const struct alx_status *status)
     if (ls->pinned && !status->pinned) {
         return true;
     }
-    if (!ls->sorted) { /* the server's order: streamed, however many entries there are */
+    if (!ls->sorted) { /* stream in the server's order, without buffering */
         ls_format(ls, status, stdout);
         return true;
     }
@@ -152,7 +151,7 @@ static int ls_compare(const void *a, const void *b)
     if (order == 0) {
         order = strcmp(x->key_text, y->key_text);
         if (!by_text) {
-            return order; /* equals stay in the order of their paths */
+            return order; /* ties stay in path order */
         }
     }
     return comparing->reverse ? -order : order;
@@ -657,7 +656,7 @@ static int run_getfacl(struct cli *cli, int argc, char **argv)
 }
 
 const struct cli_command fs_list_commands[] = {
-    {"count", "count [-h] [--json] <path>", "Counts files and directories below a path.",
+    {"count", "count [-h] [--json] <path>", "Counts the files and directories under a path.",
      run_count},
     {"du", "du [-s] [-h] [-m|--memory] [-g] [--json] <path>",
      "Shows the size of files and how much of them is cached.", run_du},
@@ -671,7 +670,7 @@ const struct cli_command fs_list_commands[] = {
      "<path> ...",
      "Lists files and directories.", run_ls},
     {"test", "test [-d|-f|-e|-s|-z] <path>",
-     "Tests a property of a path: exit code 0 when it holds, 1 when not, 3 without such a path.",
+     "Tests a property of a path. Exits with 0 if true, 1 if false, 3 if the path does not exist.",
      run_test},
     {NULL, NULL, NULL, NULL},
 };

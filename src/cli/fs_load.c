@@ -1,4 +1,4 @@
-/* `alluxio fs` commands that fill the cache: load (by reading, or by a job of the master) and distributedLoad. */
+/* `alluxio fs load`: fill the cache, either by reading the files or through a job in the master. */
 #include <getopt.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -18,7 +18,7 @@ struct load {
     bool failed;
 };
 
-static void say_loaded(const char *path, bool before)
+static void print_loaded(const char *path, bool before)
 {
     cli_progress_clear();
     if (cli_json()) {
@@ -39,7 +39,7 @@ static bool load_visit(void *context, const struct alx_status *status)
         return true;
     }
     if (status->in_alluxio_percentage == 100) {
-        say_loaded(status->path, true);
+        print_loaded(status->path, true);
         return true;
     }
     cli_progress("%llu files, %s loaded; now %s", (unsigned long long)load->files,
@@ -47,12 +47,12 @@ static bool load_visit(void *context, const struct alx_status *status)
     if (alx_fs_load(load->cli->fs, status->path, &err) != ALX_OK) {
         load->failed = true;
         (void)alx_wrap(&err, "loading %s", status->path);
-        (void)cli_fail(&err); /* the others are loaded all the same */
+        (void)cli_fail(&err); /* continue with the other files */
         return true;
     }
     load->files++;
     load->bytes += status->length_bytes;
-    say_loaded(status->path, false);
+    print_loaded(status->path, false);
     return true;
 }
 
@@ -73,12 +73,12 @@ static int load_path(struct cli *cli, const char *path, void *context)
 /* --- load, by a job --- */
 
 struct load_command {
-    bool submit, stop, progress;
+    bool submit_load, stop_load, progress;
     struct alx_load_options options;
     struct alx_report_options report;
 };
 
-static int submit(struct cli *cli, const char *path, const struct load_command *command)
+static int submit_load(struct cli *cli, const char *path, const struct load_command *command)
 {
     const struct alx_load_options *options = &command->options;
     struct alx_error err;
@@ -107,7 +107,7 @@ static int submit(struct cli *cli, const char *path, const struct load_command *
     return 0;
 }
 
-static int stop(struct cli *cli, const char *path)
+static int stop_load(struct cli *cli, const char *path)
 {
     struct alx_error err;
     bool stopped;
@@ -136,7 +136,7 @@ static int show_progress(struct cli *cli, const char *path, const struct load_co
     enum alx_code code;
 
     options.json = options.json || cli_json();
-    if (!cli_json()) { /* with --format JSON, too, as Alluxio */
+    if (!cli_json()) { /* as in Alluxio, also with --format JSON */
         printf("Progress for loading path '%s':\n", path);
     }
     code = alx_job_load_report(cli->fs, path, options, &report, &err);
@@ -173,13 +173,13 @@ static bool parse_load(struct load_command *command, int argc, char **argv)
 
     while ((option = cli_option(argc, argv, "", options)) != -1) {
         switch (option) {
-        case 'l': /* the local worker comes first anyway */
+        case 'l': /* the local worker is preferred anyway */
             break;
         case 's':
-            command->submit = true;
+            command->submit_load = true;
             break;
         case 'x':
-            command->stop = true;
+            command->stop_load = true;
             break;
         case 'p':
             command->progress = true;
@@ -197,7 +197,7 @@ static bool parse_load(struct load_command *command, int argc, char **argv)
             break;
         case 'f':
             if (strcasecmp(optarg, "JSON") != 0 && strcasecmp(optarg, "TEXT") != 0) {
-                printf("--format %s: TEXT or JSON is wanted\n", optarg);
+                printf("--format %s: expected TEXT or JSON\n", optarg);
                 return false;
             }
             command->report.json = strcasecmp(optarg, "JSON") == 0;
@@ -209,7 +209,7 @@ static bool parse_load(struct load_command *command, int argc, char **argv)
             return false;
         }
     }
-    if (command->submit + command->stop + command->progress > 1) {
+    if (command->submit_load + command->stop_load + command->progress > 1) {
         printf("Only one of --submit, --stop and --progress can be given\n");
         return false;
     }
@@ -225,7 +225,7 @@ static int run_load(struct cli *cli, int argc, char **argv)
     if (!parse_load(&command, argc, argv) || !cli_check_arguments(cli, argc - optind, 1, 1)) {
         return CLI_FAILED;
     }
-    if (!command.submit && !command.stop && !command.progress) {
+    if (!command.submit_load && !command.stop_load && !command.progress) {
         return cli_for_paths(cli, argv[optind], load_path, NULL);
     }
     if (cli_fs(cli) == NULL) {
@@ -234,9 +234,9 @@ static int run_load(struct cli *cli, int argc, char **argv)
     if (uri_path(cli->conf, argv[optind], path, &err) != ALX_OK) {
         return cli_fail(&err);
     }
-    return command.submit ? submit(cli, path, &command)
-           : command.stop ? stop(cli, path)
-                          : show_progress(cli, path, &command);
+    return command.submit_load ? submit_load(cli, path, &command)
+           : command.stop_load ? stop_load(cli, path)
+                               : show_progress(cli, path, &command);
 }
 
 const struct cli_command fs_load_commands[] = {
@@ -244,10 +244,9 @@ const struct cli_command fs_load_commands[] = {
      "load [--local|--submit|--stop|--progress] [--bandwidth <bytes>] [--verify] "
      "[--partial-listing] "
      "[--format TEXT|JSON] [--json] [--verbose] <path>",
-     "Brings files into the cache: by reading them, or by a job of the master, which --submit "
-     "begins (with what "
-     "--bandwidth, --verify and --partial-listing say), --progress shows (in that --format), and "
-     "--stop ends.",
+     "Loads files into the cache by reading them, or with a job in the master: --submit starts the "
+     "job (using --bandwidth, --verify and --partial-listing), --progress shows it (using "
+     "--format), and --stop stops it.",
      run_load},
     {NULL, NULL, NULL, NULL},
 };

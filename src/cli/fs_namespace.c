@@ -11,7 +11,7 @@
 #include "common/base/path.h"
 #include "common/conf/secret.h"
 
-#define FREE_HEARTBEATS 10u /* of a worker, until it should have dropped a file */
+#define FREE_HEARTBEATS 10u /* worker heartbeats to wait for a file to be freed */
 #define FREE_PAUSE_US 50000u
 
 static int run_mkdir(struct cli *cli, int argc, char **argv)
@@ -147,12 +147,12 @@ static int run_mv(struct cli *cli, int argc, char **argv)
 
 /* --- Attributes --- */
 
-/* One change of attributes and the line that tells of it ("%s" = the path). */
+/* An attribute change and the messages that report it. */
 struct change {
     struct alx_attributes attributes;
-    const char *done; /* printed before the path, which is followed by done_tail */
+    const char *done; /* the output is @done, the path, @done_tail */
     const char *done_tail;
-    const char *failed; /* NULL: the error alone */
+    const char *failed; /* NULL: print only the error */
     const char *failed_tail;
 };
 
@@ -173,11 +173,11 @@ static int change_path(struct cli *cli, const char *path, void *context)
     return 0;
 }
 
-/* One "ug=rw" of a symbolic mode, added to *mode; false when it is none. */
+/* Add one segment of a symbolic mode, such as "ug=rw", to *mode. Return false if it is invalid. */
 static bool parse_mode_segment(const char *text, size_t bytes, int32_t *mode)
 {
     const char *equals = memchr(text, '=', bytes);
-    int32_t who = 0, what = 0;
+    int32_t classes = 0, bits = 0;
 
     if (equals == NULL || equals == text || equals + 1 == text + bytes) {
         return false;
@@ -188,7 +188,7 @@ static bool parse_mode_segment(const char *text, size_t bytes, int32_t *mode)
         if (found == NULL) {
             return false;
         }
-        who |= *found == 'u' ? 0100 : *found == 'g' ? 010 : *found == 'o' ? 01 : 0111;
+        classes |= *found == 'u' ? 0100 : *found == 'g' ? 010 : *found == 'o' ? 01 : 0111;
     }
     for (const char *at = equals + 1; at < text + bytes; at++) {
         const char *found = strchr("rwx", *at);
@@ -196,14 +196,14 @@ static bool parse_mode_segment(const char *text, size_t bytes, int32_t *mode)
         if (found == NULL) {
             return false;
         }
-        what |= *found == 'r' ? 4 : *found == 'w' ? 2 : 1;
+        bits |= *found == 'r' ? 4 : *found == 'w' ? 2 : 1;
     }
-    *mode |= who * what; /* a digit's three bits, at each place that was named */
+    *mode |= classes * bits; /* copy the three bits to each named class */
     return true;
 }
 
-/* "0755", "755", or "u=rwx,go=rx", as Alluxio: '+' and '-' are not there, and who is not named gets
- * nothing. -1 after saying what is wrong. */
+/* Parse "0755", "755" or "u=rwx,go=rx". As in Alluxio, '+' and '-' are not supported, and a class
+ * that is not named gets no permissions. Print an error and return -1 if invalid. */
 static int32_t parse_mode(const char *text)
 {
     size_t bytes = strlen(text);
@@ -224,7 +224,7 @@ static int32_t parse_mode(const char *text)
     }
 }
 
-/* The -R of chmod, chown, chgrp; false after saying what is wrong. */
+/* Parse the -R of chmod, chown and chgrp. Print an error and return false on other options. */
 static bool parse_recursive(int argc, char **argv, bool *out_recursive)
 {
     static const struct option long_options[] = {{"recursive", no_argument, NULL, 'R'},
@@ -370,7 +370,7 @@ static int run_unset_ttl(struct cli *cli, int argc, char **argv)
         return CLI_FAILED;
     }
     change.attributes.ttl_ms = -1;
-    change.attributes.ttl_action = ALX_TTL_DELETE; /* that of a path without a TTL */
+    change.attributes.ttl_action = ALX_TTL_DELETE; /* the default for a path without a TTL */
     return cli_for_paths(cli, argv[optind], change_path, &change);
 }
 
@@ -440,10 +440,10 @@ static int run_set_replication(struct cli *cli, int argc, char **argv)
 
 /* --- free --- */
 
-/* Each file has its time. */
+/* Wait until @path is no longer cached. The timeout restarts for each file. */
 static enum alx_code wait_until_free(struct cli *cli, const char *path, struct alx_error *err)
 {
-    uint64_t patience_ms =
+    uint64_t timeout_ms =
         FREE_HEARTBEATS *
         (uint64_t)conf_ms(cli->conf, CONF_ALLUXIO_WORKER_BLOCK_HEARTBEAT_INTERVAL);
     char before[ALX_ERROR_MESSAGE_MAX] = "";
@@ -456,7 +456,7 @@ static enum alx_code wait_until_free(struct cli *cli, const char *path, struct a
         if (strcmp(err->message, before) != 0) {
             memcpy(before, err->message, sizeof(before));
             since_ms = clock_mono_ms(clock_real());
-        } else if (clock_mono_ms(clock_real()) - since_ms > patience_ms) {
+        } else if (clock_mono_ms(clock_real()) - since_ms > timeout_ms) {
             return err->code;
         }
         (void)usleep(FREE_PAUSE_US);
@@ -498,13 +498,13 @@ static int run_free(struct cli *cli, int argc, char **argv)
 
 #define MOUNT_PROPERTIES_MAX 128
 
-struct mount_words {
+struct mount_args {
     struct alx_mount_options options;
-    struct alx_mount_option properties[MOUNT_PROPERTIES_MAX]; /* the values owned */
+    struct alx_mount_option properties[MOUNT_PROPERTIES_MAX]; /* owns the values */
 };
 
-/* Everybody on this host can read our command line while we run. */
-static char *take_value(const char *key, char *value)
+/* Copy @value, and mask it in argv if it is a secret: any local user can read the command line. */
+static char *copy_and_mask_value(const char *key, char *value)
 {
     char *own = strdup(value);
 
@@ -519,8 +519,8 @@ static void print_warning(const char *text)
     (void)fprintf(stderr, "Warning: %s\n", text);
 }
 
-/* False: it has said what is wrong. */
-static bool take_mount_words(int argc, char **argv, struct mount_words *out)
+/* Parse the mount options. Print an error and return false if they are invalid. */
+static bool parse_mount_args(int argc, char **argv, struct mount_args *out)
 {
     static const struct option long_options[] = {{"readonly", no_argument, NULL, 'r'},
                                                  {"shared", no_argument, NULL, 's'},
@@ -528,7 +528,7 @@ static bool take_mount_words(int argc, char **argv, struct mount_words *out)
                                                  {NULL, 0, NULL, 0}};
     int option;
 
-    *out = (struct mount_words){0};
+    *out = (struct mount_args){0};
     out->options.properties = out->properties;
     out->options.warn = print_warning;
     while ((option = cli_option(argc, argv, "", long_options)) != -1) {
@@ -549,8 +549,8 @@ static bool take_mount_words(int argc, char **argv, struct mount_words *out)
                 return false;
             }
             *equals = '\0';
-            out->properties[out->options.property_count++] =
-                (struct alx_mount_option){.key = optarg, .value = take_value(optarg, equals + 1)};
+            out->properties[out->options.property_count++] = (struct alx_mount_option){
+                .key = optarg, .value = copy_and_mask_value(optarg, equals + 1)};
             break;
         default:
             return false;
@@ -559,15 +559,15 @@ static bool take_mount_words(int argc, char **argv, struct mount_words *out)
     return true;
 }
 
-static void free_mount_words(struct mount_words *words)
+static void free_mount_args(struct mount_args *words)
 {
     for (size_t i = 0; i < words->options.property_count; i++) {
         free((char *)(uintptr_t)words->properties[i].value);
     }
 }
 
-static int mount_as_told(struct cli *cli, int count, char **arguments,
-                         const struct alx_mount_options *options)
+static int mount_path(struct cli *cli, int count, char **arguments,
+                      const struct alx_mount_options *options)
 {
     char path[PATH_BUFFER_BYTES];
     struct alx_error err;
@@ -585,25 +585,25 @@ static int mount_as_told(struct cli *cli, int count, char **arguments,
 
 static int run_mount(struct cli *cli, int argc, char **argv)
 {
-    struct mount_words words;
+    struct mount_args words;
     int result = CLI_FAILED;
 
-    if (take_mount_words(argc, argv, &words)) {
+    if (parse_mount_args(argc, argv, &words)) {
         result = argc == optind ? cli_print_mounts(cli)
-                                : mount_as_told(cli, argc - optind, argv + optind, &words.options);
+                                : mount_path(cli, argc - optind, argv + optind, &words.options);
     }
-    free_mount_words(&words);
+    free_mount_args(&words);
     return result;
 }
 
 static int run_update_mount(struct cli *cli, int argc, char **argv)
 {
-    struct mount_words words;
+    struct mount_args words;
     char path[PATH_BUFFER_BYTES];
     struct alx_error err;
     int result = CLI_FAILED;
 
-    if (take_mount_words(argc, argv, &words) && cli_check_arguments(cli, argc - optind, 1, 1) &&
+    if (parse_mount_args(argc, argv, &words) && cli_check_arguments(cli, argc - optind, 1, 1) &&
         cli_fs(cli) != NULL) {
         if (uri_path(cli->conf, argv[optind], path, &err) != ALX_OK ||
             alx_fs_update_mount(cli->fs, path, &words.options, &err) != ALX_OK) {
@@ -613,7 +613,7 @@ static int run_update_mount(struct cli *cli, int argc, char **argv)
             result = 0;
         }
     }
-    free_mount_words(&words);
+    free_mount_args(&words);
     return result;
 }
 
@@ -747,31 +747,32 @@ const struct cli_command fs_namespace_commands[] = {
     {"chgrp", "chgrp [-R] <group> <path>", "Changes the group of a path.", run_chgrp},
     {"chmod", "chmod [-R] <mode> <path>", "Changes the permission of a path.", run_chmod},
     {"chown", "chown [-R] <user[:group]> <path>", "Changes the owner of a path.", run_chown},
-    {"free", "free [-f] <path>", "Drops a path's cached data.", run_free},
+    {"free", "free [-f] <path>", "Evicts a path's data from the cache.", run_free},
     {"getCapacityBytes", "getCapacityBytes [--json]", "Prints the capacity of the cache.",
      run_space},
-    {"getUsedBytes", "getUsedBytes [--json]", "Prints how much of the cache is used.", run_space},
+    {"getUsedBytes", "getUsedBytes [--json]", "Prints the used space of the cache.", run_space},
     {"leader", "leader [--json]", "Prints the host of the leading master.", cli_leader},
     {"masterInfo", "masterInfo [--json]", "Prints the leading master and all masters.",
      run_master_info},
-    {"mkdir", "mkdir <path> ...", "Makes directories and their parents.", run_mkdir},
+    {"mkdir", "mkdir <path> ...", "Creates directories and their parents.", run_mkdir},
     {"mount", "mount [--readonly] [--shared] [--option <key=value>] [--json] [<path> <ufs uri>]",
-     "Mounts an under file system, or shows what is mounted.", run_mount},
+     "Mounts an under file system, or lists the mounts.", run_mount},
     {"mv", "mv <path> <path>", "Renames a path.", run_mv},
-    {"pin", "pin <path> [<medium> ...]", "Keeps a path in the cache.", run_pin},
+    {"pin", "pin <path> [<medium> ...]", "Pins a path so that it is not evicted from the cache.",
+     run_pin},
     {"rm",
      "rm [-R|-r|--recursive] [-U] [--alluxioOnly] [-m|--deleteMountPoint] [-s|--syncParentNextTime "
      "true|false] <path> ...",
      "Removes a path.", run_rm},
     {"setReplication", "setReplication [-R] [--max <n>] [--min <n>] <path>",
-     "Sets how many copies a file has in the cache.", run_set_replication},
+     "Sets the minimum and maximum number of cached replicas of a file.", run_set_replication},
     {"setTtl", "setTtl [--action delete|free] <path> <time>", "Sets the time to live of a path.",
      run_set_ttl},
     {"unmount", "unmount <path>", "Unmounts an under file system.", run_unmount},
-    {"unpin", "unpin <path>", "Lets the cache evict a path again.", run_pin},
+    {"unpin", "unpin <path>", "Unpins a path so that it can be evicted.", run_pin},
     {"unsetTtl", "unsetTtl <path>", "Removes the time to live of a path.", run_unset_ttl},
     {"updateMount", "updateMount [--readonly] [--shared] [--option <key=value>] <path>",
-     "Gives a mount other options, instead of all that it has, and takes its store as it is now.",
+     "Replaces all options of a mount, and accepts its UFS in its current state.",
      run_update_mount},
     {NULL, NULL, NULL, NULL},
 };

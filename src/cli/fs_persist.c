@@ -1,6 +1,6 @@
-/* `alluxio fs persist`: gathers the files and empty directories that are not persisted, has the master
- * persist a few at a time and asks it how they are until each is in the under file system. One that
- * fails is named; the others go on. */
+/* `alluxio fs persist`: collect the unpersisted files and empty directories, ask the master to
+ * persist a few at a time, and poll until each is in the UFS. A failure is reported and does not
+ * stop the others. */
 #include <getopt.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,28 +16,29 @@
 
 struct file {
     char *path;
-    bool link; /* a symbolic link itself */
-    uint64_t begun_ms;
+    bool link; /* a symlink, not to be followed */
+    uint64_t start_ms;
 };
 
 struct persist {
     struct alx_fs *fs;
     unsigned parallelism;
-    int64_t timeout_ms; /* of one file; -1: none */
-    int64_t wait_ms;    /* before the master begins */
+    int64_t timeout_ms; /* per file; -1: none */
+    int64_t wait_ms;    /* delay before the master starts */
     struct file *files;
     size_t count, done;
     bool failed;
 };
 
-/* --- What there is to persist --- */
+/* --- Collecting files --- */
 
 static bool add_file(void *context, const struct alx_status *status)
 {
     struct persist *persist = context;
     struct file *files;
 
-    /* A directory comes with what is in it; its length is the number of that. */
+    /* A non-empty directory is persisted with its children. Its length is the number of
+     * children. */
     if (status->persisted || (status->folder && status->length_bytes > 0)) {
         return true;
     }
@@ -66,7 +67,7 @@ static int add_path(struct cli *cli, const char *path, void *context)
         alx_fs_get_status(cli->fs, path, ALX_SYNC_NEVER, &status, &err) != ALX_OK) {
         return cli_fail(&err);
     }
-    if (status->folder) { /* a listing has what is in it alone */
+    if (status->folder) { /* a listing omits the directory itself */
         (void)add_file(context, status);
     }
     alx_status_free(status);
@@ -75,38 +76,39 @@ static int add_path(struct cli *cli, const char *path, void *context)
 
 /* --- One file --- */
 
-static bool fail(struct persist *persist, const struct file *file, const struct alx_error *err)
+static bool report_failure(struct persist *persist, const struct file *file,
+                           const struct alx_error *err)
 {
     printf("Failed to persist file %s: %s\n", file->path, err->message);
     persist->failed = true;
     return false;
 }
 
-static bool begin(struct persist *persist, struct file *file)
+static bool start_persist(struct persist *persist, struct file *file)
 {
     struct alx_error err;
 
-    file->begun_ms = clock_mono_ms(clock_real());
+    file->start_ms = clock_mono_ms(clock_real());
     alx_fs_set_links(persist->fs, file->link ? ALX_LINKS_MEANT : ALX_LINKS_SHOWN);
     return alx_fs_persist(persist->fs, file->path, persist->wait_ms, &err) == ALX_OK ||
-           fail(persist, file, &err);
+           report_failure(persist, file, &err);
 }
 
-/* False, after saying how it went, when there is nothing more to wait for. */
-static bool still_waits(struct persist *persist, const struct file *file)
+/* Return true if @file is still being persisted. Otherwise print the outcome. */
+static bool is_pending(struct persist *persist, const struct file *file)
 {
     struct alx_status *status;
     struct alx_error err;
     bool persisted, waits;
 
     alx_fs_set_links(persist->fs, file->link ? ALX_LINKS_MEANT : ALX_LINKS_SHOWN);
-    /* -1: the master's word, neither out of the metadata cache nor compared with what is there. */
+    /* ALX_SYNC_NEVER asks the master, bypassing the metadata cache and without a metadata sync. */
     if (alx_fs_get_status(persist->fs, file->path, ALX_SYNC_NEVER, &status, &err) != ALX_OK) {
-        return fail(persist, file, &err);
+        return report_failure(persist, file, &err);
     }
     persisted = status->persisted;
     waits = strcmp(status->persistence_state, "TO_BE_PERSISTED") == 0;
-    if (!persisted && !waits) { /* its data were lost, or it is another file by now */
+    if (!persisted && !waits) { /* the data was lost, or the file was replaced */
         (void)alx_fail(&err, ALX_ABORTED, "it is %s", status->persistence_state);
     }
     alx_status_free(status);
@@ -117,10 +119,10 @@ static bool still_waits(struct persist *persist, const struct file *file)
         return false;
     }
     if (!waits) {
-        return fail(persist, file, &err);
+        return report_failure(persist, file, &err);
     }
     if (persist->timeout_ms >= 0 &&
-        clock_mono_ms(clock_real()) - file->begun_ms >= (uint64_t)persist->timeout_ms) {
+        clock_mono_ms(clock_real()) - file->start_ms >= (uint64_t)persist->timeout_ms) {
         printf("Timed out waiting for file to be persisted: %s\n", file->path);
         persist->failed = true;
         return false;
@@ -128,7 +130,7 @@ static bool still_waits(struct persist *persist, const struct file *file)
     return true;
 }
 
-/* --- All --- */
+/* --- All files --- */
 
 static void swap(struct file *a, struct file *b)
 {
@@ -138,7 +140,8 @@ static void swap(struct file *a, struct file *b)
     *b = other;
 }
 
-/* Those that run come first in the array, then what is over, then what has not begun. */
+/* Persist all files. The array holds the running files first, then the finished, then the pending
+ * ones. */
 static void persist_files(struct persist *persist)
 {
     struct file *files = persist->files;
@@ -148,12 +151,12 @@ static void persist_files(struct persist *persist)
     while (running > 0 || next < persist->count) {
         while (running < persist->parallelism && next < persist->count) {
             swap(&files[running], &files[next++]);
-            running += begin(persist, &files[running]);
+            running += start_persist(persist, &files[running]);
         }
-        (void)usleep(pause_ms * 1000); /* a signal only makes it shorter */
+        (void)usleep(pause_ms * 1000); /* a signal only shortens the pause */
         pause_ms = pause_ms * 2 < PAUSE_MAX_MS ? pause_ms * 2 : PAUSE_MAX_MS;
         for (size_t i = 0; i < running;) {
-            if (still_waits(persist, &files[i])) {
+            if (is_pending(persist, &files[i])) {
                 i++;
             } else {
                 swap(&files[i], &files[--running]);
@@ -218,8 +221,8 @@ static int run_persist(struct cli *cli, int argc, char **argv)
 
 const struct cli_command fs_persist_commands[] = {
     {"persist", "persist [-p|--parallelism <n>] [-t|--timeout <ms>] [-w|--wait <ms>] <path> ...",
-     "Writes files to the under file system, and waits until they are there: -p files at a time "
-     "(4), at most -t for each (20 min). The master begins after -w (0).",
+     "Writes files to the under file system and waits for completion. -p: files in parallel "
+     "(default 4). -t: timeout per file (default 20 min). -w: initial delay (default 0).",
      run_persist},
     {NULL, NULL, NULL, NULL},
 };

@@ -1,5 +1,6 @@
-/* `alluxio fs stat`. What is known of a path becomes one JSON value with the names of Alluxio's FileInfo. It is printed as
- * such, also by `ls --json`, or the way in which Java prints objects, as Alluxio's command does. */
+/* `alluxio fs stat`. A status is converted to a JSON value with the field names of Alluxio's
+ * FileInfo. That value is printed as JSON (also by `ls --json`), or in the Java toString() format
+ * of Alluxio's command. */
 #include <getopt.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,7 +9,7 @@
 #include "cli/cli.h"
 #include "common/base/times.h"
 
-/* --- The value --- */
+/* --- Conversion to JSON --- */
 
 static json_t *location_json(const struct alx_location *at)
 {
@@ -70,15 +71,15 @@ json_t *cli_status_json(const struct alx_status *s)
     (void)json_object_set_new(info, "acl", cli_texts_json(s->acl, s->acl_count));
     (void)json_object_set_new(info, "defaultAcl",
                               cli_texts_json(s->default_acl, s->default_acl_count));
-    if (s->link != NULL && cli_json()) { /* Alluxio has none */
+    if (s->link != NULL && cli_json()) { /* Alluxio has no symlinks */
         (void)json_object_set_new(info, "link", cli_text_json(s->link));
     }
     return info;
 }
 
-/* --- As Java prints it --- */
+/* --- Java toString() format --- */
 
-/* By the name of the field that has an object, or objects: what its class is called. */
+/* Return the Java class name of the object or objects in @field. */
 static const char *class_of(const char *field)
 {
     static const struct {
@@ -216,7 +217,7 @@ static void print_whole(const struct alx_status *status)
     }
 }
 
-/* Takes @status. */
+/* Print @status in the requested format and free it. */
 static void print_as_wanted(const char *format, struct alx_status *status)
 {
     if (format != NULL) {
@@ -288,6 +289,6 @@ static int run_stat(struct cli *cli, int argc, char **argv)
 
 const struct cli_command fs_stat_commands[] = {
     {"stat", "stat [-f <format>] [--json] [--file-id] <path>",
-     "Shows what is known of a path, or with --file-id of the file with that id.", run_stat},
+     "Shows the status of a path, or with --file-id of the file with that ID.", run_stat},
     {NULL, NULL, NULL, NULL},
 };

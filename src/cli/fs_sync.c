@@ -1,4 +1,4 @@
-/* `alluxio fs` commands about what others change in a store: checkConsistency, getSyncPathList,
+/* `alluxio fs` commands for metadata sync with the UFS: checkConsistency, getSyncPathList,
  * loadMetadata, needsSync, startSync, stopSync. */
 #include <getopt.h>
 #include <stdlib.h>
@@ -132,7 +132,7 @@ static void add_found(void *context, const char *path)
     check->out_of_memory = check->out_of_memory || check->found[check->count++].path == NULL;
 }
 
-/* The master takes over what the store has: where that is nothing, the path is gone. */
+/* Force a metadata sync of the path. The master removes the path if the UFS does not have it. */
 static void repair_path(struct pool_job *job)
 {
     struct repair *repair = container_of(job, struct repair, job);
@@ -171,10 +171,10 @@ static void repair_all(struct check *check)
             (void)cli_fail(&err);
         }
     }
-    pool_free(pool); /* waits for all */
+    pool_free(pool); /* waits for all jobs */
 }
 
-static void say_count(const struct check *check, const char *path)
+static void print_count(const struct check *check, const char *path)
 {
     if (check->count == 0) {
         printf("%s is consistent with the under storage system.\n", path);
@@ -186,7 +186,7 @@ static void say_count(const struct check *check, const char *path)
     }
 }
 
-static void say_found(const struct repair *found)
+static void print_found(const struct repair *found)
 {
     if (cli_json()) {
         cli_write_json(stdout, json_pack("{s:o, s:b}", "path", cli_text_json(found->path),
@@ -211,7 +211,7 @@ static int check_path(struct cli *cli, const char *path, void *context)
         check->failed = true;
     } else {
         if (!cli_json()) {
-            say_count(check, path);
+            print_count(check, path);
         }
         if (check->repairing && check->count > 0) {
             repair_all(check);
@@ -219,7 +219,7 @@ static int check_path(struct cli *cli, const char *path, void *context)
     }
     for (size_t i = 0; i < check->count; i++) {
         if (check->found[i].path != NULL) {
-            say_found(&check->found[i]);
+            print_found(&check->found[i]);
         }
         free(check->found[i].path);
     }
@@ -314,22 +314,19 @@ static int run_list(struct cli *cli, int argc, char **argv)
 
 const struct cli_command fs_sync_commands[] = {
     {"checkConsistency", "checkConsistency [-r] [-t <n>] [--json] <path>",
-     "Compares a path, and all below it, with the under file system; -r repairs what differs, -t "
-     "paths at a time.",
+     "Compares a directory tree with the under file system. -r repairs inconsistencies, using -t "
+     "threads.",
      run_check_consistency},
-    {"getSyncPathList", "getSyncPathList",
-     "Prints the directories that are kept as their under file system has them.", run_list},
+    {"getSyncPathList", "getSyncPathList", "Lists the paths under active sync.", run_list},
     {"loadMetadata", "loadMetadata [-R] [-F] <path>",
-     "Loads metadata from the under file system; -F checks what is there already.",
+     "Loads metadata from the under file system; -F also syncs metadata that is already loaded.",
      run_load_metadata},
     {"needsSync", "needsSync <path>",
-     "Has the next access to a path, or below it, compare it with the under file system.",
-     run_needs_sync},
+     "Forces a metadata sync on the next access to a path or its descendants.", run_needs_sync},
     {"startSync", "startSync <path>",
-     "Keeps a directory as its under file system has it, though nobody looks.", run_start_or_stop},
+     "Starts active sync of a directory with its under file system.", run_start_or_stop},
     {"syncDirNextTime", "syncDirNextTime true|false <path>",
-     "Has the next access to a directory compare it with the under file system, or not.",
-     run_sync_next},
-    {"stopSync", "stopSync <path>", "Keeps it so no more.", run_start_or_stop},
+     "Sets whether the next access to a directory triggers a metadata sync.", run_sync_next},
+    {"stopSync", "stopSync <path>", "Stops active sync of a directory.", run_start_or_stop},
     {NULL, NULL, NULL, NULL},
 };

@@ -21,7 +21,7 @@ static json_t *tiers_json(const struct alx_tier_space *tiers, size_t count)
     return object;
 }
 
-/* The size of all, and then of each tier. */
+/* Print the total size, then the size of each tier. */
 static void put_tiers(const struct cli_record *record, const char *label, const char *name,
                       int64_t bytes, const struct alx_tier_space *tiers, size_t count)
 {
@@ -216,7 +216,7 @@ static void print_worker(void *context, const struct alx_worker *worker)
     printf("\n");
 }
 
-/* For --json: a line for each. */
+/* Print one worker as a line of JSON. */
 static void write_worker(void *context, const struct alx_worker *worker)
 {
     (void)context;
@@ -303,7 +303,7 @@ static int report_capacity(struct cli *cli, int argc, char **argv)
     for (size_t i = 0; i < sums.tier_count; i++) {
         printf("%-16s ", sums.tiers[i].tier);
     }
-    printf("%-16s %-40s %s\n", "Version", "Revision", "State"); /* the last is ours */
+    printf("%-16s %-40s %s\n", "Version", "Revision", "State"); /* Alluxio has no State column */
     return alx_admin_workers(cli->fs, range, host_count > 0 ? hosts : NULL, print_worker, &sums,
                              &err) == ALX_OK
                ? 0
@@ -312,7 +312,7 @@ static int report_capacity(struct cli *cli, int argc, char **argv)
 
 /* --- metrics --- */
 
-/* "1,797,992" */
+/* Format a number as "1,797,992". */
 static void group_digits(long long number, char out[64])
 {
     char digits[32];
@@ -371,7 +371,7 @@ struct cache_report {
     bool out_of_memory;
 };
 
-/* As metric_counter_of() escapes it. */
+/* Undo the escaping of metric_counter_of(). The caller frees the result. */
 static char *unescape(const char *text)
 {
     char *out = strdup(text), *to = out;
@@ -427,7 +427,7 @@ static void note_reads(void *context, const struct alx_metric *metric)
     }
 }
 
-/* A path of which nothing was read is left out. */
+/* Print the row for one path, unless it had no reads. */
 static void print_reads(const struct path_reads *reads)
 {
     const double *figures = reads->figures;
@@ -460,7 +460,7 @@ static int compare_paths(const void *a, const void *b)
     return strcmp(((const struct path_reads *)a)->path, ((const struct path_reads *)b)->path);
 }
 
-/* Of all workers, since the leader began to count. */
+/* Print the cache statistics of all workers since the leader started counting. */
 static int report_cache(struct cli *cli)
 {
     struct cache_report report = {0};
@@ -545,25 +545,25 @@ const struct cli_command cli_fsadmin_commands[] = {
     {"report",
      "report [summary|capacity [-live|-lost|-decommissioned|-workers "
      "<hosts>]|jobservice|metrics|ufs|cache] [--json]",
-     "Reports on the cluster; cache: what part of the reads the workers' caches answered, what was "
-     "to be expected, and by which policy they evict, for each mount point and each path with an "
-     "alluxd.worker.cache.percent or an alluxd.worker.cache.policy.",
+     "Reports on the cluster. The cache report shows the hit rate, expected hit rate and eviction "
+     "policy of each mount point and of each path with an alluxd.worker.cache.percent or an "
+     "alluxd.worker.cache.policy.",
      run_report},
     {"decommissionWorker", "decommissionWorker --addresses <host[:webPort],...> [--wait <5m>]",
-     "Prepares workers for being stopped, and says when they can be.", cli_decommission},
+     "Drains workers and reports when they can be stopped.", cli_decommission},
     {"enableWorker", "enableWorker --addresses <host[:webPort],...>",
-     "Takes decommissioned workers that still run into service again.", cli_enable_worker},
+     "Returns running decommissioned workers to service.", cli_enable_worker},
     {.commands = cli_control_commands},
     {.name = "journal", .commands = cli_journal_commands},
     {.name = "pathConf", .commands = cli_path_conf_commands},
     {"backup", "backup [<directory>] [--local] [--allow-leader] [--bypass-delegation]",
-     "Saves the whole namespace in one file.", cli_backup},
+     "Backs up the namespace to a single file.", cli_backup},
     {"doctor", "doctor [configuration|storage] [--json]",
-     "Tells which servers are configured differently, and which storage directories failed.",
+     "Reports configuration differences between servers and failed storage directories.",
      cli_doctor},
     {"updateConf", "updateConf [--unset] <key=value> ...",
-     "Changes properties of all servers and mounts while they run, for good. With --unset it takes "
-     "keys alone, whose values of the site files count again.",
+     "Permanently changes properties on all running servers and FUSE mounts. --unset takes keys "
+     "only and restores their values from the site files.",
      cli_update_conf},
     {NULL, NULL, NULL, NULL},
 };

@@ -1,4 +1,4 @@
-/* `alluxio fsadmin updateConf`: properties of the running cluster. */
+/* `alluxio fsadmin updateConf`: change properties of the running cluster. */
 #include <getopt.h>
 #include <string.h>
 

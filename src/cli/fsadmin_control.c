@@ -9,7 +9,7 @@
 
 /* --- getBlockInfo --- */
 
-/* NULL: the file has no such block. */
+/* Return the file's block @id, or NULL. */
 static const struct alx_block *block_of(const struct alx_status *status, int64_t id)
 {
     for (size_t i = 0; i < status->block_count; i++) {
@@ -57,12 +57,12 @@ static int run_block_info(struct cli *cli, int argc, char **argv)
     return 0;
 }
 
-/* --- Workers by their hosts --- */
+/* --- Selecting workers by host --- */
 
 struct wanted {
     struct alx_fs *fs;
-    const char *host; /* NULL: each */
-    /* What is done with each; says how it went, and whether it went well. */
+    const char *host; /* NULL: all workers */
+    /* Called for each selected worker. Prints the outcome and returns true on success. */
     bool (*run)(struct alx_fs *fs, const struct alx_worker *worker);
     size_t found, failed;
 };
@@ -100,7 +100,7 @@ static bool clear_worker(struct alx_fs *fs, const struct alx_worker *worker)
     return true;
 }
 
-/* @hosts NULL: of all workers; else it is cut. */
+/* Clear the metrics of the comma-separated @hosts (split in place), or of all workers if NULL. */
 static int clear_workers(struct cli *cli, char *hosts)
 {
     struct wanted wanted = {.fs = cli->fs, .run = clear_worker};
@@ -138,7 +138,7 @@ static int run_clear_metrics(struct cli *cli, int argc, char **argv)
     bool master = false;
     char *hosts = NULL;
     struct alx_error err;
-    unsigned ignored; /* one after the other is fast enough */
+    unsigned ignored; /* sequential is fast enough */
     int result = 0;
 
     for (int option; (option = cli_option(argc, argv, "", options)) != -1;) {
@@ -167,7 +167,7 @@ static int run_clear_metrics(struct cli *cli, int argc, char **argv)
 
 static const struct cli_command metrics_commands[] = {
     {"clear", "clear [--master] [--workers <host,...>] [--parallelism <n>]",
-     "Has the workers and the leading master, or only those named, count from 0 again.",
+     "Resets the metrics of the workers and the leading master, or only of those given.",
      run_clear_metrics},
     {NULL, NULL, NULL, NULL},
 };
@@ -193,7 +193,7 @@ static int run_state_lock(struct cli *cli, int argc, char **argv)
 
 /* --- ufs --- */
 
-/* "/", "s3://bucket" and "s3://bucket/" have none. */
+/* Return true if @uri has a path. "/", "s3://bucket" and "s3://bucket/" have none. */
 static bool has_path(const char *uri)
 {
     const char *authority = strstr(uri, "://");
@@ -248,14 +248,14 @@ static int run_ufs(struct cli *cli, int argc, char **argv)
 
 const struct cli_command cli_control_commands[] = {
     {"getBlockInfo", "getBlockInfo <block id>",
-     "Shows the workers that have a block, and the file that it belongs to.", run_block_info},
+     "Shows the workers that hold a block and the file it belongs to.", run_block_info},
     {.name = "metrics", .commands = metrics_commands},
     {"statelock", "statelock",
-     "Prints the threads that hold up the master's state, or wait for it: here there are none.",
+     "Lists the threads that hold or wait for the master's state lock (always none in Alluxd).",
      run_state_lock},
     {"ufs", "ufs --mode <noAccess|readOnly|readWrite> <ufs uri>",
-     "Says what may be done in a store, one in maintenance for example. <ufs uri>: scheme and host "
-     "of what is mounted, or / for local directories.",
+     "Sets the access mode of a UFS, for example during maintenance. <ufs uri> is its scheme and "
+     "authority, or / for local directories.",
      run_ufs},
     {NULL, NULL, NULL, NULL},
 };
@@ -311,7 +311,7 @@ static int run_free_worker(struct cli *cli, int argc, char **argv)
 
 const struct cli_command fs_worker_commands[] = {
     {"freeWorker", "freeWorker <host>",
-     "Drops all that a decommissioned worker has cached (see 'alluxio fsadmin "
+     "Frees the cache of a decommissioned worker (see 'alluxio fsadmin "
      "decommissionWorker').",
      run_free_worker},
     {NULL, NULL, NULL, NULL},

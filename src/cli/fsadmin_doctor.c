@@ -1,4 +1,4 @@
-/* `alluxio fsadmin doctor`: what is wrong with the cluster's servers. */
+/* `alluxio fsadmin doctor`: report configuration and storage problems of the servers. */
 #include <getopt.h>
 #include <inttypes.h>
 #include <string.h>
@@ -9,14 +9,14 @@
 #define HOST_BYTES 256u
 
 struct differences {
-    char key[1024]; /* the last one */
+    char key[1024]; /* the last key printed */
     bool errors, warnings;
 };
 
 static void print_difference(void *context, const struct alx_difference *difference)
 {
-    struct differences *told = context;
-    bool *begun = difference->wrong ? &told->errors : &told->warnings;
+    struct differences *printed = context;
+    bool *begun = difference->wrong ? &printed->errors : &printed->warnings;
 
     if (cli_json()) {
         cli_write_json(stdout,
@@ -30,12 +30,12 @@ static void print_difference(void *context, const struct alx_difference *differe
         printf("Server-side configuration %s (those properties are %s to be identical): \n",
                difference->wrong ? "errors" : "warnings",
                difference->wrong ? "required" : "recommended");
-        told->key[0] = '\0';
+        printed->key[0] = '\0';
     }
     *begun = true;
-    if (strcmp(told->key, difference->key) != 0) {
+    if (strcmp(printed->key, difference->key) != 0) {
         printf("key: %s\n", difference->key);
-        (void)snprintf(told->key, sizeof(told->key), "%s", difference->key);
+        (void)snprintf(printed->key, sizeof(printed->key), "%s", difference->key);
     }
     printf("    value: %s (", difference->value == NULL ? "no value set" : difference->value);
     for (size_t i = 0; i < difference->server_count; i++) {
@@ -46,13 +46,13 @@ static void print_difference(void *context, const struct alx_difference *differe
 
 static int check_configuration(struct cli *cli)
 {
-    struct differences told = {0};
+    struct differences printed = {0};
     struct alx_error err;
 
-    if (alx_admin_differences(cli->fs, print_difference, &told, &err) != ALX_OK) {
+    if (alx_admin_differences(cli->fs, print_difference, &printed, &err) != ALX_OK) {
         return cli_fail(&err);
     }
-    if (!told.errors && !told.warnings && !cli_json()) {
+    if (!printed.errors && !printed.warnings && !cli_json()) {
         printf("No server-side configuration errors or warnings.\n");
     }
     return 0;
@@ -60,7 +60,7 @@ static int check_configuration(struct cli *cli)
 
 static void print_lost(void *context, const struct alx_lost_storage *lost)
 {
-    char *last = context; /* the worker of the line before */
+    char *last = context; /* host of the previous line */
 
     if (cli_json()) {
         cli_write_json(stdout,

@@ -8,7 +8,7 @@
 #include "alluxd/admin.h"
 #include "cli/cli.h"
 
-#define ANSWER_MS 3000u
+#define REPLY_TIMEOUT_MS 3000u
 #define POLL_US 200000u
 
 /* --- journal quorum --- */
@@ -17,10 +17,10 @@ struct quorum_arguments {
     const char *domain, *address;
 };
 
-/* False: said what is wrong. Takes @wanted ("da": domain and address) and no other; the domain may
- * be left out. */
-static bool parse(struct cli *cli, int argc, char **argv, const char *wanted,
-                  struct quorum_arguments *out)
+/* Parse the options listed in @wanted ('d': domain, which is optional; 'a': address). Print an
+ * error and return false on any other. */
+static bool parse_arguments(struct cli *cli, int argc, char **argv, const char *wanted,
+                            struct quorum_arguments *out)
 {
     static const struct option options[] = {{"domain", required_argument, NULL, 'd'},
                                             {"address", required_argument, NULL, 'a'},
@@ -69,10 +69,10 @@ static int run_quorum_info(struct cli *cli, int argc, char **argv)
     struct alx_quorum *quorum;
     struct alx_error err;
 
-    if (!parse(cli, argc, argv, "d", &arguments)) {
+    if (!parse_arguments(cli, argc, argv, "d", &arguments)) {
         return CLI_FAILED;
     }
-    if (alx_admin_quorum(cli->fs, ANSWER_MS, &quorum, &err) != ALX_OK) {
+    if (alx_admin_quorum(cli->fs, REPLY_TIMEOUT_MS, &quorum, &err) != ALX_OK) {
         return cli_fail(&err);
     }
     if (!cli_json()) {
@@ -103,7 +103,7 @@ static int run_quorum_remove(struct cli *cli, int argc, char **argv)
     struct quorum_arguments arguments = {0};
     struct alx_error err;
 
-    if (!parse(cli, argc, argv, "da", &arguments)) {
+    if (!parse_arguments(cli, argc, argv, "da", &arguments)) {
         return CLI_FAILED;
     }
     if (alx_admin_member_remove(cli->fs, arguments.address, ALX_REMOVE_IF_AWAY, &err) != ALX_OK) {
@@ -118,7 +118,7 @@ static int run_quorum_reset(struct cli *cli, int argc, char **argv)
     struct quorum_arguments arguments = {0};
     struct alx_error err;
 
-    if (!parse(cli, argc, argv, "", &arguments)) {
+    if (!parse_arguments(cli, argc, argv, "", &arguments)) {
         return CLI_FAILED;
     }
     if (alx_admin_reset_priorities(cli->fs, &err) != ALX_OK) {
@@ -137,7 +137,7 @@ static int run_quorum_elect(struct cli *cli, int argc, char **argv)
     bool elected, reset_already;
     int result;
 
-    if (!parse(cli, argc, argv, "a", &arguments)) {
+    if (!parse_arguments(cli, argc, argv, "a", &arguments)) {
         return CLI_FAILED;
     }
     printf("Initiating transfer of leadership to %s\n", arguments.address);
@@ -155,11 +155,12 @@ static int run_quorum_elect(struct cli *cli, int argc, char **argv)
 
 static const struct cli_command quorum_commands[] = {
     {"info", "info [-domain <MASTER|JOB_MASTER>] [--json]",
-     "Shows the masters that keep the journal.", run_quorum_info},
+     "Shows the members of the journal quorum.", run_quorum_info},
     {"remove", "remove [-domain <MASTER|JOB_MASTER>] -address <HostName:Port>",
-     "Takes out a master that is UNAVAILABLE.", run_quorum_remove},
-    {"elect", "elect -address <HostName:Port>", "Makes that master the leader.", run_quorum_elect},
-    {"reset", "reset", "Makes all masters equal again as candidates.", run_quorum_reset},
+     "Removes an UNAVAILABLE master from the quorum.", run_quorum_remove},
+    {"elect", "elect -address <HostName:Port>", "Transfers leadership to a master.",
+     run_quorum_elect},
+    {"reset", "reset", "Resets the election priorities of all masters.", run_quorum_reset},
     {NULL, NULL, NULL, NULL},
 };
 
@@ -182,7 +183,7 @@ static int run_checkpoint(struct cli *cli, int argc, char **argv)
 }
 
 const struct cli_command cli_journal_commands[] = {
-    {"checkpoint", "checkpoint", "The leader takes a checkpoint now.", run_checkpoint},
+    {"checkpoint", "checkpoint", "Takes a checkpoint on the leader.", run_checkpoint},
     {.name = "quorum", .commands = quorum_commands},
     {NULL, NULL, NULL, NULL},
 };
@@ -194,7 +195,7 @@ static int wait_for_backup(struct cli *cli, struct alx_backup *backup)
     struct alx_error err;
 
     while (backup->state == ALX_BACKUP_RUNNING) {
-        cli_progress("The backup is being taken");
+        cli_progress("Backup in progress");
         (void)usleep(POLL_US);
         if (alx_admin_backup_status(cli->fs, backup->id, backup, &err) != ALX_OK) {
             return cli_fail(&err);

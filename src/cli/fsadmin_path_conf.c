@@ -1,4 +1,4 @@
-/* `alluxio fsadmin pathConf`: what clients take for a property at and below a path. */
+/* `alluxio fsadmin pathConf`: per-path defaults for client properties. */
 #include <getopt.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,14 +10,14 @@
 
 #define PROPERTIES_MAX 128u
 
-/* The properties of all paths, owned, in order of path and key. */
+/* Owned copies of the properties of all paths, sorted by path and key. */
 struct defaults {
     struct alx_path_property *list;
     size_t count, capacity;
     bool out_of_memory;
 };
 
-static void keep(void *context, const struct alx_path_property *property)
+static void add_default(void *context, const struct alx_path_property *property)
 {
     struct defaults *all = context;
 
@@ -39,7 +39,7 @@ static void keep(void *context, const struct alx_path_property *property)
         all->out_of_memory || kept->path == NULL || kept->key == NULL || kept->value == NULL;
 }
 
-static void forget(struct defaults *all)
+static void free_defaults(struct defaults *all)
 {
     for (size_t i = 0; i < all->count; i++) {
         free((char *)(uintptr_t)all->list[i].path);
@@ -49,15 +49,16 @@ static void forget(struct defaults *all)
     free(all->list);
 }
 
-/* False after saying why not. Either way forget() it. */
-static bool fetch(struct cli *cli, struct defaults *out)
+/* Fetch all path properties. Print an error and return false on failure. Call free_defaults() in
+ * either case. */
+static bool fetch_defaults(struct cli *cli, struct defaults *out)
 {
     struct alx_error err;
 
     if (cli_fs(cli) == NULL) {
         return false;
     }
-    enum alx_code code = alx_admin_path_properties(cli->fs, keep, out, &err);
+    enum alx_code code = alx_admin_path_properties(cli->fs, add_default, out, &err);
     if (code == ALX_OK && out->out_of_memory) {
         code = alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
@@ -68,7 +69,7 @@ static int run_list(struct cli *cli, int argc, char **argv)
 {
     struct defaults all = {0};
     bool fetched = cli_option(argc, argv, "", NULL) == -1 &&
-                   cli_check_arguments(cli, argc - optind, 0, 0) && fetch(cli, &all);
+                   cli_check_arguments(cli, argc - optind, 0, 0) && fetch_defaults(cli, &all);
 
     for (size_t i = 0; fetched && i < all.count; i++) {
         if (i == 0 || strcmp(all.list[i].path, all.list[i - 1].path) != 0) {
@@ -79,13 +80,14 @@ static int run_list(struct cli *cli, int argc, char **argv)
             }
         }
     }
-    forget(&all);
+    free_defaults(&all);
     return fetched ? 0 : CLI_FAILED;
 }
 
-/* The one that counts at @path: of the nearest directory above. */
-static bool counts(const struct defaults *all, const struct alx_path_property *property,
-                   const char *path)
+/* Return true if @property applies at @path, that is, it is set on the nearest ancestor that has
+ * its key. */
+static bool applies_at(const struct defaults *all, const struct alx_path_property *property,
+                       const char *path)
 {
     for (size_t i = 0; i < all->count; i++) {
         if (strcmp(all->list[i].key, property->key) == 0 &&
@@ -124,12 +126,12 @@ static int run_show(struct cli *cli, int argc, char **argv)
     if (uri_path(cli->conf, argv[optind], path, &err) != ALX_OK) {
         return cli_fail(&err);
     }
-    bool fetched = fetch(cli, &all);
+    bool fetched = fetch_defaults(cli, &all);
     if (all.count > 0) {
         qsort(all.list, all.count, sizeof(all.list[0]), by_key);
     }
     for (size_t i = 0; fetched && i < all.count; i++) {
-        if (above ? !counts(&all, &all.list[i], path) : strcmp(all.list[i].path, path) != 0) {
+        if (above ? !applies_at(&all, &all.list[i], path) : strcmp(all.list[i].path, path) != 0) {
             continue;
         }
         if (cli_json()) {
@@ -141,7 +143,7 @@ static int run_show(struct cli *cli, int argc, char **argv)
             printf("%s=%s\n", all.list[i].key, all.list[i].value);
         }
     }
-    forget(&all);
+    free_defaults(&all);
     return fetched ? 0 : CLI_FAILED;
 }
 
@@ -184,7 +186,7 @@ static int run_add(struct cli *cli, int argc, char **argv)
 static int remove_below(struct cli *cli, const char *path, const char *const *keys, size_t count)
 {
     struct defaults all = {0};
-    int result = fetch(cli, &all) ? 0 : CLI_FAILED;
+    int result = fetch_defaults(cli, &all) ? 0 : CLI_FAILED;
     struct alx_error err;
 
     for (size_t i = 0; result == 0 && i < all.count; i++) {
@@ -195,7 +197,7 @@ static int remove_below(struct cli *cli, const char *path, const char *const *ke
             result = cli_fail(&err);
         }
     }
-    forget(&all);
+    free_defaults(&all);
     return result;
 }
 
@@ -237,11 +239,11 @@ static int run_remove(struct cli *cli, int argc, char **argv)
 
 const struct cli_command cli_path_conf_commands[] = {
     {"add", "add --property <key=value> ... <path>",
-     "Sets properties of clients for a path and all below it.", run_add},
-    {"list", "list [--json]", "Prints the paths that have such properties.", run_list},
+     "Sets client properties for a path and its descendants.", run_add},
+    {"list", "list [--json]", "Lists the paths that have properties.", run_list},
     {"remove", "remove [-R] [--keys <key1,key2>] <path>",
-     "Removes them, all or some; -R also from the paths below.", run_remove},
+     "Removes all or the given properties of a path; -R includes its descendants.", run_remove},
     {"show", "show [--all] [--json] <path>",
-     "Prints those of a path; --all also what it has from the paths above.", run_show},
+     "Shows the properties of a path; --all includes inherited ones.", run_show},
     {NULL, NULL, NULL, NULL},
 };

@@ -1,4 +1,5 @@
-/* `alluxio job`: the jobs that run in the masters, as Alluxio's shell shows those of its job master. */
+/* `alluxio job`: show the master's jobs in the format that Alluxio's shell uses for its job
+ * master. */
 #include <errno.h>
 #include <getopt.h>
 #include <inttypes.h>
@@ -9,7 +10,7 @@
 #include "alluxd/jobs.h"
 #include "cli/cli.h"
 
-/* False, after saying it. */
+/* Parse a job ID. Print an error and return false if invalid. */
 static bool parse_id(const char *text, int64_t *out)
 {
     char *end;
@@ -23,8 +24,9 @@ static bool parse_id(const char *text, int64_t *out)
     return true;
 }
 
-/* For commands whose only argument is a job. False, after saying it. */
-static bool take_id(struct cli *cli, int argc, char **argv, int64_t *out)
+/* Parse the job ID that is a command's only argument. Print an error and return false if
+ * invalid. */
+static bool parse_id_argument(struct cli *cli, int argc, char **argv, int64_t *out)
 {
     return cli_check_arguments(cli, argc - optind, 1, 1) && parse_id(argv[optind], out) &&
            cli_fs(cli) != NULL;
@@ -67,16 +69,16 @@ static int run_ls(struct cli *cli, int argc, char **argv)
     return alx_job_list(cli->fs, print_line, NULL, &err) == ALX_OK ? 0 : cli_fail(&err);
 }
 
-/* NOT_FOUND is said in Alluxio's words. */
-static int fail(const struct alx_error *err, const char *what, int64_t id)
+/* Print @err, using Alluxio's wording for NOT_FOUND. */
+static int print_job_error(const struct alx_error *err, const char *what, int64_t id)
 {
-    struct alx_error said;
+    struct alx_error reworded;
 
     if (err->code != ALX_NOT_FOUND) {
         return cli_fail(err);
     }
-    (void)alx_fail(&said, ALX_NOT_FOUND, "Failed to %s the job %" PRId64, what, id);
-    return cli_fail(&said);
+    (void)alx_fail(&reworded, ALX_NOT_FOUND, "Failed to %s the job %" PRId64, what, id);
+    return cli_fail(&reworded);
 }
 
 static int run_stat(struct cli *cli, int argc, char **argv)
@@ -85,17 +87,18 @@ static int run_stat(struct cli *cli, int argc, char **argv)
     int64_t id;
     int option;
 
-    while ((option = cli_option(argc, argv, "v", NULL)) != -1) { /* no job has tasks to show */
+    /* -v is ignored: jobs have no tasks */
+    while ((option = cli_option(argc, argv, "v", NULL)) != -1) {
         if (option != 'v') {
             return CLI_FAILED;
         }
     }
-    if (!take_id(cli, argc, argv, &id)) {
+    if (!parse_id_argument(cli, argc, argv, &id)) {
         return CLI_FAILED;
     }
     return alx_job_info(cli->fs, id, print_job, NULL, &err) == ALX_OK
                ? 0
-               : fail(&err, "get status of", id);
+               : print_job_error(&err, "get status of", id);
 }
 
 static int run_cancel(struct cli *cli, int argc, char **argv)
@@ -104,20 +107,22 @@ static int run_cancel(struct cli *cli, int argc, char **argv)
     int64_t id;
     bool stopped;
 
-    if (cli_option(argc, argv, "", NULL) != -1 || !take_id(cli, argc, argv, &id)) {
+    if (cli_option(argc, argv, "", NULL) != -1 || !parse_id_argument(cli, argc, argv, &id)) {
         return CLI_FAILED;
     }
-    return alx_job_cancel(cli->fs, id, &stopped, &err) == ALX_OK ? 0 : fail(&err, "cancel", id);
+    return alx_job_cancel(cli->fs, id, &stopped, &err) == ALX_OK
+               ? 0
+               : print_job_error(&err, "cancel", id);
 }
 
 /* --- getCmdStatus --- */
 
 struct command_status {
     size_t done, failed;
-    FILE *failures; /* lines, for the end */
+    FILE *failures; /* buffered lines, printed last */
 };
 
-static void see_file(void *context, const char *path, bool failed)
+static void count_file(void *context, const char *path, bool failed)
 {
     struct command_status *status = context;
 
@@ -139,7 +144,7 @@ static int run_command_status(struct cli *cli, int argc, char **argv)
     enum alx_code code;
     int64_t id;
 
-    if (cli_option(argc, argv, "", NULL) != -1 || !take_id(cli, argc, argv, &id)) {
+    if (cli_option(argc, argv, "", NULL) != -1 || !parse_id_argument(cli, argc, argv, &id)) {
         return CLI_FAILED;
     }
     status.failures = open_memstream(&failures, &bytes);
@@ -148,7 +153,7 @@ static int run_command_status(struct cli *cli, int argc, char **argv)
         return CLI_FAILED;
     }
     printf("Get command status information below:\n");
-    code = alx_job_files(cli->fs, id, see_file, &status, &err);
+    code = alx_job_files(cli->fs, id, count_file, &status, &err);
     if (fclose(status.failures) != 0 && code == ALX_OK) {
         code = alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
@@ -158,17 +163,16 @@ static int run_command_status(struct cli *cli, int argc, char **argv)
         printf("%s%s", status.failed > 0 ? "Failed files are:\n" : "", failures);
     }
     free(failures);
-    return code == ALX_OK ? 0 : fail(&err, "get status of", id);
+    return code == ALX_OK ? 0 : print_job_error(&err, "get status of", id);
 }
 
 const struct cli_command cli_job_commands[] = {
-    {"cancel", "cancel <id>", "Stops a job.", run_cancel},
+    {"cancel", "cancel <id>", "Cancels a job.", run_cancel},
     {"getCmdStatus", "getCmdStatus <jobControlId>",
-     "Prints which files a distributed command has done, and which have failed.",
-     run_command_status},
+     "Lists the completed and failed files of a distributed command.", run_command_status},
     {"leader", "leader [--json]", "Prints the host of the master that runs the jobs.", cli_leader},
-    {"ls", "ls [--json]", "Prints the jobs that run, and those that ended lately.", run_ls},
-    {"stat", "stat [-v] [--json] <id>", "Prints how a job is.", run_stat},
+    {"ls", "ls [--json]", "Lists running and recently finished jobs.", run_ls},
+    {"stat", "stat [-v] [--json] <id>", "Shows the status of a job.", run_stat},
     {NULL, NULL, NULL, NULL},
 };
 
@@ -210,7 +214,7 @@ static int newest_first(const void *a, const void *b)
     return (one->updated_ms < other->updated_ms) - (one->updated_ms > other->updated_ms);
 }
 
-/* Numbers rise. */
+/* Job IDs increase over time. */
 static int oldest_first(const void *a, const void *b)
 {
     const struct line *one = a, *other = b;
@@ -218,7 +222,7 @@ static int oldest_first(const void *a, const void *b)
     return (one->id > other->id) - (one->id < other->id);
 }
 
-/* @status NULL: any. */
+/* Print the first jobs with @status, or with any status if NULL. */
 static void print_lines(const struct cli *cli, const char *title, const struct lines *lines,
                         const char *status)
 {

@@ -1,4 +1,4 @@
-/* --json: what commands print for programs. One object a line, and names as in Alluxio's own JSON. */
+/* --json: machine-readable output. One object per line, with the field names of Alluxio's JSON. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -67,8 +67,8 @@ void cli_record_begin(struct cli_record *record)
     *record = (struct cli_record){.lead = "", .json = wanted ? json_object() : NULL};
 }
 
-static void put(const struct cli_record *record, const char *label, const char *name, json_t *value,
-                const char *text)
+static void put_value(const struct cli_record *record, const char *label, const char *name,
+                      json_t *value, const char *text)
 {
     if (record->json != NULL) {
         (void)json_object_set_new(record->json, name, value);
@@ -81,12 +81,12 @@ static void put(const struct cli_record *record, const char *label, const char *
 void cli_put_text(const struct cli_record *record, const char *label, const char *name,
                   const char *text)
 {
-    put(record, label, name, cli_text_json(text), text);
+    put_value(record, label, name, cli_text_json(text), text);
 }
 
 void cli_put_flag(const struct cli_record *record, const char *label, const char *name, bool value)
 {
-    put(record, label, name, json_boolean(value), value ? "true" : "false");
+    put_value(record, label, name, json_boolean(value), value ? "true" : "false");
 }
 
 void cli_put_number(const struct cli_record *record, const char *label, const char *name,
@@ -95,7 +95,7 @@ void cli_put_number(const struct cli_record *record, const char *label, const ch
     char digits[32];
 
     (void)snprintf(digits, sizeof(digits), "%lld", (long long)number);
-    put(record, label, name, json_integer((json_int_t)number), text == NULL ? digits : text);
+    put_value(record, label, name, json_integer((json_int_t)number), text == NULL ? digits : text);
 }
 
 void cli_put_size(const struct cli_record *record, const char *label, const char *name,

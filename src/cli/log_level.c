@@ -1,4 +1,4 @@
-/* `alluxio logLevel`: how much running servers log, asked and set at their web ports. */
+/* `alluxio logLevel`: get or set the log level of running servers through their web ports. */
 #include <getopt.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,31 +9,31 @@
 #include "common/http/text.h"
 #include "common/net/password.h"
 
-#define ANSWER_MS 5000u
+#define REPLY_TIMEOUT_MS 5000u
 
 struct log_level {
     struct http *http;
-    const char *name, *level; /* @level NULL: only tell */
+    const char *name, *level; /* @level NULL: only query */
     struct password password; /* empty: none */
     bool failed;
 };
 
 /* @role: "master" or "worker". */
-static enum alx_code make_url(const struct log_level *ask, const char *host, unsigned port,
+static enum alx_code make_url(const struct log_level *query, const char *host, unsigned port,
                               const char *role, struct buf *url, struct alx_error *err)
 {
     bool is_ipv6 = strchr(host, ':') != NULL;
-    bool made =
-        buf_printf(url, "http://%s%s%s:%u/api/v1/%s/logLevel?logName=", is_ipv6 ? "[" : "", host,
-                   is_ipv6 ? "]" : "", port, role) &&
-        http_escape(url, ask->name, "") &&
-        (ask->level == NULL || (buf_printf(url, "&level=") && http_escape(url, ask->level, "")));
+    bool made = buf_printf(url, "http://%s%s%s:%u/api/v1/%s/logLevel?logName=", is_ipv6 ? "[" : "",
+                           host, is_ipv6 ? "]" : "", port, role) &&
+                http_escape(url, query->name, "") &&
+                (query->level == NULL ||
+                 (buf_printf(url, "&level=") && http_escape(url, query->level, "")));
 
     return made ? ALX_OK : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
 }
 
-static void print_answer(struct log_level *ask, const char *host, unsigned port, const char *role,
-                         const struct http_request *request)
+static void print_reply(struct log_level *query, const char *host, unsigned port, const char *role,
+                        const struct http_request *request)
 {
     const struct buf *body = &request->answer;
     json_t *answer = json_loadb((const char *)body->data, body->length_bytes, 0, NULL);
@@ -42,46 +42,47 @@ static void print_answer(struct log_level *ask, const char *host, unsigned port,
 
     printf("%s:%u[%s]", host, port, role);
     if (request->status == 200 && level != NULL) {
-        printf("LogInfo{%s, %s, %s}\n", level, ask->name, message == NULL ? "" : message);
+        printf("LogInfo{%s, %s, %s}\n", level, query->name, message == NULL ? "" : message);
     } else if (message != NULL) {
         printf(" %s\n", message);
-        ask->failed = true;
+        query->failed = true;
     } else {
         printf(" %.*s\n", (int)body->length_bytes,
                body->length_bytes == 0 ? "" : (const char *)body->data);
-        ask->failed = true;
+        query->failed = true;
     }
     json_decref(answer);
 }
 
-static void ask_server(struct log_level *ask, const char *host, unsigned port, const char *role)
+static void query_server(struct log_level *query, const char *host, unsigned port, const char *role)
 {
     struct http_request request = {
-        .method = "POST", .password = ask->password.text[0] != '\0' ? ask->password.text : NULL};
+        .method = "POST",
+        .password = query->password.text[0] != '\0' ? query->password.text : NULL};
     struct buf url = {0};
     struct alx_error err;
-    enum alx_code code = make_url(ask, host, port, role, &url, &err);
+    enum alx_code code = make_url(query, host, port, role, &url, &err);
 
     if (code == ALX_OK) {
         request.url = buf_text(&url);
-        code = http_run(ask->http, &request, &err);
+        code = http_run(query->http, &request, &err);
     }
     if (code == ALX_OK) {
-        print_answer(ask, host, port, role, &request);
+        print_reply(query, host, port, role, &request);
     } else {
         printf("%s:%u[%s] %s\n", host, port, role, err.message);
-        ask->failed = true;
+        query->failed = true;
     }
     http_request_deinit(&request);
     buf_deinit(&url);
 }
 
-static void ask_worker(void *context, const struct alx_worker *worker)
+static void query_worker(void *context, const struct alx_worker *worker)
 {
-    ask_server(context, worker->host, worker->web_port, "worker");
+    query_server(context, worker->host, worker->web_port, "worker");
 }
 
-static int ask_master(struct cli *cli, struct log_level *ask)
+static int query_master(struct cli *cli, struct log_level *query)
 {
     struct alx_cluster *cluster;
     struct alx_error err;
@@ -94,13 +95,14 @@ static int ask_master(struct cli *cli, struct log_level *ask)
     if (strrchr(host, ':') != NULL) {
         *strrchr(host, ':') = '\0';
     }
-    ask_server(ask, host, (unsigned)cluster->web_port, "master");
+    query_server(query, host, (unsigned)cluster->web_port, "master");
     alx_cluster_free(cluster);
     return 0;
 }
 
-/* "host:webPort[:role]", which is cut; without a role the port tells. */
-static int ask_address(const struct cli *cli, struct log_level *ask, char *target)
+/* Send the request to "host:webPort[:role]", splitting @target in place. Without a role, infer it
+ * from the port. */
+static int query_address(const struct cli *cli, struct log_level *query, char *target)
 {
     char *role = strrchr(target, ':'), *colon = role, *end;
     unsigned long port;
@@ -121,19 +123,20 @@ static int ask_address(const struct cli *cli, struct log_level *ask, char *targe
         role = (int64_t)port == conf_int(cli->conf, CONF_ALLUXIO_WORKER_WEB_PORT) ? "worker"
                                                                                   : "master";
     }
-    ask_server(ask, target, (unsigned)port, role);
+    query_server(query, target, (unsigned)port, role);
     return 0;
 }
 
-static int ask_target(struct cli *cli, struct log_level *ask, char *target)
+static int query_target(struct cli *cli, struct log_level *query, char *target)
 {
     struct alx_error err;
 
     if (strcmp(target, "master") == 0) {
-        return ask_master(cli, ask);
+        return query_master(cli, query);
     }
     if (strcmp(target, "workers") == 0) {
-        return alx_admin_workers(cli->fs, ALX_WORKERS_LIVE, NULL, ask_worker, ask, &err) == ALX_OK
+        return alx_admin_workers(cli->fs, ALX_WORKERS_LIVE, NULL, query_worker, query, &err) ==
+                       ALX_OK
                    ? 0
                    : cli_fail(&err);
     }
@@ -141,32 +144,32 @@ static int ask_target(struct cli *cli, struct log_level *ask, char *target)
         printf("%s: there are none in this version, masters and workers do their work\n", target);
         return 0;
     }
-    return ask_address(cli, ask, target);
+    return query_address(cli, query, target);
 }
 
-static int ask_all(struct cli *cli, struct log_level *ask, char *targets)
+static int query_all(struct cli *cli, struct log_level *query, char *targets)
 {
     const struct http_options options = {
-        .connect_ms = ANSWER_MS, .idle_ms = ANSWER_MS, .proxy = ""};
+        .connect_ms = REPLY_TIMEOUT_MS, .idle_ms = REPLY_TIMEOUT_MS, .proxy = ""};
     const char *password_file = conf_string(cli->conf, CONF_ALLUXD_WEB_PASSWORD_FILE);
     struct alx_error err;
     int result = 0;
 
-    if (ask->level != NULL && password_file != NULL &&
-        password_read(password_file, &ask->password, &err) != ALX_OK) {
+    if (query->level != NULL && password_file != NULL &&
+        password_read(password_file, &query->password, &err) != ALX_OK) {
         (void)alx_wrap(&err, "%s", CONF_ALLUXD_WEB_PASSWORD_FILE);
         return cli_fail(&err);
     }
-    if (http_open(&options, &ask->http, &err) != ALX_OK) {
+    if (http_open(&options, &query->http, &err) != ALX_OK) {
         return cli_fail(&err);
     }
     for (char *target = strtok(targets, ","); target != NULL; target = strtok(NULL, ",")) {
-        int one = ask_target(cli, ask, target);
+        int one = query_target(cli, query, target);
 
         result = one != 0 ? one : result;
     }
-    http_close(ask->http);
-    return result != 0 || ask->failed ? CLI_FAILED : 0;
+    http_close(query->http);
+    return result != 0 || query->failed ? CLI_FAILED : 0;
 }
 
 int cli_log_level(struct cli *cli, int argc, char **argv)
@@ -175,24 +178,24 @@ int cli_log_level(struct cli *cli, int argc, char **argv)
                                             {"target", required_argument, NULL, 't'},
                                             {"level", required_argument, NULL, 'l'},
                                             {NULL, 0, NULL, 0}};
-    char everybody[] = "master,workers";
-    char *targets = everybody;
-    struct log_level ask = {0};
+    char all_servers[] = "master,workers";
+    char *targets = all_servers;
+    struct log_level query = {0};
 
     for (int option; (option = cli_option(argc, argv, "", options)) != -1;) {
         if (option == '?') {
             return CLI_FAILED;
         }
-        ask.name = option == 'n' ? optarg : ask.name;
-        ask.level = option == 'l' ? optarg : ask.level;
+        query.name = option == 'n' ? optarg : query.name;
+        query.level = option == 'l' ? optarg : query.level;
         targets = option == 't' ? optarg : targets;
     }
     if (!cli_check_arguments(cli, argc - optind, 0, 0)) {
         return CLI_FAILED;
     }
-    if (ask.name == NULL) {
+    if (query.name == NULL) {
         printf("Missing required option: --logName\nUsage: alluxio %s\n", cli->command->usage);
         return CLI_FAILED;
     }
-    return cli_fs(cli) == NULL ? CLI_FAILED : ask_all(cli, &ask, targets);
+    return cli_fs(cli) == NULL ? CLI_FAILED : query_all(cli, &query, targets);
 }

@@ -1,5 +1,6 @@
-/* `alluxio COMMAND ...`: the command line, with Alluxio 2.9's names, output and exit codes. cli_choose() finds the
- * command in the tables of commands.c; run() loads the configuration and has it do its work. */
+/* `alluxio COMMAND ...`: the command line, with the names, output and exit codes of Alluxio 2.9.
+ * cli_choose() finds the command in the tables of commands.c; run() loads the configuration and
+ * runs it. */
 #include <errno.h>
 #include <getopt.h>
 #include <libgen.h>
@@ -22,7 +23,7 @@ static int run(const struct conf_args *args, const struct cli_command *command, 
     int result;
 
     if (!command->without_conf && cli_configure(&cli, args, &err) != ALX_OK) {
-        cli_take_json(&argc, argv); /* a program is told in JSON, whatever the command */
+        cli_take_json(&argc, argv); /* honour --json for this error with any command */
         return cli_fail(&err);
     }
     bytes = readlink("/proc/self/exe", self, sizeof(self) - 1);
@@ -31,7 +32,7 @@ static int run(const struct conf_args *args, const struct cli_command *command, 
     if (command->usage != NULL && strstr(command->usage, "[--json]") != NULL) {
         cli_take_json(&argc, argv);
     }
-    optind = 0; /* the GNU way of starting over with a new argv */
+    optind = 0; /* resets GNU getopt for a new argv */
     if (command->run != cli_complete && cli_find_json(argc, argv) != 0) {
         printf("Command %s has no --json\n", command->name);
         result = CLI_FAILED;

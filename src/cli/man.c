@@ -1,11 +1,11 @@
-/* `alluxio man [PROGRAM]`: manual pages, as the build installs them. That of `alluxio` is made of the tables of commands,
- * those of our other programs of what they say with --help. */
+/* `alluxio man [PROGRAM]`: generate the man pages that the build installs. The page for `alluxio`
+ * comes from the command tables, the others from each program's --help output. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "cli/cli.h"
 
-/* For troff: what is text must not become markup. */
+/* Print @text, escaped for troff. */
 static void print_text(const char *text)
 {
     for (bool at_start = true; *text != '\0'; at_start = *text++ == '\n') {
@@ -56,7 +56,7 @@ static int print_own_page(void)
 {
     struct cli_list list;
 
-    print_title("alluxio", 1, "works with the files of a cluster, and administers it");
+    print_title("alluxio", 1, "access and administer an Alluxd cluster");
     printf(".SH SYNOPSIS\n.B alluxio\n[\\-C <conf dir>] [\\-D<key>=<value>] COMMAND [arguments]\n"
            ".SH COMMANDS\n");
     print_commands(&cli_alluxio, "alluxio");
@@ -83,9 +83,9 @@ static int print_own_page(void)
 static const struct {
     const char *name, *what;
 } programs[] = {
-    {"alluxio-master", "keeps the names of all files of a cluster"},
-    {"alluxio-worker", "caches files in memory and on disks"},
-    {"alluxio-fuse", "mounts a cluster as a file system"},
+    {"alluxio-master", "metadata server of an Alluxd cluster"},
+    {"alluxio-worker", "cache file data in memory and on disk"},
+    {"alluxio-fuse", "mount a cluster as a file system"},
 };
 
 static int print_page(const struct cli *cli, const char *name, const char *what)
@@ -96,7 +96,7 @@ static int print_page(const struct cli *cli, const char *name, const char *what)
     int result;
 
     if (help == NULL) {
-        printf("no temporary file can be made\n");
+        printf("cannot create a temporary file\n");
         return CLI_FAILED;
     }
     result = cli_run_program(cli, name, arguments, help);
@@ -107,7 +107,7 @@ static int print_page(const struct cli *cli, const char *name, const char *what)
         print_text(line);
     }
     printf(".fi\n.SH SEE ALSO\nalluxio(1)\n");
-    (void)fclose(help); /* only read */
+    (void)fclose(help); /* read-only */
     return result;
 }
 

@@ -1,5 +1,5 @@
-/* What is done to this host's own folders while its servers are stopped. The servers' programs do
- * it: they know what is theirs. */
+/* Commands on this host's journal and cache directories while its servers are stopped. They run the
+ * server programs, which know their own files. */
 #include <errno.h>
 #include <getopt.h>
 #include <inttypes.h>
@@ -20,7 +20,7 @@ static int run_program(const char *path, char *const *argv, FILE *output)
     int status = 0;
     pid_t pid;
 
-    (void)fflush(stdout); /* so that lines of both programs stay in order */
+    (void)fflush(stdout); /* keep the output of both programs in order */
     pid = fork();
     if (pid == 0) {
         if (output != NULL &&
@@ -62,7 +62,7 @@ int cli_run_program(const struct cli *cli, const char *program, const char *cons
         argv[used++] = args->conf_dir;
     }
     for (size_t i = 0; i < args->override_count; i++) {
-        /* "key=value" was taken out of "-Dkey=value", and still stands there. */
+        /* The override points into "-Dkey=value", just after the "-D". */
         argv[used++] = args->overrides[i] - 2;
     }
     for (size_t i = 0; i < count; i++) {
@@ -80,7 +80,7 @@ static int format(const struct cli *cli, const char *what, const char *program)
     static const char *const arguments[] = {"--format", NULL};
     char host[256] = "localhost";
 
-    (void)gethostname(host, sizeof(host) - 1); /* on failure the default stands */
+    (void)gethostname(host, sizeof(host) - 1); /* keep the default on failure */
     printf("Formatting Alluxio %s @ %s\n", what, host);
     return cli_run_program(cli, program, arguments, NULL) == 0 ? 0 : 1;
 }
@@ -99,8 +99,9 @@ static int format_local(const struct cli *cli, bool master, bool worker)
     return result;
 }
 
-/* What formatting deletes is gone: an argument that it does not know stops it. */
-static bool is_plain(int argc, char **argv, const char *takes)
+/* Return true if there are no arguments. Formatting is irreversible, so an unknown argument aborts
+ * it. */
+static bool check_no_arguments(int argc, char **argv, const char *takes)
 {
     if (argc > 1) {
         printf("%s takes %s, not %s\n", argv[0], takes, argv[argc - 1]);
@@ -108,7 +109,7 @@ static bool is_plain(int argc, char **argv, const char *takes)
     return argc == 1;
 }
 
-/* `format -s`: may it? Only what has no under file system yet, and that a local one. */
+/* Return true if `format -s` may proceed: the root UFS is local and does not exist yet. */
 static bool is_unused(const struct conf *conf)
 {
     const char *root = conf_string(conf, CONF_ALLUXIO_MASTER_MOUNT_TABLE_ROOT_UFS);
@@ -127,7 +128,7 @@ static int run_format(struct cli *cli, int argc, char **argv)
 {
     bool careful = argc == 2 && strcmp(argv[1], "-s") == 0;
 
-    if (!careful && !is_plain(argc, argv, "-s alone")) {
+    if (!careful && !check_no_arguments(argc, argv, "only -s")) {
         return 1;
     }
     return careful && !is_unused(cli->conf) ? 0 : format_local(cli, true, true);
@@ -135,12 +136,12 @@ static int run_format(struct cli *cli, int argc, char **argv)
 
 static int run_format_journal(struct cli *cli, int argc, char **argv)
 {
-    return is_plain(argc, argv, "no arguments") ? format_local(cli, true, false) : 1;
+    return check_no_arguments(argc, argv, "no arguments") ? format_local(cli, true, false) : 1;
 }
 
 static int run_format_worker(struct cli *cli, int argc, char **argv)
 {
-    return is_plain(argc, argv, "no arguments") ? format_local(cli, false, true) : 1;
+    return check_no_arguments(argc, argv, "no arguments") ? format_local(cli, false, true) : 1;
 }
 
 static int run_format_masters(struct cli *cli, int argc, char **argv)
@@ -148,7 +149,7 @@ static int run_format_masters(struct cli *cli, int argc, char **argv)
     char alluxio[PATH_MAX];
     const char *const arguments[] = {alluxio, "formatJournal", NULL};
 
-    if (!is_plain(argc, argv, "no arguments")) {
+    if (!check_no_arguments(argc, argv, "no arguments")) {
         return 1;
     }
     (void)snprintf(alluxio, sizeof(alluxio), "%s/alluxio", cli->program_dir);
@@ -157,8 +158,8 @@ static int run_format_masters(struct cli *cli, int argc, char **argv)
 
 /* --- readJournal --- */
 
-/* False, after saying it, unless @text is the number of an entry. */
-static bool is_entry(const char *option, const char *text)
+/* Check that @text is a journal entry index. Print an error and return false if not. */
+static bool check_entry_index(const char *option, const char *text)
 {
     bool good = text[0] != '\0' && text[strspn(text, "0123456789")] == '\0';
 
@@ -185,7 +186,7 @@ static int run_read_journal(struct cli *cli, int argc, char **argv)
         switch (option) {
         case 's':
         case 'e':
-            if (!is_entry(option == 's' ? "start" : "end", optarg)) {
+            if (!check_entry_index(option == 's' ? "start" : "end", optarg)) {
                 return CLI_FAILED;
             }
             arguments[used++] = option == 's' ? "--start" : "--end";
@@ -203,13 +204,13 @@ static int run_read_journal(struct cli *cli, int argc, char **argv)
             arguments[used++] = output;
             printf("Dumping journal of type EMBEDDED to %s\n", output);
             break;
-        case 'm': /* all of them share one journal */
+        case 'm': /* ignored: all masters share one journal */
             break;
         default:
             return CLI_FAILED;
         }
         if (used + 2 >= sizeof(arguments) / sizeof(arguments[0])) {
-            printf("each option once, please\n");
+            printf("each option may be given only once\n");
             return CLI_FAILED;
         }
     }
@@ -217,7 +218,7 @@ static int run_read_journal(struct cli *cli, int argc, char **argv)
         return CLI_FAILED;
     }
     if (output_dir != NULL && mkdir(output_dir, 0755) != 0 && errno != EEXIST) {
-        printf("the directory %s cannot be made: %s\n", output_dir, strerror(errno));
+        printf("cannot create the directory %s: %s\n", output_dir, strerror(errno));
         return CLI_FAILED;
     }
     return cli_run_program(cli, "alluxio-master", arguments, NULL) == 0 ? 0 : CLI_FAILED;
@@ -228,11 +229,12 @@ const struct cli_command cli_offline_commands[] = {
     {"formatJournal", "formatJournal", "Formats the journal of this host.", run_format_journal},
     {"formatMaster", "formatMaster", "Formats the journal of this host.", run_format_journal},
     {"formatMasters", "formatMasters",
-     "Formats the journals of all hosts in conf/masters (by ssh); without that file, of this one.",
+     "Formats the journals of all hosts in conf/masters over ssh, or of this host if that file is "
+     "missing.",
      run_format_masters},
     {"formatWorker", "formatWorker", "Empties the cache of this host.", run_format_worker},
     {"readJournal", "readJournal [-start <n>] [-end <n>] [-inputDir <dir>] [-outputDir <dir>]",
-     "Writes the journal of a stopped master as lines of JSON: the newest checkpoint, then the "
+     "Dumps the journal of a stopped master as JSON lines: the newest checkpoint, then the "
      "log.",
      run_read_journal},
     {NULL, NULL, NULL, NULL},

@@ -1,7 +1,6 @@
-/* `alluxio raft COMMAND`: looks after the masters. cli_raft() finds the command, parses its
- * arguments and runs it; many run_X() first ask() all masters, and end with say(), as text or as
- * JSON. The names and options that the shell of Apache Ratis has for the same are understood,
- * too. */
+/* `alluxio raft COMMAND`: manage the masters. cli_raft() finds the command, parses its arguments
+ * and runs it. Most run_X() call query_quorum() first and end with print_result(), as text or JSON.
+ * The equivalent command names and options of the Apache Ratis shell are accepted too. */
 #include <errno.h>
 #include <getopt.h>
 #include <inttypes.h>
@@ -14,31 +13,31 @@
 #include "cli/cli.h"
 #include "common/base/clock.h"
 
-#define ANSWER_MS 3000u
+#define REPLY_TIMEOUT_MS 3000u
 #define POLL_MS 100u
-#define OFFICE_MS 10000u /* for a new leader to take office */
-#define AWAY_MS 10000u   /* a new master that is away so long is not waited for */
-#define ADD_MS 30000u    /* for one that is added to be up to date; then it is said how far it is */
+#define NEW_LEADER_MS 10000u  /* wait for a new leader to become active */
+#define UNREACHABLE_MS 10000u /* stop waiting for an unreachable new master */
+#define ADD_MS 30000u         /* wait for an added master to catch up, then report its lag */
 #define TEXT_BYTES 4096u
-#define CLOCK_OFF_MS 5000 /* two slow answers can make ANSWER_MS of nothing */
+#define CLOCK_SKEW_MS 5000 /* slow replies can fake a skew of REPLY_TIMEOUT_MS */
 
-/* Exit codes; CLI_FAILED for all else. */
+/* Exit codes. Any other failure is CLI_FAILED. */
 enum { RAFT_OK = 0, RAFT_USAGE = 1, RAFT_DEGRADED = 2, RAFT_NO_QUORUM = 3, RAFT_REFUSED = 4 };
 
 struct raft {
     struct cli *cli;
     bool json, force;
     const char *address;  /* NULL: not given */
-    const char *priority; /* likewise */
+    const char *priority; /* NULL: not given */
 };
 
-/* What a command of cli_raft_commands has besides. */
+/* The @own data of an entry of cli_raft_commands. */
 struct raft_command {
     int arguments_min, arguments_max;
     int (*run)(struct raft *raft);
 };
 
-/* --- Answers --- */
+/* --- Output --- */
 
 static int exit_code_of(const struct alx_error *err)
 {
@@ -47,8 +46,9 @@ static int exit_code_of(const struct alx_error *err)
                                                 : CLI_FAILED;
 }
 
-static int say(const struct raft *raft, int result, const char *format, ...) ALX_PRINTF(3, 4);
-static int say(const struct raft *raft, int result, const char *format, ...)
+static int print_result(const struct raft *raft, int result, const char *format, ...)
+    ALX_PRINTF(3, 4);
+static int print_result(const struct raft *raft, int result, const char *format, ...)
 {
     char text[TEXT_BYTES];
     va_list arguments;
@@ -64,27 +64,27 @@ static int say(const struct raft *raft, int result, const char *format, ...)
     return result;
 }
 
-static int say_error(const struct raft *raft, const struct alx_error *err)
+static int print_error(const struct raft *raft, const struct alx_error *err)
 {
-    return say(raft, exit_code_of(err), "%s", err->message);
+    return print_result(raft, exit_code_of(err), "%s", err->message);
 }
 
-/* --- Who --- */
+/* --- Finding members --- */
 
-/* NULL: said why. */
-static struct alx_quorum *ask(const struct raft *raft)
+/* Query all masters. Print an error and return NULL on failure. */
+static struct alx_quorum *query_quorum(const struct raft *raft)
 {
     struct alx_quorum *quorum;
     struct alx_error err;
 
-    if (alx_admin_quorum(raft->cli->fs, ANSWER_MS, &quorum, &err) != ALX_OK) {
-        (void)say_error(raft, &err);
+    if (alx_admin_quorum(raft->cli->fs, REPLY_TIMEOUT_MS, &quorum, &err) != ALX_OK) {
+        (void)print_error(raft, &err);
         return NULL;
     }
     return quorum;
 }
 
-static const struct alx_member *find(const struct alx_quorum *quorum, const char *address)
+static const struct alx_member *find_member(const struct alx_quorum *quorum, const char *address)
 {
     for (size_t i = 0; i < quorum->member_count; i++) {
         if (strcmp(quorum->members[i].address, address) == 0) {
@@ -94,10 +94,10 @@ static const struct alx_member *find(const struct alx_quorum *quorum, const char
     return NULL;
 }
 
-static int say_unknown(const struct raft *raft)
+static int print_unknown(const struct raft *raft)
 {
-    return say(raft, CLI_FAILED, "%s is none of the masters: see 'alluxio raft info'",
-               raft->address);
+    return print_result(raft, CLI_FAILED, "%s is not one of the masters: see 'alluxio raft info'",
+                        raft->address);
 }
 
 /* --- info --- */
@@ -116,15 +116,15 @@ static const char *role_of(const struct alx_member *member)
     return !member->member ? "NO MEMBER" : member->voter ? "FOLLOWER" : "LEARNER";
 }
 
-static bool is_clock_off(const struct alx_member *member)
+static bool has_clock_skew(const struct alx_member *member)
 {
-    return llabs(member->clock_ahead_ms) >= CLOCK_OFF_MS;
+    return llabs(member->clock_ahead_ms) >= CLOCK_SKEW_MS;
 }
 
-static bool is_well(const struct alx_member *member)
+static bool is_healthy(const struct alx_member *member)
 {
     return member->error == NULL && !member->foreign && member->member && member->voter &&
-           !member->fresh && !member->paused && member->reachable && !is_clock_off(member) &&
+           !member->fresh && !member->paused && member->reachable && !has_clock_skew(member) &&
            member->state_error[0] == '\0' &&
            (strcmp(member->state, "FOLLOWER") == 0 || strcmp(member->state, "LEADER") == 0);
 }
@@ -135,7 +135,7 @@ static int health_of(const struct alx_quorum *quorum)
         return RAFT_NO_QUORUM;
     }
     for (size_t i = 0; i < quorum->member_count; i++) {
-        if (!is_well(&quorum->members[i])) {
+        if (!is_healthy(&quorum->members[i])) {
             return RAFT_DEGRADED;
         }
     }
@@ -184,7 +184,7 @@ static void print_quorum_json(const struct alx_quorum *quorum)
                              (int)quorum->voters_reachable, "members", members));
 }
 
-/* One that never answered has no other name than where it was looked for. */
+/* Return the Raft address, or the client address for a master that never replied. */
 static const char *name_of(const struct alx_member *member)
 {
     return member->address[0] != '\0' ? member->address : member->client_address;
@@ -201,16 +201,16 @@ static void print_member(const struct alx_member *member, int width)
     }
     if (member->foreign) {
         printf("%-*s  %-9s  %s%s%s\n", width, address, role_of(member),
-               member->state_error[0] == '\0' ? "it is of cluster " : member->state_error,
+               member->state_error[0] == '\0' ? "belongs to cluster " : member->state_error,
                member->state_error[0] == '\0' ? member->cluster_id : "",
-               strcmp(member->state, "LEADER") == 0 ? ", and leads that" : "");
+               strcmp(member->state, "LEADER") == 0 ? ", as its leader" : "");
         return;
     }
     if (member->checkpoint_index != 0) {
         (void)snprintf(checkpoint, sizeof(checkpoint), "%" PRIu64 " %s", member->checkpoint_index,
                        cli_size((int64_t)member->checkpoint_bytes, size));
     }
-    if (is_clock_off(member)) {
+    if (has_clock_skew(member)) {
         (void)snprintf(clock, sizeof(clock), "  (its clock is %lld s %s the others')",
                        llabs(member->clock_ahead_ms) / 1000,
                        member->clock_ahead_ms > 0 ? "ahead of" : "behind");
@@ -221,14 +221,14 @@ static void print_member(const struct alx_member *member, int width)
            member->committed_index, member->applied_index, member->lag, (int)member->priority,
            checkpoint, (double)member->round_trip_us / 1000, (double)member->clock_ahead_ms / 1000,
            cli_size((int64_t)member->free_bytes, size),
-           member->fresh ? "  (new: not counted in yet)" : "",
+           member->fresh ? "  (new: not counted yet)" : "",
            member->paused ? "  (elections paused)" : "", clock,
            member->state_error[0] != '\0' ? "  " : "", member->state_error);
 }
 
 static int run_info(struct raft *raft)
 {
-    struct alx_quorum *quorum = ask(raft);
+    struct alx_quorum *quorum = query_quorum(raft);
     int result, width = 7;
 
     if (quorum == NULL) {
@@ -263,21 +263,21 @@ static int run_info(struct raft *raft)
     return result;
 }
 
-/* --- The leadership --- */
+/* --- Leadership --- */
 
-/* Who was elected takes office a moment later: until then the others may name the old one, or none.
- */
-static int say_leader(const struct raft *raft, const char *from, const char *to, bool reset)
+/* Wait for the new leader and print it. An elected leader becomes active a moment later; until then
+ * the masters may report the old leader or none. */
+static int wait_for_leader(const struct raft *raft, const char *from, const char *to, bool reset)
 {
     const char *also = reset ? "; the priorities of all masters were reset to 1, or the leadership "
                                "would go back ('alluxio raft set-priority' sets them again)"
                              : "";
-    uint64_t end_ms = clock_mono_ms(clock_real()) + OFFICE_MS;
+    uint64_t end_ms = clock_mono_ms(clock_real()) + NEW_LEADER_MS;
     bool settled, late;
     int result;
 
     do {
-        struct alx_quorum *quorum = ask(raft);
+        struct alx_quorum *quorum = query_quorum(raft);
 
         if (quorum == NULL) {
             return RAFT_NO_QUORUM;
@@ -285,12 +285,12 @@ static int say_leader(const struct raft *raft, const char *from, const char *to,
         late = clock_mono_ms(clock_real()) >= end_ms;
         settled = quorum->leader[0] != '\0' && (to == NULL || strcmp(quorum->leader, to) == 0) &&
                   (from == NULL || strcmp(quorum->leader, from) != 0);
-        result = settled ? say(raft, RAFT_OK, "%s leads%s", quorum->leader, also)
-                 : late  ? say(raft, RAFT_NO_QUORUM, "the leadership was handed on, but %s%s",
-                              quorum->leader[0] == '\0' ? "no master leads yet"
-                                                         : "another master leads by now",
-                               also)
-                         : RAFT_OK;
+        result = settled ? print_result(raft, RAFT_OK, "%s leads%s", quorum->leader, also)
+                 : late ? print_result(raft, RAFT_NO_QUORUM, "leadership was transferred, but %s%s",
+                                       quorum->leader[0] == '\0' ? "no master leads yet"
+                                                                 : "another master leads by now",
+                                       also)
+                        : RAFT_OK;
         alx_quorum_free(quorum);
         if (!settled && !late) {
             (void)usleep(POLL_MS * 1000);
@@ -305,9 +305,9 @@ static int transfer(struct raft *raft, const char *from, const char *to)
     bool reset;
 
     if (alx_admin_transfer(raft->cli->fs, from, to, &reset, &err) != ALX_OK) {
-        return say_error(raft, &err);
+        return print_error(raft, &err);
     }
-    return say_leader(raft, from, to, reset);
+    return wait_for_leader(raft, from, to, reset);
 }
 
 static int run_transfer(struct raft *raft)
@@ -317,14 +317,15 @@ static int run_transfer(struct raft *raft)
 
 static int run_stepdown(struct raft *raft)
 {
-    struct alx_quorum *quorum = ask(raft);
+    struct alx_quorum *quorum = query_quorum(raft);
     int result;
 
     if (quorum == NULL) {
         return RAFT_NO_QUORUM;
     }
-    result = quorum->leader[0] == '\0' ? say(raft, RAFT_NO_QUORUM, "no master leads at the moment")
-                                       : transfer(raft, quorum->leader, NULL);
+    result = quorum->leader[0] == '\0'
+                 ? print_result(raft, RAFT_NO_QUORUM, "no master leads at the moment")
+                 : transfer(raft, quorum->leader, NULL);
     alx_quorum_free(quorum);
     return result;
 }
@@ -335,25 +336,26 @@ static bool starts_elections(const struct alx_member *member)
            !member->foreign;
 }
 
-/* Somebody would still be elected if one more master died while @paused starts no elections. Of two
- * masters one alone has no majority: there it is enough that another than the leader may stand. */
-static bool has_heirs(const struct alx_quorum *quorum, const struct alx_member *paused)
+/* Return true if a leader could still be elected after one more master fails, while @paused starts
+ * no elections. With two masters a survivor has no majority anyway, so one candidate besides the
+ * leader is enough. */
+static bool has_enough_candidates(const struct alx_quorum *quorum, const struct alx_member *paused)
 {
     bool few = quorum->voters < 3;
-    size_t heirs = 0;
+    size_t candidates = 0;
 
     for (size_t i = 0; i < quorum->member_count; i++) {
         const struct alx_member *member = &quorum->members[i];
 
-        heirs += member != paused && starts_elections(member) && !(few && member->leader);
+        candidates += member != paused && starts_elections(member) && !(few && member->leader);
     }
-    return heirs >= (few ? 1 : 2);
+    return candidates >= (few ? 1 : 2);
 }
 
 static int set_paused(struct raft *raft, bool paused)
 {
-    struct alx_quorum *quorum = ask(raft);
-    const struct alx_member *member = quorum == NULL ? NULL : find(quorum, raft->address);
+    struct alx_quorum *quorum = query_quorum(raft);
+    const struct alx_member *member = quorum == NULL ? NULL : find_member(quorum, raft->address);
     struct alx_error err;
     int result;
 
@@ -361,20 +363,20 @@ static int set_paused(struct raft *raft, bool paused)
         return RAFT_NO_QUORUM;
     }
     if (member == NULL) {
-        result = say_unknown(raft);
-    } else if (paused && !raft->force && !has_heirs(quorum, member)) {
-        result = say(raft, RAFT_REFUSED,
-                     "too few other masters are up and start elections: if one more died, nobody "
-                     "might lead. Let a paused one start elections again first ('alluxio raft "
-                     "resume <host:port>'), or start one that is down (--force does it all the "
-                     "same)");
+        result = print_unknown(raft);
+    } else if (paused && !raft->force && !has_enough_candidates(quorum, member)) {
+        result = print_result(
+            raft, RAFT_REFUSED,
+            "too few other masters are up and can start elections: one more failure could leave "
+            "the cluster without a leader. First resume a paused master ('alluxio raft resume "
+            "<host:port>') or start one that is down (--force overrides this check)");
     } else if (alx_admin_member_pause(raft->cli->fs, member, paused, &err) != ALX_OK) {
-        result = say_error(raft, &err);
+        result = print_error(raft, &err);
     } else {
-        result = say(raft, RAFT_OK,
-                     paused ? "%s starts no elections until it is resumed or restarted"
-                            : "%s starts elections again",
-                     raft->address);
+        result = print_result(raft, RAFT_OK,
+                              paused ? "%s starts no elections until it is resumed or restarted"
+                                     : "%s starts elections again",
+                              raft->address);
     }
     alx_quorum_free(quorum);
     return result;
@@ -397,13 +399,13 @@ static int run_priority(struct raft *raft)
     long priority = strtol(raft->priority, &end, 10);
 
     if (end == raft->priority || *end != '\0' || priority < 0 || priority > 1000000) {
-        return say(raft, RAFT_USAGE, "a priority is a number from 0 to 1000000");
+        return print_result(raft, RAFT_USAGE, "a priority is a number from 0 to 1000000");
     }
     if (alx_admin_member_priority(raft->cli->fs, raft->address, (int32_t)priority, &err) !=
         ALX_OK) {
-        return say_error(raft, &err);
+        return print_error(raft, &err);
     }
-    return say(raft, RAFT_OK, "%s has priority %ld now", raft->address, priority);
+    return print_result(raft, RAFT_OK, "%s has priority %ld now", raft->address, priority);
 }
 
 /* --- Members --- */
@@ -414,25 +416,26 @@ static int run_remove(struct raft *raft)
 
     if (alx_admin_member_remove(raft->cli->fs, raft->address,
                                 raft->force ? ALX_REMOVE_ANYHOW : ALX_REMOVE, &err) == ALX_OK) {
-        return say(raft, RAFT_OK,
-                   "%s is no master of this cluster any more: stop it, and take it out of "
-                   "alluxio.master.embedded.journal.addresses",
-                   raft->address);
+        return print_result(raft, RAFT_OK,
+                            "%s is no longer a master of this cluster: stop it and remove it from "
+                            "alluxio.master.embedded.journal.addresses",
+                            raft->address);
     }
-    return say_error(raft, &err);
+    return print_error(raft, &err);
 }
 
-/* Masters get their vote by themselves, and configured ones are taken in by themselves: this waits
- * for it until @end_ms, but not for long on one that the leader does not reach. */
+/* Wait until @end_ms for the master to become a voter. Promotion is automatic, as is the addition
+ * of configured masters. Give up early if the leader cannot reach it. */
 static int wait_for_vote(struct raft *raft, uint64_t end_ms)
 {
-    uint64_t away_since = 0;
+    uint64_t unreachable_since = 0;
 
     for (;;) {
-        struct alx_quorum *quorum = ask(raft);
-        const struct alx_member *member = quorum == NULL ? NULL : find(quorum, raft->address);
+        struct alx_quorum *quorum = query_quorum(raft);
+        const struct alx_member *member =
+            quorum == NULL ? NULL : find_member(quorum, raft->address);
         uint64_t now = clock_mono_ms(clock_real());
-        bool known, votes, away;
+        bool known, votes, unreachable;
         uint64_t lag;
 
         if (quorum == NULL) {
@@ -440,26 +443,27 @@ static int wait_for_vote(struct raft *raft, uint64_t end_ms)
         }
         known = member != NULL && member->member;
         votes = known && member->voter && !member->fresh;
-        away = !known || !member->reachable;
+        unreachable = !known || !member->reachable;
         lag = known ? member->lag : 0;
         if (known && !votes) {
             cli_progress("%s is %" PRIu64 " entries behind", raft->address, lag);
         }
         alx_quorum_free(quorum);
-        away_since = !away ? 0 : away_since == 0 ? now : away_since;
-        if (votes || (away && now - away_since >= AWAY_MS)) {
+        unreachable_since = !unreachable ? 0 : unreachable_since == 0 ? now : unreachable_since;
+        if (votes || (unreachable && now - unreachable_since >= UNREACHABLE_MS)) {
             cli_progress_clear();
-            return votes   ? say(raft, RAFT_OK, "%s has a vote", raft->address)
-                   : known ? say(raft, RAFT_DEGRADED, "the leader does not reach %s", raft->address)
-                           : say_unknown(raft);
+            return votes   ? print_result(raft, RAFT_OK, "%s has a vote", raft->address)
+                   : known ? print_result(raft, RAFT_DEGRADED, "the leader cannot reach %s",
+                                          raft->address)
+                           : print_unknown(raft);
         }
         if (now >= end_ms) {
             cli_progress_clear();
-            return say(raft, RAFT_OK,
-                       "%s was taken in, is %" PRIu64
-                       " entries behind, and has a vote as soon as it "
-                       "is up to date ('alluxio raft promote' waits for that)",
-                       raft->address, lag);
+            return print_result(raft, RAFT_OK,
+                                "%s was added, is %" PRIu64
+                                " entries behind, and gets a vote once it has caught up ('alluxio "
+                                "raft promote' waits for that)",
+                                raft->address, lag);
         }
         (void)usleep(POLL_MS * 1000);
     }
@@ -475,11 +479,12 @@ static int run_add(struct raft *raft)
     struct alx_error err;
 
     if (alx_admin_member_add(raft->cli->fs, raft->address, raft->force, &err) != ALX_OK) {
-        return say_error(raft, &err);
+        return print_error(raft, &err);
     }
-    return raft->force ? say(raft, RAFT_OK, "%s is a learner now, whether anybody is there or not",
-                             raft->address)
-                       : wait_for_vote(raft, clock_mono_ms(clock_real()) + ADD_MS);
+    return raft->force
+               ? print_result(raft, RAFT_OK, "%s is a learner now, whether or not it is running",
+                              raft->address)
+               : wait_for_vote(raft, clock_mono_ms(clock_real()) + ADD_MS);
 }
 
 /* --- snapshot --- */
@@ -513,7 +518,7 @@ static int take_snapshot(const struct raft *raft, const struct alx_member *membe
 
 static int run_snapshot(struct raft *raft)
 {
-    struct alx_quorum *quorum = ask(raft);
+    struct alx_quorum *quorum = query_quorum(raft);
     json_t *results = json_array();
     bool found = false, taken = false;
     int result = RAFT_OK;
@@ -532,13 +537,13 @@ static int run_snapshot(struct raft *raft)
     if (quorum == NULL) {
         result = RAFT_NO_QUORUM;
     } else if (!found) {
-        result = say_unknown(raft);
+        result = print_unknown(raft);
     } else if (raft->json) {
         cli_write_json(stdout, results);
         results = NULL;
     }
     if (taken && result != RAFT_OK) {
-        result = RAFT_DEGRADED; /* not by all */
+        result = RAFT_DEGRADED; /* some masters failed */
     }
     json_decref(results);
     alx_quorum_free(quorum);
@@ -547,7 +552,8 @@ static int run_snapshot(struct raft *raft)
 
 /* --- rescue --- */
 
-/* The master's words in one field; and where the journal ends, by which survivors are compared. */
+/* Print the master's output as one JSON field. Add the last entry and term, which are used to
+ * compare survivors. */
 static void print_rescue_json(FILE *output, bool done)
 {
     unsigned long long entry, term;
@@ -574,17 +580,18 @@ static int run_rescue(struct raft *raft)
     int result;
 
     if (raft->json && output == NULL) {
-        return say(raft, CLI_FAILED, "no temporary file can be made: %s", strerror(errno));
+        return print_result(raft, CLI_FAILED, "cannot create a temporary file: %s",
+                            strerror(errno));
     }
     result = cli_run_program(raft->cli, "alluxio-master", arguments, output);
     if (output != NULL) {
         print_rescue_json(output, result == 0);
-        (void)fclose(output); /* read to its end */
+        (void)fclose(output); /* read-only */
     }
     return result == 0 ? RAFT_OK : raft->force ? CLI_FAILED : RAFT_REFUSED;
 }
 
-/* --- Names --- */
+/* --- Command table --- */
 
 #define RAFT(min, max, run)                                                                        \
     .own = &(const struct raft_command)                                                            \
@@ -593,39 +600,45 @@ static int run_rescue(struct raft *raft)
     }
 
 const struct cli_command cli_raft_commands[] = {
-    {"info", "info", "Asks every master: role, log, lag, checkpoint, round trip, clock, free disk.",
+    {"info", "info",
+     "Shows each master's role, log indexes, lag, checkpoint, round-trip time, clock skew and free "
+     "disk space.",
      RAFT(0, 0, run_info)},
     {"transfer", "transfer <host:port>",
-     "Makes that master the leader. If another has a higher priority, all are reset to 1.",
+     "Transfers leadership to a master. If another has a higher priority, all priorities are reset "
+     "to 1.",
      RAFT(1, 1, run_transfer)},
     {"stepdown", "stepdown",
-     "The leader gives way to the most up to date of the others. If a priority is above 1, all are "
+     "Transfers leadership to the most up-to-date follower. If any priority is above 1, all are "
      "reset to 1.",
      RAFT(0, 0, run_stepdown)},
-    {"pause", "pause <host:port> [--force]", "That master starts no elections.",
+    {"pause", "pause <host:port> [--force]", "Stops a master from starting elections.",
      RAFT(1, 1, run_pause)},
-    {"resume", "resume <host:port>", "It starts elections again.", RAFT(1, 1, run_resume)},
+    {"resume", "resume <host:port>", "Lets a paused master start elections again.",
+     RAFT(1, 1, run_resume)},
     {"add", "add <host:port> [--force]",
-     "Takes in a master that is formatted and running, and waits until it has a vote.",
-     RAFT(1, 1, run_add)},
-    {"promote", "promote <host:port>", "Waits until a new master is up to date and has a vote.",
+     "Adds a formatted, running master and waits until it is a voter.", RAFT(1, 1, run_add)},
+    {"promote", "promote <host:port>", "Waits until a new master has caught up and is a voter.",
      RAFT(1, 1, run_promote)},
-    {"remove", "remove <host:port> [--force]", "Takes a master out of the cluster.",
+    {"remove", "remove <host:port> [--force]", "Removes a master from the cluster.",
      RAFT(1, 1, run_remove)},
     {"set-priority", "set-priority <host:port> <n>",
-     "The master with the highest priority becomes the leader when it can; 1 is what all have.",
+     "Sets a master's election priority (default 1). The available master with the highest "
+     "priority becomes the leader.",
      RAFT(2, 2, run_priority)},
-    {"snapshot", "snapshot [<host:port>]", "That master, or each, takes a checkpoint now.",
+    {"snapshot", "snapshot [<host:port>]", "Takes a checkpoint on one master, or on all.",
      RAFT(0, 1, run_snapshot)},
     {"rescue", "rescue [--force]",
-     "On a stopped master, when most are lost for good: it goes on alone. Explains itself first.",
+     "Turns a stopped master into a single-master cluster after the majority is permanently lost. "
+     "Without --force, only explains what would happen.",
      RAFT(0, 0, run_rescue)},
     {NULL, NULL, NULL, NULL},
 };
 
-/* The shell of Apache Ratis has groups of commands, its forerunner had single ones. */
+/* Aliases: the Apache Ratis shell has command groups, and its predecessor had single-word
+ * commands. */
 static const struct {
-    const char *group; /* NULL: one word alone */
+    const char *group; /* NULL for a single-word command */
     const char *word, *name;
 } aliases[] = {
     {NULL, "elect", "transfer"},
@@ -645,7 +658,7 @@ static const struct {
     {"local", "raftMetaConf", "rescue"},
 };
 
-/* NULL: no such command. *out_words: how many the name takes. */
+/* Return the command, or NULL. *out_words is the number of words in its name. */
 static const struct cli_command *find_command(int argc, char **argv, int *out_words)
 {
     const char *name = argv[0];
@@ -664,7 +677,7 @@ static const struct cli_command *find_command(int argc, char **argv, int *out_wo
     return cli_find(cli_find(&cli_alluxio, "raft"), name);
 }
 
-/* Alluxio's masters call themselves host_port there. */
+/* Convert a Ratis peer ID, which is host_port for Alluxio's masters, to host:port in place. */
 static char *address_of_peer(char *id)
 {
     char *port = strchr(id, ':') == NULL ? strrchr(id, '_') : NULL;
@@ -675,14 +688,15 @@ static char *address_of_peer(char *id)
     return id;
 }
 
-/* False: @wrong (of TEXT_BYTES) says what is wrong, or "". */
-static bool parse(struct raft *raft, const struct raft_command *command, int argc, char **argv,
-                  char *wrong)
+/* Parse the arguments. On failure return false, with the error or "" in @wrong (TEXT_BYTES
+ * long). */
+static bool parse_arguments(struct raft *raft, const struct raft_command *command, int argc,
+                            char **argv, char *wrong)
 {
     static const struct option options[] = {{"force", no_argument, NULL, 'f'},
                                             {"address", required_argument, NULL, 'a'},
                                             {"addressPriority", required_argument, NULL, 'p'},
-                                            /* Which masters there are says the configuration. */
+                                            /* Ignored: the configuration lists the masters. */
                                             {"peers", required_argument, NULL, 'i'},
                                             {"groupid", required_argument, NULL, 'i'},
                                             {"serverAddress", required_argument, NULL, 'i'},
@@ -695,7 +709,7 @@ static bool parse(struct raft *raft, const struct raft_command *command, int arg
     optind = opterr = 0;
     while ((option = getopt_long_only(argc, argv, "", options, NULL)) != -1) {
         if ((option == 'a' || option == 'p') && raft->address != NULL) {
-            (void)snprintf(wrong, TEXT_BYTES, "One master at a time, please\n");
+            (void)snprintf(wrong, TEXT_BYTES, "Only one master can be given\n");
             return false;
         }
         switch (option) {
@@ -730,7 +744,7 @@ static bool parse(struct raft *raft, const struct raft_command *command, int arg
         raft->priority = argv[optind++];
     }
     if (optind < argc) {
-        (void)snprintf(wrong, TEXT_BYTES, "%s is too much\n", argv[optind]);
+        (void)snprintf(wrong, TEXT_BYTES, "Unexpected argument: %s\n", argv[optind]);
     }
     return optind == argc;
 }
@@ -745,7 +759,7 @@ int cli_raft(struct cli *cli, int argc, char **argv)
     int words;
 
     if (argc < 2 && raft.json) {
-        return say(&raft, RAFT_USAGE, "a command is missing: see 'alluxio raft help'");
+        return print_result(&raft, RAFT_USAGE, "a command is missing: see 'alluxio raft help'");
     }
     if (argc < 2) {
         cli_print_help(family, "alluxio raft");
@@ -753,7 +767,8 @@ int cli_raft(struct cli *cli, int argc, char **argv)
     }
     command = find_command(argc - 1, argv + 1, &words);
     if (command == NULL) {
-        return say(&raft, RAFT_USAGE, "%s", cli_unknown(family, "alluxio raft", argv[1], wrong));
+        return print_result(&raft, RAFT_USAGE, "%s",
+                            cli_unknown(family, "alluxio raft", argv[1], wrong));
     }
     for (int i = 2; i < argc; i++) {
         if (cli_asks_help(argv[i])) {
@@ -762,11 +777,11 @@ int cli_raft(struct cli *cli, int argc, char **argv)
         }
     }
     own = command->own;
-    if (!parse(&raft, own, argc - words, argv + words, wrong) ||
+    if (!parse_arguments(&raft, own, argc - words, argv + words, wrong) ||
         (raft.address != NULL) + (raft.priority != NULL) < own->arguments_min ||
         (raft.address != NULL) + (raft.priority != NULL) > own->arguments_max) {
-        return say(&raft, RAFT_USAGE, "%sUsage: alluxio raft %s", wrong, command->usage);
+        return print_result(&raft, RAFT_USAGE, "%sUsage: alluxio raft %s", wrong, command->usage);
     }
-    return cli_open_fs(cli, &err) != ALX_OK ? say(&raft, CLI_FAILED, "%s", err.message)
+    return cli_open_fs(cli, &err) != ALX_OK ? print_result(&raft, CLI_FAILED, "%s", err.message)
                                             : own->run(&raft);
 }

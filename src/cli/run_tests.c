@@ -1,5 +1,5 @@
-/* `alluxio runTests` and `runTest`: a file for each way to write, read back in each way to read, to see that a new
- * cluster works. */
+/* `alluxio runTests` and `runTest`: smoke test of a new cluster. Write a file with each write type
+ * and read it back with each read type. */
 #include <getopt.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,14 +23,14 @@ static const struct {
                    {"CACHE_THROUGH", ALX_WRITE_CACHE_THROUGH},
                    {"THROUGH", ALX_WRITE_THROUGH},
                    {"ASYNC_THROUGH", ALX_WRITE_ASYNC_THROUGH}};
-/* The second is another way to call Alluxio's Java client. Here both are the same. */
+/* The two operations use different APIs of Alluxio's Java client. Here they are identical. */
 static const char *const operations[] = {"BASIC", "BASIC_NON_BYTE_BUFFER"};
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 struct tests {
     struct alx_fs *fs;
-    const char *directory, *operation, *read_type, *write_type; /* NULL: each */
+    const char *directory, *operation, *read_type, *write_type; /* NULL: all */
     uint8_t *content;
     size_t failed;
 };
@@ -40,7 +40,7 @@ static enum alx_code write_file(const struct tests *tests, const char *path,
 {
     struct alx_create_options options = {.write_type = type, .recursive = true, .overwrite = true};
     struct alx_file *file;
-    struct alx_error ignored; /* the first error tells */
+    struct alx_error ignored; /* the first error is returned */
     enum alx_code code = alx_file_create(tests->fs, path, &options, &file, err);
 
     if (code != ALX_OK) {
@@ -94,7 +94,7 @@ static void run_one(struct tests *tests, const char *operation, size_t read, siz
         printf("%s\nFailed the test!\n", err.message);
         tests->failed++;
     }
-    (void)fflush(stdout); /* one may take a while */
+    (void)fflush(stdout); /* a test may take a while */
 }
 
 static bool is_wanted(const char *wanted, const char *name)
@@ -102,7 +102,7 @@ static bool is_wanted(const char *wanted, const char *name)
     return wanted == NULL || strcasecmp(wanted, name) == 0;
 }
 
-/* How many there were. */
+/* Run the selected tests and return their number. */
 static size_t run_wanted(struct tests *tests)
 {
     size_t count = 0;
@@ -151,7 +151,7 @@ int cli_run_tests(struct cli *cli, int argc, char **argv)
         return 1;
     }
     for (size_t i = 0; i < CONTENT_BYTES; i++) {
-        tests.content[i] = (uint8_t)(i * 31 + (i >> 8)); /* no page is like the next */
+        tests.content[i] = (uint8_t)(i * 31 + (i >> 8)); /* adjacent pages differ */
     }
     count = run_wanted(&tests);
     free(tests.content);

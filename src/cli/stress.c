@@ -1,4 +1,4 @@
-/* `alluxio stress`, and the names by which Alluxio's `runClass` starts the same. */
+/* `alluxio stress`, and `runClass`, which runs the same benchmarks by their Alluxio class names. */
 #include "stress/report.h"
 #include "stress/stress.h"
 
@@ -8,7 +8,8 @@
 
 #include "cli/cli.h"
 
-/* `alluxio-workers.sh -n LIMIT alluxio ARGUMENT...`, or -l */
+/* Run `alluxio-workers.sh -n LIMIT alluxio ARGUMENT...`, or list the hosts (-l) if @arguments is
+ * NULL. */
 static bool run_on_hosts(void *context, int64_t host_limit, const char *const *arguments, FILE *out)
 {
     const struct cli *cli = context;
@@ -44,7 +45,7 @@ static int run_once(struct cli *cli, const struct stress_bench *bench, int argc,
     struct alx_error err;
     const char *error;
     json_t *result;
-    bool is_task; /* it is read by the program that began it, line by line, which tells the error */
+    bool is_task; /* the parent reads a task's result as one line and reports errors */
 
     if (stress_run(&stress, argc, argv, &result, &err) != ALX_OK) {
         return cli_fail(&err);
@@ -56,13 +57,13 @@ static int run_once(struct cli *cli, const struct stress_bench *bench, int argc,
     printf("\n");
     error = is_task ? NULL : stress_error(result);
     if (error != NULL) {
-        (void)fprintf(stderr, "Not all of it worked: %s\n", error);
+        (void)fprintf(stderr, "The benchmark had errors: %s\n", error);
     }
     json_decref(result);
     return error != NULL ? CLI_FAILED : 0;
 }
 
-/* The argument that ends in ALL as the value of --write-type; 0: there is none. */
+/* Return the index of the argument that sets --write-type to ALL, or 0. */
 static int find_all_types(int argc, char **argv)
 {
     for (int i = 1; i < argc; i++) {
@@ -78,8 +79,9 @@ static int find_all_types(int argc, char **argv)
     return 0;
 }
 
-/* As Alluxio does, a run for each write type, with its name before the result. */
-static int run(struct cli *cli, const struct stress_bench *bench, int argc, char **argv)
+/* Run a benchmark. As in Alluxio, --write-type ALL runs it once per write type and prints the type
+ * before each result. */
+static int run_bench(struct cli *cli, const struct stress_bench *bench, int argc, char **argv)
 {
     static const char *const types[][2] = {{"MUST_CACHE", "Must_Cache"},
                                            {"CACHE_THROUGH", "Cache_Through"},
@@ -107,7 +109,7 @@ static int run(struct cli *cli, const struct stress_bench *bench, int argc, char
 
 int cli_run_stress(struct cli *cli, int argc, char **argv)
 {
-    return run(cli, cli->command->own, argc, argv);
+    return run_bench(cli, cli->command->own, argc, argv);
 }
 
 static int run_report(struct cli *cli, int argc, char **argv)
@@ -136,7 +138,7 @@ const struct cli_command cli_stress_commands[] = {
     {"master", stress_master_usage, stress_master_help, cli_run_stress, .own = &stress_master},
     {"maxthroughput", stress_max_usage, stress_max_help, cli_run_stress, .own = &stress_max},
     {"report", stress_report_usage, stress_report_help, run_report, .without_conf = true},
-    {"rpc", .description = "Measures what workers ask of the leading master.",
+    {"rpc", .description = "Benchmarks the RPCs from workers to the leading master.",
      .commands = rpc_commands},
     {"tree", stress_tree_usage, stress_tree_help, cli_run_stress, .own = &stress_tree},
     {"ufs", stress_ufs_usage, stress_ufs_help, cli_run_stress, .own = &stress_ufs},
@@ -144,7 +146,7 @@ const struct cli_command cli_stress_commands[] = {
     {NULL, NULL, NULL, NULL},
 };
 
-/* NULL: none of @commands is it. */
+/* Return the benchmark with the Java class @name, or NULL. */
 static const struct stress_bench *find_class(const struct cli_command *commands, const char *name)
 {
     const struct stress_bench *found = NULL;
@@ -175,10 +177,11 @@ int cli_run_class(struct cli *cli, int argc, char **argv)
     }
     bench = find_class(cli_stress_commands, argv[1]);
     if (bench != NULL) {
-        return run(cli, bench, argc - 1, argv + 1);
+        return run_bench(cli, bench, argc - 1, argv + 1);
     }
-    printf("%s is a Java class, and there are none here. Of Alluxio's this runs the benchmarks: "
-           "'alluxio stress help'.\n",
-           argv[1]);
+    printf(
+        "%s is a Java class and cannot be run. Only Alluxio's benchmark classes are supported: see "
+        "'alluxio stress help'.\n",
+        argv[1]);
     return 1;
 }

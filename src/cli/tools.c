@@ -1,4 +1,4 @@
-/* Commands for a new cluster, and for one that has a fault. */
+/* Commands for setting up and troubleshooting a cluster. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,7 +26,7 @@ static int run_version(struct cli *cli, int argc, char **argv)
     return 0;
 }
 
-/* These scripts have options and help of their own. */
+/* Run a script, which parses its own options and prints its own help. */
 static int run_script(const struct cli *cli, const char *script, char **argv)
 {
     return cli_run_program(cli, script, (const char *const *)(uintptr_t)(argv + 1), NULL);
@@ -44,7 +44,7 @@ static int run_copy_dir(struct cli *cli, int argc, char **argv)
     return run_script(cli, "alluxio-copy-dir.sh", argv);
 }
 
-/* What was read from disk is read from there again: for measurements. */
+/* Drop the kernel's page cache, so that a benchmark reads from disk again. */
 static int run_clear_cache(struct cli *cli, int argc, char **argv)
 {
     static const char path[] = "/proc/sys/vm/drop_caches";
@@ -61,7 +61,7 @@ static int run_clear_cache(struct cli *cli, int argc, char **argv)
     if (file == NULL || fputs("3\n", file) < 0 || fflush(file) != 0) {
         printf("%s cannot be written: %s\n", path, strerror(errno));
         if (file != NULL) {
-            (void)fclose(file); /* it failed already */
+            (void)fclose(file); /* already failed */
         }
         return 1;
     }
@@ -69,45 +69,43 @@ static int run_clear_cache(struct cli *cli, int argc, char **argv)
 }
 
 const struct cli_command cli_tool_commands[] = {
-    {"clearCache", "clearCache",
-     "Has this host's kernel forget what it has cached of files: for measurements, as root.",
+    {"clearCache", "clearCache", "Drops this host's page cache, for benchmarks. Requires root.",
      run_clear_cache, .without_conf = true},
     {"collectInfo",
      "collectInfo [--local] [all|collectAlluxioInfo|collectConfig|collectEnv|collectLog|"
      "collectMetrics] <local directory>",
-     "Packs what tells how a cluster is, of all its hosts, for somebody who is to find a fault. "
-     "More: alluxio-collect-info.sh -h",
-     run_collect_info, .without_conf = true},
+     "Collects a support bundle from all hosts. See alluxio-collect-info.sh -h.", run_collect_info,
+     .without_conf = true},
     {"copyDir", "copyDir <local path>",
      "Copies a file or directory to all hosts in conf/masters and conf/workers (with rsync).",
      run_copy_dir, .without_conf = true},
     {"complete", "complete -- <word> ...",
-     "Prints what the last word of a command may become: for the completion of shells.",
-     cli_complete, .without_conf = true},
+     "Prints the completions of the last word, for shell completion.", cli_complete,
+     .without_conf = true},
     {"logLevel",
      "logLevel --logName=<name> [--target=<master|workers|host:webPort[:role],...>] "
      "[--level=OFF|ERROR|WARN|INFO|DEBUG]",
-     "Says how much running servers log, or changes it until they restart. All of a server's "
-     "messages have one level: "
-     "<name> is alluxio, or what is below it.",
+     "Shows the log level of running servers, or changes it until they restart. A server has a "
+     "single level; <name> is alluxio or any logger below it.",
      cli_log_level},
     {"man", "man [alluxio-master|alluxio-worker|alluxio-fuse]",
-     "Prints the manual page of this program, or of that one, for man(1).", cli_man,
+     "Prints the man page of alluxio or of the given program, in troff format.", cli_man,
      .without_conf = true},
     {"runClass", "runClass <class> [<argument> ...]",
-     "Runs a benchmark by the name of Alluxio's Java class: see 'alluxio stress help'.",
-     cli_run_class},
+     "Runs a benchmark by its Alluxio Java class name. See 'alluxio stress help'.", cli_run_class},
     {"runTest",
      "runTest [--directory <path>] [--operation BASIC|BASIC_NON_BYTE_BUFFER] "
      "[--readType CACHE_PROMOTE|CACHE|NO_CACHE] "
      "[--writeType MUST_CACHE|CACHE_THROUGH|THROUGH|ASYNC_THROUGH]",
-     "Writes files in these ways, and reads them back, to see that a cluster works.",
+     "Tests the cluster by writing and reading files with the given write and read types.",
      cli_run_tests},
-    {"runTests", "runTests [--directory <path>]", "The same, in all ways.", cli_run_tests},
-    {"runUfsIOTest", stress_ufs_test_usage, "The same as 'alluxio stress ufs'.", cli_run_stress,
+    {"runTests", "runTests [--directory <path>]",
+     "Tests the cluster by writing and reading files with all write and read types.",
+     cli_run_tests},
+    {"runUfsIOTest", stress_ufs_test_usage, "Alias for 'alluxio stress ufs'.", cli_run_stress,
      .own = &stress_ufs},
     {"version", "version [-r|--revision] [<digits>]",
-     "Prints the version, with -r also the commit that it was built from, or so many digits of it.",
-     run_version, .without_conf = true},
+     "Prints the version. -r adds the commit hash, optionally shortened to <digits>.", run_version,
+     .without_conf = true},
     {NULL, NULL, NULL, NULL},
 };

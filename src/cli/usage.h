@@ -1,10 +1,10 @@
-/* How the usage of a command is written, so that people and programs can read it:
+/* Syntax of a command's usage string, which is both displayed and parsed:
  *
  *     ls [-d|-R] [--sort=size|name] [--timeout <ms>] <path> ...
  *     doctor [configuration|storage]
  *
- * Options begin with a dash, and what one takes stands right behind it. <...> is an argument: <path> is one of the
- * namespace, <local ...> one of this host. Other words are typed as they are. */
+ * An option starts with a dash and is directly followed by its value, if any. <...> is an argument:
+ * <path> is an Alluxio path, and <local ...> a local one. Other words are literal. */
 #ifndef ALX_CLI_USAGE_H
 #define ALX_CLI_USAGE_H
 
@@ -17,13 +17,13 @@ struct usage_word {
         USAGE_OPTION,
         USAGE_VALUE,
         USAGE_ARGUMENT
-    } kind; /* VALUE: of the option before */
+    } kind; /* USAGE_VALUE belongs to the preceding option */
     const char *text;
     size_t bytes;
 };
 
-/* The word that follows *word in a usage; first *word is {.text = usage}, of which the first word is the command's name.
- * False at the end. */
+/* Advance *word to the next word, or return false at the end. Start with {.text = usage}; the first
+ * word is the command's name. */
 bool usage_next(struct usage_word *word);
 
 #endif

@@ -1,5 +1,5 @@
-/* `alluxio validateEnv`: can master and worker run on this host as they are configured? Each check says OK, WARNING,
- * FAILED or SKIPPED, and why. */
+/* `alluxio validateEnv`: check that this host can run a master and a worker as configured. Each
+ * check reports OK, WARNING, FAILED or SKIPPED, with a reason. */
 #include <errno.h>
 #include <grp.h>
 #include <limits.h>
@@ -25,7 +25,7 @@
 enum state { OK, WARNING, FAILED, SKIPPED };
 enum role { MASTER = 1, WORKER = 2 };
 
-/* @reason (of REASON_BYTES) is "" before. */
+/* Run one check. @reason is REASON_BYTES long and initially empty. */
 typedef enum state (*check_fn)(const struct conf *conf, const char *key, char *reason);
 
 /* --- Checks --- */
@@ -41,11 +41,11 @@ static enum state check_port(const struct conf *conf, const char *key, char *rea
         (void)snprintf(reason, REASON_BYTES, "no socket: %s", strerror(errno));
         return SKIPPED;
     }
-    /* Connections that were closed a moment ago keep nobody from listening. */
+    /* SO_REUSEADDR ignores connections in TIME_WAIT. */
     taken = setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) != 0 ||
             bind(fd, (struct sockaddr *)&address, sizeof(address)) != 0 || listen(fd, 1) != 0;
     if (taken) {
-        (void)snprintf(reason, REASON_BYTES, "port %d (%s): %s. Does a server run already?",
+        (void)snprintf(reason, REASON_BYTES, "port %d (%s): %s. Is a server already running?",
                        (int)conf_int(conf, key), key, strerror(errno));
     }
     (void)close(fd);
@@ -97,8 +97,8 @@ static enum state check_processes(const struct conf *conf, const char *key, char
     return check_limit(RLIMIT_NPROC, PROCESSES_WANTED, "processes and threads", reason);
 }
 
-/* Root may write anywhere, which says nothing about the servers. Their user is taken to be the
- * owner of the work directory. */
+/* When run as root, check access to @root as the servers' user, since root can write anywhere. That
+ * user is assumed to be the owner of the work directory. */
 static enum state check_as_servers(const struct conf *conf, const char *root, char *reason)
 {
     const struct passwd *user;
@@ -145,7 +145,7 @@ static enum state check_root_ufs(const struct conf *conf, const char *key, char 
         root += 7;
     }
     if (root == NULL || root[0] != '/') {
-        (void)snprintf(reason, REASON_BYTES, "%s is not a local directory: the master tells",
+        (void)snprintf(reason, REASON_BYTES, "%s is not a local directory: the master checks it",
                        root == NULL ? key : root);
         return SKIPPED;
     }
@@ -156,7 +156,7 @@ static enum state check_root_ufs(const struct conf *conf, const char *key, char 
     return check_as_servers(conf, root, reason);
 }
 
-/* Of what is to be made: the nearest directory above that is there. */
+/* Check that @folder, or its nearest existing ancestor, is writable and large enough. */
 static enum state check_folder(const char *folder, int64_t wanted_bytes, char *reason)
 {
     char path[PATH_MAX];
@@ -195,7 +195,7 @@ static enum state check_storage_dir(const char *folder, const char *quota, char 
     return check_folder(folder, bytes, reason);
 }
 
-/* Tells of the worst of them. */
+/* Check all storage directories and report the worst result. */
 static enum state check_storage(const struct conf *conf, const char *key, char *reason)
 {
     int64_t levels = conf_int(conf, key);
@@ -316,6 +316,6 @@ int cli_validate_env(struct cli *cli, int argc, char **argv)
         workers = check_hosts(cli, "worker", prefix);
         return masters != 0 ? masters : workers;
     }
-    printf("%s is none of local, master, worker, masters, workers, all, list\n", where);
+    printf("%s is not one of local, master, worker, masters, workers, all, list\n", where);
     return CLI_FAILED;
 }
