@@ -1,8 +1,8 @@
-/* alluxio-master: the namespace of the cluster.
+/* alluxio-master: the metadata server.
  *
  *   alluxio-master [-C DIR] [-Dkey=value]... [-i URI]   serve until SIGINT or SIGTERM
  *
- * and, while it does not run, what is to be done with its journal: see the usage. */
+ * It also performs offline operations on the journal; see the usage. */
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -26,12 +26,12 @@ static const char usage[] =
     "usage: alluxio-master [-C DIR] [-Dkey=value]... [-i URI | ACTION]\n"
     "  -C DIR          directory of alluxio-site.properties\n"
     "  -Dkey=value     set a property\n"
-    "  -i URI          a new journal begins with this backup; any other ignores it\n"
+    "  -i URI          initialize a new journal from this backup; ignored otherwise\n"
     "Instead of serving:\n"
-    "  --format        make an empty journal (what it held is deleted)\n"
-    "  --read-journal  write it as lines of JSON [--start N] [--end N] [--output FILE]\n"
-    "  --rescue        go on alone, after most masters were lost for good [--force]\n"
-    "  --validate-conf say what of the configuration keeps a master from starting\n";
+    "  --format        create an empty journal, deleting the existing one\n"
+    "  --read-journal  dump the journal as JSON lines [--start N] [--end N] [--output FILE]\n"
+    "  --rescue        continue as the only master after losing the majority [--force]\n"
+    "  --validate-conf report settings that prevent a master from starting\n";
 
 enum action { SERVE, FORMAT, READ_JOURNAL, RESCUE, VALIDATE };
 
@@ -42,8 +42,8 @@ struct arguments {
     bool force;
 };
 
-/* One line, for a human at a terminal or in the journal of systemd. */
-static int say_failure(const struct alx_error *err)
+/* Print a one-line error for a terminal or the systemd journal. */
+static int print_failure(const struct alx_error *err)
 {
     (void)fprintf(stderr, "alluxio-master: %s\n", err->message);
     return EXIT_FAILURE;
@@ -51,8 +51,9 @@ static int say_failure(const struct alx_error *err)
 
 /* --- Serving --- */
 
-/* Clients and workers are told the name: one that nobody can look up is a slip of the pen. The name
- * that the machine gave itself may well be unknown, and a name server may be away for a while. */
+/* Check that a configured hostname resolves, since clients and workers are given it. An unknown
+ * name is most likely a typo. The machine's default name is not checked, and a temporary DNS
+ * failure is only logged. */
 static enum alx_code check_hostname(const struct conf *conf, struct alx_error *err)
 {
     const char *host = conf_string(conf, CONF_ALLUXIO_MASTER_HOSTNAME);
@@ -77,7 +78,8 @@ static enum alx_code check_hostname(const struct conf *conf, struct alx_error *e
                     CONF_ALLUXIO_MASTER_HOSTNAME, host, gai_strerror(result));
 }
 
-/* The same file may lie on hosts of workers and clients: it need not name those as masters. */
+/* Validate the configuration. The same file may be used on worker and client hosts, so this host
+ * need not be one of the masters. */
 static int validate(const struct conf *conf)
 {
     struct alx_error err;
@@ -86,20 +88,20 @@ static int validate(const struct conf *conf)
         return EXIT_SUCCESS;
     }
     if (err.code != ALX_NOT_FOUND || conf_is_set(conf, CONF_ALLUXIO_MASTER_HOSTNAME)) {
-        return say_failure(&err);
+        return print_failure(&err);
     }
     printf("No master can run on this host: %s\n", err.message);
     return EXIT_SUCCESS;
 }
 
-/* Of conf_keep_updates(). */
+/* Build the path for conf_keep_updates(). */
 static void updates_path(const struct conf *conf, char out[PATH_MAX])
 {
     (void)snprintf(out, PATH_MAX, "%s/updates.properties",
                    conf_string(conf, CONF_ALLUXIO_MASTER_JOURNAL_FOLDER));
 }
 
-/* A new cluster begins without what was changed in the last one. */
+/* Format the journal and drop the previous cluster's runtime configuration changes. */
 static int format(const struct conf *conf)
 {
     char updates[PATH_MAX];
@@ -108,9 +110,9 @@ static int format(const struct conf *conf)
     updates_path(conf, updates);
     if (master_format(conf, &err) == ALX_OK && unlink(updates) != 0 && errno != ENOENT) {
         (void)alx_from_errno(&err, errno, "removing %s", updates);
-        return say_failure(&err);
+        return print_failure(&err);
     }
-    return err.code == ALX_OK ? EXIT_SUCCESS : say_failure(&err);
+    return err.code == ALX_OK ? EXIT_SUCCESS : print_failure(&err);
 }
 
 static int serve(struct conf *conf, const char *backup)
@@ -123,13 +125,13 @@ static int serve(struct conf *conf, const char *backup)
     conf_keep_updates(conf, updates);
     conf_limit_log(conf, "master");
     if (log_keep(LOG_KEPT_BYTES, &err) != ALX_OK) {
-        return say_failure(&err);
+        return print_failure(&err);
     }
     conf_warn_no_effect(conf, CONF_SCOPE_MASTER);
     if ((backup != NULL && conf_set(conf, CONF_ALLUXIO_MASTER_JOURNAL_INIT_FROM_BACKUP, backup,
                                     CONF_SOURCE_SYSTEM_PROPERTY, &err) != ALX_OK) ||
         check_hostname(conf, &err) != ALX_OK || master_start(conf, &master, &err) != ALX_OK) {
-        return say_failure(&err);
+        return print_failure(&err);
     }
     LOG_INFO("event=serving rpc=%s:%u web=%u version=%s", master->host, master->rpc_port,
              master->web_port, master->version);
@@ -142,7 +144,7 @@ static int serve(struct conf *conf, const char *backup)
     return EXIT_SUCCESS;
 }
 
-/* --- The journal of a master that does not run --- */
+/* --- Offline journal operations --- */
 
 static int read_journal(const struct conf *conf, const struct arguments *arguments)
 {
@@ -157,13 +159,13 @@ static int read_journal(const struct conf *conf, const struct arguments *argumen
 
     if (options.out == NULL) {
         (void)alx_from_errno(&err, errno, "creating %s", arguments->output);
-        return say_failure(&err);
+        return print_failure(&err);
     }
     code = journal_dump(&options, &err);
     if (fclose(options.out) != 0 && code == ALX_OK) {
         code = alx_from_errno(&err, errno, "writing the journal's entries");
     }
-    return code == ALX_OK ? EXIT_SUCCESS : say_failure(&err);
+    return code == ALX_OK ? EXIT_SUCCESS : print_failure(&err);
 }
 
 static int rescue(const struct conf *conf, bool force)
@@ -173,23 +175,22 @@ static int rescue(const struct conf *conf, bool force)
     struct alx_error err;
 
     if (master_rescue(conf, force, &end, copy, &err) != ALX_OK) {
-        return say_failure(&err);
+        return print_failure(&err);
     }
     printf("The journal here ends with entry %" PRIu64 " of term %" PRIu64 ".\n", end.index,
            end.term);
     if (!force) {
-        printf(
-            "Nothing was changed. To go on with this master alone:\n"
-            "  1. Be sure that most of the masters are lost for good. As long as a majority can be "
-            "started, start it instead.\n"
-            "  2. Run this on every master that is left: rescue the one with the highest term and, "
-            "of those, the highest entry. What only others have is lost.\n"
-            "  3. Repeat the command here with --force, and start this master.\n"
-            "  4. Format all others before they are started again: they join by themselves.\n");
+        printf("Nothing was changed. To continue with only this master:\n"
+               "  1. Make sure that the majority is permanently lost. If a majority can be "
+               "started, start it instead.\n"
+               "  2. Run this on every surviving master. Rescue the one with the highest term, "
+               "then the highest entry. Changes that only other masters have are lost.\n"
+               "  3. Repeat the command here with --force, and start this master.\n"
+               "  4. Format all others before restarting them; they rejoin automatically.\n");
         return EXIT_FAILURE;
     }
     printf("This master is the only one of its cluster now. What was changed is kept in %s.\n"
-           "Start it; format all others before they are started again: they join by themselves.\n",
+           "Start it; format all others before restarting them; they rejoin automatically.\n",
            copy);
     return EXIT_SUCCESS;
 }
@@ -204,11 +205,11 @@ static bool parse_number(const char *text, uint64_t *out)
     return text[0] >= '0' && text[0] <= '9' && *end == '\0';
 }
 
-/* NULL, or the argument that makes no sense. */
-static const char *parse(int argc, char **argv, struct arguments *out)
+/* Parse the arguments. Return the first invalid one, or NULL. */
+static const char *parse_arguments(int argc, char **argv, struct arguments *out)
 {
     for (int i = 1; i < argc; i++) {
-        const char *argument = argv[i], *value = argv[i + 1]; /* NULL behind the last one */
+        const char *argument = argv[i], *value = argv[i + 1]; /* NULL after the last one */
         bool takes_value = true, good = value != NULL;
 
         if (strcmp(argument, "-i") == 0) {
@@ -249,7 +250,7 @@ static int run(struct conf *conf, const struct arguments *arguments)
     if (arguments->action == SERVE) {
         return serve(conf, arguments->backup);
     }
-    log_set_level(LOG_LEVEL_WARN); /* what went well says nothing */
+    log_set_level(LOG_LEVEL_WARN); /* be silent on success */
     switch (arguments->action) {
     case FORMAT:
         return format(conf);
@@ -277,9 +278,9 @@ int main(int argc, char **argv)
     daemon_set_revision(ALLUXD_REVISION);
     daemon_init("alluxio-master");
     if (conf_parse_args(&argc, argv, &args, &err) != ALX_OK) {
-        return say_failure(&err);
+        return print_failure(&err);
     }
-    wrong = parse(argc, argv, &arguments);
+    wrong = parse_arguments(argc, argv, &arguments);
     if (wrong != NULL) {
         bool help = strcmp(wrong, "-h") == 0 || strcmp(wrong, "--help") == 0;
 
@@ -287,16 +288,16 @@ int main(int argc, char **argv)
             (void)fputs(usage, stdout);
         } else {
             (void)fprintf(stderr,
-                          "alluxio-master: %s is unknown, or its value is missing or wrong\n%s",
+                          "alluxio-master: unknown option, or missing or invalid value: %s\n%s",
                           wrong, usage);
         }
         free(args.overrides);
         return help ? EXIT_SUCCESS : EXIT_FAILURE;
     }
-    /* `alluxio validateConf` tells of unknown keys itself. */
+    /* `alluxio validateConf` reports unknown keys itself. */
     level = arguments.action == VALIDATE ? LOG_LEVEL_ERROR : LOG_LEVEL_INFO;
     if (log_open(NULL, level, &err) != ALX_OK || conf_load(&args, &conf, &err) != ALX_OK) {
-        result = say_failure(&err);
+        result = print_failure(&err);
     } else {
         ufs_set_site(conf);
         metrics_watch_pools();

@@ -1,6 +1,6 @@
-/* Puts the parts together. The RPC port is open from the first moment, so that a second master and
- * a port in use are seen at once and clients get a figure instead of a refused connection; it
- * serves when the journal is loaded and this master leads. */
+/* Assemble the master. The RPC port opens first, so that a second master or a port conflict is
+ * detected at once, and clients get the loading progress instead of a refused connection. It serves
+ * once the journal is loaded and this master is the leader. */
 #include "master/master.h"
 
 #include <errno.h>
@@ -50,13 +50,12 @@
 #define NAME_THREADS 8u
 #define LIST_THREADS 8u
 #define PROBE_THREADS 8u
-#define READ_THREADS 8u /* as many as a disk takes at a time */
+#define READ_THREADS 8u /* concurrent reads that a disk can handle */
 #define QUEUE_MAX 100000u
-#define UFS_THREADS 32u     /* of one mount */
+#define UFS_THREADS 32u     /* per mount */
 #define STOP_GRACE_MS 1000u /* for running calls, before they are cancelled */
 #define LOAD_POLL_MS 100u
-#define STOP_LIMIT_S                                                                               \
-    20u /* then the process ends as it stands: what was acknowledged is in the log */
+#define STOP_LIMIT_S 20u /* then exit at once; acknowledged changes are already in the log */
 
 static const struct rpc_service_version versions[] = {
     {ALLUXIO__GRPC__VERSION__SERVICE_TYPE__FILE_SYSTEM_MASTER_CLIENT_SERVICE, 2},
@@ -84,7 +83,8 @@ static enum alx_code check_journal_type(const struct conf *conf, struct alx_erro
                         "all masters in alluxio.master.embedded.journal.addresses",
                         journal);
     }
-    if (conf_bool(conf, CONF_ALLUXIO_ZOOKEEPER_ENABLED)) { /* each master would lead by itself */
+    /* otherwise every master would lead on its own */
+    if (conf_bool(conf, CONF_ALLUXIO_ZOOKEEPER_ENABLED)) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
                         "alluxio.zookeeper.enabled=true is not available: masters elect their "
                         "leader themselves; remove it, and name all masters in "
@@ -93,15 +93,15 @@ static enum alx_code check_journal_type(const struct conf *conf, struct alx_erro
     return ALX_OK;
 }
 
-/* What the journal borrows while it opens. */
+/* Storage that the journal borrows while it opens. */
 struct journal_addresses {
     char own[JOURNAL_ADDRESS_BYTES];
     char client[JOURNAL_ADDRESS_BYTES];
     struct journal_options options;
 };
 
-/* Alluxio's defaults are for a JVM that stands still now and then: ours are shorter, and those apply
- * where somebody has set them. */
+/* Apply the election timeouts only if they are set explicitly. Alluxio's defaults allow for JVM
+ * pauses; the journal's own are shorter. */
 static enum alx_code fill_election_times(const struct conf *conf, struct journal_options *options,
                                          struct alx_error *err)
 {
@@ -213,7 +213,7 @@ enum alx_code master_format(const struct conf *conf, struct alx_error *err)
     return code == ALX_OK ? journal_format(&addresses.options, err) : code;
 }
 
-/* Over the configured metastore. */
+/* Open the namespace on the configured metastore. */
 static enum alx_code open_namespace(const struct conf *conf, const struct namespace_options *plain,
                                     struct namespace **out, struct alx_error *err)
 {
@@ -229,9 +229,9 @@ static enum alx_code open_namespace(const struct conf *conf, const struct namesp
         code = namespace_new(&options, out, err);
     }
     if (code == ALX_DATA_LOSS && metastore.on_disk) {
-        /* Only a working copy of what the journal has. */
-        LOG_WARN("event=metastore_damaged folder=%s error=\"%s\" action=make_it_anew",
-                 metastore.folder, log_text(err->message));
+        /* The metastore is only a working copy of the journal's state. */
+        LOG_WARN("event=metastore_damaged folder=%s error=\"%s\" action=recreate", metastore.folder,
+                 log_text(err->message));
         code = metastore_rocks_remove(metastore.folder, err);
         if (code == ALX_OK) {
             code = namespace_new(&options, out, err);
@@ -268,9 +268,9 @@ enum alx_code master_rescue(const struct conf *conf, bool force, struct journal_
     return code;
 }
 
-/* --- The parts --- */
+/* --- Components --- */
 
-/* Under the namespace's write lock: its blocks are to go from the workers. */
+/* Schedule the removal of a deleted file's blocks. Called under the namespace write lock. */
 static void file_gone(void *context, uint64_t file_id, uint32_t block_count)
 {
     struct master *master = context;
@@ -285,8 +285,8 @@ static void inode_changed(void *context, const struct namespace_notice *notice)
     watchers_see(master->watchers, master->ns, notice);
 }
 
-/* A standby may not know the newest files yet: what is nobody's is found by the next check of whoever
- * leads. */
+/* Find orphaned blocks, on the leader only. A standby may not know the newest files yet, so it
+ * leaves this to the leader's next check. */
 static void find_unknown(void *context, const uint64_t *block_ids, size_t count, bool *unknown)
 {
     struct master *master = context;
@@ -374,8 +374,8 @@ static enum alx_code make_parts(struct master *master, struct alx_error *err)
     return code;
 }
 
-/* Alluxio's shell and clients ask for jobs there. Who has the port already keeps it: Alluxio's own job master
- * may run beside this one. */
+/* Listen on the job master port, which Alluxio's shell and clients use for jobs. A port in use is
+ * not an error: Alluxio's own job master may be running. */
 static void listen_for_jobs(const struct master *master)
 {
     struct rpc_address address = {
@@ -387,12 +387,13 @@ static void listen_for_jobs(const struct master *master)
     if (!conf_bool(master->conf, CONF_ALLUXD_JOB_MASTER_ENABLED)) {
         LOG_INFO("event=job_master_off reason=\"alluxd.job.master.enabled=false\"");
     } else if (rpc_server_listen(master->rpc, &address, NULL, &err) != ALX_OK) {
-        LOG_INFO("event=job_master_off reason=\"%s\" action=leave_jobs_of_java_clients_to_it",
+        LOG_INFO("event=job_master_off reason=\"%s\" action=leave_port_to_its_owner",
                  log_text(err.message));
     }
 }
 
-/* With port 0 one was picked: who looks for this master in the configuration finds it there. */
+/* If the port was 0, write the chosen one to the configuration so that local lookups find this
+ * master. */
 static enum alx_code note_port(struct master *master, struct alx_error *err)
 {
     char port[8];
@@ -467,8 +468,7 @@ static void phase_changed(void *context, enum journal_phase phase)
     leadership_phase_changed(atomic_load(&master->leadership), phase);
 }
 
-/* Until this master leads, or follows where there are others, or it is clear that it will do
- * neither. */
+/* Wait until this master is the leader, or a follower in a multi-master cluster, or has failed. */
 static enum alx_code wait_loaded(struct master *master, bool alone, struct alx_error *err)
 {
     for (;;) {
@@ -480,7 +480,8 @@ static enum alx_code wait_loaded(struct master *master, bool alone, struct alx_e
             return ALX_OK;
         }
         if (code != ALX_OK && code != ALX_DEADLINE_EXCEEDED) {
-            /* It has all, and only cannot write: its disk may be full. */
+            /* A single master that has loaded everything but cannot write (disk full?) still
+             * starts. */
             return alone && journal_lead_term(master->journal) != 0 ? ALX_OK : code;
         }
         if (asked_to_stop()) {
@@ -507,7 +508,7 @@ static bool is_new(struct master *master)
     return empty;
 }
 
-static enum alx_code load(struct master *master, struct alx_error *err)
+static enum alx_code load_journal(struct master *master, struct alx_error *err)
 {
     struct journal_addresses addresses = {0};
     enum alx_code code = fill_journal_options(master->conf, &addresses, err);
@@ -527,14 +528,14 @@ static enum alx_code load(struct master *master, struct alx_error *err)
     if (code == ALX_OK && !is_new(master) && root_mount_backup(master->conf) != NULL) {
         LOG_INFO("event=backup_not_restored reason=\"the journal is not empty\"");
     }
-    /* Here, so that a mistake in the configuration ends the start of a master that is alone. */
+    /* Create the root here, so that a configuration error aborts the start of a single master. */
     if (code == ALX_OK && journal_lead_term(master->journal) != 0) {
         code = root_mount_settle(master, err);
     }
     return code;
 }
 
-/* --- Life --- */
+/* --- Lifecycle --- */
 
 enum alx_code master_start(struct conf *conf, struct master **out_master, struct alx_error *err)
 {
@@ -562,7 +563,7 @@ enum alx_code master_start(struct conf *conf, struct master **out_master, struct
         code = master_web_start(master, err);
     }
     if (code == ALX_OK) {
-        code = load(master, err);
+        code = load_journal(master, err);
     }
     if (code == ALX_OK) {
         code = fs_watch_start(master, &master->watch, err);
@@ -597,7 +598,7 @@ enum alx_code master_start(struct conf *conf, struct master **out_master, struct
     return ALX_OK;
 }
 
-/* A UFS that does not answer holds calls that cannot be given up, and must not hold a stop. */
+/* A watchdog for shutdown. Calls to a hung UFS cannot be cancelled, and must not block it. */
 struct stop_watch {
     pthread_t thread;
     pthread_mutex_t lock;
@@ -642,8 +643,8 @@ static void stop_watch_end(struct stop_watch *watch)
     pthread_mutex_destroy(&watch->lock);
 }
 
-/* Calls end first (those that wait for the journal still get its answer), then who makes changes by
- * itself, then the journal, and at last what they all stood on. */
+/* Stop in order: RPC calls (those waiting for the journal still complete), background writers, the
+ * journal, and finally the components they depend on. */
 void master_stop(struct master *master)
 {
     struct stop_watch watch;
@@ -679,8 +680,8 @@ void master_stop(struct master *master)
     backups_free(master->backups);
     journal_close(master->journal);
     leadership_free(atomic_load(&master->leadership));
-    /* No call is left, but jobs may still run their last lines. Jobs in reads start jobs in names and
-     * lists, and the other way round: so reads is closed first and freed last. */
+    /* No call is left, but jobs may still be finishing. Jobs in `reads` submit to `names` and
+     * `lists` and vice versa, so `reads` is closed first and freed last. */
     pool_close(master->reads);
     pool_free(master->probes);
     pool_free(master->names);

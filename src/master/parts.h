@@ -1,5 +1,5 @@
-/* The master's parts, as they see each other. They are set once, before the RPC server serves, and
- * stay until it has stopped; each locks itself. */
+/* The master's components. They are set once before the RPC server serves, and remain until it has
+ * stopped. Each does its own locking. */
 #ifndef ALX_MASTER_PARTS_H
 #define ALX_MASTER_PARTS_H
 
@@ -49,31 +49,31 @@ struct master {
     struct ufs_sync *sync;
     struct active_sync *active_sync;
     struct delegations *delegations;
-    struct turns *turns;      /* of clients that append to one file */
-    struct fs_delays *delays; /* calls that wait for one of these to end */
+    struct turns *turns;      /* locks of clients that append to the same file */
+    struct fs_delays *delays; /* calls waiting for one of those locks or a delegation */
     struct watchers *watchers;
-    struct fs_watch *watch; /* looks after them */
-    struct fs_moves *moves; /* renames that stores are making */
+    struct fs_watch *watch; /* services the watchers */
+    struct fs_moves *moves; /* renames in progress in a UFS */
     struct audit *audit;
-    struct worker_channels *workers; /* for what is asked of them */
-    struct conf_check *conf_check;   /* what they said of their configuration */
+    struct worker_channels *workers; /* for requests to workers */
+    struct conf_check *conf_check;   /* the workers' reported configurations */
     struct persist *persist;
     struct jobs *jobs;
     struct backups *backups;
     struct upkeep *upkeep;
     struct leadership *_Atomic leadership; /* NULL until this master serves */
-    struct pool *names;                    /* what asks the name service */
+    struct pool *names;                    /* name service lookups */
     struct pool *lists;                    /* long listings */
-    struct pool *probes;                   /* stores that are to be mounted */
-    struct pool *reads;                    /* the disk of the metastore */
+    struct pool *probes;                   /* probes of UFSs being mounted */
+    struct pool *reads;                    /* metastore disk reads */
     struct rpc_server *rpc;
     struct rpc_auth *auth;
     struct master_web *web;
-    char host[256]; /* as announced: alluxio.master.hostname */
+    char host[256]; /* as advertised: alluxio.master.hostname */
     uint16_t rpc_port, web_port;
     int64_t start_ms; /* wall time */
     char version[32];
-    _Atomic uint64_t block_size_bytes; /* of files loaded from a UFS */
+    _Atomic uint64_t block_size_bytes; /* for files loaded from a UFS */
 };
 
 #endif

@@ -1,5 +1,6 @@
-/* enter() makes each directory, copy_fill() finds the next wave, copy_wave() has it done, copy_settle() counts it. The
- * copies belong to whoever wants the job, and he may neither read nor write by it what he could not himself. */
+/* The first walk of a copy job. enter_directory() creates each directory, fill_wave() collects the
+ * next wave of files, copy_wave() copies them, and copy_settle() counts them. The copies belong to
+ * the job's user, and the job has only that user's permissions. */
 #include "master/jobs/copy.h"
 
 #include <inttypes.h>
@@ -32,9 +33,10 @@ char *copy_target_of(const struct copying *copying, const char *path)
                         rest);
 }
 
-/* --- The defaults of the target's path (fsadmin pathConf), under the namespace's lock --- */
+/* --- Path defaults of the target (fsadmin pathConf), under the namespace lock --- */
 
-/* Of the nearest path that has @key; it was checked as it was set. NULL: none has. */
+/* Return the value of @key on the nearest ancestor that has it, or NULL. It was validated when
+ * set. */
 static const char *default_of(const struct copying *copying, const struct copy_item *item,
                               const char *key)
 {
@@ -50,8 +52,8 @@ static const char *default_of(const struct copying *copying, const struct copy_i
     return value;
 }
 
-/* False: @text is NULL. */
-static bool take_count(const char *text, int32_t *out)
+/* Parse a count. Return false if @text is NULL. */
+static bool parse_count(const char *text, int32_t *out)
 {
     if (text != NULL) {
         *out = (int32_t)strtol(text, NULL, 10);
@@ -59,9 +61,10 @@ static bool take_count(const char *text, int32_t *out)
     return text != NULL;
 }
 
-static void take_ttl(const struct copying *copying, struct copy_item *item)
+static void apply_default_ttl(const struct copying *copying, struct copy_item *item)
 {
-    static const char *const actions[] = {"DELETE", "FREE", "DELETE_ALLUXIO"}; /* as TtlAction */
+    /* in TtlAction order */
+    static const char *const actions[] = {"DELETE", "FREE", "DELETE_ALLUXIO"};
     const char *ttl = default_of(copying, item, CONF_ALLUXIO_USER_FILE_CREATE_TTL), *action;
     struct alx_error ignored;
 
@@ -81,27 +84,28 @@ static void take_ttl(const struct copying *copying, struct copy_item *item)
     }
 }
 
-/* What the plan wants persisted is so in any case: its source may be removed afterwards. */
-static void take_defaults(const struct copying *copying, struct copy_item *item)
+/* Apply the path defaults. They never override the plan's persist flag, because the source may be
+ * removed afterwards. */
+static void apply_defaults(const struct copying *copying, struct copy_item *item)
 {
     Alluxd__Worker__CopyRequest *wire = &item->wire;
     const char *type = default_of(copying, item, CONF_ALLUXIO_USER_FILE_WRITETYPE_DEFAULT);
 
     wire->persist = wire->persist || (type != NULL && strcasestr(type, "THROUGH") != NULL);
-    wire->has_replication_min = take_count(
+    wire->has_replication_min = parse_count(
         default_of(copying, item, CONF_ALLUXIO_USER_FILE_REPLICATION_MIN), &wire->replication_min);
-    wire->has_replication_max = take_count(
+    wire->has_replication_max = parse_count(
         default_of(copying, item, CONF_ALLUXIO_USER_FILE_REPLICATION_MAX), &wire->replication_max);
     wire->has_replication_durable =
-        take_count(default_of(copying, item, CONF_ALLUXIO_USER_FILE_REPLICATION_DURABLE),
-                   &wire->replication_durable);
-    take_ttl(copying, item);
+        parse_count(default_of(copying, item, CONF_ALLUXIO_USER_FILE_REPLICATION_DURABLE),
+                    &wire->replication_durable);
+    apply_default_ttl(copying, item);
 }
 
-/* --- What there is to copy --- */
+/* --- Collecting files --- */
 
-/* May a file go there? Under the namespace's lock. *out_copied: this job has done it before, under a leader that
- * could not tell. */
+/* Check that a file may be copied to @target. Set *out_copied if this job already copied it under a
+ * leader that did not record the progress. The caller holds the namespace lock. */
 static enum alx_code check_target(const struct copying *copying, const struct inode_view *source,
                                   const char *target, bool *out_copied, struct alx_error *err)
 {
@@ -122,7 +126,7 @@ static enum alx_code check_target(const struct copying *copying, const struct in
          namespace_operation_done(copying->job->master->ns, (uint64_t)job->id, source->id, NULL));
     return *out_copied || copying->overwrite
                ? ALX_OK
-               : alx_fail(err, ALX_ALREADY_EXISTS, "%s is there already", target);
+               : alx_fail(err, ALX_ALREADY_EXISTS, "%s already exists", target);
 }
 
 static enum alx_code describe_link(struct copying *copying, const struct inode_view *file,
@@ -131,7 +135,7 @@ static enum alx_code describe_link(struct copying *copying, const struct inode_v
     const Alluxd__Journal__OptionalAttrs *opt_attrs = namespace_opt_attrs(file, copying->arena);
 
     item->wire.link = opt_attrs == NULL ? NULL : opt_attrs->link;
-    return item->wire.link == NULL ? alx_fail(err, ALX_INTERNAL, "where it leads is not known")
+    return item->wire.link == NULL ? alx_fail(err, ALX_INTERNAL, "the symlink target is unknown")
                                    : ALX_OK;
 }
 
@@ -145,7 +149,7 @@ static enum alx_code describe_file(struct copying *copying, const struct inode_v
         return alx_fail(err, ALX_FAILED_PRECONDITION, "it is being written");
     }
     if (file->persistence == INODE_LOST) {
-        return alx_fail(err, ALX_DATA_LOSS, "its data are lost: they were in the cache alone");
+        return alx_fail(err, ALX_DATA_LOSS, "data lost: it was never persisted");
     }
     item->persisted = file->persistence == INODE_PERSISTED;
     item->piece = (Alluxd__Worker__Piece)ALLUXD__WORKER__PIECE__INIT;
@@ -155,7 +159,7 @@ static enum alx_code describe_file(struct copying *copying, const struct inode_v
     item->piece.block_size = (int64_t)file->block_bytes;
     if (item->persisted) {
         if (!ufs_full_path(mount->ufs_uri, ufs_path, uri, sizeof(uri))) {
-            return alx_fail(err, ALX_INVALID_ARGUMENT, "its path in the store is too long");
+            return alx_fail(err, ALX_INVALID_ARGUMENT, "its UFS path is too long");
         }
         item->piece.ufs_path = arena_strdup(copying->arena, uri);
         item->piece.has_content_hash = item->wire.has_mount_id = true;
@@ -177,13 +181,13 @@ void copy_fill_owner(const struct copying *copying, uint32_t mode,
     wire->group = (char *)(uintptr_t)caller_group(&copying->caller);
     wire->has_job_id = wire->has_mode = wire->has_overwrite = wire->has_persist = true;
     wire->job_id = copying->job->message->id;
-    wire->mode = (int32_t)(mode & 0777); /* set-id bits would act for another user */
+    wire->mode = (int32_t)(mode & 0777); /* set-ID bits would apply to another user */
     wire->overwrite = copying->overwrite;
     wire->persist = copying->persist;
 }
 
-/* The user may look through the source, and make names in the target or in what is above it so far. Under the
- * namespace's lock. */
+/* Check that the user may list the source and create entries in the target, or in its nearest
+ * existing ancestor. The caller holds the namespace lock. */
 static enum alx_code check_directory(const struct copying *copying, const char *path,
                                      const char *target, struct namespace_lookup *out_source,
                                      struct alx_error *err)
@@ -194,7 +198,7 @@ static enum alx_code check_directory(const struct copying *copying, const char *
     enum alx_code code = permission_lookup(&copying->caller, ns, path, out_source, err);
 
     if (code == ALX_OK && !out_source->found) {
-        code = alx_fail(err, ALX_NOT_FOUND, "%s is not there any more", path);
+        code = alx_fail(err, ALX_NOT_FOUND, "%s no longer exists", path);
     }
     if (code == ALX_OK && out_source->inode.directory) {
         code = permission_check(&copying->caller, &out_source->inode,
@@ -204,7 +208,7 @@ static enum alx_code check_directory(const struct copying *copying, const char *
         return code;
     }
     (void)snprintf(above, sizeof(above), "%s", target);
-    if (!out_source->inode.directory) { /* a file alone */
+    if (!out_source->inode.directory) { /* the source is a single file */
         path_parent(target, above);
     }
     for (;;) {
@@ -218,16 +222,16 @@ static enum alx_code check_directory(const struct copying *copying, const char *
         memcpy(above, parent, sizeof(above));
     }
     if (code == ALX_OK && !found.inode.directory) {
-        code = alx_fail(err, ALX_ALREADY_EXISTS, "%s is no directory", above);
+        code = alx_fail(err, ALX_ALREADY_EXISTS, "%s is not a directory", above);
     }
     return code == ALX_OK ? permission_check(&copying->caller, &found.inode,
                                              PERMISSION_WRITE | PERMISSION_EXECUTE, above, err)
                           : code;
 }
 
-/* The same for the directory that is walked, once for all files in it. The walk comes back to it after each one that
- * lies in it. */
-static void check_place(struct copying *copying)
+/* Run check_directory() on the current directory, once for all its files. The check is repeated
+ * when the walk returns from a subdirectory. */
+static void check_current_directory(struct copying *copying)
 {
     const char *path = copying->walk.directory, *target;
     struct namespace_lookup source;
@@ -235,7 +239,7 @@ static void check_place(struct copying *copying)
     if (strcmp(path, copying->checked) == 0) {
         return;
     }
-    (void)strcpy(copying->checked, path); /* as large */
+    (void)strcpy(copying->checked, path); /* same size */
     alx_error_clear(&copying->refused);
     target = copy_target_of(copying, path);
     if (target == NULL) {
@@ -245,7 +249,8 @@ static void check_place(struct copying *copying)
     (void)check_directory(copying, path, target, &source, &copying->refused);
 }
 
-/* Its files are copied at the same time. So under a bandwidth it has what may go in a second, or one file. */
+/* Return true if the wave cannot take @more_bytes. Its files are copied concurrently, so with a
+ * bandwidth limit a wave holds one second's worth of data, or one file. */
 static bool is_wave_full(const struct copying *copying, uint64_t more_bytes)
 {
     uint64_t bytes = more_bytes;
@@ -259,13 +264,13 @@ static bool is_wave_full(const struct copying *copying, uint64_t more_bytes)
     return bytes > copying->bandwidth;
 }
 
-static bool see_file(void *context, const struct inode_view *file, const char *path,
-                     const struct mount_view *mount, const char *ufs_path)
+static bool visit_file(void *context, const struct inode_view *file, const char *path,
+                       const struct mount_view *mount, const char *ufs_path)
 {
     struct copying *copying = context;
     bool copied = false;
 
-    if (file->directory) { /* enter() has told why not */
+    if (file->directory) { /* enter_directory() reported the error */
         return true;
     }
     if (is_wave_full(copying, file->length_bytes)) {
@@ -274,7 +279,7 @@ static bool see_file(void *context, const struct inode_view *file, const char *p
     struct copy_item *item = &copying->items[copying->count];
     struct alx_error *err = &item->error;
 
-    check_place(copying);
+    check_current_directory(copying);
     *item = (struct copy_item){.copying = copying,
                                .path = arena_strdup(copying->arena, path),
                                .bytes = file->length_bytes};
@@ -295,9 +300,10 @@ static bool see_file(void *context, const struct inode_view *file, const char *p
                check_target(copying, file, item->wire.target, &copied, err) == ALX_OK && !copied) {
         item->wire.has_version = copying->move;
         item->wire.version = inode_version(file);
-        item->wire.has_operation = !copying->overwrite; /* else repeating it brings new content */
+        /* with overwrite, a retry copies the latest version */
+        item->wire.has_operation = !copying->overwrite;
         item->wire.operation = (int64_t)file->id;
-        take_defaults(copying, item);
+        apply_defaults(copying, item);
         (void)(file->link ? describe_link(copying, file, item, err)
                           : describe_file(copying, file, mount, ufs_path, item, err));
     }
@@ -307,9 +313,9 @@ static bool see_file(void *context, const struct inode_view *file, const char *p
 
 /* --- Directories --- */
 
-/* Have the names in copying->walk.directory, and make a directory like it. *out_error says why that failed, or OK.
- * False: the job is to stop. */
-static bool enter(struct copying *copying, struct alx_error *out_error)
+/* Load the listing of copying->walk.directory and create its counterpart in the target. The result
+ * goes to *out_error. Return false if the job must stop. */
+static bool enter_directory(struct copying *copying, struct alx_error *out_error)
 {
     struct copy_item *item = &copying->items[0];
     struct namespace_lookup source = {0};
@@ -359,10 +365,10 @@ static bool enter(struct copying *copying, struct alx_error *out_error)
     return true;
 }
 
-/* --- All --- */
+/* --- The walk --- */
 
-/* The next wave, up to a directory that was not entered yet. */
-static enum load_walk_end fill(struct copying *copying, load_walk_fn see)
+/* Collect the next wave, stopping at a directory that has not been entered yet. */
+static enum load_walk_end fill_wave(struct copying *copying, load_walk_fn see)
 {
     const struct load_walk place = copying->walk;
     const Alluxd__Jobs__Copy *plan = copying->job->message->plan->copy;
@@ -378,11 +384,11 @@ static enum load_walk_end fill(struct copying *copying, load_walk_fn see)
         arena_reset(copying->arena);
         copying->walk = place;
         copying->count = copying->looked = 0;
-        copying->checked[0] = copying->waits_for[0] = '\0'; /* things change */
+        copying->checked[0] = copying->waits_for[0] = '\0'; /* may have changed since */
         memory_read_begin(&read, copying->job->master->ns);
         end = load_walk_on(&copying->walk, copying->job->master->ns, see, copying);
     } while (memory_read_retry(&read));
-    copying->give_up |= read.unread; /* what seems to be absent may be there */
+    copying->give_up |= read.unread; /* what seemed absent may exist */
     return end;
 }
 
@@ -443,13 +449,13 @@ static void end(struct job *job)
     pthread_mutex_unlock(&job->lock);
 }
 
-/* False: the job is to stop, or begun anew. */
-static bool enter_in_time(struct copying *copying)
+/* Enter a directory, waiting out transient errors. Return false if the job must stop or restart. */
+static bool enter_with_retries(struct copying *copying)
 {
     struct alx_error error;
 
     for (;;) {
-        if (!enter(copying, &error) || copying->give_up) {
+        if (!enter_directory(copying, &error) || copying->give_up) {
             return false;
         }
         if (!persist_may_pass(error.code) || copying->late) {
@@ -471,37 +477,37 @@ bool copy_next_wave(struct copying *copying, load_walk_fn see, enum load_walk_en
 {
     for (;;) {
         const struct load_walk place = copying->walk;
-        const struct alx_error *away;
+        const struct alx_error *unavailable;
 
-        *out_end = fill(copying, see);
+        *out_end = fill_wave(copying, see);
         if (copying->give_up || !copy_wave(copying)) {
             return false;
         }
-        away = copy_find_away(copying);
-        if (away == NULL || copying->late) {
+        unavailable = copy_find_away(copying);
+        if (unavailable == NULL || copying->late) {
             return true;
         }
-        if (!copy_wait_after(copying, away)) {
+        if (!copy_wait_after(copying, unavailable)) {
             return false;
         }
         copying->walk = place;
     }
 }
 
-/* False: the job is to stop, or begun anew. */
+/* Run the first walk. Return false if the job must stop or restart. */
 static bool copy_tree(struct copying *copying, void (*keep)(struct job *job))
 {
     enum load_walk_end end;
 
     do {
-        if (!copy_next_wave(copying, see_file, &end)) {
+        if (!copy_next_wave(copying, visit_file, &end)) {
             return false;
         }
         if (copying->count > 0 && copy_find_away(copying) == NULL) {
             copy_went_on(copying);
         }
         copy_settle(copying);
-        if (end == LOAD_WALK_ENTERS && !enter_in_time(copying)) {
+        if (end == LOAD_WALK_ENTERS && !enter_with_retries(copying)) {
             return false;
         }
         keep(copying->job);
@@ -509,14 +515,15 @@ static bool copy_tree(struct copying *copying, void (*keep)(struct job *job))
     return true;
 }
 
-/* What is counted so far is not counted again by the next leader, who may find less in the source. */
+/* Switch to VERIFYING and save that at once, so that the next leader does not recount: it may find
+ * fewer files in the source. */
 static bool begin_second_walk(struct copying *copying, void (*keep)(struct job *job))
 {
     Alluxd__Jobs__Progress *progress = copying->job->message->progress;
 
     pthread_mutex_lock(&copying->job->lock);
     job_set_text(&progress->cursor, "");
-    bool begun = progress->cursor[0] == '\0'; /* else there was no memory */
+    bool begun = progress->cursor[0] == '\0'; /* false if out of memory */
     if (begun) {
         progress->state = ALLUXD__JOBS__STATE__VERIFYING;
     }
@@ -527,8 +534,8 @@ static bool begin_second_walk(struct copying *copying, void (*keep)(struct job *
     return begun;
 }
 
-/* False: the job is to stop, or begun anew. */
-static bool run(struct copying *copying, void (*keep)(struct job *job))
+/* Run both walks. Return false if the job must stop or restart. */
+static bool run_walks(struct copying *copying, void (*keep)(struct job *job))
 {
     const Alluxd__Jobs__Progress *progress = copying->job->message->progress;
 
@@ -545,7 +552,7 @@ void copy_run(struct job *job, void (*keep)(struct job *job))
     struct copying *copying = calloc(1, sizeof(*copying));
 
     if (copying == NULL) {
-        return; /* the keeper begins it anew */
+        return; /* the scheduler restarts the job */
     }
     copying->job = job;
     copying->root = plan->path;
@@ -556,7 +563,7 @@ void copy_run(struct job *job, void (*keep)(struct job *job))
     copying->names = tree_names_new(job, false);
     if (copying->arena != NULL && copying->groups != NULL && copying->names != NULL) {
         caller_init(&copying->caller, &job->master->permission, plan->user, copying->groups);
-        if (run(copying, keep)) {
+        if (run_walks(copying, keep)) {
             end(job);
         }
     }

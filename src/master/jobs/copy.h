@@ -1,14 +1,14 @@
-/* Copies a tree to another place of the namespace: the workers do it, a file at a time each.
+/* Copy a tree within the namespace. The workers do the copying, one file per request.
  *
- * The tree is walked in waves of some dozen files. Each wave is whole, with what was tried again, before the next
- * one begins: so the progress always fits its cursor, and memory is bounded. When all is copied the job is VERIFYING
- * until all is persisted. */
+ * The tree is walked in waves of a few dozen files. A wave finishes, including its retries, before
+ * the next starts. This keeps the progress consistent with its cursor and bounds memory. After
+ * copying, the job stays VERIFYING until all copies are persisted. */
 #ifndef ALX_MASTER_COPY_H
 #define ALX_MASTER_COPY_H
 
 #include "master/jobs/job.h"
 
-/* Returns when the job has ended, or is to stop. @keep is called between steps. */
+/* Run the job until it ends or must stop. Call @keep between steps to save the progress. */
 void copy_run(struct job *job, void (*keep)(struct job *job));
 
 #endif

@@ -1,6 +1,6 @@
-/* A second walk waits until each copy is persisted: until then its data may lie on one worker alone, and who removes
- * the source when the job has succeeded would lose them with it. That walk also gives its mode to each directory whose
- * owner could not have filled it with that. */
+/* The second walk waits until each copy is persisted. Until then the data may be on a single
+ * worker, and a user who removed the source after the job succeeded could lose it. This walk also
+ * restores the mode of directories that were created with extra owner permissions. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -9,7 +9,7 @@
 #include "master/namespace/memory_read.h"
 #include "master/persist/persist.h"
 
-#define LOOK_FILES 1000u /* at their copies, under one lock */
+#define CHECK_FILES 1000u /* copies checked per lock acquisition */
 
 static void add_failure(struct copying *copying, const struct inode_view *file, const char *path,
                         const struct inode_view *copy, const struct alx_error *error)
@@ -26,8 +26,8 @@ static void add_failure(struct copying *copying, const struct inode_view *file, 
     copying->give_up |= item->path == NULL;
 }
 
-/* Is it worth waiting until this copy is persisted? If not, @err says why. */
-static bool may_come(struct copying *copying, uint64_t copy_id, struct alx_error *err)
+/* Return true if this copy may still be persisted. Otherwise set @err. */
+static bool may_be_persisted(struct copying *copying, uint64_t copy_id, struct alx_error *err)
 {
     enum persist_trouble trouble = persist_get_trouble(copying->job->master->persist, copy_id, err);
 
@@ -40,15 +40,16 @@ static bool may_come(struct copying *copying, uint64_t copy_id, struct alx_error
         return true;
     }
     if (err->code == ALX_OK) {
-        (void)alx_fail(err, ALX_UNAVAILABLE, "its store has taken nothing for long");
+        (void)alx_fail(err, ALX_UNAVAILABLE, "its UFS has accepted no writes for too long");
     }
-    (void)alx_wrap(err, "its copy is in the cache alone");
+    (void)alx_wrap(err, "its copy is not persisted");
     return false;
 }
 
-/* Stops before a file whose copy is still to be persisted. What will not be, becomes an item. */
-static bool see_copy(void *context, const struct inode_view *file, const char *path,
-                     const struct mount_view *mount, const char *ufs_path)
+/* Check the copy of @file. Stop the walk before a copy that is waiting to be persisted. Add a
+ * failed item for one that never will be. */
+static bool visit_copy(void *context, const struct inode_view *file, const char *path,
+                       const struct mount_view *mount, const char *ufs_path)
 {
     struct copying *copying = context;
     char *target = copy_target_of(copying, path);
@@ -56,34 +57,35 @@ static bool see_copy(void *context, const struct inode_view *file, const char *p
     struct alx_error err;
 
     (void)mount, (void)ufs_path;
-    if (file->directory) { /* the first walk has told why not */
+    if (file->directory) { /* the first walk reported the error */
         return true;
     }
     if (target == NULL) {
         copying->give_up = true;
         return false;
     }
-    if (copying->looked++ == LOOK_FILES || copying->count == COPY_WAVE_FILES) {
+    if (copying->looked++ == CHECK_FILES || copying->count == COPY_WAVE_FILES) {
         return false;
     }
     namespace_lookup(copying->job->master->ns, target, NULL, NULL, &copy);
-    bool there = copy.found && !copy.inode.directory;
-    if (there && copy.inode.persistence == INODE_TO_BE_PERSISTED) {
-        if (may_come(copying, copy.inode.id, &err)) {
+    bool exists = copy.found && !copy.inode.directory;
+    if (exists && copy.inode.persistence == INODE_TO_BE_PERSISTED) {
+        if (may_be_persisted(copying, copy.inode.id, &err)) {
             (void)snprintf(copying->waits_for, sizeof(copying->waits_for), "%s", target);
             return false;
         }
         add_failure(copying, file, path, &copy.inode, &err);
-    } else if (there && copy.inode.persistence == INODE_LOST) {
+    } else if (exists && copy.inode.persistence == INODE_LOST) {
         (void)alx_fail(&err, ALX_DATA_LOSS, "its copy was lost before it was persisted");
         add_failure(copying, file, path, &copy.inode, &err);
     } else if (copying->move) {
-        copy_see_moved(copying, file, path, there ? &copy.inode : NULL);
+        copy_see_moved(copying, file, path, exists ? &copy.inode : NULL);
     }
     return true;
 }
 
-/* Did this job make the directory so that its owner could fill it? Whatever else was there stays as it is. */
+/* Return true if this job created the directory with extra owner permissions. Other directories
+ * keep their mode. */
 static bool is_open_copy(const struct copying *copying, const struct inode_view *copy,
                          const struct inode_view *source)
 {
@@ -92,7 +94,7 @@ static bool is_open_copy(const struct copying *copying, const struct inode_view 
            (copy->mode & 0777u) == ((source->mode & 0777u) | 0700u);
 }
 
-/* False: the job is to stop, or begun anew. */
+/* Give the copy of directory @path its final mode. Return false if the job must stop or restart. */
 static bool set_mode(struct copying *copying, const char *path)
 {
     struct copy_item *item = &copying->items[0];
@@ -137,9 +139,9 @@ static bool set_mode(struct copying *copying, const char *path)
     return true;
 }
 
-/* What attempts have left beside the copies in a directory, since their master or worker died: up to a wave of it.
- * False: no memory, or the metastore cannot be read. */
-static bool find_left(struct copying *copying, const char *path)
+/* Collect up to one wave of temporary files that attempts left in a directory when their master or
+ * worker died. Return false if out of memory or if the metastore is unreadable. */
+static bool find_leftovers(struct copying *copying, const char *path)
 {
     const struct namespace *ns = copying->job->master->ns;
     char prefix[24], place[PATH_BUFFER_BYTES], file[PATH_BUFFER_BYTES];
@@ -159,7 +161,7 @@ static bool find_left(struct copying *copying, const char *path)
         (void)snprintf(place, sizeof(place), "%s", target);
         memory_read_begin(&read, copying->job->master->ns);
         namespace_lookup(ns, place, NULL, NULL, &found);
-        if (!found.found || !found.inode.directory) { /* a file alone */
+        if (!found.found || !found.inode.directory) { /* the source is a single file */
             path_parent(target, place);
             namespace_lookup(ns, place, NULL, NULL, &found);
         }
@@ -183,17 +185,17 @@ static bool find_left(struct copying *copying, const char *path)
     return !copying->give_up && !read.unread;
 }
 
-/* False: the job is to stop, or begun anew. */
-static bool remove_left(struct copying *copying, const char *path)
+/* Remove leftover temporary files. Return false if the job must stop or restart. */
+static bool remove_leftovers(struct copying *copying, const char *path)
 {
     bool again = true;
 
     while (again) {
-        if (!find_left(copying, path) || (copying->count > 0 && !copy_wave(copying))) {
+        if (!find_leftovers(copying, path) || (copying->count > 0 && !copy_wave(copying))) {
             return false;
         }
         again = copying->count == COPY_WAVE_FILES;
-        for (size_t i = 0; i < copying->count; i++) { /* what cannot be removed stays */
+        for (size_t i = 0; i < copying->count; i++) { /* do not loop on a failed removal */
             again &= copying->items[i].error.code == ALX_OK;
         }
         copying->count = 0;
@@ -201,14 +203,15 @@ static bool remove_left(struct copying *copying, const char *path)
     return true;
 }
 
-/* The walk was in @path before. False: the job is to stop, or begun anew. */
-static bool leave(struct copying *copying, char path[PATH_BUFFER_BYTES])
+/* Finish the directories that the walk has left since it was in @path. Return false if the job must
+ * stop or restart. */
+static bool leave_directories(struct copying *copying, char path[PATH_BUFFER_BYTES])
 {
     char parent[PATH_BUFFER_BYTES];
 
     while (path_has_prefix(path, copying->root) &&
            (copying->walk.ended || !path_has_prefix(copying->walk.directory, path))) {
-        if (!remove_left(copying, path) || !set_mode(copying, path) ||
+        if (!remove_leftovers(copying, path) || !set_mode(copying, path) ||
             (copying->move && !copy_remove_directory(copying, path))) {
             return false;
         }
@@ -221,14 +224,14 @@ static bool leave(struct copying *copying, char path[PATH_BUFFER_BYTES])
     return true;
 }
 
-/* False: the job rests, or is to stop. */
+/* Wait for a copy to be persisted. Return false if the job is suspended or must stop. */
 static bool wait_for_copy(struct copying *copying)
 {
     const char *before = copying->job->message->progress->reason;
     char what[PATH_BUFFER_BYTES + 64], reason[sizeof(what) + sizeof(copying->delayed.message) + 2];
 
     (void)snprintf(what, sizeof(what), "waits until %s is persisted", copying->waits_for);
-    if (strncmp(before, what, strlen(what)) != 0) { /* the one before it is */
+    if (strncmp(before, what, strlen(what)) != 0) { /* the previous copy was persisted */
         copy_went_on(copying);
     }
     (void)snprintf(reason, sizeof(reason), "%s%s%s", what,
@@ -243,16 +246,16 @@ bool copy_await_persisted(struct copying *copying, void (*keep)(struct job *job)
     enum load_walk_end end;
 
     do {
-        (void)strcpy(before, copying->walk.directory); /* as large */
-        if (!copy_next_wave(copying, see_copy, &end)) {
+        (void)strcpy(before, copying->walk.directory); /* same size */
+        if (!copy_next_wave(copying, visit_copy, &end)) {
             return false;
         }
-        copying->walk.listed |= end == LOAD_WALK_ENTERS; /* by the first walk */
+        copying->walk.listed |= end == LOAD_WALK_ENTERS; /* listed by the first walk */
         copy_settle(copying);
         if (copying->waits_for[0] != '\0' && !wait_for_copy(copying)) {
             return false;
         }
-        if (job_is_stopping(copying->job) || !leave(copying, before)) {
+        if (job_is_stopping(copying->job) || !leave_directories(copying, before)) {
             return false;
         }
         keep(copying->job);

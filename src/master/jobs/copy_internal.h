@@ -1,5 +1,5 @@
-/* What the files of copy.h share: copy.c walks the tree and has it copied, copy_wave.c asks workers, copy_wait.c waits
- * for them and for stores, copy_end.c until all is persisted. */
+/* Internals of copy.h. copy.c walks and copies the tree, copy_wave.c sends requests to workers,
+ * copy_wait.c waits for unavailable workers and UFSs, and copy_end.c waits for persistence. */
 #ifndef ALX_MASTER_COPY_INTERNAL_H
 #define ALX_MASTER_COPY_INTERNAL_H
 
@@ -14,14 +14,14 @@
 
 struct copy_item {
     struct copying *copying;
-    const char *path; /* of the source */
+    const char *path; /* source path */
     uint64_t bytes;
     Alluxd__Worker__CopyRequest wire;
     Alluxd__Worker__Piece piece;
     bool persisted;
-    bool counted; /* as copied, by the first walk */
+    bool counted; /* the first walk counted it as copied */
     bool asked;
-    bool done; /* for good; with @error, unless that is OK */
+    bool done; /* final; failed unless @error is OK */
     struct alx_error error;
     struct worker_channel *channel;
     struct rpc_request request;
@@ -30,81 +30,83 @@ struct copy_item {
 struct copying {
     struct job *job;
     const char *root, *target; /* borrowed from the plan */
-    struct arena *arena;       /* of one wave */
+    struct arena *arena;       /* reset for each wave */
     const struct group_list *groups;
     struct caller caller;
-    bool overwrite, persist; /* as the plan says at the moment */
-    uint64_t bandwidth;      /* the same; bytes a second, 0: no limit */
-    uint64_t send_ms;        /* monotonic; by the bandwidth nothing is asked for before */
+    bool overwrite, persist; /* current values of the plan */
+    uint64_t bandwidth;      /* likewise; bytes per second, 0: no limit */
+    uint64_t send_ms;        /* monotonic; earliest next request under the bandwidth limit */
     bool move;
     struct load_walk walk;
     struct tree_names *names;
-    char checked[PATH_BUFFER_BYTES]; /* a directory of the source */
-    struct alx_error refused;        /* why the user may copy nothing out of it, or OK */
+    char checked[PATH_BUFFER_BYTES]; /* the source directory checked last */
+    struct alx_error refused;        /* result of that permission check */
     struct copy_item items[COPY_WAVE_FILES];
     size_t count;
-    size_t looked;                     /* second walk: at so many copies */
-    char waits_for[PATH_BUFFER_BYTES]; /* the copy that is to be persisted; "": none */
-    struct alx_error delayed;          /* why it is not yet, or OK: nothing has failed */
-    uint64_t patient_until_ms;         /* monotonic: then whoever only waits gives his place away */
-    bool late;                         /* nothing more is waited for, see copy_went_on() */
+    size_t looked;                     /* second walk: copies checked */
+    char waits_for[PATH_BUFFER_BYTES]; /* the copy awaiting persistence; "": none */
+    struct alx_error delayed;          /* its last persist error, or OK */
+    uint64_t patient_until_ms;         /* monotonic; a job still waiting then is suspended */
+    bool late;                         /* the wait timed out; cleared by copy_went_on() */
     uint64_t next_worker;
-    bool give_up; /* no memory, or the metastore cannot be read: the keeper begins the job anew */
-    size_t asked; /* under the job's lock: no answer yet */
+    bool give_up; /* out of memory or metastore unreadable: restart the job */
+    size_t asked; /* requests in flight; under the job's lock */
 };
 
-/* Where @path of the source goes. NULL: out of memory. */
+/* Return the target path for the source @path, or NULL if out of memory. */
 char *copy_target_of(const struct copying *copying, const char *path);
-/* For whom the worker does it, and what the plan says. */
+/* Fill in the user, the mode and the plan's options. */
 void copy_fill_owner(const struct copying *copying, uint32_t mode,
                      Alluxd__Worker__CopyRequest *wire);
 
-/* The next wave of what @see finds, up to a directory that was not entered yet. Waits for what is away. False: the job
- * is to stop, rests, or is to be begun anew. */
+/* Process the next wave that @see collects, stopping at a directory that has not been entered yet.
+ * Wait for unavailable workers and UFSs. Return false if the job must stop, suspend or restart. */
 bool copy_next_wave(struct copying *copying, load_walk_fn see, enum load_walk_end *out_end);
-/* The wave is counted, and the job's cursor is behind it. */
+/* Count the wave and advance the job's cursor past it. */
 void copy_settle(struct copying *copying);
-/* Under the job's lock. */
+/* Record a failed file. The caller holds the job's lock. */
 void copy_note_failure(struct job *job, const char *path, const struct alx_error *error);
 
 /* --- copy_wave.c --- */
 
-/* What is not done afterwards has failed again and again, since something is away. False: the job is to stop, and
- * nothing of this counts. */
+/* Send the wave, with retries. Items not done afterwards kept failing with transient errors. Return
+ * false if the job must stop; the wave then does not count. */
 bool copy_wave(struct copying *copying);
-/* Has nothing of it come to an end? Then why; else NULL. */
+/* Return the transient error if no request of the wave has finished, otherwise NULL. */
 const struct alx_error *copy_find_away(const struct copying *copying);
-/* False: the job is to stop. */
+/* Back off before a retry. Return false if the job must stop. */
 bool copy_pause_before(struct copying *copying, unsigned attempt);
 
 /* --- copy_wait.c --- */
 
-/* The job begins, or goes on after a rest. */
+/* Reset the wait state when the job starts or resumes. */
 void copy_begin_waiting(struct copying *copying);
-/* Wait a moment; @reason says for what. @away: since a store or the workers are away. A job that does that for long
- * rests: it ends, and the keeper begins it anew later, so that others have its place. False: now, or since it is to
- * stop. After alluxd.job.ufs.retry.max.duration with @away it is late: nothing is worth waiting for any more. */
+/* Wait briefly and report @reason. @away means that a UFS or the workers are unavailable. A job
+ * that waits for long is suspended to free its slot, and the scheduler resumes it later. Return
+ * false if the job is suspended or must stop. After alluxd.job.ufs.retry.max.duration with @away,
+ * copying->late is set and the job waits no more. */
 bool copy_wait(struct copying *copying, bool away, const char *reason);
-/* The same for what has failed with @error, which may pass. */
+/* Like copy_wait(), after the transient @error. */
 bool copy_wait_after(struct copying *copying, const struct alx_error *error);
-/* Something has succeeded that was waited for, or need not be. */
+/* Note that the job made progress, which restarts the wait timers. */
 void copy_went_on(struct copying *copying);
 
 /* --- copy_end.c --- */
 
-/* The second walk. False: the job is to stop, or begun anew. */
+/* Run the second walk. Return false if the job must stop or restart. */
 bool copy_await_persisted(struct copying *copying, void (*keep)(struct job *job));
 
-/* --- copy_move.c: the source goes, once the copy is persisted --- */
+/* --- copy_move.c: removing the source once its copy is persisted --- */
 
-/* Is @copy, at the file's place in the target, what this user has made of this very file to move it? */
+/* Return true if @copy is the copy that this user's move made of this version of @file. */
 bool copy_is_moved(const struct copying *copying, const struct inode_view *file,
                    const struct inode_view *copy);
-/* One more file of the source that has no copy to wait for. @copy NULL: there is none. Becomes an item, if there is
- * anything to do or to tell. */
+/* Handle a source file that has no copy to wait for. @copy is NULL if there is none. Add an item if
+ * there is something to remove or report. */
 void copy_see_moved(struct copying *copying, const struct inode_view *file, const char *path,
                     const struct inode_view *copy);
-/* All in this directory of the source is dealt with. False: the job is to stop, or begun anew. */
+/* Remove a source directory whose entries are all processed. Return false if the job must stop or
+ * restart. */
 bool copy_remove_directory(struct copying *copying, const char *path);
 
 #endif

@@ -1,6 +1,6 @@
-/* A file of the source is removed by one change of the master, which looks whether it is still the one that was copied:
- * by its version, which lies with the copy. So nothing has to be remembered, and whoever leads next goes on. What was
- * changed or added meanwhile stays, and is named. */
+/* A source file is removed by a single journal change, on condition that its version equals the one
+ * recorded in the copy. No other state is needed, so the next leader can continue. Files changed or
+ * added in the meantime are kept and reported. */
 #include <string.h>
 
 #include "common/base/times.h"
@@ -8,7 +8,7 @@
 #include "master/metastore/inode_version.h"
 #include "master/namespace/memory_read.h"
 
-#define ADDED "it stays: it was changed or added after the tree was copied"
+#define ADDED "not removed: it was changed or added after the tree was copied"
 
 bool copy_is_moved(const struct copying *copying, const struct inode_view *file,
                    const struct inode_view *copy)
@@ -39,11 +39,11 @@ void copy_see_moved(struct copying *copying, const struct inode_view *file, cons
                                .counted = copy != NULL && copy->creation_ms >= start_ms};
     copying->give_up |= item->path == NULL;
     bool moved = copy != NULL && copy_is_moved(copying, file, copy);
-    /* Links may be the namespace's alone. */
+    /* A symlink may exist only in the namespace. */
     if (moved && copy->persistence != INODE_PERSISTED && !copy->link) {
         item->done = true;
         (void)alx_fail(&item->error, ALX_FAILED_PRECONDITION,
-                       "it stays: its copy is in the cache alone");
+                       "not removed: its copy is not persisted");
         copying->count++;
     } else if (moved) {
         alluxd__worker__copy_request__init(&item->wire);
@@ -57,18 +57,18 @@ void copy_see_moved(struct copying *copying, const struct inode_view *file, cons
         item->done = true;
         (void)alx_fail(&item->error, ALX_FAILED_PRECONDITION, ADDED);
         copying->count++;
-    } /* else the first walk has told why it was not copied */
+    } /* otherwise the first walk reported the error */
 }
 
-static void stays(struct copying *copying, const char *path, const struct alx_error *error)
+static void report_kept(struct copying *copying, const char *path, const struct alx_error *error)
 {
     pthread_mutex_lock(&copying->job->lock);
     copy_note_failure(copying->job, path, error);
     pthread_mutex_unlock(&copying->job->lock);
 }
 
-/* Has this been told of @path, or of something below it? */
-static bool is_named(const struct copying *copying, const char *path)
+/* Return true if a failure was reported for @path or a descendant. */
+static bool is_reported(const struct copying *copying, const char *path)
 {
     const Alluxd__Jobs__Progress *progress = copying->job->message->progress;
 
@@ -77,10 +77,11 @@ static bool is_named(const struct copying *copying, const char *path)
             return true;
         }
     }
-    return progress->n_failures == JOB_FAILURES_MAX; /* nobody knows */
+    return progress->n_failures == JOB_FAILURES_MAX; /* list full: assume so */
 }
 
-/* In a directory of the source, up to a wave. False: it is none, or the root of a mount. */
+/* List up to one wave of a source directory's entries. Return false if it is not a directory, or is
+ * a mount point. */
 static bool find_names(struct copying *copying, const char *path, const char **out,
                        size_t *out_count)
 {
@@ -105,7 +106,7 @@ static bool find_names(struct copying *copying, const char *path, const char **o
     return found.found && found.inode.directory && !found.inode.mount_point;
 }
 
-/* Its copy is there. */
+/* Return true if the directory's copy exists. */
 static bool has_copy(struct copying *copying, const char *path)
 {
     const char *target = copy_target_of(copying, path);
@@ -122,9 +123,9 @@ static bool has_copy(struct copying *copying, const char *path)
     return found.found && found.inode.directory;
 }
 
-/* What is in it has been named already, or has come since. */
-static void name_what_stays(struct copying *copying, const char *path,
-                            const struct alx_error *error)
+/* Report a directory that cannot be removed. Entries not reported yet were added after the copy. */
+static void report_remaining(struct copying *copying, const char *path,
+                             const struct alx_error *error)
 {
     const char *names[COPY_WAVE_FILES];
     struct alx_error added;
@@ -133,12 +134,12 @@ static void name_what_stays(struct copying *copying, const char *path,
     (void)alx_fail(&added, ALX_FAILED_PRECONDITION, ADDED);
     (void)find_names(copying, path, names, &count);
     for (size_t i = 0; i < count; i++) {
-        if (names[i] != NULL && !is_named(copying, names[i])) {
-            stays(copying, names[i], &added);
+        if (names[i] != NULL && !is_reported(copying, names[i])) {
+            report_kept(copying, names[i], &added);
         }
     }
-    if (!is_named(copying, path)) {
-        stays(copying, path, error);
+    if (!is_reported(copying, path)) {
+        report_kept(copying, path, error);
     }
 }
 
@@ -151,11 +152,11 @@ bool copy_remove_directory(struct copying *copying, const char *path)
     if (!find_names(copying, path, names, &count)) {
         return true;
     }
-    if (!has_copy(copying, path)) { /* it was not copied, or came since */
+    if (!has_copy(copying, path)) { /* not copied, or created since */
         struct alx_error added;
 
         (void)alx_fail(&added, ALX_FAILED_PRECONDITION, ADDED);
-        name_what_stays(copying, path, &added);
+        report_remaining(copying, path, &added);
         return true;
     }
     *item = (struct copy_item){.copying = copying, .path = path};
@@ -170,7 +171,7 @@ bool copy_remove_directory(struct copying *copying, const char *path)
     }
     copying->count = 0;
     if (item->error.code != ALX_OK) {
-        name_what_stays(copying, path, &item->error);
+        report_remaining(copying, path, &item->error);
     }
     return true;
 }

@@ -1,12 +1,13 @@
-/* A store may be away for hours, and many jobs may wait for it. What a job waits for, and since when, is in its
- * progress: so it can rest, and go on under another leader. */
+/* A UFS may be unavailable for hours while many jobs wait for it. The reason and start time of a
+ * wait are kept in the job's progress, so the job can be suspended and resumed under another
+ * leader. */
 #include <stdio.h>
 
 #include "master/jobs/copy_internal.h"
 
-#define LOOK_MS 100u       /* between two looks */
-#define PATIENCE_MS 10000u /* before the first rest */
-#define REST_MIN_MS 2000   /* then a quarter of the time that it has waited */
+#define POLL_MS 100u            /* between checks */
+#define SUSPEND_AFTER_MS 10000u /* before the first suspension */
+#define SUSPEND_MIN_MS 2000     /* minimum suspension; normally a quarter of the time waited */
 
 static int64_t wall_ms(const struct copying *copying)
 {
@@ -21,28 +22,28 @@ static uint64_t mono_ms(const struct copying *copying)
 void copy_begin_waiting(struct copying *copying)
 {
     Alluxd__Jobs__Progress *progress = copying->job->message->progress;
-    bool rested = progress->rests_until_ms != 0;
+    bool resumed = progress->rests_until_ms != 0;
 
-    copying->patient_until_ms = mono_ms(copying) + (rested ? 0 : PATIENCE_MS);
+    copying->patient_until_ms = mono_ms(copying) + (resumed ? 0 : SUSPEND_AFTER_MS);
     pthread_mutex_lock(&copying->job->lock);
     progress->has_rests_until_ms = false;
     progress->rests_until_ms = 0;
     pthread_mutex_unlock(&copying->job->lock);
 }
 
-static int64_t rest_ms(int64_t waited_ms)
+static int64_t suspend_ms(int64_t waited_ms)
 {
     int64_t ms = waited_ms / 4;
 
-    return ms < REST_MIN_MS ? REST_MIN_MS : ms > JOB_REST_MAX_MS ? JOB_REST_MAX_MS : ms;
+    return ms < SUSPEND_MIN_MS ? SUSPEND_MIN_MS : ms > JOB_REST_MAX_MS ? JOB_REST_MAX_MS : ms;
 }
 
 bool copy_wait(struct copying *copying, bool away, const char *reason)
 {
     Alluxd__Jobs__Progress *progress = copying->job->message->progress;
     int64_t now_ms = wall_ms(copying), waited_ms = 0;
-    int64_t most_ms = conf_ms(copying->job->master->conf, CONF_ALLUXD_JOB_UFS_RETRY_MAX_DURATION);
-    bool rests = mono_ms(copying) >= copying->patient_until_ms;
+    int64_t max_ms = conf_ms(copying->job->master->conf, CONF_ALLUXD_JOB_UFS_RETRY_MAX_DURATION);
+    bool suspend = mono_ms(copying) >= copying->patient_until_ms;
 
     pthread_mutex_lock(&copying->job->lock);
     if (!away || progress->waits_since_ms == 0) {
@@ -50,15 +51,15 @@ bool copy_wait(struct copying *copying, bool away, const char *reason)
         progress->waits_since_ms = now_ms;
     }
     waited_ms = now_ms - progress->waits_since_ms;
-    copying->late |= away && waited_ms >= most_ms;
-    rests &= !copying->late;
-    if (rests) {
+    copying->late |= away && waited_ms >= max_ms;
+    suspend &= !copying->late;
+    if (suspend) {
         progress->has_rests_until_ms = true;
-        progress->rests_until_ms = now_ms + rest_ms(waited_ms);
+        progress->rests_until_ms = now_ms + suspend_ms(waited_ms);
     }
     job_set_text(&progress->reason, reason);
     pthread_mutex_unlock(&copying->job->lock);
-    return copying->late || (!rests && job_pause(copying->job, LOOK_MS));
+    return copying->late || (!suspend && job_pause(copying->job, POLL_MS));
 }
 
 bool copy_wait_after(struct copying *copying, const struct alx_error *error)
@@ -73,7 +74,7 @@ void copy_went_on(struct copying *copying)
 {
     Alluxd__Jobs__Progress *progress = copying->job->message->progress;
 
-    copying->patient_until_ms = mono_ms(copying) + PATIENCE_MS;
+    copying->patient_until_ms = mono_ms(copying) + SUSPEND_AFTER_MS;
     copying->late = false;
     pthread_mutex_lock(&copying->job->lock);
     progress->waits_since_ms = 0;

@@ -3,9 +3,9 @@
 #include "master/persist/persist.h"
 #include "master/persist/worker_channels.h"
 
-#define PAUSE_MS 250u /* after the first; then twice as long each time */
+#define PAUSE_MS 250u /* first backoff; doubled for each retry */
 
-static void answered(struct rpc_request *request)
+static void on_reply(struct rpc_request *request)
 {
     struct copy_item *item = container_of(request, struct copy_item, request);
     struct job *job = item->copying->job;
@@ -17,7 +17,7 @@ static void answered(struct rpc_request *request)
     pthread_mutex_unlock(&job->lock);
 }
 
-/* What only the cache has is copied by who has most of it; all else by each in its turn. */
+/* Choose a worker: for an unpersisted file the one that holds most of it, otherwise round robin. */
 static const Alluxio__Grpc__WorkerNetAddress *
 choose_worker(struct copying *copying, const struct copy_item *item, unsigned attempt)
 {
@@ -33,8 +33,8 @@ choose_worker(struct copying *copying, const struct copy_item *item, unsigned at
     return block_master_choose(copying->job->master->blocks, &choice, copying->arena);
 }
 
-static enum alx_code ask(struct copying *copying, struct copy_item *item, unsigned attempt,
-                         struct alx_error *err)
+static enum alx_code send_item(struct copying *copying, struct copy_item *item, unsigned attempt,
+                               struct alx_error *err)
 {
     struct worker_channels *channels = copying->job->master->workers;
     const Alluxio__Grpc__WorkerNetAddress *worker = choose_worker(copying, item, attempt);
@@ -54,7 +54,7 @@ static enum alx_code ask(struct copying *copying, struct copy_item *item, unsign
         .path = "/alluxd.worker.WorkerControl/Copy",
         .message = {packed, alluxd__worker__copy_request__pack(&item->wire, packed)},
         .timeout_ms = job_ask_timeout_ms(item->bytes, item->wire.bandwidth),
-        .done = answered,
+        .done = on_reply,
     };
     pthread_mutex_lock(&copying->job->lock);
     copying->asked++;
@@ -63,8 +63,8 @@ static enum alx_code ask(struct copying *copying, struct copy_item *item, unsign
     return ALX_OK;
 }
 
-/* Until all are answered. Whoever wants the job no more wants none of them. */
-static void await_answers(struct copying *copying)
+/* Wait for all replies. Cancel the requests if the job must stop. */
+static void await_replies(struct copying *copying)
 {
     struct job *job = copying->job;
     bool cancelled = false;
@@ -93,8 +93,9 @@ bool copy_pause_before(struct copying *copying, unsigned attempt)
     return job_pause(copying->job, (uint64_t)PAUSE_MS << attempt);
 }
 
-/* Until the bandwidth allows for what was copied before, if there is more to copy. False: the job is to stop. */
-static bool await_turn(struct copying *copying)
+/* Wait until the bandwidth limit allows more data, if there is any to copy. Return false if the job
+ * must stop. */
+static bool await_bandwidth(struct copying *copying)
 {
     uint64_t now_ms = clock_mono_ms(copying->job->master->clock);
 
@@ -106,13 +107,13 @@ static bool await_turn(struct copying *copying)
     return true;
 }
 
-/* Those that are not done. False: nothing may be asked again. */
-static bool ask_all(struct copying *copying, unsigned attempt)
+/* Send all unfinished items and wait for the replies. Return true if any should be retried. */
+static bool send_pending(struct copying *copying, unsigned attempt)
 {
     uint64_t began_ms, bytes = 0;
     bool again = false;
 
-    if (!await_turn(copying)) {
+    if (!await_bandwidth(copying)) {
         return false;
     }
     began_ms = clock_mono_ms(copying->job->master->clock);
@@ -121,15 +122,16 @@ static bool ask_all(struct copying *copying, unsigned attempt)
 
         if (!item->done) {
             item->asked = true;
-            (void)ask(copying, item, attempt, &item->error); /* why not: as if it were the answer */
+            (void)send_item(copying, item, attempt,
+                            &item->error); /* a send error counts as the reply */
         }
     }
-    await_answers(copying);
+    await_replies(copying);
     for (size_t i = 0; i < copying->count; i++) {
         struct copy_item *item = &copying->items[i];
 
         if (item->wire.remove && item->error.code == ALX_NOT_FOUND) {
-            alx_error_clear(&item->error); /* as wanted */
+            alx_error_clear(&item->error); /* already removed */
         }
         if (!item->done && item->error.code == ALX_OK && item->wire.bandwidth > 0) {
             bytes += item->bytes;
@@ -146,7 +148,7 @@ static bool ask_all(struct copying *copying, unsigned attempt)
 bool copy_wave(struct copying *copying)
 {
     for (unsigned attempt = 0;
-         ask_all(copying, attempt) && attempt + 1 < COPY_TRIES && !copying->late; attempt++) {
+         send_pending(copying, attempt) && attempt + 1 < COPY_TRIES && !copying->late; attempt++) {
         if (!copy_pause_before(copying, attempt)) {
             return false;
         }
@@ -156,7 +158,7 @@ bool copy_wave(struct copying *copying)
 
 const struct alx_error *copy_find_away(const struct copying *copying)
 {
-    const struct alx_error *away = NULL;
+    const struct alx_error *unavailable = NULL;
 
     for (size_t i = 0; i < copying->count; i++) {
         const struct copy_item *item = &copying->items[i];
@@ -164,7 +166,7 @@ const struct alx_error *copy_find_away(const struct copying *copying)
         if (item->asked && item->done) {
             return NULL;
         }
-        away = item->asked ? &item->error : away;
+        unavailable = item->asked ? &item->error : unavailable;
     }
-    return away;
+    return unavailable;
 }

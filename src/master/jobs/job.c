@@ -5,8 +5,8 @@
 
 #include "common/base/cond.h"
 
-#define ASK_MS 60000u             /* for the smallest request */
-#define SLOWEST_BYTES_PER_MS 100u /* what a store must manage */
+#define REQUEST_MS 60000u         /* timeout of the smallest request */
+#define SLOWEST_BYTES_PER_MS 100u /* minimum UFS throughput */
 
 void job_set_text(char **text, const char *value)
 {
@@ -62,7 +62,7 @@ bool job_pause(struct job *job, uint64_t ms)
 uint32_t job_ask_timeout_ms(uint64_t bytes, uint64_t bandwidth)
 {
     uint64_t ms =
-        ASK_MS + bytes / SLOWEST_BYTES_PER_MS + (bandwidth == 0 ? 0 : bytes * 1000 / bandwidth);
+        REQUEST_MS + bytes / SLOWEST_BYTES_PER_MS + (bandwidth == 0 ? 0 : bytes * 1000 / bandwidth);
 
     return ms < UINT32_MAX ? (uint32_t)ms : UINT32_MAX - 1;
 }

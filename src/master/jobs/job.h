@@ -1,4 +1,4 @@
-/* One job while it runs, as those see it who do its work. Made by jobs.c. */
+/* A running job, as seen by the code that executes it. Created by jobs.c. */
 #ifndef ALX_MASTER_JOB_H
 #define ALX_MASTER_JOB_H
 
@@ -11,39 +11,40 @@
 
 struct master;
 
-#define JOB_FAILURES_MAX 100u /* with their causes; all are counted */
-#define JOB_REST_MAX_MS 30000 /* see rests_until_ms of its progress */
+#define JOB_FAILURES_MAX 100u /* failures listed with their causes; all are counted */
+#define JOB_REST_MAX_MS 30000 /* longest suspension; see rests_until_ms in the progress */
 
 struct job {
     struct master *master; /* borrowed */
-    pthread_mutex_t lock;  /* of all that follows */
+    pthread_mutex_t lock;  /* protects the fields below */
     pthread_cond_t changed;
-    /* Owned. The plan's options may change, its path does not. Whoever does the work, and nobody else,
-     * changes the progress. */
+    /* Owned. The plan's options may change, but not its path. Only the job's own thread changes the
+     * progress. */
     Alluxd__Jobs__Job *message;
-    bool milestone;   /* set by who does the work: the next keep() writes the progress at once */
-    bool stopping;    /* nobody wants it any more, or another master leads: end soon */
-    bool news;        /* set with @changed: there is something to do */
-    unsigned running; /* jobs, with this one: they share the workers */
-    uint64_t ran_ms;  /* before, under another leader; it does not change */
+    bool milestone;   /* set by the job's thread: the next keep() saves at once */
+    bool stopping;    /* cancelled, or leadership lost: end soon */
+    bool news;        /* set when @changed is signalled: there is work to do */
+    unsigned running; /* running jobs including this one; they share the workers */
+    uint64_t ran_ms;  /* run time under earlier leaders; constant */
     /* Private to jobs.c. */
     struct list_node link;
     struct jobs *jobs;
-    bool cancelled;              /* the journal has its end already */
+    bool cancelled;              /* the final state is already journaled */
     uint64_t saved_ms, began_ms; /* monotonic */
 };
 
-/* Under the lock. A text of the message gets another value, which is copied. Without memory it stays. */
+/* Replace a string of the message with a copy of @value; keep the old one if out of memory. The
+ * caller holds the lock. */
 void job_set_text(char **text, const char *value);
-/* Under the lock. One more path could not be dealt with. */
+/* Add a failed path to the list. The caller holds the lock. */
 void job_add_failure(struct job *job, const char *path, const char *reason);
 
 bool job_is_stopping(struct job *job);
-/* False: it is to stop, maybe before the time is over. */
+/* Sleep for @ms. Return false, possibly early, if the job must stop. */
 bool job_pause(struct job *job, uint64_t ms);
 
-/* How long a worker may take for what it is asked to load or copy, however slow its store is. @bandwidth: bytes a
- * second that it has to keep; 0: no limit. */
+/* Return the timeout for a worker to load or copy @bytes, allowing for a slow UFS. @bandwidth is
+ * the limit in bytes per second, or 0. */
 uint32_t job_ask_timeout_ms(uint64_t bytes, uint64_t bandwidth);
 
 #endif

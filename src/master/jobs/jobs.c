@@ -1,7 +1,8 @@
-/* A job lies in the shared keys of the namespace: space "job", its number as the key, and as the value a digit for
- * its state and the packed message in hexadecimal digits. A thread, the keeper, looks there each second: what is
- * to run and does not gets a thread, what ended long ago is removed. So submitting a job, and taking over those
- * of another leader, are the same thing. */
+/* Jobs are stored in the namespace's shared keys, in the space "job". The key is the job ID. The
+ * value is one digit for the state, followed by the packed message in hex. The scheduler thread
+ * scans them every second, starts a thread for each active job that is not running, and removes
+ * expired jobs. Submitting a job and taking over another leader's jobs therefore work the same
+ * way. */
 #include "master/jobs/jobs.h"
 
 #include <inttypes.h>
@@ -21,17 +22,16 @@
 
 #define SPACE "job"
 #define KEY_BYTES 21u
-#define VALUE_BYTES_MAX 65000u /* what a shared key takes */
-#define KEEPER_MS 1000u
+#define VALUE_BYTES_MAX 65000u /* size limit of a shared key's value */
+#define SCAN_MS 1000u
 #define SAVE_MS 3000u
-#define PLAN_BYTES_MAX 24000u /* the progress must fit beside it */
+#define PLAN_BYTES_MAX 24000u /* leaves space for the progress */
 #define LISTED_MAX (JOBS_ACTIVE_MAX + 2 * JOBS_KEPT_MAX)
 
 struct jobs {
     struct master *master;
-    pthread_t keeper;
-    pthread_mutex_t
-        writes; /* held while a job is changed in the journal; taken before the next one */
+    pthread_t scheduler;
+    pthread_mutex_t writes; /* serializes journal writes of jobs; taken before @lock */
     pthread_mutex_t lock;
     pthread_cond_t changed;
     /* Under the lock. */
@@ -54,10 +54,11 @@ static int digit_of(char c)
     return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-/* NULL: out of memory, or malformed. In @arena, or to be freed where that is NULL. */
+/* Decode a stored job into @arena, or onto the heap if that is NULL. Return NULL if out of memory
+ * or malformed. */
 static Alluxd__Jobs__Job *decode(const char *value, struct arena *arena)
 {
-    size_t bytes = strlen(value) / 2; /* after the digit */
+    size_t bytes = strlen(value) / 2; /* without the state digit */
     uint8_t *packed = malloc(bytes + 1);
     Alluxd__Jobs__Job *job = NULL;
     bool good = packed != NULL;
@@ -76,7 +77,8 @@ static Alluxd__Jobs__Job *decode(const char *value, struct arena *arena)
     return job;
 }
 
-/* To be freed; NULL: out of memory, or too large. Where its failures are, the last ones are left out. */
+/* Encode a job, dropping the last failures if it is too large. The caller frees the result. Return
+ * NULL if out of memory or still too large. */
 static char *encode(const Alluxd__Jobs__Job *job)
 {
     Alluxd__Jobs__Job copy = *job;
@@ -114,7 +116,7 @@ static char *encode(const Alluxd__Jobs__Job *job)
 
 /* --- The journal --- */
 
-/* @value NULL removes it. Waits for the journal. */
+/* Write a job's key, or remove it if @value is NULL. Blocks on the journal. */
 static enum alx_code write_key(struct master *master, int64_t id, const char *value,
                                struct alx_error *err)
 {
@@ -147,7 +149,7 @@ static enum alx_code write_job(struct jobs *jobs, const Alluxd__Jobs__Job *job,
     return code;
 }
 
-/* As it is in the journal. NULL: it is not there, or not to be had. */
+/* Return the journaled state of a job, or NULL if it is missing or cannot be decoded. */
 static Alluxd__Jobs__Job *read_job(struct jobs *jobs, int64_t id)
 {
     char name[KEY_BYTES], *copy = NULL;
@@ -166,7 +168,7 @@ static Alluxd__Jobs__Job *read_job(struct jobs *jobs, int64_t id)
 
 /* --- Running --- */
 
-/* Under the lock. NULL: it does not run. */
+/* Return the running job @id, or NULL. The caller holds jobs->lock. */
 static struct job *find_running(struct jobs *jobs, int64_t id)
 {
     list_for_each (node, &jobs->running) {
@@ -179,24 +181,24 @@ static struct job *find_running(struct jobs *jobs, int64_t id)
     return NULL;
 }
 
-/* Under the job's lock. */
-static void note_time(struct job *job)
+/* Update the run time. The caller holds the job's lock. */
+static void update_run_time(struct job *job)
 {
     job->message->progress->run_ms =
         job->ran_ms + clock_elapsed(clock_mono_ms(job->master->clock), job->began_ms);
 }
 
-/* CANCELLED: its end is in the journal, or it is another leader's by now. */
-static enum alx_code save(struct job *job, struct alx_error *err)
+/* Journal the job. Fail with CANCELLED if its end is already journaled or another master leads. */
+static enum alx_code save_job(struct job *job, struct alx_error *err)
 {
     enum alx_code code;
     char *value = NULL;
 
     pthread_mutex_lock(&job->jobs->writes);
     pthread_mutex_lock(&job->lock);
-    note_time(job);
+    update_run_time(job);
     if (job->stopping) {
-        code = alx_fail(err, ALX_CANCELLED, "the job is to stop");
+        code = alx_fail(err, ALX_CANCELLED, "the job is stopping");
     } else if ((value = encode(job->message)) == NULL) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory, or the job is too large");
     }
@@ -209,7 +211,7 @@ static enum alx_code save(struct job *job, struct alx_error *err)
     return code;
 }
 
-static void keep(struct job *job)
+static void save_if_due(struct job *job)
 {
     uint64_t now_ms = clock_mono_ms(job->master->clock);
     struct alx_error err;
@@ -217,7 +219,8 @@ static void keep(struct job *job)
     if (job->milestone || now_ms >= job->saved_ms + SAVE_MS) {
         job->saved_ms = now_ms;
         job->milestone = false;
-        if (save(job, &err) != ALX_OK && err.code != ALX_CANCELLED) { /* there is another chance */
+        if (save_job(job, &err) != ALX_OK &&
+            err.code != ALX_CANCELLED) { /* retried at the next save */
             LOG_INFO("event=job_not_saved job=%" PRId64 " reason=\"%s\"", job->message->id,
                      log_text(err.message));
         }
@@ -232,9 +235,9 @@ static void job_free(struct job *job)
     free(job);
 }
 
-/* It has come to its end by itself. Where that cannot be written, the keeper begins it anew from what was
- * saved last. */
-static void settle(struct job *job)
+/* Journal the end of a job that finished by itself. If that fails, the scheduler restarts the job
+ * from its last saved state. */
+static void finish_job(struct job *job)
 {
     const Alluxd__Jobs__Progress *progress = job->message->progress;
     bool succeeded = progress->state == ALLUXD__JOBS__STATE__SUCCEEDED;
@@ -243,9 +246,9 @@ static void settle(struct job *job)
     pthread_mutex_lock(&job->lock);
     job->message->progress->end_ms = clock_wall_ms(job->master->clock);
     pthread_mutex_unlock(&job->lock);
-    if (save(job, &err) != ALX_OK) {
+    if (save_job(job, &err) != ALX_OK) {
         if (err.code != ALX_CANCELLED) {
-            LOG_WARN("event=job_end_not_saved job=%" PRId64 " reason=\"%s\" action=go_on",
+            LOG_WARN("event=job_end_not_saved job=%" PRId64 " reason=\"%s\" action=restart_job",
                      job->message->id, log_text(err.message));
         }
         return;
@@ -260,41 +263,41 @@ static void settle(struct job *job)
              progress->files_failed, progress->run_ms, log_text(text_or_empty(progress->reason)));
 }
 
-static void *run(void *context)
+static void *run_job(void *context)
 {
     struct job *job = context;
     struct jobs *jobs = job->jobs;
     struct alx_error err;
 
     (void)pthread_setname_np(pthread_self(), "job");
-    job_kind_of(job->message->plan)->run(job, keep);
+    job_kind_of(job->message->plan)->run_job(job, save_if_due);
     if (!is_active(job->message->progress->state)) {
-        settle(job);
+        finish_job(job);
     } else if (job->message->progress->rests_until_ms != 0) {
-        (void)save(job, &err); /* else it goes on earlier, and from an earlier place */
+        (void)save_job(job, &err); /* on failure it resumes sooner, from an older cursor */
     }
     pthread_mutex_lock(&jobs->lock);
     list_remove(&job->link);
     pthread_mutex_unlock(&jobs->lock);
     job_free(job);
-    /* Nothing after this: who waits for the count in jobs_free() frees all. */
+    /* Touch nothing after this section: jobs_free() frees everything once the count is 0. */
     pthread_mutex_lock(&jobs->lock);
     ALX_ASSERT(jobs->running_count > 0);
     jobs->running_count--;
-    jobs->kicked = true; /* another one may have waited for its turn */
+    jobs->kicked = true; /* a job may be waiting for the slot */
     pthread_cond_broadcast(&jobs->changed);
     pthread_mutex_unlock(&jobs->lock);
     return NULL;
 }
 
-/* Takes @message. */
-static void begin(struct jobs *jobs, Alluxd__Jobs__Job *message)
+/* Start a job's thread. Takes ownership of @message. */
+static void start_job(struct jobs *jobs, Alluxd__Jobs__Job *message)
 {
     struct job *job = calloc(1, sizeof(*job));
     pthread_t thread;
-    bool begun;
+    bool started;
 
-    if (job == NULL) { /* the next look has another chance */
+    if (job == NULL) { /* the next scan retries */
         alluxd__jobs__job__free_unpacked(message, NULL);
         return;
     }
@@ -306,8 +309,8 @@ static void begin(struct jobs *jobs, Alluxd__Jobs__Job *message)
     pthread_mutex_init(&job->lock, NULL);
     pthread_cond_init(&job->changed, NULL);
     pthread_mutex_lock(&jobs->lock);
-    begun = !jobs->stopping && pthread_create(&thread, NULL, run, job) == 0;
-    if (begun) {
+    started = !jobs->stopping && pthread_create(&thread, NULL, run_job, job) == 0;
+    if (started) {
         (void)pthread_detach(thread);
         list_push_back(&jobs->running, &job->link);
         jobs->running_count++;
@@ -316,12 +319,12 @@ static void begin(struct jobs *jobs, Alluxd__Jobs__Job *message)
         pthread_mutex_unlock(&job->lock);
     }
     pthread_mutex_unlock(&jobs->lock);
-    if (!begun) {
+    if (!started) {
         job_free(job);
     }
 }
 
-/* --- The keeper --- */
+/* --- The scheduler --- */
 
 static void measure_rate(struct jobs *jobs)
 {
@@ -332,7 +335,7 @@ static void measure_rate(struct jobs *jobs)
         struct job *job = container_of(node, struct job, link);
 
         pthread_mutex_lock(&job->lock);
-        note_time(job);
+        update_run_time(job);
         job->running = jobs->running_count;
         rate += job->message->progress->bytes * 1000 / (job->message->progress->run_ms + 1);
         pthread_mutex_unlock(&job->lock);
@@ -341,8 +344,8 @@ static void measure_rate(struct jobs *jobs)
     metric_set(jobs->rate, (int64_t)rate);
 }
 
-struct look {
-    int64_t kept_ms; /* what ended before is to go; wall time */
+struct scan {
+    int64_t kept_ms; /* wall time; jobs that ended earlier have expired */
     size_t count, ended;
     struct {
         int64_t id;
@@ -350,37 +353,37 @@ struct look {
     } found[LISTED_MAX];
 };
 
-/* When a job of this number was submitted. */
+/* Return the submission time encoded in a job ID. */
 static int64_t id_ms(int64_t id)
 {
     return id / 1000;
 }
 
-static void look_at(void *context, const char *space, const char *key, const char *value)
+static void scan_key(void *context, const char *space, const char *key, const char *value)
 {
-    struct look *look = context;
+    struct scan *scan = context;
 
-    if (strcmp(space, SPACE) == 0 && look->count < sizeof(look->found) / sizeof(look->found[0])) {
-        look->found[look->count].id = strtoll(key, NULL, 10);
-        look->found[look->count].active = is_active((Alluxd__Jobs__State)(value[0] - '0'));
-        look->ended += !look->found[look->count].active;
-        look->count++;
+    if (strcmp(space, SPACE) == 0 && scan->count < sizeof(scan->found) / sizeof(scan->found[0])) {
+        scan->found[scan->count].id = strtoll(key, NULL, 10);
+        scan->found[scan->count].active = is_active((Alluxd__Jobs__State)(value[0] - '0'));
+        scan->ended += !scan->found[scan->count].active;
+        scan->count++;
     }
 }
 
-static void look_through(struct jobs *jobs, struct look *look)
+static void scan_jobs(struct jobs *jobs, struct scan *scan)
 {
     const struct conf *conf = jobs->master->conf;
 
-    look->count = look->ended = 0;
-    look->kept_ms =
+    scan->count = scan->ended = 0;
+    scan->kept_ms =
         clock_wall_ms(jobs->master->clock) - conf_ms(conf, CONF_ALLUXIO_JOB_RETENTION_TIME);
     namespace_rdlock(jobs->master->ns);
-    namespace_keys(jobs->master->ns, SPACE, look_at, look);
+    namespace_keys(jobs->master->ns, SPACE, scan_key, scan);
     namespace_rdunlock(jobs->master->ns);
 }
 
-static bool may_begin(struct jobs *jobs, int64_t id)
+static bool may_start(struct jobs *jobs, int64_t id)
 {
     pthread_mutex_lock(&jobs->lock);
     bool may = jobs->running_count < JOBS_RUNNING_MAX && find_running(jobs, id) == NULL;
@@ -388,34 +391,35 @@ static bool may_begin(struct jobs *jobs, int64_t id)
     return may;
 }
 
-/* While its store is away others have its place. Another leader's clock may be far behind. */
-static bool rests(const struct jobs *jobs, const Alluxd__Jobs__Progress *progress)
+/* Return true if the job is suspended while its UFS is unavailable. A time too far ahead is
+ * ignored, since the leaders' clocks may differ. */
+static bool is_suspended(const struct jobs *jobs, const Alluxd__Jobs__Progress *progress)
 {
     int64_t left_ms = progress->rests_until_ms - clock_wall_ms(jobs->master->clock);
 
     return left_ms > 0 && left_ms <= JOB_REST_MAX_MS;
 }
 
-static void begin_saved(struct jobs *jobs, int64_t id)
+static void start_saved(struct jobs *jobs, int64_t id)
 {
     Alluxd__Jobs__Job *message = read_job(jobs, id);
 
-    /* It may have ended since the look; or it is of a newer version. */
+    /* The job may have ended since the scan, or its kind may be from a newer release. */
     if (message != NULL && is_active(message->progress->state) &&
-        job_kind_of(message->plan) != NULL && !rests(jobs, message->progress)) {
-        begin(jobs, message);
+        job_kind_of(message->plan) != NULL && !is_suspended(jobs, message->progress)) {
+        start_job(jobs, message);
     } else if (message != NULL) {
         alluxd__jobs__job__free_unpacked(message, NULL);
     }
 }
 
-/* Did it end so long ago? */
+/* Return true if the job ended before @kept_ms. */
 static bool has_expired(struct jobs *jobs, int64_t id, int64_t kept_ms)
 {
     Alluxd__Jobs__Job *message;
     bool expired;
 
-    if (id_ms(id) >= kept_ms) { /* it has not even begun then */
+    if (id_ms(id) >= kept_ms) { /* not even submitted by then */
         return false;
     }
     message = read_job(jobs, id);
@@ -426,30 +430,30 @@ static bool has_expired(struct jobs *jobs, int64_t id, int64_t kept_ms)
     return expired;
 }
 
-static void tend(struct jobs *jobs, struct look *look)
+static void schedule_jobs(struct jobs *jobs, struct scan *scan)
 {
     struct alx_error err;
 
-    look_through(jobs, look);
-    for (size_t i = 0; i < look->count; i++) {
-        int64_t id = look->found[i].id;
+    scan_jobs(jobs, scan);
+    for (size_t i = 0; i < scan->count; i++) {
+        int64_t id = scan->found[i].id;
 
-        if (look->found[i].active) {
-            pthread_mutex_lock(&jobs->writes); /* so that nobody cancels it meanwhile */
-            if (may_begin(jobs, id)) {
-                begin_saved(jobs, id);
+        if (scan->found[i].active) {
+            pthread_mutex_lock(&jobs->writes); /* excludes a concurrent cancel */
+            if (may_start(jobs, id)) {
+                start_saved(jobs, id);
             }
             pthread_mutex_unlock(&jobs->writes);
-        } else if (look->ended > JOBS_KEPT_MAX || has_expired(jobs, id, look->kept_ms)) {
-            look->ended--;
+        } else if (scan->ended > JOBS_KEPT_MAX || has_expired(jobs, id, scan->kept_ms)) {
+            scan->ended--;
             pthread_mutex_lock(&jobs->writes);
-            (void)write_key(jobs->master, id, NULL, &err); /* the next look has another chance */
+            (void)write_key(jobs->master, id, NULL, &err); /* the next scan retries */
             pthread_mutex_unlock(&jobs->writes);
         }
     }
 }
 
-static void end_all(struct jobs *jobs)
+static void stop_all(struct jobs *jobs)
 {
     pthread_mutex_lock(&jobs->lock);
     list_for_each (node, &jobs->running) {
@@ -463,20 +467,20 @@ static void end_all(struct jobs *jobs)
     pthread_mutex_unlock(&jobs->lock);
 }
 
-static void *keep_jobs(void *context)
+static void *run_scheduler(void *context)
 {
     struct jobs *jobs = context;
-    struct look *look = malloc(sizeof(*look));
-    bool stopping = look == NULL;
+    struct scan *scan = malloc(sizeof(*scan));
+    bool stopping = scan == NULL;
 
     (void)pthread_setname_np(pthread_self(), "jobs");
     while (!stopping) {
-        uint64_t end_ns = cond_deadline_ns(KEEPER_MS);
+        uint64_t end_ns = cond_deadline_ns(SCAN_MS);
 
         if (journal_phase(jobs->master->journal) == JOURNAL_LEADER) {
-            tend(jobs, look);
+            schedule_jobs(jobs, scan);
         } else {
-            end_all(jobs);
+            stop_all(jobs);
         }
         measure_rate(jobs);
         pthread_mutex_lock(&jobs->lock);
@@ -487,11 +491,11 @@ static void *keep_jobs(void *context)
         stopping = jobs->stopping;
         pthread_mutex_unlock(&jobs->lock);
     }
-    free(look);
+    free(scan);
     return NULL;
 }
 
-/* --- For callers --- */
+/* --- Public functions --- */
 
 static void kick(struct jobs *jobs)
 {
@@ -501,7 +505,7 @@ static void kick(struct jobs *jobs)
     pthread_mutex_unlock(&jobs->lock);
 }
 
-/* One more of the newest, in @arena. */
+/* State for collecting the matching jobs in @arena. */
 struct collecting {
     struct jobs *jobs;
     const struct jobs_filter *filter;
@@ -527,8 +531,9 @@ static void collect(void *context, const char *space, const char *key, const cha
     }
 }
 
-/* What the journal has is some seconds old. */
-static void refresh(struct jobs *jobs, struct arena *arena, Alluxd__Jobs__Job **message)
+/* Replace *message with the live state if the job is running. The journaled state is seconds
+ * old. */
+static void refresh_job(struct jobs *jobs, struct arena *arena, Alluxd__Jobs__Job **message)
 {
     uint8_t *packed = NULL;
     size_t bytes = 0;
@@ -539,7 +544,7 @@ static void refresh(struct jobs *jobs, struct arena *arena, Alluxd__Jobs__Job **
     if (job != NULL) {
         pthread_mutex_lock(&job->lock);
         if (!job->cancelled) {
-            note_time(job);
+            update_run_time(job);
             bytes = alluxd__jobs__job__get_packed_size(job->message);
             packed = arena_alloc(arena, bytes + 1);
         }
@@ -568,14 +573,14 @@ enum alx_code jobs_get(struct jobs *jobs, const struct jobs_filter *filter, stru
     namespace_rdlock(jobs->master->ns);
     namespace_keys(jobs->master->ns, SPACE, collect, &all);
     namespace_rdunlock(jobs->master->ns);
-    for (size_t i = 0; i < all.count / 2; i++) { /* the newest first */
+    for (size_t i = 0; i < all.count / 2; i++) { /* newest first */
         Alluxd__Jobs__Job *job = all.found[i];
 
         all.found[i] = all.found[all.count - 1 - i];
         all.found[all.count - 1 - i] = job;
     }
     for (size_t i = 0; i < all.count; i++) {
-        refresh(jobs, arena, &all.found[i]);
+        refresh_job(jobs, arena, &all.found[i]);
     }
     *out_jobs = all.found;
     *out_count = all.count;
@@ -599,14 +604,15 @@ Alluxd__Jobs__Job *jobs_choose(Alluxd__Jobs__Job *const *jobs, size_t count, con
     return best;
 }
 
-/* Under @writes. The same change to the job that runs, if it does, and to what the journal has. */
-static enum alx_code update(struct jobs *jobs, Alluxd__Jobs__Job *message,
-                            const Alluxd__Jobs__Plan *plan, struct alx_error *err)
+/* Apply the new options to the journaled job and, if it is running, to the live one. The caller
+ * holds @writes. */
+static enum alx_code update_job(struct jobs *jobs, Alluxd__Jobs__Job *message,
+                                const Alluxd__Jobs__Plan *plan, struct alx_error *err)
 {
     const struct job_kind *kind = job_kind_of(plan);
     struct job *job;
 
-    kind->update(message->plan, plan);
+    kind->update_job(message->plan, plan);
     if (write_job(jobs, message, err) != ALX_OK) {
         return err->code;
     }
@@ -614,15 +620,15 @@ static enum alx_code update(struct jobs *jobs, Alluxd__Jobs__Job *message,
     job = find_running(jobs, message->id);
     if (job != NULL) {
         pthread_mutex_lock(&job->lock);
-        kind->update(job->message->plan, plan);
+        kind->update_job(job->message->plan, plan);
         pthread_mutex_unlock(&job->lock);
     }
     pthread_mutex_unlock(&jobs->lock);
     return ALX_OK;
 }
 
-static enum alx_code add(struct jobs *jobs, const Alluxd__Jobs__Plan *plan, int64_t *out_id,
-                         struct alx_error *err)
+static enum alx_code add_job(struct jobs *jobs, const Alluxd__Jobs__Plan *plan, int64_t *out_id,
+                             struct alx_error *err)
 {
     Alluxd__Jobs__Job job = ALLUXD__JOBS__JOB__INIT;
     Alluxd__Jobs__Progress progress = ALLUXD__JOBS__PROGRESS__INIT;
@@ -630,7 +636,7 @@ static enum alx_code add(struct jobs *jobs, const Alluxd__Jobs__Plan *plan, int6
 
     jobs->last_id = now_ms * 1000 > jobs->last_id ? now_ms * 1000 : jobs->last_id + 1;
     job.id = jobs->last_id;
-    job.plan = (Alluxd__Jobs__Plan *)(uintptr_t)plan; /* protobuf-c's structs know no const */
+    job.plan = (Alluxd__Jobs__Plan *)(uintptr_t)plan; /* protobuf-c fields are not const */
     job.progress = &progress;
     progress.start_ms = now_ms;
     *out_id = job.id;
@@ -654,14 +660,16 @@ static enum alx_code check_count(struct jobs *jobs, struct alx_error *err)
     namespace_rdunlock(jobs->master->ns);
     return count < JOBS_ACTIVE_MAX ? ALX_OK
                                    : alx_fail(err, ALX_RESOURCE_EXHAUSTED,
-                                              "%u jobs run or wait, the most that a master takes: "
-                                              "submit this one when some have ended",
+                                              "%u jobs are running or queued, which is the limit: "
+                                              "retry when some have ended",
                                               count);
 }
 
-/* Under @writes. What another user's job may see, and when it ends, is his matter. */
-static enum alx_code submit(struct jobs *jobs, const Alluxd__Jobs__Plan *plan, struct arena *arena,
-                            struct jobs_submitted *out, struct alx_error *err)
+/* Add a job, or update the same user's equivalent job. Another user's job is never reused, since it
+ * has different permissions and lifetime. The caller holds @writes. */
+static enum alx_code submit_job(struct jobs *jobs, const Alluxd__Jobs__Plan *plan,
+                                struct arena *arena, struct jobs_submitted *out,
+                                struct alx_error *err)
 {
     const struct jobs_filter same = {.path = plan->path, .kind = (int)plan->kind_case};
     Alluxd__Jobs__Job **found;
@@ -674,14 +682,14 @@ static enum alx_code submit(struct jobs *jobs, const Alluxd__Jobs__Plan *plan, s
         if (is_active(found[i]->progress->state) && strcmp(found[i]->plan->user, plan->user) == 0 &&
             job_kind_of(plan)->is_same(found[i]->plan, plan)) {
             *out = (struct jobs_submitted){.id = found[i]->id};
-            return update(jobs, found[i], plan, err);
+            return update_job(jobs, found[i], plan, err);
         }
     }
     if (check_count(jobs, err) != ALX_OK) {
         return err->code;
     }
     out->is_new = true;
-    return add(jobs, plan, &out->id, err);
+    return add_job(jobs, plan, &out->id, err);
 }
 
 #define LIST_BYTES (256u << 20)
@@ -694,7 +702,7 @@ enum alx_code jobs_submit(struct jobs *jobs, const Alluxd__Jobs__Plan *plan,
     enum alx_code code;
 
     if (kind == NULL) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "an unknown kind of job");
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "unknown kind of job");
     }
     code = kind->check(plan, err);
     if (code != ALX_OK) {
@@ -710,15 +718,16 @@ enum alx_code jobs_submit(struct jobs *jobs, const Alluxd__Jobs__Plan *plan,
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
     pthread_mutex_lock(&jobs->writes);
-    code = submit(jobs, plan, arena, out, err);
+    code = submit_job(jobs, plan, arena, out, err);
     pthread_mutex_unlock(&jobs->writes);
     arena_free(arena);
     kick(jobs);
     return code;
 }
 
-/* Under @writes. */
-static enum alx_code cancel(struct jobs *jobs, Alluxd__Jobs__Job *message, struct alx_error *err)
+/* The caller holds @writes. */
+static enum alx_code cancel_job(struct jobs *jobs, Alluxd__Jobs__Job *message,
+                                struct alx_error *err)
 {
     struct job *job;
 
@@ -757,14 +766,14 @@ enum alx_code jobs_cancel(struct jobs *jobs, int64_t id, bool *out_stopped, stru
     }
     if (code == ALX_OK) {
         *out_stopped = is_active(found[0]->progress->state);
-        code = *out_stopped ? cancel(jobs, found[0], err) : ALX_OK;
+        code = *out_stopped ? cancel_job(jobs, found[0], err) : ALX_OK;
     }
     pthread_mutex_unlock(&jobs->writes);
     arena_free(arena);
     return code;
 }
 
-/* --- Life --- */
+/* --- Lifecycle --- */
 
 enum alx_code jobs_new(struct master *master, struct jobs **out_jobs, struct alx_error *err)
 {
@@ -776,18 +785,19 @@ enum alx_code jobs_new(struct master *master, struct jobs **out_jobs, struct alx
     }
     jobs->master = master;
     list_init(&jobs->running);
-    jobs->rate = metric_gauge("Master.JobLoadRate", "Bytes a second that jobs load now");
-    for (const struct job_kind *kind = job_kinds; kind->run != NULL; kind++) {
+    jobs->rate =
+        metric_gauge("Master.JobLoadRate", "Current load rate of jobs, in bytes per second");
+    for (const struct job_kind *kind = job_kinds; kind->run_job != NULL; kind++) {
         (void)metric_counter(kind->succeeded, "Jobs of this kind that succeeded");
         (void)metric_counter(kind->failed, "Jobs of this kind that failed");
     }
     pthread_mutex_init(&jobs->writes, NULL);
     pthread_mutex_init(&jobs->lock, NULL);
     pthread_cond_init(&jobs->changed, NULL);
-    error = pthread_create(&jobs->keeper, NULL, keep_jobs, jobs);
+    error = pthread_create(&jobs->scheduler, NULL, run_scheduler, jobs);
     if (error != 0) {
         free(jobs);
-        return alx_from_errno(err, error, "starting the thread that begins jobs");
+        return alx_from_errno(err, error, "starting the job scheduler thread");
     }
     *out_jobs = jobs;
     return ALX_OK;
@@ -800,7 +810,7 @@ void jobs_stop(struct jobs *jobs)
         jobs->stopping = true;
         pthread_cond_broadcast(&jobs->changed);
         pthread_mutex_unlock(&jobs->lock);
-        end_all(jobs);
+        stop_all(jobs);
     }
 }
 
@@ -810,7 +820,7 @@ void jobs_free(struct jobs *jobs)
         return;
     }
     jobs_stop(jobs);
-    (void)pthread_join(jobs->keeper, NULL);
+    (void)pthread_join(jobs->scheduler, NULL);
     pthread_mutex_lock(&jobs->lock);
     while (jobs->running_count > 0) {
         pthread_cond_wait(&jobs->changed, &jobs->lock);

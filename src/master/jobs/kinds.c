@@ -55,7 +55,7 @@ static enum alx_code check_copy(const Alluxd__Jobs__Plan *plan, struct alx_error
 {
     if (plan->copy->move && (plan->copy->overwrite || !plan->copy->persist)) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
-                        "a move replaces nothing, and is persisted before the source goes");
+                        "a move cannot overwrite, and must persist its copies");
     }
     if (path_has_prefix(plan->copy->target, plan->path)) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "Cannot migrate because %s is a prefix of %s",
@@ -83,7 +83,7 @@ static void update_copy(Alluxd__Jobs__Plan *running, const Alluxd__Jobs__Plan *p
     running->copy->bandwidth = plan->copy->bandwidth;
 }
 
-/* --- All --- */
+/* --- The table --- */
 
 const struct job_kind job_kinds[] = {
     {ALLUXD__JOBS__PLAN__KIND_LOAD, load_run, check_load, is_same_load, update_load,

@@ -1,4 +1,4 @@
-/* What is different for each kind of job. */
+/* The operations that differ between kinds of jobs. */
 #ifndef ALX_MASTER_JOB_KINDS_H
 #define ALX_MASTER_JOB_KINDS_H
 
@@ -6,21 +6,22 @@
 
 struct job_kind {
     Alluxd__Jobs__Plan__KindCase kind;
-    /* Does the work. Calls @keep now and then, at least after something has changed. May return before the end with
-     * rests_until_ms: the job is begun anew then. */
+    /* Run the job. Call @keep periodically, at least after each change. To suspend the job, set
+     * rests_until_ms and return; it is restarted at that time. */
     void (*run)(struct job *job, void (*keep)(struct job *job));
-    /* INVALID_ARGUMENT: an option is out of its range. */
+    /* Validate @plan. INVALID_ARGUMENT: an option is out of range. */
     enum alx_code (*check)(const Alluxd__Jobs__Plan *plan, struct alx_error *err);
-    /* A job of this kind runs there already. Does it do the same, but for the options that may change? */
+    /* Return true if @plan equals the @running one at the same path, apart from the mutable
+     * options. */
     bool (*is_same)(const Alluxd__Jobs__Plan *running, const Alluxd__Jobs__Plan *plan);
-    /* Then it takes over those. */
+    /* Copy the mutable options from @plan to @running. */
     void (*update)(Alluxd__Jobs__Plan *running, const Alluxd__Jobs__Plan *plan);
-    const char *succeeded, *failed; /* metrics */
+    const char *succeeded, *failed; /* metric names */
 };
 
-/* The last one has no @run. */
+/* Terminated by an entry without @run. */
 extern const struct job_kind job_kinds[];
-/* NULL: this version does not know it. */
+/* Return the kind of @plan, or NULL if this release does not know it. */
 const struct job_kind *job_kind_of(const Alluxd__Jobs__Plan *plan);
 
 #endif

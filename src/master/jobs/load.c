@@ -11,20 +11,20 @@
 #include "common/metrics/metrics.h"
 #include "master/jobs/load_internal.h"
 
-#define WINDOW_MAX 256u      /* batches */
-#define AWAIT_MS 30000u      /* for the first worker */
-#define AWAIT_REST_MS 5000u  /* for one that may have it, where others are there */
-#define REPORTS_MS 2000u     /* for what workers have loaded */
-#define REPORTS_MAX_MS 8000u /* for the last word on that; less than makes a worker silent */
-#define LOOK_AGAIN_MS 200u   /* at what is waited for */
-#define SAVING_MS 30000u     /* for files in its way to be persisted, while none is */
+#define WINDOW_MAX 256u         /* batches */
+#define AWAIT_MS 30000u         /* wait for the first worker */
+#define AWAIT_ELIGIBLE_MS 5000u /* wait for an eligible worker when others are registered */
+#define REPORTS_MS 2000u        /* wait for workers to report loaded blocks */
+#define REPORTS_MAX_MS 8000u    /* wait for the final reports; below the silence threshold */
+#define POLL_MS 200u            /* poll interval while waiting */
+#define PERSIST_WAIT_MS 30000u  /* wait for persistence to free space, without progress */
 #define IDLE_MS 1000u
-#define REST_MS 10000u       /* of a worker that did not answer */
-#define STORE_PAUSE_MS 1000u /* before a directory is asked for again */
-#define STORE_TRIES 30u
-#define PASSES_MAX 6u /* through the tree; anew when a worker was lost, or room is short */
+#define AVOID_MS 10000u    /* avoid a worker that did not respond */
+#define UFS_PAUSE_MS 1000u /* before retrying a listing */
+#define UFS_TRIES 30u
+#define PASSES_MAX 6u /* another pass follows a lost worker or an eviction */
 
-/* --- Life --- */
+/* --- Lifecycle --- */
 
 struct load *load_new(struct job *job, const struct load_means *means)
 {
@@ -49,7 +49,7 @@ struct load *load_new(struct job *job, const struct load_means *means)
         load->anew = load->pass > 0 && plan->verify;
         load->look_at_ms = plan->look_at_ms;
         load->resumed = job->ran_ms > 0;
-        /* Nobody knows which workers were lost while no master led. */
+        /* Workers may have been lost unnoticed while there was no leader. */
         load->doubtful = text_or_empty(progress->cursor)[0] != '\0';
         list_init(&load->window);
         list_init(&load->answers);
@@ -74,16 +74,16 @@ void load_free(struct load *load)
     free(load);
 }
 
-static void move_to(struct load *load, enum load_phase phase)
+static void set_phase(struct load *load, enum load_phase phase)
 {
     load->phase = phase;
     load->phase_ms = load->heard_ms = clock_mono_ms(load->job->master->clock);
 }
 
-/* --- What it says --- */
+/* --- Status --- */
 
-/* What it waits for; "": nothing any more. */
-static void say(struct load *load, const char *text)
+/* Report what the job is waiting for, or "" for nothing. */
+static void set_wait_reason(struct load *load, const char *text)
 {
     struct job *job = load->job;
 
@@ -95,34 +95,34 @@ static void say(struct load *load, const char *text)
     }
 }
 
-static void conclude(struct load *load, const char *trouble)
+static void finish_load(struct load *load, const char *failure_reason)
 {
     struct job *job = load->job;
     Alluxd__Jobs__Progress *progress = job->message->progress;
     char text[128];
 
     pthread_mutex_lock(&job->lock);
-    if (trouble == NULL && progress->files_failed > 0) {
+    if (failure_reason == NULL && progress->files_failed > 0) {
         (void)snprintf(text, sizeof(text), "%" PRIu64 " of %" PRIu64 " files could not be loaded",
                        progress->files_failed, progress->files + progress->files_failed);
-        trouble = text;
+        failure_reason = text;
     }
     progress->state =
-        trouble == NULL ? ALLUXD__JOBS__STATE__SUCCEEDED : ALLUXD__JOBS__STATE__FAILED;
-    job_set_text(&progress->reason, text_or_empty(trouble));
+        failure_reason == NULL ? ALLUXD__JOBS__STATE__SUCCEEDED : ALLUXD__JOBS__STATE__FAILED;
+    job_set_text(&progress->reason, text_or_empty(failure_reason));
     pthread_mutex_unlock(&job->lock);
-    move_to(load, LOAD_ENDS);
+    set_phase(load, LOAD_ENDS);
 }
 
-/* --- Before it loads --- */
+/* --- Before loading --- */
 
 static void begin_walk(struct load *load, enum load_phase phase, const char *cursor)
 {
     load_walk_init(&load->walk, load->path, cursor, &load->caller);
-    move_to(load, phase);
+    set_phase(load, phase);
 }
 
-/* All is looked at anew, and counted anew: by the next leader, too. */
+/* Start a pass that checks and counts all files again. The next leader does the same. */
 static void begin_verifying(struct load *load)
 {
     struct job *job = load->job;
@@ -143,32 +143,32 @@ static void begin_verifying(struct load *load)
     load->former_pass_bytes = load->pass_bytes;
     load->pass_bytes = 0;
     load->anew = load->look_at_ms == 0 && (load->verify || load->outdated);
-    move_to(load, LOAD_REPORTS);
+    set_phase(load, LOAD_REPORTS);
 }
 
 static uint64_t await_workers(struct load *load, uint64_t now_ms)
 {
     Alluxd__Jobs__Progress *progress = load->job->message->progress;
     const Alluxd__Jobs__Load *plan = load->job->message->plan->load;
-    bool others; /* where there are others, those that may have it would soon be there, too */
+    bool others; /* if other workers are registered, eligible ones would follow soon */
 
     load_workers_look(load, now_ms, LOAD_LOOK_MS);
     if (block_master_in_safe_mode(load->job->master->blocks)) {
         load->phase_ms = now_ms;
-        say(load, "it waits for the workers to tell what they have");
-        return LOOK_AGAIN_MS;
+        set_wait_reason(load, "waiting for the workers to report their blocks");
+        return POLL_MS;
     }
     others = !load->resumed && (load->workers.others || load->workers.count > 0);
     if (load->workers.count < load->replication &&
-        now_ms < load->phase_ms + (others ? AWAIT_REST_MS : AWAIT_MS)) {
-        say(load, "it waits for a worker");
-        return LOOK_AGAIN_MS;
+        now_ms < load->phase_ms + (others ? AWAIT_ELIGIBLE_MS : AWAIT_MS)) {
+        set_wait_reason(load, "waiting for a worker");
+        return POLL_MS;
     }
     if (load->workers.count == 0) {
-        conclude(load, "no worker that may have it is there");
+        finish_load(load, "no eligible worker is available");
         return 0;
     }
-    say(load, "");
+    set_wait_reason(load, "");
     load->workers.enough_ms = now_ms;
     if (load->look_at_ms != 0) {
         begin_verifying(load);
@@ -177,7 +177,7 @@ static uint64_t await_workers(struct load *load, uint64_t now_ms)
         begin_walk(load, LOAD_LOADS, text_or_empty(progress->cursor));
     } else {
         pthread_mutex_lock(&load->job->lock);
-        progress->files_total = progress->bytes_total = 0; /* another leader may have begun */
+        progress->files_total = progress->bytes_total = 0; /* drop an earlier leader's count */
         pthread_mutex_unlock(&load->job->lock);
         load->need = (struct load_need){.path = load->path};
         load->too_large[0] = '\0';
@@ -186,7 +186,8 @@ static uint64_t await_workers(struct load *load, uint64_t now_ms)
     return 0;
 }
 
-/* Where more of the tree is cached than the workers have in all, it has holes: then only what is missing is known. */
+/* Return the space that this job needs. If the cached part of the tree exceeds the workers' used
+ * space, it has sparse files, and only the missing part is counted. */
 static struct load_need own_need(const struct load *load)
 {
     uint64_t missing_bytes = load->job->message->progress->bytes_total, used_bytes = 0;
@@ -201,8 +202,8 @@ static struct load_need own_need(const struct load *load)
     return need;
 }
 
-/* Where nothing is missing, nothing needs room. */
-static bool lacks_room(struct load *load, struct load_lack *out)
+/* Return true if the load does not fit. A fully cached tree needs no space. */
+static bool lacks_space(struct load *load, struct load_lack *out)
 {
     uint64_t bytes = load->job->message->plan->load->together_bytes;
     const struct load_need together = {.once_bytes = bytes, .all_bytes = load->replication * bytes};
@@ -212,8 +213,8 @@ static bool lacks_room(struct load *load, struct load_lack *out)
            (load->job->message->progress->bytes_total > 0 && load_room_lacks(load, &own, out));
 }
 
-/* Counting may take minutes, and is done with the workers that were there before. */
-static bool has_room_grown(struct load *load)
+/* Return true if the capacity grew during counting, which may take minutes. */
+static bool has_capacity_grown(struct load *load)
 {
     uint64_t before_bytes = load->workers.capacity_bytes;
 
@@ -221,51 +222,51 @@ static bool has_room_grown(struct load *load)
     return load->workers.capacity_bytes > before_bytes;
 }
 
-/* @trouble NULL: it fits. */
-static void begin_or_refuse(struct load *load, const char *trouble)
+/* Start loading, or fail with @failure_reason if that is not NULL. */
+static void begin_or_refuse(struct load *load, const char *failure_reason)
 {
     Alluxd__Jobs__Progress *progress = load->job->message->progress;
 
-    if (trouble != NULL && has_room_grown(load)) {
-        move_to(load, LOAD_AWAITS); /* it counts anew */
+    if (failure_reason != NULL && has_capacity_grown(load)) {
+        set_phase(load, LOAD_AWAITS); /* count again */
         return;
     }
     pthread_mutex_lock(&load->job->lock);
     progress->has_fits = true;
-    progress->fits = trouble == NULL;
+    progress->fits = failure_reason == NULL;
     pthread_mutex_unlock(&load->job->lock);
-    say(load, "");
-    if (trouble == NULL) {
+    set_wait_reason(load, "");
+    if (failure_reason == NULL) {
         begin_walk(load, LOAD_LOADS, "");
     } else {
-        conclude(load, trouble);
+        finish_load(load, failure_reason);
     }
 }
 
-/* Files that are on their way to their store soon give way, too. */
-static bool awaits_saving(struct load *load, uint64_t bytes, uint64_t now_ms)
+/* Return true to keep waiting for files that become evictable once persisted. */
+static bool awaits_persistence(struct load *load, uint64_t bytes, uint64_t now_ms)
 {
     if (load->saving_bytes == 0 || bytes < load->saving_bytes) {
         load->saving_bytes = bytes;
         load->saving_ms = now_ms;
     }
-    return bytes > 0 && now_ms < load->saving_ms + SAVING_MS;
+    return bytes > 0 && now_ms < load->saving_ms + PERSIST_WAIT_MS;
 }
 
-/* All is counted: it begins to load, or fails. */
-static uint64_t check_room(struct load *load, uint64_t now_ms)
+/* After counting, start loading if the data fits, or fail. */
+static uint64_t check_space(struct load *load, uint64_t now_ms)
 {
     struct load_lack lack;
 
     if (load->replication > load->workers.count) {
         (void)snprintf(lack.text, sizeof(lack.text),
-                       "%u copies are wanted, and %zu workers are there that may have one",
+                       "%u replicas were requested, but only %zu workers are eligible",
                        load->replication, load->workers.count);
         begin_or_refuse(load, lack.text);
-    } else if (!lacks_room(load, &lack)) {
+    } else if (!lacks_space(load, &lack)) {
         begin_or_refuse(load, load->too_large[0] == '\0' ? NULL : load->too_large);
-    } else if (awaits_saving(load, lack.saving_bytes, now_ms)) {
-        say(load, "it waits for the room of files that are being persisted");
+    } else if (awaits_persistence(load, lack.saving_bytes, now_ms)) {
+        set_wait_reason(load, "waiting for files to be persisted, to free cache space");
         return IDLE_MS;
     } else {
         begin_or_refuse(load, lack.text);
@@ -273,18 +274,18 @@ static uint64_t check_room(struct load *load, uint64_t now_ms)
     return 0;
 }
 
-/* A store that does not answer is asked again for a while. */
-static uint64_t pause_for_store(struct load *load, const struct alx_error *err)
+/* Retry an unavailable UFS for a while, then fail the job. Return the delay. */
+static uint64_t pause_for_ufs(struct load *load, const struct alx_error *err)
 {
-    if (++load->store_tries < STORE_TRIES && err->code == ALX_UNAVAILABLE) {
-        say(load, err->message);
-        return STORE_PAUSE_MS;
+    if (++load->store_tries < UFS_TRIES && err->code == ALX_UNAVAILABLE) {
+        set_wait_reason(load, err->message);
+        return UFS_PAUSE_MS;
     }
-    conclude(load, err->message);
+    finish_load(load, err->message);
     return 0;
 }
 
-static uint64_t count_on(struct load *load, uint64_t now_ms)
+static uint64_t count_step(struct load *load, uint64_t now_ms)
 {
     Alluxd__Jobs__Progress *progress = load->job->message->progress;
     struct load_batch *batch = load_batch_new(load);
@@ -305,9 +306,9 @@ static uint64_t count_on(struct load *load, uint64_t now_ms)
     pthread_mutex_unlock(&load->job->lock);
     load_batch_free(batch);
     if (err.code != ALX_OK) {
-        return pause_for_store(load, &err);
+        return pause_for_ufs(load, &err);
     }
-    return ended ? check_room(load, now_ms) : 0;
+    return ended ? check_space(load, now_ms) : 0;
 }
 
 /* --- The window --- */
@@ -316,7 +317,7 @@ static void count_metrics(const struct load_done *done)
 {
     static struct metric *blocks, *bytes, *failed;
 
-    if (blocks == NULL) { /* the same, whoever asks first */
+    if (blocks == NULL) { /* benign race: every thread gets the same metrics */
         failed = metric_counter("Master.JobLoadBlockFail", "Files and pieces that were not loaded");
         bytes = metric_counter("Master.JobLoadBlockSize", "Bytes loaded by jobs");
         blocks = metric_counter("Master.JobLoadBlockCount", "Blocks loaded by jobs");
@@ -326,7 +327,8 @@ static void count_metrics(const struct load_done *done)
     metric_add(failed, (int64_t)done->files_failed);
 }
 
-/* Under the job's lock. A file that comes in pieces counts once. */
+/* Add a batch to the progress. A file loaded in pieces counts once. The caller holds the job's
+ * lock. */
 static void add_done(struct load *load, const struct load_batch *batch)
 {
     Alluxd__Jobs__Progress *progress = load->job->message->progress;
@@ -373,9 +375,9 @@ static void count_in_order(struct load *load)
     }
 }
 
-/* The batch was answered, or nobody could be asked. Where no worker has answered anything for long, the load
- * ends: else all files would fail, one after the other. */
-static void settle(struct load *load, struct load_batch *batch, uint64_t now_ms)
+/* Process a batch that got a reply or had no worker. If no worker has replied for a long time, fail
+ * the load rather than every file in turn. */
+static void settle_batch(struct load *load, struct load_batch *batch, uint64_t now_ms)
 {
     const struct alx_error error = batch->error;
     struct load_batch *rest = NULL;
@@ -385,11 +387,11 @@ static void settle(struct load *load, struct load_batch *batch, uint64_t now_ms)
         list_insert_after(batch->link.prev, &rest->link);
         load->window_count++;
     }
-    say(load, error.code == ALX_UNAVAILABLE ? error.message : "");
+    set_wait_reason(load, error.code == ALX_UNAVAILABLE ? error.message : "");
     if (error.code != ALX_UNAVAILABLE) {
         load->heard_ms = now_ms;
     } else if (batch->state == BATCH_DONE && now_ms >= load->heard_ms + LOAD_AWAY_MS) {
-        conclude(load, error.message);
+        finish_load(load, error.message);
     }
 }
 
@@ -403,7 +405,7 @@ static void note_crowded(struct load *load)
     pthread_mutex_unlock(&load->job->lock);
 }
 
-static void take_answers(struct load *load, uint64_t now_ms)
+static void process_replies(struct load *load, uint64_t now_ms)
 {
     struct list_node answers, *node;
 
@@ -424,14 +426,14 @@ static void take_answers(struct load *load, uint64_t now_ms)
         }
         if (worker != NULL &&
             (batch->error.code == ALX_UNAVAILABLE || batch->error.code == ALX_DEADLINE_EXCEEDED)) {
-            worker->rests_until_ms = now_ms + REST_MS;
+            worker->rests_until_ms = now_ms + AVOID_MS;
             worker->failed_ms = now_ms;
             load->doubtful |= !load_workers_is_silent(&load->workers, worker->id);
         }
         if (batch->crowded) {
             note_crowded(load);
         }
-        settle(load, batch, now_ms);
+        settle_batch(load, batch, now_ms);
     }
 }
 
@@ -453,25 +455,25 @@ static void ask(struct load *load, struct load_batch *batch, struct load_worker 
     load->means.ask(load->means.context, batch);
 }
 
-/* Nobody may have it who has it not. */
-static void want_worker(struct load *load, struct load_batch *batch, uint64_t now_ms)
+/* Handle a batch for which every eligible worker already has the data, or there is none. */
+static void handle_no_worker(struct load *load, struct load_batch *batch, uint64_t now_ms)
 {
-    static const char few[] = "there are fewer workers that may have it than copies are wanted";
+    static const char few[] = "fewer eligible workers than requested replicas";
 
     if (load->workers.count > 0 && now_ms < load->workers.enough_ms + LOAD_AWAY_MS) {
-        batch->due_ms = now_ms + IDLE_MS; /* the others may come back */
-        say(load, few);
+        batch->due_ms = now_ms + IDLE_MS; /* the other workers may return */
+        set_wait_reason(load, few);
         return;
     }
     if (load->workers.count > 0) {
         load_batch_give_up(batch, few);
         return;
     }
-    (void)alx_fail(&batch->error, ALX_UNAVAILABLE, "no worker that may have it is there");
-    settle(load, batch, now_ms);
+    (void)alx_fail(&batch->error, ALX_UNAVAILABLE, "no eligible worker is available");
+    settle_batch(load, batch, now_ms);
 }
 
-/* Returns when the next one is due. */
+/* Send the batches that are due. Return the time at which the next one is. */
 static uint64_t send_ready(struct load *load, uint64_t now_ms)
 {
     uint64_t next_ms = now_ms + IDLE_MS;
@@ -493,7 +495,7 @@ static uint64_t send_ready(struct load *load, uint64_t now_ms)
         if (worker != NULL) {
             ask(load, batch, worker, now_ms);
         } else if (!possible) {
-            want_worker(load, batch, now_ms);
+            handle_no_worker(load, batch, now_ms);
         }
     }
     return next_ms;
@@ -521,12 +523,13 @@ static bool add_batch(struct load *load, struct alx_error *err)
         load->store_tries = 0;
     }
     load->walk.ended = ended;
-    list_push_back(&load->window, &batch->link); /* what it has got so far counts in any case */
+    list_push_back(&load->window, &batch->link); /* a partly filled batch counts too */
     load->window_count++;
     return err->code == ALX_OK;
 }
 
-/* Could it end well, with less in the cache than it says? One block has not given way to itself. */
+/* Return true if the job could report success although some of its data was evicted. A single block
+ * cannot evict itself. */
 static bool may_have_evicted(const struct load *load)
 {
     const Alluxd__Jobs__Progress *progress = load->job->message->progress;
@@ -535,16 +538,16 @@ static bool may_have_evicted(const struct load *load)
            (progress->files > 1 || progress->blocks > 1);
 }
 
-/* What was cached of the tree long before may give way to the rest of it. Then each pass has less to load than the one
- * before; where there is no room for all, it has not. */
-static bool gains_ground(const struct load *load)
+/* Return true if another pass is worthwhile. Loading may evict parts of the tree that were cached
+ * long ago. If everything fits, each pass then loads less than the one before. */
+static bool is_converging(const struct load *load)
 {
     return load->pass + 2 < PASSES_MAX &&
            (load->pass == 0 ? load->pass_bytes <= load->workers.capacity_bytes
                             : load->pass_bytes < load->former_pass_bytes);
 }
 
-/* All that the walk has met is dealt with. */
+/* End a pass once all its batches are done: finish the job or start another pass. */
 static void end_pass(struct load *load, uint64_t now_ms)
 {
     bool evicted = may_have_evicted(load), again;
@@ -552,31 +555,31 @@ static void end_pass(struct load *load, uint64_t now_ms)
     load_workers_look(load, now_ms, 0);
     again = load->doubtful || (!load->anew && (load->verify || load->outdated));
     if (load->look_at_ms != 0 || (!again && !evicted)) {
-        conclude(load, NULL);
-    } else if (!again && !gains_ground(load)) {
+        finish_load(load, NULL);
+    } else if (!again && !is_converging(load)) {
         load->look_at_ms = clock_wall_ms(load->job->master->clock);
         begin_verifying(load);
     } else if (load->pass + 1 < PASSES_MAX) {
         begin_verifying(load);
     } else {
-        conclude(load, "workers were lost again and again, and maybe files with them");
+        finish_load(load, "workers were lost repeatedly; some files may not be cached");
     }
 }
 
-static uint64_t load_on(struct load *load, uint64_t now_ms)
+static uint64_t loading_step(struct load *load, uint64_t now_ms)
 {
     struct alx_error err = {0};
     uint64_t next_ms;
 
     load_workers_look(load, now_ms, LOAD_LOOK_MS);
     next_ms = send_ready(load, now_ms);
-    if (load->phase != LOAD_LOADS) { /* there is nobody to send it to */
+    if (load->phase != LOAD_LOADS) { /* no worker is left */
         return 0;
     }
     if (!load->walk.ended && load->window_count < WINDOW_MAX && load->send_ms <= now_ms &&
         load->walk_ms <= now_ms && has_idle_worker(load)) {
         if (!add_batch(load, &err)) {
-            load->walk_ms = now_ms + pause_for_store(load, &err);
+            load->walk_ms = now_ms + pause_for_ufs(load, &err);
         }
         return 0;
     }
@@ -593,7 +596,7 @@ static uint64_t load_on(struct load *load, uint64_t now_ms)
     return next_ms > now_ms ? next_ms - now_ms : 0;
 }
 
-/* Have all workers told what they had at load->look_at_ms, or had the time for that? */
+/* Return true if all workers have reported since load->look_at_ms, or the wait has timed out. */
 static bool is_reported(const struct load *load, uint64_t now_ms)
 {
     const struct master *master = load->job->master;
@@ -603,12 +606,12 @@ static bool is_reported(const struct load *load, uint64_t now_ms)
            (ago_ms >= 0 && block_master_heard_ago_ms(master->blocks) <= (uint64_t)ago_ms);
 }
 
-/* Workers tell each second what they have by now, and that they live. Whatever is not known yet is asked for once
- * more, and is there. */
+/* Wait for the workers' heartbeats, which report their blocks every second. A block that is not
+ * reported yet is merely requested again and found cached. */
 static uint64_t await_reports(struct load *load, uint64_t now_ms)
 {
     if (load->look_at_ms != 0 && !is_reported(load, now_ms)) {
-        return LOOK_AGAIN_MS;
+        return POLL_MS;
     }
     if (load->look_at_ms == 0 && now_ms < load->phase_ms + REPORTS_MS) {
         return load->phase_ms + REPORTS_MS - now_ms;
@@ -621,14 +624,14 @@ static uint64_t await_reports(struct load *load, uint64_t now_ms)
 
 /* --- Steps --- */
 
-static unsigned asks_beside(unsigned running)
+static unsigned requests_per_worker(unsigned running)
 {
     unsigned asks = running == 0 ? LOAD_ASKS_MAX : LOAD_ASKS_ALL_MAX / running;
 
     return asks == 0 ? 1 : asks < LOAD_ASKS_MAX ? asks : LOAD_ASKS_MAX;
 }
 
-static void cancel_asked(struct load *load)
+static void cancel_in_flight(struct load *load)
 {
     list_for_each (node, &load->window) {
         struct load_batch *batch = container_of(node, struct load_batch, link);
@@ -639,9 +642,9 @@ static void cancel_asked(struct load *load)
     }
 }
 
-static uint64_t stop(struct load *load)
+static uint64_t stop_load(struct load *load)
 {
-    cancel_asked(load);
+    cancel_in_flight(load);
     return load->asked_count == 0 ? LOAD_ENDED : IDLE_MS;
 }
 
@@ -650,31 +653,31 @@ uint64_t load_step(struct load *load)
     uint64_t now_ms = clock_mono_ms(load->job->master->clock), bandwidth;
     bool stopping;
 
-    take_answers(load, now_ms);
+    process_replies(load, now_ms);
     count_in_order(load);
     pthread_mutex_lock(&load->job->lock);
     stopping = load->job->stopping;
-    load->asks_max = asks_beside(load->job->running);
+    load->asks_max = requests_per_worker(load->job->running);
     bandwidth = load->job->message->plan->load->bandwidth;
     load->verify = load->job->message->plan->load->verify;
     pthread_mutex_unlock(&load->job->lock);
     if (bandwidth != load->bandwidth) {
-        if (load->bandwidth > 0) { /* workers keep the old one: they are asked again */
-            cancel_asked(load);
+        if (load->bandwidth > 0) { /* requests in flight use the old limit: resend them */
+            cancel_in_flight(load);
         }
         load->bandwidth = bandwidth;
-        load->send_ms = 0; /* what was sent by the old one may have been long to wait for */
+        load->send_ms = 0; /* drop the delay computed from the old limit */
     }
     if (stopping || load->phase == LOAD_ENDS) {
-        return stop(load);
+        return stop_load(load);
     }
     switch (load->phase) {
     case LOAD_AWAITS:
         return await_workers(load, now_ms);
     case LOAD_COUNTS:
-        return count_on(load, now_ms);
+        return count_step(load, now_ms);
     case LOAD_LOADS:
-        return load_on(load, now_ms);
+        return loading_step(load, now_ms);
     case LOAD_REPORTS:
         return await_reports(load, now_ms);
     case LOAD_ENDS:

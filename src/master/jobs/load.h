@@ -1,16 +1,16 @@
-/* Brings a tree into the cache: walks it, has workers load pieces of files, many small ones at a time, and asks
- * others for what failed.
+/* Load a tree into the cache. The job walks the tree and sends pieces of files to the workers,
+ * batching small files. Failed pieces are retried on other workers.
  *
- *   wait for the workers -> count what there is to do (unless partial_listing) -> load -> (verify: once more)
+ *   wait for workers -> count the work (unless partial_listing) -> load -> (verify pass)
  *
- * Where room was short it goes through the tree again, as long as ever less is missing. Else a last pass only looks:
- * what is not cached then has failed.
+ * If workers had to evict, the job repeats the walk as long as each pass has less to load.
+ * Otherwise a final pass only checks, and reports uncached files as failed.
  *
- * What is under way lies in a window of batches, in the order of the walk. The progress counts them in that order.
- * So its cursor and its figures always fit together, and whoever goes on from there does nothing twice. Memory is
- * bounded by the window, however many files there are.
+ * Batches in progress form a window, in walk order, and are added to the progress in that order.
+ * The cursor and the counters therefore always agree, and a resumed job does nothing twice. The
+ * window bounds memory regardless of the number of files.
  *
- * Thread: one calls load_step(); load_piece_failed() and load_answered() come from any. */
+ * Thread: one thread calls load_step(); any may call load_piece_failed() and load_answered(). */
 #ifndef ALX_MASTER_LOAD_H
 #define ALX_MASTER_LOAD_H
 
@@ -19,27 +19,27 @@
 
 struct load;
 
-/* A part of a file, or the whole. */
+/* A whole file or a range of one. */
 struct load_piece {
     uint64_t file_id, file_bytes, block_bytes, content_hash;
     uint64_t offset_bytes, bytes;
-    uint32_t blocks;      /* that end in it */
+    uint32_t blocks;      /* blocks that end in this piece */
     const char *path;     /* in the namespace */
-    const char *ufs_path; /* with the root's URI */
+    const char *ufs_path; /* including the mount's URI */
 };
 
-/* What a worker is asked for at a time. */
+/* One request to a worker. */
 struct load_batch {
     int64_t mount_id;
     struct load_piece **pieces;
     size_t count;
     uint64_t bytes;
-    uint64_t bandwidth; /* bytes a second at which the worker is to read it; 0: no limit */
-    const char *host;   /* of the worker; valid in ask() */
+    uint64_t bandwidth; /* read limit in bytes per second; 0: none */
+    const char *host;   /* the worker; valid during ask() */
     int32_t port;
-    void *asking; /* the asker's own: freed when the answer is dealt with */
-    bool crowded; /* set with the answer: the worker is short of room */
-    /* The answer, if there was none. */
+    void *asking; /* private to ask(); freed once the reply is processed */
+    bool crowded; /* from the reply: the worker is short of space */
+    /* Set if the whole request failed. */
     struct alx_error error;
     /* Private to load.c. */
     struct load *load;
@@ -47,49 +47,52 @@ struct load_batch {
     enum load_batch_state { BATCH_READY, BATCH_ASKED, BATCH_DONE } state;
     uint64_t due_ms;
     unsigned attempts;
-    uint64_t away_ms; /* since when nobody has answered for it; 0: somebody has */
+    uint64_t away_ms; /* since when its workers are unavailable; 0: they are not */
     int64_t worker_id, avoided_id;
-    unsigned copies; /* that are missing */
+    unsigned copies; /* missing replicas */
     struct load_holders {
         int64_t ids[16];
         unsigned count;
-    } holders;                     /* workers that have it already */
-    struct load_verdict *verdicts; /* of pieces that failed at this attempt */
+    } holders;                     /* workers that already have the data */
+    struct load_verdict *verdicts; /* per-piece errors of this attempt */
     struct load_done {
         uint64_t files, bytes, blocks, files_failed, bytes_failed;
-        uint64_t looked;                /* names that the walk met, whatever they are */
+        uint64_t looked;                /* entries of any type visited by the walk */
         uint64_t bytes_once, bytes_all; /* while counting: see struct load_need */
-        uint64_t part_of; /* it is a piece of this file alone; 0: all its files are whole */
+        uint64_t part_of; /* file ID if the batch is one piece of a file; otherwise 0 */
         bool last_part;
         struct load_failure *failures;
     } done;
-    char *cursor; /* up to here all is done when it is; NULL: as before it */
+    char *cursor; /* walk position after this batch; NULL: unchanged */
 };
 
-/* What it needs of others. */
+/* Callbacks for UFS and worker access. */
 struct load_means {
-    /* Have the names of a directory in the namespace; @anew: as they are in the store now. Waits. */
+    /* Load a directory's listing into the namespace; with @anew, force a metadata sync. Blocks. */
     enum alx_code (*list)(void *context, const char *path, bool anew, struct alx_error *err);
-    /* Ask batch->host. load_answered() follows in any case, maybe before this returns. */
+    /* Send the batch to batch->host. load_answered() always follows, possibly before this
+     * returns. */
     void (*ask)(void *context, struct load_batch *batch);
-    /* load_answered() is to come soon. Under a lock: must not block. */
+    /* Cancel the request so that load_answered() follows soon. Called under a lock; must not
+     * block. */
     void (*cancel)(void *context, struct load_batch *batch);
     void *context;
 };
-/* Of an asked batch: this piece is not in the cache. Before load_answered(). */
+/* Report a failed piece of a batch in flight. Call before load_answered(). */
 void load_piece_failed(struct load_batch *batch, size_t index, const struct alx_error *error);
-/* @error NULL: all other pieces are there. */
+/* Complete a batch. If @error is NULL, all pieces not reported as failed are cached. */
 void load_answered(struct load_batch *batch, const struct alx_error *error);
 
-/* Goes on from the job's progress. Of job->master the clock, namespace and blocks are used. NULL: out of memory. */
+/* Create a load that resumes from the job's progress. It uses the clock, namespace and blocks of
+ * job->master. Return NULL if out of memory. */
 struct load *load_new(struct job *job, const struct load_means *means);
-/* No batch is asked for. NULL is a no-op. */
+/* Free a load that has no batch in flight. NULL is a no-op. */
 void load_free(struct load *load);
 
 #define LOAD_ENDED UINT64_MAX
-/* Do what can be done now. Returns after how many ms to call it again, or when job->changed is signalled;
- * LOAD_ENDED: nothing runs any more. The job's progress says how it ended; where the job was to stop, it says
- * that it runs. */
+/* Advance the load. Return the delay in ms until the next call, which is also due when job->changed
+ * is signalled. Return LOAD_ENDED when nothing is in flight any more. The job's progress then holds
+ * the outcome, or still says running if the job was asked to stop. */
 uint64_t load_step(struct load *load);
 
 #endif

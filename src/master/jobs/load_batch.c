@@ -11,17 +11,16 @@
 #include "master/namespace/memory_read.h"
 
 #define BATCH_FILES 200u
-#define BATCH_BYTES                                                                                \
-    (64u << 20) /* then it is full; a larger file comes in pieces of about that size */
+#define BATCH_BYTES (64u << 20) /* larger files are split into pieces of about this size */
 #define BATCH_BYTES_MIN (1u << 20)
-#define CACHE_PART 8u    /* of the smallest cache: a batch is full then, too */
-#define LOOKED_MAX 2000u /* names, at a time and under one lock */
+#define CACHE_PART 8u     /* a batch is also limited to this fraction of the smallest cache */
+#define VISITED_MAX 2000u /* entries visited per batch, under one lock */
 #define ATTEMPTS_MAX 6u
-#define DELAY_MS 500u /* before the second attempt, doubled for each further one */
+#define DELAY_MS 500u /* first backoff; doubled for each retry */
 #define DELAY_MAX_MS 8000u
 #define SCRATCH_BYTES (1u << 20)
 
-/* --- Life --- */
+/* --- Lifecycle --- */
 
 struct load_batch *load_batch_new(struct load *load)
 {
@@ -88,7 +87,7 @@ static void note_failure(struct load_batch *batch, const char *path, const char 
 
     batch->done.files_failed++;
     batch->done.bytes_failed += bytes;
-    if (failure != NULL) { /* else it is counted, and not named */
+    if (failure != NULL) { /* if out of memory, counted but not listed */
         memcpy(failure->path, path, path_bytes);
         failure->reason = strdup(reason);
         failure->next = batch->done.failures;
@@ -104,7 +103,7 @@ struct filling {
     bool memory_short;
 };
 
-/* Only those that have all blocks of the piece count. */
+/* Keep only the holders that also appear in @at: a holder needs all blocks of the piece. */
 static void keep_common(struct load_holders *holders, Alluxio__Grpc__BlockLocation *const *at,
                         size_t count)
 {
@@ -121,9 +120,9 @@ static void keep_common(struct load_holders *holders, Alluxio__Grpc__BlockLocati
     holders->count = kept;
 }
 
-/* Where the block is, in filling->scratch; workers of which nothing is heard do not count. */
-static Alluxio__Grpc__BlockLocation **locate(struct filling *filling, uint64_t block_id,
-                                             size_t *out_count)
+/* Return the block's locations, allocated in filling->scratch. Silent workers are omitted. */
+static Alluxio__Grpc__BlockLocation **locate_block(struct filling *filling, uint64_t block_id,
+                                                   size_t *out_count)
 {
     const struct load *load = filling->batch->load;
     Alluxio__Grpc__BlockLocation **at;
@@ -140,7 +139,7 @@ static Alluxio__Grpc__BlockLocation **locate(struct filling *filling, uint64_t b
     return at;
 }
 
-static bool is_somewhere(struct filling *filling, uint64_t block_id)
+static bool is_cached(struct filling *filling, uint64_t block_id)
 {
     const struct load *load = filling->batch->load;
     size_t count;
@@ -148,7 +147,7 @@ static bool is_somewhere(struct filling *filling, uint64_t block_id)
     if (load->workers.silent_count == 0) {
         return block_master_presence(load->job->master->blocks, block_id).replica_count > 0;
     }
-    (void)locate(filling, block_id, &count);
+    (void)locate_block(filling, block_id, &count);
     return count > 0;
 }
 
@@ -157,7 +156,7 @@ static void find_holders(struct filling *filling, uint64_t container, uint32_t f
 {
     for (uint32_t i = first; i <= last; i++) {
         size_t count;
-        Alluxio__Grpc__BlockLocation **at = locate(filling, id_block(container, i), &count);
+        Alluxio__Grpc__BlockLocation **at = locate_block(filling, id_block(container, i), &count);
 
         if (i > first) {
             keep_common(out, at, count);
@@ -169,9 +168,9 @@ static void find_holders(struct filling *filling, uint64_t container, uint32_t f
     }
 }
 
-/* How many copies of the bytes are missing, and who has them. */
-static unsigned look_for_copies(struct filling *filling, const struct inode_view *file,
-                                uint64_t offset, uint64_t bytes, struct load_holders *out)
+/* Return the number of missing replicas of a byte range, and its holders in @out. */
+static unsigned count_missing_replicas(struct filling *filling, const struct inode_view *file,
+                                       uint64_t offset, uint64_t bytes, struct load_holders *out)
 {
     const struct load *load = filling->batch->load;
     uint64_t container = id_container(file->id);
@@ -184,15 +183,16 @@ static unsigned look_for_copies(struct filling *filling, const struct inode_view
         return out->count >= load->replication ? 0 : load->replication - out->count;
     }
     for (uint32_t i = first; i <= last; i++) {
-        if (!is_somewhere(filling, id_block(container, i))) {
+        if (!is_cached(filling, id_block(container, i))) {
             return 1;
         }
     }
     return 0;
 }
 
-/* Less where the bandwidth is limited, so that it flows evenly, and where caches are small, so that they fill evenly. */
-static uint64_t bytes_at_a_time(const struct load *load)
+/* Return the batch size. It is smaller with a bandwidth limit, to smooth the rate, and with small
+ * caches, to fill them evenly. */
+static uint64_t batch_bytes_max(const struct load *load)
 {
     uint64_t bytes = load->workers.capacity_min_bytes / CACHE_PART;
 
@@ -204,11 +204,11 @@ static uint64_t bytes_at_a_time(const struct load *load)
 
 static bool is_full(const struct load_batch *batch)
 {
-    return batch->count == BATCH_FILES || batch->bytes >= bytes_at_a_time(batch->load) ||
-           batch->done.looked >= LOOKED_MAX || batch->done.part_of != 0;
+    return batch->count == BATCH_FILES || batch->bytes >= batch_bytes_max(batch->load) ||
+           batch->done.looked >= VISITED_MAX || batch->done.part_of != 0;
 }
 
-/* All pieces of a batch go to the same workers. */
+/* Return true if a piece can join @batch. All pieces of a batch go to the same workers. */
 static bool fits(const struct load_batch *batch, int64_t mount_id, unsigned copies,
                  const struct load_holders *holders)
 {
@@ -242,7 +242,7 @@ static struct load_piece *new_piece(struct filling *filling, const struct inode_
     return piece;
 }
 
-/* How a file, or the next piece of it, is seen. */
+/* A whole file, or its next piece. */
 struct part {
     uint64_t offset, bytes;
     bool whole, last;
@@ -250,10 +250,10 @@ struct part {
 
 static struct part part_of(const struct load *load, const struct inode_view *file)
 {
-    uint64_t most = bytes_at_a_time(load);
+    uint64_t most = batch_bytes_max(load);
     struct part part = {.offset = load->walk.part_of == file->id ? load->walk.part_offset : 0};
 
-    /* Of whole blocks: nobody could use one whose halves are on two workers. */
+    /* Use whole blocks: a block split across two workers is useless. */
     most =
         most < file->block_bytes ? file->block_bytes : most / file->block_bytes * file->block_bytes;
     part.offset = part.offset < file->length_bytes ? part.offset : 0;
@@ -272,7 +272,7 @@ static bool add_piece(struct filling *filling, const struct inode_view *file, co
     struct load_piece *piece;
 
     if (!ufs_full_path(mount->ufs_uri, ufs_path, uri, sizeof(uri))) {
-        note_failure(batch, path, "its path in the store is too long", file->length_bytes);
+        note_failure(batch, path, "its UFS path is too long", file->length_bytes);
         return true;
     }
     piece = new_piece(filling, file, path, uri);
@@ -290,8 +290,8 @@ static bool add_piece(struct filling *filling, const struct inode_view *file, co
     return true;
 }
 
-/* Go on behind the file, or at its next piece. */
-static bool pass(struct load *load, const struct inode_view *file, const struct part *part)
+/* Advance the walk past the file or to its next piece. Return true if the file is finished. */
+static bool advance_walk(struct load *load, const struct inode_view *file, const struct part *part)
 {
     struct load_walk *walk = &load->walk;
 
@@ -300,8 +300,8 @@ static bool pass(struct load *load, const struct inode_view *file, const struct 
     return part->last;
 }
 
-static bool see_to_load(void *context, const struct inode_view *file, const char *path,
-                        const struct mount_view *mount, const char *ufs_path)
+static bool visit_to_load(void *context, const struct inode_view *file, const char *path,
+                          const struct mount_view *mount, const char *ufs_path)
 {
     struct filling *filling = context;
     struct load_batch *batch = filling->batch;
@@ -315,7 +315,7 @@ static bool see_to_load(void *context, const struct inode_view *file, const char
     }
     batch->done.looked++;
     if (!file->directory &&
-        (file->link || !file->completed)) { /* whoever writes it has it cached */
+        (file->link || !file->completed)) { /* its writer caches an incomplete file */
         return true;
     }
     if (permission_check(&load->caller, file,
@@ -330,23 +330,23 @@ static bool see_to_load(void *context, const struct inode_view *file, const char
     }
     struct part part = part_of(load, file);
     if (!part.whole && (batch->count > 0 || batch->done.files + batch->done.files_failed > 0)) {
-        return false; /* it gets a batch of its own */
+        return false; /* the piece needs its own batch */
     }
-    copies = look_for_copies(filling, file, part.offset, part.bytes, &holders);
+    copies = count_missing_replicas(filling, file, part.offset, part.bytes, &holders);
     if (copies > 0 && file->persistence != INODE_PERSISTED) {
         note_failure(batch, path,
                      file->persistence == INODE_LOST
-                         ? "its data are lost: they were in the cache alone"
-                         : "it is not in its store yet, from where further copies come",
+                         ? "data lost: it was never persisted"
+                         : "not persisted yet, and further replicas are loaded from the UFS",
                      file->length_bytes);
         return true;
     }
     if (copies > 0 && load->look_at_ms != 0) {
         note_failure(batch, path,
-                     "it was loaded, and evicted again: the workers have no room for all",
+                     "it was loaded, and evicted again: not enough cache space for all files",
                      file->length_bytes);
-        part.last = true; /* its other pieces are of no interest */
-        return pass(load, file, &part);
+        part.last = true; /* skip its other pieces */
+        return advance_walk(load, file, &part);
     }
     if (copies > 0 && !fits(batch, mount->id, copies, &holders)) {
         return false;
@@ -365,10 +365,11 @@ static bool see_to_load(void *context, const struct inode_view *file, const char
         batch->done.part_of = file->id;
         batch->done.last_part = part.last;
     }
-    return pass(load, file, &part);
+    return advance_walk(load, file, &part);
 }
 
-/* Of all copies of a file. Those that lie on workers which may not get it count, and need no room. */
+/* Return the space needed for all replicas of a file. Replicas on ineligible workers count and need
+ * no space. */
 static uint64_t bytes_to_place(struct filling *filling, const struct inode_view *file)
 {
     struct load *load = filling->batch->load;
@@ -378,7 +379,7 @@ static uint64_t bytes_to_place(struct filling *filling, const struct inode_view 
         uint64_t left = file->length_bytes - i * file->block_bytes;
         size_t count, elsewhere = 0;
         Alluxio__Grpc__BlockLocation **at =
-            locate(filling, id_block(id_container(file->id), i), &count);
+            locate_block(filling, id_block(id_container(file->id), i), &count);
 
         for (size_t j = 0; j < count && elsewhere < load->replication; j++) {
             elsewhere += load_workers_find(load, at[j]->workerid) == NULL;
@@ -388,8 +389,8 @@ static uint64_t bytes_to_place(struct filling *filling, const struct inode_view 
     return bytes;
 }
 
-static bool see_to_count(void *context, const struct inode_view *file, const char *path,
-                         const struct mount_view *mount, const char *ufs_path)
+static bool visit_to_count(void *context, const struct inode_view *file, const char *path,
+                           const struct mount_view *mount, const char *ufs_path)
 {
     struct filling *filling = context;
     struct load_batch *batch = filling->batch;
@@ -397,7 +398,7 @@ static bool see_to_count(void *context, const struct inode_view *file, const cha
 
     (void)mount;
     (void)ufs_path;
-    if (batch->done.looked >= LOOKED_MAX) {
+    if (batch->done.looked >= VISITED_MAX) {
         return false;
     }
     batch->done.looked++;
@@ -407,7 +408,7 @@ static bool see_to_count(void *context, const struct inode_view *file, const cha
     }
     batch->done.files++;
     if (file->length_bytes > 0) {
-        unsigned missing = look_for_copies(filling, file, 0, file->length_bytes, &holders);
+        unsigned missing = count_missing_replicas(filling, file, 0, file->length_bytes, &holders);
         uint64_t all_bytes = bytes_to_place(filling, file);
 
         batch->done.bytes_once += file->length_bytes;
@@ -420,9 +421,9 @@ static bool see_to_count(void *context, const struct inode_view *file, const cha
     return true;
 }
 
-/* Back to where the walk was when the batch was like this. */
-static void go_back(struct load_batch *batch, const struct load_batch *before,
-                    const struct load_walk *place)
+/* Roll the batch and the walk back to an earlier state. */
+static void roll_back(struct load_batch *batch, const struct load_batch *before,
+                      const struct load_walk *place)
 {
     drop_pieces(batch, before->count);
     drop_failures(batch, before->done.failures);
@@ -430,7 +431,7 @@ static void go_back(struct load_batch *batch, const struct load_batch *before,
     batch->load->walk = *place;
 }
 
-/* Looks at memory alone, and begins anew when something was not there. */
+/* Continue the walk with a memory-only read, retrying after a miss. */
 static enum load_walk_end walk_on(struct filling *filling, struct alx_error *err)
 {
     struct load_batch *batch = filling->batch;
@@ -442,21 +443,21 @@ static enum load_walk_end walk_on(struct filling *filling, struct alx_error *err
     enum load_walk_end end;
 
     do {
-        go_back(batch, &before, &place);
+        roll_back(batch, &before, &place);
         memory_read_begin(&read, ns);
-        end = load_walk_on(&load->walk, ns, load->phase == LOAD_COUNTS ? see_to_count : see_to_load,
-                           filling);
+        end = load_walk_on(&load->walk, ns,
+                           load->phase == LOAD_COUNTS ? visit_to_count : visit_to_load, filling);
     } while (memory_read_retry(&read));
-    if (read.unread) { /* what seemed to be absent may be there */
-        go_back(batch, &before, &place);
+    if (read.unread) { /* what seemed absent may exist */
+        roll_back(batch, &before, &place);
         (void)namespace_fail_unread(err);
         return LOAD_WALK_STOPPED;
     }
     return end;
 }
 
-/* UNAVAILABLE: its store does not answer at the moment. */
-static enum alx_code enter(struct load_batch *batch, struct alx_error *err)
+/* Load the listing of the walk's directory. UNAVAILABLE: its UFS is not responding. */
+static enum alx_code enter_directory(struct load_batch *batch, struct alx_error *err)
 {
     struct load *load = batch->load;
     enum alx_code code =
@@ -465,10 +466,10 @@ static enum alx_code enter(struct load_batch *batch, struct alx_error *err)
     if (code == ALX_UNAVAILABLE) {
         return code;
     }
-    if (code != ALX_OK && code != ALX_NOT_FOUND) { /* what is known of it is loaded all the same */
+    if (code != ALX_OK && code != ALX_NOT_FOUND) { /* still load the known entries */
         note_failure(batch, load->walk.directory, err->message, 0);
     }
-    alx_error_clear(err); /* the load goes on */
+    alx_error_clear(err); /* the load continues */
     load->walk.listed = true;
     batch->done.looked++;
     return ALX_OK;
@@ -491,7 +492,7 @@ enum alx_code load_batch_fill(struct load_batch *batch, bool *out_ended, struct 
             (void)alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
         }
     } while (err->code == ALX_OK && end == LOAD_WALK_ENTERS && !job_is_stopping(load->job) &&
-             enter(batch, err) == ALX_OK && batch->done.looked < LOOKED_MAX);
+             enter_directory(batch, err) == ALX_OK && batch->done.looked < VISITED_MAX);
     arena_free(filling.scratch);
     *out_ended = end == LOAD_WALK_ENDED;
     load_walk_cursor(&load->walk, cursor);
@@ -500,7 +501,7 @@ enum alx_code load_batch_fill(struct load_batch *batch, bool *out_ended, struct 
     return err->code;
 }
 
-/* --- Answers --- */
+/* --- Replies --- */
 
 void load_piece_failed(struct load_batch *batch, size_t index, const struct alx_error *error)
 {
@@ -508,7 +509,7 @@ void load_piece_failed(struct load_batch *batch, size_t index, const struct alx_
         batch->verdicts = calloc(batch->count, sizeof(*batch->verdicts));
     }
     if (batch->verdicts == NULL) {
-        batch->error = *error; /* then all count as failed, and are tried again */
+        batch->error = *error; /* fail and retry the whole batch */
         return;
     }
     ALX_ASSERT(index < batch->count);
@@ -531,14 +532,14 @@ void load_answered(struct load_batch *batch, const struct alx_error *error)
     pthread_mutex_unlock(&job->lock);
 }
 
-/* Is another attempt worth it? */
-static bool may_pass(enum alx_code code)
+/* Return true if @code is worth a retry. */
+static bool is_retryable(enum alx_code code)
 {
     return code != ALX_NOT_FOUND && code != ALX_PERMISSION_DENIED && code != ALX_INVALID_ARGUMENT &&
            code != ALX_ABORTED && code != ALX_FAILED_PRECONDITION && code != ALX_UNIMPLEMENTED;
 }
 
-static void try_again(struct load_batch *batch, uint64_t now_ms)
+static void schedule_retry(struct load_batch *batch, uint64_t now_ms)
 {
     uint64_t delay_ms = DELAY_MS;
 
@@ -565,8 +566,9 @@ static void end_piece(struct load_batch *batch, struct load_piece *piece)
     free(piece);
 }
 
-/* The batch keeps those that need further copies; returns the number of those that are to be tried again. */
-static size_t judge_pieces(struct load_batch *batch, struct load_piece **again)
+/* Sort the pieces by result. The batch keeps those that need more replicas. Move those to retry to
+ * @again and return their number. */
+static size_t sort_pieces(struct load_batch *batch, struct load_piece **again)
 {
     size_t kept = 0, again_count = 0, count = batch->count;
 
@@ -575,7 +577,7 @@ static size_t judge_pieces(struct load_batch *batch, struct load_piece **again)
         const struct load_verdict *verdict = batch->verdicts == NULL ? NULL : &batch->verdicts[i];
 
         if (verdict != NULL && verdict->code != ALX_OK) {
-            if (may_pass(verdict->code) && batch->attempts < ATTEMPTS_MAX) {
+            if (is_retryable(verdict->code) && batch->attempts < ATTEMPTS_MAX) {
                 again[again_count++] = piece;
                 continue;
             }
@@ -599,8 +601,8 @@ static size_t judge_pieces(struct load_batch *batch, struct load_piece **again)
     return again_count;
 }
 
-/* Those that were loaded go on to another worker. */
-static void want_next_copy(struct load_batch *batch)
+/* Prepare the loaded pieces for their next replica, on another worker. */
+static void prepare_next_replica(struct load_batch *batch)
 {
     struct load_holders *holders = &batch->holders;
 
@@ -614,8 +616,8 @@ static void want_next_copy(struct load_batch *batch)
     batch->state = BATCH_READY;
 }
 
-static struct load_batch *split(const struct load_batch *batch, struct load_piece **pieces,
-                                size_t count)
+static struct load_batch *split_batch(const struct load_batch *batch, struct load_piece **pieces,
+                                      size_t count)
 {
     struct load_batch *rest = load_batch_new(batch->load);
 
@@ -631,11 +633,12 @@ static struct load_batch *split(const struct load_batch *batch, struct load_piec
     return rest;
 }
 
-/* A worker that is away is waited for; one that answers has its number of attempts. */
-static bool may_ask_again(struct load_batch *batch, enum alx_code code, uint64_t now_ms)
+/* Return true if a failed batch should be retried. Unavailable workers have a time limit; other
+ * errors have an attempt limit. */
+static bool may_retry(struct load_batch *batch, enum alx_code code, uint64_t now_ms)
 {
     if (code != ALX_UNAVAILABLE) {
-        return may_pass(code) && batch->attempts < ATTEMPTS_MAX;
+        return is_retryable(code) && batch->attempts < ATTEMPTS_MAX;
     }
     batch->away_ms = batch->away_ms == 0 ? now_ms : batch->away_ms;
     return now_ms < batch->away_ms + LOAD_AWAY_MS;
@@ -654,35 +657,35 @@ void load_batch_settle(struct load_batch *batch, uint64_t now_ms, struct load_ba
 
         alx_error_clear(&batch->error);
         drop_verdicts(batch, batch->count);
-        if (may_ask_again(batch, error.code, now_ms)) {
-            try_again(batch, now_ms);
+        if (may_retry(batch, error.code, now_ms)) {
+            schedule_retry(batch, now_ms);
         } else {
             load_batch_give_up(batch, error.message);
         }
         return;
     }
-    if (batch->away_ms != 0) { /* that was nobody's fault who answers now */
+    if (batch->away_ms != 0) { /* attempts during the outage do not count */
         batch->away_ms = 0;
         batch->attempts = 1;
     }
-    again_count = judge_pieces(batch, again);
+    again_count = sort_pieces(batch, again);
     if (batch->count > 0 && again_count > 0) {
-        *out_rest = split(batch, again, again_count);
+        *out_rest = split_batch(batch, again, again_count);
         if (*out_rest != NULL) {
-            try_again(*out_rest, now_ms);
-        } else { /* without memory they are loaded once more, where they may be */
+            schedule_retry(*out_rest, now_ms);
+        } else { /* out of memory: retry all pieces, even the loaded ones */
             memcpy(batch->pieces + batch->count, again, again_count * sizeof(*again));
             batch->count += again_count;
-            try_again(batch, now_ms);
+            schedule_retry(batch, now_ms);
             return;
         }
-        want_next_copy(batch);
+        prepare_next_replica(batch);
     } else if (batch->count > 0) {
-        want_next_copy(batch);
+        prepare_next_replica(batch);
     } else if (again_count > 0) {
         memcpy(batch->pieces, again, again_count * sizeof(*again));
         batch->count = again_count;
-        try_again(batch, now_ms);
+        schedule_retry(batch, now_ms);
     } else {
         batch->state = BATCH_DONE;
     }

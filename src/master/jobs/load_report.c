@@ -38,7 +38,7 @@ static const char *out_of(struct arena *arena, const Alluxd__Jobs__Progress *pro
     return ended ? "" : arena_printf(arena, " out of %s", total);
 }
 
-static const char *text(const Alluxd__Jobs__Job *job, bool verbose, struct arena *arena)
+static const char *format_text(const Alluxd__Jobs__Job *job, bool verbose, struct arena *arena)
 {
     const Alluxd__Jobs__Load *load = job->plan->load;
     const Alluxd__Jobs__Progress *progress = job->progress;
@@ -71,7 +71,7 @@ static const char *text(const Alluxd__Jobs__Job *job, bool verbose, struct arena
 
 /* --- JSON --- */
 
-static const char *json(const Alluxd__Jobs__Job *job, bool verbose, struct arena *arena)
+static const char *format_json(const Alluxd__Jobs__Job *job, bool verbose, struct arena *arena)
 {
     const Alluxd__Jobs__Load *load = job->plan->load;
     const Alluxd__Jobs__Progress *progress = job->progress;
@@ -113,5 +113,6 @@ static const char *json(const Alluxd__Jobs__Job *job, bool verbose, struct arena
 
 const char *load_report(const Alluxd__Jobs__Job *job, struct load_report how, struct arena *arena)
 {
-    return how.json ? json(job, how.verbose, arena) : text(job, how.verbose, arena);
+    return how.format_json ? format_json(job, how.verbose, arena)
+                           : format_text(job, how.verbose, arena);
 }

@@ -1,4 +1,4 @@
-/* How a load is, as Alluxio 2.9's `fs load --progress` shows it. */
+/* The progress report of a load, in the format of Alluxio 2.9's `fs load --progress`. */
 #ifndef ALX_MASTER_LOAD_REPORT_H
 #define ALX_MASTER_LOAD_REPORT_H
 
@@ -6,10 +6,10 @@
 #include "common/base/arena.h"
 
 struct load_report {
-    bool json;    /* else a text of some lines */
-    bool verbose; /* with each file that failed */
+    bool json;    /* otherwise multi-line text */
+    bool verbose; /* list the failed files */
 };
-/* In @arena; NULL: out of memory. */
+/* Return the report, allocated in @arena, or NULL if out of memory. */
 const char *load_report(const Alluxd__Jobs__Job *job, struct load_report how, struct arena *arena);
 
 #endif

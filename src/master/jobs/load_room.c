@@ -1,9 +1,10 @@
-/* Can what was counted be cached? Whatever is not known is taken in the load's favour: one that passes may still fail
- * at its end. Only what files with holes take can be overrated, so that a load is refused which would fit: has_holes().
+/* Check whether the counted data fits in the cache. Unknowns count in the load's favour, so a load
+ * that passes may still fail later. Only sparse files can be overestimated, which may reject a load
+ * that would fit; see has_holes().
  *
- * What may not be evicted is summed up from the namespace's sets and the places of their blocks. The workers' own sums
- * would not tell which of it belongs to the load. That is done only where the free room does not do, and where it
- * takes less time than the load. */
+ * Unevictable data is summed from the namespace's sets and the block locations, because the
+ * workers' totals do not show how much of it belongs to the load. This is done only if the free
+ * space is insufficient and the scan is cheaper than the load. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,18 +14,18 @@
 #include "master/jobs/load_internal.h"
 #include "master/namespace/memory_read.h"
 
-#define IDS 256u               /* taken from a set at a time */
-#define FILES_MIN 4096u        /* so many are looked at for any load */
-#define FILE_BYTES (64u << 10) /* to look at one more takes less time than to load these */
+#define IDS 256u               /* read from a set at a time */
+#define FILES_MIN 4096u        /* scanning this many files is always acceptable */
+#define FILE_BYTES (64u << 10) /* scanning one file is cheaper than loading this much */
 #define SCRATCH_BYTES (1u << 20)
-#define ADVICE "; load a part of it, or begin all the same by partial listing"
+#define ADVICE "; load a part of it, or use partial listing to skip this check"
 
 static uint64_t least(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
 
-/* Rounded up, while room is rounded down: so the one never seems to fit into the other. */
+/* Round a need up. Free space is rounded down, so a message never suggests that the need fits. */
 static uint64_t needed_mb(uint64_t bytes)
 {
     return (bytes >> 20) + (bytes % (1u << 20) != 0);
@@ -32,57 +33,60 @@ static uint64_t needed_mb(uint64_t bytes)
 
 /* --- One file --- */
 
-/* A worker has all its blocks of a file in one directory. */
-static uint64_t room_for_file(const struct load *load, const struct inode_view *file)
+/* Return the space available for @file. A worker keeps all its blocks of a file in one
+ * directory. */
+static uint64_t space_for_file(const struct load *load, const struct inode_view *file)
 {
-    uint64_t tail_bytes = file->length_bytes % file->block_bytes, room_bytes = 0;
+    uint64_t tail_bytes = file->length_bytes % file->block_bytes, space_bytes = 0;
 
     for (size_t i = 0; i < load->workers.count; i++) {
         uint64_t bytes = least(load->workers.all[i].directory_bytes, file->length_bytes);
         uint64_t rest_bytes = bytes % file->block_bytes;
 
-        room_bytes += bytes - rest_bytes + (tail_bytes <= rest_bytes ? tail_bytes : 0);
+        space_bytes += bytes - rest_bytes + (tail_bytes <= rest_bytes ? tail_bytes : 0);
     }
-    return room_bytes;
+    return space_bytes;
 }
 
 void load_room_note_file(struct load *load, const struct inode_view *file, const char *path,
                          uint64_t all_bytes)
 {
-    uint64_t room_bytes;
+    uint64_t space_bytes;
 
     if (load->too_large[0] != '\0' || load->replication > load->workers.count ||
         file->length_bytes <= load->workers.directory_min_bytes) {
         return;
     }
-    room_bytes = room_for_file(load, file);
-    if (all_bytes > room_bytes) {
-        (void)snprintf(
-            load->too_large, sizeof(load->too_large),
-            "it does not fit: %" PRIu64 " MB are to be cached of %.200s, and there is "
-            "room for %" PRIu64 " MB of it: a worker keeps whole blocks of a file in one "
-            "storage directory, and the largest has %" PRIu64 " MB" ADVICE,
-            needed_mb(all_bytes), path, room_bytes >> 20, load->workers.directory_max_bytes >> 20);
+    space_bytes = space_for_file(load, file);
+    if (all_bytes > space_bytes) {
+        (void)snprintf(load->too_large, sizeof(load->too_large),
+                       "it does not fit: %" PRIu64
+                       " MB are to be cached of %.200s, and there is space for %" PRIu64
+                       " MB of it: a worker keeps whole blocks of a file in one "
+                       "storage directory, and the largest has %" PRIu64 " MB" ADVICE,
+                       needed_mb(all_bytes), path, space_bytes >> 20,
+                       load->workers.directory_max_bytes >> 20);
     }
 }
 
-/* --- What may not be evicted --- */
+/* --- Unevictable data --- */
 
-enum keeping { KEPT_PINNED, KEPT_UNPERSISTED, KEPT_SAVING, KEEPINGS };
+enum keeping { KEPT_PINNED, KEPT_UNPERSISTED, KEPT_PERSISTING, KEEPINGS };
 
-/* On one worker. */
+/* Unevictable bytes on one worker. */
 struct kept {
     uint64_t bytes[KEEPINGS];
 };
 
 struct survey {
     struct load *load;
-    const char *except; /* nothing at or below this path counts; NULL: all does */
-    struct map kept;    /* worker's id -> struct kept */
+    const char *except; /* ignore files under this path; NULL: none */
+    struct map kept;    /* worker ID -> struct kept */
     struct arena *scratch;
 };
 
-/* A file that is in several sets counts in one. Under the namespace's lock. */
+/* Return true if @file counts in @set. A file in several sets counts once. The caller holds the
+ * namespace lock. */
 static bool counts_in(const struct survey *survey, enum namespace_set set,
                       const struct inode_view *file)
 {
@@ -112,7 +116,7 @@ static void add_file(struct survey *survey, enum namespace_set set, uint64_t id)
 {
     const struct master *master = survey->load->job->master;
     enum keeping why = set == NAMESPACE_CACHED            ? KEPT_UNPERSISTED
-                       : set == NAMESPACE_TO_BE_PERSISTED ? KEPT_SAVING
+                       : set == NAMESPACE_TO_BE_PERSISTED ? KEPT_PERSISTING
                                                           : KEPT_PINNED;
     struct memory_read read = {0};
     struct inode_view file;
@@ -131,7 +135,7 @@ static void add_file(struct survey *survey, enum namespace_set set, uint64_t id)
         at = block_master_locations(master->blocks, id_block(id_container(id), i), survey->scratch,
                                     &count);
         if (at == NULL || (why == KEPT_UNPERSISTED && count > 1)) {
-            continue; /* nobody knows which of those is a mere copy */
+            continue; /* unknown which replica is the unevictable one */
         }
         for (size_t j = 0; j < count; j++) {
             struct kept *kept = map_get(&survey->kept, (uint64_t)at[j]->workerid);
@@ -165,8 +169,9 @@ static const enum namespace_set kept_sets[] = {NAMESPACE_PINNED, NAMESPACE_REPLI
                                                NAMESPACE_CACHED, NAMESPACE_TO_BE_PERSISTED};
 #define KEPT_SETS (sizeof(kept_sets) / sizeof(kept_sets[0]))
 
-/* A cache is full most of the time, and an index makes a job of each path. */
-static bool is_worth_it(struct namespace *ns, const struct load_need *need)
+/* Return true if the scan is cheap enough for this load. A cache is usually full, and --index
+ * creates a job per path. */
+static bool is_scan_cheap(struct namespace *ns, const struct load_need *need)
 {
     uint64_t count = 0;
 
@@ -178,7 +183,8 @@ static bool is_worth_it(struct namespace *ns, const struct load_need *need)
     return count <= FILES_MIN + need->all_bytes / FILE_BYTES;
 }
 
-/* One for each of load->workers; the caller frees them. NULL: out of memory. */
+/* Return one entry for each of load->workers, or NULL if out of memory. The caller frees the
+ * array. */
 static struct kept *find_kept(struct load *load, const struct load_need *need)
 {
     struct survey survey = {
@@ -189,7 +195,7 @@ static struct kept *find_kept(struct load *load, const struct load_need *need)
     for (size_t i = 0; good && i < load->workers.count; i++) {
         good = map_put(&survey.kept, (uint64_t)load->workers.all[i].id, &kept[i]);
     }
-    if (good && is_worth_it(load->job->master->ns, need)) {
+    if (good && is_scan_cheap(load->job->master->ns, need)) {
         for (size_t i = 0; i < KEPT_SETS; i++) {
             add_set(&survey, kept_sets[i]);
         }
@@ -201,9 +207,9 @@ static struct kept *find_kept(struct load *load, const struct load_need *need)
 
 /* --- All files --- */
 
-/* Of all workers. None is of use for more than one copy. */
-struct room {
-    uint64_t now_bytes, saved_bytes; /* the second: when all is persisted that is to be */
+/* Space on all workers. Each worker contributes at most one replica's worth. */
+struct space {
+    uint64_t now_bytes, saved_bytes; /* now, and once pending files are persisted */
     struct kept kept;
 };
 
@@ -217,7 +223,8 @@ static bool is_free(const struct load *load, const struct load_need *need)
     return need->all_bytes <= bytes;
 }
 
-/* A file with holes takes less than its length, and the master does not know how much. */
+/* Return true if @kept exceeds the worker's used space. Sparse files use less than their length,
+ * and the master does not know how much. */
 static bool has_holes(const struct load_worker *worker, const struct kept *kept)
 {
     uint64_t bytes = 0;
@@ -228,10 +235,10 @@ static bool has_holes(const struct load_worker *worker, const struct kept *kept)
     return bytes > worker->capacity_bytes - worker->free_bytes;
 }
 
-static struct room sum_up(const struct load *load, const struct load_need *need,
-                          const struct kept *kept)
+static struct space sum_up(const struct load *load, const struct load_need *need,
+                           const struct kept *kept)
 {
-    struct room room = {0};
+    struct space space = {0};
 
     for (size_t i = 0; i < load->workers.count; i++) {
         const struct load_worker *worker = &load->workers.all[i];
@@ -239,20 +246,21 @@ static struct room sum_up(const struct load *load, const struct load_need *need,
         const struct kept known = has_holes(worker, &kept[i]) ? (struct kept){0} : kept[i];
 
         for (size_t why = 0; why < KEEPINGS; why++) {
-            room.kept.bytes[why] += known.bytes[why];
+            space.kept.bytes[why] += known.bytes[why];
             left_bytes -= known.bytes[why];
         }
-        room.now_bytes += least(left_bytes, need->once_bytes);
-        room.saved_bytes += least(left_bytes + known.bytes[KEPT_SAVING], need->once_bytes);
+        space.now_bytes += least(left_bytes, need->once_bytes);
+        space.saved_bytes += least(left_bytes + known.bytes[KEPT_PERSISTING], need->once_bytes);
     }
-    return room;
+    return space;
 }
 
-static void explain(const struct load *load, const struct load_need *need, const struct room *room,
-                    struct load_lack *out)
+static void explain_shortage(const struct load *load, const struct load_need *need,
+                             const struct space *space, struct load_lack *out)
 {
-    uint64_t pinned_bytes = room->kept.bytes[KEPT_PINNED];
-    uint64_t unpersisted_bytes = room->kept.bytes[KEPT_UNPERSISTED] + room->kept.bytes[KEPT_SAVING];
+    uint64_t pinned_bytes = space->kept.bytes[KEPT_PINNED];
+    uint64_t unpersisted_bytes =
+        space->kept.bytes[KEPT_UNPERSISTED] + space->kept.bytes[KEPT_PERSISTING];
     char copies[96] = "", taken[160] = "";
 
     if (load->replication > 1) {
@@ -268,26 +276,28 @@ static void explain(const struct load *load, const struct load_need *need, const
                        needed_mb(unpersisted_bytes));
     }
     (void)snprintf(out->text, sizeof(out->text),
-                   "it does not fit: %" PRIu64 " MB are to be cached%s%s, and the workers that may "
-                   "have them have room for %" PRIu64 " MB%s" ADVICE,
+                   "it does not fit: %" PRIu64
+                   " MB are to be cached%s%s, and the eligible workers have space for %" PRIu64
+                   " MB%s" ADVICE,
                    needed_mb(need->all_bytes), need->path == NULL ? " for all paths together" : "",
-                   copies, room->now_bytes >> 20, taken);
-    out->saving_bytes = need->all_bytes <= room->saved_bytes ? room->kept.bytes[KEPT_SAVING] : 0;
+                   copies, space->now_bytes >> 20, taken);
+    out->saving_bytes =
+        need->all_bytes <= space->saved_bytes ? space->kept.bytes[KEPT_PERSISTING] : 0;
 }
 
 bool load_room_lacks(struct load *load, const struct load_need *need, struct load_lack *out)
 {
     struct kept *kept = is_free(load, need) ? NULL : find_kept(load, need);
-    struct room room;
+    struct space space;
 
     if (kept == NULL) {
         return false;
     }
-    room = sum_up(load, need, kept);
+    space = sum_up(load, need, kept);
     free(kept);
-    if (need->all_bytes <= room.now_bytes) {
+    if (need->all_bytes <= space.now_bytes) {
         return false;
     }
-    explain(load, need, &room, out);
+    explain_shortage(load, need, &space, out);
     return true;
 }

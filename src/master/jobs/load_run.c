@@ -12,14 +12,15 @@
 
 #define REPLY_BYTES (16u << 20)
 
-/* What the means of load.h work with. */
+/* Context of the load_means callbacks. */
 struct run {
     struct job *job;
     struct tree_names *names;
-    bool anew; /* the names are */
+    bool anew; /* @names forces a metadata sync */
 };
 
-static enum alx_code list(void *context, const char *path, bool anew, struct alx_error *err)
+static enum alx_code list_directory(void *context, const char *path, bool anew,
+                                    struct alx_error *err)
 {
     struct run *run = context;
 
@@ -37,7 +38,7 @@ static enum alx_code list(void *context, const char *path, bool anew, struct alx
 
 /* --- Workers --- */
 
-/* load_batch.asking */
+/* A request in flight, stored in load_batch.asking. */
 struct asking {
     struct load_batch *batch;
     struct worker_channels *channels;
@@ -46,8 +47,8 @@ struct asking {
     uint8_t message[];
 };
 
-static enum alx_code take_reply(struct load_batch *batch, struct rpc_bytes reply,
-                                struct alx_error *err)
+static enum alx_code parse_reply(struct load_batch *batch, struct rpc_bytes reply,
+                                 struct alx_error *err)
 {
     struct arena *arena = arena_new(REPLY_BYTES);
     const Alluxd__Worker__LoadPiecesResponse *response =
@@ -74,22 +75,22 @@ static enum alx_code take_reply(struct load_batch *batch, struct rpc_bytes reply
     return code;
 }
 
-static void answered(struct rpc_request *request)
+static void on_reply(struct rpc_request *request)
 {
     struct asking *asking = container_of(request, struct asking, request);
     struct load_batch *batch = asking->batch;
     struct alx_error err = request->error;
 
     if (err.code == ALX_OK) {
-        (void)take_reply(batch, request->reply, &err);
+        (void)parse_reply(batch, request->reply, &err);
     } else {
         (void)alx_wrap(&err, "worker %s", asking->channel->address);
     }
     worker_channels_give_back(asking->channels, asking->channel);
-    load_answered(batch, err.code == ALX_OK ? NULL : &err); /* the last touch of @asking */
+    load_answered(batch, err.code == ALX_OK ? NULL : &err); /* @asking may be freed after this */
 }
 
-static struct asking *pack(const struct load_batch *batch)
+static struct asking *pack_request(const struct load_batch *batch)
 {
     Alluxd__Worker__LoadPiecesRequest wire = ALLUXD__WORKER__LOAD_PIECES_REQUEST__INIT;
     Alluxd__Worker__Piece *pieces = calloc(batch->count, sizeof(*pieces));
@@ -134,7 +135,7 @@ static void ask(void *context, struct load_batch *batch)
 {
     struct master *master = ((struct run *)context)->job->master;
     Alluxio__Grpc__WorkerNetAddress address = ALLUXIO__GRPC__WORKER_NET_ADDRESS__INIT;
-    struct asking *asking = pack(batch);
+    struct asking *asking = pack_request(batch);
     struct alx_error err;
 
     address.host = (char *)(uintptr_t)batch->host;
@@ -153,7 +154,7 @@ static void ask(void *context, struct load_batch *batch)
     }
     asking->request.path = "/alluxd.worker.WorkerControl/LoadPieces";
     asking->request.timeout_ms = job_ask_timeout_ms(batch->bytes, batch->bandwidth);
-    asking->request.done = answered;
+    asking->request.done = on_reply;
     rpc_channel_call(asking->channel->rpc, &asking->request);
 }
 
@@ -169,7 +170,7 @@ static void cancel(void *context, struct load_batch *batch)
 
 /* --- The job --- */
 
-static void wait_for_news(struct job *job, uint64_t ms)
+static void wait_for_work(struct job *job, uint64_t ms)
 {
     uint64_t end_ns = cond_deadline_ns(ms);
 
@@ -183,17 +184,18 @@ static void wait_for_news(struct job *job, uint64_t ms)
 void load_run(struct job *job, void (*keep)(struct job *job))
 {
     struct run run = {.job = job};
-    const struct load_means means = {.list = list, .ask = ask, .cancel = cancel, .context = &run};
+    const struct load_means means = {
+        .list_directory = list_directory, .ask = ask, .cancel = cancel, .context = &run};
     struct load *load = load_new(job, &means);
     uint64_t wait_ms = 0;
 
     if (load == NULL) {
-        return; /* the keeper begins it anew */
+        return; /* the scheduler restarts the job */
     }
     while ((wait_ms = load_step(load)) != LOAD_ENDED) {
         keep(job);
         if (wait_ms > 0) {
-            wait_for_news(job, wait_ms);
+            wait_for_work(job, wait_ms);
         }
     }
     load_free(load);

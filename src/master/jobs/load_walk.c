@@ -5,7 +5,7 @@
 
 #include "common/base/assert.h"
 
-#define CHILDREN 64u /* looked at together; those behind a directory are looked up again after it */
+#define CHILDREN 64u /* read at a time; those after a subdirectory are read again */
 
 void load_walk_init(struct load_walk *walk, const char *root, const char *cursor,
                     const struct caller *caller)
@@ -33,8 +33,8 @@ void load_walk_cursor(const struct load_walk *walk, char out[LOAD_CURSOR_BYTES])
     (void)snprintf(out, LOAD_CURSOR_BYTES, "%s/%s", top ? "" : walk->directory, walk->after);
 }
 
-/* Up, behind the directory that is done. */
-static void leave(struct load_walk *walk)
+/* Move up to the parent, positioned after the finished directory. */
+static void leave_directory(struct load_walk *walk)
 {
     char parent[PATH_BUFFER_BYTES];
 
@@ -45,21 +45,21 @@ static void leave(struct load_walk *walk)
     (void)snprintf(walk->after, sizeof(walk->after), "%s", path_name(walk->directory));
     path_parent(walk->directory, parent);
     memcpy(walk->directory, parent, sizeof(parent));
-    walk->listed = true; /* else it would not have been left downwards */
+    walk->listed = true; /* it was listed before the walk descended */
 }
 
-static void enter(struct load_walk *walk, const char *path)
+static void enter_directory(struct load_walk *walk, const char *path)
 {
     (void)snprintf(walk->directory, sizeof(walk->directory), "%s", path);
     walk->after[0] = '\0';
     walk->listed = false;
 }
 
-/* How the files of one directory are seen. */
+/* Context for visiting the files of one directory. */
 struct view {
     const struct namespace *ns;
     struct mount_view mount;
-    const char *rest; /* of the directory's path, within the mount */
+    const char *rest; /* the directory's path within the mount */
     load_walk_fn visit;
     void *context;
 };
@@ -70,7 +70,7 @@ static bool visit_file(struct load_walk *walk, const struct view *view,
     char ufs_path[PATH_BUFFER_BYTES];
 
     if (!path_join(view->rest, file->name, ufs_path)) {
-        return true; /* there is no such path in a store */
+        return true; /* too long for a UFS path */
     }
     if (!view->visit(view->context, file, path, &view->mount, ufs_path)) {
         return false;
@@ -79,9 +79,9 @@ static bool visit_file(struct load_walk *walk, const struct view *view,
     return true;
 }
 
-/* Some children. False: stop, *out_end says why. */
-static bool go_through(struct load_walk *walk, const struct view *view, uint64_t directory_id,
-                       enum load_walk_end *out_end)
+/* Visit the next CHILDREN entries. Return false to stop, with the reason in *out_end. */
+static bool visit_children(struct load_walk *walk, const struct view *view, uint64_t directory_id,
+                           enum load_walk_end *out_end)
 {
     struct inode_view children[CHILDREN];
     char path[PATH_BUFFER_BYTES];
@@ -93,7 +93,7 @@ static bool go_through(struct load_walk *walk, const struct view *view, uint64_t
             continue;
         }
         if (children[i].directory) {
-            enter(walk, path);
+            enter_directory(walk, path);
             *out_end = LOAD_WALK_ENTERS;
             return false;
         }
@@ -103,12 +103,12 @@ static bool go_through(struct load_walk *walk, const struct view *view, uint64_t
         }
     }
     if (count < CHILDREN) {
-        leave(walk);
+        leave_directory(walk);
     }
     return true;
 }
 
-/* The root is no directory. */
+/* Visit a root that is a file. */
 static enum load_walk_end visit_root(struct load_walk *walk, const struct view *view,
                                      const struct inode_view *file)
 {
@@ -132,7 +132,7 @@ enum load_walk_end load_walk_on(struct load_walk *walk, const struct namespace *
         }
         namespace_lookup(ns, walk->directory, NULL, NULL, &found);
         if (!found.found) {
-            leave(walk);
+            leave_directory(walk);
             continue;
         }
         (void)namespace_mount_of(ns, walk->directory, &view.mount, &view.rest);
@@ -140,17 +140,17 @@ enum load_walk_end load_walk_on(struct load_walk *walk, const struct namespace *
             if (strcmp(walk->directory, walk->root) == 0) {
                 return visit_root(walk, &view, &found.inode);
             }
-            leave(walk);
+            leave_directory(walk);
             continue;
         }
         if (!permission_has(walk->caller, &found.inode, PERMISSION_READ | PERMISSION_EXECUTE)) {
             if (!visit(context, &found.inode, walk->directory, &view.mount, view.rest)) {
                 return LOAD_WALK_STOPPED;
             }
-            leave(walk);
+            leave_directory(walk);
             continue;
         }
-        if (!go_through(walk, &view, found.inode.id, &end)) {
+        if (!visit_children(walk, &view, found.inode.id, &end)) {
             return end;
         }
     }

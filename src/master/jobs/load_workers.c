@@ -6,8 +6,8 @@
 #include "common/base/messages.h"
 #include "master/jobs/load_internal.h"
 
-#define SILENT_S 10               /* some heartbeats */
-#define WORKERS_BYTES (16u << 20) /* what thousands of workers say of themselves */
+#define SILENT_S 10               /* several heartbeats */
+#define WORKERS_BYTES (16u << 20) /* enough for the info of thousands of workers */
 
 static bool is_named(char *const *names, size_t count, const char *name)
 {
@@ -19,9 +19,9 @@ static bool is_named(char *const *names, size_t count, const char *name)
     return false;
 }
 
-/* @localities: "tier=value", or a value alone. */
-static bool is_there(char *const *localities, size_t count,
-                     const Alluxio__Grpc__WorkerNetAddress *worker)
+/* Return true if @worker is in one of @localities, each "tier=value" or just a value. */
+static bool is_in_locality(char *const *localities, size_t count,
+                           const Alluxio__Grpc__WorkerNetAddress *worker)
 {
     const Alluxio__Grpc__TieredIdentity *identity = worker->tieredidentity;
     char text[512];
@@ -39,14 +39,15 @@ static bool is_there(char *const *localities, size_t count,
     return false;
 }
 
-static bool is_wanted(const Alluxd__Jobs__Load *plan, const Alluxio__Grpc__WorkerNetAddress *worker)
+static bool is_eligible(const Alluxd__Jobs__Load *plan,
+                        const Alluxio__Grpc__WorkerNetAddress *worker)
 {
     bool any = plan->n_hosts == 0 && plan->n_localities == 0;
 
     return !is_named(plan->excluded_hosts, plan->n_excluded_hosts, worker->host) &&
-           !is_there(plan->excluded_localities, plan->n_excluded_localities, worker) &&
+           !is_in_locality(plan->excluded_localities, plan->n_excluded_localities, worker) &&
            (any || is_named(plan->hosts, plan->n_hosts, worker->host) ||
-            is_there(plan->localities, plan->n_localities, worker));
+            is_in_locality(plan->localities, plan->n_localities, worker));
 }
 
 bool load_workers_is_silent(const struct load_workers *workers, int64_t id)
@@ -59,16 +60,17 @@ bool load_workers_is_silent(const struct load_workers *workers, int64_t id)
     return false;
 }
 
-/* Since when it has not answered, if it has not reported since. */
+/* Return the time of the worker's failed request, or 0 if it has reported since. */
 static uint64_t failed_ms(const struct load_worker *before,
                           const Alluxio__Grpc__Block__WorkerInfo *info, uint64_t now_ms)
 {
-    uint64_t silent_ms = ((uint64_t)info->lastcontactsec + 1) * 1000; /* at most */
+    uint64_t silent_ms = ((uint64_t)info->lastcontactsec + 1) * 1000; /* upper bound */
 
     return before == NULL || now_ms >= before->failed_ms + silent_ms ? 0 : before->failed_ms;
 }
 
-/* The master takes a worker for lost after minutes, and counts what it had until then. */
+/* Find the silent workers. The master declares a worker lost only after minutes, and counts its
+ * replicas until then. */
 static void find_silent(struct load *load, Alluxio__Grpc__Block__WorkerInfo *const *infos,
                         size_t count, uint64_t now_ms)
 {
@@ -113,21 +115,21 @@ static void sum_up(struct load_workers *workers)
     }
 }
 
-static void take(struct load *load, Alluxio__Grpc__Block__WorkerInfo *const *infos, size_t count,
-                 uint64_t now_ms)
+static void update_workers(struct load *load, Alluxio__Grpc__Block__WorkerInfo *const *infos,
+                           size_t count, uint64_t now_ms)
 {
     struct load_worker *all = calloc(count + 1, sizeof(*all));
     size_t taken = 0;
 
     if (all == NULL) {
-        return; /* those of before are as good */
+        return; /* keep the previous list */
     }
     for (size_t i = 0; i < count; i++) {
         const Alluxio__Grpc__WorkerNetAddress *address = infos[i]->address;
         uint64_t capacity = (uint64_t)infos[i]->capacitybytes, used = (uint64_t)infos[i]->usedbytes;
 
         if (address == NULL || address->host == NULL ||
-            !is_wanted(load->job->message->plan->load, address)) {
+            !is_eligible(load->job->message->plan->load, address)) {
             continue;
         }
         all[taken] = (struct load_worker){.id = infos[i]->id,
@@ -178,7 +180,7 @@ void load_workers_look(struct load *load, uint64_t now_ms, uint64_t age_ms)
     if (arena != NULL && block_master_workers(load->job->master->blocks, &filter, arena, &infos,
                                               &count, &err) == ALX_OK) {
         find_silent(load, infos, count, now_ms);
-        take(load, infos, count, now_ms);
+        update_workers(load, infos, count, now_ms);
         if (load->workers.count >= load->replication) {
             load->workers.enough_ms = now_ms;
         }
@@ -196,7 +198,7 @@ struct load_worker *load_workers_find(struct load *load, int64_t id)
     return NULL;
 }
 
-static bool has_it(const struct load_batch *batch, int64_t id)
+static bool is_holder(const struct load_batch *batch, int64_t id)
 {
     for (unsigned i = 0; i < batch->holders.count; i++) {
         if (batch->holders.ids[i] == id) {
@@ -229,7 +231,7 @@ struct load_worker *load_workers_choose(struct load *load, const struct load_bat
                         load_workers_is_silent(&load->workers, worker->id);
         struct load_worker **among = doubtful ? &last_resort : &best;
 
-        if (has_it(batch, worker->id)) {
+        if (is_holder(batch, worker->id)) {
             continue;
         }
         *out_possible = true;

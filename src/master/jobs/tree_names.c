@@ -1,5 +1,5 @@
-/* One request brings the whole tree, and says how far it has come. Where that fails, each directory is asked for by
- * itself, so that only those are missing that really cannot be read. */
+/* One recursive sync request lists the whole tree and reports its progress. If it fails, each
+ * directory is listed separately, so that only unreadable directories are missing. */
 #include "master/jobs/tree_names.h"
 
 #include <pthread.h>
@@ -15,33 +15,33 @@
 #include "master/parts.h"
 #include "master/sync/ufs_sync.h"
 
-#define LOOK_MS 200u /* is the job to stop? */
+#define POLL_MS 200u /* interval for checking whether the job must stop */
 
-/* A request, which may outlive who made it: nobody can end a call of a store. */
+/* A sync request. It may outlive its caller, because a UFS call cannot be cancelled. */
 struct listing {
     struct sync_request sync;
-    _Atomic unsigned uses; /* by the one who waits, and by the request */
+    _Atomic unsigned refs; /* references: the waiter and the request */
     pthread_mutex_t lock;
     pthread_cond_t changed;
     /* Under the lock. */
     bool done;
-    char settled[PATH_BUFFER_BYTES]; /* "": nothing yet */
+    char settled[PATH_BUFFER_BYTES]; /* last directory listed; "": none yet */
     char path[];
 };
 
 struct tree_names {
     struct job *job;
     bool anew;
-    bool whole;           /* all has come */
-    struct listing *tree; /* NULL: not begun, or over */
+    bool whole;           /* the whole tree is listed */
+    struct listing *tree; /* NULL: not started, or finished */
     bool begun;
 };
 
 /* --- Requests --- */
 
-static void give_back(struct listing *listing)
+static void listing_unref(struct listing *listing)
 {
-    if (listing != NULL && atomic_fetch_sub(&listing->uses, 1) == 1) {
+    if (listing != NULL && atomic_fetch_sub(&listing->refs, 1) == 1) {
         pthread_cond_destroy(&listing->changed);
         pthread_mutex_destroy(&listing->lock);
         free(listing);
@@ -56,7 +56,7 @@ static void listed(struct sync_request *sync)
     listing->done = true;
     pthread_cond_signal(&listing->changed);
     pthread_mutex_unlock(&listing->lock);
-    give_back(listing);
+    listing_unref(listing);
 }
 
 static void settled(struct sync_request *sync, const char *path)
@@ -69,9 +69,10 @@ static void settled(struct sync_request *sync, const char *path)
     pthread_mutex_unlock(&listing->lock);
 }
 
-/* Errors as of ufs_sync_start(). */
-static enum alx_code start(const struct tree_names *names, const char *path, enum sync_depth depth,
-                           int64_t interval_ms, struct listing **out, struct alx_error *err)
+/* Start a listing. Fails like ufs_sync_start(). */
+static enum alx_code start_listing(const struct tree_names *names, const char *path,
+                                   enum sync_depth depth, int64_t interval_ms, struct listing **out,
+                                   struct alx_error *err)
 {
     size_t bytes = strlen(path) + 1;
     struct listing *listing = calloc(1, sizeof(*listing) + bytes);
@@ -81,7 +82,7 @@ static enum alx_code start(const struct tree_names *names, const char *path, enu
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
     memcpy(listing->path, path, bytes);
-    atomic_init(&listing->uses, 2);
+    atomic_init(&listing->refs, 2);
     pthread_mutex_init(&listing->lock, NULL);
     pthread_cond_init(&listing->changed, NULL);
     listing->sync = (struct sync_request){.path = listing->path,
@@ -92,8 +93,8 @@ static enum alx_code start(const struct tree_names *names, const char *path, enu
                                           .settled = interval_ms < 0 ? settled : NULL};
     code = ufs_sync_start(names->job->master->sync, &listing->sync, err);
     if (code != ALX_OK) {
-        give_back(listing);
-        give_back(listing);
+        listing_unref(listing);
+        listing_unref(listing);
         return code;
     }
     *out = listing;
@@ -102,9 +103,9 @@ static enum alx_code start(const struct tree_names *names, const char *path, enu
 
 enum progress { LISTING_DONE, LISTING_THERE, LISTING_GIVEN_UP };
 
-/* Until it is done, or has come to @directory (NULL: only until it is done). */
-static enum progress await(const struct tree_names *names, struct listing *listing,
-                           const char *directory)
+/* Wait until the listing is done or, unless @directory is NULL, has reached @directory. */
+static enum progress await_listing(const struct tree_names *names, struct listing *listing,
+                                   const char *directory)
 {
     enum progress progress = LISTING_GIVEN_UP;
 
@@ -115,7 +116,7 @@ static enum progress await(const struct tree_names *names, struct listing *listi
         } else if (directory != NULL && listing->settled[0] != '\0' &&
                    path_compare_walk(directory, listing->settled) <= 0) {
             progress = LISTING_THERE;
-        } else if (!cond_wait_ms(&listing->changed, &listing->lock, LOOK_MS) &&
+        } else if (!cond_wait_ms(&listing->changed, &listing->lock, POLL_MS) &&
                    job_is_stopping(names->job)) {
             break;
         }
@@ -124,9 +125,9 @@ static enum progress await(const struct tree_names *names, struct listing *listi
     return progress;
 }
 
-static enum alx_code give_up(struct alx_error *err)
+static enum alx_code fail_stopping(struct alx_error *err)
 {
-    return alx_fail(err, ALX_UNAVAILABLE, "the job is to stop");
+    return alx_fail(err, ALX_UNAVAILABLE, "the job is stopping");
 }
 
 /* --- The tree --- */
@@ -157,7 +158,7 @@ struct tree_names *tree_names_new(struct job *job, bool anew)
 void tree_names_free(struct tree_names *names)
 {
     if (names != NULL) {
-        give_back(names->tree);
+        listing_unref(names->tree);
         free(names);
     }
 }
@@ -168,28 +169,28 @@ static void begin_tree(struct tree_names *names)
     struct alx_error err;
 
     names->begun = true;
-    if (start(names, path, SYNC_RECURSIVE, interval_of(names, path, SYNC_RECURSIVE), &names->tree,
-              &err) != ALX_OK) {
-        names->tree = NULL; /* each directory will say what is wrong */
+    if (start_listing(names, path, SYNC_RECURSIVE, interval_of(names, path, SYNC_RECURSIVE),
+                      &names->tree, &err) != ALX_OK) {
+        names->tree = NULL; /* the per-directory listings report the error */
     }
 }
 
-static enum alx_code ask_for(const struct tree_names *names, const char *directory,
-                             int64_t interval_ms, struct alx_error *err)
+static enum alx_code list_directory(const struct tree_names *names, const char *directory,
+                                    int64_t interval_ms, struct alx_error *err)
 {
     struct listing *listing;
-    enum alx_code code = start(names, directory, SYNC_CHILDREN, interval_ms, &listing, err);
+    enum alx_code code = start_listing(names, directory, SYNC_CHILDREN, interval_ms, &listing, err);
 
     if (code != ALX_OK) {
         return code;
     }
-    if (await(names, listing, NULL) == LISTING_GIVEN_UP) {
-        code = give_up(err);
+    if (await_listing(names, listing, NULL) == LISTING_GIVEN_UP) {
+        code = fail_stopping(err);
     } else if (listing->sync.error.code != ALX_OK) {
         *err = listing->sync.error;
         code = err->code;
     }
-    give_back(listing);
+    listing_unref(listing);
     return code;
 }
 
@@ -199,7 +200,7 @@ enum alx_code tree_names_await(struct tree_names *names, const char *directory,
     struct ufs_sync *sync = names->job->master->sync;
     int64_t interval_ms;
 
-    if (names->whole && names->anew) { /* it was compared a moment ago */
+    if (names->whole && names->anew) { /* just synced */
         return ALX_OK;
     }
     interval_ms = interval_of(names, directory, SYNC_CHILDREN);
@@ -210,14 +211,14 @@ enum alx_code tree_names_await(struct tree_names *names, const char *directory,
         begin_tree(names);
     }
     if (names->tree != NULL) {
-        enum progress progress = await(names, names->tree, directory);
+        enum progress progress = await_listing(names, names->tree, directory);
 
         if (progress != LISTING_DONE) {
-            return progress == LISTING_THERE ? ALX_OK : give_up(err);
+            return progress == LISTING_THERE ? ALX_OK : fail_stopping(err);
         }
         names->whole = names->tree->sync.error.code == ALX_OK;
-        give_back(names->tree);
+        listing_unref(names->tree);
         names->tree = NULL;
     }
-    return names->whole ? ALX_OK : ask_for(names, directory, interval_ms, err);
+    return names->whole ? ALX_OK : list_directory(names, directory, interval_ms, err);
 }

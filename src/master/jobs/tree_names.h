@@ -1,7 +1,7 @@
-/* The names in a tree, for a walk through it: they are brought from the stores ahead of the walk, many directories
- * at a time. Who walks waits only until they have come where he is.
+/* Prefetch the listings of a tree from the UFS ahead of a walk, many directories at a time. The
+ * walker waits only until the prefetch has reached its position.
  *
- * Thread: one at a time, which may wait. */
+ * Thread: one at a time; the calls may block. */
 #ifndef ALX_MASTER_TREE_NAMES_H
 #define ALX_MASTER_TREE_NAMES_H
 
@@ -12,12 +12,14 @@
 struct job;
 struct tree_names;
 
-/* Of all at and below the path of @job; @anew: as they are in the stores now. NULL: out of memory. */
+/* Create a prefetcher for the tree at the path of @job. With @anew, force a metadata sync. Return
+ * NULL if out of memory. */
 struct tree_names *tree_names_new(struct job *job, bool anew);
-/* A store that does not answer is not waited for. NULL is a no-op. */
+/* Free @names without waiting for the UFS. NULL is a no-op. */
 void tree_names_free(struct tree_names *names);
-/* OK: the names in this directory are in the namespace; or it is a file. UNAVAILABLE: its store does not answer, or
- * the job is to stop. Others: the store's own error for this directory. */
+/* Wait until the listing of @directory is in the namespace; a file succeeds too. UNAVAILABLE: the
+ * UFS is not responding, or the job must stop. Other codes are the UFS's error for this
+ * directory. */
 ALX_MUST_USE enum alx_code tree_names_await(struct tree_names *names, const char *directory,
                                             struct alx_error *err);
 

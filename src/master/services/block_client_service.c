@@ -1,5 +1,5 @@
-/* BlockMasterClientService: what clients and administrators ask about workers and blocks. All of it
- * is in memory and answered on the loop. */
+/* BlockMasterClientService: queries about workers and blocks from clients and administrators. The
+ * data is in memory, so they are served on the loop. */
 #include <inttypes.h>
 
 #include "common/base/ids.h"
@@ -10,7 +10,8 @@
 
 #define PATH(method) "/alluxio.grpc.block.BlockMasterClientService/" method
 
-/* Until the workers have come back after a start, an answer would be wrong. False: answered. */
+/* Fail the call and return false in safe mode: replies would be wrong until the workers have
+ * registered after a start. */
 static bool out_of_safe_mode(struct master *master, struct rpc_call *call)
 {
     if (!block_master_in_safe_mode(master->blocks)) {
@@ -23,7 +24,7 @@ static bool out_of_safe_mode(struct master *master, struct rpc_call *call)
 
 /* --- Blocks --- */
 
-/* False: no completed or incomplete file has such a block. */
+/* Get a block's length. Return false if no file, complete or not, has this block. */
 static bool block_length(struct master *master, uint64_t block_id, struct arena *arena,
                          int64_t *out_length, bool *out_lost)
 {
@@ -57,7 +58,7 @@ static enum alx_code check_block_visible(struct master *master, const struct cal
     return code == ALX_OK && read.unread ? namespace_fail_unread(err) : code;
 }
 
-/* Takes the reference to @groups, which are the caller's. */
+/* Reply to GetBlockInfo. Consumes the reference to @groups, the caller's groups. */
 static void reply_block_info(struct master *master, struct rpc_call *call,
                              const Alluxio__Grpc__Block__GetBlockInfoPRequest *wire,
                              const struct group_list *groups)
@@ -89,7 +90,8 @@ static void reply_block_info(struct master *master, struct rpc_call *call,
     }
     info.has_blockid = info.has_length = 1;
     info.blockid = wire->blockid;
-    /* First: a report that comes between the two must not make the block look gone. */
+    /* Read this before the locations, so that a report in between cannot make the block look
+     * lost. */
     reply.has_reportedms = block_master_reported(master->blocks, lost, &reply.reportedms);
     info.locations =
         block_master_locations(master->blocks, (uint64_t)wire->blockid, arena, &info.n_locations);
@@ -266,7 +268,7 @@ static void get_worker_report(void *service, struct rpc_call *call, struct rpc_b
         rpc_call_fail(call, &err);
         return;
     }
-    /* An absent range is the first value, ALL. */
+    /* An absent range defaults to the first value, ALL. */
     Alluxio__Grpc__Block__WorkerRange range =
         wire->has_workerrange ? wire->workerrange : ALLUXIO__GRPC__BLOCK__WORKER_RANGE__ALL;
     filter.live = range != ALLUXIO__GRPC__BLOCK__WORKER_RANGE__LOST &&
@@ -333,7 +335,7 @@ static void remove_decommissioned_worker(void *service, struct rpc_call *call,
                            text_or_empty(wire->workername));
         return;
     }
-    rpc_call_reply(call, &reply.base); /* it is forgotten when it has stopped */
+    rpc_call_reply(call, &reply.base); /* the worker is forgotten once it stops */
 }
 
 const struct rpc_method block_client_methods[] = {

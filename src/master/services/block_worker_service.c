@@ -1,8 +1,9 @@
-/* BlockMasterWorkerService: workers get an id, register, report what came and went, commit blocks.
+/* BlockMasterWorkerService: workers get an ID, register, report added and removed blocks, and
+ * commit blocks.
  *
- * Small requests are answered on the loop. Registrations, and heartbeats after much has changed,
- * carry up to a million block ids a message: those are unpacked and taken in on a thread of the pool
- * for lists, so that no loop stands still meanwhile. */
+ * Small requests are served on the loop. Registrations and large heartbeats carry up to a million
+ * block IDs per message. They are unpacked and processed in the `lists` pool, so that they do not
+ * block a loop. */
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -21,8 +22,8 @@
 
 #define PATH(method) "/alluxio.grpc.block.BlockMasterWorkerService/" method
 
-#define LOOP_BYTES_MAX (64u << 10) /* of a request that is worked on right on the loop */
-/* A worker keeps two messages unanswered; one more may be on its way. */
+#define LOOP_BYTES_MAX (64u << 10) /* largest request served on the loop */
+/* A worker keeps two messages unacknowledged, and one more may be in transit. */
 #define STREAM_MESSAGES_MAX 4u
 /* A million ids take 8 MB unpacked, and a message has at most 100 MB. */
 #define MESSAGE_ARENA_BYTES (8u * LIMIT_MESSAGE_BYTES)
@@ -32,7 +33,7 @@ static void reply_empty(struct rpc_call *call)
     rpc_call_reply_bytes(call, (struct rpc_bytes){.data = (const uint8_t *)"", .length_bytes = 0});
 }
 
-/* --- Ids and leases --- */
+/* --- IDs and registration leases --- */
 
 static void get_worker_id(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
@@ -111,8 +112,8 @@ static void run_large(struct pool_job *job)
     large->work(large->master, large->rpc, large->request);
 }
 
-static void work_on(struct master *master, struct rpc_call *rpc, struct rpc_bytes request,
-                    void (*work)(struct master *, struct rpc_call *, struct rpc_bytes))
+static void dispatch_by_size(struct master *master, struct rpc_call *rpc, struct rpc_bytes request,
+                             void (*work)(struct master *, struct rpc_call *, struct rpc_bytes))
 {
     struct large_call *large;
     struct alx_error err;
@@ -133,7 +134,7 @@ static void work_on(struct master *master, struct rpc_call *rpc, struct rpc_byte
     }
 }
 
-static void take_heartbeat(struct master *master, struct rpc_call *call, struct rpc_bytes request)
+static void handle_heartbeat(struct master *master, struct rpc_call *call, struct rpc_bytes request)
 {
     Alluxio__Grpc__Block__BlockHeartbeatPResponse reply =
         ALLUXIO__GRPC__BLOCK__BLOCK_HEARTBEAT_PRESPONSE__INIT;
@@ -147,13 +148,14 @@ static void take_heartbeat(struct master *master, struct rpc_call *call, struct 
         rpc_call_fail(call, &err);
         return;
     }
-    /* What a worker is to do comes from the leader alone. */
+    /* Only the leader sends commands to workers. */
     if (journal_phase(master->journal) != JOURNAL_LEADER && reply.command != NULL &&
         reply.command->commandtype != ALLUXIO__GRPC__COMMAND_TYPE__Register) {
         reply.command->commandtype = ALLUXIO__GRPC__COMMAND_TYPE__Nothing;
         reply.command->n_data = 0;
     }
-    /* Clients report to the leader alone: with the workers' half a standby would begin to lead with a wrong hit rate. */
+    /* Clients report only to the leader. With just the workers' half, a standby would have a wrong
+     * hit rate once elected. */
     if (wire->options != NULL && journal_phase(master->journal) == JOURNAL_LEADER) {
         cluster_metrics_add("Worker", wire->options->metrics, wire->options->n_metrics);
     }
@@ -169,7 +171,7 @@ static void take_heartbeat(struct master *master, struct rpc_call *call, struct 
 
 static void block_heartbeat(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
-    work_on(service, call, request, take_heartbeat);
+    dispatch_by_size(service, call, request, handle_heartbeat);
 }
 
 static void note_configuration(struct master *master,
@@ -181,8 +183,8 @@ static void note_configuration(struct master *master,
     }
 }
 
-static void take_registration(struct master *master, struct rpc_call *call,
-                              struct rpc_bytes request)
+static void handle_registration(struct master *master, struct rpc_call *call,
+                                struct rpc_bytes request)
 {
     struct block_registration *registration;
     struct alx_error err;
@@ -201,15 +203,15 @@ static void take_registration(struct master *master, struct rpc_call *call,
 
 static void register_worker(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
-    work_on(service, call, request, take_registration);
+    dispatch_by_size(service, call, request, handle_registration);
 }
 
-/* --- Registration by a stream ---
+/* --- Streaming registration ---
  *
- * The loop queues messages; one job at a time takes them in, in order, and answers each with an
- * empty message. When the worker has half-closed and all are taken in, the registration is
- * finished and the stream ended. Lives in the arena of its call: the loop may still deliver something
- * between the job's last word and the end of the call. */
+ * The loop queues the messages. One job at a time processes them in order and acknowledges each
+ * with an empty message. After the worker half-closes and the queue is empty, the job finishes the
+ * registration and ends the stream. The state lives in the call's arena, because the loop may still
+ * deliver events between the job's last step and the end of the call. */
 
 struct stream_message {
     struct list_node link;
@@ -221,16 +223,17 @@ struct registering {
     struct master *master;
     struct rpc_call *call;
     struct pool_job job;
-    struct block_registration *registration; /* the job's */
-    pthread_mutex_t lock;                    /* of what follows; never destroyed, see above */
+    struct block_registration *registration; /* used only by the job */
+    pthread_mutex_t lock; /* protects the fields below; never destroyed, see above */
     struct list_node queue;
     unsigned queued;
     bool half_closed, cancelled;
-    bool running; /* the job is queued or at work */
-    bool ended;   /* the call was finished: nothing is taken any more */
+    bool running; /* the job is queued or running */
+    bool ended;   /* the call is finished; drop further messages */
 };
 
-/* The last step; by the job, or by the loop while no job runs. @err NULL: it went well. */
+/* End the stream, successfully if @err is NULL. Called by the job, or by the loop while no job
+ * runs. */
 static void registering_end(struct registering *stream, const struct alx_error *err)
 {
     struct list_node *node;
@@ -252,8 +255,9 @@ static void registering_end(struct registering *stream, const struct alx_error *
     }
 }
 
-static enum alx_code registering_take(struct registering *stream,
-                                      const struct stream_message *message, struct alx_error *err)
+static enum alx_code registering_process(struct registering *stream,
+                                         const struct stream_message *message,
+                                         struct alx_error *err)
 {
     struct arena *arena = arena_new(MESSAGE_ARENA_BYTES);
     const Alluxio__Grpc__Block__RegisterWorkerPRequest *wire = NULL;
@@ -291,7 +295,7 @@ static void registering_finish(struct registering *stream)
     stream->registration = NULL; /* finishing frees it */
     code = registration != NULL
                ? block_registration_finish(registration, &err)
-               : alx_fail(&err, ALX_INVALID_ARGUMENT, "RegisterWorkerStream: no message came");
+               : alx_fail(&err, ALX_INVALID_ARGUMENT, "RegisterWorkerStream: no message received");
     registering_end(stream, code == ALX_OK ? NULL : &err);
 }
 
@@ -314,7 +318,7 @@ static void registering_run(struct pool_job *job)
         }
         pthread_mutex_unlock(&stream->lock);
         if (cancelled) {
-            (void)alx_fail(&err, ALX_CANCELLED, "the registration was broken off");
+            (void)alx_fail(&err, ALX_CANCELLED, "the registration was aborted");
             registering_end(stream, &err);
             return;
         }
@@ -323,7 +327,7 @@ static void registering_run(struct pool_job *job)
             return;
         }
         struct stream_message *message = container_of(node, struct stream_message, link);
-        code = registering_take(stream, message, &err);
+        code = registering_process(stream, message, &err);
         free(message);
         if (code != ALX_OK) {
             registering_end(stream, &err);
@@ -334,7 +338,7 @@ static void registering_run(struct pool_job *job)
     }
 }
 
-/* There is something for the job. On the loop. */
+/* Start the job unless it is running. Called on the loop. */
 static void registering_wake(struct registering *stream)
 {
     struct alx_error err;
@@ -372,7 +376,7 @@ static void register_stream_message(void *service, struct rpc_call *call, struct
     bool refused;
 
     (void)service;
-    if (stream == NULL) { /* it could not start: the call is over */
+    if (stream == NULL) { /* the start failed and finished the call */
         return;
     }
     message = malloc(sizeof(*message) + bytes.length_bytes);
@@ -387,7 +391,7 @@ static void register_stream_message(void *service, struct rpc_call *call, struct
         stream->queued++;
         message = NULL;
     }
-    /* What cannot be kept breaks the registration off: half of one would lose replicas. */
+    /* Abort if a message cannot be queued: a partial registration would lose replicas. */
     stream->cancelled = stream->cancelled || refused;
     pthread_mutex_unlock(&stream->lock);
     free(message);
@@ -432,7 +436,8 @@ static void commit_done(struct proposal *proposal)
     struct commit *commit = container_of(proposal, struct commit, proposal);
     enum alx_code code = proposal->error.code;
 
-    /* The file was completed (so the length is known) or deleted (so nobody asks) meanwhile. */
+    /* Meanwhile the file may have been completed (the length is known) or deleted (it is
+     * irrelevant). */
     if (code == ALX_OK || code == ALX_ALREADY_EXISTS || code == ALX_NOT_FOUND) {
         reply_empty(commit->call);
     } else {
@@ -442,7 +447,7 @@ static void commit_done(struct proposal *proposal)
 
 enum block_file { BLOCK_OF_NO_FILE, BLOCK_KNOWN, BLOCK_TO_COMMIT };
 
-/* What the namespace still has to learn about a block. */
+/* Determine whether the block's length still has to be journaled. */
 static enum block_file look_up_block(struct master *master, uint64_t block_id, uint64_t length,
                                      struct arena *arena)
 {
@@ -461,10 +466,10 @@ static enum block_file look_up_block(struct master *master, uint64_t block_id, u
             found = known ? BLOCK_KNOWN : BLOCK_TO_COMMIT;
         }
     } while (memory_read_retry(&read));
-    return read.unread ? BLOCK_TO_COMMIT : found; /* whoever applies it knows */
+    return read.unread ? BLOCK_TO_COMMIT : found; /* applying the change decides */
 }
 
-/* Reply when the namespace durably knows the length: the client completes the file next. */
+/* Journal the length and reply once it is durable, since the client completes the file next. */
 static void commit_length(struct master *master, struct rpc_call *call, uint64_t block_id,
                           uint64_t length)
 {
@@ -494,11 +499,12 @@ static void commit_length(struct master *master, struct rpc_call *call, uint64_t
 static bool valid_block(int64_t block_id, int64_t length, struct alx_error *err)
 {
     if (block_id <= 0 || id_is_file((uint64_t)block_id)) {
-        (void)alx_fail(err, ALX_INVALID_ARGUMENT, "%" PRId64 " is no block id", block_id);
+        (void)alx_fail(err, ALX_INVALID_ARGUMENT, "%" PRId64 " is not a block id", block_id);
         return false;
     }
     if (length < 0 || (uint64_t)length > LIMIT_BLOCK_BYTES) {
-        (void)alx_fail(err, ALX_INVALID_ARGUMENT, "%" PRId64 " is no length of a block", length);
+        (void)alx_fail(err, ALX_INVALID_ARGUMENT, "%" PRId64 " is not a valid block length",
+                       length);
         return false;
     }
     return true;
@@ -523,8 +529,8 @@ static void commit_block(void *service, struct rpc_call *call, struct rpc_bytes 
         .medium_type = wire->mediumtype,
         .used_bytes_on_tier = wire->has_usedbytesontier ? wire->usedbytesontier : -1,
     };
-    /* The location goes first: an unknown worker changes nothing, and a location without a length
-     * harms nobody. */
+    /* Record the location first: an unknown worker then changes nothing, and a location without a
+     * length is harmless. */
     if (block_master_commit(master->blocks, &commit, &err) != ALX_OK) {
         rpc_call_fail(call, &err);
         return;
@@ -533,7 +539,7 @@ static void commit_block(void *service, struct rpc_call *call, struct rpc_bytes 
     case BLOCK_TO_COMMIT:
         commit_length(master, call, block_id, (uint64_t)wire->length);
         break;
-    case BLOCK_OF_NO_FILE: /* deleted while it was written: the worker is told to remove it */
+    case BLOCK_OF_NO_FILE: /* deleted while being written: have the worker remove it */
         block_master_trim(master->blocks, block_id, 0);
         reply_empty(call);
         break;
@@ -543,7 +549,7 @@ static void commit_block(void *service, struct rpc_call *call, struct rpc_bytes 
     }
 }
 
-/* The block lies in the UFS alone. */
+/* Commit a block that exists only in the UFS. */
 static void commit_block_in_ufs(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
     struct master *master = service;

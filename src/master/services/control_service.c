@@ -1,4 +1,4 @@
-/* MasterControl: what `alluxio raft` asks of the masters, and what they ask of each other. */
+/* MasterControl: requests from `alluxio raft` and between masters. */
 #include <stdio.h>
 #include <string.h>
 
@@ -15,9 +15,9 @@
 #include "master/upkeep/replicas.h"
 
 #define PATH(method) "/alluxd.master.MasterControl/" method
-#define WORKER_MS 10000u /* it answers at once, if at all */
+#define WORKER_MS 10000u /* a healthy worker replies at once */
 
-/* --- What this master knows --- */
+/* --- Status --- */
 
 static const char *state_name(enum journal_phase phase)
 {
@@ -36,7 +36,7 @@ static void fill_status(struct journal_status *status, char *trouble,
     reply->state = (char *)(uintptr_t)state_name(status->phase);
     reply->error = status->phase == JOURNAL_FAILED || status->phase == JOURNAL_FOREIGN
                        ? status->error.message
-                   : status->disk_full            ? "the disk of its journal is full: make room"
+                   : status->disk_full ? "the disk of its journal is full: free some space"
                    : status->waits_for[0] != '\0' ? status->waits_for
                                                   : trouble;
     reply->has_fresh = reply->has_paused = reply->has_term = reply->has_last_index = 1;
@@ -80,14 +80,14 @@ static void get_master(void *service, struct rpc_call *call, struct rpc_bytes re
     struct alx_error room;
     char trouble[512];
 
-    const Alluxd__Master__GetMasterRequest *asked = (const void *)rpc_call_unpack(
+    const Alluxd__Master__GetMasterRequest *query = (const void *)rpc_call_unpack(
         call, &alluxd__master__get_master_request__descriptor, request, &room);
 
-    if (asked == NULL) {
+    if (query == NULL) {
         rpc_call_fail(call, &room);
         return;
     }
-    if (asked->configuration) { /* without memory it is missing */
+    if (query->configuration) { /* omitted if out of memory */
         reply.configuration =
             conf_properties(master->conf, rpc_call_arena(call), &reply.n_configuration);
         reply.n_configuration = reply.configuration == NULL ? 0 : reply.n_configuration;
@@ -217,11 +217,10 @@ static void run_decommission(struct call_job *job)
     }
     if (code == ALX_OK && !wire->back) {
         reply.has_idle = reply.has_files_left = 1;
-        reply.idle = worker.idle; /* first: what was written by then is counted */
+        reply.idle = worker.idle; /* read first, so that all earlier writes are counted */
         reply.files_left = replicas_only_on(job->master, worker.id);
     }
-    if (code == ALX_OK &&
-        !wire->back) { /* asked again and again until it is idle: too many lines */
+    if (code == ALX_OK && !wire->back) { /* polled until idle, so do not log each call */
         rpc_call_reply(job->call, &reply.base);
     } else {
         call_job_finish(job, wire->host, code, &reply.base, &err);
@@ -282,7 +281,7 @@ static void check_superuser(void *service, struct rpc_call *call, struct rpc_byt
                            request, run_check_superuser);
 }
 
-/* One network callback for each method that changes something. */
+/* Define the RPC callback of a mutating method. */
 #define CHANGE(name, command, request_name, run)                                                   \
     static void name(void *service, struct rpc_call *call, struct rpc_bytes request)               \
     {                                                                                              \

@@ -1,5 +1,5 @@
-/* JournalMasterClientService: the masters of the cluster, as `fsadmin journal quorum` asks for
- * them. Addresses are those of the Raft endpoints. */
+/* JournalMasterClientService: quorum requests from `fsadmin journal quorum`. Addresses are Raft
+ * addresses. */
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,9 +15,9 @@
 
 #define PATH(method) "/alluxio.grpc.journal.JournalMasterClientService/" method
 
-/* --- Who --- */
+/* --- Members --- */
 
-/* "host:port", cut in two. */
+/* Split "host:port" in place. */
 static void split_address(char *address, Alluxio__Grpc__NetAddress *out)
 {
     char *colon = strrchr(address, ':');
@@ -42,7 +42,7 @@ static void get_quorum_info(void *service, struct rpc_call *call, struct rpc_byt
     struct journal_member members[JOURNAL_MEMBERS_MAX];
     size_t count = journal_members(master->journal, members, JOURNAL_MEMBERS_MAX);
 
-    (void)request; /* says nothing that matters */
+    (void)request; /* has no relevant fields */
     namespace_rdlock(master->ns);
     for (size_t i = 0; i < count; i++) {
         Alluxio__Grpc__Journal__QuorumServerInfo *info = &infos[i];
@@ -93,9 +93,10 @@ static enum alx_code join_address(const Alluxio__Grpc__NetAddress *address,
 
 /* --- Removing --- */
 
-/* As in Alluxio, only one that is away; `alluxio raft remove` takes out others, too. */
-static enum alx_code check_is_away(struct master *master, const char *address,
-                                   struct alx_error *err)
+/* As in Alluxio, only an unavailable master may be removed. `alluxio raft remove` has no such
+ * limit. */
+static enum alx_code check_is_unavailable(struct master *master, const char *address,
+                                          struct alx_error *err)
 {
     struct journal_member members[JOURNAL_MEMBERS_MAX];
     size_t count = journal_members(master->journal, members, JOURNAL_MEMBERS_MAX);
@@ -119,7 +120,7 @@ static void run_remove(struct call_job *job)
     enum alx_code code = join_address(wire->serveraddress, address, &err);
 
     if (code == ALX_OK) {
-        code = check_is_away(job->master, address, &err);
+        code = check_is_unavailable(job->master, address, &err);
     }
     if (code == ALX_OK) {
         code = members_remove(job->master, address, false, &err);
@@ -134,11 +135,11 @@ static void remove_quorum_server(void *service, struct rpc_call *call, struct rp
                    run_remove);
 }
 
-/* --- Handing the leadership on ---
+/* --- Leadership transfer ---
  *
- * The answer comes before the end, with an id by which the client asks for what went wrong. When it
- * went well it asks the new leader, which knows nothing of that id: no message is a good message.
- */
+ * The reply is sent before the transfer ends. It carries an ID with which the client polls for an
+ * error. After a successful transfer the client reaches the new leader, which does not know the ID,
+ * so an empty message means success. */
 
 #define FAILURES_MAX 16u
 
@@ -147,7 +148,7 @@ static struct {
     struct failure {
         char id[UUID_BYTES];
         struct alx_error error;
-    } all[FAILURES_MAX]; /* the last ones, in a ring */
+    } all[FAILURES_MAX]; /* ring of recent failures */
     size_t next;
 } failures = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
@@ -169,7 +170,7 @@ static void run_transfer(struct call_job *job)
     char address[JOURNAL_ADDRESS_BYTES];
     char id[UUID_BYTES];
     struct alx_error err;
-    bool reset; /* who calls this resets them anyway */
+    bool reset; /* the client resets the priorities anyway */
 
     if (join_address(wire->serveraddress, address, &err) != ALX_OK) {
         rpc_call_fail(job->call, &err);
@@ -177,7 +178,7 @@ static void run_transfer(struct call_job *job)
     }
     uuid_new(id);
     reply.transferid = id;
-    call_job_finish(job, address, ALX_OK, &reply.base, NULL); /* the job is gone with the call */
+    call_job_finish(job, address, ALX_OK, &reply.base, NULL); /* frees the job with the call */
     if (members_transfer(master, address, &reset, &err) != ALX_OK) {
         LOG_WARN("event=transfer_failed to=%s error=\"%s\"", log_text(address),
                  log_text(err.message));

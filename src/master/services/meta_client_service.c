@@ -1,4 +1,4 @@
-/* MetaMasterClientService: what the master says of itself, checkpoints and backups on demand. */
+/* MetaMasterClientService: master information, and checkpoints and backups on demand. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,7 +29,7 @@ static bool wanted(const Alluxio__Grpc__Meta__GetMasterInfoPOptions *options,
 
 #define WANTED(options, field) wanted((options), ALLUXIO__GRPC__META__MASTER_INFO_FIELD__##field)
 
-/* False: out of memory. */
+/* Return false if out of memory. */
 static bool fill_workers(struct master *master, struct arena *arena,
                          Alluxio__Grpc__Meta__MasterInfo *info)
 {
@@ -59,7 +59,7 @@ static bool fill_workers(struct master *master, struct arena *arena,
     return info->workeraddresses != NULL;
 }
 
-/* Where clients reach the masters: as configured, else this one. */
+/* Fill in the configured RPC addresses of the masters, or else this master's. */
 static bool fill_masters(struct master *master, struct arena *arena,
                          Alluxio__Grpc__Meta__MasterInfo *info)
 {
@@ -190,9 +190,9 @@ static void make_checkpoint(void *service, struct rpc_call *call, struct rpc_byt
 
 /* --- Backups --- */
 
-/* One that failed is told as an error: Alluxio's message for it has a place for a Java exception
- * alone. */
-static void answer_backup(struct rpc_call *call, struct backup_status *status)
+/* Reply with a backup's status. A failure becomes an RPC error, because Alluxio's message can only
+ * hold a Java exception. */
+static void reply_backup_status(struct rpc_call *call, struct backup_status *status)
 {
     static const Alluxio__Grpc__Meta__BackupState states[] = {
         [BACKUP_NONE] = ALLUXIO__GRPC__META__BACKUP_STATE__None,
@@ -203,7 +203,7 @@ static void answer_backup(struct rpc_call *call, struct backup_status *status)
     Alluxio__Grpc__Meta__BackupPStatus reply = ALLUXIO__GRPC__META__BACKUP_PSTATUS__INIT;
 
     if (status->state == BACKUP_FAILED) {
-        /* Clients repeat what is UNAVAILABLE. */
+        /* Clients would retry UNAVAILABLE. */
         status->error.code =
             status->error.code == ALX_UNAVAILABLE ? ALX_FAILED_PRECONDITION : status->error.code;
         rpc_call_fail(call, &status->error);
@@ -244,7 +244,7 @@ static void run_backup(struct call_job *job)
                                            .subject = request.directory,
                                            .code = status.state == BACKUP_FAILED ? status.error.code
                                                                                  : ALX_OK});
-    answer_backup(job->call, &status);
+    reply_backup_status(job->call, &status);
 }
 
 static void start_backup(void *service, struct rpc_call *call, struct rpc_bytes request)
@@ -266,7 +266,7 @@ static void get_backup_status(void *service, struct rpc_call *call, struct rpc_b
         return;
     }
     backups_status(master->backups, text_or_empty(wire->backupid), false, &status);
-    answer_backup(call, &status);
+    reply_backup_status(call, &status);
 }
 
 const struct rpc_method meta_client_methods[] = {

@@ -1,9 +1,9 @@
-/* MetaMasterConfigurationService: the configuration as clients get it before they do anything else,
- * as administrators read and change it, and the defaults of paths.
+/* MetaMasterConfigurationService: the configuration that clients fetch at startup and that
+ * administrators read and change, and the path defaults.
  *
- * GetConfiguration serves two kinds of callers. A client asks for raw values to merge into its own
- * configuration: it gets what this cluster sets for clients, and nothing that only this machine
- * means. A person (rawValue false) gets everything with its source, credentials masked. */
+ * GetConfiguration has two kinds of callers. A client requests raw values to merge into its own
+ * configuration; it gets the cluster's client settings, without host-specific ones. An
+ * administrator (rawValue false) gets every property with its source, with credentials masked. */
 #include <stdio.h>
 #include <string.h>
 
@@ -20,8 +20,8 @@
 #define HASH_BYTES CONF_UPDATES_HASH_BYTES
 #define SPACE_BYTES (PATH_BUFFER_BYTES + sizeof(PATH_CONF_SPACE))
 
-/* The list of pointers, with room for another; without memory it stays full. */
-static void *make_room(struct arena *arena, void *list, size_t count, size_t *capacity)
+/* Grow a list of pointers to fit one more. If out of memory, return it unchanged. */
+static void *grow_list(struct arena *arena, void *list, size_t count, size_t *capacity)
 {
     void *grown;
 
@@ -52,7 +52,7 @@ static void add_property(struct properties *all, const char *name, const char *v
     Alluxio__Grpc__ConfigProperty *property =
         message_new(all->arena, &alluxio__grpc__config_property__descriptor);
 
-    all->list = make_room(all->arena, all->list, all->count, &all->capacity);
+    all->list = grow_list(all->arena, all->list, all->count, &all->capacity);
     if (property == NULL || all->count == all->capacity) {
         all->failed = true;
         return;
@@ -68,7 +68,7 @@ static void add_property(struct properties *all, const char *name, const char *v
     all->list[all->count++] = property;
 }
 
-/* What one machine calls itself would be wrong on another. */
+/* Return true if @key identifies this host, and so would be wrong on another. */
 static bool names_this_machine(const char *key)
 {
     static const char *const keys[] = {CONF_ALLUXIO_USER_HOSTNAME, CONF_ALLUXIO_LOCALITY_NODE,
@@ -89,7 +89,7 @@ static void visit_property(void *context, const char *key, const char *value,
     const struct conf_property *property;
 
     if (strcmp(key, CONF_ALLUXIO_VERSION) == 0 || strcmp(key, CONF_ALLUXIO_UNDERFS_VERSION) == 0) {
-        return; /* added always, see get_configuration() */
+        return; /* always added by get_configuration() */
     }
     if (!all->for_client) {
         add_property(all, key, value, source_text);
@@ -109,11 +109,11 @@ struct path_confs {
     struct arena *arena;
     Alluxio__Grpc__Meta__GetConfigurationPResponse__PathConfigsEntry **list;
     size_t count, capacity;
-    struct properties current; /* of the last path */
+    struct properties current; /* properties of the last path */
     bool failed;
 };
 
-/* The properties of the last path are complete. */
+/* Finish the last path's entry. */
 static void close_path(struct path_confs *all)
 {
     if (all->count > 0) {
@@ -131,7 +131,7 @@ static void open_path(struct path_confs *all, const char *path)
         &alluxio__grpc__meta__get_configuration_presponse__path_configs_entry__descriptor);
 
     close_path(all);
-    all->list = make_room(all->arena, all->list, all->count, &all->capacity);
+    all->list = grow_list(all->arena, all->list, all->count, &all->capacity);
     if (entry != NULL) {
         entry->key = arena_strdup(all->arena, path);
         entry->value = message_new(all->arena, &alluxio__grpc__meta__config_properties__descriptor);
@@ -160,7 +160,8 @@ static void visit_path_key(void *context, const char *space, const char *key, co
     }
 }
 
-/* False: out of memory. @out_hash changes with what is in the list only. */
+/* Collect the path defaults and their hash, which depends only on them. Return false if out of
+ * memory. */
 static bool collect_paths(struct master *master, struct path_confs *all, char out_hash[HASH_BYTES])
 {
     all->current = (struct properties){.arena = all->arena};
@@ -193,7 +194,7 @@ static void get_configuration(void *service, struct rpc_call *call, struct rpc_b
     }
     if (!wire->ignoreclusterconf) {
         properties.for_client = wire->rawvalue != 0;
-        /* Clients look both up without asking whether they are there. */
+        /* Clients assume that both are present. */
         add_property(&properties, CONF_ALLUXIO_VERSION, master->version, "DEFAULT");
         add_property(&properties, CONF_ALLUXIO_UNDERFS_VERSION,
                      conf_string(master->conf, CONF_ALLUXIO_UNDERFS_VERSION),
@@ -205,7 +206,7 @@ static void get_configuration(void *service, struct rpc_call *call, struct rpc_b
         reply.clusterconfigs = properties.list;
     }
     if (!wire->ignorepathconf) {
-        (void)collect_paths(master, &paths, path_hash); /* paths.failed tells */
+        (void)collect_paths(master, &paths, path_hash); /* sets paths.failed on error */
         reply.pathconfighash = path_hash;
         reply.n_pathconfigs = paths.count;
         reply.pathconfigs = paths.list;
@@ -217,7 +218,7 @@ static void get_configuration(void *service, struct rpc_call *call, struct rpc_b
     rpc_call_reply(call, &reply.base);
 }
 
-/* The same texts as above: a client that sees another one starts anew. */
+/* Return the same hashes as get_configuration(). A client reinitializes when one changes. */
 static void get_config_hash(void *service, struct rpc_call *call, struct rpc_bytes request)
 {
     struct master *master = service;
@@ -237,13 +238,13 @@ static void get_config_hash(void *service, struct rpc_call *call, struct rpc_byt
     rpc_call_reply(call, &reply.base);
 }
 
-/* --- Changing: superusers, in a pool --- */
+/* --- Changes (superusers only, in a pool) --- */
 
 /* A change of the shared keys of one space. */
 struct key_change {
     const struct call_job *job;
     const char *command; /* for the logs */
-    const char *path;    /* whose defaults they are; NULL: the cluster's configuration */
+    const char *path;    /* path of the defaults; NULL: the cluster configuration */
     const char *space;
     Alluxd__Journal__KeyValue **keys;
     size_t key_count, capacity;
@@ -262,20 +263,21 @@ static void key_change_add(struct key_change *change, const char *key, const cha
     struct arena *arena = rpc_call_arena(change->job->call);
     Alluxd__Journal__KeyValue *one = message_new(arena, &alluxd__journal__key_value__descriptor);
 
-    change->keys = make_room(arena, change->keys, change->key_count, &change->capacity);
+    change->keys = grow_list(arena, change->keys, change->key_count, &change->capacity);
     if (one == NULL || change->key_count == change->capacity) {
         change->failed = true;
         return;
     }
-    one->space = (char *)(uintptr_t)change->space; /* protobuf-c's structs know no const */
+    one->space = (char *)(uintptr_t)change->space; /* protobuf-c fields are not const */
     one->key = (char *)(uintptr_t)key;
     one->value = (char *)(uintptr_t)value;
     change->keys[change->key_count++] = one;
 }
 
-/* "key=value", or the key alone of one that is removed. What is no property may be a mistyped secret. */
-static void tell_key(const struct key_change *change, const char *key, const char *value,
-                     enum alx_code code)
+/* Log "key=value", or only the key for a removal. The value of an unknown key is masked too, since
+ * it may be a mistyped secret. */
+static void log_key(const struct key_change *change, const char *key, const char *value,
+                    enum alx_code code)
 {
     char text[512];
 
@@ -283,7 +285,7 @@ static void tell_key(const struct key_change *change, const char *key, const cha
         value = "******";
     }
     (void)snprintf(text, sizeof(text), "%s%s%s", text_or_empty(key), value != NULL ? "=" : "",
-                   text_or_empty(value)); /* cutting is meant */
+                   text_or_empty(value)); /* truncation is intended */
     call_job_tell(change->job,
                   &(struct call_deed){.command = change->command,
                                       .subject = change->path != NULL ? change->path : text,
@@ -291,7 +293,8 @@ static void tell_key(const struct key_change *change, const char *key, const cha
                                       .code = code});
 }
 
-/* Makes it unless @code, of the checks before, is an error; either way the logs are told. */
+/* Apply the change unless @code, the result of earlier checks, is an error. Log it in either
+ * case. */
 static enum alx_code key_change_finish(const struct key_change *change, enum alx_code code,
                                        struct alx_error *err)
 {
@@ -312,17 +315,17 @@ static enum alx_code key_change_finish(const struct key_change *change, enum alx
         code = journal_change(master->journal, &command, &result, err);
     }
     if (code == ALX_OK && change->path == NULL) {
-        /* Who is answered may restart this master at once: by then it has kept the change for its start. */
+        /* Save the change before replying, since the caller may restart this master at once. */
         (void)conf_overrides_apply(master);
     }
     for (size_t i = 0; i < change->key_count; i++) {
-        tell_key(change, change->keys[i]->key, change->keys[i]->value, code);
+        log_key(change, change->keys[i]->key, change->keys[i]->value, code);
     }
     return code;
 }
 
-static void answer(const struct call_job *job, enum alx_code code, const ProtobufCMessage *reply,
-                   const struct alx_error *err)
+static void finish_call(const struct call_job *job, enum alx_code code,
+                        const ProtobufCMessage *reply, const struct alx_error *err)
 {
     if (code == ALX_OK) {
         rpc_call_reply(job->call, reply);
@@ -331,8 +334,9 @@ static void answer(const struct call_job *job, enum alx_code code, const Protobu
     }
 }
 
-/* The space is "pathconf:/a", of a path as the user wrote it. False: answered. */
-static bool take_path(struct key_change *change, const char *path)
+/* Set the space to "pathconf:" plus the normalized @path. Fail the call and return false on
+ * error. */
+static bool set_path_space(struct key_change *change, const char *path)
 {
     struct rpc_call *call = change->job->call;
     char normal[PATH_BUFFER_BYTES];
@@ -360,7 +364,7 @@ static void run_set_path(struct call_job *job)
     struct alx_error err;
     enum alx_code code = call_job_check_caller(job, &err);
 
-    if (!take_path(&change, wire->path)) {
+    if (!set_path_space(&change, wire->path)) {
         return;
     }
     for (size_t i = 0; i < wire->n_properties; i++) {
@@ -372,7 +376,7 @@ static void run_set_path(struct call_job *job)
             code = path_conf_check(key, value, &err);
         }
     }
-    answer(job, key_change_finish(&change, code, &err), &reply.base, &err);
+    finish_call(job, key_change_finish(&change, code, &err), &reply.base, &err);
 }
 
 static void run_remove_path(struct call_job *job)
@@ -385,16 +389,16 @@ static void run_remove_path(struct call_job *job)
     struct alx_error err;
     enum alx_code code = call_job_check_caller(job, &err);
 
-    if (!take_path(&change, wire->path)) {
+    if (!set_path_space(&change, wire->path)) {
         return;
     }
     for (size_t i = 0; i < wire->n_keys; i++) {
         key_change_add(&change, wire->keys[i], NULL);
     }
     if (change.clear_space) {
-        key_change_add(&change, NULL, NULL); /* all of the path */
+        key_change_add(&change, NULL, NULL); /* all keys of the path */
     }
-    answer(job, key_change_finish(&change, code, &err), &reply.base, &err);
+    finish_call(job, key_change_finish(&change, code, &err), &reply.base, &err);
 }
 
 static enum alx_code check_updater(const struct call_job *job, struct alx_error *err)
@@ -409,7 +413,7 @@ static enum alx_code check_updater(const struct call_job *job, struct alx_error 
                           CONF_ALLUXIO_CONF_DYNAMIC_UPDATE_ENABLED);
 }
 
-/* Each key is taken or refused by itself; @reply, which has room for it, tells which. */
+/* Accept or refuse one key, and record the result in @reply, whose arrays are preallocated. */
 static void update_key(struct key_change *change, const char *key, const char *value,
                        Alluxio__Grpc__Meta__UpdateConfigurationPResponse *reply)
 {
@@ -429,11 +433,11 @@ static void update_key(struct key_change *change, const char *key, const char *v
     if (status->value) {
         const struct conf_property *row = conf_property_find(key);
 
-        /* By one name, whichever alias it came by: else it would not be found to be taken back. */
+        /* Store it under the canonical name, so that it can be unset by any alias. */
         key_change_add(change, strchr(row->name, '%') == NULL ? row->name : key, value);
         return;
     }
-    tell_key(change, key, value, err.code);
+    log_key(change, key, value, err.code);
     if ((reply->refusals[reply->n_refusals] = arena_strdup(arena, err.message)) != NULL) {
         reply->n_refusals++;
     }
@@ -464,10 +468,10 @@ static void run_update(struct call_job *job)
         if (code == ALX_OK) {
             update_key(&change, key, value, &reply);
         } else {
-            tell_key(&change, key, value, code);
+            log_key(&change, key, value, code);
         }
     }
-    answer(job, key_change_finish(&change, code, &err), &reply.base, &err);
+    finish_call(job, key_change_finish(&change, code, &err), &reply.base, &err);
 }
 
 static void set_path_configuration(void *service, struct rpc_call *call, struct rpc_bytes request)

@@ -1,4 +1,5 @@
-/* MetricsMasterClientService: clients report what they counted, administrators read it all. */
+/* MetricsMasterClientService: clients report their counters, and administrators read all
+ * metrics. */
 #include <stdio.h>
 
 #include "alluxio/metric_master.pb-c.h"
@@ -119,7 +120,7 @@ static void get_metrics(void *service, struct rpc_call *call, struct rpc_bytes r
 
     (void)request; /* has no fields */
     metrics_for_each(count_one, &all.capacity);
-    all.capacity++; /* the one below; what is registered meanwhile comes with the next answer */
+    all.capacity++; /* for Cluster.LeaderId; metrics registered meanwhile appear next time */
     all.entries = arena_alloc(all.arena, all.capacity * sizeof(all.entries[0]));
     if (all.entries != NULL) {
         Alluxio__Grpc__Metric__MetricValue *leader = collect(&all, "Cluster.LeaderId");

@@ -1,5 +1,5 @@
-/* The master's RPC services beside those of files (fs_service.h). Tables for rpc_server_add(); the
- * service pointer is the struct master. */
+/* Method tables for rpc_server_add(), except the file services (fs_service.h). The service pointer
+ * is the struct master. */
 #ifndef ALX_MASTER_SERVICES_H
 #define ALX_MASTER_SERVICES_H
 

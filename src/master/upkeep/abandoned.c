@@ -17,7 +17,7 @@
 struct suspect {
     struct restore restore;
     uint64_t writer_id;
-    bool holds_claim; /* else it is an overwrite */
+    bool holds_claim; /* otherwise it is an overwrite */
     int64_t mount_id;
     size_t mount_path_bytes; /* the rest of @path is the path in the UFS */
     char path[PATH_BUFFER_BYTES];
@@ -92,7 +92,7 @@ static enum alx_code release_claim(struct master *master, const struct suspect *
     return journal_change(master->journal, &command, &result, err);
 }
 
-/* The caller holds the path lock. NOT_FOUND: the UFS has no file there. */
+/* Restore the UFS version. The caller holds the path lock. NOT_FOUND: the UFS has no file there. */
 static enum alx_code restore_locked(struct master *master, struct suspect *file,
                                     struct alx_error *err)
 {
@@ -140,7 +140,7 @@ static enum alx_code restore(struct master *master, struct suspect *file, struct
     return code;
 }
 
-/* Return true if the file's timeout is to start again: it has had its attempt. */
+/* Clean up an abandoned file. Return true if an attempt was made, which restarts its timeout. */
 static bool clean_up(struct master *master, struct suspect *file, uint64_t timeout_ms,
                      struct arena *arena)
 {
@@ -185,7 +185,7 @@ void abandoned_check(struct abandoned *abandoned, struct master *master, const _
     struct map suspects = {0};
     struct suspect file;
 
-    if (lead_term != abandoned->lead_term) { /* mounts polled another leader meanwhile */
+    if (lead_term != abandoned->lead_term) { /* FUSE mounts may have polled another leader */
         map_deinit(&abandoned->suspects);
         abandoned->lead_term = lead_term;
     }
@@ -198,9 +198,9 @@ void abandoned_check(struct abandoned *abandoned, struct master *master, const _
         }
         if (since_ms == 0 || (clock_elapsed(now_ms, since_ms) >= (uint64_t)timeout_ms &&
                               clean_up(master, &file, (uint64_t)timeout_ms, arena))) {
-            since_ms = (uintptr_t)now_ms | 1; /* a value of the map is never NULL */
+            since_ms = (uintptr_t)now_ms | 1; /* map values must not be NULL */
         }
-        (void)!map_put(&suspects, id, (void *)since_ms); /* else its timeout starts again */
+        (void)!map_put(&suspects, id, (void *)since_ms); /* on failure its timeout restarts */
     }
     arena_free(arena);
     map_deinit(&abandoned->suspects);

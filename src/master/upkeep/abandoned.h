@@ -1,14 +1,13 @@
-/* Cleanup after mounts that died while they overwrote or changed a file, where no worker can do it:
- * the mount had no local worker, or the worker lost its tier.
+/* Clean up after FUSE mounts that died while overwriting or modifying a file, in the cases that no
+ * worker can handle: the mount had no local worker, or the worker lost its tier.
  *
- * An incomplete file counts as abandoned once its mount has not polled for changes, and no worker has
+ * An incomplete file is abandoned once its mount has not polled for changes, and no worker has
  * reported it, for alluxd.master.abandoned.write.timeout. Then:
+ * - An overwrite that was never synced is reverted to the UFS version.
+ * - A staging file's claim is released, unless a worker is lost: it may return with the synced
+ *   data.
  *
- *   an overwrite that was never synced   the name shows the UFS version again
- *   a staging file that holds a claim    the claim ends, unless a worker is lost: that one may return
- *                                        with the synced data
- *
- * Thread: one at a time; the check waits for UFSs and the journal. */
+ * Thread: one at a time; the check blocks on UFSs and the journal. */
 #ifndef ALX_MASTER_ABANDONED_H
 #define ALX_MASTER_ABANDONED_H
 
@@ -18,10 +17,10 @@
 
 struct master;
 
-/* Zeroed at first. */
+/* Zero-initialize. */
 struct abandoned {
     struct map suspects; /* file id -> monotonic ms since which it has seemed abandoned */
-    uint64_t lead_term;  /* in which they were found */
+    uint64_t lead_term;  /* the term in which they were found */
 };
 
 /* Check every incomplete file once. What fails is left for the next check. */

@@ -1,8 +1,7 @@
-/* Happy path: backups_start() on the leader submits run_own(), which asks one master after the
- * other (take_elsewhere()). A standby takes the backup in run_served(): it waits until it has
- * applied what the leader had, exports the state from its journal and writes it to the directory
- * (take_here()). The leader does that itself when it is alone, or when no standby can and it is
- * allowed to. */
+/* On the leader, backups_start() submits run_own(), which tries each master in turn
+ * (take_on_standby()). A standby takes the backup in run_served(): it catches up with the leader,
+ * exports the state from its journal and writes it to the directory (take_here()). The leader does
+ * this itself if it is the only master, or if no standby can and the request allows it. */
 #include "master/upkeep/backup.h"
 
 #include <fcntl.h>
@@ -24,13 +23,13 @@
 #include "master/upkeep/backup_file.h"
 #include "master/upkeep/master_metrics.h"
 
-#define REMEMBERED 16u
+#define HISTORY_MAX 16u
 #define QUEUE_MAX 4u
-/* One backup of its own, which may wait for another master, and one for a leader, which waits for
- * nobody: two masters that lead one after the other would wait for each other for ever. */
+/* One thread for this master's own backup, which may wait for another master, and one for a
+ * leader's request, which never does. With one thread, two successive leaders could deadlock. */
 #define THREADS 2u
-#define NICE 5        /* requests go first */
-#define LAG_MS 30000u /* a standby that is further behind does not take it */
+#define NICE 5        /* client requests take priority */
+#define LAG_MS 30000u /* how long a standby may take to catch up */
 #define POLL_US 10000u
 #define REPLY_BYTES (1u << 20)
 #define DAILY_RETRY_MS 300000u
@@ -40,30 +39,30 @@ struct backups {
     struct pool *pool;
     struct rpc_client *client;
     _Atomic bool stopping;
-    pthread_mutex_t exporting; /* two would write the same file */
+    pthread_mutex_t exporting; /* concurrent exports would write the same file */
     pthread_mutex_t lock;
     pthread_cond_t changed;
     bool running;
-    struct backup_status all[REMEMBERED]; /* the last ones, in a ring */
+    struct backup_status all[HISTORY_MAX]; /* ring of recent backups */
     size_t next;
-    int64_t daily_ms;        /* the last time of the day whose backup is known to be there */
-    uint64_t daily_retry_ms; /* monotonic: not before that, since one was begun */
+    int64_t daily_ms;        /* scheduled time of the last completed daily backup */
+    uint64_t daily_retry_ms; /* monotonic; earliest next attempt */
 };
 
 struct backup_job {
     struct pool_job job;
     struct backups *backups;
-    struct backup_request request; /* its directory lies below */
+    struct backup_request request; /* its directory points to @directory */
     char directory[PATH_BUFFER_BYTES];
-    struct backup_status *status; /* of the leader's own; NULL: @call waits */
+    struct backup_status *status; /* for the leader's own backup; NULL: reply to @call */
     struct rpc_call *call;
     uint64_t applied_index;
-    int64_t daily_ms; /* the time of the day that it is for; 0: somebody asked for it */
+    int64_t daily_ms; /* scheduled time of a daily backup; 0: on request */
 };
 
-/* --- Taking one here --- */
+/* --- Taking a backup locally --- */
 
-/* Where backups lie that are not local. Give back @out_mount in any case. */
+/* Open the root UFS, which holds non-local backups. Always unref *out_mount. */
 static enum alx_code open_root(struct backups *backups, struct ufs_mount **out_mount,
                                struct ufs **out_ufs, struct alx_error *err)
 {
@@ -72,7 +71,7 @@ static enum alx_code open_root(struct backups *backups, struct ufs_mount **out_m
     return code == ALX_OK ? ufs_mount_open(*out_mount, true, out_ufs, err) : code;
 }
 
-/* The directory's file system, and the path in it. */
+/* Write the checkpoint in @fd to a backup file, on the local disk or in the root UFS. */
 static enum alx_code write_file(struct backups *backups, const struct backup_request *request,
                                 int fd, struct backup_status *out, struct alx_error *err)
 {
@@ -120,10 +119,10 @@ static enum alx_code take_here(struct backups *backups, const struct backup_requ
         return code;
     }
     namespace_rdlock(master->ns);
-    namespace_counts(master->ns, &counts); /* a moment later: it is only told */
+    namespace_counts(master->ns, &counts); /* slightly later, but only informational */
     namespace_rdunlock(master->ns);
     code = write_file(backups, request, fd, out, err);
-    (void)close(fd); /* only read */
+    (void)close(fd); /* read-only */
     if (code == ALX_OK) {
         (void)snprintf(out->host, sizeof(out->host), "%s", master->host);
         out->inodes = counts.files + counts.directories;
@@ -138,9 +137,9 @@ static enum alx_code take_here(struct backups *backups, const struct backup_requ
     return code;
 }
 
-/* --- Having it taken by a standby --- */
+/* --- Delegating to a standby --- */
 
-struct question {
+struct delegation {
     struct rpc_request request;
     struct backups *backups;
     struct arena *arena;
@@ -148,83 +147,84 @@ struct question {
     bool done;
 };
 
-static void question_done(struct rpc_request *request)
+static void delegation_done(struct rpc_request *request)
 {
-    struct question *question = container_of(request, struct question, request);
-    struct backups *backups = question->backups;
+    struct delegation *delegation = container_of(request, struct delegation, request);
+    struct backups *backups = delegation->backups;
 
     if (request->error.code == ALX_OK) {
-        question->reply = alluxd__master__write_backup_reply__unpack(
-            arena_protobuf(question->arena), request->reply.length_bytes, request->reply.data);
+        delegation->reply = alluxd__master__write_backup_reply__unpack(
+            arena_protobuf(delegation->arena), request->reply.length_bytes, request->reply.data);
     }
     pthread_mutex_lock(&backups->lock);
-    question->done = true;
+    delegation->done = true;
     pthread_cond_broadcast(&backups->changed);
     pthread_mutex_unlock(&backups->lock);
 }
 
-/* As long as it lasts; a dead connection ends it, and so does backups_stop(). */
-static void wait_for_answer(struct backups *backups, struct question *question,
-                            struct rpc_channel *channel)
+/* Send the request and wait without a timeout. A dead connection or backups_stop() ends the
+ * wait. */
+static void wait_for_reply(struct backups *backups, struct delegation *delegation,
+                           struct rpc_channel *channel)
 {
-    rpc_channel_call(channel, &question->request);
+    rpc_channel_call(channel, &delegation->request);
     pthread_mutex_lock(&backups->lock);
-    while (!question->done) {
+    while (!delegation->done) {
         if (atomic_load(&backups->stopping)) {
-            rpc_request_cancel(&question->request);
+            rpc_request_cancel(&delegation->request);
         }
         pthread_cond_wait(&backups->changed, &backups->lock);
     }
     pthread_mutex_unlock(&backups->lock);
 }
 
-static enum alx_code ask_master(struct backups *backups, const struct conf_master *at,
-                                struct rpc_bytes message, struct backup_status *out,
-                                struct alx_error *err)
+static enum alx_code delegate_to(struct backups *backups, const struct conf_master *at,
+                                 struct rpc_bytes message, struct backup_status *out,
+                                 struct alx_error *err)
 {
     struct rpc_channel_options options = {.address = {.host = at->host, .port = at->port}};
-    struct question question = {.request = {.path = "/alluxd.master.MasterControl/WriteBackup",
-                                            .message = message,
-                                            .done = question_done},
-                                .backups = backups,
-                                .arena = arena_new(REPLY_BYTES)};
+    struct delegation delegation = {.request = {.path = "/alluxd.master.MasterControl/WriteBackup",
+                                                .message = message,
+                                                .done = delegation_done},
+                                    .backups = backups,
+                                    .arena = arena_new(REPLY_BYTES)};
     struct rpc_channel *channel = NULL;
     enum alx_code code = ALX_OK;
 
-    if (question.arena == NULL) {
+    if (delegation.arena == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
     code = rpc_channel_new(backups->client, &options, &channel, err);
     if (code == ALX_OK) {
-        wait_for_answer(backups, &question, channel);
-        if (question.reply != NULL) {
-            const Alluxd__Master__WriteBackupReply *reply = question.reply;
+        wait_for_reply(backups, &delegation, channel);
+        if (delegation.reply != NULL) {
+            const Alluxd__Master__WriteBackupReply *reply = delegation.reply;
 
             (void)snprintf(out->host, sizeof(out->host), "%s",
                            reply->host == NULL ? "" : reply->host);
             (void)snprintf(out->uri, sizeof(out->uri), "%s", reply->uri == NULL ? "" : reply->uri);
             out->inodes = reply->inodes;
         } else {
-            *err = question.request.error;
-            code =
-                err->code == ALX_OK ? alx_fail(err, ALX_INTERNAL, "a malformed answer") : err->code;
+            *err = delegation.request.error;
+            code = err->code == ALX_OK ? alx_fail(err, ALX_INTERNAL, "malformed reply") : err->code;
         }
         rpc_channel_close(channel);
     }
-    arena_free(question.arena);
+    arena_free(delegation.arena);
     return code;
 }
 
-/* It cannot, but another may. */
-static bool is_unable(enum alx_code code)
+/* Return true if another master may succeed after this error. */
+static bool may_try_next(enum alx_code code)
 {
     return code == ALX_UNAVAILABLE || code == ALX_FAILED_PRECONDITION ||
            code == ALX_UNIMPLEMENTED || code == ALX_DEADLINE_EXCEEDED;
 }
 
-/* FAILED_PRECONDITION: none can. This master is asked, too, and says that it leads. */
-static enum alx_code take_elsewhere(struct backups *backups, const struct backup_request *request,
-                                    struct backup_status *out, struct alx_error *err)
+/* Try each master in turn. This one is included and refuses as the leader. FAILED_PRECONDITION:
+ * none can take the backup. */
+static enum alx_code take_on_standby(struct backups *backups, const struct backup_request *request,
+                                     struct backup_status *out, struct alx_error *err)
 {
     Alluxd__Master__WriteBackupRequest wire = ALLUXD__MASTER__WRITE_BACKUP_REQUEST__INIT;
     uint8_t packed[PATH_BUFFER_BYTES + 64];
@@ -235,19 +235,20 @@ static enum alx_code take_elsewhere(struct backups *backups, const struct backup
     struct alx_error last = {.message = "alluxio.master.rpc.addresses names none"};
 
     journal_status(backups->master->journal, &status);
-    wire.directory = (char *)(uintptr_t)request->directory; /* protobuf-c's structs know no const */
+    wire.directory = (char *)(uintptr_t)request->directory; /* protobuf-c fields are not const */
     wire.has_local = wire.has_applied_index = 1;
     wire.local = request->local;
     wire.applied_index = status.applied_index;
     struct rpc_bytes message = {packed, alluxd__master__write_backup_request__pack(&wire, packed)};
 
     for (size_t i = 0; i < count && code == ALX_OK; i++) {
-        code = ask_master(backups, &masters[i], message, out, err);
+        code = delegate_to(backups, &masters[i], message, out, err);
         if (code == ALX_OK) {
             return code;
         }
-        if (!is_unable(code)) {
-            return alx_wrap(err, "master %.200s", masters[i].host); /* whose disk, for --local */
+        if (!may_try_next(code)) {
+            /* identifies the disk for --local */
+            return alx_wrap(err, "master %.200s", masters[i].host);
         }
         if (masters[i].port != backups->master->rpc_port ||
             strcmp(masters[i].host, backups->master->host) != 0) {
@@ -263,9 +264,10 @@ static enum alx_code take_elsewhere(struct backups *backups, const struct backup
                           last.message);
 }
 
-/* --- Each day --- */
+/* --- Daily backups --- */
 
-/* Whoever led then may have had it taken. Where that cannot be read, taking it tells why. */
+/* Return true if this daily backup exists, possibly from an earlier leader. On errors return false;
+ * taking the backup then reports them. */
 static bool is_taken(struct backups *backups, const struct backup_job *job)
 {
     struct ufs_mount *mount = NULL;
@@ -296,15 +298,15 @@ static void remove_old(struct backups *backups, const char *directory)
                                   retained < 1 ? 1 : (size_t)retained, &err);
     }
     if (code != ALX_OK) {
-        LOG_WARN("event=old_backups_stay error=\"%s\"", log_text(err.message));
+        LOG_WARN("event=old_backups_not_removed error=\"%s\"", log_text(err.message));
     }
     ufs_mount_unref(mount);
 }
 
 /* --- The job --- */
 
-static enum alx_code take(struct backups *backups, const struct backup_request *request,
-                          struct backup_status *out, struct alx_error *err)
+static enum alx_code take_backup(struct backups *backups, const struct backup_request *request,
+                                 struct backup_status *out, struct alx_error *err)
 {
     struct journal_member members[JOURNAL_MEMBERS_MAX];
     const struct conf *conf = backups->master->conf;
@@ -314,15 +316,15 @@ static enum alx_code take(struct backups *backups, const struct backup_request *
         journal_members(backups->master->journal, members, JOURNAL_MEMBERS_MAX) <= 1) {
         return take_here(backups, request, out, err);
     }
-    code = take_elsewhere(backups, request, out, err);
+    code = take_on_standby(backups, request, out, err);
     if (code == ALX_FAILED_PRECONDITION && request->allow_leader) {
         code = take_here(backups, request, out, err);
     }
     return code;
 }
 
-static void finish(struct backup_job *job, const struct backup_status *result, enum alx_code code,
-                   const struct alx_error *err)
+static void finish_backup(struct backup_job *job, const struct backup_status *result,
+                          enum alx_code code, const struct alx_error *err)
 {
     struct backups *backups = job->backups;
     struct backup_status *status = job->status;
@@ -362,19 +364,19 @@ static void run_own(struct pool_job *pool_job)
     struct alx_error err;
     enum alx_code code;
 
-    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICE); /* else it is merely less polite */
+    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICE); /* best effort */
     pthread_mutex_lock(&backups->lock);
     job->status->state = BACKUP_RUNS;
     pthread_mutex_unlock(&backups->lock);
     if (result == NULL) {
         code = alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     } else if (job->daily_ms != 0 && is_taken(backups, job)) {
-        LOG_INFO("event=daily_backup_is_there directory=%s", log_text(job->directory));
+        LOG_INFO("event=daily_backup_exists directory=%s", log_text(job->directory));
         code = ALX_OK;
     } else {
-        code = take(backups, &job->request, result, &err);
+        code = take_backup(backups, &job->request, result, &err);
     }
-    finish(job, result, code, &err);
+    finish_backup(job, result, code, &err);
     free(result);
     free(job);
 }
@@ -405,14 +407,14 @@ static enum alx_code job_new(struct backups *backups, const struct backup_reques
     return ALX_OK;
 }
 
-/* Under the lock. */
+/* The caller holds the lock. */
 static enum alx_code submit_own(struct backups *backups, struct backup_job *job,
                                 struct backup_status *out, struct alx_error *err)
 {
     enum alx_code code;
 
     if (backups->running) {
-        return alx_fail(err, ALX_FAILED_PRECONDITION, "a backup is being taken already");
+        return alx_fail(err, ALX_FAILED_PRECONDITION, "a backup is already in progress");
     }
     memset(out, 0, sizeof(*out));
     out->state = BACKUP_WAITS;
@@ -420,15 +422,16 @@ static enum alx_code submit_own(struct backups *backups, struct backup_job *job,
     job->status = &backups->all[backups->next];
     code = pool_submit(backups->pool, &job->job, err);
     if (code == ALX_OK) {
-        *job->status = *out; /* the job waits for the lock */
+        *job->status = *out; /* the job first takes the lock */
         backups->running = true;
-        backups->next = (backups->next + 1) % REMEMBERED;
+        backups->next = (backups->next + 1) % HISTORY_MAX;
     }
     return code;
 }
 
-static enum alx_code start(struct backups *backups, const struct backup_request *request,
-                           int64_t daily_ms, struct backup_status *out, struct alx_error *err)
+static enum alx_code start_backup(struct backups *backups, const struct backup_request *request,
+                                  int64_t daily_ms, struct backup_status *out,
+                                  struct alx_error *err)
 {
     struct backup_job *job;
     enum alx_code code = job_new(backups, request, run_own, &job, err);
@@ -449,7 +452,7 @@ static enum alx_code start(struct backups *backups, const struct backup_request 
 enum alx_code backups_start(struct backups *backups, const struct backup_request *request,
                             struct backup_status *out, struct alx_error *err)
 {
-    return start(backups, request, 0, out, err);
+    return start_backup(backups, request, 0, out, err);
 }
 
 void backups_status(struct backups *backups, const char *id, bool wait, struct backup_status *out)
@@ -457,7 +460,7 @@ void backups_status(struct backups *backups, const char *id, bool wait, struct b
     const struct backup_status *found = NULL;
 
     pthread_mutex_lock(&backups->lock);
-    for (size_t i = 0; i < REMEMBERED; i++) {
+    for (size_t i = 0; i < HISTORY_MAX; i++) {
         found = backups->all[i].id[0] != '\0' && strcmp(backups->all[i].id, id) == 0
                     ? &backups->all[i]
                     : found;
@@ -474,7 +477,7 @@ void backups_status(struct backups *backups, const char *id, bool wait, struct b
     pthread_mutex_unlock(&backups->lock);
 }
 
-/* --- For the leader --- */
+/* --- Serving the leader's request --- */
 
 static enum alx_code catch_up(struct backups *backups, uint64_t applied_index,
                               struct alx_error *err)
@@ -544,9 +547,10 @@ void backups_serve(struct backups *backups, struct rpc_call *call,
     }
 }
 
-/* --- Each day, when --- */
+/* --- Daily schedule --- */
 
-/* If so, the next try is minutes away. A backup that runs is waited for: it may be the one. */
+/* Return true if the daily backup is due, and delay the next attempt. It is not due while a backup
+ * runs, since that may be the one. */
 static bool is_due(struct backups *backups, int64_t daily_ms)
 {
     const struct master *master = backups->master;
@@ -554,7 +558,7 @@ static bool is_due(struct backups *backups, int64_t daily_ms)
     bool due, empty;
 
     namespace_rdlock(master->ns);
-    empty = namespace_is_empty(master->ns); /* its root is still being made, or restored */
+    empty = namespace_is_empty(master->ns); /* the root is still being created or restored */
     namespace_rdunlock(master->ns);
     pthread_mutex_lock(&backups->lock);
     due = !empty && !backups->running && daily_ms != backups->daily_ms &&
@@ -583,12 +587,12 @@ void backups_daily(struct backups *backups)
         LOG_WARN("event=no_daily_backup reason=\"%s is not HH:MM\"",
                  CONF_ALLUXIO_MASTER_DAILY_BACKUP_TIME);
     } else if (is_due(backups, daily_ms) &&
-               start(backups, &request, daily_ms, &started, &err) != ALX_OK) {
+               start_backup(backups, &request, daily_ms, &started, &err) != ALX_OK) {
         LOG_WARN("event=daily_backup_failed error=\"%s\" action=retry", log_text(err.message));
     }
 }
 
-/* --- Life --- */
+/* --- Lifecycle --- */
 
 enum alx_code backups_new(struct master *master, struct backups **out, struct alx_error *err)
 {
@@ -606,7 +610,7 @@ enum alx_code backups_new(struct master *master, struct backups **out, struct al
     if (code == ALX_OK) {
         code = rpc_client_new(master->conf, 1, &backups->client, err);
     }
-    if (code == ALX_OK) { /* another master takes orders from a superuser alone */
+    if (code == ALX_OK) { /* other masters accept only a superuser */
         rpc_client_set_user(backups->client, master->permission.superuser);
     }
     if (code != ALX_OK) {

@@ -1,5 +1,5 @@
-/* Backups of the namespace, and starting from one. A backup is taken by a standby, so that the
- * leader goes on undisturbed; one at a time. Thread: any. */
+/* Back up the namespace, and restore it at startup. A standby takes the backup, so that the leader
+ * is not disturbed. One backup runs at a time. Thread: any. */
 #ifndef ALX_MASTER_BACKUP_H
 #define ALX_MASTER_BACKUP_H
 
@@ -13,47 +13,48 @@ struct backups;
 
 ALX_MUST_USE enum alx_code backups_new(struct master *master, struct backups **out,
                                        struct alx_error *err);
-/* Gives up the running one, answers all that wait, and takes no more. While the journal is open.
- * NULL is a no-op. */
+/* Abort the running backup, reply to all waiters and refuse new requests. Call while the journal is
+ * open. NULL is a no-op. */
 void backups_stop(struct backups *backups);
-void backups_free(struct backups *backups); /* after that; NULL is a no-op */
+void backups_free(struct backups *backups); /* after backups_stop(); NULL is a no-op */
 
 struct backup_request {
-    const char
-        *directory;    /* in the root UFS, or a local one; NULL: alluxio.master.backup.directory */
-    bool local;        /* on the disk of the master that takes it */
-    bool allow_leader; /* if no standby can */
-    bool bypass;       /* the leader, in any case */
+    const char *directory; /* root UFS or local path; NULL: alluxio.master.backup.directory */
+    bool local;            /* write to the disk of the master that takes it */
+    bool allow_leader;     /* the leader may take it if no standby can */
+    bool bypass;           /* always take it on the leader */
 };
 
 enum backup_state { BACKUP_NONE, BACKUP_WAITS, BACKUP_RUNS, BACKUP_COMPLETED, BACKUP_FAILED };
 struct backup_status {
     char id[UUID_BYTES];
     enum backup_state state;
-    struct alx_error error; /* FAILED: why */
-    char host[256];         /* COMPLETED: of the master that took it */
+    struct alx_error error; /* if FAILED */
+    char host[256];         /* if COMPLETED: the master that took it */
     char uri[2 * PATH_BUFFER_BYTES];
     uint64_t inodes;
 };
 
-/* On the leader. @out: its id. FAILED_PRECONDITION: another one is running. INVALID_ARGUMENT: the
- * directory is none. */
+/* Start a backup on the leader and return its ID in @out. FAILED_PRECONDITION: another backup is
+ * running. INVALID_ARGUMENT: invalid directory. */
 ALX_MUST_USE enum alx_code backups_start(struct backups *backups,
                                          const struct backup_request *request,
                                          struct backup_status *out, struct alx_error *err);
-/* NONE: an id of another leader, or too old. @wait: for its end. */
+/* Get a backup's status, with @wait after it ends. The state is NONE if @id is too old or from
+ * another leader. */
 void backups_status(struct backups *backups, const char *id, bool wait, struct backup_status *out);
 
-/* The leader asks this standby for one with all changes up to @applied_index. Answers @call. */
+/* On a standby, take a backup for the leader with all changes up to @applied_index. Replies to
+ * @call. */
 void backups_serve(struct backups *backups, struct rpc_call *call,
                    const struct backup_request *request, uint64_t applied_index);
 
-/* The daily one, unless a backup is there that was taken since its time, whoever led then: called now
- * and then on the leader. Tries again some minutes after a failure. */
+/* Take the daily backup, unless any leader has taken a backup since the scheduled time. Call
+ * periodically on the leader. A failure is retried after a few minutes. */
 void backups_daily(struct backups *backups);
 
-/* Load the backup at @uri into the cluster, whose namespace is empty. On the leader; blocks.
- * DATA_LOSS: it is no whole backup; nothing was changed. @options: of the root UFS. */
+/* Restore the backup at @uri into the empty namespace. Call on the leader; blocks. @options are
+ * those of the root UFS. DATA_LOSS: the file is not a complete backup; nothing was changed. */
 ALX_MUST_USE enum alx_code backup_restore(struct master *master, const char *uri,
                                           const struct ufs_option *options, size_t option_count,
                                           struct alx_error *err);

@@ -14,7 +14,7 @@
 #define PREFIX "alluxio-backup-"
 #define SUFFIX ".gz"
 #define BUFFER_BYTES (256u << 10)
-#define WINDOW_BITS (15 + 16) /* gzip's head and tail */
+#define WINDOW_BITS (15 + 16) /* with gzip header and trailer */
 #define MEMORY_LEVEL 8        /* zlib's default */
 #define DAY_MS 86400000
 
@@ -59,7 +59,7 @@ struct buffers {
 
 /* --- Writing --- */
 
-/* What the compressor has; all of it when @flush is Z_FINISH. */
+/* Write the compressor's pending output; all of it if @flush is Z_FINISH. */
 static enum alx_code drain(z_stream *stream, int flush, struct buffers *buffers,
                            struct ufs_writer *writer, struct alx_error *err)
 {
@@ -68,7 +68,7 @@ static enum alx_code drain(z_stream *stream, int flush, struct buffers *buffers,
     do {
         stream->next_out = buffers->out;
         stream->avail_out = BUFFER_BYTES;
-        (void)deflate(stream, flush); /* fails for a stream that is not initialised */
+        (void)deflate(stream, flush); /* fails only on an uninitialized stream */
         code = ufs_write(writer, buffers->out, BUFFER_BYTES - stream->avail_out, err);
     } while (code == ALX_OK && stream->avail_out == 0);
     return code;
@@ -101,7 +101,7 @@ static enum alx_code compress_all(z_stream *stream, struct buffers *buffers, int
 enum alx_code backup_file_write(struct ufs *ufs, const char *path, int fd,
                                 const _Atomic bool *give_up, struct alx_error *err)
 {
-    /* It names the credentials of mounts. */
+    /* The backup contains the credentials of mounts. */
     struct ufs_attributes attributes = {.mode = 0600, .mtime_ns = UFS_TIME_LEAVE};
     struct buffers *buffers = malloc(sizeof(*buffers));
     struct ufs_writer *writer;
@@ -122,14 +122,14 @@ enum alx_code backup_file_write(struct ufs *ufs, const char *path, int fd,
             ufs_abort(writer);
         }
     }
-    (void)deflateEnd(&stream); /* says that it was not finished, if so */
+    (void)deflateEnd(&stream); /* only reports an unfinished stream */
     free(buffers);
     return code == ALX_OK ? code : alx_wrap(err, "writing the backup %s", path);
 }
 
 /* --- Reading --- */
 
-/* @out_result: zlib's last word. */
+/* Decompress the pending input to @fd. *out_result is the last result of inflate(). */
 static enum alx_code expand(z_stream *stream, struct buffers *buffers, int fd, int *out_result,
                             struct alx_error *err)
 {
@@ -167,9 +167,9 @@ static enum alx_code expand_all(z_stream *stream, struct buffers *buffers,
         }
     } while (bytes > 0 && (result == Z_OK || result == Z_BUF_ERROR));
     if (result != Z_STREAM_END) {
-        return bytes == 0 ? alx_fail(err, ALX_DATA_LOSS, "it ends too early: a part is missing")
-                          : alx_fail(err, ALX_DATA_LOSS, "it is damaged, or no backup: %s",
-                                     stream->msg == NULL ? "not made by gzip" : stream->msg);
+        return bytes == 0 ? alx_fail(err, ALX_DATA_LOSS, "it is truncated")
+                          : alx_fail(err, ALX_DATA_LOSS, "it is damaged, or not a backup: %s",
+                                     stream->msg == NULL ? "not in gzip format" : stream->msg);
     }
     return ALX_OK;
 }
@@ -195,10 +195,10 @@ enum alx_code backup_file_read(struct ufs *ufs, const char *path, int fd, struct
     return code;
 }
 
-/* --- Old ones --- */
+/* --- Retention --- */
 
 struct found {
-    int64_t end_ms; /* later ones do not count */
+    int64_t end_ms; /* later backups are ignored */
     int64_t times[1024];
     char names[1024][BACKUP_NAME_BYTES];
     size_t count;
@@ -211,7 +211,7 @@ static bool note_backup(void *context, const char *name, const struct ufs_status
 
     if (status->type != UFS_FILE || !backup_name_time(name, &time_ms) || time_ms > found->end_ms ||
         found->count == sizeof(found->times) / sizeof(found->times[0])) {
-        return true; /* what is too much goes another day */
+        return true; /* any excess is removed on a later run */
     }
     found->times[found->count] = time_ms;
     (void)snprintf(found->names[found->count], BACKUP_NAME_BYTES, "%s", name);
@@ -220,7 +220,7 @@ static bool note_backup(void *context, const char *name, const struct ufs_status
 }
 
 struct newest {
-    int64_t end_ms; /* likewise */
+    int64_t end_ms; /* later backups are ignored */
     int64_t time_ms;
 };
 
@@ -242,7 +242,7 @@ enum alx_code backup_file_newest(struct ufs *ufs, const char *directory, int64_t
     struct newest newest = {.end_ms = now_ms + DAY_MS};
     enum alx_code code = ufs_list(ufs, directory, note_newest, &newest, err);
 
-    if (code != ALX_OK && code != ALX_NOT_FOUND) { /* the first one makes the directory */
+    if (code != ALX_OK && code != ALX_NOT_FOUND) { /* the first backup creates the directory */
         return code;
     }
     *out_wall_ms = newest.time_ms;

@@ -1,5 +1,6 @@
-/* Starting from a backup. Happy path: the file is unpacked beside the journal and checked whole,
- * then it goes through the journal to all masters. Nothing is changed before it was found good. */
+/* Restore a backup at startup. The file is unpacked next to the journal and fully verified, and
+ * then replicated to all masters through the journal. Nothing changes before verification
+ * succeeds. */
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
@@ -15,10 +16,11 @@
 #include "master/upkeep/backup_file.h"
 #include "master/upkeep/master_metrics.h"
 
-/* The name of what checkpoint_clean() takes for unfinished. */
+/* checkpoint_clean() treats this name as an unfinished checkpoint. */
 #define UNPACKED "checkpoint-backup"
 
-/* The folder and the file in it: "hdfs://a/b/c.gz" -> "hdfs://a/b", "/c.gz". */
+/* Open the parent of @uri and return the file's path: "hdfs://a/b/c.gz" -> "hdfs://a/b",
+ * "/c.gz". */
 static enum alx_code open_folder(const char *uri, const struct ufs_option *options,
                                  size_t option_count, struct ufs **out, const char **out_path,
                                  struct alx_error *err)
@@ -29,15 +31,16 @@ static enum alx_code open_folder(const char *uri, const struct ufs_option *optio
     if (slash == NULL || slash[1] == '\0' ||
         snprintf(folder, sizeof(folder), "%.*s", slash == uri ? 1 : (int)(slash - uri), uri) >=
             (int)sizeof(folder)) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "it is no URI or absolute path of a file");
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "not the URI or absolute path of a file");
     }
     *out_path = slash;
     return ufs_open(folder, options, option_count, out, err);
 }
 
-/* @out: open for reading and writing. */
-static enum alx_code unpack(const char *uri, const struct ufs_option *options, size_t option_count,
-                            const char *folder, int *out_fd, struct alx_error *err)
+/* Unpack the backup into @folder. *out_fd is open for reading and writing. */
+static enum alx_code unpack_backup(const char *uri, const struct ufs_option *options,
+                                   size_t option_count, const char *folder, int *out_fd,
+                                   struct alx_error *err)
 {
     char path[PATH_MAX + sizeof(UNPACKED)];
     const char *name = NULL;
@@ -60,7 +63,7 @@ static enum alx_code unpack(const char *uri, const struct ufs_option *options, s
     return code;
 }
 
-static enum alx_code check(const char *folder, int fd, struct alx_error *err)
+static enum alx_code verify_backup(const char *folder, int fd, struct alx_error *err)
 {
     char from[PATH_MAX + sizeof(UNPACKED)], to[PATH_MAX + CHECKPOINT_NAME_BYTES];
     char name[CHECKPOINT_NAME_BYTES];
@@ -69,13 +72,13 @@ static enum alx_code check(const char *folder, int fd, struct alx_error *err)
 
     if (code == ALX_DATA_LOSS) {
         return alx_fail(err, code,
-                        "it is only a part of a backup, or none of ours: Alluxio's cannot be read");
+                        "it is truncated or not an Alluxd backup: Alluxio's cannot be read");
     }
     if (code != ALX_OK) {
         return code;
     }
     checkpoint_name(checkpoint.applied_index, name);
-    (void)snprintf(from, sizeof(from), "%s/" UNPACKED, folder); /* fit */
+    (void)snprintf(from, sizeof(from), "%s/" UNPACKED, folder); /* both fit */
     (void)snprintf(to, sizeof(to), "%s/%s", folder, name);
     if (rename(from, to) != 0) {
         return alx_from_errno(err, errno, "renaming %s", from);
@@ -114,13 +117,13 @@ enum alx_code backup_restore(struct master *master, const char *uri,
         return alx_from_errno(err, errno, "creating %s", folder);
     }
     LOG_INFO("event=restore_begins backup=%s", log_text(uri));
-    code = unpack(uri, options, option_count, folder, &fd, err);
+    code = unpack_backup(uri, options, option_count, folder, &fd, err);
     if (code == ALX_OK) {
-        code = check(folder, fd, err);
+        code = verify_backup(folder, fd, err);
         if (code == ALX_OK) {
             code = journal_import(master->journal, fd, err);
         }
-        (void)close(fd); /* only read since it was checked */
+        (void)close(fd); /* not written since verification */
     }
     checkpoint_clean(folder, 0, NULL);
     (void)rmdir(folder);

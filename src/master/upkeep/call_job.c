@@ -81,9 +81,9 @@ static void run_for_superusers(struct pool_job *pool_job)
     job->run(job);
 }
 
-static void start(struct master *master, struct rpc_call *call, const char *command,
-                  const ProtobufCMessageDescriptor *type, struct rpc_bytes request,
-                  void (*run)(struct call_job *job), void (*run_checked)(struct pool_job *job))
+static void start_job(struct master *master, struct rpc_call *call, const char *command,
+                      const ProtobufCMessageDescriptor *type, struct rpc_bytes request,
+                      void (*run)(struct call_job *job), void (*run_checked)(struct pool_job *job))
 {
     struct call_job *job = arena_alloc(rpc_call_arena(call), sizeof(*job));
     struct alx_error err;
@@ -109,12 +109,12 @@ void call_job_start(struct master *master, struct rpc_call *call, const char *co
                     const ProtobufCMessageDescriptor *type, struct rpc_bytes request,
                     void (*run)(struct call_job *job))
 {
-    start(master, call, command, type, request, run, run_for_superusers);
+    start_job(master, call, command, type, request, run, run_for_superusers);
 }
 
 void call_job_start_for_all(struct master *master, struct rpc_call *call,
                             const ProtobufCMessageDescriptor *type, struct rpc_bytes request,
                             void (*run)(struct call_job *job))
 {
-    start(master, call, NULL, type, request, run, run_for_all);
+    start_job(master, call, NULL, type, request, run, run_for_all);
 }

@@ -16,20 +16,20 @@
 
 #define NAME_BYTES 96u
 #define TAG_BYTES_MAX 512u
-#define TAGGED_MAX 2048u   /* distinct ones: metrics are never removed */
-#define CLIENTS_MAX 65536u /* remembered at once */
+#define TAGGED_MAX 2048u   /* distinct names; metrics are never removed */
+#define CLIENTS_MAX 65536u /* tracked at a time */
 #define SOURCE_BYTES_MAX 255u
 #define CLIENT_SILENT_MS 60000u /* clients report every 10 s */
-#define COUNT_MAX 1e15          /* no peer adds so much between two reports */
+#define COUNT_MAX 1e15          /* larger increments are implausible */
 #define POLICY_NAME "CachePolicyPerPath"
-#define TAGGED_HELP "Sum of what workers reported for one tag"
+#define TAGGED_HELP "Sum over all workers, for one tag"
 
 enum sum_kind {
     SUM_COUNTER,
-    SUM_LEVEL, /* goes up and down: how many there are now */
+    SUM_LEVEL, /* a gauge: may go up and down */
 };
 
-/* What a peer calls it, and what it adds to. */
+/* Maps a metric reported by peers to the cluster metrics that it adds to. */
 static struct sum {
     const char *instance, *name;
     const char *cluster;    /* Cluster.<this> */
@@ -69,18 +69,18 @@ static struct sum {
 
 struct client {
     uint64_t seen_ms;
-    char source[]; /* with its NUL */
+    char source[]; /* NUL-terminated */
 };
 
-/* The part of a sum that has one tag. */
+/* The share of a sum for one tag value. */
 struct tagged {
-    char *name;                    /* owned: the whole name of the metric */
+    char *name;                    /* owned; the metric's full name */
     struct metric *_Atomic metric; /* NULL: nothing was added yet */
-    _Atomic uint64_t risen_ms;     /* monotonic: when something last was */
+    _Atomic uint64_t risen_ms;     /* monotonic; time of the last increase */
 };
 
 static struct {
-    pthread_mutex_t lock; /* of the clients and the names with tags */
+    pthread_mutex_t lock; /* protects @clients and @tagged */
     struct map clients;
     struct tagged tagged[TAGGED_MAX];
     size_t tagged_count;
@@ -90,7 +90,7 @@ static struct {
 
 /* --- Reading --- */
 
-/* Bytes a minute since the last clearing, as Alluxio counts them. */
+/* Return bytes per minute since the metrics were cleared, as Alluxio does. */
 static int64_t read_throughput(void *context)
 {
     const struct sum *sum = context;
@@ -101,7 +101,7 @@ static int64_t read_throughput(void *context)
     return minutes == 0 ? total : total / (int64_t)minutes;
 }
 
-/* Under the lock. */
+/* The caller holds the lock. */
 static void forget_silent_clients(void)
 {
     uint64_t now = clock_mono_ms(cluster.clock);
@@ -156,7 +156,7 @@ double cluster_metrics_hit_rate(void)
                           total_of("BytesReadRemote") + total_of("BytesReadDirect"));
     double from_ufs = (double)total_of("BytesReadUfsAll");
 
-    /* A worker may read more of the UFS than was asked for. */
+    /* A worker may read more from the UFS than clients requested. */
     return all <= 0 || from_ufs >= all ? 0 : 1 - from_ufs / all;
 }
 
@@ -200,18 +200,20 @@ void cluster_metrics_init(const struct clock *clock)
     cluster.clock = clock;
     for (size_t i = 0; i < SUM_COUNT; i++) {
         (void)snprintf(name, sizeof(name), "Cluster.%s", sums[i].cluster);
-        sums[i].metric = sums[i].kind == SUM_COUNTER
-                             ? metric_counter(name, "Sum of what peers reported")
-                             : metric_gauge(name, "Sum of what peers have now");
+        sums[i].metric =
+            sums[i].kind == SUM_COUNTER
+                ? metric_counter(name, "Sum of the counters reported by workers or clients")
+                : metric_gauge(name, "Sum of the current values reported by workers");
         if (sums[i].throughput != NULL) {
             (void)snprintf(name, sizeof(name), "Cluster.%s", sums[i].throughput);
-            metric_gauge_fn(name, "Bytes a minute since the metrics were cleared", read_throughput,
-                            &sums[i]);
+            metric_gauge_fn(name, "Bytes per minute since the metrics were cleared",
+                            read_throughput, &sums[i]);
         }
     }
-    metric_real_fn("Cluster.CacheHitRate", "Share of the bytes read that no store had to give",
-                   read_hit_rate, NULL);
-    metric_gauge_fn("Cluster.RegisterClients", "Clients heard within a minute", read_clients, NULL);
+    metric_real_fn("Cluster.CacheHitRate",
+                   "Fraction of the bytes read that did not come from a UFS", read_hit_rate, NULL);
+    metric_gauge_fn("Cluster.RegisterClients", "Clients that reported in the last minute",
+                    read_clients, NULL);
     atomic_store(&cluster.cleared_ms, clock_mono_ms(clock));
 }
 
@@ -223,7 +225,7 @@ void cluster_metrics_clear(void)
 
 /* --- Adding --- */
 
-/* The one that a sum is parted by. NULL: there is none. */
+/* Return the UFS or PATH tag that splits the sum, or NULL. */
 static const Alluxio__Grpc__Metric__TagsEntry *find_tag(const Alluxio__Grpc__Metric *metric)
 {
     for (size_t i = 0; i < metric->n_tags; i++) {
@@ -248,7 +250,8 @@ static bool printable(const char *text)
     return length > 0;
 }
 
-/* Under the lock. NULL: one too many, or out of memory. */
+/* Find or add a tagged sum. Return NULL at the limit or if out of memory. The caller holds the
+ * lock. */
 static struct tagged *tagged_get(const char *name)
 {
     struct tagged *tagged;
@@ -279,7 +282,7 @@ static void add_to_tag(const struct sum *sum, const Alluxio__Grpc__Metric__TagsE
     pthread_mutex_lock(&cluster.lock);
     tagged = tagged_get(name);
     pthread_mutex_unlock(&cluster.lock);
-    /* Not under the lock: who reads the metrics takes it, for the clients. */
+    /* Register outside the lock: rendering the metrics takes it to count the clients. */
     metric = tagged != NULL ? metric_counter(name, TAGGED_HELP) : NULL;
     if (metric != NULL && value > 0) {
         metric_add(metric, value);
@@ -288,7 +291,8 @@ static void add_to_tag(const struct sum *sum, const Alluxio__Grpc__Metric__TagsE
     }
 }
 
-/* "Client.BytesReadLocal" or "BytesReadLocal", and no tags behind: "BytesReadLocal". */
+/* Return true if @name is the metric of @sum. The instance prefix ("Client.") and trailing tags are
+ * optional. */
 static bool same_name(const struct sum *sum, const char *name)
 {
     size_t instance = strlen(sum->instance), length = strlen(sum->name);
@@ -313,8 +317,9 @@ static void add_one(struct sum *sum, const Alluxio__Grpc__Metric *metric)
     }
 }
 
-/* No sum: workers that choose by themselves may differ, and the last word counts. */
-static void take_policy(const Alluxio__Grpc__Metric *metric)
+/* Record a path's cache policy. Workers that choose it automatically may differ; the last report
+ * wins. */
+static void record_policy(const Alluxio__Grpc__Metric *metric)
 {
     const Alluxio__Grpc__Metric__TagsEntry *tag = find_tag(metric);
     char name[NAME_BYTES + TAG_BYTES_MAX];
@@ -329,7 +334,7 @@ static void take_policy(const Alluxio__Grpc__Metric *metric)
     known = tagged_get(name) != NULL;
     pthread_mutex_unlock(&cluster.lock);
     if (known) {
-        metric_set(metric_gauge(name, "What a worker reported last for one path"),
+        metric_set(metric_gauge(name, "Cache policy last reported by a worker for one path"),
                    (int64_t)metric->value);
     }
 }
@@ -342,7 +347,7 @@ void cluster_metrics_add(const char *instance, Alluxio__Grpc__Metric *const *met
 
         if (metric->has_value && strcasecmp(of, "Worker") == 0 &&
             strcmp(text_or_empty(metric->name), POLICY_NAME) == 0) {
-            take_policy(metric);
+            record_policy(metric);
         }
         if (metric->metrictype != ALLUXIO__GRPC__METRIC_TYPE__COUNTER || metric->name == NULL ||
             !metric->has_value) {

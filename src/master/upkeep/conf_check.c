@@ -1,5 +1,5 @@
-/* conf_check_compare() parts the servers into sides that said the same. Then it makes a row for each property with
- * what each side has, and reports the rows in which they differ. */
+/* conf_check_compare() groups servers with identical configurations into sides. It then builds a
+ * row per property with each side's value, and reports the rows that differ. */
 #include "master/upkeep/conf_check.h"
 
 #include <pthread.h>
@@ -10,9 +10,9 @@
 #include "common/base/messages.h"
 #include "common/conf/secret.h"
 
-#define SAID_BYTES_MAX (16u << 20)
+#define REPORTED_BYTES_MAX (16u << 20)
 
-/* Where a value is from. Each counts more than those before it. */
+/* The source of a value, in increasing precedence. */
 enum origin {
     ORIGIN_DEFAULT,
     ORIGIN_SET,
@@ -32,7 +32,7 @@ struct conf_said {
     uint64_t hash;
     size_t count;
     struct item *items;
-    size_t workers; /* that said so; of those in a conf_check */
+    size_t workers; /* reference count, within a conf_check */
 };
 
 struct conf_check {
@@ -40,7 +40,7 @@ struct conf_check {
     struct map by_worker; /* id -> struct conf_said */
 };
 
-/* --- What was said --- */
+/* --- Reported configurations --- */
 
 static enum origin origin_of(const char *source)
 {
@@ -50,60 +50,61 @@ static enum origin origin_of(const char *source)
     if (strcmp(source, "CLUSTER_UPDATE") == 0) {
         return ORIGIN_UPDATE;
     }
-    /* The variable that it stood in may follow. */
+    /* The name of the environment variable may follow. */
     return strstr(source, "SYSTEM_PROPERTY") == source ? ORIGIN_OWN : ORIGIN_SET;
 }
 
-static bool take_item(struct conf_said *said, const Alluxio__Grpc__ConfigProperty *from)
+static bool add_item(struct conf_said *reported, const Alluxio__Grpc__ConfigProperty *from)
 {
     const struct conf_property *property = conf_property_find(text_or_empty(from->name));
-    struct item *item = &said->items[said->count];
+    struct item *item = &reported->items[reported->count];
 
     if (property == NULL || property->level == CONF_LEVEL_IGNORE ||
-        (property->scope & said->scope) == 0 || from->value == NULL ||
+        (property->scope & reported->scope) == 0 || from->value == NULL ||
         conf_is_secret(from->name, from->value)) {
         return true;
     }
     *item = (struct item){.property = property,
-                          .name = arena_strdup(said->arena, from->name),
-                          .value = arena_strdup(said->arena, from->value),
+                          .name = arena_strdup(reported->arena, from->name),
+                          .value = arena_strdup(reported->arena, from->value),
                           .origin = origin_of(from->source)};
     if (item->name == NULL || item->value == NULL) {
         return false;
     }
-    said->hash = hash_u64(said->hash ^ hash_bytes(item->name, strlen(item->name)));
-    said->hash = hash_u64(said->hash ^ hash_bytes(item->value, strlen(item->value)) ^ item->origin);
-    said->count++;
+    reported->hash = hash_u64(reported->hash ^ hash_bytes(item->name, strlen(item->name)));
+    reported->hash =
+        hash_u64(reported->hash ^ hash_bytes(item->value, strlen(item->value)) ^ item->origin);
+    reported->count++;
     return true;
 }
 
 struct conf_said *conf_said_new(Alluxio__Grpc__ConfigProperty *const *properties, size_t count,
                                 unsigned scope)
 {
-    struct arena *arena = arena_new(SAID_BYTES_MAX);
-    struct conf_said *said = arena == NULL ? NULL : arena_zalloc(arena, sizeof(*said));
+    struct arena *arena = arena_new(REPORTED_BYTES_MAX);
+    struct conf_said *reported = arena == NULL ? NULL : arena_zalloc(arena, sizeof(*reported));
 
-    if (said != NULL) {
-        said->arena = arena;
-        said->scope = scope;
-        said->items = arena_alloc(arena, (count + 1) * sizeof(*said->items));
+    if (reported != NULL) {
+        reported->arena = arena;
+        reported->scope = scope;
+        reported->items = arena_alloc(arena, (count + 1) * sizeof(*reported->items));
     }
-    for (size_t i = 0; said != NULL && i < count; i++) {
-        if (said->items == NULL || !take_item(said, properties[i])) {
-            said = NULL;
+    for (size_t i = 0; reported != NULL && i < count; i++) {
+        if (reported->items == NULL || !add_item(reported, properties[i])) {
+            reported = NULL;
         }
     }
-    if (said == NULL || said->items == NULL) {
+    if (reported == NULL || reported->items == NULL) {
         arena_free(arena);
         return NULL;
     }
-    return said;
+    return reported;
 }
 
-void conf_said_free(struct conf_said *said)
+void conf_said_free(struct conf_said *reported)
 {
-    if (said != NULL) {
-        arena_free(said->arena);
+    if (reported != NULL) {
+        arena_free(reported->arena);
     }
 }
 
@@ -119,10 +120,10 @@ struct conf_check *conf_check_new(void)
     return check;
 }
 
-static void leave(struct conf_said *said)
+static void unref_reported(struct conf_said *reported)
 {
-    if (said != NULL && --said->workers == 0) {
-        conf_said_free(said);
+    if (reported != NULL && --reported->workers == 0) {
+        conf_said_free(reported);
     }
 }
 
@@ -135,15 +136,15 @@ void conf_check_free(struct conf_check *check)
         return;
     }
     while (map_next(&check->by_worker, &cursor, &slot)) {
-        leave(slot.value);
+        unref_reported(slot.value);
     }
     map_deinit(&check->by_worker);
     (void)pthread_mutex_destroy(&check->lock);
     free(check);
 }
 
-/* Under the lock: the same that another worker said, or NULL. */
-static struct conf_said *find_same(const struct conf_check *check, const struct conf_said *said)
+/* Return an identical configuration of another worker, or NULL. The caller holds the lock. */
+static struct conf_said *find_same(const struct conf_check *check, const struct conf_said *reported)
 {
     struct map_slot slot;
     size_t cursor = 0;
@@ -151,7 +152,7 @@ static struct conf_said *find_same(const struct conf_check *check, const struct 
     while (map_next(&check->by_worker, &cursor, &slot)) {
         struct conf_said *other = slot.value;
 
-        if (other->hash == said->hash && other->count == said->count) {
+        if (other->hash == reported->hash && other->count == reported->count) {
             return other;
         }
     }
@@ -161,19 +162,19 @@ static struct conf_said *find_same(const struct conf_check *check, const struct 
 void conf_check_note(struct conf_check *check, int64_t worker_id,
                      Alluxio__Grpc__ConfigProperty *const *properties, size_t count)
 {
-    struct conf_said *said = conf_said_new(properties, count, CONF_SCOPE_WORKER), *same;
+    struct conf_said *reported = conf_said_new(properties, count, CONF_SCOPE_WORKER), *same;
 
     (void)pthread_mutex_lock(&check->lock);
-    leave(map_remove(&check->by_worker, (uint64_t)worker_id));
-    same = said == NULL ? NULL : find_same(check, said);
+    unref_reported(map_remove(&check->by_worker, (uint64_t)worker_id));
+    same = reported == NULL ? NULL : find_same(check, reported);
     if (same != NULL) {
-        conf_said_free(said);
-        said = same;
+        conf_said_free(reported);
+        reported = same;
     }
-    if (said != NULL && map_put(&check->by_worker, (uint64_t)worker_id, said)) {
-        said->workers++;
-    } else if (said != NULL && said->workers == 0) {
-        conf_said_free(said);
+    if (reported != NULL && map_put(&check->by_worker, (uint64_t)worker_id, reported)) {
+        reported->workers++;
+    } else if (reported != NULL && reported->workers == 0) {
+        conf_said_free(reported);
     }
     (void)pthread_mutex_unlock(&check->lock);
 }
@@ -181,17 +182,17 @@ void conf_check_note(struct conf_check *check, int64_t worker_id,
 /* --- Comparing --- */
 
 struct side {
-    const struct conf_said *said;
-    char **names; /* of its servers */
+    const struct conf_said *reported;
+    char **names; /* its servers */
     size_t count;
 };
 
 struct row {
     struct row *next;
     const struct item *first;
-    enum origin origin; /* the highest of the sides */
+    enum origin origin; /* the highest over all sides */
     bool differs;
-    const char *values[]; /* of each side; NULL: it has none */
+    const char *values[]; /* per side; NULL: not set */
 };
 
 struct comparison {
@@ -203,17 +204,17 @@ struct comparison {
     bool failed; /* out of memory */
 };
 
-static void add_server(struct comparison *all, const struct conf_said *said, const char *name,
+static void add_server(struct comparison *all, const struct conf_said *reported, const char *name,
                        size_t servers)
 {
     struct side *side = all->sides;
 
-    while (side < all->sides + all->count && side->said != said) {
+    while (side < all->sides + all->count && side->reported != reported) {
         side++;
     }
     if (side == all->sides + all->count) {
-        *side =
-            (struct side){.said = said, .names = arena_alloc(all->arena, servers * sizeof(char *))};
+        *side = (struct side){.reported = reported,
+                              .names = arena_alloc(all->arena, servers * sizeof(char *))};
         all->count++;
     }
     if (side->names != NULL) {
@@ -244,24 +245,24 @@ static struct row *row_of(struct comparison *all, const struct item *item)
 static void fill_rows(struct comparison *all)
 {
     for (size_t side = 0; side < all->count; side++) {
-        const struct conf_said *said = all->sides[side].said;
+        const struct conf_said *reported = all->sides[side].reported;
 
-        for (size_t i = 0; i < said->count && !all->failed; i++) {
-            struct row *row = row_of(all, &said->items[i]);
+        for (size_t i = 0; i < reported->count && !all->failed; i++) {
+            struct row *row = row_of(all, &reported->items[i]);
 
             if (row != NULL) {
-                row->values[side] = said->items[i].value;
-                row->origin =
-                    said->items[i].origin > row->origin ? said->items[i].origin : row->origin;
+                row->values[side] = reported->items[i].value;
+                row->origin = reported->items[i].origin > row->origin ? reported->items[i].origin
+                                                                      : row->origin;
             }
         }
     }
 }
 
-/* The property is for servers of the side. */
-static bool concerns(const struct row *row, const struct side *side)
+/* Return true if the property applies to the side's servers. */
+static bool applies_to(const struct row *row, const struct side *side)
 {
-    return (row->first->property->scope & side->said->scope) != 0;
+    return (row->first->property->scope & side->reported->scope) != 0;
 }
 
 static bool is_same(const char *one, const char *other)
@@ -275,11 +276,12 @@ static bool differs(const struct comparison *all, const struct row *row)
     bool any = false;
 
     for (size_t side = 0; side < all->count; side++) {
-        if (!concerns(row, &all->sides[side])) {
+        if (!applies_to(row, &all->sides[side])) {
             continue;
         }
         if (any && !is_same(first, row->values[side])) {
-            /* A worker tells its values as it registers, and follows updates without a word. */
+            /* A worker reports its values only at registration, and applies later updates
+             * silently. */
             return row->origin != ORIGIN_DEFAULT && row->origin != ORIGIN_UPDATE;
         }
         first = row->values[side];
@@ -310,26 +312,26 @@ static Servers *servers_with(struct comparison *all, const struct row *row, cons
     for (size_t side = 0; side < all->count; side++) {
         const struct side *at = &all->sides[side];
 
-        for (size_t i = 0; concerns(row, at) && is_same(row->values[side], value) && i < at->count;
-             i++) {
+        for (size_t i = 0;
+             applies_to(row, at) && is_same(row->values[side], value) && i < at->count; i++) {
             servers->values[servers->n_values++] = at->names[i];
         }
     }
     return servers;
 }
 
-/* An earlier side has the same value. */
-static bool is_told(const struct comparison *all, const struct row *row, size_t side)
+/* Return true if an earlier side has the same value. */
+static bool is_duplicate(const struct comparison *all, const struct row *row, size_t side)
 {
     for (size_t i = 0; i < side; i++) {
-        if (concerns(row, &all->sides[i]) && is_same(row->values[i], row->values[side])) {
+        if (applies_to(row, &all->sides[i]) && is_same(row->values[i], row->values[side])) {
             return true;
         }
     }
     return false;
 }
 
-static Property *describe(struct comparison *all, const struct row *row)
+static Property *describe_row(struct comparison *all, const struct row *row)
 {
     Property *property =
         message_new(all->arena, &alluxio__grpc__meta__inconsistent_property__descriptor);
@@ -342,7 +344,7 @@ static Property *describe(struct comparison *all, const struct row *row)
         const char *value = row->values[side];
         ValueEntry *entry;
 
-        if (!concerns(row, &all->sides[side]) || is_told(all, row, side)) {
+        if (!applies_to(row, &all->sides[side]) || is_duplicate(all, row, side)) {
             continue;
         }
         entry = message_new(all->arena,
@@ -358,7 +360,8 @@ static Property *describe(struct comparison *all, const struct row *row)
     return property;
 }
 
-/* As Alluxio's Scope names them. Its report has under SERVER what concerns clients as well. */
+/* The names of Alluxio's Scope. Its report lists under SERVER the properties that also apply to
+ * clients. */
 static const char *const scopes[] = {"MASTER", "WORKER", "SERVER"};
 #define SCOPES (sizeof(scopes) / sizeof(scopes[0]))
 
@@ -376,9 +379,9 @@ static const char *scope_name(unsigned scope)
     }
 }
 
-/* Those of one level and scope. NULL: out of memory. */
-static Alluxio__Grpc__Meta__InconsistentProperties *list(struct comparison *all,
-                                                         enum conf_level level, const char *scope)
+/* List the differences of one level and scope. Return NULL if out of memory. */
+static Alluxio__Grpc__Meta__InconsistentProperties *
+list_differences(struct comparison *all, enum conf_level level, const char *scope)
 {
     Alluxio__Grpc__Meta__InconsistentProperties *found =
         message_new(all->arena, &alluxio__grpc__meta__inconsistent_properties__descriptor);
@@ -394,7 +397,7 @@ static Alluxio__Grpc__Meta__InconsistentProperties *list(struct comparison *all,
     for (const struct row *row = all->rows; row != NULL; row = row->next) {
         if (row->differs && row->first->property->level == level &&
             scope_name(row->first->property->scope) == scope) {
-            Property *property = describe(all, row);
+            Property *property = describe_row(all, row);
 
             if (property == NULL) {
                 return NULL;
@@ -405,13 +408,13 @@ static Alluxio__Grpc__Meta__InconsistentProperties *list(struct comparison *all,
     return found;
 }
 
-/* protobuf-c gives each map a type of its own, of the same shape. */
+/* A macro, because protobuf-c generates a separate but identical type for each map. */
 #define FILL(report, field, type, level_)                                                          \
     do {                                                                                           \
         (report)->field = arena_alloc(all->arena, SCOPES * sizeof(*(report)->field));              \
         for (size_t scope_ = 0; scope_ < SCOPES && !all->failed; scope_++) {                       \
             Alluxio__Grpc__Meta__InconsistentProperties *found_ =                                  \
-                list(all, (level_), scopes[scope_]);                                               \
+                list_differences(all, (level_), scopes[scope_]);                                   \
             Alluxio__Grpc__Meta__ConfigCheckReport__##type *entry_ = message_new(                  \
                 all->arena,                                                                        \
                 &alluxio__grpc__meta__config_check_report__##field##_entry__descriptor);           \
@@ -456,14 +459,15 @@ Alluxio__Grpc__Meta__ConfigCheckReport *conf_check_compare(struct conf_check *ch
     if (all.sides == NULL) {
         return NULL;
     }
-    (void)pthread_mutex_lock(&check->lock); /* nothing that is read may go meanwhile */
+    (void)pthread_mutex_lock(&check->lock); /* keeps the workers' configurations alive */
     for (size_t i = 0; i < count && !all.failed; i++) {
-        const struct conf_said *said =
-            servers[i].said != NULL ? servers[i].said
-                                    : map_get(&check->by_worker, (uint64_t)servers[i].worker_id);
+        const struct conf_said *reported =
+            servers[i].reported != NULL
+                ? servers[i].reported
+                : map_get(&check->by_worker, (uint64_t)servers[i].worker_id);
 
-        if (said != NULL) {
-            add_server(&all, said, servers[i].name, count);
+        if (reported != NULL) {
+            add_server(&all, reported, servers[i].name, count);
         }
     }
     fill_rows(&all);

@@ -15,10 +15,10 @@
 #include "master/persist/worker_channels.h"
 
 #define ARENA_BYTES (64u << 20)
-#define HURRY_MS 500u /* after that a regular heartbeat is as soon */
+#define HURRY_MS 500u /* after this, the regular heartbeat is just as fast */
 
-/* What does not read the configuration where it uses it is told. */
-static void use_changes(struct master *master)
+/* Update the components that cache configuration values. */
+static void propagate_changes(struct master *master)
 {
     struct block_master_limits limits = block_master_limits(master->conf);
 
@@ -28,7 +28,8 @@ static void use_changes(struct master *master)
     block_master_set_limits(master->blocks, &limits);
 }
 
-/* On a copy, and above all that this master was told: others have no -D that hides it. */
+/* Validate the value on a copy, at the highest precedence: a -D of this master must not hide it,
+ * since other servers lack that -D. */
 static enum alx_code try_value(const struct conf *conf, const char *key, const char *value,
                                struct alx_error *err)
 {
@@ -51,7 +52,7 @@ enum alx_code conf_override_check(const struct master *master, const char *key, 
     const struct conf_property *property = conf_property_find(key);
 
     if (property == NULL) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "%.255s is no property", key);
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "%.255s is not a property", key);
     }
     if (property->no_effect != NULL && strncmp(property->no_effect, "unless ", 7) != 0 &&
         !conf_is_for_java_clients(property)) {
@@ -60,8 +61,7 @@ enum alx_code conf_override_check(const struct master *master, const char *key, 
     }
     if (property->dynamic == CONF_DYNAMIC_NO) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
-                        "%s cannot be changed while running: put it into the site file and start "
-                        "again",
+                        "%s cannot be changed while running: put it into the site file and restart",
                         key);
     }
     return value == NULL ? ALX_OK : try_value(master->conf, key, value, err);
@@ -69,29 +69,29 @@ enum alx_code conf_override_check(const struct master *master, const char *key, 
 
 uint64_t conf_overrides_apply(struct master *master)
 {
-    /* Whoever comes last has read last. */
+    /* Serialize, so that the last caller applies the newest state. */
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
     struct arena *arena = arena_new(ARENA_BYTES);
-    struct conf_updates news;
+    struct conf_updates updates;
 
     (void)pthread_mutex_lock(&lock);
-    if (arena != NULL && conf_updates_since(master->ns, 0, arena, &news) &&
-        follow_conf(master->conf, news.list, news.count)) {
-        use_changes(master);
+    if (arena != NULL && conf_updates_since(master->ns, 0, arena, &updates) &&
+        follow_conf(master->conf, updates.list, updates.count)) {
+        propagate_changes(master);
     } else {
         LOG_WARN("event=conf_overrides_not_applied reason=out_of_memory");
-        news.number = 0;
+        updates.number = 0;
     }
     (void)pthread_mutex_unlock(&lock);
     arena_free(arena);
-    return news.number;
+    return updates.number;
 }
 
 /* --- Workers --- */
 
 struct hurry_call {
     struct rpc_request request;
-    struct worker_channel *channel; /* NULL: it was not asked */
+    struct worker_channel *channel; /* NULL: no request was sent */
     sem_t *ended;
 };
 
@@ -100,12 +100,12 @@ static void hurry_done(struct rpc_request *request)
     (void)sem_post(container_of(request, struct hurry_call, request)->ended); /* cannot overflow */
 }
 
-/* All at once, so that a dead one holds up no other. */
+/* Call all workers in parallel, so that a dead one delays no other. */
 static void hurry_all(struct worker_channels *channels,
                       Alluxio__Grpc__Block__WorkerInfo *const *workers, struct hurry_call *calls,
                       size_t count)
 {
-    struct alx_error ignored; /* as of the calls: the worker's regular heartbeat is left */
+    struct alx_error ignored; /* the regular heartbeat is the fallback */
     size_t running = 0;
     sem_t ended;
 
@@ -123,7 +123,7 @@ static void hurry_all(struct worker_channels *channels,
         }
     }
     while (running > 0) {
-        running -= sem_wait(&ended) == 0; /* else a signal came */
+        running -= sem_wait(&ended) == 0; /* retry after a signal */
     }
     for (size_t i = 0; i < count; i++) {
         worker_channels_give_back(channels, calls[i].channel);
@@ -147,7 +147,7 @@ void conf_overrides_hurry_workers(struct master *master)
     if (calls != NULL) {
         hurry_all(master->workers, workers, calls, count);
     } else {
-        LOG_WARN("event=workers_not_hurried reason=out_of_memory action=wait_for_heartbeats");
+        LOG_WARN("event=workers_not_notified reason=out_of_memory action=wait_for_heartbeats");
     }
     free(calls);
     arena_free(arena);
@@ -223,8 +223,9 @@ static enum alx_code refuse_name(const struct conf_property *property, const cha
         length += (size_t)snprintf(names + length, sizeof(names) - length, "%s%s",
                                    length > 0 ? ", " : "", *name);
     }
-    return alx_fail(err, ALX_INVALID_ARGUMENT, "%.64s is no value of %s: want one of %s", value,
-                    property->name, names);
+    return alx_fail(err, ALX_INVALID_ARGUMENT,
+                    "%.64s is not a valid value of %s: expected one of %s", value, property->name,
+                    names);
 }
 
 enum alx_code path_conf_check(const char *key, const char *value, struct alx_error *err)
@@ -232,18 +233,19 @@ enum alx_code path_conf_check(const char *key, const char *value, struct alx_err
     const struct conf_property *property = conf_property_find(key);
 
     if (property == NULL || (property->scope & CONF_SCOPE_CLIENT) == 0) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "%.255s is no property of clients", key);
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "%.255s is not a client property", key);
     }
     if (conf_key_is_credential(key)) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
-                        "%.255s is secret, path defaults are shown to everybody", key);
+                        "%.255s is secret, and path defaults are visible to all users", key);
     }
     if (property->type == CONF_TYPE_ENUM && !is_one_of(value, property->enum_values)) {
         return refuse_name(property, value, err);
     }
     if (!value_fits(property, value, err) ||
         (strcmp(key, CONF_ALLUXD_WORKER_CACHE_PERCENT) == 0 && !is_whole_number(value, 0, 100))) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "%.255s is no value of %.255s", value, key);
+        return alx_fail(err, ALX_INVALID_ARGUMENT, "%.255s is not a valid value of %.255s", value,
+                        key);
     }
     return try_value(NULL, key, value, err);
 }

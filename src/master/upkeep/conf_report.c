@@ -9,7 +9,7 @@
 #include "common/rpc/client/known_masters.h"
 #include "master/upkeep/conf_check.h"
 
-#define ANSWER_MS 2000u
+#define REPLY_TIMEOUT_MS 2000u
 
 /* --- One configuration --- */
 
@@ -72,7 +72,7 @@ struct servers {
     size_t master_count;
 };
 
-/* False: out of memory. */
+/* Return false if out of memory. */
 static bool add_master(struct servers *all, const char *host, uint16_t port,
                        Alluxio__Grpc__ConfigProperty *const *properties, size_t count)
 {
@@ -97,31 +97,33 @@ static bool add_this_master(struct servers *all)
     return list != NULL && add_master(all, master->host, master->rpc_port, list, count);
 }
 
-/* One that does not answer is no matter of configuration: `alluxio raft info` tells of it. */
-static bool ask_master(struct servers *all, struct rpc_client *client, const struct conf_master *at)
+/* Add another master's configuration. Skip an unreachable master; `alluxio raft info` reports
+ * those. */
+static bool query_master(struct servers *all, struct rpc_client *client,
+                         const struct conf_master *at)
 {
     struct rpc_channel_options options = {.address = {.host = at->host, .port = at->port}};
     Alluxd__Master__GetMasterRequest request = ALLUXD__MASTER__GET_MASTER_REQUEST__INIT;
     const Alluxd__Master__GetMasterReply *reply;
     struct rpc_channel *channel = NULL;
-    ProtobufCMessage *answer = NULL;
+    ProtobufCMessage *response = NULL;
     struct alx_error ignored;
     enum alx_code code = rpc_channel_new(client, &options, &channel, &ignored);
 
     request.has_configuration = request.configuration = 1;
     if (code == ALX_OK) {
-        code = rpc_channel_unary(channel, KNOWN_MASTERS_PATH, &request.base, ANSWER_MS,
-                                 &alluxd__master__get_master_reply__descriptor, all->arena, &answer,
-                                 &ignored);
+        code = rpc_channel_unary(channel, KNOWN_MASTERS_PATH, &request.base, REPLY_TIMEOUT_MS,
+                                 &alluxd__master__get_master_reply__descriptor, all->arena,
+                                 &response, &ignored);
     }
     rpc_channel_close(channel);
-    reply = (const void *)answer;
+    reply = (const void *)response;
     return code != ALX_OK || reply->n_configuration == 0 ||
            add_master(all, at->host, at->port, reply->configuration, reply->n_configuration);
 }
 
-static enum alx_code ask_masters(struct servers *all, const struct conf_master *masters,
-                                 size_t count, struct alx_error *err)
+static enum alx_code query_masters(struct servers *all, const struct conf_master *masters,
+                                   size_t count, struct alx_error *err)
 {
     const struct master *master = all->master;
     struct rpc_client *client = NULL;
@@ -131,7 +133,7 @@ static enum alx_code ask_masters(struct servers *all, const struct conf_master *
         bool is_this =
             masters[i].port == master->rpc_port && strcmp(masters[i].host, master->host) == 0;
 
-        if (!is_this && !ask_master(all, client, &masters[i])) {
+        if (!is_this && !query_master(all, client, &masters[i])) {
             code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
         }
     }
@@ -179,7 +181,7 @@ enum alx_code conf_report(struct master *master, bool with_others, struct arena 
         }
     }
     if (code == ALX_OK && with_others) {
-        code = ask_masters(&all, masters, master_count, err);
+        code = query_masters(&all, masters, master_count, err);
     }
     if (code == ALX_OK) {
         *out_report = conf_check_compare(master->conf_check, all.list, all.count, arena);

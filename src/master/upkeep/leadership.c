@@ -17,9 +17,9 @@
 #include "master/upkeep/conf_overrides.h"
 #include "master/upkeep/root_mount.h"
 
-#define LOOK_MS 200u      /* who leads may change without this master's part */
-#define RETRY_MS 1000u    /* to make the root of a new namespace */
-#define OFFICE_TRIES 3u   /* then another master is to lead */
+#define POLL_MS 200u      /* the leader can change without a local phase change */
+#define RETRY_MS 1000u    /* for creating the root of a new namespace */
+#define ACTIVATE_TRIES 3u /* then transfer leadership */
 #define TRANSFER_MS 2000u /* when stopping */
 #define CONTAINERS_STRETCH (1u << 20)
 
@@ -27,7 +27,7 @@
 #define JOURNAL(method) "/alluxio.grpc.journal.JournalMasterClientService/" method
 #define CONTROL(method) "/alluxd.master.MasterControl/" method
 
-/* What a standby answers. */
+/* The methods that a standby serves. */
 static const char *const standby_methods[] = {
     "/alluxio.grpc.sasl.SaslAuthenticationService/authenticate",
     "/alluxio.grpc.version.ServiceVersionClientService/getServiceVersion",
@@ -51,14 +51,15 @@ struct leadership {
     pthread_t thread;
     pthread_mutex_t lock;
     pthread_cond_t changed;
-    bool alone; /* it serves whatever its journal does: reading goes on with a full disk */
+    bool alone; /* single master: serves reads even if its journal disk is full */
     bool stopping;
     bool serving; /* as the leader */
     char reason[512];
-    char trouble[512]; /* why it could not take office at the last try; "": it could */
+    char trouble[512]; /* why the last activation failed, or "" */
 };
 
-/* Alone, it serves what it has loaded, can it write its journal or not. */
+/* Return true if this master should serve. A single master serves what it has loaded even if it
+ * cannot write its journal. */
 static bool leads(const struct leadership *leadership)
 {
     const struct journal *journal = leadership->master->journal;
@@ -67,7 +68,7 @@ static bool leads(const struct leadership *leadership)
                              : journal_phase(journal) == JOURNAL_LEADER;
 }
 
-/* Under the lock. */
+/* Reject client calls with the current reason. The caller holds the lock. */
 static void refuse_clients(struct leadership *leadership)
 {
     struct journal_status status;
@@ -87,7 +88,7 @@ static void refuse_clients(struct leadership *leadership)
         (void)snprintf(reason, sizeof(reason), "the master is loading its journal: %.0f %%",
                        status.progress * 100);
         break;
-    case JOURNAL_LEADER: /* its root is being made */
+    case JOURNAL_LEADER: /* the root is still being created */
     case JOURNAL_FOLLOWER:
     case JOURNAL_CLOSED:
     default:
@@ -127,8 +128,8 @@ void leadership_phase_changed(struct leadership *leadership, enum journal_phase 
     pthread_mutex_unlock(&leadership->lock);
 }
 
-/* Without them, clients have the master make their files. */
-static void bring_containers(struct master *master)
+/* Reserve container IDs for delegations. Without them, clients create files through the master. */
+static void reserve_containers(struct master *master)
 {
     Alluxd__Journal__Command command =
         journal_command(master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_USE_CONTAINERS);
@@ -145,29 +146,32 @@ static void bring_containers(struct master *master)
     }
 }
 
-/* False: the root could not be made; another try comes later. */
-static bool take_office(struct leadership *leadership)
+/* Start serving as the leader. Return false if the root could not be created; the caller
+ * retries. */
+static bool activate_leader(struct leadership *leadership)
 {
     struct master *master = leadership->master;
     struct alx_error err;
 
     if (root_mount_settle(master, &err) != ALX_OK) {
-        LOG_ERROR("event=root_not_made error=\"%s\" action=retry delay_ms=%u",
+        LOG_ERROR("event=root_creation_failed error=\"%s\" action=retry delay_ms=%u",
                   log_text(err.message), RETRY_MS);
         pthread_mutex_lock(&leadership->lock);
         (void)snprintf(leadership->trouble, sizeof(leadership->trouble), "%s", err.message);
         pthread_mutex_unlock(&leadership->lock);
         return false;
     }
-    (void)conf_overrides_apply(master); /* the last leader may just have answered an updateConf */
-    persist_lead(master->persist);      /* before clients get ids for what they will make */
+    /* the previous leader may just have acknowledged an updateConf */
+    (void)conf_overrides_apply(master);
+    persist_lead(master->persist); /* before clients get IDs for new files */
     ufs_sync_lead(master->sync, leadership->alone);
-    bring_containers(master);
+    reserve_containers(master);
     fs_moves_lead(master->moves);
     block_master_serving(master->blocks);
     pthread_mutex_lock(&leadership->lock);
     leadership->trouble[0] = '\0';
-    /* Asked under the lock: who loses the leadership closes the port under it, later. */
+    /* Check under the lock, so that a later loss of leadership closes the port after this opens
+     * it. */
     if (leads(leadership) && !leadership->stopping) {
         delegations_lead(master->delegations);
         fs_watch_lead(master);
@@ -179,9 +183,9 @@ static bool take_office(struct leadership *leadership)
     return true;
 }
 
-/* Another may be able to do what this one cannot: its disk is sound, or it has the backup. They take
- * turns, so that each is tried. */
-static void give_up_office(struct leadership *leadership)
+/* Transfer leadership after repeated failures. Another master may have a healthy disk or the
+ * backup. Round robin ensures that each is tried. */
+static void step_down(struct leadership *leadership)
 {
     struct journal *journal = leadership->master->journal;
     struct journal_member members[JOURNAL_MEMBERS_MAX];
@@ -197,7 +201,7 @@ static void give_up_office(struct leadership *leadership)
     }
 }
 
-/* False: stopping. */
+/* Return false when stopping. */
 static bool wait_for_change(struct leadership *leadership, uint32_t ms)
 {
     bool go_on;
@@ -213,23 +217,23 @@ static bool wait_for_change(struct leadership *leadership, uint32_t ms)
     return go_on;
 }
 
-static void *follow(void *context)
+static void *follow_role(void *context)
 {
     struct leadership *leadership = context;
-    uint32_t wait_ms = LOOK_MS, failures = 0;
+    uint32_t wait_ms = POLL_MS, failures = 0;
 
     (void)pthread_setname_np(pthread_self(), "leadership");
     while (wait_for_change(leadership, wait_ms)) {
-        bool in_office = leads(leadership);
+        bool is_leader = leads(leadership);
 
-        wait_ms = LOOK_MS;
-        if (in_office && !leadership->serving && !take_office(leadership)) {
+        wait_ms = POLL_MS;
+        if (is_leader && !leadership->serving && !activate_leader(leadership)) {
             (void)usleep(RETRY_MS * 1000);
-            if (++failures % OFFICE_TRIES == 0 && !leadership->alone) {
-                give_up_office(leadership);
+            if (++failures % ACTIVATE_TRIES == 0 && !leadership->alone) {
+                step_down(leadership);
             }
-        } else if (in_office) {
-            bring_containers(leadership->master);
+        } else if (is_leader) {
+            reserve_containers(leadership->master);
         } else if (!leadership->alone) {
             pthread_mutex_lock(&leadership->lock);
             if (!leadership->stopping) {
@@ -257,12 +261,13 @@ enum alx_code leadership_start(struct master *master, struct leadership **out,
     pthread_mutex_init(&leadership->lock, NULL);
     pthread_cond_init(&leadership->changed, NULL);
     pthread_mutex_lock(&leadership->lock);
-    refuse_clients(leadership); /* the port takes workers from here on */
+    refuse_clients(leadership); /* from here on, workers can register */
     pthread_mutex_unlock(&leadership->lock);
     if (leads(leadership)) {
-        (void)take_office(leadership); /* before the first caller looks; else the thread does it */
+        (void)activate_leader(
+            leadership); /* serve before returning; otherwise the thread does it */
     }
-    error = pthread_create(&leadership->thread, NULL, follow, leadership);
+    error = pthread_create(&leadership->thread, NULL, follow_role, leadership);
     if (error != 0) {
         free(leadership);
         return alx_from_errno(err, error, "starting the thread that follows the leadership");
@@ -278,7 +283,7 @@ void leadership_stop(struct leadership *leadership)
     if (leadership == NULL) {
         return;
     }
-    /* FAILED_PRECONDITION where there is nobody: then clients wait for this master. */
+    /* FAILED_PRECONDITION if there is no successor; clients then wait for this master. */
     if (journal_phase(leadership->master->journal) == JOURNAL_LEADER &&
         journal_transfer(leadership->master->journal, NULL, TRANSFER_MS, &err) != ALX_OK) {
         LOG_INFO("event=leadership_kept reason=\"%s\"", log_text(err.message));

@@ -1,8 +1,7 @@
-/* What a master does by its role. While it leads, its RPC port is open to all; as a standby it
- * takes what workers report, so that it knows every block when it is elected, and sends everybody
- * else away with the leader's address. What only a leader may do by itself (persisting, TTL, lost
- * files) asks journal_phase() each time. Thread: its own; leadership_phase_changed() is for the
- * journal's. */
+/* Switch the master's behaviour by role. The leader serves all RPCs. A standby accepts worker
+ * reports, so that it knows every block when elected, and rejects other callers with the leader's
+ * address. Leader-only background work (persisting, TTL, lost files) checks journal_phase() each
+ * time. Thread: its own; the journal's thread calls leadership_phase_changed(). */
 #ifndef ALX_MASTER_LEADERSHIP_H
 #define ALX_MASTER_LEADERSHIP_H
 
@@ -12,20 +11,20 @@
 struct master;
 struct leadership;
 
-/* Serve from now on, as the leader or a standby. The journal is loaded; persist and upkeep are
- * there. */
+/* Start serving as the leader or a standby. The journal must be loaded, and persist and upkeep must
+ * exist. */
 ALX_MUST_USE enum alx_code leadership_start(struct master *master, struct leadership **out,
                                             struct alx_error *err);
-/* Before the RPC server stops for good: hands the leadership on, if there is somebody to take it,
- * so that a restart goes unnoticed. NULL is a no-op. */
+/* Transfer leadership if there is a successor, so that a restart goes unnoticed. Call before the
+ * RPC server stops. NULL is a no-op. */
 void leadership_stop(struct leadership *leadership);
-/* After the journal was closed. NULL is a no-op. */
+/* Call after closing the journal. NULL is a no-op. */
 void leadership_free(struct leadership *leadership);
 
-/* Why this master leads but serves nobody; "": it serves, or does not lead. @leadership may be
- * NULL: not started yet. */
+/* Get the reason why this master is the leader but does not serve, or "". @leadership is NULL
+ * before the start. */
 void leadership_trouble(struct leadership *leadership, char *out, size_t out_bytes);
-/* NULL: not started yet. */
+/* Handle a change of the journal's phase. @leadership is NULL before the start. */
 void leadership_phase_changed(struct leadership *leadership, enum journal_phase phase);
 
 #endif

@@ -1,13 +1,13 @@
-/* What is lost is found by looking at all files that it could be, not by following what happens: a
- * leader does not know what its predecessor, or it itself, was told before a crash. */
+/* Lost files are found by scanning all candidates, not by tracking events: a leader does not know
+ * which events it or its predecessor saw before a crash. */
 #include "master/upkeep/lost_files.h"
 
 #include "master/namespace/memory_read.h"
 
-#define BATCH 512u /* files in one command */
+#define BATCH 512u /* files per journal command */
 #define OPT_ATTRS_BYTES (1u << 20)
 
-/* A change of state, for the files of @set that are in the state @from. */
+/* A state transition for the files of @set that are in state @from. */
 struct transition {
     enum namespace_set set;
     enum inode_persistence from, to;
@@ -18,7 +18,7 @@ struct candidate {
     uint32_t block_count;
 };
 
-/* Return true if @change is meant for this file. Under the namespace's lock. */
+/* Return true if @change applies to this file. The caller holds the namespace lock. */
 static bool applies(const struct transition *change, const struct inode_view *file,
                     struct arena *scratch)
 {
@@ -33,10 +33,11 @@ static bool applies(const struct transition *change, const struct inode_view *fi
            (opt_attrs->persist_after_ms != 0) == (change->to == INODE_TO_BE_PERSISTED);
 }
 
-/* Files for @change behind @after; *out_last is the last that was looked at, 0 at the end. */
-static size_t gather(const struct lost_files *files, const struct transition *change,
-                     uint64_t after, struct arena *scratch, struct candidate out[BATCH],
-                     uint64_t *out_last)
+/* Collect candidates for @change after ID @after. *out_last is the last ID scanned, or 0 at the
+ * end. */
+static size_t gather_candidates(const struct lost_files *files, const struct transition *change,
+                                uint64_t after, struct arena *scratch, struct candidate out[BATCH],
+                                uint64_t *out_last)
 {
     uint64_t ids[BATCH];
     size_t found, count = 0;
@@ -87,8 +88,9 @@ static bool mark(const struct lost_files *files, const struct transition *change
     return files->mark(files->context, &set);
 }
 
-/* Applies @change to the files that were lost, or found. False: not to all of them. */
-static bool check(const struct lost_files *files, const struct transition *change, uint64_t losses)
+/* Apply @change to the files that were lost or found. Return false if it was not applied to all. */
+static bool apply_transition(const struct lost_files *files, const struct transition *change,
+                             uint64_t losses)
 {
     struct candidate candidates[BATCH];
     uint64_t ids[BATCH], last = 0;
@@ -96,14 +98,15 @@ static bool check(const struct lost_files *files, const struct transition *chang
     bool whole = change->from == INODE_LOST, good = scratch != NULL;
 
     while (good) {
-        size_t count = gather(files, change, last, scratch, candidates, &last), changed = 0;
+        size_t count = gather_candidates(files, change, last, scratch, candidates, &last),
+               changed = 0;
 
         for (size_t i = 0; i < count; i++) {
             if (is_whole(files, &candidates[i]) == whole) {
                 ids[changed++] = candidates[i].id;
             }
         }
-        /* Where a worker registers again meanwhile, what it did not list yet is not lost. */
+        /* If a worker is re-registering, the blocks it has not listed yet are not lost. */
         good = changed == 0 || ((whole || block_master_losses(files->blocks) == losses) &&
                                 mark(files, change, ids, changed));
         if (last == 0) {
@@ -122,13 +125,13 @@ void lost_files_check(struct lost_files *files)
         {NAMESPACE_TO_BE_PERSISTED, INODE_TO_BE_PERSISTED, INODE_LOST},
         {NAMESPACE_CACHED, INODE_NOT_PERSISTED, INODE_LOST}};
     uint64_t losses = block_master_losses(files->blocks);
-    bool news = losses != files->losses;
+    bool new_losses = losses != files->losses;
 
-    (void)check(files, &found[0], losses); /* the next check tries again */
-    (void)check(files, &found[1], losses);
-    if (losses != 0 && (news || files->again) && check(files, &lost[0], losses) &&
-        check(files, &lost[1], losses)) {
+    (void)apply_transition(files, &found[0], losses); /* the next check retries */
+    (void)apply_transition(files, &found[1], losses);
+    if (losses != 0 && (new_losses || files->again) && apply_transition(files, &lost[0], losses) &&
+        apply_transition(files, &lost[1], losses)) {
         files->losses = losses;
-        files->again = news;
+        files->again = new_losses;
     }
 }

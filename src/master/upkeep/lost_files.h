@@ -1,4 +1,4 @@
-/* Files whose only copies were cached, and are gone: LOST, until they come back with their worker.
+/* An unpersisted file with missing blocks is LOST until a worker brings them back.
  *
  * Completed files that are NOT_PERSISTED or TO_BE_PERSISTED can be lost, and return to that state
  * when they are found. A LOST file has a persist_after_ms only if it was TO_BE_PERSISTED. */
@@ -12,17 +12,16 @@ struct lost_files {
     /* Set by the owner; borrowed. */
     struct namespace *ns;
     struct block_master *blocks;
-    /* Journal this change of the state of files. False: that failed; the next check tries again.
-     * May wait. */
+    /* Journal a state change. May block. Return false on failure; the next check retries. */
     bool (*mark)(void *context, Alluxd__Journal__SetAttributes *set);
     void *context;
     /* Private. */
-    uint64_t losses; /* of the block master, that were looked into */
-    bool again;      /* once more: for files that were being made then */
+    uint64_t losses; /* the block master's loss count at the last scan */
+    bool again;      /* scan once more, for files that were being created then */
 };
 
-/* Look for files that were lost, where there was a loss, and for lost ones that came back. On the
- * leader, by one thread. */
+/* Scan for lost files after a loss, and for lost files that have returned. Call on the leader, from
+ * one thread. */
 void lost_files_check(struct lost_files *files);
 
 #endif

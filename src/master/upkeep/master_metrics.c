@@ -1,5 +1,5 @@
-/* Each gauge is a row of gauges[]. read_gauge() runs when metrics are rendered, and reads the part
- * of the master that has the figure; the order of enum figure tells it which. */
+/* Each gauge is a row of gauges[]. read_gauge() runs when metrics are rendered. The order of enum
+ * figure determines which component it reads. */
 #include "master/upkeep/master_metrics.h"
 
 #include <stdatomic.h>
@@ -66,14 +66,14 @@ static struct gauge {
     [FIGURE_TO_BE_PERSISTED] = {"Master.FilesToBePersisted", "Files waiting to be persisted"},
     [FIGURE_UNPERSISTED_SINCE] =
         {"Master.FilesToBePersistedSince",
-         "When the oldest of them was last written, ms since 1970; 0: none waits"},
+         "Last write time of the oldest file waiting to be persisted, ms since 1970; 0: none"},
     [FIGURE_LOST_FILES] = {"Master.LostFileCount", "Files whose data was lost"},
     [FIGURE_REPLICATION] = {"Master.ReplicationLimitedFiles", "Files with a replication bound"},
     [FIGURE_TTL] = {"Master.TTLInodes", "Files and directories with a TTL"},
     [FIGURE_INODE_HEAP] = {"Master.InodeHeapSize", "Bytes of memory for inodes"},
     [FIGURE_BLOCKS] = {"Master.UniqueBlocks", "Blocks that some worker holds"},
     [FIGURE_REPLICAS] = {"Master.BlockReplicaCount", "Copies of blocks on workers"},
-    [FIGURE_TO_REMOVE] = {"Master.ToRemoveBlockCount", "Blocks that workers are to remove"},
+    [FIGURE_TO_REMOVE] = {"Master.ToRemoveBlockCount", "Blocks pending removal on workers"},
     [FIGURE_BLOCK_HEAP] = {"Master.BlockHeapSize", "Bytes of memory for block locations"},
     [FIGURE_CAPACITY] = {"Cluster.CapacityTotal", "Bytes of all live workers"},
     [FIGURE_USED] = {"Cluster.CapacityUsed", "Used bytes of all live workers"},
@@ -83,7 +83,7 @@ static struct gauge {
     [FIGURE_CHANGES] = {"Master.JournalSequenceNumber", "Changes applied since the start"},
     [FIGURE_APPLIED] = {"Master.JournalLastAppliedCommitIndex", "Raft index applied last"},
     [FIGURE_SINCE_CHECKPOINT] = {"Master.JournalEntriesSinceCheckPoint",
-                                 "Raft entries behind the last checkpoint"},
+                                 "Raft entries since the last checkpoint"},
     [FIGURE_CHECKPOINT_TIME] = {"Master.JournalLastCheckPointTime",
                                 "When the last checkpoint was taken, ms since 1970"},
     [FIGURE_CHECKPOINT_INDEX] = {"Master.EmbeddedJournalSnapshotLastIndex",
@@ -93,31 +93,33 @@ static struct gauge {
                                 "alluxio.master.journal.checkpoint.warning.threshold.time"},
     [FIGURE_JOURNAL_FREE] = {"Master.JournalFreeBytes", "Free bytes on the journal's disk"},
     [FIGURE_JOURNAL_FREE_PERCENT] = {"Master.JournalFreePercent",
-                                     "The same in percent of the disk"},
-    [FIGURE_TERM] = {"Master.JournalTerm", "How often a leader was elected, at most"},
+                                     "Free space on the journal's disk, in percent"},
+    [FIGURE_TERM] = {"Master.JournalTerm", "Current Raft term"},
     [FIGURE_LAG] =
         {"Master.JournalLagEntries",
-         "Raft entries that are committed and not applied; on the leader the most that a "
-         "standby lacks"},
+         "Raft entries committed but not applied; on the leader, the largest lag of a standby"},
     [FIGURE_WAITING_CHANGES] = {"Master.JournalWaitingChanges",
-                                "Changes of the namespace that wait for the journal"},
+                                "Namespace changes waiting for the journal"},
     [FIGURE_ROLE] = {"Master.RoleId", "0 unavailable, 1 standby, 2 primary"},
-    [FIGURE_LEADER_INDEX] = {"Cluster.LeaderIndex", "Which of the configured masters leads"},
+    [FIGURE_LEADER_INDEX] = {"Cluster.LeaderIndex",
+                             "Index of the leader among the configured masters"},
     [FIGURE_ROOT_TOTAL] = {"Cluster.RootUfsCapacityTotal", "Bytes of the root UFS, -1 unknown"},
     [FIGURE_ROOT_USED] = {"Cluster.RootUfsCapacityUsed", "Used bytes of the root UFS, -1 unknown"},
     [FIGURE_ROOT_FREE] = {"Cluster.RootUfsCapacityFree", "Free bytes of the root UFS, -1 unknown"},
     [FIGURE_START] = {"Master.StartTime", "When this master started, ms since 1970"},
     [FIGURE_BACKUP_INODES] = {"Master.LastBackupEntriesCount",
                               "Inodes in the last backup that this master took, -1 none"},
-    [FIGURE_BACKUP_TIME] = {"Master.LastBackupTimeMs", "How long it took over it, -1 none"},
+    [FIGURE_BACKUP_TIME] = {"Master.LastBackupTimeMs",
+                            "Duration of the last backup in ms, -1 none"},
     [FIGURE_RESTORE_INODES] = {"Master.LastBackupRestoreCount",
                                "Inodes that this master restored from a backup, -1 none"},
     [FIGURE_RESTORE_TIME] = {"Master.LastBackupRestoreTimeMs",
-                             "How long it took over them, -1 none"},
+                             "Duration of the last restore in ms, -1 none"},
 };
 
-/* Ids ascend, and each new content of a file has another one: so the first is the oldest. What
- * was copied with its times (cp -p) may have been modified before there was the file here. */
+/* Return the time of the oldest file waiting to be persisted. IDs ascend and each version has a new
+ * one, so the first is the oldest. A file copied with its times (cp -p) may have an mtime before
+ * its creation. */
 static int64_t read_unpersisted_since(struct namespace *ns)
 {
     struct inode_view inode;
@@ -215,7 +217,8 @@ static int64_t read_lag(const struct master *master, const struct journal_status
     return (int64_t)lag;
 }
 
-/* Which of the configured masters leads, by where clients reach it; -1: none, or it is not there. */
+/* Return the leader's index among the configured RPC addresses, or -1 if there is no leader or it
+ * is not listed. */
 static int64_t read_leader_index(const struct master *master)
 {
     struct conf_master masters[CONF_MASTERS_MAX];
@@ -226,7 +229,7 @@ static int64_t read_leader_index(const struct master *master)
 
     journal_status(master->journal, &status);
     if (conf_masters(master->conf, masters, &count, &err) != ALX_OK) {
-        return -1; /* clients say what is wrong with it */
+        return -1; /* clients report this error */
     }
     for (size_t i = 0; i < count; i++) {
         (void)snprintf(address, sizeof(address), "%.255s:%u", masters[i].host, masters[i].port);
@@ -314,8 +317,9 @@ static int64_t read_gauge(void *context)
                                          : read_journal(gauge->master, figure);
 }
 
-/* Dashboards add up what all masters say of the cluster: in Alluxio only the leader says anything. */
-static bool is_ours_to_tell(const char *name)
+/* Return true if this master exports the metric. As in Alluxio, only the leader exports Cluster.*,
+ * because dashboards sum over all masters. */
+static bool should_export(const char *name)
 {
     return strncmp(name, "Cluster.", strlen("Cluster.")) != 0 ||
            strcmp(name, gauges[FIGURE_LEADER_INDEX].name) == 0 ||
@@ -328,7 +332,7 @@ void master_metrics_register(struct master *master)
         gauges[i].master = master;
         metric_gauge_fn(gauges[i].name, gauges[i].help, read_gauge, &gauges[i]);
     }
-    metrics_choose_for_prometheus(is_ours_to_tell);
+    metrics_choose_for_prometheus(should_export);
     metrics_register_process();
 }
 

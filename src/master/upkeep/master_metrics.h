@@ -1,4 +1,4 @@
-/* Master.* and Cluster.* gauges that are read from the master's parts. */
+/* Master.* and Cluster.* gauges that are read from the master's components. */
 #ifndef ALX_MASTER_MASTER_METRICS_H
 #define ALX_MASTER_MASTER_METRICS_H
 
@@ -6,17 +6,17 @@
 
 struct master;
 
-/* The gauges read @master until the process ends, or until this is called for another one: stop
- * whatever renders metrics before @master is freed. */
+/* Register the gauges. They read @master until the process ends or another master is registered, so
+ * stop rendering metrics before freeing it. */
 void master_metrics_register(struct master *master);
-/* The tiers of the cluster; now and then. */
+/* Update the per-tier gauges. Call periodically. */
 void master_metrics_refresh(struct master *master);
-/* Bytes of the root mount's UFS; -1: unknown. */
+/* Capacity and usage of the root UFS; -1: unknown. */
 void master_metrics_set_root_ufs(int64_t total_bytes, int64_t used_bytes);
 int64_t master_metrics_root_ufs_total(void);
 int64_t master_metrics_root_ufs_used(void);
 
-/* The last backup that this process took, or restored. Any thread. */
+/* Record the last backup that this process took or restored. Any thread. */
 enum master_backup_kind { MASTER_BACKUP_TAKEN, MASTER_BACKUP_RESTORED };
 struct master_backup {
     uint64_t inodes, took_ms;

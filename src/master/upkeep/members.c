@@ -26,7 +26,7 @@ static enum alx_code set_key(struct master *master, const char *address, const c
     Alluxd__Journal__SetKeys set = ALLUXD__JOURNAL__SET_KEYS__INIT;
     Alluxd__Journal__KeyValue pair = ALLUXD__JOURNAL__KEY_VALUE__INIT, *pairs[] = {&pair};
 
-    pair.space = (char *)(uintptr_t)PRIORITY_SPACE; /* protobuf-c's structs know no const */
+    pair.space = (char *)(uintptr_t)PRIORITY_SPACE; /* protobuf-c fields are not const */
     pair.key = (char *)(uintptr_t)address;
     pair.value = (char *)(uintptr_t)value;
     set.has_clear_space = 1;
@@ -37,8 +37,8 @@ static enum alx_code set_key(struct master *master, const char *address, const c
     return journal_change(master->journal, &command, NULL, err);
 }
 
-static const struct journal_member *find(const struct journal_member *members, size_t count,
-                                         const char *address)
+static const struct journal_member *find_member(const struct journal_member *members, size_t count,
+                                                const char *address)
 {
     for (size_t i = 0; i < count; i++) {
         if (strcmp(members[i].address, address) == 0) {
@@ -55,19 +55,19 @@ enum alx_code members_set_priority(struct master *master, const char *address, i
     size_t count = journal_members(master->journal, members, JOURNAL_MEMBERS_MAX);
     char value[16];
 
-    if (address != NULL && find(members, count, address) == NULL) {
-        return alx_fail(err, ALX_NOT_FOUND, "%.300s is none of the masters", address);
+    if (address != NULL && find_member(members, count, address) == NULL) {
+        return alx_fail(err, ALX_NOT_FOUND, "%.300s is not one of the masters", address);
     }
     (void)snprintf(value, sizeof(value), "%d", priority);
     return set_key(master, address, priority == MEMBERS_PRIORITY ? NULL : value, err);
 }
 
-/* --- The leadership --- */
+/* --- Leadership --- */
 
 struct standing {
     int32_t leader, highest;          /* priorities */
-    int32_t successor;                /* likewise; INT32_MAX: it could not lead now */
-    char best[JOURNAL_ADDRESS_BYTES]; /* the one with the highest that could lead now; "": none */
+    int32_t successor;                /* priority of the target; INT32_MAX if it cannot lead now */
+    char best[JOURNAL_ADDRESS_BYTES]; /* eligible master with the highest priority, or "" */
 };
 
 static bool could_lead(const struct journal_member *member)
@@ -120,7 +120,8 @@ enum alx_code members_transfer(struct master *master, const char *address, bool 
                                struct alx_error *err)
 {
     struct standing standing = standing_of(master, address);
-    /* Else the leadership would go back. What will be refused changes nothing. */
+    /* Reset the priorities, or leadership would move back. A transfer that will be refused resets
+     * nothing. */
     bool reset = standing.successor < standing.highest;
 
     if (reset && members_set_priority(master, NULL, MEMBERS_PRIORITY, err) != ALX_OK) {
@@ -134,7 +135,7 @@ enum alx_code members_transfer(struct master *master, const char *address, bool 
     return ALX_OK;
 }
 
-/* --- Leaving --- */
+/* --- Removal --- */
 
 enum alx_code members_remove(struct master *master, const char *address, bool force,
                              struct alx_error *err)
@@ -142,10 +143,10 @@ enum alx_code members_remove(struct master *master, const char *address, bool fo
     enum alx_code code = journal_remove_member(master->journal, address, force, err);
 
     if (code == ALX_OK) {
-        struct alx_error late;
+        struct alx_error ignored;
 
-        /* Should it come again, it is a new one. Without this it only keeps its priority. */
-        (void)set_key(master, address, NULL, &late);
+        /* A master that rejoins starts afresh. If this fails, it merely keeps its priority. */
+        (void)set_key(master, address, NULL, &ignored);
     }
     return code;
 }

@@ -1,9 +1,10 @@
-/* Each file of the namespace's sets is looked at, block by block. block_master_need() says who could take a replica;
- * that worker is asked, and has it from one that holds the block, or from the under file system. It is noted at
- * once, so that the next round does not ask another one. A worker that is away or full is left alone for the rest of
- * the round; a block that cannot be had, too.
+/* Each file in the namespace's sets is checked block by block. block_master_need() picks a worker
+ * for a missing replica, which fetches it from another worker or from the UFS. The replica is
+ * recorded at once, so that the next round does not request another. An unavailable or full worker
+ * is skipped for the rest of the round, and so is a block that cannot be fetched.
  *
- * A file that is pinned to some media, and lies on another one, is moved by each worker that has it. */
+ * A file that is pinned to certain media but stored on another is moved by each worker that has
+ * it. */
 #include "master/upkeep/replicas.h"
 
 #include <inttypes.h>
@@ -22,9 +23,9 @@
 #define PAGE 512u
 #define ARENA_BYTES (1u << 20)
 #define COPY_MS_MIN 60000u
-#define COPY_BYTES_PER_MS 10000u /* of a slow disk, or network */
+#define COPY_BYTES_PER_MS 10000u /* a slow disk or network */
 
-/* What no under file system has. */
+/* The sets of unpersisted files. */
 static const enum namespace_set cached_sets[] = {NAMESPACE_CACHED, NAMESPACE_TO_BE_PERSISTED,
                                                  NAMESPACE_INCOMPLETE};
 #define CACHED_SETS (sizeof(cached_sets) / sizeof(cached_sets[0]))
@@ -33,7 +34,7 @@ struct round {
     struct master *master;
     const _Atomic bool *stop;
     enum replicas_of which;
-    struct arena *arena; /* emptied for each block */
+    struct arena *arena; /* reset for each block */
     struct map avoided;  /* ids of workers that failed */
     uint64_t made, failed, unplaced;
 };
@@ -45,7 +46,7 @@ struct file {
     bool persisted;
 };
 
-/* What has a replication_min, and what has a replication_durable that counts. */
+/* The sets of files with a replication_min or an effective replication_durable. */
 static const enum namespace_set wanted_sets[] = {NAMESPACE_REPLICATION, NAMESPACE_TO_BE_PERSISTED};
 #define WANTED_SETS (sizeof(wanted_sets) / sizeof(wanted_sets[0]))
 
@@ -62,8 +63,8 @@ static unsigned copies_wanted(const struct inode_view *inode,
     return (unsigned)copies < BLOCK_REPLICAS_MAX ? (unsigned)copies : BLOCK_REPLICAS_MAX;
 }
 
-/* False: it is gone, or wants none. */
-static bool look_up(struct round *round, uint64_t file_id, struct file *out)
+/* Look up a file. Return false if it is gone or needs no replicas. */
+static bool look_up_file(struct round *round, uint64_t file_id, struct file *out)
 {
     struct memory_read read = {0};
     struct inode_view inode;
@@ -88,8 +89,9 @@ static bool look_up(struct round *round, uint64_t file_id, struct file *out)
     return wanted;
 }
 
-static enum alx_code ask(struct round *round, const struct file *file, uint64_t block_id,
-                         const struct block_copy *copy, struct alx_error *err)
+static enum alx_code request_replica(struct round *round, const struct file *file,
+                                     uint64_t block_id, const struct block_copy *copy,
+                                     struct alx_error *err)
 {
     struct worker_channels *workers = round->master->workers;
     Alluxd__Worker__TakeReplicaRequest request = ALLUXD__WORKER__TAKE_REPLICA_REQUEST__INIT;
@@ -116,8 +118,8 @@ static enum alx_code ask(struct round *round, const struct file *file, uint64_t 
     return code;
 }
 
-/* False: no more can be had of it now. */
-static bool make_one(struct round *round, const struct file *file, uint64_t block_id)
+/* Create one replica if needed. Return true if the caller should try for another. */
+static bool make_replica(struct round *round, const struct file *file, uint64_t block_id)
 {
     struct block_master *blocks = round->master->blocks;
     struct block_copy copy = {0};
@@ -135,34 +137,35 @@ static bool make_one(struct round *round, const struct file *file, uint64_t bloc
         round->unplaced += need == BLOCK_NEEDS_WORKER;
         return false;
     }
-    if (ask(round, file, block_id, &copy, &err) != ALX_OK) {
+    if (request_replica(round, file, block_id, &copy, &err) != ALX_OK) {
         LOG_WARN("event=replica_not_made block=%" PRIu64 " worker=%" PRId64
                  " code=%s error=\"%s\" action=retry_later",
                  block_id, copy.to_id, alx_code_name((int)err.code), log_text(err.message));
         round->failed++;
-        /* ABORTED: the block could not be had, which is no fault of the worker that was asked. */
+        /* ABORTED: the block could not be fetched, which is not this worker's fault. */
         return err.code != ALX_ABORTED && map_put(&round->avoided, (uint64_t)copy.to_id, round);
     }
     round->made++;
     commit.worker_id = copy.to_id;
-    return block_master_commit(blocks, &commit, &err) == ALX_OK; /* else it was lost just now */
+    /* fails if the worker was just lost */
+    return block_master_commit(blocks, &commit, &err) == ALX_OK;
 }
 
 static void make_replicas(struct round *round, uint64_t file_id)
 {
     struct file file = {0};
 
-    if (!look_up(round, file_id, &file)) {
+    if (!look_up_file(round, file_id, &file)) {
         return;
     }
     for (uint32_t i = 0; i < file.block_count; i++) {
         while (!atomic_load(round->stop) &&
-               make_one(round, &file, id_block(id_container(file_id), i))) {
+               make_replica(round, &file, id_block(id_container(file_id), i))) {
         }
     }
 }
 
-/* False: there are no more behind *after. */
+/* Read the next IDs after *after. Return false at the end. */
 static bool next_page(struct master *master, enum namespace_set set, uint64_t *after,
                       uint64_t out[PAGE], size_t *out_count)
 {
@@ -201,7 +204,8 @@ void replicas_make(struct master *master, enum replicas_of which, const _Atomic 
 
 /* --- Media --- */
 
-/* What it is pinned to, in the round's arena. NULL: to no medium. */
+/* Return the attributes with the file's pinned media, in the round's arena, or NULL if it has
+ * none. */
 static const Alluxd__Journal__OptionalAttrs *find_media(struct round *round, uint64_t file_id,
                                                         struct file *out)
 {
@@ -223,9 +227,9 @@ static const Alluxd__Journal__OptionalAttrs *find_media(struct round *round, uin
     return opt_attrs != NULL && opt_attrs->n_pinned_media > 0 ? opt_attrs : NULL;
 }
 
-static enum alx_code ask_to_move(struct round *round, const struct file *file,
-                                 const Alluxio__Grpc__BlockLocation *at, char *medium,
-                                 struct alx_error *err)
+static enum alx_code request_move(struct round *round, const struct file *file,
+                                  const Alluxio__Grpc__BlockLocation *at, char *medium,
+                                  struct alx_error *err)
 {
     struct worker_channels *workers = round->master->workers;
     Alluxio__Grpc__Block__MoveBlockRequest request = ALLUXIO__GRPC__BLOCK__MOVE_BLOCK_REQUEST__INIT;
@@ -248,7 +252,7 @@ static enum alx_code ask_to_move(struct round *round, const struct file *file,
     return code;
 }
 
-/* To the first of the media that takes it. */
+/* Move a replica to the first pinned medium that accepts it. */
 static void move_replica(struct round *round, const struct file *file,
                          const Alluxio__Grpc__BlockLocation *at,
                          const Alluxd__Journal__OptionalAttrs *opt_attrs)
@@ -262,11 +266,11 @@ static void move_replica(struct round *round, const struct file *file,
         }
     }
     for (size_t i = 0; i < opt_attrs->n_pinned_media; i++) {
-        if (ask_to_move(round, file, at, opt_attrs->pinned_media[i], &err) == ALX_OK) {
+        if (request_move(round, file, at, opt_attrs->pinned_media[i], &err) == ALX_OK) {
             return;
         }
     }
-    if (err.code == ALX_DEADLINE_EXCEEDED) { /* without memory it is only asked again */
+    if (err.code == ALX_DEADLINE_EXCEEDED) { /* if out of memory, it is just tried again */
         (void)!map_put(&round->avoided, (uint64_t)at->workerid, round);
     }
     if (log_every(&last_ms, 10000)) {
@@ -276,7 +280,8 @@ static void move_replica(struct round *round, const struct file *file,
     }
 }
 
-/* A worker has all its blocks of a file in one directory, so the first one stands for them. */
+/* A worker keeps all its blocks of a file in one directory, so checking the first block is
+ * enough. */
 static void move_replicas(struct round *round, uint64_t file_id)
 {
     struct file file = {0};
@@ -311,7 +316,7 @@ void replicas_move_pinned(struct master *master, const _Atomic bool *stop)
     arena_free(round.arena);
 }
 
-/* --- Workers that leave --- */
+/* --- Decommissioning --- */
 
 static bool is_only_on(struct master *master, int64_t worker_id, uint64_t file_id)
 {

@@ -5,32 +5,33 @@
 #include "alluxd/master.pb-c.h"
 #include "common/rpc/client/known_masters.h"
 
-#define ANSWER_MS 3000u
+#define REPLY_TIMEOUT_MS 3000u
 #define REPLY_BYTES (1u << 20)
 
-/* NULL: it gave no answer, is of another cluster, or knows of no leader. */
-static const char *ask_for_leader(struct rpc_client *client, const struct conf_master *at,
-                                  const char *cluster_id, struct arena *arena)
+/* Return the leader known to master @at, or NULL if it is unreachable, in another cluster, or knows
+ * no leader. */
+static const char *query_leader(struct rpc_client *client, const struct conf_master *at,
+                                const char *cluster_id, struct arena *arena)
 {
     const struct rpc_channel_options options = {.address = {.host = at->host, .port = at->port}};
     const Alluxd__Master__GetMasterRequest request = ALLUXD__MASTER__GET_MASTER_REQUEST__INIT;
     const Alluxd__Master__GetMasterReply *reply;
     struct rpc_channel *channel = NULL;
-    ProtobufCMessage *answer = NULL;
-    struct alx_error ignored; /* whoever cannot answer cannot lead either */
+    ProtobufCMessage *response = NULL;
+    struct alx_error ignored; /* an unreachable master cannot lead either */
     enum alx_code code = rpc_channel_new(client, &options, &channel, &ignored);
 
     if (code == ALX_OK) {
-        code = rpc_channel_unary(channel, KNOWN_MASTERS_PATH, &request.base, ANSWER_MS,
-                                 &alluxd__master__get_master_reply__descriptor, arena, &answer,
+        code = rpc_channel_unary(channel, KNOWN_MASTERS_PATH, &request.base, REPLY_TIMEOUT_MS,
+                                 &alluxd__master__get_master_reply__descriptor, arena, &response,
                                  &ignored);
     }
     rpc_channel_close(channel);
-    reply = (const void *)answer;
+    reply = (const void *)response;
     if (code != ALX_OK || reply->cluster_id == NULL || reply->state == NULL ||
         strcmp(reply->cluster_id, cluster_id) != 0 ||
         (strcmp(reply->state, "LEADER") != 0 && strcmp(reply->state, "FOLLOWER") != 0)) {
-        return NULL; /* one that has failed or given way may name a leader of old */
+        return NULL; /* a failed or superseded master may name a stale leader */
     }
     for (size_t i = 0; i < reply->n_members; i++) {
         if (reply->members[i]->leader) {
@@ -57,7 +58,7 @@ enum alx_code rescue_check(const struct conf *conf, const char *cluster_id, stru
         code = arena == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory") : ALX_OK;
     }
     for (size_t i = 0; i < count && code == ALX_OK && leader == NULL; i++) {
-        leader = ask_for_leader(client, &masters[i], cluster_id, arena);
+        leader = query_leader(client, &masters[i], cluster_id, arena);
     }
     if (leader != NULL) {
         code =

@@ -1,4 +1,4 @@
-/* The root of a new namespace: the leader makes it once, from the configuration or from a backup. */
+/* The leader creates the root of a new namespace once, from the configuration or from a backup. */
 #include "master/upkeep/root_mount.h"
 
 #include <stdlib.h>
@@ -32,7 +32,7 @@ enum alx_code root_mount_prepare(const struct conf *conf, struct alx_error *err)
 
 struct root_options {
     Alluxd__Journal__MountOption all[ROOT_OPTIONS_MAX], *pointers[ROOT_OPTIONS_MAX];
-    struct ufs_option plain[ROOT_OPTIONS_MAX]; /* the same */
+    struct ufs_option plain[ROOT_OPTIONS_MAX]; /* the same options, for ufs_open() */
     size_t count;
 };
 
@@ -54,8 +54,8 @@ static void add_root_option(void *context, const char *key, const char *value,
     options->pointers[options->count++] = option;
 }
 
-/* Is the root UFS there? Asked when the journal is new: later a UFS that is away is no reason not
- * to serve what is known and cached. */
+/* Check that the root UFS is reachable. This is done only for a new journal: later, cached data is
+ * served even while the UFS is unavailable. */
 static enum alx_code check_root_ufs(const char *uri, const struct root_options *options,
                                     struct alx_error *err)
 {
@@ -118,7 +118,7 @@ const char *root_mount_backup(const struct conf *conf)
     return uri == NULL || uri[0] == '\0' ? NULL : uri;
 }
 
-/* As the configuration says, or with all else that is in a backup. */
+/* Create the root from the configuration, or restore the whole namespace from a backup. */
 static enum alx_code make_root(struct master *master, struct alx_error *err)
 {
     const char *uri = conf_string(master->conf, CONF_ALLUXIO_MASTER_MOUNT_TABLE_ROOT_UFS);
@@ -138,7 +138,7 @@ static enum alx_code make_root(struct master *master, struct alx_error *err)
         code = backup == NULL ? propose_root(master, uri, options, err)
                               : backup_restore(master, backup, options->plain, options->count, err);
     }
-    if (code == ALX_OK && backup == NULL) { /* no worker has a file of a new namespace */
+    if (code == ALX_OK && backup == NULL) { /* no worker has data of a new namespace */
         block_master_expect(master->blocks, NULL, 0);
     }
     free(options);

@@ -4,18 +4,16 @@
 
 #include "master/parts.h"
 
-/* INVALID_ARGUMENT: no driver has the scheme of the root UFS. Does not access the UFS. */
+/* Check the root URI without accessing the UFS. INVALID_ARGUMENT: no driver for its scheme. */
 ALX_MUST_USE enum alx_code root_mount_check_conf(const struct conf *conf, struct alx_error *err);
 
-/* Make the directory of the root UFS where it is that of the default configuration. Any other must
- * be there. */
+/* Create the root UFS directory if it is the default one. Any other must already exist. */
 ALX_MUST_USE enum alx_code root_mount_prepare(const struct conf *conf, struct alx_error *err);
 
-/* The URI of the backup that a new namespace begins with; NULL: none. */
+/* Return the URI of the backup that initializes a new namespace, or NULL. */
 const char *root_mount_backup(const struct conf *conf);
 
-/* Make the root of a new namespace from the configuration; nothing where there is one. On the
- * leader. */
+/* Create the root if the namespace is new. Call on the leader. */
 ALX_MUST_USE enum alx_code root_mount_settle(struct master *master, struct alx_error *err);
 
 #endif

@@ -45,7 +45,7 @@ static int compare_ids(const void *left, const void *right)
     return (a > b) - (a < b);
 }
 
-/* False: see errno. */
+/* Set errno and return false on failure. */
 static bool write_file(const char *path, const int64_t *ids, size_t count)
 {
     char temporary[PATH_MAX + 8];
@@ -69,7 +69,7 @@ void roster_save(struct roster *roster, struct block_master *blocks)
     static _Atomic long long last_ms;
     struct buf now = {0};
 
-    /* No worker at all: the old list stays, which can only make the next start wait longer. */
+    /* With no workers, keep the old list. At worst the next start waits longer. */
     if (block_master_roster(blocks, &now) && now.length_bytes > 0) {
         size_t count = now.length_bytes / sizeof(int64_t);
 

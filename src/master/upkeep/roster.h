@@ -1,8 +1,8 @@
-/* The ids of the workers that this master knew when it last ran, in the file `workers` of its
- * journal folder. Block locations are not journaled, so a master that starts cannot tell a lost
+/* The IDs of the workers that this master knew when it last ran, kept in the file `workers` in its
+ * journal folder. Block locations are not journaled, so a starting master cannot distinguish a lost
  * file from one whose worker has not registered yet. With the roster it can, as soon as those
- * workers have reported; without it, only after alluxio.master.worker.timeout.
- * Thread: one at a time; the calls block. */
+ * workers have reported; without it, only after alluxio.master.worker.timeout. Thread: one at a
+ * time; the calls block. */
 #ifndef ALX_MASTER_ROSTER_H
 #define ALX_MASTER_ROSTER_H
 
@@ -13,7 +13,7 @@
 struct roster {
     /* Private. */
     char path[PATH_MAX];
-    struct buf saved; /* int64_t, sorted: what the file has */
+    struct buf saved; /* the file's contents, as sorted int64_t */
 };
 
 /* Read the file, if there is one, and pass it to block_master_expect(). */

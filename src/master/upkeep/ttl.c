@@ -1,8 +1,9 @@
-/* A directory's TTL covers what is in it. Deleting goes from the leaves up and takes only what the
- * namespace knows: what appeared in the UFS meanwhile keeps its directory, as nobody has seen it yet.
+/* A directory's TTL covers its contents. Deletion goes bottom-up and removes only what the
+ * namespace knows. A file that appeared in the UFS meanwhile has not been seen yet, so it keeps its
+ * directory alive.
  *
- * Freeing takes the TTL away afterwards, or it would be done again and again; what is not persisted
- * has no other copy and is not freed. */
+ * Freeing removes the TTL afterwards, or it would repeat forever. Unpersisted files have no other
+ * copy and are not freed. */
 #include "master/upkeep/ttl.h"
 
 #include <inttypes.h>
@@ -35,7 +36,7 @@ static bool stopped(const struct pass *pass)
     return atomic_load_explicit(pass->stop, memory_order_relaxed);
 }
 
-/* Children behind the name in @after, which becomes the last one's; fewer than PAGE: the end. */
+/* Read the children after the name in @after, and advance it. Fewer than PAGE means the end. */
 static size_t next_children(struct pass *pass, uint64_t id, char after[LIMIT_NAME_BYTES + 1],
                             uint64_t ids[PAGE])
 {
@@ -60,7 +61,7 @@ static size_t next_children(struct pass *pass, uint64_t id, char after[LIMIT_NAM
 
 /* --- Deleting --- */
 
-/* One inode, to go when its children are gone; texts in pass->arena. */
+/* An inode to delete once its children are gone. Its strings are in pass->arena. */
 struct leaf {
     uint64_t id, parent_id;
     const char *path, *ufs_path, *name;
@@ -69,7 +70,7 @@ struct leaf {
     bool in_ufs, directory, empty, holds_mount, read_only;
 };
 
-/* False: gone, or out of memory. */
+/* Return false if the inode is gone or memory is exhausted. */
 static bool look_up_leaf(struct pass *pass, uint64_t id, struct leaf *out)
 {
     struct namespace *ns = pass->master->ns;
@@ -131,9 +132,9 @@ static enum alx_code delete_in_ufs(struct pass *pass, const struct leaf *leaf,
     return code;
 }
 
-/* @here_alone: with all that is in it, and whatever the UFS has of it. */
+/* Delete the inode. With @namespace_only, delete recursively and regardless of its UFS state. */
 static enum alx_code delete_in_namespace(struct pass *pass, const struct leaf *leaf,
-                                         bool here_alone, struct alx_error *err)
+                                         bool namespace_only, struct alx_error *err)
 {
     Alluxd__Journal__Command command =
         journal_command(pass->master->clock, ALLUXD__JOURNAL__COMMAND__CHANGE_DELETE);
@@ -144,10 +145,10 @@ static enum alx_code delete_in_namespace(struct pass *pass, const struct leaf *l
     change.has_id = change.has_parent_id = change.has_recursive = 1;
     change.id = leaf->id;
     change.parent_id = leaf->parent_id;
-    change.name = (char *)(uintptr_t)leaf->name; /* protobuf-c's structs know no const */
-    change.recursive = here_alone;
-    /* A persist that ended meanwhile would leave in the UFS what is deleted here. */
-    change.has_if_persistence = !here_alone;
+    change.name = (char *)(uintptr_t)leaf->name; /* protobuf-c fields are not const */
+    change.recursive = namespace_only;
+    /* A persist that completed meanwhile would leave the deleted file in the UFS. */
+    change.has_if_persistence = !namespace_only;
     change.if_persistence = (Alluxd__Journal__Persistence)leaf->persistence;
     command.delete_ = &change;
     code = journal_change(pass->master->journal, &command, &result, err);
@@ -168,8 +169,8 @@ static enum alx_code check_deletable(const struct leaf *leaf, struct alx_error *
     return ALX_OK;
 }
 
-/* The UFS goes first: a crash between leaves an inode without a file, which the next check or a
- * comparison with the UFS takes away. */
+/* Delete from the UFS first. A crash in between leaves an inode without a file, which the next
+ * check or a metadata sync removes. */
 static enum alx_code delete_leaf(struct pass *pass, uint64_t id, struct alx_error *err)
 {
     char path[PATH_BUFFER_BYTES];
@@ -182,9 +183,9 @@ static enum alx_code delete_leaf(struct pass *pass, uint64_t id, struct alx_erro
     }
     memcpy(path, leaf.path, strlen(leaf.path) + 1);
     if (!ufs_guard_enter(pass->master->guard, &change)) {
-        return alx_fail(err, ALX_ABORTED, "%.300s is just being changed", path);
+        return alx_fail(err, ALX_ABORTED, "%.300s is being modified", path);
     }
-    /* From now on it stays as it is. */
+    /* With the path lock held, the inode no longer changes. */
     code = look_up_leaf(pass, id, &leaf) && strcmp(leaf.path, path) == 0
                ? check_deletable(&leaf, err)
                : alx_fail(err, ALX_ABORTED, "%.300s was moved or removed", path);
@@ -201,7 +202,7 @@ static enum alx_code delete_leaf(struct pass *pass, uint64_t id, struct alx_erro
     return code;
 }
 
-/* Of several errors the first is told. */
+/* Keep only the first error. */
 static void keep_error(struct alx_error *first, enum alx_code code, const struct alx_error *error)
 {
     if (code != ALX_OK && first->code == ALX_OK) {
@@ -209,7 +210,7 @@ static void keep_error(struct alx_error *first, enum alx_code code, const struct
     }
 }
 
-/* Those in one directory; the directories in it are pushed. */
+/* Delete the files of one directory and push its subdirectories. */
 static void delete_files(struct pass *pass, uint64_t directory_id, struct id_stack *directories,
                          struct alx_error *first)
 {
@@ -248,17 +249,18 @@ static enum alx_code delete_tree(struct pass *pass, uint64_t id, struct alx_erro
     for (size_t at = 0; at < directories.count; at++) {
         delete_files(pass, directories.ids[at], &directories, err);
     }
-    /* Each was found after the one that it lies in. */
+    /* Each directory was pushed after its parent, so it is popped first. */
     while (!stopped(pass) && id_stack_pop(&directories, &id)) {
         keep_error(err, delete_leaf(pass, id, &error), &error);
     }
     if (stopped(pass)) {
-        (void)alx_fail(err, ALX_CANCELLED, "the master stops");
+        (void)alx_fail(err, ALX_CANCELLED, "the master is stopping");
     }
     return id_stack_close(&directories, err->code, err);
 }
 
-static enum alx_code delete_here(struct pass *pass, uint64_t id, struct alx_error *err)
+static enum alx_code delete_from_namespace_only(struct pass *pass, uint64_t id,
+                                                struct alx_error *err)
 {
     struct leaf leaf;
 
@@ -290,20 +292,20 @@ static enum alx_code free_file(struct pass *pass, uint64_t id, struct alx_error 
     Alluxd__Journal__SetAttributes set = ALLUXD__JOURNAL__SET_ATTRIBUTES__INIT;
     struct memory_read read = {0};
     struct inode_view file;
-    bool found, only_here;
+    bool found, unpersisted;
 
     do {
         memory_read_begin(&read, pass->master->ns);
         found = namespace_get(pass->master->ns, id, &file);
-        only_here = found && (!file.completed || file.persistence != INODE_PERSISTED);
+        unpersisted = found && (!file.completed || file.persistence != INODE_PERSISTED);
     } while (memory_read_retry(&read));
     if (!found) {
         return ALX_OK;
     }
-    if (only_here) {
+    if (unpersisted) {
         return alx_fail(err, ALX_FAILED_PRECONDITION, "file %" PRIu64 " is not persisted", id);
     }
-    if (file.pinned) { /* or the workers would keep it */
+    if (file.pinned) { /* otherwise the workers would keep it */
         set.n_ids = 1;
         set.ids = &id;
         set.has_pinned = 1;
@@ -317,7 +319,7 @@ static enum alx_code free_file(struct pass *pass, uint64_t id, struct alx_error 
     return ALX_OK;
 }
 
-/* What cannot be freed in a directory is passed over. */
+/* Free a tree, skipping files in it that cannot be freed. */
 static enum alx_code free_tree(struct pass *pass, uint64_t id, struct alx_error *err)
 {
     char after[LIMIT_NAME_BYTES + 1] = "";
@@ -330,10 +332,10 @@ static enum alx_code free_tree(struct pass *pass, uint64_t id, struct alx_error 
     while (count == PAGE && !stopped(pass)) {
         count = next_children(pass, id, after, ids);
         for (size_t i = 0; i < count; i++) {
-            (void)free_tree(pass, ids[i], err); /* see above */
+            (void)free_tree(pass, ids[i], err); /* errors are skipped */
         }
     }
-    return stopped(pass) ? alx_fail(err, ALX_CANCELLED, "the master stops") : ALX_OK;
+    return stopped(pass) ? alx_fail(err, ALX_CANCELLED, "the master is stopping") : ALX_OK;
 }
 
 static enum alx_code free_expired(struct pass *pass, uint64_t id, struct alx_error *err)
@@ -351,17 +353,17 @@ static enum alx_code free_expired(struct pass *pass, uint64_t id, struct alx_err
     return set_attributes(pass, &set, err);
 }
 
-/* --- Who has expired --- */
+/* --- Expiry --- */
 
 static bool expired(struct pass *pass, uint64_t id, Alluxd__Journal__TtlAction *out_action)
 {
     int64_t now = clock_wall_ms(pass->master->clock);
     struct memory_read read = {0};
     struct inode_view inode;
-    bool answer;
+    bool is_expired;
 
     do {
-        answer = false;
+        is_expired = false;
         arena_reset(pass->arena);
         memory_read_begin(&read, pass->master->ns);
         if (namespace_get(pass->master->ns, id, &inode) && inode.has_ttl) {
@@ -371,17 +373,17 @@ static bool expired(struct pass *pass, uint64_t id, Alluxd__Journal__TtlAction *
                                    ? opt_attrs->ttl_start_ms
                                    : inode.creation_ms;
 
-            answer = opt_attrs != NULL && opt_attrs->has_ttl_ms && opt_attrs->ttl_ms >= 0 &&
-                     start_ms <= now && now - start_ms >= opt_attrs->ttl_ms && inode.completed;
-            if (answer) {
+            is_expired = opt_attrs != NULL && opt_attrs->has_ttl_ms && opt_attrs->ttl_ms >= 0 &&
+                         start_ms <= now && now - start_ms >= opt_attrs->ttl_ms && inode.completed;
+            if (is_expired) {
                 *out_action = opt_attrs->ttl_action;
             }
         }
     } while (memory_read_retry(&read));
-    return answer;
+    return is_expired;
 }
 
-static void act(struct pass *pass, uint64_t id, Alluxd__Journal__TtlAction action)
+static void apply_action(struct pass *pass, uint64_t id, Alluxd__Journal__TtlAction action)
 {
     enum alx_code code = ALX_OK;
     struct alx_error err;
@@ -394,16 +396,16 @@ static void act(struct pass *pass, uint64_t id, Alluxd__Journal__TtlAction actio
         code = free_expired(pass, id, &err);
         break;
     case ALLUXD__JOURNAL__TTL_ACTION__TTL_DELETE_ALLUXIO:
-        code = delete_here(pass, id, &err);
+        code = delete_from_namespace_only(pass, id, &err);
         break;
     default:
         code = alx_fail(&err, ALX_INTERNAL, "unknown action %d", (int)action);
         break;
     }
-    /* Gone or moved meanwhile: the next check sees it anew. */
+    /* If it was deleted or moved meanwhile, the next check handles it. */
     if (code != ALX_OK && code != ALX_NOT_FOUND && code != ALX_ABORTED && code != ALX_CANCELLED) {
         LOG_WARN("event=ttl_failed inode=%" PRIu64 " ttl_action=%d reason=\"%s\" "
-                 "action=try_at_the_next_check",
+                 "action=retry_at_next_check",
                  id, (int)action, log_text(err.message));
     }
 }
@@ -419,7 +421,7 @@ void ttl_check(struct master *master, const _Atomic bool *stop)
     }
     if (pass == NULL || pass->arena == NULL) {
         free(pass);
-        return; /* the next check has another chance */
+        return; /* the next check retries */
     }
     pass->master = master;
     pass->stop = stop;
@@ -437,7 +439,7 @@ void ttl_check(struct master *master, const _Atomic bool *stop)
         }
         id = next;
         if (expired(pass, id, &action)) {
-            act(pass, id, action);
+            apply_action(pass, id, action);
         }
     }
     if (pass->deleted + pass->freed > 0) {

@@ -1,5 +1,5 @@
-/* Files and directories whose TTL has passed: freed, deleted here and in the UFS, or deleted here
- * alone, as each says. */
+/* TTL expiry. Depending on its action, an expired file or directory is freed, deleted from the
+ * namespace and the UFS, or deleted from the namespace only. */
 #ifndef ALX_MASTER_TTL_H
 #define ALX_MASTER_TTL_H
 
@@ -8,9 +8,8 @@
 
 struct master;
 
-/* Look through all inodes with a TTL once. Waits for UFSs and the journal: on a thread where that
- * holds up nothing else. Gives up soon after *stop became true. What fails is left for the next
- * time. */
+/* Check every inode with a TTL once. Blocks on UFSs and the journal, so use a dedicated thread.
+ * Return soon after *stop is set. Failures are retried by the next check. */
 void ttl_check(struct master *master, const _Atomic bool *stop);
 
 #endif

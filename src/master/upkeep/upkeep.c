@@ -1,5 +1,5 @@
-/* One thread runs what is due, in turn. What may wait for a UFS runs in a pool of its own, so that a
- * UFS that stands still does not keep lost workers from being seen. */
+/* One thread runs the due tasks in turn. Tasks that may block on a UFS run in a separate pool, so
+ * that a hung UFS does not delay the detection of lost workers. */
 #include "master/upkeep/upkeep.h"
 
 #include <inttypes.h>
@@ -28,7 +28,7 @@
 #include "master/upkeep/ttl.h"
 
 #define TICK_MS 500u
-#define WAITING_THREADS 11u /* one for each kind */
+#define WAITING_THREADS 11u /* one per blocking task */
 #define WAITING_QUEUE_MAX 16u
 
 enum chore_kind {
@@ -62,7 +62,7 @@ struct upkeep {
     pthread_cond_t changed;
     bool stopping; /* under the lock */
     _Atomic bool stop;
-    struct pool *waiting; /* what asks UFSs, other masters, or much of a metastore on disk */
+    struct pool *waiting; /* for tasks that block on UFSs, other masters or the metastore */
     struct pool_job ttl_job, root_job, clean_job, priorities_job, lost_job, moves_job, wanted_job,
         leaving_job, hurry_job, roster_job, abandoned_job;
     _Atomic bool ttl_running, root_running, clean_running, priorities_running, lost_running,
@@ -73,13 +73,13 @@ struct upkeep {
     uint64_t lost_epoch; /* see check_after_registration() */
     struct roster roster;
     bool root_writable;        /* as run_root_ufs() last found */
-    uint64_t since_ms[CHORES]; /* when its interval began; 0: it has not run, and is to at once */
+    uint64_t since_ms[CHORES]; /* start of the current interval; 0: run at once */
     uint64_t keys_version;
     uint64_t conf_number,
-        hurried_number; /* conf_updates.number: what holds, and what workers were hurried for */
+        hurried_number; /* conf_updates.number: applied, and announced to workers */
 };
 
-/* --- Chores --- */
+/* --- Tasks --- */
 
 static void apply_overrides(struct upkeep *upkeep)
 {
@@ -95,8 +95,8 @@ static void apply_overrides(struct upkeep *upkeep)
     }
 }
 
-/* Surplus copies of files with replication_max. What no store has is left alone: the copy that stays might be one
- * that its worker evicts. */
+/* Remove replicas beyond replication_max. Unpersisted files are skipped, because the remaining
+ * replica might be an evictable one. */
 static void trim_file(struct master *master, uint64_t file_id)
 {
     struct arena *arena = arena_new(1u << 20);
@@ -105,7 +105,7 @@ static void trim_file(struct master *master, uint64_t file_id)
     int32_t keep;
 
     if (arena == NULL) {
-        return; /* the next time has another chance */
+        return; /* the next run retries */
     }
     do {
         keep = -1;
@@ -164,7 +164,8 @@ static void run_ttl(struct pool_job *job)
     atomic_store(&upkeep->ttl_running, false);
 }
 
-/* Asynchronous writes succeed whether or not the UFS takes them, so their writers never notice. */
+/* Check that the root UFS is writable. Asynchronous writes succeed regardless, so writers never
+ * notice. */
 static void check_root_writable(struct upkeep *upkeep, const struct ufs_mount *mount,
                                 struct ufs *ufs)
 {
@@ -176,7 +177,7 @@ static void check_root_writable(struct upkeep *upkeep, const struct ufs_mount *m
     }
     code = mount->read_only ? ALX_OK : ufs_check_writable(ufs, "/", &now);
     if (code != ALX_OK && code != ALX_PERMISSION_DENIED) {
-        return; /* not known: the next run asks again */
+        return; /* unknown: the next run retries */
     }
     now.code = code;
     upkeep->root_writable = code == ALX_OK;
@@ -218,9 +219,9 @@ static void clean_up(struct upkeep *upkeep, int64_t mount_id)
     struct ufs *ufs;
 
     if (ufs_mounts_get(upkeep->master->mounts, mount_id, &mount, &err) != ALX_OK) {
-        return; /* unmounted by now */
+        return; /* unmounted meanwhile */
     }
-    /* A local one hides what is left, and removes it with its directory. */
+    /* A local UFS hides leftovers and removes them with their directory. */
     if (!mount->read_only && strcmp(ufs_type_of_uri(mount->uri), "local") != 0 &&
         (ufs_mount_open(mount, true, &ufs, &err) != ALX_OK || ufs_clean_up(ufs, &err) != ALX_OK)) {
         LOG_WARN("event=ufs_not_cleaned_up ufs=%s error=\"%s\" action=retry_later",
@@ -254,7 +255,7 @@ static void run_priorities(struct pool_job *job)
     atomic_store(&upkeep->priorities_running, false);
 }
 
-/* For struct lost_files: in the namespace. */
+/* The mark callback of struct lost_files: journal the state change. */
 static bool mark_files(void *context, Alluxd__Journal__SetAttributes *set)
 {
     const struct upkeep *upkeep = context;
@@ -339,8 +340,8 @@ static void run_hurry(struct pool_job *job)
     atomic_store(&upkeep->hurry_running, false);
 }
 
-/* One at a time of its kind: while the last one waits for a UFS, no other is started. */
-static void start_waiting(struct upkeep *upkeep, struct pool_job *job, _Atomic bool *running)
+/* Submit a blocking task, unless its previous run has not finished. */
+static void submit_blocking(struct upkeep *upkeep, struct pool_job *job, _Atomic bool *running)
 {
     struct alx_error err;
 
@@ -359,12 +360,12 @@ static void hurry_workers(struct upkeep *upkeep)
     }
     upkeep->hurried_number = upkeep->conf_number;
     if (journal_phase(upkeep->master->journal) == JOURNAL_LEADER) {
-        start_waiting(upkeep, &upkeep->hurry_job, &upkeep->hurry_running);
+        submit_blocking(upkeep, &upkeep->hurry_job, &upkeep->hurry_running);
     }
 }
 
-/* A worker that registers may bring LOST files back. Once all workers have reported, it is also
- * known what it came back without. Neither waits for the periodic check. */
+/* Check for lost files without waiting for the periodic check. A registering worker may bring LOST
+ * files back. Once all workers have reported, it is also known which blocks did not return. */
 static void check_after_registration(struct upkeep *upkeep)
 {
     struct block_master *blocks = upkeep->master->blocks;
@@ -372,7 +373,7 @@ static void check_after_registration(struct upkeep *upkeep)
 
     if (epoch != upkeep->lost_epoch && !atomic_load(&upkeep->lost_running)) {
         upkeep->lost_epoch = epoch;
-        start_waiting(upkeep, &upkeep->lost_job, &upkeep->lost_running);
+        submit_blocking(upkeep, &upkeep->lost_job, &upkeep->lost_running);
     }
 }
 
@@ -395,68 +396,68 @@ static void run_chore(struct upkeep *upkeep, enum chore_kind kind)
         ufs_mounts_reap(master->mounts);
         break;
     case CHORE_LOST_FILES:
-        start_waiting(upkeep, &upkeep->lost_job, &upkeep->lost_running);
+        submit_blocking(upkeep, &upkeep->lost_job, &upkeep->lost_running);
         break;
     case CHORE_REGISTRATIONS:
         check_after_registration(upkeep);
         break;
     case CHORE_ROSTER:
-        start_waiting(upkeep, &upkeep->roster_job, &upkeep->roster_running);
+        submit_blocking(upkeep, &upkeep->roster_job, &upkeep->roster_running);
         break;
     case CHORE_REPLICATION:
         check_surplus(upkeep);
-        start_waiting(upkeep, &upkeep->wanted_job, &upkeep->wanted_running);
+        submit_blocking(upkeep, &upkeep->wanted_job, &upkeep->wanted_running);
         break;
     case CHORE_LEAVING:
         if (block_master_any_leaving(master->blocks)) {
-            start_waiting(upkeep, &upkeep->leaving_job, &upkeep->leaving_running);
+            submit_blocking(upkeep, &upkeep->leaving_job, &upkeep->leaving_running);
         }
         break;
     case CHORE_INTEGRITY:
         check_integrity(upkeep);
         break;
     case CHORE_TTL:
-        start_waiting(upkeep, &upkeep->ttl_job, &upkeep->ttl_running);
+        submit_blocking(upkeep, &upkeep->ttl_job, &upkeep->ttl_running);
         break;
     case CHORE_ROOT_UFS:
-        start_waiting(upkeep, &upkeep->root_job, &upkeep->root_running);
+        submit_blocking(upkeep, &upkeep->root_job, &upkeep->root_running);
         break;
     case CHORE_CLEAN_UP:
-        start_waiting(upkeep, &upkeep->clean_job, &upkeep->clean_running);
+        submit_blocking(upkeep, &upkeep->clean_job, &upkeep->clean_running);
         break;
     case CHORE_SILENCE:
         ufs_mounts_end_silence(master->mounts);
         break;
     case CHORE_PRIORITIES:
-        start_waiting(upkeep, &upkeep->priorities_job, &upkeep->priorities_running);
+        submit_blocking(upkeep, &upkeep->priorities_job, &upkeep->priorities_running);
         break;
     case CHORE_BACKUP:
         backups_daily(master->backups);
         break;
     case CHORE_MOVES:
-        start_waiting(upkeep, &upkeep->moves_job, &upkeep->moves_running);
+        submit_blocking(upkeep, &upkeep->moves_job, &upkeep->moves_running);
         break;
     case CHORE_SYNC_POINTS:
         active_sync_check(master->active_sync);
         break;
-    case CHORE_COVERS: /* most clients never have the namespace compared */
+    case CHORE_COVERS: /* most clients never trigger a metadata sync */
         ufs_sync_covers(master->sync);
         break;
     case CHORE_ABANDONED:
-        start_waiting(upkeep, &upkeep->abandoned_job, &upkeep->abandoned_running);
+        submit_blocking(upkeep, &upkeep->abandoned_job, &upkeep->abandoned_running);
         break;
     case CHORES:
         break;
     }
 }
 
-/* --- When --- */
+/* --- Schedule --- */
 
 struct chore {
-    const char *interval_key; /* NULL: interval_ms */
+    const char *interval_key; /* NULL: use interval_ms */
     uint64_t interval_ms;
-    bool leads;    /* changes the namespace or asks UFSs: only the leader does it */
-    bool at_start; /* not first after the interval */
+    bool leads;    /* leader only: changes the namespace or accesses UFSs */
+    bool at_start; /* first run at startup instead of after one interval */
 };
 
 static const struct chore chores[CHORES] = {
@@ -490,7 +491,7 @@ static const struct chore chores[CHORES] = {
     [CHORE_ABANDONED] = {.interval_ms = 2000, .leads = true},
 };
 
-/* 0: switched off. */
+/* Return the task's interval, or 0 if it is disabled. */
 static uint64_t interval_of(const struct upkeep *upkeep, const struct chore *chore)
 {
     int64_t interval_ms = chore->interval_key == NULL
@@ -523,7 +524,7 @@ static void run_due(struct upkeep *upkeep)
             (chores[kind].leads && !leader)) {
             continue;
         }
-        /* A new namespace gets its root just after the master has begun to lead. */
+        /* A new namespace gets its root shortly after the master becomes the leader. */
         bool too_early = kind == CHORE_ROOT_UFS && !has_root(upkeep->master);
 
         upkeep->since_ms[kind] = too_early ? 0 : now;
@@ -544,7 +545,7 @@ static bool wait_tick(struct upkeep *upkeep)
     return go_on;
 }
 
-static void *run(void *context)
+static void *run_upkeep(void *context)
 {
     struct upkeep *upkeep = context;
     uint64_t now = clock_mono_ms(upkeep->master->clock);
@@ -559,7 +560,7 @@ static void *run(void *context)
     return NULL;
 }
 
-/* --- Life --- */
+/* --- Lifecycle --- */
 
 static void upkeep_free(struct upkeep *upkeep)
 {
@@ -581,21 +582,21 @@ enum alx_code upkeep_start(struct master *master, struct upkeep **out_upkeep, st
     }
     upkeep->master = master;
     upkeep->keys_version = UINT64_MAX;
-    upkeep->ttl_job.run = run_ttl;
-    upkeep->wanted_job.run = run_wanted;
-    upkeep->leaving_job.run = run_leaving;
-    upkeep->root_job.run = run_root_ufs;
-    upkeep->clean_job.run = run_clean_up;
-    upkeep->priorities_job.run = run_priorities;
-    upkeep->lost_job.run = run_lost_files;
-    upkeep->moves_job.run = run_moves;
-    upkeep->hurry_job.run = run_hurry;
-    upkeep->roster_job.run = run_roster;
-    upkeep->abandoned_job.run = run_abandoned;
+    upkeep->ttl_job.run_upkeep = run_ttl;
+    upkeep->wanted_job.run_upkeep = run_wanted;
+    upkeep->leaving_job.run_upkeep = run_leaving;
+    upkeep->root_job.run_upkeep = run_root_ufs;
+    upkeep->clean_job.run_upkeep = run_clean_up;
+    upkeep->priorities_job.run_upkeep = run_priorities;
+    upkeep->lost_job.run_upkeep = run_lost_files;
+    upkeep->moves_job.run_upkeep = run_moves;
+    upkeep->hurry_job.run_upkeep = run_hurry;
+    upkeep->roster_job.run_upkeep = run_roster;
+    upkeep->abandoned_job.run_upkeep = run_abandoned;
     roster_init(&upkeep->roster, master->conf, master->blocks);
     upkeep->lost_files = (struct lost_files){
         .ns = master->ns, .blocks = master->blocks, .mark = mark_files, .context = upkeep};
-    master_metrics_register(master); /* here, since the journal is there now */
+    master_metrics_register(master); /* needs the journal, which now exists */
     pthread_mutex_init(&upkeep->lock, NULL);
     pthread_cond_init(&upkeep->changed, NULL);
     code = pool_new("upkeep-waiting", WAITING_THREADS, WAITING_QUEUE_MAX, &upkeep->waiting, err);
@@ -603,11 +604,11 @@ enum alx_code upkeep_start(struct master *master, struct upkeep **out_upkeep, st
         upkeep_free(upkeep);
         return code;
     }
-    rc = pthread_create(&upkeep->thread, NULL, run, upkeep);
+    rc = pthread_create(&upkeep->thread, NULL, run_upkeep, upkeep);
     if (rc != 0) {
         pool_free(upkeep->waiting);
         upkeep_free(upkeep);
-        return alx_from_errno(err, rc, "starting the thread that looks after things");
+        return alx_from_errno(err, rc, "starting the upkeep thread");
     }
     *out_upkeep = upkeep;
     return ALX_OK;
@@ -624,8 +625,8 @@ void upkeep_stop(struct upkeep *upkeep)
     pthread_cond_broadcast(&upkeep->changed);
     pthread_mutex_unlock(&upkeep->lock);
     (void)pthread_join(upkeep->thread, NULL);
-    if (upkeep->conf_number != 0) { /* else the namespace may not be loaded yet */
-        apply_overrides(upkeep);    /* what came since the last tick is kept for the next start */
+    if (upkeep->conf_number != 0) { /* otherwise the namespace may not be loaded yet */
+        apply_overrides(upkeep);    /* save changes since the last tick for the next start */
     }
     ufs_sync_wait_covers(upkeep->master->sync);
     pool_free(upkeep->waiting);

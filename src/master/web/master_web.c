@@ -10,13 +10,13 @@
 /* --- Charts --- */
 
 #define REPORTS_MS                                                                                 \
-    30000u /* three reports of a client, as alluxio.user.metrics.heartbeat.interval has them by default */
+    30000u /* three client reports at the default alluxio.user.metrics.heartbeat.interval */
 
 enum line { LINE_READ, LINE_MISSED, LINE_WRITTEN, LINE_RPCS, LINE_HITS, LINE_USED, LINES };
 
 static const struct web_line lines[LINES] = {
     [LINE_READ] = {"Read from the cache", "bytes", true, REPORTS_MS},
-    [LINE_MISSED] = {"Read from the stores", "bytes", true, REPORTS_MS},
+    [LINE_MISSED] = {"Read from the UFS", "bytes", true, REPORTS_MS},
     [LINE_WRITTEN] = {"Written", "bytes", true, REPORTS_MS},
     [LINE_RPCS] = {"File operations", "", true},
     [LINE_HITS] = {"Cache hits", "percent", false},
@@ -73,7 +73,7 @@ static enum alx_code start_series(struct master *master, struct web_series **out
     return web_series_start(&options, out, err);
 }
 
-/* --- Life --- */
+/* --- Lifecycle --- */
 
 #define BROWSE_MS 5000
 
@@ -87,7 +87,7 @@ static enum alx_code start_server(struct master_web *web, struct alx_error *err)
         {"/api/v1/master/webui_config", web_site_config, site},
         {"/api/v1/master/webui_logs", web_site_logs, site},
         {"/api/v1/master/info", web_info, web},
-        {"/api/v1/webui_init", web_init, web}, /* whose pages they are */
+        {"/api/v1/webui_init", web_init, web}, /* lets the pages detect the server's role */
         {"/api/v1/master/webui_init", web_init, web},
         {"/api/v1/master/webui_overview", web_overview, web},
         {"/api/v1/master/webui_browse", web_browse, web},

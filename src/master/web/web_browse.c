@@ -1,6 +1,6 @@
-/* Directories and files, as a user without any rights of his own sees them: the leading master and a
- * worker are asked over the network, with a name that nobody has. So what is refused to others is refused
- * here, directories are loaded from their stores, and a standby shows the same. */
+/* Browse files as an unprivileged user. The page queries the leader and a worker over the network,
+ * under a user name that does not exist. Permissions therefore apply as for any client, directories
+ * are loaded from the UFS, and a standby shows the same as the leader. */
 #include <string.h>
 
 #include "alluxio/block_worker.pb-c.h"
@@ -16,22 +16,21 @@
 #define READ_BLOCK "/alluxio.grpc.block.BlockWorker/ReadBlock"
 #define RESPONSE_CHUNK_FIELD 1u
 #define CHUNK_DATA_FIELD 1u
-#define PAGE_ENTRIES 20 /* as Alluxio's pages */
+#define PAGE_ENTRIES 20 /* as in Alluxio */
 #define PAGE_ENTRIES_MAX 1000
-#define PREVIEW_BYTES 5120 /* likewise */
+#define PREVIEW_BYTES 5120 /* as in Alluxio */
 #define BLOCKS_SHOWN_MAX 1000u
 #define REPLY_BYTES (64u << 20)
 
-/* Which part is asked for: entries of a directory, or bytes of a file. */
+/* The requested range: entries of a directory, or bytes of a file. */
 struct part {
     int64_t offset;
-    bool from_end; /* it counts from there */
-    const char
-        *after;    /* the name before the first entry; NULL: @offset are passed over, one by one */
-    int64_t limit; /* entries */
+    bool from_end;     /* @offset counts from the end */
+    const char *after; /* start after this name; NULL: skip @offset entries, one by one */
+    int64_t limit;     /* entries */
 };
 
-/* Where @part begins in something of @total entries or bytes. */
+/* Return the start of @part within @total entries or bytes. */
 static int64_t begin_of(const struct part *part, int64_t total)
 {
     return !part->from_end ? part->offset : part->offset < total ? total - part->offset : 0;
@@ -83,7 +82,7 @@ static json_t *blocks_json(const Alluxio__Grpc__File__FileInfo *info)
     return array;
 }
 
-/* Alluxio's UIFileInfo, and the figures behind its texts. */
+/* Build Alluxio's UIFileInfo, plus the raw numbers behind its formatted fields. */
 static json_t *file_json(const struct conf *conf, const Alluxio__Grpc__File__FileInfo *info)
 {
     char mode[12];
@@ -109,7 +108,7 @@ static json_t *file_json(const struct conf *conf, const Alluxio__Grpc__File__Fil
 
 /* --- Directories --- */
 
-/* @to_read: PERMISSION_DENIED where only its name and size may be seen. */
+/* Get a status. With @to_read, fail with PERMISSION_DENIED unless the contents are readable. */
 static enum alx_code get_status(struct browsing *at, const char *path, bool to_read,
                                 const Alluxio__Grpc__File__FileInfo **out_info)
 {
@@ -117,9 +116,9 @@ static enum alx_code get_status(struct browsing *at, const char *path, bool to_r
     Alluxio__Grpc__File__GetStatusPOptions options = ALLUXIO__GRPC__FILE__GET_STATUS_POPTIONS__INIT;
     ProtobufCMessage *reply;
 
-    request.path = (char *)(uintptr_t)path; /* protobuf-c's structs know no const */
+    request.path = (char *)(uintptr_t)path; /* protobuf-c fields are not const */
     request.options = &options;
-    options.has_updatetimestamps = 1; /* looking at a page is no use of the file */
+    options.has_updatetimestamps = 1; /* browsing does not count as an access */
     options.updatetimestamps = 0;
     options.has_accessmode = to_read;
     options.accessmode = ALLUXIO__GRPC__BITS__READ;
@@ -131,10 +130,10 @@ static enum alx_code get_status(struct browsing *at, const char *path, bool to_r
     *out_info = ((const Alluxio__Grpc__File__GetStatusPResponse *)reply)->fileinfo;
     return *out_info != NULL
                ? ALX_OK
-               : alx_fail(&at->err, ALX_INTERNAL, "the master's answer has no file in it");
+               : alx_fail(&at->err, ALX_INTERNAL, "the master's reply contains no file");
 }
 
-/* A piece of the listing; however large the directory is, no more than this leaves the master. */
+/* Fetch one page of the listing. The master sends only that page, however large the directory. */
 static enum alx_code list_piece(struct browsing *at, const char *path, const struct part *part,
                                 const Alluxio__Grpc__File__ListStatusPartialPResponse **out_listing)
 {
@@ -175,7 +174,7 @@ static enum alx_code add_listing(struct browsing *at, json_t *page, const char *
     const Alluxio__Grpc__File__ListStatusPartialPResponse *listing;
     enum alx_code code = ALX_OK;
 
-    if (part->from_end) { /* the status need not know what the store has */
+    if (part->from_end) { /* the status may not count entries that only the UFS has */
         code = list_piece(at, path, &first, &listing);
         part->offset = code == ALX_OK ? begin_of(part, listing->filecount) : part->offset;
     }
@@ -195,7 +194,7 @@ static enum alx_code add_listing(struct browsing *at, json_t *page, const char *
 
 /* --- Content --- */
 
-/* A worker that has the block, else any. NULL: none runs. */
+/* Return a worker that has the block, or else any worker, or NULL. */
 static const Alluxio__Grpc__WorkerNetAddress *
 choose_worker(struct browsing *at, const Alluxio__Grpc__File__FileInfo *info, uint32_t index)
 {
@@ -236,14 +235,14 @@ static enum alx_code receive(struct browsing *at, struct rpc_channel *channel,
     request.block_id = (int64_t)id_block(id_container((uint64_t)info->fileid), piece->block);
     request.offset = (int64_t)piece->offset_bytes;
     request.length = request.chunk_size = (int64_t)piece->length_bytes;
-    if (info->persisted) { /* else only workers have it */
+    if (info->persisted) { /* otherwise only workers have it */
         request.open_ufs_block_options = &ufs;
         ufs.ufs_path = info->ufspath;
         ufs.has_offset_in_file = ufs.has_block_size = ufs.has_mountid = ufs.has_no_cache = 1;
         ufs.offset_in_file = (int64_t)start;
         ufs.block_size = (int64_t)(length - start < block_bytes ? length - start : block_bytes);
         ufs.mountid = info->mountid;
-        ufs.no_cache = 1; /* looking at a page changes nothing */
+        ufs.no_cache = 1; /* browsing must not change the cache */
     }
     code = rpc_stream_open(channel, READ_BLOCK, deadline_remaining_ms(&at->deadline), &stream,
                            &at->err);
@@ -254,8 +253,7 @@ static enum alx_code receive(struct browsing *at, struct rpc_channel *channel,
         code = call_fill(stream, &at->deadline, &fill, &at->err);
     }
     if (code == ALX_OK && fill.length_bytes < piece->length_bytes) {
-        code =
-            alx_fail(&at->err, ALX_OUT_OF_RANGE, "the file ends before the length that is known");
+        code = alx_fail(&at->err, ALX_OUT_OF_RANGE, "the file is shorter than its recorded length");
     }
     if (stream != NULL) {
         rpc_stream_half_close(stream);
@@ -264,7 +262,7 @@ static enum alx_code receive(struct browsing *at, struct rpc_channel *channel,
     return code;
 }
 
-/* Up to PREVIEW_BYTES from @offset on, to the end of its block at most. */
+/* Add up to PREVIEW_BYTES from @offset, stopping at the end of the block. */
 static enum alx_code add_content(struct browsing *at, json_t *page,
                                  const Alluxio__Grpc__File__FileInfo *info, uint64_t offset)
 {
@@ -293,7 +291,7 @@ static enum alx_code add_content(struct browsing *at, json_t *page,
     const Alluxio__Grpc__WorkerNetAddress *worker = choose_worker(at, info, piece.block);
 
     if (worker == NULL) {
-        return alx_fail(&at->err, ALX_UNAVAILABLE, "no worker runs that could read the file");
+        return alx_fail(&at->err, ALX_UNAVAILABLE, "no worker is available to read the file");
     }
     struct rpc_channel_options options = {
         .address = {.host = worker->host, .port = (uint16_t)worker->rpcport},
@@ -349,14 +347,14 @@ static enum alx_code fill_page(struct browsing *at, json_t *page, const char *pa
     }
     (void)json_object_set_new(page, "currentDirectory", file_json(at->web->master->conf, found));
     (void)json_object_set_new(page, "blockSizeBytes", web_size(found->blocksizebytes));
-    /* The arena is the next call's: what is needed of this one comes first. */
+    /* The next call reuses the arena, so use this reply first. */
     if (found->folder) {
         code = add_listing(at, page, path, &part);
     } else {
         part.offset = begin_of(&part, found->length);
         (void)json_object_set_new(page, "fileBlocks", blocks_json(found));
         (void)json_object_set_new(page, "blockCount", json_integer((json_int_t)found->n_blockids));
-        /* More users may see the file than read it, and workers ask nobody for permission. */
+        /* Check read permission here: visibility does not imply it, and workers do not check. */
         code = get_status(at, path, true, &found);
         code = code == ALX_OK ? add_content(at, page, found, (uint64_t)part.offset) : code;
     }
@@ -367,11 +365,11 @@ static enum alx_code fill_page(struct browsing *at, json_t *page, const char *pa
 int web_browse(void *context, const struct web_request *request, struct web_answer *answer)
 {
     const struct master_web *web = context;
-    const char *asked = web_argument(request, "path");
+    const char *requested = web_argument(request, "path");
     const struct part part = {
         .offset = web_count(request, "offset", 0),
         .from_end = web_argument(request, "end") != NULL,
-        .after = web_argument(request, "after"), /* ours: as fast wherever it is */
+        .after = web_argument(request, "after"), /* extension: equally fast at any position */
         .limit = web_count(request, "limit", PAGE_ENTRIES),
     };
     struct browsing at = {.web = web};
@@ -380,7 +378,7 @@ int web_browse(void *context, const struct web_request *request, struct web_answ
     json_t *page;
 
     if (part.offset < 0 || part.limit <= 0 || part.limit > PAGE_ENTRIES_MAX) {
-        return web_refuse(answer, 400, "offset is a number from 0 on, limit one from 1 to 1000");
+        return web_refuse(answer, 400, "offset must be at least 0, and limit from 1 to 1000");
     }
     if (!web_site_shows_files(web->master->conf)) {
         return web_refuse(answer, 403,
@@ -396,11 +394,11 @@ int web_browse(void *context, const struct web_request *request, struct web_answ
                               json_sprintf("%s:%u", web->master->host, web->master->rpc_port));
     at.arena = arena_new(REPLY_BYTES);
     deadline_start(&at.deadline, web->browse_ms, NULL);
-    at.deadline.strict = true; /* a browser is told that the store is slow */
+    at.deadline.strict = true; /* report a slow UFS instead of waiting */
     if (at.arena == NULL) {
         code = alx_fail(&at.err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-    } else if (asked != NULL && asked[0] != '\0') {
-        code = path_normalize(asked, path, &at.err);
+    } else if (requested != NULL && requested[0] != '\0') {
+        code = path_normalize(requested, path, &at.err);
     }
     code = code == ALX_OK ? fill_page(&at, page, path, part) : code;
     if (code != ALX_OK) {

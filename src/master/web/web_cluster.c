@@ -1,4 +1,5 @@
-/* What the cluster consists of. Alluxio's names and texts; beside them the figures that our pages use. */
+/* Masters, workers, tiers and mounts. Replies have Alluxio's field names and formatted values, plus
+ * the raw numbers that Alluxd's pages use. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,10 +14,10 @@
 #include "master/upkeep/master_metrics.h"
 #include "master/web/web_internal.h"
 
-#define STORES_WAIT_MS 2000u     /* a page is not kept waiting for longer by a store */
-#define STORES_BAD_MS 3000       /* one that fails is left alone for so long at least */
-#define STORES_CHARGING_MS 60000 /* one that charges for requests, while it is not in use */
-#define STORES_WRITES_MS 30000u  /* a write that has failed is shown for so long */
+#define UFS_WAIT_MS 2000u         /* longest that a page waits for a UFS */
+#define UFS_FAILING_MS 3000       /* minimum probe interval of a failing UFS */
+#define UFS_CHARGING_MS 60000     /* probe interval of an idle UFS that charges per request */
+#define UFS_WRITE_ERROR_MS 30000u /* how long a failed write is shown */
 
 /* --- Masters --- */
 
@@ -47,7 +48,7 @@ static const char *phase_name(enum journal_phase phase)
     return names[phase];
 }
 
-/* Only the leader knows how far the others are. */
+/* Describe a master. Only the leader knows the state of the others. */
 static json_t *member_json(const struct journal_member *member, bool leads,
                            const struct journal_status *status)
 {
@@ -74,7 +75,7 @@ static json_t *members_json(struct journal *journal, const struct journal_status
     return array;
 }
 
-/* As Alluxio's MasterInfo. */
+/* Build Alluxio's MasterInfo. */
 static json_t *master_info(const struct journal_member *member)
 {
     const char *address =
@@ -158,7 +159,7 @@ static json_t *worker_json(const Alluxio__Grpc__Block__WorkerInfo *worker)
     return info;
 }
 
-/* As Alluxio's pages show a worker. */
+/* Describe a worker with the fields of Alluxio's pages. */
 static json_t *node_json(const struct conf *conf, const Alluxio__Grpc__Block__WorkerInfo *worker,
                          int64_t now_ms)
 {
@@ -180,7 +181,7 @@ static json_t *node_json(const struct conf *conf, const Alluxio__Grpc__Block__Wo
     return node;
 }
 
-/* NULL: out of memory. */
+/* Return NULL if out of memory. */
 static json_t *workers_json(const struct master *master, bool lost, bool shown)
 {
     struct arena *arena = arena_new(WEB_ARENA_BYTES);
@@ -270,14 +271,15 @@ static void add_condition(json_t *info, const struct ufs_condition *found)
 }
 
 struct web_store {
-    struct ufs_condition found; /* of its mount */
-    bool asked;
-    uint64_t asked_ms;
-    /* Of one that charges. A sign is a call that has failed on this master, or that a worker has begun: workers try
-     * again for long before theirs fail. How many there were when it was asked, and now. */
-    int64_t sign_count, sign_count_now;
-    bool spared; /* it charges, no call of this master waits for it, and there is no new sign */
-    struct alx_error unwritten; /* why it does not take files, though it may answer */
+    struct ufs_condition found; /* result of the last probe */
+    bool probed;
+    uint64_t probed_ms;
+    /* For a UFS that charges: the activity count at the last probe, and now. It counts calls that
+     * failed on this master and calls that workers started, since workers retry for a long time
+     * before failing. */
+    int64_t activity, activity_now;
+    bool spared; /* it charges, has no call pending here, and shows no new activity */
+    struct alx_error write_error; /* why writes fail, although it may respond */
 };
 
 struct web_stores {
@@ -285,7 +287,7 @@ struct web_stores {
     size_t count;
 };
 
-static void count_signs(void *context, struct ufs_mount *mount, struct ufs *ufs)
+static void count_activity(void *context, struct ufs_mount *mount, struct ufs *ufs)
 {
     const struct web_stores *stores = context;
 
@@ -293,26 +295,26 @@ static void count_signs(void *context, struct ufs_mount *mount, struct ufs *ufs)
         struct web_store *store = &stores->all[i];
 
         if (store->found.mount_id == mount->mount_id) {
-            store->sign_count_now =
-                ufs_failure_count(ufs) + cluster_metrics_ufs_calls(ufs_uri(ufs));
-            store->spared = !ufs_is_asked(ufs) && store->sign_count_now == store->sign_count;
+            store->activity_now = ufs_failure_count(ufs) + cluster_metrics_ufs_calls(ufs_uri(ufs));
+            store->spared = !ufs_is_asked(ufs) && store->activity_now == store->activity;
         }
     }
 }
 
-/* A page that comes back after @refresh_ms gets a new answer; many pages cost a store twice as much as one at most. */
+/* Return true if the last probe is recent enough. A page that reloads after @refresh_ms gets a new
+ * result, and any number of pages cause at most twice the probes of one. */
 static bool is_fresh(const struct web_store *store, uint64_t now_ms, int64_t refresh_ms)
 {
-    int64_t age_ms = (int64_t)(now_ms - store->asked_ms);
-    int64_t rest_ms = store->found.error.code != ALX_OK ? STORES_BAD_MS
-                      : store->spared                   ? STORES_CHARGING_MS
+    int64_t age_ms = (int64_t)(now_ms - store->probed_ms);
+    int64_t rest_ms = store->found.error.code != ALX_OK ? UFS_FAILING_MS
+                      : store->spared                   ? UFS_CHARGING_MS
                                                         : 0;
 
-    return store->asked && (age_ms < refresh_ms / 2 || age_ms < rest_ms);
+    return store->probed && (age_ms < refresh_ms / 2 || age_ms < rest_ms);
 }
 
-/* What this mount's store said last, or nothing yet. */
-static struct web_store recall(const struct master_web *web, int64_t mount_id)
+/* Return the last probe result for a mount, or an empty one. */
+static struct web_store last_probe(const struct master_web *web, int64_t mount_id)
 {
     for (size_t i = 0; i < web->store_count; i++) {
         if (web->stores[i].found.mount_id == mount_id) {
@@ -322,35 +324,35 @@ static struct web_store recall(const struct master_web *web, int64_t mount_id)
     return (struct web_store){.found = {.mount_id = mount_id}};
 }
 
-/* Those whose answer is too old. False: out of memory. */
-static bool ask_stores(const struct master *master, struct web_store *stores, size_t count)
+/* Probe each UFS whose result is stale. Return false if out of memory. */
+static bool probe_stale(const struct master *master, struct web_store *stores, size_t count)
 {
     struct ufs_condition *found = calloc(count + 1, sizeof(*found));
     uint64_t now_ms = clock_mono_ms(master->clock);
     int64_t refresh_ms = conf_ms(master->conf, CONF_ALLUXIO_WEB_REFRESH_INTERVAL);
-    size_t asked = 0;
+    size_t probed = 0;
 
     if (found == NULL) {
         return false;
     }
     for (size_t i = 0; i < count; i++) {
-        stores[i].spared = false; /* unless it is open */
+        stores[i].spared = false; /* set again below if it is open */
     }
-    ufs_mounts_visit_open(master->mounts, count_signs, &(struct web_stores){stores, count});
+    ufs_mounts_visit_open(master->mounts, count_activity, &(struct web_stores){stores, count});
     for (size_t i = 0; i < count; i++) {
         if (!is_fresh(&stores[i], now_ms, refresh_ms)) {
-            found[asked++].mount_id = stores[i].found.mount_id;
+            found[probed++].mount_id = stores[i].found.mount_id;
         }
     }
-    ufs_survey(master->mounts, true, STORES_WAIT_MS, found, asked);
+    ufs_survey(master->mounts, true, UFS_WAIT_MS, found, probed);
     for (size_t i = count; i > 0; i--) {
         if (!is_fresh(&stores[i - 1], now_ms, refresh_ms)) {
             struct web_store *store = &stores[i - 1];
 
-            store->found = found[--asked];
-            store->asked = true;
-            store->asked_ms = clock_mono_ms(master->clock);
-            store->sign_count = store->sign_count_now;
+            store->found = found[--probed];
+            store->probed = true;
+            store->probed_ms = clock_mono_ms(master->clock);
+            store->activity = store->activity_now;
         }
     }
     free(found);
@@ -364,14 +366,14 @@ static void note_write_errors(void *context, struct ufs_mount *mount, struct ufs
     for (size_t i = 0; i < stores->count; i++) {
         struct web_store *store = &stores->all[i];
 
-        if (store->found.mount_id != mount->mount_id || store->unwritten.code != ALX_OK) {
+        if (store->found.mount_id != mount->mount_id || store->write_error.code != ALX_OK) {
             continue;
         }
-        if (ufs_has_refused(ufs, STORES_WRITES_MS)) {
-            (void)alx_fail(&store->unwritten, ALX_UNAVAILABLE,
+        if (ufs_has_refused(ufs, UFS_WRITE_ERROR_MS)) {
+            (void)alx_fail(&store->write_error, ALX_UNAVAILABLE,
                            "it has just refused a change: it is read-only or full");
-        } else if (cluster_metrics_ufs_write_failed(ufs_uri(ufs), STORES_WRITES_MS)) {
-            (void)alx_fail(&store->unwritten, ALX_UNAVAILABLE,
+        } else if (cluster_metrics_ufs_write_failed(ufs_uri(ufs), UFS_WRITE_ERROR_MS)) {
+            (void)alx_fail(&store->write_error, ALX_UNAVAILABLE,
                            "workers have just failed to write to it");
         }
     }
@@ -384,26 +386,27 @@ static void note_refusal(void *context, int64_t mount_id, const char *reason)
     for (size_t i = 0; i < stores->count; i++) {
         struct web_store *store = &stores->all[i];
 
-        if (store->found.mount_id == mount_id && store->unwritten.code == ALX_OK) {
-            (void)alx_fail(&store->unwritten, ALX_UNAVAILABLE, "files wait to be written to it: %s",
-                           reason);
+        if (store->found.mount_id == mount_id && store->write_error.code == ALX_OK) {
+            (void)alx_fail(&store->write_error, ALX_UNAVAILABLE,
+                           "files wait to be written to it: %s", reason);
         }
     }
 }
 
-/* A store that is full or read-only answers as any other. Nothing is written to try it: those who write tell. */
-static void find_unwritten(const struct master *master, struct web_store *all, size_t count)
+/* Find the UFSs that reject writes. A full or read-only UFS passes the probe, which never writes,
+ * so use the errors of real writers. */
+static void find_write_errors(const struct master *master, struct web_store *all, size_t count)
 {
     struct web_stores stores = {all, count};
 
     for (size_t i = 0; i < count; i++) {
-        alx_error_clear(&all[i].unwritten);
+        alx_error_clear(&all[i].write_error);
     }
     persist_visit_refusals(master->persist, note_refusal, &stores);
     ufs_mounts_visit_open(master->mounts, note_write_errors, &stores);
 }
 
-/* NULL: out of memory. Under stores_lock. */
+/* Return NULL if out of memory. The caller holds stores_lock. */
 static json_t *stores_json(struct master_web *web)
 {
     const struct master *master = web->master;
@@ -415,21 +418,21 @@ static json_t *stores_json(struct master_web *web)
     namespace_rdlock(master->ns);
     stores = calloc(namespace_mount_count(master->ns) + 1, sizeof(*stores));
     for (; stores != NULL && namespace_mount_at(master->ns, count, &mount); count++) {
-        stores[count] = recall(web, mount.id);
+        stores[count] = last_probe(web, mount.id);
         (void)json_array_append_new(infos, mount_json(&mount));
     }
     namespace_rdunlock(master->ns);
-    if (stores == NULL || !ask_stores(master, stores, count)) {
+    if (stores == NULL || !probe_stale(master, stores, count)) {
         free(stores);
         json_decref(infos);
         return NULL;
     }
-    find_unwritten(master, stores, count);
+    find_write_errors(master, stores, count);
     for (size_t i = 0; i < count; i++) {
         struct ufs_condition shown = stores[i].found;
 
         if (shown.error.code == ALX_OK) {
-            shown.error = stores[i].unwritten;
+            shown.error = stores[i].write_error;
         }
         add_condition(json_array_get(infos, i), &shown);
     }
@@ -451,7 +454,7 @@ int web_mount_table(void *context, const struct web_request *request, struct web
     return web_reply(answer, json_pack("{s:b, s:o}", "debug", 0, "mountPointInfos", infos));
 }
 
-/* By mount point, as /info has them. */
+/* Return the mounts keyed by mount point, for /info. */
 static json_t *mount_points_json(const struct master *master)
 {
     json_t *object = json_object();
@@ -474,7 +477,7 @@ static json_t *mount_points_json(const struct master *master)
     return object;
 }
 
-/* --- The whole --- */
+/* --- Overview --- */
 
 static json_t *address_text(const struct master *master)
 {
@@ -499,7 +502,7 @@ int web_init(void *context, const struct web_request *request, struct web_answer
                   "address", address_text(web->master), "version", web->master->version));
 }
 
-/* What Alluxio's overview says of the journal. */
+/* Add the journal fields of Alluxio's overview. */
 static void add_journal(json_t *overview, const struct journal_status *status)
 {
     json_t *disk = json_array();
@@ -577,7 +580,7 @@ int web_info(void *context, const struct web_request *request, struct web_answer
     const struct master *master = web->master;
     struct block_totals totals;
 
-    (void)request; /* raw_configuration: values are shown as they are in effect */
+    (void)request; /* raw_configuration is ignored: effective values are shown */
     block_master_totals(master->blocks, &totals);
     return web_reply(
         answer,

@@ -1,5 +1,5 @@
-/* The overview's comparison of configurations: the report of `fsadmin doctor` in the shape of Alluxio's JSON. It
- * may be polled, so it waits for no other master. */
+/* The configuration check on the overview: the report of `fsadmin doctor` in Alluxio's JSON format.
+ * It may be polled, so it does not query the other masters. */
 #include <string.h>
 
 #include "common/base/messages.h"
@@ -30,7 +30,7 @@ static json_t *property_json(const Alluxio__Grpc__Meta__InconsistentProperty *pr
     return json_pack("{s:o, s:o}", "name", web_text(property->name), "values", values);
 }
 
-/* Returns how many there are. */
+/* Add the properties of one scope and return their number. */
 static size_t add_scope(json_t *scopes, const char *scope,
                         const Alluxio__Grpc__Meta__InconsistentProperties *all, struct arena *arena)
 {

@@ -1,4 +1,4 @@
-/* Files that are wholly cached. There may be many millions, so that only some are looked at. */
+/* List fully cached files. There may be millions, so only a sample is examined. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,17 +10,17 @@
 
 #define FILES_MAX 10000
 #define PAGE_FILES 20
-#define BLOCKS_MAX 100000u /* looked for, of all files together */
+#define BLOCKS_MAX 100000u /* blocks checked, over all files */
 
 struct cached_file {
     char *path;              /* owned */
-    struct inode_view inode; /* its texts are gone, but for the next ones */
+    struct inode_view inode; /* its strings are invalid; see the copies below */
     char owner[256], group[256];
 };
 
-/* All its blocks are on workers, and everybody may see it. */
-static bool look(const struct master *master, const struct caller *caller, uint64_t file_id,
-                 unsigned *blocks_left, struct cached_file *out)
+/* Fill @out and return true if the file is fully cached and visible to every user. */
+static bool get_cached_file(const struct master *master, const struct caller *caller,
+                            uint64_t file_id, unsigned *blocks_left, struct cached_file *out)
 {
     char path[PATH_BUFFER_BYTES];
     struct memory_read read = {0};
@@ -49,7 +49,7 @@ static bool look(const struct master *master, const struct caller *caller, uint6
     return out->path != NULL;
 }
 
-static int compare(const void *a, const void *b)
+static int compare_paths(const void *a, const void *b)
 {
     return strcmp(((const struct cached_file *)a)->path, ((const struct cached_file *)b)->path);
 }
@@ -69,8 +69,8 @@ static json_t *file_json(const struct conf *conf, const struct cached_file *file
                      "pinned", (int)inode->pinned);
 }
 
-/* Returns how many. */
-static size_t collect(const struct master *master, struct cached_file *files, size_t max)
+/* Collect up to @max cached files, sorted by path, and return their number. */
+static size_t collect_files(const struct master *master, struct cached_file *files, size_t max)
 {
     const struct group_list *groups = groups_lookup(master->groups, WEB_USER);
     uint64_t *ids = malloc(max * sizeof(*ids));
@@ -82,12 +82,13 @@ static size_t collect(const struct master *master, struct cached_file *files, si
         caller_init(&caller, &master->permission, WEB_USER, groups);
         sampled = block_master_sample(master->blocks, ids, max);
         for (size_t i = 0; i < sampled; i++) {
-            count += look(master, &caller, id_file_of_block(ids[i]), &blocks_left, &files[count]);
+            count += get_cached_file(master, &caller, id_file_of_block(ids[i]), &blocks_left,
+                                     &files[count]);
         }
     }
     group_list_unref(groups);
     free(ids);
-    qsort(files, count, sizeof(*files), compare);
+    qsort(files, count, sizeof(*files), compare_paths);
     return count;
 }
 
@@ -104,7 +105,7 @@ int web_data(void *context, const struct web_request *request, struct web_answer
 
     if (offset < 0 || limit < 0) {
         json_decref(shown);
-        return web_refuse(answer, 400, "offset and limit are numbers from 0 on");
+        return web_refuse(answer, 400, "offset and limit must be at least 0");
     }
     if (!web_site_shows_files(master->conf)) {
         json_decref(shown);
@@ -117,7 +118,7 @@ int web_data(void *context, const struct web_request *request, struct web_answer
         json_decref(shown);
         return 500;
     }
-    count = collect(master, files, (size_t)max);
+    count = collect_files(master, files, (size_t)max);
     for (size_t i = (size_t)offset; i < count && i - (size_t)offset < (size_t)limit; i++) {
         (void)json_array_append_new(shown, file_json(master->conf, &files[i]));
     }

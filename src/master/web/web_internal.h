@@ -1,5 +1,5 @@
-/* What the files of this folder share. Handlers have the struct master_web as their context, and run on
- * threads of their connections. */
+/* Internals of the master's web port. A handler's context is the struct master_web, and it runs on
+ * its connection's thread. */
 #ifndef ALX_MASTER_WEB_INTERNAL_H
 #define ALX_MASTER_WEB_INTERNAL_H
 
@@ -17,19 +17,19 @@ struct master_web {
     struct web_server *server;
     struct web_server *job_server; /* NULL: none */
     struct web_site site;
-    /* As whom the pages ask for files: the masters, which may be others, and the workers. */
+    /* The anonymous client through which the pages query the masters and workers. */
     struct rpc_client *rpc;
     struct master_link *masters;
-    int64_t browse_ms; /* for all that one page of files needs */
-    /* What the stores said last: however many look at the page, each store is asked once. */
+    int64_t browse_ms; /* deadline for one browse page */
+    /* The last UFS probe results, shared by all viewers so that each UFS is probed once. */
     pthread_mutex_t stores_lock;
     struct web_store *stores;
     size_t store_count;
 };
 
-/* Alluxio's strings for the role. */
+/* Return Alluxio's name for the role. */
 const char *web_role(const struct journal_status *status);
-/* *out_journal NULL: @out is all zero. */
+/* Return the journal and its status. Before it is opened, return NULL with an empty status. */
 struct journal *web_journal(const struct master_web *web, struct journal_status *out);
 
 /* web_cluster.c */
@@ -41,21 +41,22 @@ int web_workers(void *context, const struct web_request *request, struct web_ans
 int web_mount_table(void *context, const struct web_request *request, struct web_answer *answer);
 int web_shown_metrics(void *context, const struct web_request *request, struct web_answer *answer);
 int web_value(void *context, const struct web_request *request, struct web_answer *answer);
-/* The workers as messages in @arena. */
-#define WEB_ARENA_BYTES (64u << 20) /* some thousand workers */
+/* List the workers as messages in @arena. */
+#define WEB_ARENA_BYTES (64u << 20) /* a few thousand workers */
 size_t web_list_workers(const struct master *master, bool lost, struct arena *arena,
                         Alluxio__Grpc__Block__WorkerInfo ***out);
 
-/* web_problems.c: what an operator should see first, the worst of each kind first:
- * [{"level":"error"|"warning"|"note","page":"workers",...,"text":"..."}, ...] */
+/* web_problems.c: the problems that an operator should see first, most severe first within each
+ * group: [{"level":"error"|"warning"|"note","page":"workers",...,"text":"..."}, ...] */
 json_t *web_problems(const struct master_web *web);
-/* Those of workers and of space, of which only @master->conf and blocks are needed. */
+/* Return only the worker and space problems. Uses only the conf and blocks of @master. */
 json_t *web_worker_problems(const struct master *master);
-/* A live worker of which nothing was heard for so long is silent: it has missed three heartbeats. */
+/* Return the seconds (three heartbeats) after which a live worker counts as silent. */
 int64_t web_silent_s(const struct conf *conf);
 unsigned web_silent_workers(const struct master *master);
 
-/* web_conf_check.c: the fields "configCheck...", of this master and its workers. None where memory runs out. */
+/* web_conf_check.c: add the "configCheck..." fields for this master and its workers. They are
+ * omitted if out of memory. */
 void web_add_conf_check(json_t *overview, struct master *master);
 
 /* web_browse.c */

@@ -1,5 +1,5 @@
-/* Jobs, and how far they are. The leading master is asked as web_browse.c does it: so a standby shows the same, and nobody
- * sees a path that he would not find on that page. */
+/* Jobs and their progress. As in web_browse.c, the page queries the leader as an unprivileged user.
+ * A standby therefore shows the same, and only paths visible on the browse page appear. */
 #include <inttypes.h>
 
 #include "alluxd/jobs.pb-c.h"
@@ -18,7 +18,7 @@ static json_t *job_json(const struct conf *conf, const Alluxd__Jobs__Job *job)
         &alluxd__jobs__state__descriptor, (int)progress->state);
     json_t *shown =
         json_pack("{s:o, s:s, s:o, s:o, s:o, s:o, s:s, s:o, s:o}", "id",
-                  json_sprintf("%" PRId64, job->id), /* too long for the numbers of a browser */
+                  json_sprintf("%" PRId64, job->id), /* too large for a JavaScript number */
                   "kind",
                   copy == NULL ? "load"
                   : copy->move ? "move"
@@ -44,7 +44,7 @@ static enum alx_code add_jobs(const struct master_web *web, struct arena *arena,
     ProtobufCMessage *reply;
     struct deadline deadline;
 
-    request.path = (char *)(uintptr_t) ""; /* protobuf-c's structs know no const */
+    request.path = (char *)(uintptr_t) ""; /* protobuf-c fields are not const */
     deadline_start(&deadline, web->browse_ms, NULL);
     deadline.strict = true;
     if (master_call(web->masters, &deadline, GET_JOBS, &request.base,

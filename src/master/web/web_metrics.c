@@ -1,4 +1,4 @@
-/* What Alluxio's metrics page shows, of the same metrics that /metrics/json/ has. */
+/* The data of Alluxio's metrics page, derived from the metrics in /metrics/json/. */
 #include <limits.h>
 #include <mntent.h>
 #include <stdio.h>
@@ -16,8 +16,8 @@ static int64_t value(const json_t *metrics, const char *name)
     return (int64_t)json_integer_value(json_object_get(metrics, name));
 }
 
-/* {store: figure} of the metrics that have one for each store. */
-static json_t *per_store(json_t *metrics, const char *prefix)
+/* Return {UFS: value} for the per-UFS metrics with @prefix. */
+static json_t *per_ufs(json_t *metrics, const char *prefix)
 {
     json_t *object = json_object(), *figure;
     size_t bytes = strlen(prefix);
@@ -32,7 +32,7 @@ static json_t *per_store(json_t *metrics, const char *prefix)
     return object;
 }
 
-/* Calls are counted under names that end in "Ops". */
+/* Return the RPC counters, whose names end in "Ops", or with !@calls the other counters. */
 static json_t *operations(bool calls)
 {
     json_t *all = web_counters("Master."), *object = json_object(), *counter;
@@ -80,7 +80,7 @@ static void add_sums(json_t *page, const json_t *metrics)
     }
 }
 
-/* Name in @disk the device and mount point under which @folder, a real path, lies. */
+/* Add to @disk the device and mount point that contain @folder, a real path. */
 static void add_device(json_t *disk, const char *folder)
 {
     FILE *table = setmntent("/proc/self/mounts", "re");
@@ -94,7 +94,7 @@ static void add_device(json_t *disk, const char *folder)
     while (getmntent_r(table, &entry, line, sizeof(line)) != NULL) {
         size_t bytes = strcmp(entry.mnt_dir, "/") == 0 ? 0 : strlen(entry.mnt_dir);
 
-        /* Of two at the same point the later covers the earlier. */
+        /* A later mount at the same point hides an earlier one. */
         if (bytes >= longest && strncmp(folder, entry.mnt_dir, bytes) == 0 &&
             (folder[bytes] == '/' || folder[bytes] == '\0')) {
             longest = bytes;
@@ -102,10 +102,10 @@ static void add_device(json_t *disk, const char *folder)
             (void)json_object_set_new(disk, "mountPath", web_text(entry.mnt_dir));
         }
     }
-    (void)endmntent(table); /* read only */
+    (void)endmntent(table); /* read-only */
 }
 
-/* The journal's disk as df(1) tells of it; none where that fails. */
+/* Return the usage of the journal's disk as df(1) reports it, or an empty array on failure. */
 static json_t *journal_disks(const struct conf *conf)
 {
     char folder[PATH_MAX];
@@ -128,7 +128,7 @@ static json_t *journal_disks(const struct conf *conf)
     return json_pack("[o]", disk);
 }
 
-/* ISO 8601, in UTC. */
+/* Format a time as ISO 8601, in UTC. */
 static json_t *checkpoint_time(int64_t wall_ms)
 {
     time_t seconds = (time_t)(wall_ms / 1000);
@@ -174,8 +174,8 @@ int web_shown_metrics(void *context, const struct web_request *request, struct w
         "masterCapacityUsedPercentage", used, "masterCapacityFreePercentage", 100 - used,
         "masterUnderfsCapacityUsedPercentage", ufs_used, "masterUnderfsCapacityFreePercentage",
         100 - ufs_used, "operationMetrics", operations(false), "rpcInvocationMetrics",
-        operations(true), "ufsReadSize", per_store(metrics, "Cluster.BytesReadPerUfs.UFS:"),
-        "ufsWriteSize", per_store(metrics, "Cluster.BytesWrittenPerUfs.UFS:"), "ufsOps",
+        operations(true), "ufsReadSize", per_ufs(metrics, "Cluster.BytesReadPerUfs.UFS:"),
+        "ufsWriteSize", per_ufs(metrics, "Cluster.BytesWrittenPerUfs.UFS:"), "ufsOps",
         "timeSeriesMetrics", web_series_json(web->site.series));
 
     (void)request;

@@ -9,11 +9,11 @@
 #include "master/web/web_internal.h"
 
 #define SILENT_S_MIN 3
-#define LAG_ENTRIES 1000u /* more than what is on its way under load */
+#define LAG_ENTRIES 1000u /* more than is normally in flight under load */
 #define FULL_PERCENT 95
-#define NAMES_MAX 5u /* named in one sentence */
+#define NAMES_MAX 5u /* listed per message */
 
-/* Levels: an error wants somebody now, a warning soon; a note explains what may surprise. */
+/* An error needs attention now, and a warning soon. A note explains surprising behaviour. */
 static const char *const levels[] = {"error", "warning", "note"};
 enum level { LEVEL_ERROR, LEVEL_WARNING, LEVEL_NOTE, LEVELS };
 
@@ -21,14 +21,14 @@ struct problems {
     json_t *lists[LEVELS];
 };
 
-static void ALX_PRINTF(4, 5)
-    add(struct problems *problems, enum level level, const char *page, const char *format, ...)
+static void ALX_PRINTF(4, 5) add_problem(struct problems *problems, enum level level,
+                                         const char *page, const char *format, ...)
 {
     char text[1024];
     va_list args;
 
     va_start(args, format);
-    (void)vsnprintf(text, sizeof(text), format, args); /* cutting is meant */
+    (void)vsnprintf(text, sizeof(text), format, args); /* truncation is intended */
     va_end(args);
     (void)json_array_append_new(
         problems->lists[level],
@@ -49,14 +49,16 @@ static void find_members(struct problems *problems, struct journal *journal)
             continue;
         }
         if (!member->reachable) {
-            add(problems, LEVEL_ERROR, "masters", "Master %s does not answer.", member->address);
+            add_problem(problems, LEVEL_ERROR, "masters", "Master %s is unreachable.",
+                        member->address);
         } else if (member->lag > LAG_ENTRIES || member->late || member->wants_checkpoint) {
-            add(problems, LEVEL_WARNING, "masters", "Master %s is %llu changes behind.",
-                member->address, (unsigned long long)member->lag);
+            add_problem(problems, LEVEL_WARNING, "masters", "Master %s is %llu changes behind.",
+                        member->address, (unsigned long long)member->lag);
         }
         if (member->no_room) {
-            add(problems, LEVEL_WARNING, "masters",
-                "Master %s has no room for a longer journal: it could not lead.", member->address);
+            add_problem(problems, LEVEL_WARNING, "masters",
+                        "Master %s has no space left for its journal and cannot become the leader.",
+                        member->address);
         }
     }
 }
@@ -83,24 +85,26 @@ static void find_unpersisted(struct problems *problems, struct master *master)
     struct caller caller;
     char names[800];
 
-    if (groups != NULL && arena != NULL) { /* without memory web_reply() fails as well */
+    if (groups != NULL && arena != NULL) { /* if out of memory, web_reply() fails too */
         caller_init(&caller, &master->permission, WEB_USER, groups);
         (void)!unpersisted_find_problems(master, &caller, NAMES_MAX, arena, &found);
     }
     if (found.lost_count > 0) {
         name_files(found.lost, found.n_lost, names, sizeof(names));
-        add(problems, LEVEL_ERROR, "overview",
-            "%llu file%s LOST: no worker has all of the data, and neither has the UFS.%s",
-            (unsigned long long)found.lost_count, found.lost_count == 1 ? " is" : "s are", names);
+        add_problem(problems, LEVEL_ERROR, "overview",
+                    "%llu file%s LOST: no worker has all of the data, and neither has the UFS.%s",
+                    (unsigned long long)found.lost_count, found.lost_count == 1 ? " is" : "s are",
+                    names);
     }
     if (found.failing_count > 0) {
         name_files(found.failing, found.n_failing, names, sizeof(names));
-        add(problems, LEVEL_WARNING, "mounts", "Persisting keeps failing for %llu file%s.%s",
+        add_problem(
+            problems, LEVEL_WARNING, "mounts", "Persisting keeps failing for %llu file%s.%s",
             (unsigned long long)found.failing_count, found.failing_count == 1 ? "" : "s", names);
     }
     if (found.root_ufs_error != NULL) {
-        add(problems, LEVEL_WARNING, "mounts", "The master cannot write to the root UFS: %s",
-            found.root_ufs_error);
+        add_problem(problems, LEVEL_WARNING, "mounts",
+                    "The master cannot write to the root UFS: %s", found.root_ufs_error);
     }
     group_list_unref(groups);
     arena_free(arena);
@@ -114,53 +118,61 @@ static void find_journal(struct problems *problems, const struct master_web *web
     char trouble[512];
 
     if (journal == NULL || status->phase == JOURNAL_LOADING) {
-        add(problems, LEVEL_WARNING, "masters",
-            "This master is starting: %.0f %% of its journal is loaded.", status->progress * 100);
+        add_problem(problems, LEVEL_WARNING, "masters",
+                    "This master is starting: %.0f %% of its journal is loaded.",
+                    status->progress * 100);
         return;
     }
     if (status->phase == JOURNAL_FAILED || status->phase == JOURNAL_FOREIGN) {
-        add(problems, LEVEL_ERROR, "masters", "The journal of this master: %s",
-            status->error.message);
+        add_problem(problems, LEVEL_ERROR, "masters", "The journal of this master: %s",
+                    status->error.message);
     }
     if (status->disk_full) {
-        add(problems, LEVEL_ERROR, "masters",
-            "The disk of this master's journal is full: changes are refused until there is room.");
+        add_problem(
+            problems, LEVEL_ERROR, "masters",
+            "The disk of this master's journal is full: changes are refused until space is freed.");
     }
     if (status->leader_address[0] == '\0') {
-        add(problems, LEVEL_ERROR, "masters", "No master leads: %s",
-            status->waits_for[0] != '\0' ? status->waits_for
-                                         : "most of them must run and reach each other.");
+        add_problem(problems, LEVEL_ERROR, "masters", "No master leads: %s",
+                    status->waits_for[0] != '\0'
+                        ? status->waits_for
+                        : "a majority must be running and able to reach each other.");
     }
     if (status->checkpoint_due && !status->checkpoint_running) {
-        add(problems, LEVEL_WARNING, "masters",
-            "A checkpoint of the journal is due and was not taken: see the log.");
+        add_problem(problems, LEVEL_WARNING, "masters",
+                    "A checkpoint of the journal is due and was not taken: see the log.");
     }
     leadership_trouble(atomic_load(&master->leadership), trouble, sizeof(trouble));
     if (trouble[0] != '\0') {
-        add(problems, LEVEL_ERROR, "masters", "This master leads and serves nobody: %s", trouble);
+        add_problem(problems, LEVEL_ERROR, "masters",
+                    "This master is the leader but cannot serve: %s", trouble);
     }
     if (namespace_admit(master->ns, &err) != ALX_OK) {
-        add(problems, LEVEL_ERROR, "overview", "No more files can be made: %s", err.message);
+        add_problem(problems, LEVEL_ERROR, "overview", "No more files can be created: %s",
+                    err.message);
     }
     if (audit_loses_lines(master->audit)) {
-        add(problems, LEVEL_ERROR, "logs",
-            "Lines of the audit log are lost: its disk does not take them.");
+        add_problem(problems, LEVEL_ERROR, "logs",
+                    "Audit log lines are being dropped: its disk does not accept them.");
     }
-    if (atomic_load(&master->leadership) != NULL) { /* else master->persist may not exist yet */
+    /* otherwise master->persist may not exist yet */
+    if (atomic_load(&master->leadership) != NULL) {
         find_unpersisted(problems, master);
     }
     if (status->phase == JOURNAL_LEADER) {
         find_members(problems, journal);
         if (block_master_in_safe_mode(master->blocks)) {
-            add(problems, LEVEL_NOTE, "workers",
-                "The master has just begun to lead, and waits for the workers to come back.");
+            add_problem(problems, LEVEL_NOTE, "workers",
+                        "The master has just become the leader and is waiting for the workers to "
+                        "register.");
         }
     }
 }
 
 /* --- Workers --- */
 
-/* "a, b, c and 7 more", of those whose last word is older than @seconds; 0: nobody's is. */
+/* Format the workers that have been silent for at least @seconds as "a, b, c and 7 more". Return
+ * their number. */
 static size_t name_workers(Alluxio__Grpc__Block__WorkerInfo *const *workers, size_t count,
                            int64_t seconds, char *out, size_t capacity)
 {
@@ -215,34 +227,34 @@ static void find_workers(struct problems *problems, const struct master *master)
     size_t count, found;
 
     if (arena == NULL) {
-        return; /* without memory web_reply() fails as well */
+        return; /* if out of memory, web_reply() fails too */
     }
     count = web_list_workers(master, true, arena, &workers);
     found = name_workers(workers, count, INT32_MIN, names, sizeof(names));
     if (found > 0) {
-        add(problems, LEVEL_ERROR, "workers", "%zu worker%s lost: %s", found,
-            found == 1 ? " is" : "s are", names);
+        add_problem(problems, LEVEL_ERROR, "workers", "%zu worker%s lost: %s", found,
+                    found == 1 ? " is" : "s are", names);
     }
     count = web_list_workers(master, false, arena, &workers);
     if (count == 0) {
-        add(problems, LEVEL_ERROR, "workers",
-            "No worker runs: no file can be read or written through the cache.");
+        add_problem(problems, LEVEL_ERROR, "workers",
+                    "No worker is running: no file can be read or written through the cache.");
     }
     found = name_workers(workers, count, web_silent_s(master->conf), names, sizeof(names));
     if (found > 0) {
-        add(problems, LEVEL_ERROR, "workers", "Nothing is heard of %zu worker%s: %s", found,
-            found == 1 ? "" : "s", names);
+        add_problem(problems, LEVEL_ERROR, "workers", "No heartbeat from %zu worker%s: %s", found,
+                    found == 1 ? "" : "s", names);
     }
     if (block_master_lost_storage(master->blocks, arena, &storage, &count, &err) == ALX_OK) {
         for (size_t i = 0; i < count && i < NAMES_MAX; i++) {
-            add(problems, LEVEL_ERROR, "workers", "Worker %s has lost a storage directory.",
-                text_or_empty(storage[i]->address->host));
+            add_problem(problems, LEVEL_ERROR, "workers", "Worker %s has lost a storage directory.",
+                        text_or_empty(storage[i]->address->host));
         }
     }
     arena_free(arena);
 }
 
-/* Of its fullest tier: what is written to a worker finds no room on another. */
+/* Return the usage of the worker's fullest tier. A write cannot use space on another tier. */
 static int fullest_percent(const Alluxio__Grpc__Block__WorkerInfo *worker)
 {
     int most = 0;
@@ -274,10 +286,10 @@ static void find_full_workers(struct problems *problems, const struct master *ma
         }
     }
     if (name_workers(workers, full, INT32_MIN, names, sizeof(names)) > 0) {
-        add(problems, LEVEL_NOTE, "workers",
-            "A tier is full on %zu worker%s: %s. What is used least makes way for new data; where "
-            "all is pinned or in no store, writes fail.",
-            full, full == 1 ? "" : "s", names);
+        add_problem(problems, LEVEL_NOTE, "workers",
+                    "A tier is full on %zu worker%s: %s. The least used data is evicted; writes "
+                    "fail if all data is pinned or not persisted.",
+                    full, full == 1 ? "" : "s", names);
     }
     arena_free(arena);
 }
@@ -294,17 +306,18 @@ static void find_space(struct problems *problems, const struct master *master)
         int used = web_percent(tier->used_bytes, tier->capacity_bytes);
 
         if (used >= FULL_PERCENT) {
-            add(problems, LEVEL_NOTE, "workers",
-                "Tier %s is %d %% full: what is used least makes way for new data.", tier->alias,
-                used);
+            add_problem(problems, LEVEL_NOTE, "workers",
+                        "Tier %s is %d %% full: the least used data is evicted.", tier->alias,
+                        used);
             full_count++;
         }
     }
-    if (full_count < totals.tier_count) { /* else all is said */
+    if (full_count < totals.tier_count) { /* otherwise the notes above cover it */
         find_full_workers(problems, master);
     }
     if (root >= FULL_PERCENT) {
-        add(problems, LEVEL_WARNING, "mounts", "The root under file system is %d %% full.", root);
+        add_problem(problems, LEVEL_WARNING, "mounts", "The root under file system is %d %% full.",
+                    root);
     }
 }
 
