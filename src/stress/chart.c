@@ -2,17 +2,17 @@
 
 #include <math.h>
 
-/* The picture, and its part inside of the axes. */
+/* The size of the image and the margins around the plot area. */
 #define WIDTH 720.0
 #define HEIGHT 320.0
 #define LEFT 64.0
 #define RIGHT 12.0
 #define TOP 12.0
 #define BOTTOM 44.0
-#define DOTS_MAX 16u /* of a line: with more its points have no dots */
+#define DOTS_MAX 16u /* a line with more points is drawn without dots */
 
 struct axis {
-    double min, max; /* of what is shown; of its logarithm */
+    double min, max; /* displayed range; log10 of it if @logarithmic */
     bool logarithmic;
 };
 
@@ -55,7 +55,7 @@ static bool is_shown(const struct chart *chart, double y)
     return isfinite(y) && (!chart->logarithmic || y > 0);
 }
 
-/* 1, 2 or 5 times a power of ten, so that about five steps fill the range. */
+/* Return a tick step of 1, 2 or 5 times a power of ten that gives about five ticks. */
 static double step_of(double range)
 {
     double power = pow(10, floor(log10(range / 5))), steps = range / 5 / power;
@@ -63,8 +63,8 @@ static double step_of(double range)
     return power * (steps <= 1 ? 1 : steps <= 2 ? 2 : steps <= 5 ? 5 : 10);
 }
 
-/* False: there is nothing to show. */
-static bool measure(const struct chart *chart, struct axis *x, struct axis *y)
+/* Compute the axes. Return false if there is nothing to show. */
+static bool compute_axes(const struct chart *chart, struct axis *x, struct axis *y)
 {
     *x = (struct axis){INFINITY, -INFINITY, false};
     *y = (struct axis){INFINITY, -INFINITY, chart->logarithmic};
@@ -97,7 +97,7 @@ static bool measure(const struct chart *chart, struct axis *x, struct axis *y)
     return true;
 }
 
-/* So that a line of one point, which has no length, is there, too. */
+/* Draw the points as dots, so that a single-point line is visible too. */
 static void write_points(FILE *out, const struct chart *chart, size_t s, const struct axis *x,
                          const struct axis *y)
 {
@@ -141,7 +141,7 @@ void chart_write_lines(FILE *out, const struct chart *chart)
 {
     struct axis x, y;
 
-    if (!measure(chart, &x, &y)) {
+    if (!compute_axes(chart, &x, &y)) {
         return;
     }
     (void)fputs("<figure><figcaption>", out);

@@ -1,4 +1,4 @@
-/* Charts in pages that need nothing else: SVG, written as text. */
+/* Charts for self-contained HTML pages, written as inline SVG. */
 #ifndef ALX_STRESS_CHART_H
 #define ALX_STRESS_CHART_H
 
@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #define CHART_POINTS_MAX 128u
-#define CHART_COLOURS 8u /* of the page's style: .c0 ... */
+#define CHART_COLOURS 8u /* classes .c0 ... in the page's style */
 
 struct chart_series {
     const char *name;
@@ -17,19 +17,19 @@ struct chart_series {
 
 struct chart {
     const char *title, *x_title, *y_title;
-    bool logarithmic; /* y; what is not above 0 is left out */
+    bool logarithmic; /* y axis; values <= 0 are omitted */
     const struct chart_series *series;
     size_t series_count;
 };
 
-/* Nothing, if no series has a point. */
+/* Write a line chart, or nothing if no series has a point. */
 void chart_write_lines(FILE *out, const struct chart *chart);
 
-/* A bar for each, to the scale of the longest, with its number. @values below 0 are 0. */
+/* Write a labelled bar for each value, scaled to the longest. Negative values are drawn as 0. */
 void chart_write_bars(FILE *out, const char *title, const char *const *names, const double *values,
                       size_t count);
 
-/* Any text in HTML. */
+/* Write @text, escaped for HTML. */
 void chart_write_text(FILE *out, const char *text);
 
 #endif

@@ -1,4 +1,5 @@
-/* `alluxio stress client`: how fast one host reads and writes large files. Each thread has one of its own, BASE/data-N. */
+/* `alluxio stress client`: read and write throughput of one host on large files. Each thread has
+ * its own file, BASE/data-N. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,31 +9,32 @@
 #define CLIENT_PARAMS(P)                                                                           \
     P(CHOICE, "operation", "=Write|ReadArray|ReadByteBuffer|ReadFully|PosRead|PosReadFully",       \
       "mOperation", NULL,                                                                          \
-      "Write makes the files that the others need; those are ways to call Alluxio's Java client, " \
+      "Write creates the files for the other operations, which name Java client APIs and are "     \
+      "identical here"                                                                             \
       "and the same here")                                                                         \
     P(COUNTS, "threads", "=<n>,...", "mThreads", "1",                                              \
-      "how many work at once (1); for each of several numbers it runs again")                      \
-    P(COUNT, "clients", "=<n>", "mClients", "1", "they share so many clients (1)")                 \
-    P(BYTES, "file-size", "=<size>", "mFileSize", "1g", "the length of each file (1g)")            \
-    P(BYTES, "buffer-size", "=<size>", "mBufferSize", "64k", "read or written at a time (64k)")    \
-    P(BYTES, "block-size", "=<size>", "mBlockSize", "64m", "of the files' blocks (64m)")           \
-    P(MS, "warmup", "=<duration>", "mWarmup", "30s", "what is not counted of reading (30s)")       \
-    P(MS, "duration", "=<duration>", "mDuration", "30s", "what is counted of reading (30s)")       \
-    P(SWITCH, "read-same-file", "", "mReadSameFile", NULL, "all threads read the first one")       \
-    P(SWITCH, "read-random", "", "mReadRandom", NULL, "each time somewhere else")                  \
+      "number of threads (1); a list runs once per number")                                        \
+    P(COUNT, "clients", "=<n>", "mClients", "1", "number of clients that the threads share (1)")   \
+    P(BYTES, "file-size", "=<size>", "mFileSize", "1g", "size of each file (1g)")                  \
+    P(BYTES, "buffer-size", "=<size>", "mBufferSize", "64k", "size of each read or write (64k)")   \
+    P(BYTES, "block-size", "=<size>", "mBlockSize", "64m", "block size (64m)")                     \
+    P(MS, "warmup", "=<duration>", "mWarmup", "30s", "warm-up time for reads (30s)")               \
+    P(MS, "duration", "=<duration>", "mDuration", "30s", "measured time for reads (30s)")          \
+    P(SWITCH, "read-same-file", "", "mReadSameFile", NULL, "all threads read the first file")      \
+    P(SWITCH, "read-random", "", "mReadRandom", NULL, "read at random offsets")                    \
     P(TEXT, "base", "=<path>", "mBasePath", "alluxio:///stress-client-io-base",                    \
-      "the directory for all of it (/stress-client-io-base); Write empties it")                    \
+      "working directory (/stress-client-io-base); Write empties it")                              \
     P(WORD, "write-type", "=MUST_CACHE|CACHE_THROUGH|THROUGH|ASYNC_THROUGH|TRY_CACHE|ALL",         \
-      "mWriteType", NULL, "how files are written")                                                 \
-    P(CHOICE, "read-type", "=NO_CACHE|CACHE|CACHE_PROMOTE", "mReadType", "CACHE",                  \
-      "how files are read")                                                                        \
+      "mWriteType", NULL, "write type")                                                            \
+    P(CHOICE, "read-type", "=NO_CACHE|CACHE|CACHE_PROMOTE", "mReadType", "CACHE", "read type")     \
     P(CHOICE, "client-type", "=AlluxioHDFS|AlluxioNative|AlluxioPOSIX", "mClientType",             \
-      "AlluxioHDFS", "AlluxioPOSIX: --base is a path on a mount; the others are the same here")    \
+      "AlluxioHDFS",                                                                               \
+      "AlluxioPOSIX: --base is a path on a FUSE mount; the other types are identical here")        \
     P(COUNT, "write-num-workers", "=<n>", "mWriteNumWorkers", "1",                                 \
-      "Write spreads the blocks over so many workers (1: where they belong)")                      \
-    P(TEXT, "base-alias", "=<text>", "mBaseAlias", "", "what reports call --base")                 \
-    P(TEXT, "tag", "=<text>", "mTag", "", "what reports call this run")                            \
-    P(PAIRS, "conf", "=<key>=<value>", "mConf", NULL, "a property of the clients")
+      "number of workers to spread written blocks over (1: default placement)")                    \
+    P(TEXT, "base-alias", "=<text>", "mBaseAlias", "", "label for --base in reports")              \
+    P(TEXT, "tag", "=<text>", "mTag", "", "label for this run in reports")                         \
+    P(PAIRS, "conf", "=<key>=<value>", "mConf", NULL, "set a client property")
 
 static const struct param client_params[] = {CLIENT_PARAMS(PARAM_ROW)};
 const char stress_client_usage[] = "client" CLIENT_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARAM_USAGE);
@@ -45,19 +47,19 @@ static bool writes(const struct stress *stress)
     return params_is(&stress->params, "operation", "Write");
 }
 
-static enum alx_code next(struct io *io, unsigned thread, uint64_t turn, struct io_range *out_range,
-                          struct alx_error *err)
+static enum alx_code next_range(struct io *io, unsigned thread, uint64_t sequence,
+                                struct io_range *out_range, struct alx_error *err)
 {
     const struct params *params = &io->stress->params;
     uint64_t buffer = (uint64_t)params_number(params, "buffer-size");
 
-    if (io->writes && turn > 0) {
+    if (io->writes && sequence > 0) {
         return alx_fail(err, ALX_OUT_OF_RANGE, "written");
     }
     (void)snprintf(out_range->path, sizeof(out_range->path), "%.4000s/data-%u", io->base,
                    params_has(params, "read-same-file") && !io->writes ? 0 : thread);
     if (params_has(params, "read-random") && !io->writes) {
-        out_range->from = hash_u64((turn << 16) + thread) % (io->file_bytes - buffer + 1);
+        out_range->from = hash_u64((sequence << 16) + thread) % (io->file_bytes - buffer + 1);
         out_range->to = out_range->from + buffer;
     }
     return ALX_OK;
@@ -91,7 +93,7 @@ static enum alx_code prepare(struct stress *stress, struct alx_error *err)
     return code;
 }
 
-/* One number of threads. */
+/* Run with one thread count. */
 static enum alx_code run_threads(struct stress *stress, int64_t threads, json_t *results,
                                  struct alx_error *err)
 {
@@ -102,12 +104,13 @@ static enum alx_code run_threads(struct stress *stress, int64_t threads, json_t 
 
     if (code == ALX_OK) {
         io.writes = writes(stress);
-        io.next = next;
+        io.next_range = next_range;
         if (io.writes) {
             io.load.counted_ms = 0;
         }
         if (json_object_size(results) > 0) {
-            io.load.start_ms = LOAD_AT_ONCE; /* the others' time was that of the first run */
+            /* the common start time applied only to the first run */
+            io.load.start_ms = LOAD_AT_ONCE;
         }
         code = io_run(&io, threads, err);
     }
@@ -164,7 +167,7 @@ static enum alx_code run_client(struct stress *stress, json_t *task, struct alx_
     return code;
 }
 
-/* There is one task: it is for one host. */
+/* There is only one task, since this benchmark runs on one host. */
 static void summarise(const json_t *tasks, json_t *summary)
 {
     json_t *speeds = json_object(), *task = json_array_get(tasks, 0), *result;

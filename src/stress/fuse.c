@@ -1,5 +1,5 @@
-/* `alluxio stress fuse`: how fast programs read many files on a mount. Each task writes its own, LOCAL_PATH/ID/dir-N/file-N,
- * and reads them, or those of the others. */
+/* `alluxio stress fuse`: read throughput for many files on a FUSE mount. Each task writes its own
+ * files, LOCAL_PATH/ID/dir-N/file-N, and reads those or the other tasks'. */
 #include <dirent.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,35 +9,37 @@
 
 #define FUSE_PARAMS(P)                                                                             \
     P(CHOICE, "operation", "=Write|ListFile|LocalRead|RemoteRead|ClusterRead", "mOperation", NULL, \
-      "Write makes the files that the others need; LocalRead reads those of this host, "           \
+      "Write creates the files for the other operations; LocalRead reads those of this host, "     \
       "RemoteRead those of the other hosts, ClusterRead some of each")                             \
     P(TEXT, "local-path", "=<local path>", "mLocalPath", "/mnt/alluxio-fuse/fuse-io-bench",        \
-      "a directory on a mount (/mnt/alluxio-fuse/fuse-io-bench), or on anything to compare with")  \
-    P(COUNT, "threads", "=<n>", "mThreads", "1", "how many work at once (1)")                      \
-    P(COUNT, "num-dirs", "=<n>", "mNumDirs", "1", "directories of each host, at least --threads")  \
-    P(COUNT, "num-files-per-dir", "=<n>", "mNumFilesPerDir", "1000", "files in each (1000)")       \
-    P(BYTES, "file-size", "=<size>", "mFileSize", "100k", "the length of each file (100k)")        \
-    P(BYTES, "buffer-size", "=<size>", "mBufferSize", "64k", "read or written at a time (64k)")    \
-    P(MS, "warmup", "=<duration>", "mWarmup", "15s", "what is not counted of reading (15s)")       \
+      "a directory on a FUSE mount, or on another file system for comparison "                     \
+      "(/mnt/alluxio-fuse/fuse-io-bench)")                                                         \
+    P(COUNT, "threads", "=<n>", "mThreads", "1", "number of threads (1)")                          \
+    P(COUNT, "num-dirs", "=<n>", "mNumDirs", "1", "directories per host, at least --threads")      \
+    P(COUNT, "num-files-per-dir", "=<n>", "mNumFilesPerDir", "1000", "files per directory (1000)") \
+    P(BYTES, "file-size", "=<size>", "mFileSize", "100k", "size of each file (100k)")              \
+    P(BYTES, "buffer-size", "=<size>", "mBufferSize", "64k", "size of each read or write (64k)")   \
+    P(MS, "warmup", "=<duration>", "mWarmup", "15s", "warm-up time for reads (15s)")               \
     P(MS, "duration", "=<duration>", "mDuration", "30s",                                           \
-      "what is counted of reading (30s). No file is read twice, so there must be enough; 0: "      \
+      "measured time for reads (30s). No file is read twice, so there must be enough files; 0 "    \
+      "reads and measures all"                                                                     \
       "all are read and counted")
 
 static const struct param fuse_params[] = {FUSE_PARAMS(PARAM_ROW)};
 const char stress_fuse_usage[] = "fuse" FUSE_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARAM_USAGE);
 const char stress_fuse_help[] =
-    "Measures how fast files are read on a mount." FUSE_PARAMS(PARAM_HELP)
+    "Measures how fast files are read on a FUSE mount." FUSE_PARAMS(PARAM_HELP)
         STRESS_PARAMS(PARAM_HELP);
 
 struct fuse_run {
     struct io io;
-    struct dirent **hosts; /* the directories of the tasks */
+    struct dirent **hosts; /* one directory per task */
     uint64_t host_count, own;
     uint64_t threads, dirs, files;
     bool is_remote;
 };
 
-/* --- Which file is next --- */
+/* --- Choosing the next file --- */
 
 static void put_path(const struct fuse_run *run, const char *host, uint64_t dir, uint64_t file,
                      char out[PATH_BUFFER_BYTES])
@@ -46,52 +48,54 @@ static void put_path(const struct fuse_run *run, const char *host, uint64_t dir,
                    (unsigned long long)dir, (unsigned long long)file);
 }
 
-static enum alx_code end(const struct fuse_run *run, struct alx_error *err)
+static enum alx_code fail_no_more_files(const struct fuse_run *run, struct alx_error *err)
 {
     return run->io.load.counted_ms == 0
                ? alx_fail(err, ALX_OUT_OF_RANGE, "done")
                : alx_fail(
                      err, ALX_FAILED_PRECONDITION,
-                     "all files were read before the time was over: take more or larger ones, or a "
+                     "all files were read before the time was over: use more or larger files, or a "
                      "shorter --duration");
 }
 
-/* Of this task: a thread has whole directories. */
-static enum alx_code next_own(struct io *io, unsigned thread, uint64_t turn,
+/* Choose among this task's files. Each thread gets whole directories. */
+static enum alx_code next_own(struct io *io, unsigned thread, uint64_t sequence,
                               struct io_range *out_range, struct alx_error *err)
 {
     struct fuse_run *run = container_of(io, struct fuse_run, io);
-    uint64_t dir = thread + turn / run->files * run->threads;
+    uint64_t dir = thread + sequence / run->files * run->threads;
 
     if (dir >= run->dirs) {
-        return end(run, err);
+        return fail_no_more_files(run, err);
     }
-    put_path(run, params_text(&io->stress->base, "id"), dir, turn % run->files, out_range->path);
+    put_path(run, params_text(&io->stress->base, "id"), dir, sequence % run->files,
+             out_range->path);
     return ALX_OK;
 }
 
-/* How many of @count has who takes every @step-th from @first on. */
+/* Return how many of @count items are taken by every @step-th, starting at @first. */
 static uint64_t share(uint64_t count, uint64_t first, uint64_t step)
 {
     return first < count ? (count - first - 1) / step + 1 : 0;
 }
 
-/* Of all tasks, or all others: every host has its share of the directories, and a thread its share of the files there. */
-static enum alx_code next_shared(struct io *io, unsigned thread, uint64_t turn,
+/* Choose among the files of all tasks, or of all other tasks. Directories are divided among hosts,
+ * and their files among threads. */
+static enum alx_code next_shared(struct io *io, unsigned thread, uint64_t sequence,
                                  struct io_range *out_range, struct alx_error *err)
 {
     struct fuse_run *run = container_of(io, struct fuse_run, io);
     uint64_t files = share(run->files, thread, run->threads);
     uint64_t each = share(run->dirs, run->own, run->host_count) * files;
-    uint64_t host = each > 0 ? turn / each + run->is_remote : run->host_count;
+    uint64_t host = each > 0 ? sequence / each + run->is_remote : run->host_count;
 
     if (host >= run->host_count) {
-        return end(run, err);
+        return fail_no_more_files(run, err);
     }
-    turn %= each;
+    sequence %= each;
     put_path(run, run->hosts[(host + run->own) % run->host_count]->d_name,
-             run->own + turn / files * run->host_count, thread + turn % files * run->threads,
-             out_range->path);
+             run->own + sequence / files * run->host_count,
+             thread + sequence % files * run->threads, out_range->path);
     return ALX_OK;
 }
 
@@ -118,7 +122,7 @@ static int is_host(const struct dirent *entry)
     return entry->d_name[0] != '.';
 }
 
-/* Whose files there are, and which are this task's. */
+/* Find the tasks' directories, and this task's among them. */
 static enum alx_code find_hosts(struct fuse_run *run, const char *id, struct alx_error *err)
 {
     int count = scandir(run->io.base, &run->hosts, is_host, alphasort);
@@ -151,7 +155,7 @@ static enum alx_code make_dirs(struct fuse_run *run, const char *id, struct alx_
     return code;
 }
 
-static enum alx_code begin(struct stress *stress, struct fuse_run *run, struct alx_error *err)
+static enum alx_code setup_run(struct stress *stress, struct fuse_run *run, struct alx_error *err)
 {
     const struct params *params = &stress->params;
     const char *id = params_text(&stress->base, "id");
@@ -196,7 +200,7 @@ static enum alx_code prepare(struct stress *stress, struct alx_error *err)
 static enum alx_code run_fuse(struct stress *stress, json_t *task, struct alx_error *err)
 {
     struct fuse_run *run = calloc(1, sizeof(*run));
-    enum alx_code code = run != NULL ? begin(stress, run, err)
+    enum alx_code code = run != NULL ? setup_run(stress, run, err)
                                      : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
 
     if (code == ALX_OK) {

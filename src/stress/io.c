@@ -1,5 +1,5 @@
-/* Happy path: io_run() has load_run() call step(), which takes the thread's next range when it has done the last one, and
- * reads or writes one buffer of it. */
+/* io_run() has load_run() call step(), which reads or writes one buffer of the thread's range and
+ * fetches the next range when that one is done. */
 #include "stress/io.h"
 
 #include <stdlib.h>
@@ -9,10 +9,10 @@
 #include "common/base/list.h"
 
 struct io_thread {
-    struct target_file *file; /* of range.path */
+    struct target_file *file; /* the file at range.path */
     struct io_range range;
     uint64_t at, turn;
-    uint8_t *buffer; /* what is read */
+    uint8_t *buffer; /* for reads */
 };
 
 enum alx_code io_open(const struct stress *stress, const char *base, struct io *out_io,
@@ -125,12 +125,12 @@ static enum alx_code step(struct load *load, unsigned index, uint64_t number, ui
                       : read_step(io, thread, out_bytes, err);
 }
 
-/* --- All of it --- */
+/* --- The run --- */
 
 enum alx_code io_run(struct io *io, int64_t threads, struct alx_error *err)
 {
     enum alx_code code = stress_set_threads(&io->load, threads, err);
-    struct alx_error ignored; /* what was written is complete by then */
+    struct alx_error ignored; /* written files are already closed by then */
 
     if (code != ALX_OK) {
         return code;

@@ -1,8 +1,8 @@
-/* Happy path: load_run() starts the threads, and each runs run_thread(): it takes the next number, waits until the rate
- * allows it, makes the step and records it.
+/* load_run() starts the threads. Each runs run_thread(), which takes the next step number, waits
+ * until the rate allows it, performs the step and records it.
  *
- * Without threads run_started() begins a step for each, and load_done() the next one. Steps that the rate does not allow yet
- * wait in a queue for run_started(). */
+ * For asynchronous steps, run_async() starts one step per logical thread, and load_done() starts
+ * the next. Steps that the rate does not allow yet are queued for run_async(). */
 #include "stress/load.h"
 
 #include <pthread.h>
@@ -15,24 +15,24 @@
 #include "common/base/list.h"
 
 #define ERRORS_MAX 32u
-#define LOOK_NS 100000000u /* who waits looks so often whether it is interrupted */
+#define POLL_NS 100000000u /* interval for checking for an interrupt while waiting */
 
-/* Steps without threads. */
+/* State for asynchronous steps. */
 struct load_waiting {
     pthread_mutex_t lock;
     pthread_cond_t changed;
-    struct list_node queue; /* of load_thread.link, whose time is to come */
-    unsigned running;       /* how many have not ended */
+    struct list_node queue; /* of load_thread.link; steps that are not due yet */
+    unsigned running;       /* logical threads that have not ended */
 };
 
 struct load_thread {
     struct list_node link;
-    uint64_t number, due_ns, began_ns; /* of its step */
+    uint64_t number, due_ns, began_ns; /* the current step */
     pthread_t thread;
     struct load *load;
     unsigned index;
-    uint64_t begin_ns, record_ns, end_ns, deadline_ns; /* the same for all */
-    uint64_t last_ns;                                  /* when its last step was done */
+    uint64_t begin_ns, record_ns, end_ns, deadline_ns; /* the same for all threads */
+    uint64_t last_ns;                                  /* when its last step finished */
     uint64_t steps, bytes;
     uint64_t slot_max_ns[LOAD_SLOTS];
     struct histogram latency;
@@ -44,7 +44,7 @@ static uint64_t now_ns(void)
     return clock_mono_ns(clock_real());
 }
 
-/* By Ctrl-C: all ends soon, and what was made for it is deleted. The second one kills, as ever. */
+/* Set by Ctrl-C: the run ends soon and cleans up. A second Ctrl-C kills the process. */
 static atomic_bool interrupted;
 
 static void interrupt(int signal)
@@ -61,10 +61,11 @@ bool load_is_interrupted(void)
 static void wait_until(uint64_t at_ns)
 {
     for (uint64_t now = now_ns(); now < at_ns && !load_is_interrupted(); now = now_ns()) {
-        uint64_t next_ns = at_ns - now < LOOK_NS ? at_ns : now + LOOK_NS;
+        uint64_t next_ns = at_ns - now < POLL_NS ? at_ns : now + POLL_NS;
         struct timespec next = {(time_t)(next_ns / 1000000000u), (long)(next_ns % 1000000000u)};
 
-        (void)clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &next, NULL); /* or a signal */
+        /* a signal ends it early */
+        (void)clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &next, NULL);
     }
 }
 
@@ -89,7 +90,8 @@ static void record(struct load_thread *thread, uint64_t bytes)
     }
 }
 
-/* The number of the next step, and when the rate allows it. False: there is nothing left to do. */
+/* Take the next step number and compute when the rate allows it. Return false if the thread is
+ * done. */
 static bool take_step(struct load_thread *thread)
 {
     struct load *load = thread->load;
@@ -120,7 +122,7 @@ static void *run_thread(void *context)
 
     wait_until(thread->begin_ns);
     while (take_step(thread)) {
-        struct alx_error err; /* a step that went well may have left something there */
+        struct alx_error err; /* a successful step may leave a stale error here */
         uint64_t bytes = 0;
 
         wait_until(thread->due_ns);
@@ -135,9 +137,9 @@ static void *run_thread(void *context)
     return NULL;
 }
 
-/* --- Without threads --- */
+/* --- Asynchronous steps --- */
 
-/* It has no step under way: its next one @waits, or there is none. */
+/* Park an idle logical thread: queue its next step if it @waits, otherwise end it. */
 static void pause_thread(struct load_thread *thread, bool waits)
 {
     struct load_waiting *waiting = thread->load->waiting;
@@ -158,7 +160,7 @@ static void begin_step(struct load_thread *thread)
     thread->load->start(thread->load, thread->index, thread->number);
 }
 
-static void go_on(struct load_thread *thread)
+static void start_next_step(struct load_thread *thread)
 {
     if (!take_step(thread)) {
         pause_thread(thread, false);
@@ -180,23 +182,23 @@ void load_done(struct load *load, unsigned index, const struct alx_error *error)
     }
     thread->last_ns = now_ns();
     record(thread, 0);
-    go_on(thread);
+    start_next_step(thread);
 }
 
-static void run_started(struct load *load)
+static void run_async(struct load *load)
 {
     struct load_waiting waiting = {.running = load->threads};
     struct load_thread *thread;
     struct list_node *node;
 
     (void)pthread_mutex_init(&waiting.lock,
-                             NULL); /* as the next: cannot fail with default attributes */
+                             NULL); /* neither init can fail with default attributes */
     (void)pthread_cond_init(&waiting.changed, NULL);
     list_init(&waiting.queue);
     load->waiting = &waiting;
     wait_until(load->all[0].begin_ns);
     for (unsigned i = 0; i < load->threads; i++) {
-        go_on(&load->all[i]);
+        start_next_step(&load->all[i]);
     }
     (void)pthread_mutex_lock(&waiting.lock);
     while (waiting.running > 0) {
@@ -217,7 +219,7 @@ static void run_started(struct load *load)
     load->waiting = NULL;
 }
 
-/* --- All --- */
+/* --- The run --- */
 
 static void add_error(struct load *load, const struct alx_error *error)
 {
@@ -238,8 +240,8 @@ static void add_error(struct load *load, const struct alx_error *error)
     }
 }
 
-/* Of all threads: @last_ns is when the last one was done. */
-static void collect(struct load *load, const struct load_thread *threads)
+/* Merge the results of all threads. The run ends when the last one finished. */
+static void merge_results(struct load *load, const struct load_thread *threads)
 {
     uint64_t last_ns = threads[0].record_ns;
 
@@ -259,8 +261,9 @@ static void collect(struct load *load, const struct load_thread *threads)
     load->end_ms = load->record_start_ms + (int64_t)((load->took_ns + 500000) / 1000000);
 }
 
-/* When it begins. Who comes late, but before the others count, still counts as long as they do. */
-static enum alx_code find_begin(struct load *load, uint64_t *out_ns, struct alx_error *err)
+/* Compute the start time. A host that is late, but still within the warm-up, measures the same
+ * interval as the others. */
+static enum alx_code compute_start(struct load *load, uint64_t *out_ns, struct alx_error *err)
 {
     int64_t now_ms = clock_wall_ms(clock_real());
 
@@ -312,12 +315,12 @@ enum alx_code load_run(struct load *load, struct alx_error *err)
         free(load->all);
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
-    /* The kernel gives the pages now. Later it would take the time of the first steps. */
+    /* Fault the pages in now, so that this does not slow the first steps. */
     explicit_bzero(load->all, load->threads * sizeof(*load->all));
     if (load->counted_ms == 0) {
         load->warmup_ms = 0;
     }
-    code = find_begin(load, &begin_ns, err);
+    code = compute_start(load, &begin_ns, err);
     load->record_start_ms = load->start_ms + load->warmup_ms;
     for (unsigned i = 0; i < load->threads; i++) {
         uint64_t record_ns = begin_ns + (uint64_t)load->warmup_ms * 1000000;
@@ -332,13 +335,13 @@ enum alx_code load_run(struct load *load, struct alx_error *err)
     }
     (void)sigaction(SIGINT, &on_interrupt, &before); /* cannot fail for this signal */
     if (code == ALX_OK && load->start != NULL) {
-        run_started(load);
+        run_async(load);
     } else if (code == ALX_OK) {
         code = run_threads(load, err);
     }
     (void)sigaction(SIGINT, &before, NULL);
     if (code == ALX_OK) {
-        collect(load, load->all);
+        merge_results(load, load->all);
     }
     free(load->all);
     load->all = NULL;

@@ -1,6 +1,6 @@
-/* `alluxio stress master`: operations on names, which the master alone answers. A task works below
- * BASE/files/ID (or dirs/ID, trees/ID): the first --fixed-count names are in "fixed" there, which is what is read and listed later, so
- * that every task finds as much. */
+/* `alluxio stress master`: metadata operations, which involve only the master. A task works under
+ * BASE/files/ID (or dirs/ID, trees/ID). Its first --fixed-count entries go into the subdirectory
+ * "fixed", which later reads and listings use, so every task sees the same amount. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,7 +9,7 @@
 #include "stress/master_calls.h"
 #include "stress/target.h"
 
-#define WRITE_BYTES (4u << 20) /* of a new file at a time */
+#define WRITE_BYTES (4u << 20) /* write size for new files */
 #define TREE_FILES_MAX 1000000000ull
 #define TREE_DEPTH_MAX 100u
 
@@ -18,49 +18,51 @@
       "=CreateFile|CreateDir|GetFileStatus|GetBlockLocations|OpenFile|ListDir|ListDirLocated|"     \
       "SetAttribute|RenameFile|DeleteFile|CreateDeleteFile|CRURD|CreateTree|LoadMetadata",         \
       "mOperation", NULL,                                                                          \
-      "what is measured; CreateFile makes what the others need, and CreateTree what LoadMetadata " \
+      "operation to measure. CreateFile creates the files for the others; CreateTree creates the " \
+      "subtrees that LoadMetadata syncs with the UFS; CRURD is create, read, update, read, delete" \
       "compares with its store, a subtree at a time; CRURD is create, read, update, read, delete") \
-    P(COUNT, "threads", "=<n>", "mThreads", "256", "how many work at once (256)")                  \
-    P(COUNT, "clients", "=<n>", "mClients", "1", "they share so many clients (1)")                 \
+    P(COUNT, "threads", "=<n>", "mThreads", "256", "number of threads (256)")                      \
+    P(COUNT, "clients", "=<n>", "mClients", "1", "number of clients that the threads share (1)")   \
     P(COUNT, "target-throughput", "=<n>", "mTargetThroughput", "1000",                             \
-      "at most so many a second (1000) on each host; 0: as many as can be")                        \
-    P(MS, "warmup", "=<duration>", "mWarmup", "30s", "what is not counted (30s)")                  \
-    P(MS, "duration", "=<duration>", "mDuration", "30s", "what is counted (30s)")                  \
+      "maximum operations per second per host (1000); 0: unlimited")                               \
+    P(MS, "warmup", "=<duration>", "mWarmup", "30s", "warm-up time (30s)")                         \
+    P(MS, "duration", "=<duration>", "mDuration", "30s", "measured time (30s)")                    \
     P(NUMBER, "stop-count", "=<n>", "mStopCount", "-1",                                            \
-      "stop after so many, whatever the time; all are counted")                                    \
+      "stop after this many operations, regardless of time; all are measured")                     \
     P(COUNT, "fixed-count", "=<n>", "mFixedCount", "100",                                          \
-      "how many names the reading operations use (100)")                                           \
-    P(COUNT, "tree-threads", "=<n>", "mTreeThreads", "100", "CreateTree makes so many subtrees")   \
-    P(COUNT, "tree-depth", "=<n>", "mTreeDepth", "100", "with so many levels of directories")      \
-    P(COUNT, "tree-width", "=<n>", "mTreeWidth", "100", "and so many in each")                     \
-    P(COUNT, "tree-files", "=<n>", "mTreeFiles", "100", "so many files are in each of the last")   \
-    P(BYTES, "create-file-size", "=<size>", "mCreateFileSize", "0", "the length of new files (0)") \
+      "number of entries that the read operations use (100)")                                      \
+    P(COUNT, "tree-threads", "=<n>", "mTreeThreads", "100", "number of subtrees for CreateTree")   \
+    P(COUNT, "tree-depth", "=<n>", "mTreeDepth", "100", "directory levels per subtree")            \
+    P(COUNT, "tree-width", "=<n>", "mTreeWidth", "100", "subdirectories per directory")            \
+    P(COUNT, "tree-files", "=<n>", "mTreeFiles", "100", "files per leaf directory")                \
+    P(BYTES, "create-file-size", "=<size>", "mCreateFileSize", "0", "size of new files (0)")       \
     P(TEXT, "base", "=<path>", "mBasePath", "alluxio:///stress-master-base",                       \
-      "the directory for all of it (/stress-master-base); what makes files empties it")            \
+      "working directory (/stress-master-base); operations that create files empty it")            \
     P(WORD, "write-type", "=MUST_CACHE|CACHE_THROUGH|THROUGH|ASYNC_THROUGH|TRY_CACHE|ALL",         \
-      "mWriteType", NULL, "how new files are written")                                             \
-    P(CHOICE, "read-type", "=NO_CACHE|CACHE|CACHE_PROMOTE", "mReadType", "CACHE",                  \
-      "how files are opened")                                                                      \
+      "mWriteType", NULL, "write type of new files")                                               \
+    P(CHOICE, "read-type", "=NO_CACHE|CACHE|CACHE_PROMOTE", "mReadType", "CACHE", "read type")     \
     P(CHOICE, "client-type", "=AlluxioHDFS|AlluxioNative|AlluxioPOSIX", "mClientType",             \
       "AlluxioHDFS",                                                                               \
-      "AlluxioHDFS: through the client library, as programs do; AlluxioNative: calls of the "      \
+      "AlluxioHDFS: through the client library; AlluxioNative: raw master RPCs, for a much "       \
+      "higher rate per host; AlluxioPOSIX: --base is a path on a FUSE mount"                       \
       "master alone, of which one host can make many more; AlluxioPOSIX: on a mount, where "       \
       "--base "                                                                                    \
       "is a path")                                                                                 \
-    P(SWITCH, "skip-prepare", "", "mSkipPrepare", NULL, "leave --base as it is")                   \
-    P(TEXT, "base-alias", "=<text>", "mBaseAlias", "", "what reports call --base")                 \
-    P(TEXT, "tag", "=<text>", "mTag", "", "what reports call this run")                            \
-    P(PAIRS, "conf", "=<key>=<value>", "mConf", NULL, "a property of the clients")
+    P(SWITCH, "skip-prepare", "", "mSkipPrepare", NULL, "do not prepare or empty --base")          \
+    P(TEXT, "base-alias", "=<text>", "mBaseAlias", "", "label for --base in reports")              \
+    P(TEXT, "tag", "=<text>", "mTag", "", "label for this run in reports")                         \
+    P(PAIRS, "conf", "=<key>=<value>", "mConf", NULL, "set a client property")
 
 static const struct param master_params[] = {MASTER_PARAMS(PARAM_ROW)};
 const char stress_master_usage[] = "master" MASTER_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARAM_USAGE);
 const char stress_max_usage[] =
     "maxthroughput" MASTER_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARAM_USAGE);
 const char stress_master_help[] =
-    "Measures how many operations on names the master does." MASTER_PARAMS(PARAM_HELP)
+    "Measures the master's throughput of metadata operations." MASTER_PARAMS(PARAM_HELP)
         STRESS_PARAMS(PARAM_HELP);
 
-/* Of CreateTree: each subtree has @depth levels of directories below it, and the files are in the last one. */
+/* The shape for CreateTree: each subtree has @depth levels of directories, with the files in the
+ * last level. */
 struct tree {
     uint64_t subtrees, depth, width, files;
     uint64_t directories; /* in the last level of a subtree */
@@ -71,29 +73,29 @@ struct master_run {
     struct load load;
     struct targets targets;
     const struct operation *operation;
-    struct master_calls *calls; /* NULL: the targets are used */
+    struct master_calls *calls; /* NULL: use @targets */
     struct target_content content;
     uint64_t fixed_count;
     struct tree tree;
-    char base[PATH_BUFFER_BYTES]; /* of this task */
+    char base[PATH_BUFFER_BYTES]; /* this task's directory */
 };
 
-/* --- What operation @number works on --- */
+/* --- The path for operation @number --- */
 
-/* A name that is made or goes. */
+/* A path to create or remove. */
 static void new_path(const struct master_run *run, uint64_t number, char out[PATH_BUFFER_BYTES])
 {
     (void)snprintf(out, PATH_BUFFER_BYTES, "%.4000s%s/%llu", run->base,
                    number < run->fixed_count ? "/fixed" : "", (unsigned long long)number);
 }
 
-/* One that is there. */
+/* An existing path. */
 static void fixed_path(const struct master_run *run, uint64_t number, char out[PATH_BUFFER_BYTES])
 {
     new_path(run, number % run->fixed_count, out);
 }
 
-/* The directory of those. */
+/* The directory of the existing paths. */
 static void fixed_directory(const struct master_run *run, uint64_t number,
                             char out[PATH_BUFFER_BYTES])
 {
@@ -107,7 +109,7 @@ static void subtree_path(const struct master_run *run, uint64_t number, char out
                    (unsigned long long)(number % run->tree.subtrees));
 }
 
-/* All files of a directory, then those of the next one. */
+/* A file of the tree, directory by directory. */
 static void tree_path(const struct master_run *run, uint64_t number, char out[PATH_BUFFER_BYTES])
 {
     uint64_t directory = number / run->tree.files, below = run->tree.directories;
@@ -233,10 +235,10 @@ static const struct operation {
     enum alx_code (*run)(struct master_run *run, struct target *target, const char *path,
                          struct alx_error *err);
     void (*path)(const struct master_run *run, uint64_t number, char out[PATH_BUFFER_BYTES]);
-    const char *folder; /* of --base */
-    bool makes;         /* it begins with an empty one */
+    const char *folder; /* under --base */
+    bool makes;         /* starts with an empty folder */
     enum master_call
-        calls[CALLS_MAX]; /* the same without the client library; none: always with it */
+        calls[CALLS_MAX]; /* equivalent raw RPCs; none: always use the client library */
 } operations[] = {
     {"CreateFile",
      create_file,
@@ -246,7 +248,7 @@ static const struct operation {
      {MASTER_CALL_CREATE, MASTER_CALL_COMPLETE}},
     {"CreateDir", create_dir, new_path, "dirs", true, {MASTER_CALL_MKDIR}},
     {"GetFileStatus", get_status, fixed_path, "files", false, {MASTER_CALL_STATUS}},
-    /* They come with the status, and opening asks for no more. */
+    /* The status includes the block locations, and opening needs no further RPC. */
     {"GetBlockLocations", get_status, fixed_path, "files", false, {MASTER_CALL_STATUS}},
     {"OpenFile", open_file, fixed_path, "files", false, {MASTER_CALL_STATUS}},
     {"ListDir", list_dir, fixed_directory, "files", false, {MASTER_CALL_LIST}},
@@ -276,7 +278,7 @@ static const struct operation {
     {"LoadMetadata", load_metadata, subtree_path, "trees", false, {MASTER_CALL_NONE}},
 };
 
-/* For calls without the client library. */
+/* The path callback for raw RPCs. */
 static void call_path(const struct load *load, uint64_t number, char out[PATH_BUFFER_BYTES])
 {
     const struct master_run *run = container_of(load, const struct master_run, load);
@@ -289,7 +291,7 @@ static const struct operation *find_operation(const struct stress *stress)
     const struct operation *operation = operations;
 
     while (!params_is(&stress->params, "operation", operation->name)) {
-        operation++; /* params_parse() has looked */
+        operation++; /* validated by params_parse() */
     }
     return operation;
 }
@@ -322,7 +324,7 @@ static enum alx_code measure_tree(const struct params *params, struct tree *out_
 
 /* --- The run --- */
 
-/* Where all tasks of this operation work. */
+/* Find the directory that all tasks of this operation share. */
 static enum alx_code find_base(const struct stress *stress, const struct target *target,
                                char out[PATH_BUFFER_BYTES], struct alx_error *err)
 {
@@ -355,7 +357,8 @@ static enum alx_code prepare_base(struct target *target, const char *base,
 static enum alx_code prepare(struct stress *stress, struct alx_error *err)
 {
     const struct operation *operation = find_operation(stress);
-    bool by_time = operation->path != tree_path; /* else all of it, whatever the time */
+    /* a tree is created completely, regardless of time */
+    bool by_time = operation->path != tree_path;
     char base[PATH_BUFFER_BYTES];
     struct target *target;
     struct tree tree;
@@ -401,7 +404,7 @@ static enum alx_code step(struct load *load, unsigned thread, uint64_t number, u
     return run->operation->run(run, targets_of(&run->targets, thread), path, err);
 }
 
-static enum alx_code begin(struct stress *stress, struct master_run *run, struct alx_error *err)
+static enum alx_code setup_run(struct stress *stress, struct master_run *run, struct alx_error *err)
 {
     int64_t stop_count = params_number(&stress->params, "stop-count");
     char base[PATH_BUFFER_BYTES], fixed[PATH_BUFFER_BYTES + 8];
@@ -454,7 +457,7 @@ static enum alx_code run_master(struct stress *stress, json_t *task, struct alx_
 {
     struct master_run *run = calloc(1, sizeof(*run));
     enum alx_code code = run == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
-                                     : begin(stress, run, err);
+                                     : setup_run(stress, run, err);
 
     if (code == ALX_OK) {
         code = load_run(&run->load, err);

@@ -1,5 +1,5 @@
-/* Happy path: the load begins an operation, start_operation() sends its first call, and call_done() the next one, until the
- * last tells load_done(). */
+/* The load starts an operation with start_operation(), which sends its first RPC. call_done() sends
+ * each following RPC, and calls load_done() after the last. */
 #include "stress/master_calls.h"
 
 #include <stdlib.h>
@@ -13,20 +13,20 @@
 #define CLIENTS_MAX 64
 #define CALL_MS 60000u
 #define FIND_MS 5000
-#define REPEATS_MAX 5u /* of a call that the master wants to be asked again */
+#define REPEATS_MAX 5u /* retries of an RPC that fails with UNAVAILABLE */
 
-/* One operation under way. */
+/* One operation in flight. */
 struct lane {
     struct rpc_request request;
     struct master_calls *calls;
     unsigned index;
     uint64_t number;
     const enum master_call *next;
-    unsigned repeats; /* of the last call */
+    unsigned repeats; /* retries of the current RPC */
     uint8_t message[2 * PATH_BUFFER_BYTES + 256];
 };
 
-/* Each has a connection, and a thread. */
+/* Each client has one connection and one thread. */
 struct client {
     struct rpc_client *rpc;
     struct rpc_channel *channel;
@@ -44,7 +44,7 @@ struct master_calls {
 
 static size_t pack(struct lane *lane, const ProtobufCMessage *message)
 {
-    return protobuf_c_message_pack(message, lane->message); /* two paths at most: they fit */
+    return protobuf_c_message_pack(message, lane->message); /* at most two paths, so it fits */
 }
 
 static size_t pack_create(struct lane *lane, char *path)
@@ -95,7 +95,8 @@ static size_t pack_mkdir(struct lane *lane, char *path)
     return pack(lane, &request.base);
 }
 
-/* GetStatus, ListStatusPartial and Remove alike: the path is the first field of all three, and the only one here. */
+/* Pack a GetStatus, ListStatusPartial or Remove request. The path is field 1 in all three, and no
+ * other field is set. */
 static size_t pack_path(struct lane *lane, char *path)
 {
     Alluxio__Grpc__File__GetStatusPRequest request = ALLUXIO__GRPC__FILE__GET_STATUS_PREQUEST__INIT;
@@ -185,9 +186,9 @@ static void start_operation(struct load *load, unsigned thread, uint64_t number)
     send_next(lane);
 }
 
-/* --- All --- */
+/* --- Setup --- */
 
-/* Connections to the master that leads now. */
+/* Connect to the current leader. */
 static enum alx_code connect_clients(struct master_calls *calls, struct alx_error *err)
 {
     const struct conf *conf = calls->options.stress->conf;
@@ -223,18 +224,17 @@ enum alx_code master_calls_open(const struct master_calls_options *options,
 {
     const struct params *params = &options->stress->params;
     int64_t clients = params_number(params, "clients");
-    bool in_store = params_is(params, "write-type", "ASYNC_THROUGH");
+    bool persisted = params_is(params, "write-type", "ASYNC_THROUGH");
     struct master_calls *calls;
 
     if (clients < 1 || clients > CLIENTS_MAX) {
         return alx_fail(err, ALX_INVALID_ARGUMENT, "--clients must be from 1 to %d", CLIENTS_MAX);
     }
     if (params_number(params, "create-file-size") > 0 ||
-        (!in_store && !params_is(params, "write-type", "MUST_CACHE"))) {
-        return alx_fail(
-            err, ALX_INVALID_ARGUMENT,
-            "--client-type AlluxioNative makes empty files, and with --write-type MUST_CACHE or "
-            "ASYNC_THROUGH: workers write the others");
+        (!persisted && !params_is(params, "write-type", "MUST_CACHE"))) {
+        return alx_fail(err, ALX_INVALID_ARGUMENT,
+                        "--client-type AlluxioNative supports only empty files with --write-type "
+                        "MUST_CACHE or ASYNC_THROUGH: other files need workers");
     }
     calls = calloc(1, sizeof(*calls));
     if (calls == NULL ||
@@ -244,8 +244,8 @@ enum alx_code master_calls_open(const struct master_calls_options *options,
     }
     calls->options = *options;
     calls->client_count = (unsigned)clients;
-    calls->write_type = in_store ? ALLUXIO__GRPC__FILE__WRITE_PTYPE__ASYNC_THROUGH
-                                 : ALLUXIO__GRPC__FILE__WRITE_PTYPE__MUST_CACHE;
+    calls->write_type = persisted ? ALLUXIO__GRPC__FILE__WRITE_PTYPE__ASYNC_THROUGH
+                                  : ALLUXIO__GRPC__FILE__WRITE_PTYPE__MUST_CACHE;
     for (unsigned i = 0; i < options->load->threads; i++) {
         calls->lanes[i].calls = calls;
         calls->lanes[i].index = i;

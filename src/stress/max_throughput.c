@@ -1,6 +1,5 @@
-/* `alluxio stress maxthroughput`: the highest rate that the masters keep up with. Happy path: find_highest() runs
- * `stress master` with a rate, with twice the rate as long as it is reached, then with rates between the last that was and the
- * first that was not. */
+/* `alluxio stress maxthroughput`: the highest rate that the masters can sustain. find_highest()
+ * runs `stress master`, doubles the rate as long as it is reached, and then bisects. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,15 +7,14 @@
 #include "stress/stress.h"
 
 const char stress_max_help[] =
-    "Finds the highest rate of an operation that the masters keep up with, by running 'stress "
-    "master' with several rates. "
-    "The options are those of that; --target-throughput is the first rate.";
+    "Finds the highest rate of an operation that the masters can sustain, by running 'stress "
+    "master' at several rates. Takes the same options; --target-throughput is the first rate.";
 
-#define NEAR_ENOUGH 0.02 /* of the rate */
+#define TOLERANCE 0.02 /* tolerance, as a fraction of the rate */
 #define ARGUMENTS_MORE 8
 
 struct search {
-    struct stress stress; /* of one run */
+    struct stress stress; /* for one run */
     int argc;
     char **argv; /* as given */
     const char *operation;
@@ -24,7 +22,8 @@ struct search {
     json_t *passed, *failed;
 };
 
-/* `stress master` with the arguments as given, and @more, ended by NULL, which win. */
+/* Run `stress master` with the original arguments plus the NULL-terminated @more, which take
+ * precedence. */
 static enum alx_code run_once(struct search *search, const char *const *more, json_t **out_result,
                               struct alx_error *err)
 {
@@ -37,14 +36,14 @@ static enum alx_code run_once(struct search *search, const char *const *more, js
     }
     memcpy(argv, search->argv, (size_t)argc * sizeof(*argv));
     while (*more != NULL) {
-        argv[argc++] = (char *)(uintptr_t)*more++; /* it is only read */
+        argv[argc++] = (char *)(uintptr_t)*more++; /* not modified */
     }
     code = stress_run(&search->stress, argc, argv, out_result, err);
     free(argv);
     return code;
 }
 
-/* So many on each host. */
+/* Create @count files on each host. */
 static enum alx_code create_files(struct search *search, int64_t count, struct alx_error *err)
 {
     char stop_count[48];
@@ -72,7 +71,7 @@ static bool is_one_of(const char *operation, const char *names)
     return found != NULL && found[strlen(operation)] == ' ';
 }
 
-/* Is @rate reached, by all hosts together? */
+/* Run once and find out whether all hosts together reach @rate. */
 static enum alx_code try_rate(struct search *search, int64_t rate, bool *out_reached,
                               struct alx_error *err)
 {
@@ -101,8 +100,8 @@ static enum alx_code try_rate(struct search *search, int64_t rate, bool *out_rea
         json_decref(result);
         return err->code;
     }
-    (void)fprintf(stderr, "%lld a second wanted: %.0f\n", (long long)wanted, reached);
-    *out_reached = reached >= (double)wanted * (1 - NEAR_ENOUGH);
+    (void)fprintf(stderr, "target %lld/s, reached %.0f/s\n", (long long)wanted, reached);
+    *out_reached = reached >= (double)wanted * (1 - TOLERANCE);
     (void)snprintf(key, sizeof(key), "%lld", (long long)rate);
     json_object_set_new(*out_reached ? search->passed : search->failed, key, result);
     return ALX_OK;
@@ -122,7 +121,7 @@ static enum alx_code find_highest(struct search *search, int64_t first, int64_t 
         }
         *(reached ? &lower : &upper) = rate;
         rate = upper == 0 ? rate * 2 : (lower + upper) / 2;
-    } while (rate >= search->hosts && llabs(rate - last) > (int64_t)((double)last * NEAR_ENOUGH));
+    } while (rate >= search->hosts && llabs(rate - last) > (int64_t)((double)last * TOLERANCE));
     *out_rate = lower;
     return ALX_OK;
 }
@@ -139,7 +138,7 @@ static enum alx_code count_hosts(const struct stress *stress, int64_t *out_count
         return ALX_OK;
     }
     if (lines == NULL) {
-        return alx_from_errno(err, errno, "making a temporary file");
+        return alx_from_errno(err, errno, "creating a temporary file");
     }
     listed = stress->run_on_hosts(stress->context, params_number(&stress->base, "cluster-limit"),
                                   NULL, lines);
@@ -148,7 +147,7 @@ static enum alx_code count_hosts(const struct stress *stress, int64_t *out_count
     while ((letter = fgetc(lines)) != EOF) {
         *out_count += letter == '\n';
     }
-    (void)fclose(lines); /* only read by now */
+    (void)fclose(lines); /* already read */
     return listed && *out_count > 0
                ? ALX_OK
                : alx_fail(err, ALX_UNAVAILABLE, "there are no hosts to run on");

@@ -1,4 +1,5 @@
-/* Options by a table. Happy path: params_parse() finds the row of each option, and params_set() checks its value. */
+/* Table-driven options. params_parse() finds the row of each option, and set_value() validates its
+ * value. */
 #include "stress/params.h"
 
 #include <ctype.h>
@@ -9,7 +10,8 @@
 #include "common/base/nearest.h"
 #include "common/conf/conf.h"
 
-/* The next of some words with @separator between; *at is behind it then. NULL: there is none. */
+/* Return the next word of a list delimited by @separator and advance *at, or return NULL at the
+ * end. */
 static const char *next_word(const char **at, char separator, size_t *out_bytes)
 {
     const char *word = *at;
@@ -69,7 +71,7 @@ static bool are_tiers(const char *text)
     return count > 0;
 }
 
-/* As the shape spells it; NULL: it has no such word. */
+/* Return the choice as the shape spells it, or NULL if there is no such choice. */
 static const char *find_choice(const struct param *param, const char *text, size_t *out_bytes)
 {
     const char *at = param->shape + 1, *word;
@@ -272,7 +274,7 @@ int64_t params_number(const struct params *params, const char *flag)
 {
     size_t i = index_of(params, flag);
     int64_t number = 0;
-    struct alx_error ignored; /* set_value() has looked */
+    struct alx_error ignored; /* validated by set_value() */
 
     ALX_ASSERT(params->values[i] != NULL);
     if (params->all[i].kind == PARAM_BYTES) {
@@ -318,14 +320,14 @@ void params_tiers(const struct params *params, const char *flag, int64_t out[PAR
         char *end;
 
         out[tier] += strtoll(at, &end, 10);
-        tier += *end == ';'; /* are_tiers() has looked */
+        tier += *end == ';'; /* validated by are_tiers() */
         at = end;
     }
 }
 
 /* --- The result --- */
 
-/* "CreateFile" is CREATE_FILE. */
+/* Convert "CreateFile" to "CREATE_FILE". */
 static json_t *enum_json(const char *text)
 {
     char out[128];

@@ -1,7 +1,7 @@
-/* The options of a benchmark. One table makes all of them: what the command line takes, its usage and help, and the
- * "parameters" of the result, which have the names of Alluxio's.
+/* The options of a benchmark. One table generates the parser, the usage, the help, and the
+ * "parameters" of the result, which have Alluxio's names.
  *
- *     #define X_PARAMS(P) P(COUNT, "threads", "=<n>", "mThreads", "256", "how many work at once")
+ *     #define X_PARAMS(P) P(COUNT, "threads", "=<n>", "mThreads", "256", "number of threads")
  *     static const struct param x_params[] = {X_PARAMS(PARAM_ROW)};
  *     const char x_usage[] = "x" X_PARAMS(PARAM_USAGE); */
 #ifndef ALX_STRESS_PARAMS_H
@@ -16,27 +16,28 @@
 
 enum param_kind {
     PARAM_TEXT,
-    PARAM_URI,    /* the same, and it must be given */
-    PARAM_COUNT,  /* a whole number, 0 or more */
-    PARAM_NUMBER, /* any whole number */
-    PARAM_COUNTS, /* several, with commas between; each 1 or more */
+    PARAM_URI,    /* text, required */
+    PARAM_COUNT,  /* an integer >= 0 */
+    PARAM_NUMBER, /* any integer */
+    PARAM_COUNTS, /* comma-separated integers >= 1 */
     PARAM_SWITCH, /* takes no value */
     PARAM_BYTES,  /* "64k" */
     PARAM_MS,     /* "30s" */
-    PARAM_CHOICE, /* one of the shape's words, in any case, and it must be given unless it has an initial value. In the
-                     result it is an enum's: CREATE_FILE */
-    PARAM_WORD,   /* the same, and in the result as it is written */
-    PARAM_TIERS, /* "100,200;300": COUNTS of each tier, from the fastest on, of which there are three */
+    /* One of the shape's words, case-insensitive; required unless it has an initial value. The
+     * result shows it as an enum constant: CREATE_FILE. */
+    PARAM_CHOICE,
+    PARAM_WORD,  /* like CHOICE, but shown in the result as written */
+    PARAM_TIERS, /* "100,200;300": COUNTS for up to three tiers, fastest first */
     PARAM_PAIRS, /* key=value; may be repeated */
-    PARAM_FILES, /* names; may be repeated, and must be given */
-    PARAM_IDLE,  /* for Java alone: taken, and without effect */
+    PARAM_FILES, /* file names; required, may be repeated */
+    PARAM_IDLE,  /* Java only: accepted and ignored */
 };
 
 struct param {
     enum param_kind kind;
     const char *flag;    /* without its dashes */
-    const char *shape;   /* "", or what it takes: "=<n>", "=READ|WRITE" */
-    const char *member;  /* of the result */
+    const char *shape;   /* "", or the value's syntax: "=<n>", "=READ|WRITE" */
+    const char *member;  /* JSON key in the result */
     const char *initial; /* NULL: none */
 };
 #define PARAM_ROW(kind, flag, shape, member, initial, help)                                        \
@@ -50,33 +51,34 @@ struct params {
     const struct param *all;
     size_t count;
     char *values[PARAMS_MAX];           /* owned; NULL: none */
-    const char *pairs[PARAM_PAIRS_MAX]; /* of PAIRS, or of FILES */
+    const char *pairs[PARAM_PAIRS_MAX]; /* values of PAIRS or FILES */
     size_t pair_count;
 };
 
-/* Take all of @argv behind argv[0] into @sets, by the names of their tables. @argv is borrowed for as long as they are.
- * INVALID_ARGUMENT: an option that none of them has, or a wrong value. Free the sets in any case. */
+/* Parse the arguments after argv[0] into @sets, which borrow @argv. INVALID_ARGUMENT: unknown
+ * option or invalid value. Free the sets even after a failure. */
 ALX_MUST_USE enum alx_code params_parse(int argc, char **argv, struct params *const *sets,
                                         size_t set_count, struct alx_error *err);
 void params_free(struct params *params);
 
-/* As if @flag had been given. */
+/* Set @flag as if it had been given. */
 ALX_MUST_USE enum alx_code params_set(struct params *params, const char *flag, const char *value,
                                       struct alx_error *err);
-/* Does the table have it? */
+/* Return true if the table has @flag. */
 bool params_knows(const struct params *params, const char *flag);
-/* The value by its flag, which must be in the table with a fitting kind. */
+/* Get a value by its flag, which must be in the table and of a matching kind. */
 const char *params_text(const struct params *params, const char *flag); /* NULL: none */
 int64_t params_number(const struct params *params, const char *flag); /* COUNT, NUMBER, BYTES, MS */
-/* Of COUNTS: how many there are, at most @max. */
+/* Get up to @max values of a COUNTS option, and return their number. */
 size_t params_numbers(const struct params *params, const char *flag, int64_t *out, size_t max);
-/* Of TIERS: the sum of each; 0 for those that are not named. */
+/* params_tiers() gets the sum for each tier of a TIERS option; 0 for omitted tiers. */
 #define PARAM_TIERS_MAX 3u
 extern const char *const param_tier_names[PARAM_TIERS_MAX]; /* "MEM" ... */
 void params_tiers(const struct params *params, const char *flag, int64_t out[PARAM_TIERS_MAX]);
 bool params_has(const struct params *params, const char *flag); /* SWITCH */
 bool params_is(const struct params *params, const char *flag, const char *choice);
-/* As Alluxio's parameters are written. The caller's; NULL: no memory. */
+/* Return the parameters in Alluxio's JSON format, or NULL if out of memory. The caller owns
+ * them. */
 json_t *params_json(const struct params *params, const char *class_name);
 
 #endif

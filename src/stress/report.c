@@ -1,5 +1,5 @@
-/* Happy path: stress_report() reads the results, and writes a section for each kind of them. There a run is named by the
- * parameters in which the runs differ. */
+/* stress_report() reads the results and writes one section per kind of benchmark. Each run is
+ * labelled with the parameters in which the runs differ. */
 #include "stress/report.h"
 
 #include <stdlib.h>
@@ -10,13 +10,13 @@
 #include "stress/params.h"
 
 #define REPORT_PARAMS(P)                                                                           \
-    P(FILES, "input", "=<local file>", NULL, NULL, "what a benchmark printed; may be repeated")    \
-    P(URI, "output", "=<local file>", NULL, NULL, "the page to write")
+    P(FILES, "input", "=<local file>", NULL, NULL, "the output of a benchmark; may be repeated")   \
+    P(URI, "output", "=<local file>", NULL, NULL, "the HTML file to write")
 
 static const struct param report_params[] = {REPORT_PARAMS(PARAM_ROW)};
 const char stress_report_usage[] = "report" REPORT_PARAMS(PARAM_USAGE);
 const char stress_report_help[] =
-    "Makes a page with charts of the results of benchmarks." REPORT_PARAMS(PARAM_HELP);
+    "Generates an HTML page with charts of benchmark results." REPORT_PARAMS(PARAM_HELP);
 
 #define NAME_BYTES 256u
 
@@ -60,7 +60,7 @@ static const char style[] =
 
 /* --- Names --- */
 
-/* "threads=64": without the m of Alluxio's names. */
+/* Append a parameter as "threads=64", without the "m" prefix of Alluxio's names. */
 static void add_parameter(char out[NAME_BYTES], const char *member, const json_t *value)
 {
     char *text = json_dumps(value, JSON_ENCODE_ANY | JSON_COMPACT);
@@ -114,7 +114,7 @@ static void name_runs(struct report *report)
 
 /* --- Charts --- */
 
-/* The numbers of a list, one after the other; NULL: there are none. Those below 0 were not measured. */
+/* Add the numbers of a list, which may be NULL, as points. Negative ones were not measured. */
 static void add_numbers(struct chart_series *series, const json_t *numbers, double x_step)
 {
     json_t *number;
@@ -129,7 +129,7 @@ static void add_numbers(struct chart_series *series, const json_t *numbers, doub
     }
 }
 
-/* Of "threadCountIoMbps", which are in order. */
+/* Add the points of "threadCountIoMbps", which are sorted. */
 static void add_by_threads(struct chart_series *series, const json_t *speeds)
 {
     const char *threads;
@@ -176,7 +176,7 @@ static void write_lines(FILE *out, const struct report *report, enum lines lines
     free(series);
 }
 
-/* @member of @object, or of the result itself. */
+/* Write a bar chart of @member of @object, or of the result itself if @object is NULL. */
 static void write_bars(FILE *out, const struct report *report, const char *title,
                        const char *object, const char *member)
 {
@@ -223,7 +223,7 @@ static void write_errors(FILE *out, const struct run *run, const json_t *json)
 
 /* --- The page --- */
 
-/* What is the same for all runs. */
+/* Write the parameters that all runs share. */
 static void write_parameters(FILE *out, const struct report *report)
 {
     const char *member;
@@ -244,7 +244,7 @@ static void write_parameters(FILE *out, const struct report *report)
     (void)fputs("</p>\n", out);
 }
 
-/* "alluxio.stress.master.MasterBenchSummary" is MasterBench. */
+/* Write one section. "alluxio.stress.master.MasterBenchSummary" gets the title MasterBench. */
 static void write_section(FILE *out, struct report *report)
 {
     const char *class_name = json_string_value(json_object_get(report->all[0].result, "className"));
@@ -258,17 +258,16 @@ static void write_section(FILE *out, struct report *report)
     chart_write_text(out, title);
     (void)fputs("</h2>\n", out);
     write_parameters(out, report);
-    write_bars(out, report, "Highest rate that was reached, operations a second", NULL,
-               "maxThroughput");
+    write_bars(out, report, "Maximum throughput, operations per second", NULL, "maxThroughput");
     if (json_object_get(report->all[0].result, "statistics") != NULL) {
-        write_bars(out, report, "Operations a second", NULL, "throughput");
+        write_bars(out, report, "Operations per second", NULL, "throughput");
     }
     if (json_object_get(report->all[0].result, "threadCountIoMbps") != NULL) {
         write_bars(out, report, "Highest speed, MB/s", NULL, "throughput");
     }
     write_bars(out, report, "Speed, MB/s", NULL, "iombps");
-    write_bars(out, report, "Reading, MB/s of each thread", "readSpeedStat", "mAvgSpeedMbps");
-    write_bars(out, report, "Writing, MB/s of each thread", "writeSpeedStat", "mAvgSpeedMbps");
+    write_bars(out, report, "Reading, MB/s per thread", "readSpeedStat", "mAvgSpeedMbps");
+    write_bars(out, report, "Writing, MB/s per thread", "writeSpeedStat", "mAvgSpeedMbps");
     write_bars(out, report, "Median response, ms", NULL, "mMedian");
     write_lines(out, report, LINES_THREADS);
     write_lines(out, report, LINES_PERCENTILES);
@@ -306,7 +305,8 @@ static void write_page(FILE *out, const struct report *report)
     (void)fputs("</body></html>\n", out);
 }
 
-/* All of one file: with --write-type=ALL a benchmark prints several, each behind a line that names its type. */
+/* Read all results of one file. With --write-type=ALL there are several, each after a line that
+ * names its type. */
 static enum alx_code read_file(struct report *report, const char *name, FILE *file,
                                struct alx_error *err)
 {
@@ -319,7 +319,7 @@ static enum alx_code read_file(struct report *report, const char *name, FILE *fi
         if (report->count == PARAM_PAIRS_MAX) {
             return alx_fail(err, ALX_INVALID_ARGUMENT, "more than %u results", PARAM_PAIRS_MAX);
         }
-        (void)!fscanf(file, " WriteType : %*s"); /* if it is there */
+        (void)!fscanf(file, " WriteType : %*s"); /* optional */
         run->file = name;
         run->result = json_loadf(file, JSON_DISABLE_EOF_CHECK, &error);
         if (run->result == NULL) {
@@ -328,7 +328,7 @@ static enum alx_code read_file(struct report *report, const char *name, FILE *fi
         report->count++;
         if (!json_is_string(json_object_get(run->result, "className")) ||
             !json_is_object(json_object_get(run->result, "parameters"))) {
-            return alx_fail(err, ALX_INVALID_ARGUMENT, "%s is no result of a benchmark", name);
+            return alx_fail(err, ALX_INVALID_ARGUMENT, "%s is not a benchmark result", name);
         }
         (void)!fscanf(file, " ");
         next = fgetc(file);
@@ -348,7 +348,7 @@ static enum alx_code read_results(const struct params *params, struct report *re
             return alx_from_errno(err, errno, "%s", params->pairs[i]);
         }
         code = read_file(report, params->pairs[i], file, err);
-        (void)fclose(file); /* only read from */
+        (void)fclose(file); /* read-only */
     }
     return code;
 }

@@ -1,4 +1,4 @@
-/* `alluxio stress report`: one page with charts of the results of benchmarks. It needs no network. */
+/* `alluxio stress report`: a self-contained HTML page with charts of benchmark results. */
 #ifndef ALX_STRESS_REPORT_H
 #define ALX_STRESS_REPORT_H
 
@@ -7,7 +7,7 @@
 #define STRESS_REPORT_CLASS "alluxio.stress.cli.report.GenerateReport"
 extern const char stress_report_usage[], stress_report_help[];
 
-/* INVALID_ARGUMENT: an option, or an input that is no result of a benchmark. */
+/* INVALID_ARGUMENT: an invalid option, or an input that is not a benchmark result. */
 ALX_MUST_USE enum alx_code stress_report(int argc, char **argv, struct alx_error *err);
 
 #endif

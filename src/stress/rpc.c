@@ -1,5 +1,5 @@
-/* `alluxio stress rpc`: how long the leading master takes for what workers ask of it. The workers are simulated: they have
- * ids, and blocks that belong to no file, but no room, so that nobody writes to them. */
+/* `alluxio stress rpc`: the leader's latency for worker RPCs. The workers are simulated. They have
+ * IDs, and blocks that belong to no file, but no capacity, so no client writes to them. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,22 +16,23 @@
 #include "stress/stress.h"
 
 #define RPC_PARAMS(P)                                                                              \
-    P(COUNT, "concurrency", "=<n>", "mConcurrency", "2", "how many simulated workers (2)")         \
-    P(MS, "duration", "=<duration>", "mDuration", "5s", "for how long they ask again (5s)")
+    P(COUNT, "concurrency", "=<n>", "mConcurrency", "2", "number of simulated workers (2)")        \
+    P(MS, "duration", "=<duration>", "mDuration", "5s", "how long they repeat the call (5s)")
 #define WORKER_PARAMS(P)                                                                           \
     RPC_PARAMS(P)                                                                                  \
     P(TIERS, "tiers", "=<n>,...;<n>,...", "mTiers", "1000",                                        \
-      "how many blocks each has in the directories of up to three tiers (1000)")
+      "blocks per worker in the directories of up to three tiers (1000)")
 #define PINNED_PARAMS(P)                                                                           \
     RPC_PARAMS(P)                                                                                  \
-    P(COUNT, "num-files", "=<n>", "mNumFiles", "100", "how many files are pinned (100)")           \
+    P(COUNT, "num-files", "=<n>", "mNumFiles", "100", "number of pinned files (100)")              \
     P(TEXT, "base-dir", "=<path>", "mBasePath", "/get-pin-list-bench-base",                        \
-      "where they are made, and deleted afterwards")
+      "directory for the files, which are deleted afterwards")
 
 static const struct param worker_params[] = {WORKER_PARAMS(PARAM_ROW)};
 static const struct param pinned_params[] = {PINNED_PARAMS(PARAM_ROW)};
 #define SIMULATED                                                                                  \
-    " Not for clusters in use: their masters take the simulated workers for real ones while it "   \
+    " Do not use on a production cluster: the masters treat the simulated workers as real during " \
+    "the run."                                                                                     \
     "runs."
 const char stress_register_usage[] =
     "registerWorker" WORKER_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARAM_USAGE);
@@ -41,7 +42,7 @@ const char stress_register_help[] =
 const char stress_stream_usage[] =
     "streamRegisterWorker" WORKER_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARAM_USAGE);
 const char stress_stream_help[] =
-    "The same, with blocks in several messages, as workers do." SIMULATED WORKER_PARAMS(PARAM_HELP)
+    "Measures streaming registration, which real workers use." SIMULATED WORKER_PARAMS(PARAM_HELP)
         STRESS_PARAMS(PARAM_HELP);
 const char stress_heartbeat_usage[] =
     "workerHeartbeat" WORKER_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARAM_USAGE);
@@ -51,15 +52,15 @@ const char stress_heartbeat_help[] =
 const char stress_pinned_usage[] =
     "getPinnedFileIds" PINNED_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARAM_USAGE);
 const char stress_pinned_help[] =
-    "Measures how long the list of pinned files takes, which each "
-    "worker asks for now and then." PINNED_PARAMS(PARAM_HELP) STRESS_PARAMS(PARAM_HELP);
+    "Measures the latency of listing pinned files, which each worker does "
+    "periodically." PINNED_PARAMS(PARAM_HELP) STRESS_PARAMS(PARAM_HELP);
 
 #define BLOCK_SERVICE "/alluxio.grpc.block.BlockMasterWorkerService/"
 #define ARENA_BYTES (256u << 20)
 #define CALL_MS 60000
 #define LEASE_RETRY_MS 50u
-#define STREAM_BLOCKS 10000u /* in one message */
-/* Containers that no file has: they count from 1 on. */
+#define STREAM_BLOCKS 10000u /* per message */
+/* Far above the containers of real files, which count from 1. */
 #define CONTAINER_FIRST ((int64_t)1 << 38)
 
 struct simulated {
@@ -72,10 +73,10 @@ struct rpc_run {
     struct load load;
     struct rpc_client *client;
     struct master_link *master;
-    struct simulated *workers; /* one for each thread */
+    struct simulated *workers; /* one per thread */
     int64_t blocks[PARAM_TIERS_MAX], block_total;
     int64_t pinned;
-    int64_t patience_ms; /* until it is clear that there is no master */
+    int64_t connect_ms; /* deadline for finding a master */
 };
 
 /* --- Calls --- */
@@ -93,7 +94,8 @@ static enum alx_code call(struct rpc_run *run, struct simulated *worker, const c
                        err);
 }
 
-/* @type is one of the maps from a tier to its bytes, which all look alike. False: no memory. */
+/* Fill a map from tier to bytes. @type is any such map's entry type; all have the same layout.
+ * Return false if out of memory. */
 static bool fill_tiers(struct arena *arena, const ProtobufCMessageDescriptor *type,
                        size_t *out_count, void *out_entries)
 {
@@ -105,7 +107,7 @@ static bool fill_tiers(struct arena *arena, const ProtobufCMessageDescriptor *ty
         if (entries[i] == NULL) {
             return false;
         }
-        entries[i]->key = (char *)(uintptr_t)param_tier_names[i]; /* only read */
+        entries[i]->key = (char *)(uintptr_t)param_tier_names[i]; /* not modified */
         entries[i]->has_value = 1;
     }
     *out_count = PARAM_TIERS_MAX;
@@ -113,7 +115,8 @@ static bool fill_tiers(struct arena *arena, const ProtobufCMessageDescriptor *ty
     return entries != NULL;
 }
 
-/* Blocks from number @from on, at most @max of them, which all workers have alike; NULL: no memory. */
+/* Build up to @max blocks, starting at number @from. All workers have the same blocks. Return NULL
+ * if out of memory. */
 static Alluxio__Grpc__Block__LocationBlockIdListEntry *
 new_blocks(const struct rpc_run *run, struct arena *arena, size_t tier, int64_t from, int64_t max)
 {
@@ -138,7 +141,7 @@ new_blocks(const struct rpc_run *run, struct arena *arena, size_t tier, int64_t 
     return entry->value->blockid != NULL ? entry : NULL;
 }
 
-/* All that there are. */
+/* Build the blocks of all tiers. */
 static bool fill_blocks(const struct rpc_run *run, struct arena *arena, size_t *out_count,
                         Alluxio__Grpc__Block__LocationBlockIdListEntry ***out_entries)
 {
@@ -153,7 +156,7 @@ static bool fill_blocks(const struct rpc_run *run, struct arena *arena, size_t *
     return *out_entries != NULL;
 }
 
-/* The master has given this worker an id, as one of another host. */
+/* Get a worker ID from the master, for a made-up host. */
 static enum alx_code get_id(struct rpc_run *run, struct simulated *worker, const char *host,
                             int port, struct alx_error *err)
 {
@@ -164,12 +167,12 @@ static enum alx_code get_id(struct rpc_run *run, struct simulated *worker, const
     ProtobufCMessage *message;
     struct deadline deadline;
 
-    address.host = (char *)(uintptr_t)host; /* only read */
+    address.host = (char *)(uintptr_t)host; /* not modified */
     address.has_rpcport = address.has_dataport = address.has_webport = 1;
     address.rpcport = address.dataport = address.webport = port;
     request.workernetaddress = &address;
     arena_reset(worker->replies);
-    deadline_start(&deadline, run->patience_ms, NULL);
+    deadline_start(&deadline, run->connect_ms, NULL);
     if (master_call(run->master, &deadline, BLOCK_SERVICE "GetWorkerId", &request.base,
                     &alluxio__grpc__block__get_worker_id_presponse__descriptor, worker->replies,
                     &message, err) != ALX_OK) {
@@ -180,9 +183,9 @@ static enum alx_code get_id(struct rpc_run *run, struct simulated *worker, const
     return ALX_OK;
 }
 
-/* Masters let some register at a time. */
-static enum alx_code wait_for_turn(struct rpc_run *run, struct simulated *worker,
-                                   struct alx_error *err)
+/* Wait for a registration lease. The master admits only a few registrations at a time. */
+static enum alx_code wait_for_lease(struct rpc_run *run, struct simulated *worker,
+                                    struct alx_error *err)
 {
     Alluxio__Grpc__Block__GetRegisterLeasePRequest request =
         ALLUXIO__GRPC__BLOCK__GET_REGISTER_LEASE_PREQUEST__INIT;
@@ -217,7 +220,7 @@ static bool begin_registration(struct simulated *worker,
         return false;
     }
     for (size_t i = 0; i < PARAM_TIERS_MAX; i++) {
-        names[i] = (char *)(uintptr_t)param_tier_names[i]; /* only read */
+        names[i] = (char *)(uintptr_t)param_tier_names[i]; /* not modified */
     }
     alluxio__grpc__block__register_worker_prequest__init(request);
     request->has_workerid = 1;
@@ -249,7 +252,7 @@ static enum alx_code register_at_once(struct rpc_run *run, struct simulated *wor
                 &alluxio__grpc__block__register_worker_presponse__descriptor, &message, err);
 }
 
-/* The next message of blocks, of which the master answers each. */
+/* Send one message of blocks and wait for its acknowledgement. */
 static enum alx_code send_blocks(struct rpc_stream *stream,
                                  const Alluxio__Grpc__Block__RegisterWorkerPRequest *request,
                                  struct alx_error *err)
@@ -339,7 +342,7 @@ static enum alx_code register_once(struct load *load, unsigned thread, bool by_s
         return alx_fail(err, ALX_OUT_OF_RANGE, "registered");
     }
     worker->registered = true;
-    if (wait_for_turn(run, worker, err) != ALX_OK) {
+    if (wait_for_lease(run, worker, err) != ALX_OK) {
         return err->code;
     }
     return by_stream ? register_by_stream(run, worker, err) : register_at_once(run, worker, err);
@@ -389,7 +392,7 @@ static enum alx_code pinned_step(struct load *load, unsigned thread, uint64_t nu
         return err->code;
     }
     reply = (Alluxio__Grpc__File__GetPinnedFileIdsPResponse *)message;
-    return reply->n_pinnedfileids >= (size_t)run->pinned /* others may pin some, too */
+    return reply->n_pinnedfileids >= (size_t)run->pinned /* other clients may pin files too */
                ? ALX_OK
                : alx_fail(err, ALX_FAILED_PRECONDITION, "%zu files are pinned, not %lld",
                           reply->n_pinnedfileids, (long long)run->pinned);
@@ -401,7 +404,7 @@ static enum alx_code open_workers(struct stress *stress, struct rpc_run *run, st
 {
     enum alx_code code = rpc_client_new(stress->conf, 1, &run->client, err);
 
-    run->patience_ms = conf_ms(stress->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION);
+    run->connect_ms = conf_ms(stress->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION);
     if (code == ALX_OK) {
         code = master_link_open(stress->conf, run->client, NULL, &run->master, err);
     }
@@ -419,8 +422,9 @@ static enum alx_code open_workers(struct stress *stress, struct rpc_run *run, st
     return code;
 }
 
-/* Those that report blocks have an id, and for heartbeats the master has to know them. */
-static enum alx_code introduce(struct stress *stress, struct rpc_run *run, struct alx_error *err)
+/* Get IDs for the workers. For the heartbeat benchmark, also register them. */
+static enum alx_code setup_workers(struct stress *stress, struct rpc_run *run,
+                                   struct alx_error *err)
 {
     char host[128];
 
@@ -431,7 +435,7 @@ static enum alx_code introduce(struct stress *stress, struct rpc_run *run, struc
     for (unsigned i = 0; i < run->load.threads; i++) {
         if (get_id(run, &run->workers[i], host, (int)i + 1, err) != ALX_OK ||
             (run->load.step == heartbeat_step &&
-             (wait_for_turn(run, &run->workers[i], err) != ALX_OK ||
+             (wait_for_lease(run, &run->workers[i], err) != ALX_OK ||
               register_at_once(run, &run->workers[i], err) != ALX_OK))) {
             return err->code;
         }
@@ -439,8 +443,8 @@ static enum alx_code introduce(struct stress *stress, struct rpc_run *run, struc
     return ALX_OK;
 }
 
-/* Where the master does not hear it, it misses them later. */
-static void take_leave(struct rpc_run *run)
+/* Deregister the workers. If this fails, the master later reports them as lost. */
+static void deregister_workers(struct rpc_run *run)
 {
     Alluxio__Grpc__Block__BlockHeartbeatPRequest request =
         ALLUXIO__GRPC__BLOCK__BLOCK_HEARTBEAT_PREQUEST__INIT;
@@ -455,7 +459,7 @@ static void take_leave(struct rpc_run *run)
          i++) {
         request.workerid = run->workers[i].id;
         arena_reset(run->workers[i].replies);
-        deadline_start(&deadline, run->patience_ms, NULL);
+        deadline_start(&deadline, run->connect_ms, NULL);
         code = master_call(run->master, &deadline, BLOCK_SERVICE "BlockHeartbeat", &request.base,
                            &alluxio__grpc__block__block_heartbeat_presponse__descriptor,
                            run->workers[i].replies, &message, &ignored);
@@ -494,7 +498,7 @@ static enum alx_code run_calls(struct stress *stress, json_t *task,
     if (code == ALX_OK && step == pinned_step) {
         run.pinned = params_number(&stress->params, "num-files");
     } else if (code == ALX_OK) {
-        code = introduce(stress, &run, err);
+        code = setup_workers(stress, &run, err);
     }
     if (code == ALX_OK) {
         code = load_run(&run.load, err);
@@ -505,7 +509,7 @@ static enum alx_code run_calls(struct stress *stress, json_t *task,
                             json_integer((json_int_t)(run.load.latency.sum / 1000)));
         stress_put_times(task, &run.load);
     }
-    take_leave(&run);
+    deregister_workers(&run);
     close_workers(&run);
     return code;
 }
@@ -560,7 +564,7 @@ static enum alx_code pin_files(struct stress *stress, struct alx_error *err)
     return code;
 }
 
-/* Only those: --base-dir may have others. */
+/* Delete only the benchmark's files: --base-dir may contain others. */
 static void unpin_files(struct stress *stress)
 {
     const struct alx_delete_options options = {0};
@@ -582,7 +586,7 @@ static void unpin_files(struct stress *stress)
             code = alx_fs_delete(fs, params_text(&stress->params, "base-dir"), &options, &err);
         }
         if (code != ALX_OK) {
-            (void)fprintf(stderr, "%s\n", err.message); /* the result stands */
+            (void)fprintf(stderr, "%s\n", err.message); /* the result is still valid */
         }
         alx_fs_close(fs);
     }
@@ -599,7 +603,8 @@ static double percentile_ms(const json_t *statistics, int percent)
         json_array_get(json_object_get(statistics, "mTimePercentileMs"), (size_t)percent));
 }
 
-/* Alluxio's have a point for each call. Here so many stand for all, since thousands are made in a second. */
+/* Build up to POINTS_MAX representative points. Alluxio has one per call, but here there are
+ * thousands per second. */
 static json_t *points_json(const json_t *statistics, int64_t count)
 {
     json_t *points = json_array();

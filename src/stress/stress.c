@@ -1,5 +1,5 @@
-/* One benchmark from its options to its result. Happy path: stress_run() parses, prepares, runs the task here or on all
- * hosts, and has the bench summarise what they gave. */
+/* Run one benchmark. stress_run() parses the options, prepares, runs the task locally or on all
+ * hosts, and has the benchmark summarise the results. */
 #include "stress/stress.h"
 
 #include <stdlib.h>
@@ -7,7 +7,7 @@
 
 #include "common/base/clock.h"
 
-/* Those by which a task is told what it is, and what is for Java. */
+/* Internal options that identify a task, and Java-only options. */
 #define TASK_PARAMS(P)                                                                             \
     P(IDLE, "java-opt", "=<option>", "mJavaOpts", NULL, "")                                        \
     P(TEXT, "profile-agent", "=<path>", "mProfileAgent", "", "")                                   \
@@ -19,7 +19,7 @@
 
 static const struct param base_params[] = {STRESS_PARAMS(PARAM_ROW) TASK_PARAMS(PARAM_ROW)};
 
-/* --- What benchmarks share --- */
+/* --- Helpers for the benchmarks --- */
 
 void stress_load_init(const struct stress *stress, struct load *load)
 {
@@ -116,7 +116,7 @@ json_t *stress_latency_json(const struct load *load)
                      (json_int_t)load->latency.max);
 }
 
-/* What other hosts say is looked at, as everything that comes from outside. */
+/* Merge a task's histogram. It comes from another host, so validate it. */
 static void add_buckets(const json_t *statistics, struct histogram_view *view)
 {
     uint64_t max = (uint64_t)json_integer_value(json_object_get(statistics, "max"));
@@ -196,7 +196,7 @@ static enum alx_code run_task(struct stress *stress, json_t *tasks, struct alx_e
     return ALX_OK;
 }
 
-/* A result is a line of its own, behind the "[HOST] " that tells whose it is. */
+/* Parse the tasks' results. Each is one line, after a "[HOST] " prefix. */
 static void read_tasks(FILE *lines, json_t *tasks)
 {
     char *line = NULL;
@@ -211,13 +211,14 @@ static void read_tasks(FILE *lines, json_t *tasks)
             json_array_append_new(tasks, task);
         } else {
             json_decref(task);
-            (void)fputs(line, stderr); /* what a host has to say */
+            (void)fputs(line, stderr); /* pass other output through */
         }
     }
     free(line);
 }
 
-/* @argv goes to all hosts as it came, and a task takes the last value that an option has. */
+/* Run a task on each host. @argv is passed on, and the appended options win because the last value
+ * counts. */
 static enum alx_code run_cluster(struct stress *stress, int argc, char **argv, json_t *tasks,
                                  struct alx_error *err)
 {
@@ -230,7 +231,7 @@ static enum alx_code run_cluster(struct stress *stress, int argc, char **argv, j
 
     if (arguments == NULL || lines == NULL) {
         free(arguments);
-        return alx_from_errno(err, errno, "making a temporary file");
+        return alx_from_errno(err, errno, "creating a temporary file");
     }
     (void)snprintf(start, sizeof(start), "--start-ms=%lld",
                    (long long)(clock_wall_ms(clock_real()) + delay_ms));
@@ -246,14 +247,14 @@ static enum alx_code run_cluster(struct stress *stress, int argc, char **argv, j
     done = stress->run_on_hosts(stress->context, params_number(&stress->base, "cluster-limit"),
                                 arguments, lines);
     read_tasks(lines, tasks);
-    (void)fclose(lines); /* only read by now */
+    (void)fclose(lines); /* already read */
     free(arguments);
     return done && json_array_size(tasks) > 0
                ? ALX_OK
                : alx_fail(err, ALX_UNAVAILABLE, "the benchmark did not run on all hosts");
 }
 
-/* What only we need for adding them is left out: Alluxio's programs refuse what they do not know. */
+/* Drop the fields used only for merging, because Alluxio's tools reject unknown fields. */
 json_t *stress_nodes(const json_t *tasks)
 {
     json_t *nodes = json_object(), *task;
@@ -271,7 +272,7 @@ json_t *stress_nodes(const json_t *tasks)
     return nodes;
 }
 
-/* What all results begin with. */
+/* Create a result with the common fields. */
 static json_t *new_result(const struct stress *stress)
 {
     json_t *result = json_object();
@@ -304,7 +305,7 @@ static enum alx_code run_tasks(struct stress *stress, int argc, char **argv, jso
     } else if (code == ALX_OK) {
         *out_result = new_result(stress);
         stress->bench->summarise(tasks, *out_result);
-        if (json_object_get(*out_result, "baseParameters") != NULL) { /* a task's */
+        if (json_object_get(*out_result, "baseParameters") != NULL) { /* replace the task's */
             json_object_set_new(*out_result, "baseParameters", params_json(&stress->base, NULL));
         }
     }
@@ -312,17 +313,16 @@ static enum alx_code run_tasks(struct stress *stress, int argc, char **argv, jso
     return code;
 }
 
-/* A server that is away should be told of soon. */
+/* Shorter retry limits, so that an unavailable server is reported quickly. */
 static const struct {
     const char *key, *value;
-} patience[] = {{CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION, "5s"},
-                {CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION, "30s"}};
+} retry_limits[] = {{CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION, "5s"},
+                    {CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION, "30s"}};
 
-/* What the options leave open. */
-static enum alx_code settle(struct stress *stress, struct alx_error *err)
+/* Apply --conf and fill in the defaults that depend on the configuration. */
+static enum alx_code apply_options(struct stress *stress, struct alx_error *err)
 {
-    const char *host =
-        getenv("ALLUXD_HOST"); /* alluxio-workers.sh says which of its hosts this is */
+    const char *host = getenv("ALLUXD_HOST"); /* set by alluxio-workers.sh */
     struct params *params = &stress->params;
 
     for (size_t i = 0; i < params->pair_count; i++) {
@@ -334,10 +334,10 @@ static enum alx_code settle(struct stress *stress, struct alx_error *err)
             return err->code;
         }
     }
-    for (size_t i = 0; i < sizeof(patience) / sizeof(patience[0]); i++) {
-        if (!conf_is_set(stress->conf, patience[i].key) &&
-            conf_set(stress->conf, patience[i].key, patience[i].value, CONF_SOURCE_RUNTIME, err) !=
-                ALX_OK) {
+    for (size_t i = 0; i < sizeof(retry_limits) / sizeof(retry_limits[0]); i++) {
+        if (!conf_is_set(stress->conf, retry_limits[i].key) &&
+            conf_set(stress->conf, retry_limits[i].key, retry_limits[i].value, CONF_SOURCE_RUNTIME,
+                     err) != ALX_OK) {
             return err->code;
         }
     }
@@ -370,7 +370,7 @@ enum alx_code stress_run(struct stress *stress, int argc, char **argv, json_t **
         (struct params){.all = base_params, .count = sizeof(base_params) / sizeof(base_params[0])};
     code = params_parse(argc, argv, sets, 2, err);
     if (code == ALX_OK) {
-        code = settle(stress, err);
+        code = apply_options(stress, err);
     }
     if (code == ALX_OK && bench->measure == NULL) {
         code = run_tasks(stress, argc, argv, out_result, err);
@@ -398,7 +398,8 @@ const char *stress_error(const json_t *result)
     }
     json_object_foreach((json_t *)(uintptr_t)result, key, value)
     {
-        if (found == NULL && strcmp(key, "failedRuns") != 0) { /* too high a rate may have any */
+        /* errors are expected at too high a rate */
+        if (found == NULL && strcmp(key, "failedRuns") != 0) {
             found = strcmp(key, "errors") == 0 ? json_string_value(json_array_get(value, 0))
                                                : stress_error(value);
         }

@@ -1,7 +1,9 @@
-/* `alluxio stress`: what a cluster can do, measured as Alluxio's StressBench does, with its options and results.
+/* `alluxio stress`: benchmarks with the methods, options and result format of Alluxio's
+ * StressBench.
  *
- * A benchmark prepares once, then runs as one task on each of some hosts, which begin together; the results of the tasks
- * make the summary that is printed. Without --cluster there is one task, in this process. */
+ * A benchmark prepares once, then runs one task on each host, all starting together. The tasks'
+ * results are merged into the printed summary. Without --cluster there is one task, in this
+ * process. */
 #ifndef ALX_STRESS_STRESS_H
 #define ALX_STRESS_STRESS_H
 
@@ -11,47 +13,49 @@
 #include "stress/load.h"
 #include "stress/params.h"
 
-/* Options that all benchmarks have, behind their own. */
+/* Options common to all benchmarks, listed after their own. */
 #define STRESS_PARAMS(P)                                                                           \
     P(SWITCH, "cluster", "", "mCluster", NULL,                                                     \
-      "on all hosts of conf/workers, which ssh reaches, as 'alluxio-workers.sh -h' says; client "  \
+      "run on all hosts in conf/workers over ssh (see 'alluxio-workers.sh -h'); the client "       \
+      "benchmark runs on one only"                                                                 \
       "runs on one alone")                                                                         \
     P(NUMBER, "cluster-limit", "=<n>", "mClusterLimit", "0",                                       \
-      "on the first so many of them, below 0 on the last")                                         \
+      "use only the first <n> hosts, or the last if negative")                                     \
     P(MS, "cluster-start-delay", "=<duration>", "mClusterStartDelay", "10s",                       \
-      "until all have started, and begin together (10s)")                                          \
-    P(MS, "bench-timeout", "=<duration>", "mBenchTimeout", "20m", "for one run (20m)")
+      "delay before all hosts start together (10s)")                                               \
+    P(MS, "bench-timeout", "=<duration>", "mBenchTimeout", "20m", "timeout of one run (20m)")
 
 struct stress;
 
 struct stress_bench {
-    const char *class_name;   /* as `alluxio runClass` names it; NULL: Alluxio has none */
-    const char *params_class; /* of the parameters in its results, as the next two */
+    const char *class_name;   /* for `alluxio runClass`; NULL if Alluxio has no equivalent */
+    const char *params_class; /* "className" values in the results, like the next two */
     const char *task_class;
     const char *summary_class;
     const struct param *params;
     size_t param_count;
-    bool alone; /* it cannot run on several hosts */
-    /* Instead of the rest: it fills @result beside "parameters" by itself. With @of it has the options of that one, and runs
-     * it several times. */
+    bool alone; /* runs on a single host only */
+    /* Alternative to the callbacks below: @measure fills @result (except "parameters") itself. With
+     * @of, the benchmark takes that one's options and runs it repeatedly. */
     const struct stress_bench *of;
     enum alx_code (*measure)(struct stress *stress, int argc, char **argv, json_t *result,
                              struct alx_error *err);
-    /* Once, before the tasks; may be NULL. */
+    /* Called once before the tasks; may be NULL. */
     enum alx_code (*prepare)(struct stress *stress, struct alx_error *err);
-    void (*clean_up)(struct stress *stress); /* after them; may be NULL */
-    /* One task: fills @task beside what all results have. */
+    void (*clean_up)(struct stress *stress); /* after the tasks; may be NULL */
+    /* Run one task and add its specific fields to @task. */
     enum alx_code (*run)(struct stress *stress, json_t *task, struct alx_error *err);
-    /* Of all results, which are in an array: fills @summary beside "parameters". */
+    /* Merge the array of task results into @summary (except "parameters"). */
     void (*summarise)(const json_t *tasks, json_t *summary);
 };
 
 struct stress {
     const struct stress_bench *bench;
-    struct conf *conf; /* with what --conf says */
+    struct conf *conf; /* includes --conf */
     struct params params, base;
-    /* Runs @arguments, ended by NULL, as `alluxio ARGUMENT...` on all hosts of workers, or so many of them, and gives what
-     * they print to @out. NULL: their names, one a line. False: it failed somewhere, and that was said. */
+    /* Run `alluxio ARGUMENT...` (NULL-terminated) on all worker hosts, or on @host_limit of them,
+     * and write their output to @out. If @arguments is NULL, write the host names, one per line.
+     * Return false if it failed on any host; the error was printed. */
     bool (*run_on_hosts)(void *context, int64_t host_limit, const char *const *arguments,
                          FILE *out);
     void *context;
@@ -72,39 +76,40 @@ extern const char stress_tree_usage[], stress_tree_help[];
 extern const char stress_ufs_usage[], stress_ufs_test_usage[], stress_ufs_help[];
 extern const char stress_worker_usage[], stress_worker_help[];
 
-/* The whole of it. @stress has @bench, @conf, @run_on_hosts and @context. *out_result: what is to be printed; the caller's.
- * An error: nothing was measured. What failed on the way is in the result. */
+/* Run a benchmark. The caller sets @bench, @conf, @run_on_hosts and @context, and owns *out_result.
+ * An error means that nothing was measured; errors during the run are in the result. */
 ALX_MUST_USE enum alx_code stress_run(struct stress *stress, int argc, char **argv,
                                       json_t **out_result, struct alx_error *err);
-/* One of the errors that a result tells of, borrowed; NULL: there is none. */
+/* Return one error message of @result (borrowed), or NULL. */
 const char *stress_error(const json_t *result);
 
 /* --- For the benchmarks --- */
 
-/* Of --threads, --warmup, --duration ... as far as the bench has them. */
+/* Initialize @load from --warmup, --duration etc., where the benchmark has them. */
 void stress_load_init(const struct stress *stress, struct load *load);
-/* For what only --duration ends. INVALID_ARGUMENT: it is 0. */
+/* Check --duration for a run that ends only by time. INVALID_ARGUMENT: it is 0. */
 ALX_MUST_USE enum alx_code stress_check_duration(const struct stress *stress,
                                                  struct alx_error *err);
-/* INVALID_ARGUMENT: none, or more than LOAD_THREADS_MAX. */
+/* Set the thread count. INVALID_ARGUMENT: below 1 or above LOAD_THREADS_MAX. */
 ALX_MUST_USE enum alx_code stress_set_threads(struct load *load, int64_t count,
                                               struct alx_error *err);
-/* Moves what @load has counted to @task: its times and errors. */
+/* Move the times and errors of @load to @task. */
 void stress_put_times(json_t *task, struct load *load);
-/* "statistics" of Alluxio's task results, with the histogram by which results are added. */
+/* Build the "statistics" of Alluxio's task result, plus the histogram used for merging. */
 json_t *stress_latency_json(const struct load *load);
-/* "statistics" of summaries, from those of tasks. */
+/* Merge the tasks' "statistics" into those of a summary. */
 json_t *stress_add_latencies(const json_t *tasks, int64_t *out_count);
-/* How long the tasks counted together, as Alluxio has it: from the last one's beginning to the last one's end. */
+/* The measured interval of all tasks, as Alluxio defines it: from the latest start to the latest
+ * end. */
 struct stress_span {
     int64_t start_ms, end_ms;
 };
 struct stress_span stress_span(const json_t *tasks);
-/* MB/s, as Alluxio counts them: of 2^20 bytes. */
+/* Return MB/s, where 1 MB is 2^20 bytes as in Alluxio. */
 double stress_mbps(int64_t bytes, int64_t ms);
-/* "nodeResults" of summaries. Last: it leaves out of @tasks what adding them needs. */
+/* Build the "nodeResults" of a summary. Call it last: it removes the merge data from @tasks. */
 json_t *stress_nodes(const json_t *tasks);
-/* The sum of a member of all tasks. */
+/* Return the sum of @member over all tasks. */
 int64_t stress_sum(const json_t *tasks, const char *member);
 
 #endif

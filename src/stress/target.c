@@ -19,7 +19,7 @@
 #define BUFFER_BYTES_MAX (1u << 30)
 
 struct target {
-    struct alx_fs *fs; /* NULL: a mount */
+    struct alx_fs *fs; /* NULL: use system calls */
     struct alx_conf *conf;
     const struct conf *uris;
     enum alx_read_type read_type;
@@ -27,7 +27,7 @@ struct target {
 };
 
 struct target_file {
-    struct alx_file *file; /* NULL: @fd */
+    struct alx_file *file; /* NULL: use @fd */
     int fd;
 };
 
@@ -93,12 +93,12 @@ enum alx_code target_path(const struct target *target, const char *uri, char *ou
     }
     if (uri[0] != '/') {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
-                        "%s is no path of a mount: it has to begin with /", uri);
+                        "%s is not a path on a FUSE mount: it must start with /", uri);
     }
     return path_normalize(uri, out, err);
 }
 
-/* --- Names --- */
+/* --- Metadata --- */
 
 enum alx_code target_mkdir(struct target *target, const char *path, struct alx_error *err)
 {
@@ -115,14 +115,14 @@ enum alx_code target_mkdir(struct target *target, const char *path, struct alx_e
     }
     (void)snprintf(parent, sizeof(parent), "%.*s", (int)(strrchr(path, '/') - path), path);
     if (errno != ENOENT || parent[0] == '\0') {
-        return alx_from_errno(err, errno, "making %s", path);
+        return alx_from_errno(err, errno, "creating %s", path);
     }
     if (target_mkdir(target, parent, err) != ALX_OK) {
         return err->code;
     }
     return mkdir(path, 0777) == 0 || errno == EEXIST
                ? ALX_OK
-               : alx_from_errno(err, errno, "making %s", path);
+               : alx_from_errno(err, errno, "creating %s", path);
 }
 
 enum alx_code target_stat(struct target *target, const char *path, bool *out_directory,
@@ -146,7 +146,7 @@ enum alx_code target_stat(struct target *target, const char *path, bool *out_dir
     return ALX_OK;
 }
 
-/* False stops. */
+/* @visit returns false to stop. */
 struct name_visitor {
     bool (*visit)(void *context, const char *name);
     void *context;
@@ -178,7 +178,7 @@ static enum alx_code visit_names(struct target *target, const char *path,
     } while (entry != NULL &&
              (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0 ||
               visitor.visit(visitor.context, entry->d_name)));
-    (void)closedir(directory); /* only read from */
+    (void)closedir(directory); /* read-only */
     return ALX_OK;
 }
 
@@ -247,10 +247,10 @@ static int remove_one(const char *path, const struct stat *st, int type, struct 
 struct made_search {
     struct target *target;
     const char *path, *prefix;
-    char other[256]; /* in @path, but no benchmark has made it; "": there is none */
+    char other[256]; /* an entry of @path that no benchmark created, or "" */
 };
 
-/* "data-7" and "data7" have the prefix "data". */
+/* Return true if @name is @prefix plus a number, such as "data-7" or "data7". */
 static bool is_numbered(const char *name, const char *prefix)
 {
     size_t bytes = strlen(prefix);
@@ -282,7 +282,7 @@ static bool is_made(void *context, const char *name)
     return made;
 }
 
-/* OK when there is nothing. */
+/* Check that @path is missing or holds only entries created by a benchmark. */
 static enum alx_code check_made(struct target *target, const char *path, const char *prefix,
                                 struct alx_error *err)
 {
@@ -333,7 +333,7 @@ enum alx_code target_free(struct target *target, const char *path, struct alx_er
     return code;
 }
 
-/* --- Content --- */
+/* --- Data --- */
 
 static enum alx_code new_file(struct target_file **out_file, struct alx_error *err)
 {
@@ -356,7 +356,7 @@ static enum alx_code create_on_mount(struct target *target, const char *path, in
         fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666);
     }
     if (fd < 0) {
-        return alx_from_errno(err, errno, "making %s", path);
+        return alx_from_errno(err, errno, "creating %s", path);
     }
     *out_fd = fd;
     return ALX_OK;
@@ -461,7 +461,7 @@ enum alx_code target_close_file(struct target_file *file, struct alx_error *err)
 enum alx_code target_write_file(struct target *target, const char *path,
                                 const struct target_content *content, struct alx_error *err)
 {
-    struct alx_error ignored; /* the first one tells */
+    struct alx_error ignored; /* the first error is returned */
     struct target_file *file;
     uint64_t left = content->bytes;
 
@@ -503,7 +503,7 @@ void target_content_deinit(struct target_content *content)
     content->data = NULL;
 }
 
-/* --- Several --- */
+/* --- Multiple clients --- */
 
 enum alx_code targets_open(const struct stress *stress, struct targets *out_targets,
                            struct alx_error *err)

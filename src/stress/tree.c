@@ -1,7 +1,7 @@
-/* `alluxio stress tree`: how fast the files of a dataset that is there are read, each once and whole.
+/* `alluxio stress tree`: the speed of reading every file of an existing dataset once, in full.
  *
- * Happy path: find_files() collects the names, which is not timed. Then each step of the load opens, reads and closes
- * one file. */
+ * find_files() collects the names, which is not timed. Each step of the load then opens, reads and
+ * closes one file. */
 #include <fcntl.h>
 #include <fts.h>
 #include <inttypes.h>
@@ -21,34 +21,35 @@
 
 #define TREE_PARAMS(P)                                                                             \
     P(URI, "local-path", "=<local path>", "mLocalPath", NULL,                                      \
-      "a directory on a mount, or on anything to compare with")                                    \
+      "a directory on a FUSE mount, or on another file system for comparison")                     \
     P(TEXT, "names", "=<local path>", "mNames", NULL,                                              \
-      "a directory with the same files, which is listed instead: the mount then knows none of "    \
+      "list this directory with the same files instead, so that the mount's metadata cache stays " \
+      "cold"                                                                                       \
       "them in advance")                                                                           \
-    P(COUNT, "threads", "=<n>", "mThreads", "1", "how many read at once (1)")                      \
+    P(COUNT, "threads", "=<n>", "mThreads", "1", "number of threads (1)")                          \
     P(SWITCH, "shuffle", "", "mShuffle", NULL,                                                     \
-      "in an order that is mixed, and the same each time; else by name")                           \
-    P(BYTES, "limit", "=<size>", "mLimit", "0", "of a larger tree only so much")                   \
+      "read in a repeatable random order instead of by name")                                      \
+    P(BYTES, "limit", "=<size>", "mLimit", "0", "read only about this much of the tree")           \
     P(SWITCH, "digest", "", "mDigest", NULL,                                                       \
-      "also tell a sum of names and contents, which is the same for equal trees")
+      "also print a digest of names and contents, for comparing trees")
 
 static const struct param tree_params[] = {TREE_PARAMS(PARAM_ROW)};
 const char stress_tree_usage[] = "tree" TREE_PARAMS(PARAM_USAGE) " [--bench-timeout=<duration>]";
 const char stress_tree_help[] =
     "Measures how fast this host reads all files below a directory." TREE_PARAMS(
-        PARAM_HELP) "\n            --bench-timeout: for all of it (20m)";
+        PARAM_HELP) "\n            --bench-timeout: timeout of the whole run (20m)";
 
 struct tree_run {
     struct load load;
     const char *root;
     char **names; /* owned; each begins with '/' */
     size_t name_count, name_capacity;
-    uint8_t *buffers; /* BUFFER_BYTES for each thread */
+    uint8_t *buffers; /* BUFFER_BYTES per thread */
     bool with_digest;
     _Atomic uint64_t digest;
 };
 
-/* --- Which files --- */
+/* --- Collecting files --- */
 
 static enum alx_code add_name(struct tree_run *run, const char *name, struct alx_error *err)
 {
@@ -70,11 +71,11 @@ static enum alx_code add_name(struct tree_run *run, const char *name, struct alx
     return ALX_OK;
 }
 
-/* Regular files, until they have @limit_bytes together. Symbolic links below @top are not followed. */
+/* Collect regular files until they total @limit_bytes. Symlinks below @top are not followed. */
 static enum alx_code find_files(struct tree_run *run, const char *top, uint64_t limit_bytes,
                                 struct alx_error *err)
 {
-    char *tops[] = {(char *)(uintptr_t)top, NULL}; /* fts(3) knows no const */
+    char *tops[] = {(char *)(uintptr_t)top, NULL}; /* fts(3) takes non-const paths */
     FTS *walk = fts_open(tops, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL);
     size_t top_bytes = strlen(top) - (top[0] != '\0' && top[strlen(top) - 1] == '/');
     enum alx_code code = walk != NULL ? ALX_OK : alx_from_errno(err, errno, "%s", top);
@@ -90,7 +91,7 @@ static enum alx_code find_files(struct tree_run *run, const char *top, uint64_t 
         }
     }
     if (walk != NULL) {
-        (void)fts_close(walk); /* only read */
+        (void)fts_close(walk); /* read-only */
     }
     return code == ALX_OK && run->name_count == 0
                ? alx_fail(err, ALX_FAILED_PRECONDITION, "there is no file below %s", top)
@@ -128,7 +129,8 @@ static enum alx_code read_file(struct load *load, unsigned thread, uint64_t numb
     ssize_t got;
     int fd;
 
-    (void)snprintf(path, sizeof(path), "%s%s", run->root, name); /* open(2) refuses what is cut */
+    /* if truncated, open(2) rejects it */
+    (void)snprintf(path, sizeof(path), "%s%s", run->root, name);
     fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
         return alx_from_errno(err, errno, "opening %s", path);
@@ -138,7 +140,7 @@ static enum alx_code read_file(struct load *load, unsigned thread, uint64_t numb
         crc = run->with_digest ? crc32c(crc, buffer, (size_t)got) : 0;
     }
     code = got == 0 ? ALX_OK : alx_from_errno(err, errno, "reading %s", path);
-    (void)close(fd); /* only read */
+    (void)close(fd); /* read-only */
     if (run->with_digest) {
         atomic_fetch_xor(&run->digest, hash_u64(hash_bytes(name, strlen(name)) ^
                                                 hash_u64((uint64_t)crc << 32 ^ bytes)));
@@ -147,14 +149,16 @@ static enum alx_code read_file(struct load *load, unsigned thread, uint64_t numb
     return code;
 }
 
-static enum alx_code begin(const struct stress *stress, struct tree_run *run, struct alx_error *err)
+static enum alx_code setup_run(const struct stress *stress, struct tree_run *run,
+                               struct alx_error *err)
 {
     const struct params *params = &stress->params;
     const char *names = params_text(params, "names");
     uint64_t limit_bytes = (uint64_t)params_number(params, "limit");
 
     if (params_has(&stress->base, "cluster")) {
-        return alx_fail(err, ALX_INVALID_ARGUMENT, "this benchmark runs here: leave out --cluster");
+        return alx_fail(err, ALX_INVALID_ARGUMENT,
+                        "this benchmark runs only locally: omit --cluster");
     }
     run->root = params_text(params, "local-path");
     run->with_digest = params_has(params, "digest");
@@ -203,7 +207,7 @@ static enum alx_code measure_tree(struct stress *stress, int argc, char **argv, 
     if (run == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
-    code = begin(stress, run, err);
+    code = setup_run(stress, run, err);
     if (code == ALX_OK) {
         code = load_run(&run->load, err);
     }

@@ -1,5 +1,5 @@
-/* `alluxio stress ufs`: how fast an under file system takes and gives data, without Alluxio between. Each thread writes a
- * file below --path, then reads it. */
+/* `alluxio stress ufs`: read and write throughput of a UFS, bypassing the cache. Each thread writes
+ * a file under --path, then reads it. */
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,11 +15,12 @@
 
 #define UFS_PARAMS(P)                                                                              \
     P(URI, "path", "=<ufs uri>", "mPath", NULL, "where to write and read")                         \
-    P(BYTES, "io-size", "=<size>", "mDataSize", "4G", "what each thread writes and reads (4G)")    \
-    P(COUNT, "threads", "=<n>", "mThreads", "4", "how many work at once (4)")                      \
+    P(BYTES, "io-size", "=<size>", "mDataSize", "4G",                                              \
+      "bytes that each thread writes and reads (4G)")                                              \
+    P(COUNT, "threads", "=<n>", "mThreads", "4", "number of threads (4)")                          \
     P(SWITCH, "use-mount-conf", "", "mUseUfsConf", NULL,                                           \
-      "with the options of the mount that --path lies in")                                         \
-    P(PAIRS, "conf", "=<key>=<value>", "mConf", NULL, "an option, as of a mount")
+      "use the options of the mount that contains --path")                                         \
+    P(PAIRS, "conf", "=<key>=<value>", "mConf", NULL, "set a UFS option, as for a mount")
 
 static const struct param ufs_params[] = {UFS_PARAMS(PARAM_ROW)};
 const char stress_ufs_usage[] = "ufs" UFS_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARAM_USAGE);
@@ -34,11 +35,11 @@ const char stress_ufs_help[] =
 struct ufs_run {
     struct load load;
     struct ufs *ufs;
-    char directory[128]; /* below --path: of this task alone */
-    uint64_t bytes;      /* of each file */
+    char directory[128]; /* this task's directory under --path */
+    uint64_t bytes;      /* per file */
     bool writes;
-    uint8_t *data;   /* what is written */
-    double *seconds; /* of each thread; 0: it has not done it */
+    uint8_t *data;   /* the data to write */
+    double *seconds; /* per thread; 0: not done */
 };
 
 /* --- One file --- */
@@ -99,7 +100,7 @@ static enum alx_code read_file(const struct ufs_run *run, const char *path, stru
     return code;
 }
 
-/* Number @number is one file: no thread takes a second one before each has one. */
+/* Write or read this thread's file. Each thread does exactly one. */
 static enum alx_code step(struct load *load, unsigned thread, uint64_t number, uint64_t *out_bytes,
                           struct alx_error *err)
 {
@@ -121,13 +122,13 @@ static enum alx_code step(struct load *load, unsigned thread, uint64_t number, u
     return code;
 }
 
-/* --- The store --- */
+/* --- Mount options --- */
 
 struct mount_search {
     struct stress *stress;
     const char *uri;
-    size_t best; /* so much of it is the mount's */
-    bool found;  /* it is known: take its options */
+    size_t best; /* length of the longest matching mount URI */
+    bool found;  /* second pass: copy the best mount's options */
     struct alx_error error;
 };
 
@@ -143,7 +144,7 @@ static bool is_given(const struct params *params, const char *key)
     return false;
 }
 
-static void look_at_mount(void *context, const struct alx_mount_point *mount)
+static void visit_mount(void *context, const struct alx_mount_point *mount)
 {
     struct mount_search *search = context;
     size_t bytes = strlen(mount->ufs_uri);
@@ -163,8 +164,7 @@ static void look_at_mount(void *context, const struct alx_mount_point *mount)
         }
         if (strcmp(option->value, "******") == 0) {
             (void)alx_fail(&search->error, ALX_FAILED_PRECONDITION,
-                           "nobody is told the %s of %s: say it with --conf", option->key,
-                           mount->path);
+                           "the %s of %s is secret: pass it with --conf", option->key, mount->path);
         } else if (conf_set(search->stress->conf, option->key, option->value, CONF_SOURCE_RUNTIME,
                             &err) != ALX_OK) {
             search->error = err;
@@ -172,7 +172,7 @@ static void look_at_mount(void *context, const struct alx_mount_point *mount)
     }
 }
 
-/* The mount that --path lies in says how to reach the store. */
+/* Take the UFS options from the mount that contains --path. */
 static enum alx_code use_mount_options(struct stress *stress, struct alx_error *err)
 {
     struct mount_search search = {.stress = stress, .uri = params_text(&stress->params, "path")};
@@ -183,10 +183,10 @@ static enum alx_code use_mount_options(struct stress *stress, struct alx_error *
 
     for (int pass = 0; pass < 2 && code == ALX_OK; pass++) {
         search.found = pass == 1;
-        code = alx_fs_mounts(fs, look_at_mount, &search, err);
+        code = alx_fs_mounts(fs, visit_mount, &search, err);
     }
     if (code == ALX_OK && search.best == 0) {
-        code = alx_fail(err, ALX_NOT_FOUND, "%s lies in no mount", search.uri);
+        code = alx_fail(err, ALX_NOT_FOUND, "%s is not in any mount", search.uri);
     } else if (code == ALX_OK && search.error.code != ALX_OK) {
         *err = search.error;
         code = err->code;
@@ -198,7 +198,8 @@ static enum alx_code use_mount_options(struct stress *stress, struct alx_error *
 
 /* --- The run --- */
 
-/* A local store is not opened without its root. A prefix in a bucket need not be there. */
+/* Create the root of a local UFS, which cannot be opened without it. A bucket prefix need not
+ * exist. */
 static enum alx_code make_local_root(const char *uri, struct alx_error *err)
 {
     const char *path = strncmp(uri, "file://", 7) == 0 ? uri + 7 : uri;
@@ -206,7 +207,7 @@ static enum alx_code make_local_root(const char *uri, struct alx_error *err)
     return path[0] == '/' ? io_make_directories(path, err) : ALX_OK;
 }
 
-static enum alx_code begin(struct stress *stress, struct ufs_run *run, struct alx_error *err)
+static enum alx_code setup_run(struct stress *stress, struct ufs_run *run, struct alx_error *err)
 {
     const struct params *params = &stress->params;
     enum alx_code code;
@@ -244,7 +245,7 @@ static enum alx_code begin(struct stress *stress, struct ufs_run *run, struct al
     return ufs_mkdir(run->ufs, run->directory, NULL, err);
 }
 
-/* All threads write, or read, and what each did is a point of the result. */
+/* Have all threads write or read, and add one point per thread to the result. */
 static enum alx_code run_phase(struct ufs_run *run, bool writes, json_t *points, json_t *errors,
                                struct alx_error *err)
 {
@@ -265,13 +266,13 @@ static enum alx_code run_phase(struct ufs_run *run, bool writes, json_t *points,
     json_array_extend(errors, run->load.errors);
     json_decref(run->load.errors);
     run->load.errors = NULL;
-    run->load.start_ms = LOAD_AT_ONCE; /* reading follows writing */
+    run->load.start_ms = LOAD_AT_ONCE; /* the read phase follows immediately */
     return code;
 }
 
 static void remove_files(struct ufs_run *run)
 {
-    struct alx_error ignored; /* what could not be written is not there */
+    struct alx_error ignored; /* a file is missing if its write failed */
 
     for (unsigned i = 0; i < run->load.threads; i++) {
         char path[PATH_BUFFER_BYTES];
@@ -286,7 +287,7 @@ static enum alx_code run_ufs(struct stress *stress, json_t *task, struct alx_err
 {
     json_t *points = json_array(), *errors = json_array();
     struct ufs_run run = {0};
-    enum alx_code code = begin(stress, &run, err);
+    enum alx_code code = setup_run(stress, &run, err);
 
     if (code == ALX_OK) {
         code = run_phase(&run, true, points, errors, err);

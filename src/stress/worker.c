@@ -1,57 +1,62 @@
-/* `alluxio stress worker`: how much workers send. All threads of all tasks read the same few files, BASE/data0 ... */
+/* `alluxio stress worker`: read throughput of the workers. All threads of all tasks read the same
+ * few files, BASE/data0 ... */
 #include "common/base/map.h"
 #include "stress/io.h"
 
 #define WORKER_PARAMS(P)                                                                           \
-    P(COUNT, "threads", "=<n>", "mThreads", "256", "how many work at once (256)")                  \
-    P(COUNT, "clients", "=<n>", "mClients", "1", "they share so many clients (1)")                 \
-    P(COUNT, "num-files", "=<n>", "mNumFiles", "1", "how many files there are (1)")                \
-    P(BYTES, "file-size", "=<size>", "mFileSize", "128m", "the length of each file (128m)")        \
-    P(BYTES, "buffer-size", "=<size>", "mBufferSize", "4k", "read at a time (4k)")                 \
-    P(BYTES, "block-size", "=<size>", "mBlockSize", "32m", "of the files' blocks (32m)")           \
-    P(MS, "warmup", "=<duration>", "mWarmup", "30s", "what is not counted (30s)")                  \
-    P(MS, "duration", "=<duration>", "mDuration", "30s", "what is counted (30s)")                  \
-    P(SWITCH, "free", "", "mFree", NULL, "the cache forgets the files before they are read")       \
-    P(SWITCH, "skip-creation", "", "mSkipCreation", NULL, "the files are there")                   \
-    P(SWITCH, "is-random", "", "mIsRandom", NULL, "read a part of a file, then one elsewhere")     \
-    P(BYTES, "random-min-length", "=<size>", "mRandomMinReadLength", "1m", "of these parts (1m)")  \
-    P(BYTES, "random-max-length", "=<size>", "mRandomMaxReadLength", "4m", "of these parts (4m)")  \
-    P(COUNT, "random-seed", "=<n>", "mRandomSeed", "1", "another number gives other parts")        \
+    P(COUNT, "threads", "=<n>", "mThreads", "256", "number of threads (256)")                      \
+    P(COUNT, "clients", "=<n>", "mClients", "1", "number of clients that the threads share (1)")   \
+    P(COUNT, "num-files", "=<n>", "mNumFiles", "1", "number of files (1)")                         \
+    P(BYTES, "file-size", "=<size>", "mFileSize", "128m", "size of each file (128m)")              \
+    P(BYTES, "buffer-size", "=<size>", "mBufferSize", "4k", "size of each read (4k)")              \
+    P(BYTES, "block-size", "=<size>", "mBlockSize", "32m", "block size (32m)")                     \
+    P(MS, "warmup", "=<duration>", "mWarmup", "30s", "warm-up time (30s)")                         \
+    P(MS, "duration", "=<duration>", "mDuration", "30s", "measured time (30s)")                    \
+    P(SWITCH, "free", "", "mFree", NULL, "free the files from the cache before reading")           \
+    P(SWITCH, "skip-creation", "", "mSkipCreation", NULL, "use existing files")                    \
+    P(SWITCH, "is-random", "", "mIsRandom", NULL, "read random ranges")                            \
+    P(BYTES, "random-min-length", "=<size>", "mRandomMinReadLength", "1m",                         \
+      "minimum range size (1m)")                                                                   \
+    P(BYTES, "random-max-length", "=<size>", "mRandomMaxReadLength", "4m",                         \
+      "maximum range size (4m)")                                                                   \
+    P(COUNT, "random-seed", "=<n>", "mRandomSeed", "1", "seed for the random ranges")              \
     P(TEXT, "base", "=<path>", "mBasePath", "alluxio:///stress-worker-base",                       \
-      "the directory for all of it (/stress-worker-base), which is emptied")                       \
+      "working directory (/stress-worker-base), which is emptied")                                 \
     P(WORD, "write-type", "=MUST_CACHE|CACHE_THROUGH|THROUGH|ASYNC_THROUGH|TRY_CACHE|ALL",         \
-      "mWriteType", NULL, "how the files are written")                                             \
-    P(CHOICE, "read-type", "=NO_CACHE|CACHE|CACHE_PROMOTE", "mReadType", "CACHE",                  \
-      "how they are read")                                                                         \
+      "mWriteType", NULL, "write type")                                                            \
+    P(CHOICE, "read-type", "=NO_CACHE|CACHE|CACHE_PROMOTE", "mReadType", "CACHE", "read type")     \
     P(CHOICE, "client-type", "=AlluxioHDFS|AlluxioNative|AlluxioPOSIX", "mClientType",             \
-      "AlluxioHDFS", "AlluxioPOSIX: --base is a path on a mount; the others are the same here")    \
-    P(TEXT, "base-alias", "=<text>", "mBaseAlias", "", "what reports call --base")                 \
-    P(TEXT, "tag", "=<text>", "mTag", "", "what reports call this run")                            \
+      "AlluxioHDFS",                                                                               \
+      "AlluxioPOSIX: --base is a path on a FUSE mount; the other types are identical here")        \
+    P(TEXT, "base-alias", "=<text>", "mBaseAlias", "", "label for --base in reports")              \
+    P(TEXT, "tag", "=<text>", "mTag", "", "label for this run in reports")                         \
     P(PAIRS, "conf", "=<key>=<value>", "mConf", NULL,                                              \
-      "a property of the clients. A worker of this host hands its cache over; with "               \
+      "set a client property. A local worker's cache is read directly; "                           \
+      "alluxio.user.short.circuit.enabled=false reads over the network instead"                    \
       "alluxio.user.short.circuit.enabled=false it sends, as to others")
 
 static const struct param worker_params[] = {WORKER_PARAMS(PARAM_ROW)};
 const char stress_worker_usage[] = "worker" WORKER_PARAMS(PARAM_USAGE) STRESS_PARAMS(PARAM_USAGE);
 const char stress_worker_help[] =
-    "Measures how fast workers are read from." WORKER_PARAMS(PARAM_HELP) STRESS_PARAMS(PARAM_HELP);
+    "Measures the read throughput of the workers." WORKER_PARAMS(PARAM_HELP)
+        STRESS_PARAMS(PARAM_HELP);
 
-static enum alx_code next(struct io *io, unsigned thread, uint64_t turn, struct io_range *out_range,
-                          struct alx_error *err)
+static enum alx_code next_range(struct io *io, unsigned thread, uint64_t sequence,
+                                struct io_range *out_range, struct alx_error *err)
 {
     const struct params *params = &io->stress->params;
     uint64_t files = (uint64_t)params_number(params, "num-files");
 
-    if (io->writes && turn >= files) {
+    if (io->writes && sequence >= files) {
         return alx_fail(err, ALX_OUT_OF_RANGE, "written");
     }
     (void)snprintf(out_range->path, sizeof(out_range->path), "%.4000s/data%llu", io->base,
-                   (unsigned long long)((thread + turn) % files));
+                   (unsigned long long)((thread + sequence) % files));
     if (params_has(params, "is-random") && !io->writes) {
         uint64_t min = (uint64_t)params_number(params, "random-min-length");
         uint64_t max = (uint64_t)params_number(params, "random-max-length");
         uint64_t random = hash_u64(((uint64_t)params_number(params, "random-seed") << 48) ^
-                                   (turn << 16) ^ thread);
+                                   (sequence << 16) ^ thread);
         uint64_t bytes = min + random % (max - min + 1);
 
         bytes = bytes < io->file_bytes ? bytes : io->file_bytes;
@@ -61,7 +66,7 @@ static enum alx_code next(struct io *io, unsigned thread, uint64_t turn, struct 
     return ALX_OK;
 }
 
-/* By one thread. */
+/* Write the files, with one thread. */
 static enum alx_code write_files(struct stress *stress, struct alx_error *err)
 {
     struct io io;
@@ -77,7 +82,7 @@ static enum alx_code write_files(struct stress *stress, struct alx_error *err)
     }
     if (code == ALX_OK) {
         io.writes = true;
-        io.next = next;
+        io.next_range = next_range;
         io.load.start_ms = LOAD_AT_ONCE;
         io.load.counted_ms = 0;
         code = io_run(&io, 1, err);
@@ -117,9 +122,8 @@ static enum alx_code prepare(struct stress *stress, struct alx_error *err)
                             "--free is not for --client-type AlluxioPOSIX");
         }
         if (params_is(params, "write-type", "MUST_CACHE")) {
-            return alx_fail(
-                err, ALX_INVALID_ARGUMENT,
-                "--free needs files that are in their store: not --write-type MUST_CACHE");
+            return alx_fail(err, ALX_INVALID_ARGUMENT,
+                            "--free needs persisted files: not --write-type MUST_CACHE");
         }
         if (params_is(params, "write-type", "ASYNC_THROUGH") &&
             params_set(params, "write-type", "CACHE_THROUGH", err) != ALX_OK) {
@@ -135,7 +139,7 @@ static enum alx_code run_worker(struct stress *stress, json_t *task, struct alx_
     enum alx_code code = io_open(stress, "base", &io, err);
 
     if (code == ALX_OK) {
-        io.next = next;
+        io.next_range = next_range;
         code = io_run(&io, params_number(&stress->params, "threads"), err);
     }
     if (code == ALX_OK) {

@@ -138,7 +138,7 @@ static void handle_heartbeat(struct master *master, struct rpc_call *call, struc
 {
     Alluxio__Grpc__Block__BlockHeartbeatPResponse reply =
         ALLUXIO__GRPC__BLOCK__BLOCK_HEARTBEAT_PRESPONSE__INIT;
-    struct conf_updates news;
+    struct conf_updates changes;
     struct alx_error err;
     const Alluxio__Grpc__Block__BlockHeartbeatPRequest *wire = (const void *)rpc_call_unpack(
         call, &alluxio__grpc__block__block_heartbeat_prequest__descriptor, request, &err);
@@ -160,11 +160,11 @@ static void handle_heartbeat(struct master *master, struct rpc_call *call, struc
         cluster_metrics_add("Worker", wire->options->metrics, wire->options->n_metrics);
     }
     if (wire->has_configuration && journal_phase(master->journal) == JOURNAL_LEADER &&
-        conf_updates_since(master->ns, wire->configuration, rpc_call_arena(call), &news)) {
+        conf_updates_since(master->ns, wire->configuration, rpc_call_arena(call), &changes)) {
         reply.has_configuration = 1;
-        reply.configuration = news.number;
-        reply.updates = news.list;
-        reply.n_updates = news.count;
+        reply.configuration = changes.number;
+        reply.updates = changes.list;
+        reply.n_updates = changes.count;
     }
     rpc_call_reply(call, &reply.base);
 }
