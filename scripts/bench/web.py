@@ -201,10 +201,10 @@ def problems(folder, ends, rounds):
     masters.node.alluxio("fs", "mount", "/web", url)
     browser = open_browser(folder, ends)
     browser.open(f"http://127.0.0.1:{masters.leader().web_port}/#/configuration", NOTE_CONTENT)
-    faults = {"a worker is killed": (lambda: killed_worker(masters), "Nothing is heard of"),
-              "a tier is full": (lambda: full_tier(masters), "% full: what is used least"),
+    faults = {"a worker is killed": (lambda: killed_worker(masters), "No heartbeat from"),
+              "a tier is full": (lambda: full_tier(masters), "% full: the least used"),
               "a store stands still": (lambda: standing_still(store), "The store of /web"),
-              "a standby stands still": (lambda: standing_still(masters.standbys()[0].master.process), "does not answer."),
+              "a standby stands still": (lambda: standing_still(masters.standbys()[0].master.process), "is unreachable."),
               "a standby is slow": (lambda: slow_standby(masters), "changes behind")}
 
     def says(text):

@@ -1,4 +1,5 @@
-/* `alluxio fsadmin getBlockInfo`, `metrics clear`, `statelock` and `ufs`, and `alluxio fs freeWorker`. */
+/* `alluxio fsadmin getBlockInfo`, `metrics clear`, `statelock` and `ufs`, and `alluxio fs
+ * freeWorker`. */
 #include <getopt.h>
 #include <stdlib.h>
 #include <string.h>

@@ -104,7 +104,7 @@ static enum alx_code run_threads(struct stress *stress, int64_t threads, json_t 
 
     if (code == ALX_OK) {
         io.writes = writes(stress);
-        io.next_range = next_range;
+        io.next = next_range;
         if (io.writes) {
             io.load.counted_ms = 0;
         }

@@ -82,7 +82,7 @@ static enum alx_code write_files(struct stress *stress, struct alx_error *err)
     }
     if (code == ALX_OK) {
         io.writes = true;
-        io.next_range = next_range;
+        io.next = next_range;
         io.load.start_ms = LOAD_AT_ONCE;
         io.load.counted_ms = 0;
         code = io_run(&io, 1, err);
@@ -139,7 +139,7 @@ static enum alx_code run_worker(struct stress *stress, json_t *task, struct alx_
     enum alx_code code = io_open(stress, "base", &io, err);
 
     if (code == ALX_OK) {
-        io.next_range = next_range;
+        io.next = next_range;
         code = io_run(&io, params_number(&stress->params, "threads"), err);
     }
     if (code == ALX_OK) {

@@ -736,7 +736,7 @@ def test_one_backup_a_day_whoever_leads(make_node):
         each.start_master(wait=False)
     taken = wait_until(lambda: list(folder.glob("alluxio-backup-*")), "one is taken")
     masters.wait_for_leader().master.kill()
-    wait_until(lambda: "event=daily_backup_is_there " in said(), "the next leader looks first")
+    wait_until(lambda: "event=daily_backup_exists " in said(), "the next leader looks first")
     assert list(folder.iterdir()) == taken
 
 

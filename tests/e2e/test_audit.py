@@ -102,7 +102,7 @@ def test_the_page_says_that_lines_are_lost(make_node):
     node.format_master()
     node.start_master()
     node.alluxio("fs", "mkdir", "/d")
-    wait_until(lambda: "audit log are lost" in str(web_json(node.web_port, "master/webui_overview")["problems"]),
+    wait_until(lambda: "log lines are being dropped" in str(web_json(node.web_port, "master/webui_overview")["problems"]),
                "it is a problem")
 
 

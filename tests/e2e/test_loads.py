@@ -57,7 +57,7 @@ def copy_under_a_dying_master(node):
     subprocess.run(["diff", "-r", "--no-dereference", node.ufs / "t", node.ufs / "copy"], check=True)  # all is persisted
     assert (node.ufs / "copy" / "a" / "001").stat().st_mode & 0o777 == 0o750
     again = node.alluxio("fs", "distributedCp", "--overwrite", "false", "/t/a", "/copy/a", check=False)
-    assert again.returncode == 1 and "/t/a/001: /copy/a/001 is there already\n" in again.stdout
+    assert again.returncode == 1 and "/t/a/001: /copy/a/001 already exists\n" in again.stdout
 
 
 def copy_for_a_user(node):
@@ -196,7 +196,7 @@ def test_a_load_goes_on_when_the_master_is_killed_and_names_what_failed(make_nod
         wait_until(lambda: node.alluxio("fs", "location", "/t/b/007").stdout.count(node.host.address) == 2,
                    "two workers have it")
         refused = node.alluxio("fs", "distributedLoad", "--replication", "16", "/t/a", check=False)
-        assert refused.returncode == 1 and "16 copies are wanted, and " in refused.stdout
+        assert refused.returncode == 1 and "16 replicas were requested, but " in refused.stdout
         assert "Cannot find load job" in node.alluxio("fs", "load", "/t", "--stop").stdout
         assert load_as_java(f"{node.host.address}:{job_port}") == job_master_pb2.COMPLETED
         copy_under_a_dying_master(node)

@@ -254,7 +254,7 @@ def test_masters_say_once_whom_they_miss_and_whom_they_follow(masters):
     gone = masters.standbys()[0]
     gone.master.kill()
     wait_said(f"master_silent address={address(gone)}")
-    wait_until(lambda: f"Master {address(gone)} does not answer." in str(
+    wait_until(lambda: f"Master {address(gone)} is unreachable." in str(
         web_json(masters.wait_for_leader().web_port, "master/webui_overview")["problems"]), "the web page says so")
     gone.start_master()
     wait_said(f"master_reachable address={address(gone)}")

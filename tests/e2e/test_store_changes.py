@@ -122,7 +122,7 @@ def test_a_path_has_a_sync_interval_of_its_own(node, fs, store):
     defaults("remove", f"{path}/sub")
     assert defaults("list") == ""
     refused = node.alluxio("fsadmin", "pathConf", "add", "--property", f"{key}=soon", path, check=False)
-    assert refused.returncode == FAILED and f"soon is no value of {key}" in refused.stdout
+    assert refused.returncode == FAILED and f"soon is not a valid value of {key}" in refused.stdout
 
 
 def test_sync_points_are_started_listed_and_stopped(fs, store):

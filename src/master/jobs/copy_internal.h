@@ -81,10 +81,10 @@ bool copy_pause_before(struct copying *copying, unsigned attempt);
 
 /* Reset the wait state when the job starts or resumes. */
 void copy_begin_waiting(struct copying *copying);
-/* Wait briefly and report @reason. @away means that a UFS or the workers are unavailable. A job
- * that waits for long is suspended to free its slot, and the scheduler resumes it later. Return
- * false if the job is suspended or must stop. After alluxd.job.ufs.retry.max.duration with @away,
- * copying->late is set and the job waits no more. */
+/* Wait briefly and report @reason. @unavailable means that a UFS or the workers are unavailable. A
+ * job that waits for long is suspended to free its slot, and the scheduler resumes it later. Return
+ * false if the job is suspended or must stop. After alluxd.job.ufs.retry.max.duration with
+ * @unavailable, the wait expires and the job waits no more. */
 bool copy_wait(struct copying *copying, bool away, const char *reason);
 /* Like copy_wait(), after the transient @error. */
 bool copy_wait_after(struct copying *copying, const struct alx_error *error);

@@ -270,7 +270,7 @@ static void *run_job(void *context)
     struct alx_error err;
 
     (void)pthread_setname_np(pthread_self(), "job");
-    job_kind_of(job->message->plan)->run_job(job, save_if_due);
+    job_kind_of(job->message->plan)->run(job, save_if_due);
     if (!is_active(job->message->progress->state)) {
         finish_job(job);
     } else if (job->message->progress->rests_until_ms != 0) {
@@ -612,7 +612,7 @@ static enum alx_code update_job(struct jobs *jobs, Alluxd__Jobs__Job *message,
     const struct job_kind *kind = job_kind_of(plan);
     struct job *job;
 
-    kind->update_job(message->plan, plan);
+    kind->update(message->plan, plan);
     if (write_job(jobs, message, err) != ALX_OK) {
         return err->code;
     }
@@ -620,7 +620,7 @@ static enum alx_code update_job(struct jobs *jobs, Alluxd__Jobs__Job *message,
     job = find_running(jobs, message->id);
     if (job != NULL) {
         pthread_mutex_lock(&job->lock);
-        kind->update_job(job->message->plan, plan);
+        kind->update(job->message->plan, plan);
         pthread_mutex_unlock(&job->lock);
     }
     pthread_mutex_unlock(&jobs->lock);
@@ -787,7 +787,7 @@ enum alx_code jobs_new(struct master *master, struct jobs **out_jobs, struct alx
     list_init(&jobs->running);
     jobs->rate =
         metric_gauge("Master.JobLoadRate", "Current load rate of jobs, in bytes per second");
-    for (const struct job_kind *kind = job_kinds; kind->run_job != NULL; kind++) {
+    for (const struct job_kind *kind = job_kinds; kind->run != NULL; kind++) {
         (void)metric_counter(kind->succeeded, "Jobs of this kind that succeeded");
         (void)metric_counter(kind->failed, "Jobs of this kind that failed");
     }

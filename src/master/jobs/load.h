@@ -68,7 +68,8 @@ struct load_batch {
 
 /* Callbacks for UFS and worker access. */
 struct load_means {
-    /* Load a directory's listing into the namespace; with @anew, force a metadata sync. Blocks. */
+    /* Load a directory's listing into the namespace; with @force_sync, force a metadata sync.
+     * Blocks. */
     enum alx_code (*list)(void *context, const char *path, bool anew, struct alx_error *err);
     /* Send the batch to batch->host. load_answered() always follows, possibly before this
      * returns. */

@@ -113,6 +113,5 @@ static const char *format_json(const Alluxd__Jobs__Job *job, bool verbose, struc
 
 const char *load_report(const Alluxd__Jobs__Job *job, struct load_report how, struct arena *arena)
 {
-    return how.format_json ? format_json(job, how.verbose, arena)
-                           : format_text(job, how.verbose, arena);
+    return how.json ? format_json(job, how.verbose, arena) : format_text(job, how.verbose, arena);
 }

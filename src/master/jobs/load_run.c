@@ -185,7 +185,7 @@ void load_run(struct job *job, void (*keep)(struct job *job))
 {
     struct run run = {.job = job};
     const struct load_means means = {
-        .list_directory = list_directory, .ask = ask, .cancel = cancel, .context = &run};
+        .list = list_directory, .ask = ask, .cancel = cancel, .context = &run};
     struct load *load = load_new(job, &means);
     uint64_t wait_ms = 0;
 

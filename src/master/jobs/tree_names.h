@@ -12,8 +12,8 @@
 struct job;
 struct tree_names;
 
-/* Create a prefetcher for the tree at the path of @job. With @anew, force a metadata sync. Return
- * NULL if out of memory. */
+/* Create a prefetcher for the tree at the path of @job. With @force_sync, force a metadata sync.
+ * Return NULL if out of memory. */
 struct tree_names *tree_names_new(struct job *job, bool anew);
 /* Free @names without waiting for the UFS. NULL is a no-op. */
 void tree_names_free(struct tree_names *names);

@@ -77,14 +77,14 @@ static void get_master(void *service, struct rpc_call *call, struct rpc_bytes re
     Alluxd__Master__Member wire[JOURNAL_MEMBERS_MAX], *pointers[JOURNAL_MEMBERS_MAX];
     struct journal_member members[JOURNAL_MEMBERS_MAX];
     struct journal_status status;
-    struct alx_error room;
+    struct alx_error err;
     char trouble[512];
 
     const Alluxd__Master__GetMasterRequest *query = (const void *)rpc_call_unpack(
-        call, &alluxd__master__get_master_request__descriptor, request, &room);
+        call, &alluxd__master__get_master_request__descriptor, request, &err);
 
     if (query == NULL) {
-        rpc_call_fail(call, &room);
+        rpc_call_fail(call, &err);
         return;
     }
     if (query->configuration) { /* omitted if out of memory */
@@ -94,8 +94,8 @@ static void get_master(void *service, struct rpc_call *call, struct rpc_bytes re
     }
     journal_status(master->journal, &status);
     leadership_trouble(atomic_load(&master->leadership), trouble, sizeof(trouble));
-    if (namespace_admit(master->ns, &room) != ALX_OK) {
-        (void)snprintf(trouble, sizeof(trouble), "%s", room.message);
+    if (namespace_admit(master->ns, &err) != ALX_OK) {
+        (void)snprintf(trouble, sizeof(trouble), "%s", err.message);
     }
     fill_status(&status, trouble, &reply);
     reply.version = master->version;

@@ -462,9 +462,8 @@ Alluxio__Grpc__Meta__ConfigCheckReport *conf_check_compare(struct conf_check *ch
     (void)pthread_mutex_lock(&check->lock); /* keeps the workers' configurations alive */
     for (size_t i = 0; i < count && !all.failed; i++) {
         const struct conf_said *reported =
-            servers[i].reported != NULL
-                ? servers[i].reported
-                : map_get(&check->by_worker, (uint64_t)servers[i].worker_id);
+            servers[i].said != NULL ? servers[i].said
+                                    : map_get(&check->by_worker, (uint64_t)servers[i].worker_id);
 
         if (reported != NULL) {
             add_server(&all, reported, servers[i].name, count);

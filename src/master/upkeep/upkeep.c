@@ -582,17 +582,17 @@ enum alx_code upkeep_start(struct master *master, struct upkeep **out_upkeep, st
     }
     upkeep->master = master;
     upkeep->keys_version = UINT64_MAX;
-    upkeep->ttl_job.run_upkeep = run_ttl;
-    upkeep->wanted_job.run_upkeep = run_wanted;
-    upkeep->leaving_job.run_upkeep = run_leaving;
-    upkeep->root_job.run_upkeep = run_root_ufs;
-    upkeep->clean_job.run_upkeep = run_clean_up;
-    upkeep->priorities_job.run_upkeep = run_priorities;
-    upkeep->lost_job.run_upkeep = run_lost_files;
-    upkeep->moves_job.run_upkeep = run_moves;
-    upkeep->hurry_job.run_upkeep = run_hurry;
-    upkeep->roster_job.run_upkeep = run_roster;
-    upkeep->abandoned_job.run_upkeep = run_abandoned;
+    upkeep->ttl_job.run = run_ttl;
+    upkeep->wanted_job.run = run_wanted;
+    upkeep->leaving_job.run = run_leaving;
+    upkeep->root_job.run = run_root_ufs;
+    upkeep->clean_job.run = run_clean_up;
+    upkeep->priorities_job.run = run_priorities;
+    upkeep->lost_job.run = run_lost_files;
+    upkeep->moves_job.run = run_moves;
+    upkeep->hurry_job.run = run_hurry;
+    upkeep->roster_job.run = run_roster;
+    upkeep->abandoned_job.run = run_abandoned;
     roster_init(&upkeep->roster, master->conf, master->blocks);
     upkeep->lost_files = (struct lost_files){
         .ns = master->ns, .blocks = master->blocks, .mark = mark_files, .context = upkeep};

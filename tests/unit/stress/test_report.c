@@ -137,7 +137,7 @@ static void what_is_no_result_is_named(void **state)
     assert_non_null(strstr(err.message, "c.json"));
     write_file("c.json", "{\"className\": 1}");
     assert_int_equal(stress_report(5, argv, &err), ALX_INVALID_ARGUMENT);
-    assert_string_equal(err.message, "c.json is no result of a benchmark");
+    assert_string_equal(err.message, "c.json is not a benchmark result");
     assert_int_equal(stress_report(3, argv, &err), ALX_INVALID_ARGUMENT);
     assert_string_equal(err.message, "--output=<local file> is missing");
 }

@@ -517,7 +517,7 @@ static void a_load_whose_workers_are_always_lost_does_not_succeed(void **state)
     }
     assert_in_range(pieces, 2, 20);
     assert_state(world->job.message->progress, FAILED);
-    assert_non_null(strstr(world->job.message->progress->reason, "lost again and again"));
+    assert_non_null(strstr(world->job.message->progress->reason, "lost repeatedly"));
 }
 
 static void what_a_silent_worker_has_does_not_count(void **state)
@@ -568,7 +568,7 @@ static void a_load_without_workers_ends_with_the_reason(void **state)
     plan_load(world, "/t", NULL);
     const Alluxd__Jobs__Progress *progress = run_to_the_end(world);
     assert_state(progress, FAILED);
-    assert_non_null(strstr(progress->reason, "no worker"));
+    assert_non_null(strstr(progress->reason, "no eligible worker"));
 }
 
 static void the_time_for_workers_to_come_begins_after_safe_mode(void **state)
@@ -809,7 +809,7 @@ static void what_may_not_be_evicted_is_no_room(void **state)
     (void)add_file(world, INODE_ROOT_ID, "more", 30 * MIB + 1);
     assert_refused(
         world, "/more", NULL,
-        "31 MB are to be cached, and the workers that may have them have room for 30 MB: "
+        "31 MB are to be cached, and the eligible workers have space for 30 MB: "
         "of their 100 MB, pinned files take 50 MB, and those that are not persisted 20 MB");
     (void)add_file(world, top, "rest", 30 * MIB);
     assert_loaded(world, "/t", NULL); /* its own pinned file counts once */
@@ -862,7 +862,7 @@ static void a_load_waits_for_the_room_of_what_is_being_persisted(void **state)
     (void)add_file(world, INODE_ROOT_ID, "f", 60 * MIB);
     assert_refused(world, "/f", NULL, "not persisted 60 MB");
     plan_load(world, "/f", NULL);
-    while (strstr(world->job.message->progress->reason, "being persisted") == NULL) {
+    while (strstr(world->job.message->progress->reason, "to be persisted") == NULL) {
         assert_true(step(world));
     }
     assert_int_equal(try_delete(world->master.ns, saving, false), ALX_OK);
@@ -1119,7 +1119,7 @@ static void copies_wait_for_workers_that_are_to_come(void **state)
     progress = run_to_the_end(world);
     assert_state(progress, FAILED);
     assert_int_equal(progress->files_failed, 500);
-    assert_non_null(strstr(progress->failures[0]->reason, "fewer workers"));
+    assert_non_null(strstr(progress->failures[0]->reason, "fewer eligible workers"));
 }
 
 static void only_the_wanted_hosts_get_it(void **state)

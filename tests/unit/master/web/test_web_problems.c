@@ -95,13 +95,13 @@ static void a_silent_worker_a_lost_one_and_a_full_tier_are_named(void **state)
     sim_clock_init(&clock, 1000000);
     sim_clock_advance_ms(&clock, 1000);
     assert_int_equal(block_master_new(&options, &master.blocks, &err), ALX_OK);
-    expect(&master, 0, "error", "No worker runs");
+    expect(&master, 0, "error", "No worker is running");
     first = worker(master.blocks, "alpha", 10);
     (void)worker(master.blocks, "beta", 20);
     expect(&master, 0, NULL, NULL);
     sim_clock_advance_ms(&clock, 3000);
     beat(master.blocks, first);
-    expect(&master, 0, "error", "Nothing is heard of 1 worker: beta");
+    expect(&master, 0, "error", "No heartbeat from 1 worker: beta");
     expect(&master, 1, NULL, NULL);
     set_heartbeat(master.conf, "10s");
     expect(&master, 0, NULL, NULL);
