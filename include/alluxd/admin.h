@@ -243,9 +243,9 @@ void alx_quorum_free(struct alx_quorum *quorum);
 ALX_MUST_USE enum alx_code alx_admin_member_add(struct alx_fs *fs, const char *address, bool force,
                                                 struct alx_error *err);
 enum alx_removal {
-    ALX_REMOVE_IF_AWAY, /* only if the leader cannot reach it */
+    ALX_REMOVE_IF_UNREACHABLE, /* only if the leader cannot reach it */
     ALX_REMOVE,
-    ALX_REMOVE_ANYHOW, /* even if too few masters remain for a majority */
+    ALX_REMOVE_FORCE, /* even if too few masters remain for a majority */
 };
 /* Remove a master from the quorum.
  *

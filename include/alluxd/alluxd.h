@@ -55,7 +55,7 @@ void alx_fs_set_interrupt(struct alx_fs *fs, alx_interrupted_fn interrupted);
  * recursive operations never follow links. */
 enum alx_links {
     ALX_LINKS_SHOWN,    /* followed; listings show them as links */
-    ALX_LINKS_MEANT,    /* the same, but a final link is not followed, as in lstat(2) */
+    ALX_LINKS_NOFOLLOW,    /* the same, but a final link is not followed, as in lstat(2) */
     ALX_LINKS_FOLLOWED, /* never followed: the caller has resolved them, like the kernel */
 };
 /* Set how @fs resolves symbolic links. The default is ALX_LINKS_SHOWN. */
@@ -351,11 +351,11 @@ ALX_MUST_USE enum alx_code alx_fs_set_acl(struct alx_fs *fs, const char *path,
 
 /* Evict the cached data of @path from all workers. @forced also evicts pinned files. Each worker
  * evicts at its next heartbeat, including data that was cached again until then. */
-ALX_MUST_USE enum alx_code alx_fs_free(struct alx_fs *fs, const char *path, bool recursive,
+ALX_MUST_USE enum alx_code alx_fs_evict(struct alx_fs *fs, const char *path, bool recursive,
                                        bool forced, struct alx_error *err);
 /* Check that the eviction of @path has finished. FAILED_PRECONDITION: the message names a file that
  * is still partly or fully cached. */
-ALX_MUST_USE enum alx_code alx_fs_check_free(struct alx_fs *fs, const char *path,
+ALX_MUST_USE enum alx_code alx_fs_check_evicted(struct alx_fs *fs, const char *path,
                                              struct alx_error *err);
 /* Schedule the file @path to be persisted to the UFS after @wait_ms. Returns at once; the status of
  * the file shows when it is persisted. */
@@ -454,7 +454,7 @@ struct alx_create_options {
     bool anywhere;
     /* If this process dies, the local worker, if it has the file, completes it with the data
      * written so far, as on a local disk. Otherwise the file stays incomplete. */
-    bool outlives;
+    bool recoverable;
     /* Expected length, used to choose a tier that can hold the file; 0: unknown. Not a limit. */
     uint64_t expected_bytes;
 };
@@ -511,13 +511,13 @@ ALX_MUST_USE bool alx_file_continue(struct alx_file *file, struct alx_file *old)
 /* Writing: if @needed, fail with RESOURCE_EXHAUSTED when the cache is full, instead of falling back
  * to the UFS. Data written directly to the UFS cannot be modified afterwards. */
 void alx_file_need_cache(struct alx_file *file, bool needed);
-/* Return how many leading bytes of the file are still a hole in alx_file_fd(); see alx_file_own().
+/* Return how many leading bytes of the file are still a hole in alx_file_fd(); see alx_file_copy_base().
  * After alx_file_complete(), the descriptor has the whole file only if this is 0. */
 uint64_t alx_file_continued_bytes(const struct alx_file *file);
 /* Return true if the file was only appended to, so that it starts with the whole old version. */
 bool alx_file_grows(const struct alx_file *file);
 /* Copy the alx_file_continued_bytes() of the old version into alx_file_fd(). */
-ALX_MUST_USE enum alx_code alx_file_own(struct alx_file *file, struct alx_error *err);
+ALX_MUST_USE enum alx_code alx_file_copy_base(struct alx_file *file, struct alx_error *err);
 /* Return the length of @file in bytes. For a file that is being written, that is its length so
  * far. */
 uint64_t alx_file_length(const struct alx_file *file);
@@ -533,7 +533,7 @@ void alx_file_share_fd(struct alx_file *file);
  * staged on the local disk; see alx_create_options.anywhere. */
 bool alx_file_has_cache_handle(const struct alx_file *file);
 /* Return the maximum length in bytes of a file that is staged on the local disk. */
-uint64_t alx_fs_anywhere_bytes(const struct alx_fs *fs);
+uint64_t alx_fs_staging_max_bytes(const struct alx_fs *fs);
 /* Fetch a range and return a descriptor of the local cache file in which that range is complete and
  * verified. The caller closes *out_fd. If it is -1, use alx_file_pread(). After an error,
  * alx_file_pread() would only wait and fail again. */
@@ -595,7 +595,7 @@ void alx_fs_open_cached(struct alx_fs *fs, struct alx_status *const *files, size
  * RESOURCE_EXHAUSTED: the worker is full, and the data has nowhere else to go. */
 ALX_MUST_USE enum alx_code alx_file_account(struct alx_file *file, struct alx_error *err);
 /* Writing: make the file visible to other clients, if the master does not know it yet. */
-ALX_MUST_USE enum alx_code alx_file_tell(struct alx_file *file, struct alx_error *err);
+ALX_MUST_USE enum alx_code alx_file_publish(struct alx_file *file, struct alx_error *err);
 /* Writing: if this process dies before alx_file_put_in_place(), have the local worker, if it has
  * the file, replace file @existing_id at @path with the data written so far. UNIMPLEMENTED: the
  * worker is too old. */
@@ -654,7 +654,7 @@ ALX_MUST_USE enum alx_code alx_file_complete_for(struct alx_file *file, const ch
 /* Wait for the exclusive right to replace the file at @path. Use it when replacing keeps failing
  * with ESTALE because of other clients. The lock lasts for @ms, or until
  * alx_file_put_in_place(). */
-ALX_MUST_USE enum alx_code alx_fs_take_turn(struct alx_fs *fs, const char *path, uint32_t ms,
+ALX_MUST_USE enum alx_code alx_fs_lock_replace(struct alx_fs *fs, const char *path, uint32_t ms,
                                             struct alx_error *err);
 /* Close and free @file. A file that is open for writing is completed first; if that fails, it is
  * cancelled and still freed. */
@@ -670,10 +670,10 @@ void alx_file_abandon(struct alx_file *file);
 /* Writing: return true if the local worker, which has the written data, is down. After its restart
  * it completes the file, unless alx_file_complete() has done so. A caller that will not retry calls
  * alx_file_abandon(). */
-bool alx_file_is_left(struct alx_file *file);
+bool alx_file_is_orphaned(struct alx_file *file);
 /* Writing: return true if the local worker restarted and lost the file. Even synced data is then
  * lost when this process exits, unless the file is completed. */
-bool alx_file_is_forgotten(const struct alx_file *file);
+bool alx_file_is_lost(const struct alx_file *file);
 
 #ifdef __cplusplus
 }

@@ -419,7 +419,7 @@ void cli_progress(const char *format, ...)
     (void)fflush(stderr); /* errors do not matter for a progress line */
 }
 
-bool cli_tries_on(const struct alx_error *err, uint64_t *since_ms)
+bool cli_should_retry(const struct alx_error *err, uint64_t *since_ms)
 {
     uint64_t now_ms = clock_mono_ms(clock_real());
 

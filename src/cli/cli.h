@@ -98,7 +98,7 @@ int cli_run_program(const struct cli *cli, const char *program, const char *cons
                     FILE *output);
 
 /* Return true if @word is "help", "--help" or "-h". */
-bool cli_asks_help(const char *word);
+bool cli_is_help_word(const char *word);
 
 /* Load the configuration. @args is borrowed for as long as @cli is used. */
 ALX_MUST_USE enum alx_code cli_configure(struct cli *cli, const struct conf_args *args,
@@ -194,7 +194,7 @@ void cli_progress_clear(void);
 /* Pause and return true if the call that failed with @err should be retried. This lets a command
  * that waits for a job survive a leader change. *since_ms is the time of the first failure, or 0;
  * the caller clears it after a success. */
-bool cli_tries_on(const struct alx_error *err, uint64_t *since_ms);
+bool cli_should_retry(const struct alx_error *err, uint64_t *since_ms);
 
 /* Print "BlockInfo{...}" without a newline. */
 void cli_print_block(const struct alx_block *block);

@@ -106,7 +106,7 @@ const struct cli_command *cli_find(const struct cli_command *family, const char 
 
 /* --- Help --- */
 
-bool cli_asks_help(const char *word)
+bool cli_is_help_word(const char *word)
 {
     return strcmp(word, "help") == 0 || strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0;
 }
@@ -219,7 +219,7 @@ const struct cli_command *cli_choose(int *argc, char ***argv, int *out_result)
         }
         (*argc)--;
         (*argv)++;
-        if (cli_asks_help((*argv)[0])) {
+        if (cli_is_help_word((*argv)[0])) {
             help = true; /* for the command that follows, if any */
             continue;
         }
@@ -234,7 +234,7 @@ const struct cli_command *cli_choose(int *argc, char ***argv, int *out_result)
         command = next;
         (void)snprintf(path + strlen(path), sizeof(path) - strlen(path), " %s", command->name);
     }
-    help = help || (command->commands != NULL && *argc > 1 && cli_asks_help((*argv)[1]));
+    help = help || (command->commands != NULL && *argc > 1 && cli_is_help_word((*argv)[1]));
     if (help || (command->commands == NULL && has_help_option(command, *argc, *argv))) {
         cli_print_help(command, path);
         *out_result = 0;

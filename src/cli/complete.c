@@ -156,7 +156,7 @@ static int complete(struct cli *cli, const struct conf_args *args, int argc, cha
     int position = 0, i = 0;
 
     for (; command != NULL && command->commands != NULL && i < argc - 1; i++) {
-        command = cli_asks_help(argv[i]) ? command : cli_find(command, argv[i]);
+        command = cli_is_help_word(argv[i]) ? command : cli_find(command, argv[i]);
     }
     if (command == NULL) {
         return 1;

@@ -46,7 +46,7 @@ struct command {
     struct alx_load_options options;
     bool index, async, json;
     uint64_t began_ms;       /* monotonic */
-    uint64_t unavailable_ms; /* see cli_tries_on() */
+    uint64_t unavailable_ms; /* see cli_should_retry() */
     /* Totals of the finished jobs. */
     uint64_t files, bytes, failed;
     uint64_t unsubmitted;             /* paths in @failed that never got a job */
@@ -500,7 +500,7 @@ static bool submit_job(struct command *command, const char *path, struct running
 
     do {
         code = alx_job_load(command->cli->fs, path, &command->options, &running->id, &is_new, &err);
-    } while (code != ALX_OK && cli_tries_on(&err, &command->unavailable_ms));
+    } while (code != ALX_OK && cli_should_retry(&err, &command->unavailable_ms));
     if (code != ALX_OK) {
         running->id = 0;
         command->trouble = true;
@@ -588,7 +588,7 @@ static bool poll_job(struct command *command, struct running *running)
             return true;
         }
         record_result(command, running);
-    } else if (cli_tries_on(&err, &command->unavailable_ms)) {
+    } else if (cli_should_retry(&err, &command->unavailable_ms)) {
         return true; /* the next leader resumes the job */
     } else {
         command->trouble = true;

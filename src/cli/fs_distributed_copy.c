@@ -82,7 +82,7 @@ static struct alx_job *await_end(struct copy *copy, int64_t id)
             cli_progress("%" PRIu64 " files, %s copied%s%s", job->files,
                          cli_size((int64_t)job->bytes, size), job->reason[0] == '\0' ? "" : "; it ",
                          job->reason);
-        } else if (!cli_tries_on(&err, &unavailable_ms)) {
+        } else if (!cli_should_retry(&err, &unavailable_ms)) {
             (void)cli_fail(&err);
             return NULL;
         } /* otherwise the next leader resumes the job */
@@ -161,7 +161,7 @@ static int copy_all(struct copy *copy)
 
     while ((copy->move ? alx_job_move : alx_job_copy)(fs, copy->from, copy->to, &options, &id,
                                                       &err) != ALX_OK) {
-        if (!cli_tries_on(&err, &unavailable_ms)) {
+        if (!cli_should_retry(&err, &unavailable_ms)) {
             return cli_fail(&err);
         }
     }
@@ -231,7 +231,7 @@ static int run_move(struct cli *cli, int argc, char **argv)
     }
     while (mount_of(cli->fs, copy.from, &from_id, &err) != ALX_OK ||
            mount_of(cli->fs, copy.to, &to_id, &err) != ALX_OK) {
-        if (!cli_tries_on(&err, &unavailable_ms)) {
+        if (!cli_should_retry(&err, &unavailable_ms)) {
             return cli_fail(&err);
         }
     }

@@ -46,7 +46,7 @@ static int rm_path(struct cli *cli, const char *path, void *context)
     enum alx_code code;
     bool folder;
 
-    alx_fs_set_links(cli->fs, ALX_LINKS_MEANT);
+    alx_fs_set_links(cli->fs, ALX_LINKS_NOFOLLOW);
     code = alx_fs_get_status(cli->fs, path, ALX_SYNC_DEFAULT, &status, &err);
     alx_fs_set_links(cli->fs, ALX_LINKS_SHOWN);
     if (code != ALX_OK) {
@@ -449,7 +449,7 @@ static enum alx_code wait_until_free(struct cli *cli, const char *path, struct a
     char before[ALX_ERROR_MESSAGE_MAX] = "";
     uint64_t since_ms = clock_mono_ms(clock_real());
 
-    while (alx_fs_check_free(cli->fs, path, err) != ALX_OK) {
+    while (alx_fs_check_evicted(cli->fs, path, err) != ALX_OK) {
         if (err->code != ALX_FAILED_PRECONDITION) {
             return err->code;
         }
@@ -469,7 +469,7 @@ static int free_path(struct cli *cli, const char *path, void *context)
     const bool *forced = context;
     struct alx_error err;
 
-    if (alx_fs_free(cli->fs, path, true, *forced, &err) != ALX_OK ||
+    if (alx_fs_evict(cli->fs, path, true, *forced, &err) != ALX_OK ||
         wait_until_free(cli, path, &err) != ALX_OK) {
         return cli_fail(&err);
     }

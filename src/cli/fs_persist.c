@@ -89,7 +89,7 @@ static bool start_persist(struct persist *persist, struct file *file)
     struct alx_error err;
 
     file->start_ms = clock_mono_ms(clock_real());
-    alx_fs_set_links(persist->fs, file->link ? ALX_LINKS_MEANT : ALX_LINKS_SHOWN);
+    alx_fs_set_links(persist->fs, file->link ? ALX_LINKS_NOFOLLOW : ALX_LINKS_SHOWN);
     return alx_fs_persist(persist->fs, file->path, persist->wait_ms, &err) == ALX_OK ||
            report_failure(persist, file, &err);
 }
@@ -101,7 +101,7 @@ static bool is_pending(struct persist *persist, const struct file *file)
     struct alx_error err;
     bool persisted, waits;
 
-    alx_fs_set_links(persist->fs, file->link ? ALX_LINKS_MEANT : ALX_LINKS_SHOWN);
+    alx_fs_set_links(persist->fs, file->link ? ALX_LINKS_NOFOLLOW : ALX_LINKS_SHOWN);
     /* ALX_SYNC_NEVER asks the master, bypassing the metadata cache and without a metadata sync. */
     if (alx_fs_get_status(persist->fs, file->path, ALX_SYNC_NEVER, &status, &err) != ALX_OK) {
         return report_failure(persist, file, &err);

@@ -415,7 +415,7 @@ static int run_remove(struct raft *raft)
     struct alx_error err;
 
     if (alx_admin_member_remove(raft->cli->fs, raft->address,
-                                raft->force ? ALX_REMOVE_ANYHOW : ALX_REMOVE, &err) == ALX_OK) {
+                                raft->force ? ALX_REMOVE_FORCE : ALX_REMOVE, &err) == ALX_OK) {
         return print_result(raft, RAFT_OK,
                             "%s is no longer a master of this cluster: stop it and remove it from "
                             "alluxio.master.embedded.journal.addresses",
@@ -771,7 +771,7 @@ int cli_raft(struct cli *cli, int argc, char **argv)
                             cli_unknown(family, "alluxio raft", argv[1], wrong));
     }
     for (int i = 2; i < argc; i++) {
-        if (cli_asks_help(argv[i])) {
+        if (cli_is_help_word(argv[i])) {
             printf("Usage: alluxio raft %s\n%s\n", command->usage, command->description);
             return RAFT_OK;
         }

@@ -107,7 +107,7 @@ void file_start_reading(const struct alx_file *file, struct deadline *deadline)
 
     fs_start_deadline(file->fs, deadline,
                       conf_ms(file->fs->conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION));
-    deadline->elsewhere = first != NULL && workers_any_far(file->fs->workers, first->locations,
+    deadline->elsewhere = first != NULL && workers_any_remote(file->fs->workers, first->locations,
                                                            first->location_count);
 }
 
@@ -129,7 +129,7 @@ static enum alx_code open_local(struct alx_file *file, struct alx_error *err)
             return ALX_OK;
         }
         file_start_reading(file, &deadline);
-        eviction_map_learn(fs->presence, fs->handles, &deadline);
+        eviction_map_attach(fs->presence, fs->handles, &deadline);
         file->presence = eviction_map_stamp(fs->presence, (uint64_t)file->status->file_id);
         code = local_reader_open(fs, &deadline, file->status, file->read_type, &file->local, err);
         if (code == ALX_OK) {
@@ -142,7 +142,7 @@ static enum alx_code open_local(struct alx_file *file, struct alx_error *err)
             (code == ALX_DEADLINE_EXCEEDED && deadline_check(&deadline, &over) != ALX_OK)) {
             return code;
         }
-        workers_local_is_silent(fs->workers, &deadline, err);
+        workers_local_failed(fs->workers, &deadline, err);
         file->without_worker = code == ALX_UNAVAILABLE;
         file->refused = code == ALX_NOT_FOUND && file->read_type != ALX_READ_NO_CACHE;
         if (code != ALX_ABORTED || file->settled == file) { /* left to the reads */
@@ -326,7 +326,7 @@ static enum alx_code read_remote(struct alx_file *file, const struct deadline *d
         bool same = sync_and_compare(file);
 
         if (same && code == ALX_ABORTED) { /* the master sees no change */
-            remote_reader_take_any_version(remote);
+            remote_reader_accept_any_version(remote);
         }
         if (same && code != ALX_OUT_OF_RANGE) {
             code = remote_reader_read(remote, deadline, data, length_bytes, offset_bytes, err);
@@ -405,7 +405,7 @@ static struct alx_file *follow_file(struct alx_file *file, struct alx_error *err
         return err->code == ALX_DATA_LOSS ? follow_to_ufs(file) : NULL;
     }
     if (place == FS_FILE_GONE) {
-        if (file->local != NULL && local_reader_go_on(file->local)) {
+        if (file->local != NULL && local_reader_switch_to_ufs(file->local)) {
             return file;
         }
         (void)alx_fail_posix(err, ALX_NOT_FOUND, ESTALE,
@@ -713,7 +713,7 @@ static enum alx_code load_block(struct alx_fs *fs, struct worker *worker,
                                 struct alx_error *err)
 {
     const struct alx_block *block = block_ref_find(status, index);
-    struct cache_ask ask = {.worker = worker, .status = status, .block_index = index};
+    struct worker_cache_request ask = {.worker = worker, .status = status, .block_index = index};
     struct deadline deadline;
 
     if (block != NULL) {
@@ -732,7 +732,7 @@ enum alx_code alx_fs_load(struct alx_fs *fs, const char *path, struct alx_error 
 {
     struct alx_status *status = NULL;
     struct worker *worker = NULL;
-    struct worker_ask ask = {0};
+    struct worker_query ask = {0};
     struct deadline deadline;
     enum alx_code code = alx_fs_get_status(fs, path, ALX_SYNC_DEFAULT, &status, err);
 

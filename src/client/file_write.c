@@ -35,7 +35,7 @@ static enum alx_code create_file(struct alx_fs *fs, char *path,
     struct delegated *directory;
     struct arena *arena = NULL;
     ProtobufCMessage *reply = NULL;
-    enum alx_code code = delegations_settle(fs->delegations, path, false, err);
+    enum alx_code code = delegations_publish(fs->delegations, path, false, err);
 
     if (code != ALX_OK) {
         return code;
@@ -73,7 +73,7 @@ static bool has_ufs_version(const struct alx_file *file)
 /* Return true if undo() keeps the name, because the UFS has the file or it existed before. */
 static bool is_kept(const struct alx_file *file)
 {
-    return !file->completed && !file->stands_in && (file->rewrites || has_ufs_version(file));
+    return !file->completed && !file->replaces_other && (file->rewrites || has_ufs_version(file));
 }
 
 static bool is_master_unreachable(const struct alx_error *err)
@@ -113,7 +113,7 @@ static enum alx_code remove_file(struct alx_file *file, bool keep_ufs, struct al
     for (unsigned i = 0; code == ALX_NOT_FOUND && i < MOVES_MAX &&
                          fs_file_place(file->fs, file->status->file_id, path, path) != FS_FILE_GONE;
          i++) {
-        if (file->stands_in && strcmp(path_name(path), path_name(file->status->path)) != 0) {
+        if (file->replaces_other && strcmp(path_name(path), path_name(file->status->path)) != 0) {
             break; /* the replacement succeeded, but the reply was lost */
         }
         code = remove_at(file, path, keep_ufs, err);
@@ -246,7 +246,7 @@ enum alx_code alx_file_create(struct alx_fs *fs, const char *path,
     apply_default_ttl(fs, normal, options);
     file->times = (struct writer_times){ALX_TIME_LEAVE, ALX_TIME_LEAVE};
     if (fs->handles != NULL && cache_handle_client_available(fs->handles)) {
-        file->made = delegations_make(fs->delegations, normal, options, type, &file->status);
+        file->made = delegations_create_file(fs->delegations, normal, options, type, &file->status);
     }
     if (file->made != NULL) {
         fs_changed(fs, normal, false);
@@ -295,7 +295,7 @@ static enum alx_code recreate_write_through(struct alx_file *file, struct alx_er
         return ALX_OK;
     }
     if (file->made != NULL) {
-        code = delegated_create_tell(file->made, NULL, &before, err);
+        code = delegated_create_publish(file->made, NULL, &before, err);
     }
     if (code == ALX_OK) {
         code = create_file(file->fs, (char *)(uintptr_t)file->status->path, &options,
@@ -327,7 +327,7 @@ static enum alx_code fall_back_to_ufs(struct alx_file *file, uint64_t keep_bytes
         code = recreate_write_through(file, &why);
     }
     if (code == ALX_OK) {
-        code = writer_go_through(file->writer, file->status, keep_bytes, &writer, &why);
+        code = writer_switch_to_ufs(file->writer, file->status, keep_bytes, &writer, &why);
     }
     if (code != ALX_OK) {
         LOG_WARN("event=not_written_through path=%s error=\"%s\"", log_text(file->status->path),
@@ -352,7 +352,7 @@ static enum alx_code fall_back_to_remote(struct alx_file *file, uint64_t keep_by
     enum alx_code code = err->code;
 
     if (!file->needs_cache) {
-        code = writer_go_elsewhere(file->writer, keep_bytes, &writer, err);
+        code = writer_switch_to_remote(file->writer, keep_bytes, &writer, err);
     }
     if (code == ALX_OK) {
         writer_free(file->writer);
@@ -517,7 +517,7 @@ bool alx_file_grows(const struct alx_file *file)
     return writer_only_appends(file->writer);
 }
 
-enum alx_code alx_file_own(struct alx_file *file, struct alx_error *err)
+enum alx_code alx_file_copy_base(struct alx_file *file, struct alx_error *err)
 {
     enum alx_code code = check_writing(file, err);
     uint64_t old_bytes;
@@ -526,7 +526,7 @@ enum alx_code alx_file_own(struct alx_file *file, struct alx_error *err)
         return code;
     }
     old_bytes = writer_continued_bytes(file->writer);
-    return writer_own(file->writer, err) == ALX_OK ? ALX_OK
+    return writer_copy_base(file->writer, err) == ALX_OK ? ALX_OK
                                                    : copy_old_from_ufs(file, old_bytes, err);
 }
 
@@ -537,18 +537,18 @@ enum alx_code alx_file_account(struct alx_file *file, struct alx_error *err)
     return code != ALX_OK ? code : writer_account(file->writer, err);
 }
 
-enum alx_code alx_file_tell(struct alx_file *file, struct alx_error *err)
+enum alx_code alx_file_publish(struct alx_file *file, struct alx_error *err)
 {
     bool before; /* irrelevant here */
 
-    return file->made == NULL ? ALX_OK : delegated_create_tell(file->made, NULL, &before, err);
+    return file->made == NULL ? ALX_OK : delegated_create_publish(file->made, NULL, &before, err);
 }
 
 enum alx_code alx_file_make_recoverable(struct alx_file *file, const char *path,
                                         int64_t existing_id, struct alx_error *err)
 {
     char normal[PATH_BUFFER_BYTES];
-    enum alx_code code = alx_file_tell(file, err);
+    enum alx_code code = alx_file_publish(file, err);
 
     code = code == ALX_OK ? uri_path(file->fs->conf, path, normal, err) : code;
     return code == ALX_OK ? writer_make_recoverable(file->writer, normal, existing_id, err) : code;
@@ -581,17 +581,17 @@ void alx_file_sync_at_end(struct alx_file *file)
     }
 }
 
-bool alx_file_is_left(struct alx_file *file)
+bool alx_file_is_orphaned(struct alx_file *file)
 {
     struct alx_error ignored; /* the worker cannot complete a file unknown to the master */
 
-    return file->writer != NULL && writer_is_left(file->writer) &&
-           alx_file_tell(file, &ignored) == ALX_OK;
+    return file->writer != NULL && writer_is_orphaned(file->writer) &&
+           alx_file_publish(file, &ignored) == ALX_OK;
 }
 
-bool alx_file_is_forgotten(const struct alx_file *file)
+bool alx_file_is_lost(const struct alx_file *file)
 {
-    return file->writer != NULL && writer_is_forgotten(file->writer);
+    return file->writer != NULL && writer_is_lost(file->writer);
 }
 
 /* --- Completing --- */
@@ -660,7 +660,7 @@ static enum alx_code put_in_place(struct alx_file *file, const char *to,
     char from_now[PATH_BUFFER_BYTES], to_now[PATH_BUFFER_BYTES];
     enum alx_code code;
 
-    file->stands_in = true;
+    file->replaces_other = true;
     renaming->how = ALX_RENAME_REPLACE;
     code = fs_change_name(file->fs, file->status->path, to, renaming, err);
 
@@ -733,7 +733,7 @@ enum alx_code alx_file_complete_for(struct alx_file *file, const char *to,
 
     existing = OPTIONS_OR_DEFAULT(alx_existing, existing);
     *out_placed = false;
-    file->stands_in = true;
+    file->replaces_other = true;
     code = code == ALX_OK ? append_in_ufs(file, to, existing, out_placed, err) : code;
     if (code != ALX_OK || *out_placed) {
         return code;

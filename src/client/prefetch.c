@@ -41,7 +41,7 @@ bool alx_fs_can_prefetch(struct alx_fs *fs)
     const char *type = conf_string(fs->conf, CONF_ALLUXIO_USER_FILE_READTYPE_DEFAULT);
 
     return fs->handles != NULL && (type == NULL || strcmp(type, "NO_CACHE") != 0) &&
-           fs_reads_stores_here(fs) && cache_handle_client_available(fs->handles);
+           fs_reads_ufs_locally(fs) && cache_handle_client_available(fs->handles);
 }
 
 /* A batch of files from one UFS, for one request to the worker. */
@@ -108,7 +108,7 @@ static enum alx_code open_batch(struct alx_fs *fs, struct alx_status *const *fil
     uint64_t stamps[CACHE_HANDLE_MANY_MAX];
     enum alx_code code;
 
-    eviction_map_learn(fs->presence, fs->handles, &batch->deadline);
+    eviction_map_attach(fs->presence, fs->handles, &batch->deadline);
     for (size_t i = 0; i < batch->count; i++) {
         stamps[i] = eviction_map_stamp(fs->presence, (uint64_t)files[i]->file_id);
     }
@@ -116,7 +116,7 @@ static enum alx_code open_batch(struct alx_fs *fs, struct alx_status *const *fil
                                   batch->text_bytes, handles, batch->count, err);
     for (size_t i = 0; i < batch->count; i++) {
         if (handles[i].conn != NULL) {
-            handles[i].in_no_hurry = files[i]->length_bytes <= LAZY_CLOSE_BYTES;
+            handles[i].lazy_close = files[i]->length_bytes <= LAZY_CLOSE_BYTES;
             out_files[i] = file_of_handle(fs, files[i], &handles[i], stamps[i]);
         }
     }

@@ -235,7 +235,7 @@ static void stop_mount(struct mount *mount, const char *point)
         unmount(mount, point);
         mount_record_remove(point);
     }
-    session_go_down();
+    session_begin_shutdown();
     invalidator_stop(
         mount->invalidator); /* it may wait for the kernel, which waits for an operation */
     session_drain(mount->session);

@@ -282,7 +282,7 @@ static void inode_changed(void *context, const struct namespace_notice *notice)
 {
     struct master *master = context;
 
-    watchers_see(master->watchers, master->ns, notice);
+    watchers_on_change(master->watchers, master->ns, notice);
 }
 
 /* Find orphaned blocks, on the leader only. A standby may not know the newest files yet, so it

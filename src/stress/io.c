@@ -65,7 +65,7 @@ static enum alx_code begin_range(struct io *io, unsigned index, struct alx_error
         return err->code;
     }
     if (thread->file != NULL &&
-        (range.opened_anew || strcmp(range.path, thread->range.path) != 0) &&
+        (range.always_reopen || strcmp(range.path, thread->range.path) != 0) &&
         close_file(thread, err) != ALX_OK) {
         return err->code;
     }

@@ -10,7 +10,7 @@
 struct io_range {
     char path[PATH_BUFFER_BYTES];
     uint64_t from, to; /* a read also stops at the end of the file */
-    bool opened_anew;  /* always reopen the file */
+    bool always_reopen;  /* always reopen the file */
 };
 
 struct io;

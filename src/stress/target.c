@@ -321,9 +321,9 @@ enum alx_code target_free(struct target *target, const char *path, struct alx_er
     uint64_t since_ms = clock_mono_ms(clock_real());
     enum alx_code code;
 
-    code = alx_fs_free(target->fs, path, true, true, err);
+    code = alx_fs_evict(target->fs, path, true, true, err);
     while (code == ALX_OK) {
-        code = alx_fs_check_free(target->fs, path, err);
+        code = alx_fs_check_evicted(target->fs, path, err);
         if (code != ALX_FAILED_PRECONDITION || clock_mono_ms(clock_real()) - since_ms > FREE_MS) {
             break;
         }

@@ -46,7 +46,7 @@ struct ufs_run {
 
 static enum alx_code write_file(const struct ufs_run *run, const char *path, struct alx_error *err)
 {
-    const struct ufs_attributes attributes = {.mode = -1, .mtime_ns = UFS_TIME_LEAVE};
+    const struct ufs_attributes attributes = {.mode = -1, .mtime_ns = UFS_TIME_UNCHANGED};
     struct ufs_writer *writer;
     enum alx_code code;
 

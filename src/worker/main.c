@@ -83,7 +83,7 @@ static int serve(struct conf *conf)
                    conf_string(conf, CONF_ALLUXIO_WORK_DIR),
                    conf_string(conf, CONF_ALLUXIO_WORKER_RPC_PORT));
     conf_keep_updates(conf, updates);
-    tiers_take_back_wrong_quotas(conf);
+    tiers_revert_invalid_quotas(conf);
     conf_limit_log(conf, "worker");
     if (log_keep(LOG_KEPT_BYTES, &err) != ALX_OK) {
         return print_failure(&err);

@@ -60,7 +60,7 @@ enum alx_code worker_commit_block(struct worker *worker, uint64_t block_id, uint
          * reports it and the master frees it. */
         (void)!store_remove_block(worker->store, block_id, NULL, &ignored);
     } else { /* only the leader knows the block; report it to the standbys too */
-        store_tell_block(worker->store, block_id);
+        store_report_block(worker->store, block_id);
     }
     return code;
 }

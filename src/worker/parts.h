@@ -32,7 +32,7 @@ struct worker_metrics {
     /* Asynchronous cache requests, under the older names that Alluxio's dashboard uses. */
     struct metric *async_requests, *async_duplicates;
     struct metric *async_succeeded, *async_failed, *async_ufs, *async_remote;
-    struct metric *handles_opened, *handles_foreseen, *handles_missed, *handles_now;
+    struct metric *handles_opened, *handles_prefetched, *handles_missed, *handles_now;
     struct metric *handles[CACHE_HANDLE_OPS]; /* latency by enum cache_handle_op */
 };
 

@@ -126,7 +126,7 @@ static json_t *file_json(struct web_files *files, struct deadline *deadline, str
                      on_tiers(blocks, count, info));
 }
 
-int web_files_serve(void *context, const struct web_request *request, struct web_answer *answer)
+int web_files_serve(void *context, const struct web_request *request, struct web_response *answer)
 {
     struct web_files *files = context;
     struct store *store = files->worker->store;

@@ -14,6 +14,6 @@ void web_files_free(struct web_files *files); /* NULL is a no-op */
 
 /* The HTTP handler; @context is the struct web_files. The offset and limit parameters count files.
  * Only the files of the first 100,000 blocks are listed: "ntotalFile" out of "cachedFiles". */
-int web_files_serve(void *context, const struct web_request *request, struct web_answer *answer);
+int web_files_serve(void *context, const struct web_request *request, struct web_response *answer);
 
 #endif

@@ -92,7 +92,7 @@ static void make_metrics(struct worker_metrics *metrics)
         .async_remote = metric_counter_once("Worker.AsyncCacheRemoteBlocks",
                                             "blocks cached asynchronously from another worker"),
         .handles_opened = metric_counter("Worker.LeasesOpened", "cache handles opened"),
-        .handles_foreseen =
+        .handles_prefetched =
             metric_counter("Worker.LeasesForeseen", "cache handles opened on prefetched files"),
         .handles_missed =
             metric_counter("Worker.LeasesMissed", "cache handle opens that missed the fast path"),
@@ -569,7 +569,7 @@ static void finish_writes(struct worker *worker)
 
     atomic_store(&worker->leaving, true);
     if (worker->server != NULL && !drains) { /* a drain needs the master's PersistFile calls */
-        rpc_server_leave(worker->server);
+        rpc_server_drain(worker->server);
     }
     while (atomic_load(&worker->writes) > 0 && left_ms > 0) {
         (void)usleep(WRITES_POLL_MS * 1000);

@@ -147,7 +147,7 @@ static json_t *address_text(const struct worker *worker)
     return json_sprintf("%s:%u", worker->address.host, worker->address.rpc_port);
 }
 
-static int serve_init(void *context, const struct web_request *request, struct web_answer *answer)
+static int serve_init(void *context, const struct web_request *request, struct web_response *answer)
 {
     const struct worker_web *web = context;
     const struct conf *conf = web->worker->conf;
@@ -167,7 +167,7 @@ static int serve_init(void *context, const struct web_request *request, struct w
 }
 
 static int serve_overview(void *context, const struct web_request *request,
-                          struct web_answer *answer)
+                          struct web_response *answer)
 {
     const struct worker_web *web = context;
     const struct worker *worker = web->worker;
@@ -190,7 +190,7 @@ static int serve_overview(void *context, const struct web_request *request,
 }
 
 static int serve_metrics(void *context, const struct web_request *request,
-                         struct web_answer *answer)
+                         struct web_response *answer)
 {
     const struct worker_web *web = context;
     struct store_usage usage = usage_of(web->worker);
@@ -204,7 +204,7 @@ static int serve_metrics(void *context, const struct web_request *request,
                                web_series_json(web->site.series)));
 }
 
-static int serve_info(void *context, const struct web_request *request, struct web_answer *answer)
+static int serve_info(void *context, const struct web_request *request, struct web_response *answer)
 {
     const struct worker_web *web = context;
     const struct worker *worker = web->worker;
@@ -241,7 +241,7 @@ static json_t *value_of(const struct worker_web *web, const char *name)
                                                 : json_string(ALLUXD_VERSION);
 }
 
-static int serve_value(void *context, const struct web_request *request, struct web_answer *answer)
+static int serve_value(void *context, const struct web_request *request, struct web_response *answer)
 {
     return web_reply(answer, value_of(context, strrchr(web_path(request), '/') + 1));
 }

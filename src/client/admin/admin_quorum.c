@@ -474,12 +474,12 @@ enum alx_code alx_admin_member_remove(struct alx_fs *fs, const char *address,
 {
     Alluxd__Master__MemberRequest request = ALLUXD__MASTER__MEMBER_REQUEST__INIT;
 
-    if (removal == ALX_REMOVE_IF_AWAY) {
+    if (removal == ALX_REMOVE_IF_UNREACHABLE) {
         return remove_if_unreachable(fs, address, err);
     }
     request.address = (char *)(uintptr_t)address;
     request.has_force = 1;
-    request.force = removal == ALX_REMOVE_ANYHOW;
+    request.force = removal == ALX_REMOVE_FORCE;
     return fs_call_only(fs, CONTROL "RemoveMember", &request.base,
                         &alluxd__master__member_reply__descriptor, err);
 }

@@ -90,10 +90,10 @@ static struct delegated_create *find_unpublished(struct delegations *delegations
     return NULL;
 }
 
-enum delegation_knows delegations_look(struct delegations *delegations, const char *path,
+enum delegation_lookup delegations_lookup(struct delegations *delegations, const char *path,
                                        struct alx_status **out_status)
 {
-    enum delegation_knows knows = DELEGATION_ASK;
+    enum delegation_lookup knows = DELEGATION_ASK;
     const struct delegated *directory;
     const struct delegated_create *file;
     const char *name;
@@ -137,7 +137,7 @@ static enum alx_code make_status(const struct delegated *directory, const char *
     int64_t now_ms = clock_wall_ms(clock_real());
     char ufs_path[2 * PATH_BUFFER_BYTES];
     struct alx_error ignored; /* the master then creates the file */
-    struct made_facts facts = {
+    struct local_file_attrs facts = {
         .file_id = container << 24 | 0xFFFFFF,
         .mount_id = directory->mount_id,
         .path = path,
@@ -159,7 +159,7 @@ static enum alx_code make_status(const struct delegated *directory, const char *
         (int)sizeof(ufs_path)) {
         return ALX_INVALID_ARGUMENT;
     }
-    return file_info_of_made(&facts, out_status, &ignored);
+    return file_info_of_local_file(&facts, out_status, &ignored);
 }
 
 /* The keeper thread: publishes files that stay open. */
@@ -218,7 +218,7 @@ static struct delegated_create *create_locally(struct delegations *delegations,
     return file;
 }
 
-struct delegated_create *delegations_make(struct delegations *delegations, const char *path,
+struct delegated_create *delegations_create_file(struct delegations *delegations, const char *path,
                                           const struct alx_create_options *options,
                                           Alluxio__Grpc__File__WritePType type,
                                           struct alx_status **out_status)
@@ -277,7 +277,7 @@ static enum alx_code send_make_file(struct delegated_create *file, const struct 
     struct delegations *delegations = file->delegations;
     Alluxd__Posix__MakeFilePRequest request = ALLUXD__POSIX__MAKE_FILE_PREQUEST__INIT;
     struct alx_create_options options = file->options;
-    struct delegation_wish wish;
+    struct delegation_request wish;
     struct create_wire wire;
     struct arena *arena = NULL;
     ProtobufCMessage *message = NULL;
@@ -297,13 +297,13 @@ static enum alx_code send_make_file(struct delegated_create *file, const struct 
     request.commit = (Alluxd__Posix__CommitFilePRequest *)(uintptr_t)commit;
     request.has_creation_time_ms = true;
     request.creation_time_ms = status->creation_time_ms;
-    request.delegation = delegations_wish(delegations, file->directory->path, false, &wish);
+    request.delegation = delegations_request(delegations, file->directory->path, false, &wish);
     code = fs_call(delegations->fs, "/alluxd.posix.PosixService/MakeFile", &request.base,
                    &alluxd__posix__make_file_presponse__descriptor, &arena, &message, err);
     const Alluxd__Posix__MakeFilePResponse *reply =
         (const Alluxd__Posix__MakeFilePResponse *)message;
 
-    delegations_take(delegations, &wish, code == ALX_OK ? reply->delegation : NULL,
+    delegations_apply_reply(delegations, &wish, code == ALX_OK ? reply->delegation : NULL,
                      code == ALX_OK ? reply->containers : NULL, NULL);
     arena_free(arena);
     return code;
@@ -351,7 +351,7 @@ static enum alx_code publish_file(struct delegated_create *file,
     return code;
 }
 
-enum alx_code delegated_create_tell(struct delegated_create *file,
+enum alx_code delegated_create_publish(struct delegated_create *file,
                                     const Alluxd__Posix__CommitFilePRequest *commit,
                                     bool *out_before, struct alx_error *err)
 {
@@ -380,7 +380,7 @@ static bool change_mode(struct delegated_create *file, uint32_t mode)
     const struct alx_status *old = file->status;
     struct alx_status *changed = NULL;
     struct alx_error ignored; /* the master then changes the mode */
-    struct made_facts facts = {
+    struct local_file_attrs facts = {
         .file_id = old->file_id,
         .mount_id = old->mount_id,
         .path = old->path,
@@ -395,7 +395,7 @@ static bool change_mode(struct delegated_create *file, uint32_t mode)
     };
 
     if (file->frozen || list_empty(&file->link) ||
-        file_info_of_made(&facts, &changed, &ignored) != ALX_OK) {
+        file_info_of_local_file(&facts, &changed, &ignored) != ALX_OK) {
         return false;
     }
     alx_status_free(file->status);
@@ -446,7 +446,7 @@ static struct delegated_create *next_for(struct delegations *delegations, const 
     return found;
 }
 
-enum alx_code delegations_settle(struct delegations *delegations, const char *path, bool below,
+enum alx_code delegations_publish(struct delegations *delegations, const char *path, bool below,
                                  struct alx_error *err)
 {
     struct delegated_create *file;
@@ -458,7 +458,7 @@ enum alx_code delegations_settle(struct delegations *delegations, const char *pa
     while (code == ALX_OK && (file = next_for(delegations, path, below)) != NULL) {
         bool before;
 
-        code = delegated_create_tell(file, NULL, &before, err);
+        code = delegated_create_publish(file, NULL, &before, err);
         if (code != ALX_OK && !is_uncertain(err)) {
             code = ALX_OK; /* the file does not exist; its creator gets the error */
         }
@@ -512,7 +512,7 @@ static void *run_keeper(void *context)
             bool before;
 
             (void)pthread_mutex_unlock(&delegations->lock);
-            if (delegated_create_tell(file, NULL, &before, &err) != ALX_OK) {
+            if (delegated_create_publish(file, NULL, &before, &err) != ALX_OK) {
                 LOG_WARN("event=new_file_not_published path=%s error=\"%s\"",
                          log_text(file->status->path), log_text(err.message));
             }

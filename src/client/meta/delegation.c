@@ -1,5 +1,5 @@
 /* Directory delegations. After this client creates a directory, or STREAK files in a row in one,
- * delegations_wish() requests a delegation with the next call. delegations_take() records the
+ * delegations_request() requests a delegation with the next call. delegations_apply_reply() records the
  * reply: the names in the directory and the expiry time. Until then delegated_create.c adds names
  * without calling the master.
  *
@@ -132,7 +132,7 @@ struct delegated *delegated_of(struct delegations *delegations, const char *path
     struct delegated *directory = map_get_text(&delegations->by_path, path, bytes);
 
     *out_name = path_name(path);
-    return directory == NULL || directory->id == 0 || fs_may_mean(path, bytes, directory->id)
+    return directory == NULL || directory->id == 0 || fs_matches_expected(path, bytes, directory->id)
                ? directory
                : NULL;
 }
@@ -283,7 +283,7 @@ void delegations_forget(struct delegations *delegations, const char *path)
     (void)pthread_mutex_unlock(&delegations->lock);
 }
 
-void delegations_end_loan(struct delegations *delegations, const char *path, bool below)
+void delegations_invalidate(struct delegations *delegations, const char *path, bool below)
 {
     if (delegations == NULL) {
         return;
@@ -304,13 +304,13 @@ void delegations_end_loan(struct delegations *delegations, const char *path, boo
 
 /* --- Requesting delegations --- */
 
-Alluxd__Posix__DelegationRequest *delegations_wish(struct delegations *delegations,
+Alluxd__Posix__DelegationRequest *delegations_request(struct delegations *delegations,
                                                    const char *directory_path, bool made_by_this,
-                                                   struct delegation_wish *out)
+                                                   struct delegation_request *out)
 {
     struct delegated *directory;
 
-    *out = (struct delegation_wish){.wire = ALLUXD__POSIX__DELEGATION_REQUEST__INIT};
+    *out = (struct delegation_request){.wire = ALLUXD__POSIX__DELEGATION_REQUEST__INIT};
     /* No delegation is possible if lookups sync with the UFS. */
     if (delegations == NULL ||
         conf_ms(delegations->fs->conf, CONF_ALLUXIO_USER_FILE_METADATA_SYNC_INTERVAL) >= 0) {
@@ -365,7 +365,7 @@ static bool update_file_defaults(struct delegated *directory,
            update_text(&directory->group, delegation->group);
 }
 
-static void apply_delegation(struct delegated *directory, const struct delegation_wish *wish,
+static void apply_delegation(struct delegated *directory, const struct delegation_request *wish,
                              const Alluxd__Posix__Delegation *delegation,
                              const struct alx_status *relative)
 {
@@ -389,7 +389,7 @@ static void apply_delegation(struct delegated *directory, const struct delegatio
     directory->until_ns = wish->sent_ns + delegation->ms * 1000000ull;
 }
 
-void delegations_take(struct delegations *delegations, struct delegation_wish *wish,
+void delegations_apply_reply(struct delegations *delegations, struct delegation_request *wish,
                       const Alluxd__Posix__Delegation *delegation,
                       const Alluxd__Posix__Containers *containers,
                       const struct alx_status *relative)

@@ -22,13 +22,13 @@ void delegations_free(struct delegations *delegations);
 
 /* --- Tracking names --- */
 
-enum delegation_knows {
+enum delegation_lookup {
     DELEGATION_ASK,    /* unknown: ask the master */
     DELEGATION_ABSENT, /* the name does not exist */
     DELEGATION_MADE,   /* created locally and unpublished; the caller frees *out_status */
 };
 /* Look up @path in the delegations. @out_status may be NULL. */
-enum delegation_knows delegations_look(struct delegations *delegations, const char *path,
+enum delegation_lookup delegations_lookup(struct delegations *delegations, const char *path,
                                        struct alx_status **out_status);
 
 /* Call before a request to the master that adds the name @path. NULL: out of memory. */
@@ -50,24 +50,24 @@ void delegations_forget(struct delegations *delegations, const char *path);
 /* End the delegation of @path, and with @below those under it. Call it after a change of owner,
  * mode or ACL, which new files inherit. Also call it when another client moved the directory: it
  * may come back with names that this client added under another path. */
-void delegations_end_loan(struct delegations *delegations, const char *path, bool below);
+void delegations_invalidate(struct delegations *delegations, const char *path, bool below);
 
 /* --- Requesting delegations --- */
 
 /* A delegation request. It is sent with a change in the directory, or with its creation. */
-struct delegation_wish {
+struct delegation_request {
     Alluxd__Posix__DelegationRequest wire;
     struct delegated *directory; /* NULL: nothing is requested */
     uint64_t sent_ns;
 };
 /* Prepare a delegation request and return its wire message, or NULL if a delegation is not
  * worthwhile. */
-Alluxd__Posix__DelegationRequest *delegations_wish(struct delegations *delegations,
+Alluxd__Posix__DelegationRequest *delegations_request(struct delegations *delegations,
                                                    const char *directory_path, bool made_by_this,
-                                                   struct delegation_wish *out);
-/* Apply the reply. Call it once after each delegations_wish(), with both messages NULL if the call
+                                                   struct delegation_request *out);
+/* Apply the reply. Call it once after each delegations_request(), with both messages NULL if the call
  * failed. @relative is the status of the directory or of a file in it. */
-void delegations_take(struct delegations *delegations, struct delegation_wish *wish,
+void delegations_apply_reply(struct delegations *delegations, struct delegation_request *wish,
                       const Alluxd__Posix__Delegation *delegation,
                       const Alluxd__Posix__Containers *containers,
                       const struct alx_status *relative);
@@ -76,13 +76,13 @@ void delegations_take(struct delegations *delegations, struct delegation_wish *w
 
 /* Create a file locally. NULL: not possible, create it on the master. The caller frees
  * *out_status. */
-struct delegated_create *delegations_make(struct delegations *delegations, const char *path,
+struct delegated_create *delegations_create_file(struct delegations *delegations, const char *path,
                                           const struct alx_create_options *options,
                                           Alluxio__Grpc__File__WritePType type,
                                           struct alx_status **out_status);
 /* Publish the file to the master, and complete it if @commit is not NULL. *out_before is true if it
  * was already published; @commit is not sent then. */
-ALX_MUST_USE enum alx_code delegated_create_tell(struct delegated_create *file,
+ALX_MUST_USE enum alx_code delegated_create_publish(struct delegated_create *file,
                                                  const Alluxd__Posix__CommitFilePRequest *commit,
                                                  bool *out_before, struct alx_error *err);
 /* Discard the file. Returns true if the master never learned of it, so no cleanup is needed. */
@@ -96,7 +96,7 @@ bool delegations_set_attributes(struct delegations *delegations, const char *pat
                                 const struct alx_attributes *attributes);
 /* Publish the file at @path, and with @below all files under it. Call it before any request to the
  * master about them. */
-ALX_MUST_USE enum alx_code delegations_settle(struct delegations *delegations, const char *path,
+ALX_MUST_USE enum alx_code delegations_publish(struct delegations *delegations, const char *path,
                                               bool below, struct alx_error *err);
 
 #endif

@@ -51,7 +51,7 @@ void fs_log_slower(const struct alx_fs *fs)
 {
     int64_t ms = conf_ms(fs->conf, CONF_ALLUXIO_USER_LOGGING_THRESHOLD);
 
-    call_log_slower(ms > 0 ? (uint64_t)ms : 0);
+    call_set_slow_threshold(ms > 0 ? (uint64_t)ms : 0);
 }
 
 enum alx_code alx_fs_open(struct alx_conf *conf, struct alx_fs **out_fs, struct alx_error *err)
@@ -212,7 +212,7 @@ static enum alx_code load_defaults(struct alx_fs *fs, const struct deadline *dea
     if (code == ALX_OK) {
         const Alluxio__Grpc__Meta__GetConfigurationPResponse *response = (const void *)reply;
 
-        code = path_defaults_take(fs->path_defaults, response, err);
+        code = path_defaults_apply(fs->path_defaults, response, err);
         reconnect = code == ALX_OK && !only_paths && merge_defaults(fs->conf, response);
     }
     arena_free(arena);
@@ -330,7 +330,7 @@ void alx_fs_expect_nothing(void)
     expected.count = 0;
 }
 
-bool fs_may_mean(const char *path, size_t path_bytes, int64_t id)
+bool fs_matches_expected(const char *path, size_t path_bytes, int64_t id)
 {
     size_t count = expected.count < DIRECTORIES_MAX ? expected.count : DIRECTORIES_MAX;
     uint64_t hash = count == 0 ? 0 : hash_bytes(path, path_bytes);
@@ -347,13 +347,13 @@ void fs_mark_request(const struct alx_fs *fs, ProtobufCMessage *message)
 {
     /* RequestExtension.links is sent as an unknown field of the request. */
     static uint8_t values[] = {[ALX_LINKS_SHOWN] = ALLUXD__POSIX__LINKS__LINKS_SHOWN,
-                               [ALX_LINKS_MEANT] = ALLUXD__POSIX__LINKS__LINKS_MEANT,
+                               [ALX_LINKS_NOFOLLOW] = ALLUXD__POSIX__LINKS__LINKS_MEANT,
                                [ALX_LINKS_FOLLOWED] = ALLUXD__POSIX__LINKS__LINKS_FOLLOWED};
 #define FIELD(links)                                                                               \
     {                                                                                              \
         REQUEST_LINKS_FIELD, PROTOBUF_C_WIRE_TYPE_VARINT, 1, &values[links]                        \
     }
-    static ProtobufCMessageUnknownField fields[] = {FIELD(ALX_LINKS_SHOWN), FIELD(ALX_LINKS_MEANT),
+    static ProtobufCMessageUnknownField fields[] = {FIELD(ALX_LINKS_SHOWN), FIELD(ALX_LINKS_NOFOLLOW),
                                                     FIELD(ALX_LINKS_FOLLOWED)};
 #undef FIELD
 

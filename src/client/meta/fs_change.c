@@ -1,5 +1,5 @@
 /* Namespace changes. For example, alx_fs_make_directory() normalizes the path, adds an operation id
- * and calls the leader. parse_created() converts the status in the reply, and delegations_take()
+ * and calls the leader. parse_created() converts the status in the reply, and delegations_apply_reply()
  * records the delegation, if the master granted one.
  *
  * The operation id makes a call idempotent, so a retry after a lost reply is safe. */
@@ -53,7 +53,7 @@ static enum alx_code prepare_create(struct alx_fs *fs, const char *path,
     if (code == ALX_OK) {
         code = fs_begin(fs, &deadline, err); /* the options come from the merged configuration */
     }
-    return code == ALX_OK ? delegations_settle(fs->delegations, normal, false, err) : code;
+    return code == ALX_OK ? delegations_publish(fs->delegations, normal, false, err) : code;
 }
 
 enum alx_code alx_fs_mkdir(struct alx_fs *fs, const char *path,
@@ -113,7 +113,7 @@ enum alx_code alx_fs_make_directory(struct alx_fs *fs, const char *path,
     Alluxd__Posix__MakeDirectoryPRequest request = ALLUXD__POSIX__MAKE_DIRECTORY_PREQUEST__INIT;
     Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(fs);
     struct alx_status *status = NULL;
-    struct delegation_wish wish;
+    struct delegation_request wish;
     struct mkdir_wire wire;
     struct arena *arena = NULL;
     ProtobufCMessage *message = NULL;
@@ -128,7 +128,7 @@ enum alx_code alx_fs_make_directory(struct alx_fs *fs, const char *path,
     fill_mkdir(fs, normal, options, &operation, &wire);
     request.path = normal;
     request.options = &wire.options;
-    request.delegation = delegations_wish(fs->delegations, normal, true, &wish);
+    request.delegation = delegations_request(fs->delegations, normal, true, &wish);
     code = call_create(fs, normal, POSIX_SERVICE "MakeDirectory", &request.base,
                        &alluxd__posix__make_directory_presponse__descriptor, &arena, &message, err);
     const Alluxd__Posix__MakeDirectoryPResponse *reply =
@@ -137,7 +137,7 @@ enum alx_code alx_fs_make_directory(struct alx_fs *fs, const char *path,
     if (code == ALX_OK) {
         code = parse_created(normal, reply->file_info, &status, err);
     }
-    delegations_take(fs->delegations, &wish, code == ALX_OK ? reply->delegation : NULL,
+    delegations_apply_reply(fs->delegations, &wish, code == ALX_OK ? reply->delegation : NULL,
                      code == ALX_OK ? reply->containers : NULL, status);
     arena_free(arena);
     if (code == ALX_OK) {
@@ -198,7 +198,7 @@ enum alx_code alx_fs_delete(struct alx_fs *fs, const char *path,
         code = fs_begin(fs, &deadline, err);
     }
     if (code == ALX_OK) {
-        code = delegations_settle(fs->delegations, normal, true, err);
+        code = delegations_publish(fs->delegations, normal, true, err);
     }
     if (code != ALX_OK) {
         return code;
@@ -315,10 +315,10 @@ enum alx_code fs_change_name(struct alx_fs *fs, const char *from, const char *to
         code = fs_begin(fs, &deadline, err);
     }
     if (code == ALX_OK) {
-        code = delegations_settle(fs->delegations, normal_from, true, err);
+        code = delegations_publish(fs->delegations, normal_from, true, err);
     }
     if (code == ALX_OK) {
-        code = delegations_settle(fs->delegations, normal_to, true, err);
+        code = delegations_publish(fs->delegations, normal_to, true, err);
     }
     if (code != ALX_OK) {
         return code;
@@ -365,7 +365,7 @@ static enum alx_code request_replace_lock(struct alx_fs *fs, char *path, uint32_
     return code;
 }
 
-enum alx_code alx_fs_take_turn(struct alx_fs *fs, const char *path, uint32_t ms,
+enum alx_code alx_fs_lock_replace(struct alx_fs *fs, const char *path, uint32_t ms,
                                struct alx_error *err)
 {
     char normal[PATH_BUFFER_BYTES];
@@ -506,11 +506,11 @@ enum alx_code alx_fs_set_attributes(struct alx_fs *fs, const char *path,
         return ALX_OK;
     }
     if (code == ALX_OK) {
-        code = delegations_settle(fs->delegations, normal, attributes->recursive, err);
+        code = delegations_publish(fs->delegations, normal, attributes->recursive, err);
     }
     if (code == ALX_OK && has_others(attributes)) {
         code = set_others(fs, normal, attributes, err);
-        delegations_end_loan(fs->delegations, normal, attributes->recursive);
+        delegations_invalidate(fs->delegations, normal, attributes->recursive);
     }
     if (code == ALX_OK && is_set(attributes, SET_TIMES)) {
         code = set_times(fs, normal, attributes, err);
@@ -573,7 +573,7 @@ enum alx_code alx_fs_set_acl(struct alx_fs *fs, const char *path,
         code = fs_begin(fs, &deadline, err);
     }
     if (code == ALX_OK) {
-        code = delegations_settle(fs->delegations, normal, options->recursive, err);
+        code = delegations_publish(fs->delegations, normal, options->recursive, err);
     }
     if (code != ALX_OK) {
         goto out;
@@ -594,7 +594,7 @@ enum alx_code alx_fs_set_acl(struct alx_fs *fs, const char *path,
     request.options = &wire;
     code = fs_call_only(fs, FS_SERVICE "SetAcl", &request.base,
                         &alluxio__grpc__file__set_acl_presponse__descriptor, err);
-    delegations_end_loan(fs->delegations, normal, options->recursive);
+    delegations_invalidate(fs->delegations, normal, options->recursive);
     fs_changed(fs, normal, options->recursive);
 out:
     free(entries);
@@ -623,7 +623,7 @@ static enum alx_code call_free(struct alx_fs *fs, const char *path,
     return code;
 }
 
-enum alx_code alx_fs_free(struct alx_fs *fs, const char *path, bool recursive, bool forced,
+enum alx_code alx_fs_evict(struct alx_fs *fs, const char *path, bool recursive, bool forced,
                           struct alx_error *err)
 {
     Alluxio__Grpc__File__FreePOptions options = ALLUXIO__GRPC__FILE__FREE_POPTIONS__INIT;
@@ -634,7 +634,7 @@ enum alx_code alx_fs_free(struct alx_fs *fs, const char *path, bool recursive, b
     return call_free(fs, path, &options, err);
 }
 
-enum alx_code alx_fs_check_free(struct alx_fs *fs, const char *path, struct alx_error *err)
+enum alx_code alx_fs_check_evicted(struct alx_fs *fs, const char *path, struct alx_error *err)
 {
     Alluxio__Grpc__File__FreePOptions options = ALLUXIO__GRPC__FILE__FREE_POPTIONS__INIT;
     Alluxio__Grpc__File__FileSystemMasterCommonPOptions common;

@@ -37,7 +37,7 @@ struct alx_fs {
     struct delegations *delegations;     /* NULL: off */
     int64_t client_id;                   /* random */
     _Atomic int64_t operations;
-    _Atomic bool remembers; /* the program caches metadata: see watch.h */
+    _Atomic bool caches_metadata; /* the program caches metadata: see watch.h */
 };
 
 /* Start the deadline of a metadata operation. The first call loads the cluster defaults. */
@@ -49,7 +49,7 @@ ALX_MUST_USE enum alx_code fs_load_path_defaults(struct alx_fs *fs, const struct
 /* Apply the configured threshold above which slow calls are logged. */
 void fs_log_slower(const struct alx_fs *fs);
 /* Return true if the location policy makes the local worker read the UFS for this client. */
-bool fs_reads_stores_here(const struct alx_fs *fs);
+bool fs_reads_ufs_locally(const struct alx_fs *fs);
 /* Start a deadline of @ms, with the interrupt callback of @fs. */
 void fs_start_deadline(struct alx_fs *fs, struct deadline *deadline, int64_t ms);
 /* Begin or end the cleanup after a failed operation on this thread. In between, calls wait for the
@@ -61,7 +61,7 @@ void fs_clean_up(bool begins);
 void fs_mark_request(const struct alx_fs *fs, ProtobufCMessage *message);
 /* Return false if alx_fs_expect_directory() made this thread expect another id than @id at
  * @path. */
-bool fs_may_mean(const char *path, size_t path_bytes, int64_t id);
+bool fs_matches_expected(const char *path, size_t path_bytes, int64_t id);
 /* Make one call to the master. The caller frees *out_arena (NULL on failure), which holds the
  * reply. */
 ALX_MUST_USE enum alx_code fs_call(struct alx_fs *fs, const char *path, ProtobufCMessage *message,

@@ -62,7 +62,7 @@ static enum alx_code lookup_cache(struct alx_fs *fs, const char *path,
                                   struct alx_status **out_status, struct alx_error *err)
 {
     *out_status = NULL;
-    if (fs->cache != NULL && atomic_load(&fs->links) != ALX_LINKS_MEANT &&
+    if (fs->cache != NULL && atomic_load(&fs->links) != ALX_LINKS_NOFOLLOW &&
         meta_cache_get(fs->cache, path, out_status) == META_ABSENT) {
         return alx_fail(err, ALX_NOT_FOUND, "Path \"%s\" does not exist.", path);
     }
@@ -85,7 +85,7 @@ static Alluxio__Grpc__File__LoadMetadataPType load_type(const struct alx_fs *fs)
 static void fill_client_id(const struct alx_fs *fs, Alluxio__Grpc__File__FsOpPId *operation,
                            Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common)
 {
-    if (atomic_load_explicit(&fs->remembers, memory_order_relaxed)) {
+    if (atomic_load_explicit(&fs->caches_metadata, memory_order_relaxed)) {
         *operation = (Alluxio__Grpc__File__FsOpPId)ALLUXIO__GRPC__FILE__FS_OP_PID__INIT;
         operation->has_mostsignificantbits = true;
         operation->mostsignificantbits = fs->client_id;
@@ -104,7 +104,7 @@ static enum alx_code get_status(struct alx_fs *fs, const char *path, int64_t syn
     /* The delegations and the cache do not exist before the first call to the master. */
     bool connected = atomic_load_explicit(&fs->connected, memory_order_acquire);
 
-    switch (connected ? delegations_look(fs->delegations, path, out_status) : DELEGATION_ASK) {
+    switch (connected ? delegations_lookup(fs->delegations, path, out_status) : DELEGATION_ASK) {
     case DELEGATION_MADE:
         return ALX_OK;
     case DELEGATION_ABSENT:
@@ -229,7 +229,7 @@ enum alx_code alx_fs_check_access(struct alx_fs *fs, const char *path, uint32_t 
     enum alx_code code = uri_path(fs->conf, path, normal, err);
 
     if (code == ALX_OK) {
-        code = delegations_settle(fs->delegations, normal, false, err);
+        code = delegations_publish(fs->delegations, normal, false, err);
     }
     if (code != ALX_OK) {
         return code;
@@ -489,7 +489,7 @@ static enum alx_code list_stream(struct listing *listing, struct list_request *l
         }
         listing->again = listing->visited > 0;
         if (code == ALX_OK || (listing->again && listing->unordered) || !master_should_retry(err) ||
-            backoff_store_is_away(
+            backoff_ufs_is_unavailable(
                 &backoff, err,
                 conf_ms(listing->fs->conf, CONF_ALLUXD_USER_UFS_RETRY_MAX_DURATION))) {
             return code;
@@ -523,7 +523,7 @@ enum alx_code alx_fs_list(struct alx_fs *fs, const char *path,
             fs_begin(fs, &deadline, err); /* the options below come from the merged configuration */
     }
     if (code == ALX_OK) {
-        code = delegations_settle(fs->delegations, normal, true, err);
+        code = delegations_publish(fs->delegations, normal, true, err);
     }
     if (code != ALX_OK) {
         return code;
@@ -573,5 +573,5 @@ enum fs_file_place fs_file_place(struct alx_fs *fs, int64_t file_id, const char 
 bool alx_fs_knows(struct alx_fs *fs, const char *path)
 {
     return atomic_load_explicit(&fs->connected, memory_order_acquire) &&
-           delegations_look(fs->delegations, path, NULL) != DELEGATION_ASK;
+           delegations_lookup(fs->delegations, path, NULL) != DELEGATION_ASK;
 }

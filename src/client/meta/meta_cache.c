@@ -70,10 +70,10 @@ void meta_cache_free(struct meta_cache *cache)
     }
 }
 
-enum meta_answer meta_cache_get(struct meta_cache *cache, const char *path,
+enum meta_result meta_cache_get(struct meta_cache *cache, const char *path,
                                 struct alx_status **out_status)
 {
-    enum meta_answer result = META_UNKNOWN;
+    enum meta_result result = META_UNKNOWN;
     struct meta_entry *entry;
 
     (void)pthread_mutex_lock(&cache->lock);

@@ -14,9 +14,9 @@ struct meta_cache *meta_cache_new(size_t entries_max, uint64_t expiration_ms,
                                   const struct clock *clock);
 void meta_cache_free(struct meta_cache *cache); /* NULL is a no-op */
 
-enum meta_answer { META_UNKNOWN, META_PRESENT, META_ABSENT };
+enum meta_result { META_UNKNOWN, META_PRESENT, META_ABSENT };
 /* Look up @path. On META_PRESENT the caller frees *out_status. */
-enum meta_answer meta_cache_get(struct meta_cache *cache, const char *path,
+enum meta_result meta_cache_get(struct meta_cache *cache, const char *path,
                                 struct alx_status **out_status);
 /* Cache a status that was requested at @asked_ns, by the cache's clock. It is ignored if @path was
  * invalidated since. */

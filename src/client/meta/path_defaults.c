@@ -155,7 +155,7 @@ static bool add_path(struct entries *entries, struct conf *parser, const char *p
     return true;
 }
 
-enum alx_code path_defaults_take(struct path_defaults *defaults,
+enum alx_code path_defaults_apply(struct path_defaults *defaults,
                                  const Alluxio__Grpc__Meta__GetConfigurationPResponse *reply,
                                  struct alx_error *err)
 {
@@ -187,7 +187,7 @@ enum alx_code path_defaults_take(struct path_defaults *defaults,
     return code;
 }
 
-bool path_defaults_are(struct path_defaults *defaults, const char *hash)
+bool path_defaults_match(struct path_defaults *defaults, const char *hash)
 {
     bool same;
 

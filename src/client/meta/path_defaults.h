@@ -16,11 +16,11 @@ void path_defaults_free(struct path_defaults *defaults);
 /* Replace all path defaults with those in a master's reply. Invalid values are skipped with a
  * warning. RESOURCE_EXHAUSTED: nothing has changed. */
 ALX_MUST_USE enum alx_code
-path_defaults_take(struct path_defaults *defaults,
+path_defaults_apply(struct path_defaults *defaults,
                    const Alluxio__Grpc__Meta__GetConfigurationPResponse *reply,
                    struct alx_error *err);
 /* Return true if @hash is the pathConfigHash of the last reply applied. */
-bool path_defaults_are(struct path_defaults *defaults, const char *hash);
+bool path_defaults_match(struct path_defaults *defaults, const char *hash);
 
 /* Return true if @key, which may be an alias, has any effect as a path default. */
 bool path_defaults_have_effect(const char *key);

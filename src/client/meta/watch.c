@@ -57,7 +57,7 @@ static void apply_changes(struct watch *watch, const Alluxd__Posix__WatchChanges
 
     if (reply->everything) {
         fs_changed(watch->fs, "/", true);
-        delegations_end_loan(watch->fs->delegations, "/", true);
+        delegations_invalidate(watch->fs->delegations, "/", true);
         listener->changed(listener->context, NULL);
     }
     for (size_t i = 0; i < reply->n_changes; i++) {
@@ -72,7 +72,7 @@ static void apply_changes(struct watch *watch, const Alluxd__Posix__WatchChanges
         if (wire->path != NULL && wire->path[0] == '/') {
             fs_changed(watch->fs, change.path, change.below);
             if (change.renamed && change.below) {
-                delegations_end_loan(watch->fs->delegations, change.path, true);
+                delegations_invalidate(watch->fs->delegations, change.path, true);
             }
             listener->changed(listener->context, &change);
         }
@@ -93,7 +93,7 @@ static void follow_path_defaults(struct watch *watch, const char *hash)
     struct deadline deadline;
     struct alx_error ignored; /* the next reply has the hash again */
 
-    if (hash != NULL && !path_defaults_are(watch->fs->path_defaults, hash)) {
+    if (hash != NULL && !path_defaults_match(watch->fs->path_defaults, hash)) {
         deadline_start(&deadline, CALL_MS, NULL);
         (void)!fs_load_path_defaults(watch->fs, &deadline, &ignored);
     }
@@ -164,7 +164,7 @@ enum alx_code watch_start(struct alx_fs *fs, const struct watch_listener *listen
     watch->listener = *listener;
     (void)pthread_mutex_init(&watch->lock, NULL);
     (void)pthread_cond_init(&watch->stop, NULL);
-    atomic_store(&fs->remembers, true);
+    atomic_store(&fs->caches_metadata, true);
     error = pthread_create(&watch->thread, NULL, run_watch, watch);
     if (error != 0) {
         free(watch);

@@ -62,7 +62,7 @@ static enum alx_code open_handle(struct local_reader *reader, const struct deadl
 {
     const struct alx_status *status = reader->status;
     bool elsewhere = status->block_count > 0 && status->blocks[0].location_count > 0;
-    bool only_cached = reader->read_type == ALX_READ_NO_CACHE || !fs_reads_stores_here(reader->fs);
+    bool only_cached = reader->read_type == ALX_READ_NO_CACHE || !fs_reads_ufs_locally(reader->fs);
     struct cache_handle_file file = {
         .file_id = (uint64_t)status->file_id,
         .block_size_bytes = status->block_size_bytes,
@@ -180,7 +180,7 @@ static enum alx_code check_ufs_fd(const struct local_reader *reader, struct alx_
                                 reader->status->path);
 }
 
-bool local_reader_go_on(struct local_reader *reader)
+bool local_reader_switch_to_ufs(struct local_reader *reader)
 {
     struct alx_error ignored; /* the caller already has an error */
     bool usable;
@@ -239,7 +239,7 @@ static enum alx_code wait_for_range(struct local_reader *reader, const struct de
             return code;
         }
         if (count_pages(reader, range) == before) {
-            return block_ref_blame_store(reader->status, &renewed, err);
+            return block_ref_blame_ufs(reader->status, &renewed, err);
         }
         deadline_start(&renewed, deadline->total_ms, deadline->interrupted);
     }
@@ -458,7 +458,7 @@ bool local_reader_evicted(struct local_reader *reader)
 
 bool local_reader_is_transient(const struct local_reader *reader)
 {
-    return atomic_load(&reader->handle.passing); /* renew_handle() may be replacing the handle */
+    return atomic_load(&reader->handle.transient); /* renew_handle() may be replacing the handle */
 }
 
 bool local_reader_alive(struct local_reader *reader)

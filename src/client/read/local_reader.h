@@ -43,7 +43,7 @@ ALX_MUST_USE enum alx_code local_reader_fetch_all(struct local_reader *reader,
                                                   struct alx_error *err);
 /* Switch to the open UFS descriptor, because the master no longer knows the file and no worker can
  * fetch the rest. Returns false if that is not possible. */
-bool local_reader_go_on(struct local_reader *reader);
+bool local_reader_switch_to_ufs(struct local_reader *reader);
 /* Return true if the cache file or the UFS file was unlinked. Costs one or two system calls. */
 bool local_reader_evicted(struct local_reader *reader);
 /* See CACHE_HANDLE_TRANSIENT. */

@@ -70,7 +70,7 @@ static enum worker_policy ufs_read_policy(const struct conf *conf)
     return worker_policy_parse(conf_class(conf, CONF_ALLUXIO_USER_UFS_BLOCK_READ_LOCATION_POLICY));
 }
 
-bool fs_reads_stores_here(const struct alx_fs *fs)
+bool fs_reads_ufs_locally(const struct alx_fs *fs)
 {
     enum worker_policy policy = ufs_read_policy(fs->conf);
 
@@ -84,7 +84,7 @@ enum alx_code remote_choose(struct remote_reader *reader, const struct deadline 
 {
     struct alx_fs *fs = reader->fs;
     const struct alx_block *block = block_ref_find(reader->status, block_index);
-    struct worker_ask ask = {.block_id = block_ref_id(reader->status, block_index)};
+    struct worker_query ask = {.block_id = block_ref_id(reader->status, block_index)};
     struct worker *worker = NULL;
     /* must wait for a worker that has it */
     bool only_cached = !block_ref_persisted(reader->status);
@@ -138,7 +138,7 @@ struct worker *remote_choose_other(struct remote_reader *reader, uint64_t block_
 {
     struct alx_fs *fs = reader->fs;
     const struct alx_block *block = block_ref_find(reader->status, block_index);
-    struct worker_ask ask = {.block_id = block_ref_id(reader->status, block_index),
+    struct worker_query ask = {.block_id = block_ref_id(reader->status, block_index),
                              .except = asked};
     struct worker *worker = NULL;
     struct deadline deadline;

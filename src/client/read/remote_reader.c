@@ -235,7 +235,7 @@ static enum alx_code read_piece(struct remote_reader *reader, const struct deadl
         enum alx_code code;
 
         alx_error_clear(err);
-        if (persisted && workers_are_away(reader->fs->workers, err)) {
+        if (persisted && workers_are_unavailable(reader->fs->workers, err)) {
             return err->code;
         }
         code =
@@ -256,9 +256,9 @@ static enum alx_code read_piece(struct remote_reader *reader, const struct deadl
             }
         }
         if (is_final(err, from_ufs, backoff.attempts) ||
-            backoff_store_is_away(&backoff, err,
+            backoff_ufs_is_unavailable(&backoff, err,
                                   conf_ms(conf, CONF_ALLUXD_USER_UFS_RETRY_MAX_DURATION)) ||
-            (persisted && workers_are_away(reader->fs->workers, err))) {
+            (persisted && workers_are_unavailable(reader->fs->workers, err))) {
             return code;
         }
         if (fs_file_place(reader->fs, reader->status->file_id, reader->status->path, NULL) !=
@@ -329,7 +329,7 @@ enum alx_code remote_reader_begin(struct remote_reader *reader, const struct dea
     return code;
 }
 
-void remote_reader_take_any_version(struct remote_reader *reader)
+void remote_reader_accept_any_version(struct remote_reader *reader)
 {
     atomic_store(&reader->any_version, true);
 }
@@ -350,7 +350,7 @@ static void cache_passively(struct remote_reader *reader)
     fs_start_deadline(reader->fs, &deadline, PASSIVE_TIMEOUT_MS);
     local = workers_local(reader->fs->workers, &deadline);
     for (unsigned i = 0; local != NULL && i < reader->passive_count; i++) {
-        const struct cache_ask ask = {
+        const struct worker_cache_request ask = {
             .worker = local,
             .status = reader->status,
             .block_index = reader->passive[i].block_index,

@@ -28,6 +28,6 @@ ALX_MUST_USE enum alx_code remote_reader_begin(struct remote_reader *reader,
                                                const struct deadline *deadline,
                                                struct alx_error *err);
 /* Accept any version that the UFS has from now on. */
-void remote_reader_take_any_version(struct remote_reader *reader);
+void remote_reader_accept_any_version(struct remote_reader *reader);
 
 #endif

@@ -113,13 +113,13 @@ static uint64_t hedge_delay_ns(const struct remote_reader *reader,
     const struct alx_block *block = block_ref_find(reader->status, stream->block_index);
 
     if (stream->from_ufs) {
-        return latency_patience_ns(&stream->worker->stored, UFS_HEDGE_DELAY_NS);
+        return latency_hedge_delay_ns(&stream->worker->stored, UFS_HEDGE_DELAY_NS);
     }
     /* Wait longer for the only replica: another worker would have to read the UFS, and evict
      * something. */
     return block == NULL || block->location_count < 2
                ? CACHED_HEDGE_DELAY_NS
-               : latency_patience_ns(&stream->worker->cached, CACHED_HEDGE_DELAY_NS);
+               : latency_hedge_delay_ns(&stream->worker->cached, CACHED_HEDGE_DELAY_NS);
 }
 
 /* Receive what arrives until @until_ns. *out_any is true if anything did. */
@@ -169,7 +169,7 @@ static void race_streams(struct remote_reader *reader, struct block_stream *stre
                       reader->status->path, (unsigned long long)piece->block_index,
                       stream->worker->host, (unsigned)stream->worker->port, other->worker->host,
                       (unsigned)other->worker->port);
-            workers_outrun(reader->fs->workers, stream->worker);
+            workers_lost_hedge(reader->fs->workers, stream->worker);
             drop_stream(stream);
             *stream = *other;
             *fill = others;
@@ -184,7 +184,7 @@ static void race_streams(struct remote_reader *reader, struct block_stream *stre
         }
         if (!other->from_ufs &&
             clock_elapsed(now_ns, other->asked_ns) > hedge_delay_ns(reader, other)) {
-            workers_outrun(reader->fs->workers, other->worker); /* there may be a third worker */
+            workers_lost_hedge(reader->fs->workers, other->worker); /* there may be a third worker */
             break;
         }
     }
@@ -201,7 +201,7 @@ static bool hedge_read(struct remote_reader *reader, struct block_stream *stream
     struct alx_error ignored; /* the first worker may still reply */
 
     /* Without a version check, the two workers might return different versions. */
-    if (atomic_load(&reader->any_version) || !workers_may_ask_twice(reader->fs->workers)) {
+    if (atomic_load(&reader->any_version) || !workers_may_hedge(reader->fs->workers)) {
         return false;
     }
     other.worker = remote_choose_other(reader, piece->block_index, stream->worker, &other.from_ufs);
@@ -244,7 +244,7 @@ enum alx_code remote_stream_receive(struct remote_reader *reader, struct block_s
     call_log_slow("ReadBlock", began_ns);
     stream->at += fill.length_bytes;
     if (code == ALX_DEADLINE_EXCEEDED && stream->from_ufs) {
-        code = block_ref_blame_store(reader->status, &renewed, err);
+        code = block_ref_blame_ufs(reader->status, &renewed, err);
     }
     if (code != ALX_OK) {
         return error_is_interrupt(err)

@@ -23,10 +23,10 @@ bool block_ref_may_read_ufs(const struct alx_status *status);
 void block_ref_ufs_options(const struct conf *conf, const struct alx_status *status, uint64_t index,
                            bool no_cache, Alluxio__Proto__Dataserver__OpenUfsBlockOptions *out);
 
-/* block_ref_blame_store() handles DEADLINE_EXCEEDED in @err from a worker that was reading the UFS.
+/* block_ref_blame_ufs() handles DEADLINE_EXCEEDED in @err from a worker that was reading the UFS.
  * If @deadline has expired, it rewrites the message to name the UFS. Returns the code. */
 struct deadline;
-enum alx_code block_ref_blame_store(const struct alx_status *status,
+enum alx_code block_ref_blame_ufs(const struct alx_status *status,
                                     const struct deadline *deadline, struct alx_error *err);
 
 #endif

@@ -26,30 +26,30 @@ struct compact_status {
     uint8_t bytes[];
 };
 
-struct briefs {
+struct status_models {
     pthread_mutex_t lock;
     struct alx_status *models[MODELS]; /* references, by kind_of() */
     unsigned uses[MODELS];
 };
 
-struct briefs *briefs_new(void)
+struct status_models *status_models_new(void)
 {
-    struct briefs *briefs = calloc(1, sizeof(*briefs));
+    struct status_models *status_models = calloc(1, sizeof(*status_models));
 
-    if (briefs != NULL) {
-        (void)pthread_mutex_init(&briefs->lock, NULL); /* cannot fail with default attributes */
+    if (status_models != NULL) {
+        (void)pthread_mutex_init(&status_models->lock, NULL); /* cannot fail with default attributes */
     }
-    return briefs;
+    return status_models;
 }
 
-void briefs_free(struct briefs *briefs)
+void status_models_free(struct status_models *status_models)
 {
-    if (briefs != NULL) {
+    if (status_models != NULL) {
         for (unsigned i = 0; i < MODELS; i++) {
-            alx_status_free(briefs->models[i]);
+            alx_status_free(status_models->models[i]);
         }
-        (void)pthread_mutex_destroy(&briefs->lock);
-        free(briefs);
+        (void)pthread_mutex_destroy(&status_models->lock);
+        free(status_models);
     }
 }
 
@@ -146,13 +146,13 @@ static uint64_t kind_of(const struct alx_status *status)
 }
 
 /* Return a reference to the model for @status. If there is none, @status becomes the model. */
-static struct alx_status *ref_model(struct briefs *briefs, const struct alx_status *status)
+static struct alx_status *ref_model(struct status_models *status_models, const struct alx_status *status)
 {
     size_t kind = kind_of(status) % MODELS;
-    struct alx_status **place = &briefs->models[kind], *model, *old = NULL;
+    struct alx_status **place = &status_models->models[kind], *model, *old = NULL;
 
-    (void)pthread_mutex_lock(&briefs->lock);
-    if (*place == NULL || ++briefs->uses[kind] % MODEL_USES == 0 || !is_like(*place, status)) {
+    (void)pthread_mutex_lock(&status_models->lock);
+    if (*place == NULL || ++status_models->uses[kind] % MODEL_USES == 0 || !is_like(*place, status)) {
         old = *place;
         /* Prefer the base, or chains of models would grow without bound. */
         *place = alx_status_ref(status_base(status) != NULL && is_like(status_base(status), status)
@@ -160,7 +160,7 @@ static struct alx_status *ref_model(struct briefs *briefs, const struct alx_stat
                                     : status);
     }
     model = alx_status_ref(*place);
-    (void)pthread_mutex_unlock(&briefs->lock);
+    (void)pthread_mutex_unlock(&status_models->lock);
     alx_status_free(old);
     return model;
 }
@@ -272,9 +272,9 @@ static void put_status(struct encoder *out, const struct alx_status *s,
              (struct affixes){model->ufs_fingerprint, model->ufs_fingerprint});
 }
 
-struct compact_status *compact_status_new(struct briefs *briefs, const struct alx_status *status)
+struct compact_status *compact_status_new(struct status_models *status_models, const struct alx_status *status)
 {
-    struct alx_status *model = can_be_compact_status(status) ? ref_model(briefs, status) : NULL;
+    struct alx_status *model = can_be_compact_status(status) ? ref_model(status_models, status) : NULL;
     struct encoder out;
     struct compact_status *compact_status;
 

@@ -12,7 +12,7 @@ ALX_MUST_USE enum alx_code file_info_to_status(const Alluxio__Grpc__File__FileIn
                                                struct alx_error *err);
 
 /* The attributes of a locally created file, which is empty, incomplete and unpersisted. */
-struct made_facts {
+struct local_file_attrs {
     int64_t file_id, mount_id;
     const char *path, *ufs_path, *owner, *group;
     uint32_t mode;
@@ -21,7 +21,7 @@ struct made_facts {
     int64_t ttl_ms; /* -1: none */
     enum alx_ttl_action ttl_action;
 };
-ALX_MUST_USE enum alx_code file_info_of_made(const struct made_facts *facts,
+ALX_MUST_USE enum alx_code file_info_of_local_file(const struct local_file_attrs *facts,
                                              struct alx_status **out_status, struct alx_error *err);
 
 /* Return a copy of @base that the caller may modify before sharing it, with @own_bytes of extra

@@ -90,7 +90,7 @@ enum alx_code cache_handle_open(struct cache_handle_client *client, const struct
     handle->page_bytes = opened.page_bytes;
     handle->map = opened.map;
     handle->map_bytes = opened.map_bytes;
-    atomic_store(&handle->passing, (exchange.reply.flags & CACHE_HANDLE_TRANSIENT) != 0);
+    atomic_store(&handle->transient, (exchange.reply.flags & CACHE_HANDLE_TRANSIENT) != 0);
     atomic_init(&handle->complete, complete || file->length_bytes == 0);
     if (out_ufs_fd != NULL) {
         *out_ufs_fd = exchange.fd_count > 2 ? exchange.fds[2] : -1;
@@ -170,7 +170,7 @@ enum alx_code cache_handle_open_many(struct cache_handle_client *client,
                                       .id = id,
                                       .fd = exchange.fds[taken++],
                                       .complete = true,
-                                      .passing = (flags & CACHE_HANDLE_TRANSIENT) != 0};
+                                      .transient = (flags & CACHE_HANDLE_TRANSIENT) != 0};
         }
     }
     while (taken < exchange.fd_count) { /* surplus descriptors from a faulty worker */

@@ -238,15 +238,15 @@ static enum alx_code dial(struct cache_handle_client *client, struct cache_handl
         err->posix = 0;
         /* the attempt may have taken a whole retry interval */
         client->failed_ns = clock_mono_ns(clock_real());
-        if (atomic_load(&client->away_ns) == 0) {
-            atomic_store(&client->away_ns, now_ns);
+        if (atomic_load(&client->unavailable_ns) == 0) {
+            atomic_store(&client->unavailable_ns, now_ns);
         }
         (void)close(fd);
         free(conn);
         return err->code;
     }
     client->failed_ns = 0;
-    atomic_store(&client->away_ns, 0);
+    atomic_store(&client->unavailable_ns, 0);
     atomic_store(&client->is_old, false); /* it may be another worker */
     conn->client = client;
     conn->fd = fd;
@@ -574,11 +574,11 @@ bool cache_handle_client_available(struct cache_handle_client *client)
     return available;
 }
 
-uint64_t cache_handle_client_away_ms(struct cache_handle_client *client)
+uint64_t cache_handle_client_unavailable_ms(struct cache_handle_client *client)
 {
-    uint64_t away_ns = atomic_load(&client->away_ns);
+    uint64_t unavailable_ns = atomic_load(&client->unavailable_ns);
 
-    return away_ns == 0 ? 0 : clock_elapsed(clock_mono_ns(clock_real()), away_ns) / 1000000u;
+    return unavailable_ns == 0 ? 0 : clock_elapsed(clock_mono_ns(clock_real()), unavailable_ns) / 1000000u;
 }
 
 /* --- Requests --- */
@@ -774,7 +774,7 @@ static void release_handle(struct cache_handle *handle)
 
     (void)pthread_mutex_lock(&conn->lock);
     add_unsent(conn, handle->id);
-    if (handle->in_no_hurry &&
+    if (handle->lazy_close &&
         conn->unsent.length_bytes < CACHE_HANDLE_MANY_MAX * sizeof(handle->id)) {
         (void)pthread_mutex_unlock(&conn->lock);
         return;

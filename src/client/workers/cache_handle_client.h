@@ -21,7 +21,7 @@ void cache_handle_client_free(struct cache_handle_client *client);
 /* Return true if a worker is reachable on the socket. Cheap: a failure is cached for a second. */
 bool cache_handle_client_available(struct cache_handle_client *client);
 /* Return how long dialing has been failing; 0 if the last dial succeeded. */
-uint64_t cache_handle_client_away_ms(struct cache_handle_client *client);
+uint64_t cache_handle_client_unavailable_ms(struct cache_handle_client *client);
 
 struct cache_handle {
     struct cache_handle_conn *conn; /* NULL: no handle */
@@ -30,9 +30,9 @@ struct cache_handle {
     uint32_t page_bytes;
     const uint8_t *map; /* presence map; NULL when complete at open or created */
     size_t map_bytes;
-    bool in_no_hurry;      /* closed in a batch, at most two seconds later */
+    bool lazy_close;      /* closed in a batch, at most two seconds later */
     _Atomic bool complete; /* all data is cached */
-    _Atomic bool passing;  /* see CACHE_HANDLE_TRANSIENT */
+    _Atomic bool transient;  /* see CACHE_HANDLE_TRANSIENT */
 };
 
 struct cache_handle_file {

@@ -58,7 +58,7 @@ static bool claim_attach(struct eviction_map *map)
     return begins;
 }
 
-void eviction_map_learn(struct eviction_map *map, struct cache_handle_client *client,
+void eviction_map_attach(struct eviction_map *map, struct cache_handle_client *client,
                         const struct deadline *deadline)
 {
     struct cache_handle handle = {.fd = -1}, old;

@@ -29,7 +29,7 @@ void latency_answered(struct latency *latency, uint64_t took_ns, uint64_t now_ns
     atomic_store_explicit(&latency->answered_ns, now_ns, memory_order_relaxed);
 }
 
-uint64_t latency_patience_ns(const struct latency *latency, uint64_t most_ns)
+uint64_t latency_hedge_delay_ns(const struct latency *latency, uint64_t most_ns)
 {
     uint64_t delay_ns = atomic_load_explicit(&latency->mean_ns, memory_order_relaxed) +
                         4 * atomic_load_explicit(&latency->spread_ns, memory_order_relaxed);

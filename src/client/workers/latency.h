@@ -14,7 +14,7 @@ struct latency {
 
 void latency_answered(struct latency *latency, uint64_t took_ns, uint64_t now_ns);
 /* Return the delay before a hedged read, which few replies exceed; at most @most_ns. */
-uint64_t latency_patience_ns(const struct latency *latency, uint64_t most_ns);
+uint64_t latency_hedge_delay_ns(const struct latency *latency, uint64_t most_ns);
 /* Return the expected latency of one more read while @running others are in progress. Old samples
  * decay, or a worker that was slow once would never be chosen again. */
 uint64_t latency_cost_ns(const struct latency *latency, unsigned running, uint64_t now_ns);

@@ -27,12 +27,12 @@ enum worker_policy worker_policy_parse(const char *name)
     return (enum worker_policy)policy;
 }
 
-static bool fits(const struct worker_choice *choice, const struct worker_ask *ask)
+static bool fits(const struct worker_choice *choice, const struct worker_query *ask)
 {
     return !choice->excluded && choice->capacity_bytes >= ask->need_bytes;
 }
 
-static bool has_free(const struct worker_choice *choice, const struct worker_ask *ask)
+static bool has_free(const struct worker_choice *choice, const struct worker_query *ask)
 {
     uint64_t free_bytes = choice->capacity_bytes > choice->used_bytes
                               ? choice->capacity_bytes - choice->used_bytes
@@ -44,8 +44,8 @@ static bool has_free(const struct worker_choice *choice, const struct worker_ask
 
 /* Pick one of the nearest accepted workers at random: count them, then take the n-th. */
 static int pick_nearest(const struct worker_choice *choices, size_t count,
-                        const struct worker_ask *ask,
-                        bool (*accept)(const struct worker_choice *, const struct worker_ask *))
+                        const struct worker_query *ask,
+                        bool (*accept)(const struct worker_choice *, const struct worker_query *))
 {
     int nearest = WORKER_NEAR_FAR + 1;
     uint64_t equal = 0, skip;
@@ -72,7 +72,7 @@ static int pick_nearest(const struct worker_choice *choices, size_t count,
 }
 
 static int pick_most_available(const struct worker_choice *choices, size_t count,
-                               const struct worker_ask *ask)
+                               const struct worker_query *ask)
 {
     int best = -1;
     int64_t best_free = 0;
@@ -92,7 +92,7 @@ static int pick_most_available(const struct worker_choice *choices, size_t count
  * and the first @shards of the ranking are its candidates. All clients agree, whatever the order of
  * their lists, and a worker that leaves moves only its own blocks. */
 static int pick_hash(const struct worker_choice *choices, size_t count,
-                     const struct worker_ask *ask)
+                     const struct worker_query *ask)
 {
     unsigned shards = ask->shards == 0 ? 1 : ask->shards;
     unsigned rank = (unsigned)(hash_u64(ask->turn) % shards);
@@ -124,7 +124,7 @@ static int pick_hash(const struct worker_choice *choices, size_t count,
 
 /* Pick by capacity: each worker owns a range of [0, total capacity), in list order. */
 static int pick_weighted(const struct worker_choice *choices, size_t count,
-                         const struct worker_ask *ask, uint64_t bits)
+                         const struct worker_query *ask, uint64_t bits)
 {
     uint64_t total = 0, at;
 
@@ -147,7 +147,7 @@ static int pick_weighted(const struct worker_choice *choices, size_t count,
 }
 
 static int pick_round_robin(const struct worker_choice *choices, size_t count,
-                            const struct worker_ask *ask)
+                            const struct worker_query *ask)
 {
     unsigned taken = 0;
 
@@ -166,7 +166,7 @@ static int pick_round_robin(const struct worker_choice *choices, size_t count,
 }
 
 static int pick_host(const struct worker_choice *choices, size_t count,
-                     const struct worker_ask *ask)
+                     const struct worker_query *ask)
 {
     for (size_t i = 0; i < count; i++) {
         if (fits(&choices[i], ask) && ask->specific_host != NULL &&
@@ -178,7 +178,7 @@ static int pick_host(const struct worker_choice *choices, size_t count,
 }
 
 int worker_policy_pick(enum worker_policy policy, const struct worker_choice *choices, size_t count,
-                       const struct worker_ask *ask)
+                       const struct worker_query *ask)
 {
     int picked = -1;
 

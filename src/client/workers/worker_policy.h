@@ -34,7 +34,7 @@ struct worker_choice {
 
 struct worker; /* opaque here */
 
-struct worker_ask {
+struct worker_query {
     uint64_t block_id;
     uint64_t need_bytes;         /* the worker's capacity must be at least this */
     const struct worker *except; /* not this worker; the caller applies it */
@@ -50,6 +50,6 @@ struct worker_ask {
 /* Return the index of the chosen worker, or -1 if none fits. @choices must be sorted by host and
  * port, so that all clients agree. */
 int worker_policy_pick(enum worker_policy policy, const struct worker_choice *choices, size_t count,
-                       const struct worker_ask *ask);
+                       const struct worker_query *ask);
 
 #endif

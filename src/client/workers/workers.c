@@ -51,7 +51,7 @@ struct workers {
     struct latency_credit credit;
     /* Since when no worker has responded (0: one has), when that was last confirmed, and until when
      * it need not be confirmed again. */
-    _Atomic uint64_t away_ns, found_ns, silent_until_ns;
+    _Atomic uint64_t unavailable_ns, found_ns, silent_until_ns;
     pthread_mutex_t refresh_lock; /* one request to the master at a time */
     pthread_mutex_t lock;         /* protects everything below */
     bool listed;                  /* a list has been received */
@@ -298,7 +298,7 @@ static enum alx_code refresh_list(struct workers *workers, const struct deadline
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "list of workers: out of memory");
     }
     /* Lock with a deadline: the holder may have a much longer one, and an unresponsive master. */
-    code = budget_lock(deadline, &workers->refresh_lock, err);
+    code = deadline_lock(deadline, &workers->refresh_lock, err);
     if (code != ALX_OK) {
         arena_free(arena);
         return code;
@@ -340,7 +340,7 @@ static uint64_t retry_limit_ns(const struct workers *workers)
     return (uint64_t)(own_ms < all_ms ? own_ms : all_ms) * 1000000u;
 }
 
-uint64_t workers_patience_ms(const struct workers *workers)
+uint64_t workers_retry_limit_ms(const struct workers *workers)
 {
     return retry_limit_ns(workers) / 1000000u;
 }
@@ -351,9 +351,9 @@ static void note_unavailable(struct workers *workers, bool silent)
     uint64_t found_ns = atomic_exchange(&workers->found_ns, now_ns);
 
     /* An old observation may belong to an earlier outage. */
-    if (atomic_load(&workers->away_ns) == 0 ||
+    if (atomic_load(&workers->unavailable_ns) == 0 ||
         clock_elapsed(now_ns, found_ns) > SILENT_NS + retry_limit_ns(workers)) {
-        atomic_store(&workers->away_ns, now_ns - (silent ? SILENT_NS : 0));
+        atomic_store(&workers->unavailable_ns, now_ns - (silent ? SILENT_NS : 0));
     }
     if (silent) {
         atomic_store(&workers->silent_until_ns, now_ns + SILENT_NS);
@@ -362,9 +362,9 @@ static void note_unavailable(struct workers *workers, bool silent)
 
 void workers_answered(struct workers *workers)
 {
-    if (atomic_load_explicit(&workers->away_ns, memory_order_relaxed) != 0) {
+    if (atomic_load_explicit(&workers->unavailable_ns, memory_order_relaxed) != 0) {
         atomic_store(&workers->silent_until_ns, 0);
-        atomic_store(&workers->away_ns, 0);
+        atomic_store(&workers->unavailable_ns, 0);
     }
 }
 
@@ -396,12 +396,12 @@ static bool any_may_answer(struct workers *workers)
     return any;
 }
 
-bool workers_are_away(struct workers *workers, struct alx_error *err)
+bool workers_are_unavailable(struct workers *workers, struct alx_error *err)
 {
-    uint64_t away_ns = atomic_load(&workers->away_ns), now_ns = clock_mono_ns(clock_real());
-    unsigned long long away_s = clock_elapsed(now_ns, away_ns) / 1000000000u;
+    uint64_t unavailable_ns = atomic_load(&workers->unavailable_ns), now_ns = clock_mono_ns(clock_real());
+    unsigned long long away_s = clock_elapsed(now_ns, unavailable_ns) / 1000000000u;
 
-    if (away_ns == 0 || clock_elapsed(now_ns, away_ns) < retry_limit_ns(workers) ||
+    if (unavailable_ns == 0 || clock_elapsed(now_ns, unavailable_ns) < retry_limit_ns(workers) ||
         any_may_answer(workers)) {
         return false;
     }
@@ -423,7 +423,7 @@ enum exclude { EXCLUDE_NONE, EXCLUDE_FAILED, EXCLUDE_FAILED_AND_FULL };
 
 /* Under the lock. */
 static struct worker *pick_once(struct workers *workers, enum worker_policy policy,
-                                const struct worker_ask *ask, enum exclude exclude)
+                                const struct worker_query *ask, enum exclude exclude)
 {
     struct worker_choice *choices = calloc(workers->count, sizeof(*choices));
     struct worker *picked = NULL;
@@ -454,11 +454,11 @@ static struct worker *pick_once(struct workers *workers, enum worker_policy poli
     return picked;
 }
 
-static struct worker_ask complete_ask(struct workers *workers, const struct worker_ask *ask)
+static struct worker_query complete_ask(struct workers *workers, const struct worker_query *ask)
 {
     const struct conf *conf = workers->conf;
 
-    return (struct worker_ask){
+    return (struct worker_query){
         .block_id = ask->block_id,
         .need_bytes = ask->need_bytes,
         .except = ask->except,
@@ -474,10 +474,10 @@ static struct worker_ask complete_ask(struct workers *workers, const struct work
 }
 
 enum alx_code workers_pick(struct workers *workers, const struct deadline *deadline,
-                           enum worker_policy policy, const struct worker_ask *ask,
+                           enum worker_policy policy, const struct worker_query *ask,
                            struct worker **out_worker, struct alx_error *err)
 {
-    struct worker_ask full = complete_ask(workers, ask);
+    struct worker_query full = complete_ask(workers, ask);
     struct worker *worker = NULL;
     bool too_small = false;
     enum alx_code code = refresh_list(workers, deadline, err);
@@ -607,7 +607,7 @@ struct worker *workers_nearest(struct workers *workers, const struct alx_locatio
     return best;
 }
 
-bool workers_any_far(const struct workers *workers, const struct alx_location *locations,
+bool workers_any_remote(const struct workers *workers, const struct alx_location *locations,
                      size_t count)
 {
     for (size_t i = 0; i < count; i++) {
@@ -719,7 +719,7 @@ void workers_count_read(struct workers *workers)
     latency_credit_earn(&workers->credit);
 }
 
-bool workers_may_ask_twice(struct workers *workers)
+bool workers_may_hedge(struct workers *workers)
 {
     return latency_credit_take(&workers->credit, clock_mono_ns(clock_real()));
 }
@@ -731,7 +731,7 @@ void workers_read_answered(struct worker *worker, bool stored, uint64_t took_ns)
     atomic_store_explicit(&worker->outrun_ns, 0, memory_order_relaxed);
 }
 
-void workers_outrun(struct workers *workers, struct worker *worker)
+void workers_lost_hedge(struct workers *workers, struct worker *worker)
 {
     uint64_t now_ns = clock_mono_ns(clock_real()), since_ns = 0;
     struct alx_error silence;
@@ -745,7 +745,7 @@ void workers_outrun(struct workers *workers, struct worker *worker)
     }
 }
 
-void workers_local_is_silent(struct workers *workers, const struct deadline *deadline,
+void workers_local_failed(struct workers *workers, const struct deadline *deadline,
                              const struct alx_error *err)
 {
     struct worker *local = err->posix == ETIMEDOUT ? workers_local(workers, deadline) : NULL;
@@ -811,7 +811,7 @@ enum alx_code workers_call(struct workers *workers, const struct deadline *deadl
 bool workers_any_answers(struct workers *workers, const struct deadline *deadline,
                          enum worker_policy policy)
 {
-    const struct worker_ask ask = {0};
+    const struct worker_query ask = {0};
     Alluxio__Grpc__Version__GetServiceVersionPRequest message =
         ALLUXIO__GRPC__VERSION__GET_SERVICE_VERSION_PREQUEST__INIT;
     struct worker *worker;
@@ -833,7 +833,7 @@ bool workers_any_answers(struct workers *workers, const struct deadline *deadlin
 }
 
 enum alx_code workers_cache(struct workers *workers, const struct deadline *deadline,
-                            const struct cache_ask *ask, struct alx_error *err)
+                            const struct worker_cache_request *ask, struct alx_error *err)
 {
     const struct worker *source = ask->source == NULL ? ask->worker : ask->source;
     Alluxio__Grpc__Block__CacheRequest request = ALLUXIO__GRPC__BLOCK__CACHE_REQUEST__INIT;

@@ -40,7 +40,7 @@ void workers_close(struct workers *workers);
  * configuration. UNAVAILABLE: "No available Alluxio worker found". RESOURCE_EXHAUSTED: all workers
  * are too small. */
 ALX_MUST_USE enum alx_code workers_pick(struct workers *workers, const struct deadline *deadline,
-                                        enum worker_policy policy, const struct worker_ask *ask,
+                                        enum worker_policy policy, const struct worker_query *ask,
                                         struct worker **out_worker, struct alx_error *err);
 /* Count the workers with a capacity of at least @need_bytes. 0 if the master does not reply. */
 size_t workers_count_as_large(struct workers *workers, const struct deadline *deadline,
@@ -51,7 +51,7 @@ size_t workers_count_as_large(struct workers *workers, const struct deadline *de
 struct worker *workers_nearest(struct workers *workers, const struct alx_location *locations,
                                size_t count, bool failed_too, const struct worker *except);
 /* Return true if one of the locations is on another host. */
-bool workers_any_far(const struct workers *workers, const struct alx_location *locations,
+bool workers_any_remote(const struct workers *workers, const struct alx_location *locations,
                      size_t count);
 /* Count the live workers. */
 size_t workers_count(struct workers *workers, const struct deadline *deadline);
@@ -67,10 +67,10 @@ bool workers_have_other(struct workers *workers, const struct worker *worker, ui
 bool workers_full(struct workers *workers, struct worker *worker, uint64_t need_bytes);
 /* Record a failure on the local worker's Unix socket. If it hangs (ETIMEDOUT), gRPC need not time
  * out on it too. */
-void workers_local_is_silent(struct workers *workers, const struct deadline *deadline,
+void workers_local_failed(struct workers *workers, const struct deadline *deadline,
                              const struct alx_error *err);
 /* Return how long to wait for an unavailable worker. */
-uint64_t workers_patience_ms(const struct workers *workers);
+uint64_t workers_retry_limit_ms(const struct workers *workers);
 /* Probe the workers that @policy picks, and return true if one responds. */
 bool workers_any_answers(struct workers *workers, const struct deadline *deadline,
                          enum worker_policy policy);
@@ -79,16 +79,16 @@ void workers_answered(struct workers *workers);
 
 /* The rate limit for hedged reads: each read earns credit, and each hedged read spends it. */
 void workers_count_read(struct workers *workers);
-bool workers_may_ask_twice(struct workers *workers);
+bool workers_may_hedge(struct workers *workers);
 /* Record that a read's first bytes took @took_ns. @stored: the worker had to read the UFS. */
 void workers_read_answered(struct worker *worker, bool stored, uint64_t took_ns);
 /* Record that @worker lost a hedged read. If it keeps not responding, it counts as failed. */
-void workers_outrun(struct workers *workers, struct worker *worker);
+void workers_lost_hedge(struct workers *workers, struct worker *worker);
 /* Return true if no worker has responded for alluxd.user.worker.retry.max.duration, or for the RPC
  * retry limit if that is shorter. A caller that needs no particular worker should then fail. @err
  * holds the error of the last attempt. Without one (ALX_OK), the result is true only while another
  * attempt would take long. */
-bool workers_are_away(struct workers *workers, struct alx_error *err);
+bool workers_are_unavailable(struct workers *workers, struct alx_error *err);
 
 /* Open a stream to @worker. Streams are spread over a few connections. */
 ALX_MUST_USE enum alx_code workers_stream(struct workers *workers, struct worker *worker,
@@ -103,7 +103,7 @@ ALX_MUST_USE enum alx_code workers_call(struct workers *workers, const struct de
                                         struct arena *arena, ProtobufCMessage **out_reply,
                                         struct alx_error *err);
 
-struct cache_ask {
+struct worker_cache_request {
     struct worker *worker; /* the worker that caches the block */
     const struct alx_status *status;
     uint64_t block_index;        /* in the file @status */
@@ -111,6 +111,6 @@ struct cache_ask {
     bool async;                  /* reply at once */
 };
 ALX_MUST_USE enum alx_code workers_cache(struct workers *workers, const struct deadline *deadline,
-                                         const struct cache_ask *ask, struct alx_error *err);
+                                         const struct worker_cache_request *ask, struct alx_error *err);
 
 #endif

@@ -46,7 +46,7 @@ enum alx_code spill_check(const struct alx_fs *fs, int fd, uint64_t bytes, const
                           path);
 }
 
-uint64_t alx_fs_anywhere_bytes(const struct alx_fs *fs)
+uint64_t alx_fs_staging_max_bytes(const struct alx_fs *fs)
 {
     int64_t bytes = conf_bytes(fs->conf, CONF_ALLUXD_USER_FILE_PRIVATE_SIZE);
 
@@ -55,7 +55,7 @@ uint64_t alx_fs_anywhere_bytes(const struct alx_fs *fs)
 
 uint64_t spill_copy_max(const struct alx_fs *fs)
 {
-    uint64_t anywhere_bytes = alx_fs_anywhere_bytes(fs);
+    uint64_t anywhere_bytes = alx_fs_staging_max_bytes(fs);
 
     return anywhere_bytes < COPY_MAX_BYTES ? anywhere_bytes : COPY_MAX_BYTES;
 }

@@ -27,7 +27,7 @@
 
 struct write_stream {
     struct alx_fs *fs;
-    struct worker_ask ask;
+    struct worker_query ask;
     struct worker *worker;
     const struct worker *full; /* the last worker that had no space for the block */
     struct rpc_stream *rpc;
@@ -49,7 +49,7 @@ enum worker_policy write_stream_policy(const struct alx_fs *fs)
 bool write_stream_prefers_local(struct alx_fs *fs, uint64_t block_bytes)
 {
     enum worker_policy policy = write_stream_policy(fs);
-    struct worker_ask ask = {.need_bytes = block_bytes};
+    struct worker_query ask = {.need_bytes = block_bytes};
     struct worker *worker;
     struct deadline deadline;
     struct alx_error ignored; /* without a worker list, prefer the local worker */
@@ -88,7 +88,7 @@ static enum alx_code pick_worker(struct write_stream *stream, struct alx_error *
                 "worker %s:%u has no space, and the location policy allows no other",
                 stream->worker->host, (unsigned)stream->worker->port);
         }
-        if (code != ALX_UNAVAILABLE || workers_are_away(fs->workers, err)) {
+        if (code != ALX_UNAVAILABLE || workers_are_unavailable(fs->workers, err)) {
             return code;
         }
         if (deadline_sleep(&deadline, backoff_next_ms(&backoff), &stopped) != ALX_OK) {
@@ -231,9 +231,9 @@ static enum alx_code restart_stream(struct write_stream *stream, struct deadline
                               conf_ms(stream->fs->conf, CONF_ALLUXIO_USER_RPC_RETRY_MAX_DURATION));
             backoff_init(backoff, RETRY_BASE_MS, RETRY_MAX_MS);
         }
-        if (backoff_store_is_away(
+        if (backoff_ufs_is_unavailable(
                 backoff, err, conf_ms(stream->fs->conf, CONF_ALLUXD_USER_UFS_RETRY_MAX_DURATION)) ||
-            workers_are_away(stream->fs->workers, err)) {
+            workers_are_unavailable(stream->fs->workers, err)) {
             break;
         }
         if (deadline_sleep(deadline, backoff_next_ms(backoff), &stopped) != ALX_OK) {
@@ -253,7 +253,7 @@ static enum alx_code restart_stream(struct write_stream *stream, struct deadline
     return err->code;
 }
 
-enum alx_code write_stream_open(struct alx_fs *fs, const struct worker_ask *ask,
+enum alx_code write_stream_open(struct alx_fs *fs, const struct worker_query *ask,
                                 Alluxio__Grpc__Block__WriteRequestCommand *command,
                                 struct write_stream **out_stream, struct alx_error *err)
 {

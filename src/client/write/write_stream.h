@@ -18,7 +18,7 @@ bool write_stream_prefers_local(struct alx_fs *fs, uint64_t block_bytes);
 /* Open a stream, and send @command as its first message. Picks a worker by
  * alluxio.user.block.write.location.policy.class, waiting for one if necessary
  * (alluxio.user.file.write.init.*). A later call reports a refusal by the worker. */
-ALX_MUST_USE enum alx_code write_stream_open(struct alx_fs *fs, const struct worker_ask *ask,
+ALX_MUST_USE enum alx_code write_stream_open(struct alx_fs *fs, const struct worker_query *ask,
                                              Alluxio__Grpc__Block__WriteRequestCommand *command,
                                              struct write_stream **out_stream,
                                              struct alx_error *err);

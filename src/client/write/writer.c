@@ -53,7 +53,7 @@ enum alx_code writer_open_ufs(struct writer *writer, struct alx_error *err)
         ALLUXIO__GRPC__BLOCK__WRITE_REQUEST_COMMAND__INIT;
     Alluxio__Proto__Dataserver__CreateUfsFileOptions ufs =
         ALLUXIO__PROTO__DATASERVER__CREATE_UFS_FILE_OPTIONS__INIT;
-    struct worker_ask ask = {.block_id = (uint64_t)writer->status->file_id};
+    struct worker_query ask = {.block_id = (uint64_t)writer->status->file_id};
 
     command.has_type = true;
     command.type = ALLUXIO__GRPC__BLOCK__REQUEST_TYPE__UFS_FILE;
@@ -85,7 +85,7 @@ static enum alx_code open_local(struct writer *writer, const struct alx_create_o
                                 struct alx_error *err)
 {
     struct alx_fs *fs = writer->fs;
-    struct cache_handle_file *file = &writer->lent;
+    struct cache_handle_file *file = &writer->create_request;
     struct deadline deadline;
     enum alx_code code;
 
@@ -95,9 +95,9 @@ static enum alx_code open_local(struct writer *writer, const struct alx_create_o
         .length_bytes = options->expected_bytes <= LIMIT_FILE_BYTES ? options->expected_bytes : 0,
         .flags = (writer_goes_to_ufs(writer->type) ? 0 : CACHE_HANDLE_UNPERSISTED) |
                  (writer_ufs(writer) == WRITER_NEVER ? CACHE_HANDLE_CACHED_ONLY : 0) |
-                 (options->outlives ? CACHE_HANDLE_RECOVERABLE : 0),
+                 (options->recoverable ? CACHE_HANDLE_RECOVERABLE : 0),
         .path = writer->status->path,
-        .client_id = writer_heard_as(writer->fs),
+        .client_id = writer_client_id(writer->fs),
     };
     if (fs->handles == NULL || !write_stream_prefers_local(fs, writer->status->block_size_bytes) ||
         !cache_handle_client_available(fs->handles)) {
@@ -108,7 +108,7 @@ static enum alx_code open_local(struct writer *writer, const struct alx_create_o
     if (code == ALX_OK) {
         workers_answered(fs->workers);
     } else {
-        workers_local_is_silent(fs->workers, &deadline, err);
+        workers_local_failed(fs->workers, &deadline, err);
     }
     return code == ALX_RESOURCE_EXHAUSTED || code == ALX_UNAVAILABLE ||
                    code == ALX_DEADLINE_EXCEEDED
@@ -144,7 +144,7 @@ enum alx_code writer_open(struct alx_fs *fs, const struct alx_status *status,
     if (code == ALX_OK && made != NULL && writer->handle.conn == NULL) {
         bool before; /* irrelevant here */
 
-        code = delegated_create_tell(made, NULL, &before, err); /* AddBlock needs the file */
+        code = delegated_create_publish(made, NULL, &before, err); /* AddBlock needs the file */
     }
     if (code != ALX_OK) {
         writer_free(writer);
@@ -207,9 +207,9 @@ static enum alx_code reserve(struct writer *writer, uint64_t bytes, bool may_mov
     if (step_bytes > RESERVE_MAX_BYTES) {
         step_bytes = RESERVE_MAX_BYTES;
     }
-    if (writer->lent.length_bytes > writer->reserved_bytes &&
-        step_bytes > writer->lent.length_bytes - writer->reserved_bytes) {
-        step_bytes = writer->lent.length_bytes - writer->reserved_bytes + DISK_BLOCK_BYTES;
+    if (writer->create_request.length_bytes > writer->reserved_bytes &&
+        step_bytes > writer->create_request.length_bytes - writer->reserved_bytes) {
+        step_bytes = writer->create_request.length_bytes - writer->reserved_bytes + DISK_BLOCK_BYTES;
     }
     if (more_bytes < step_bytes) {
         more_bytes = step_bytes;
@@ -394,7 +394,7 @@ static enum alx_code open_block(struct writer *writer, struct alx_error *err)
     const char *medium = conf_string(conf, CONF_ALLUXIO_USER_FILE_TARGET_MEDIA);
     int64_t reserve_bytes = conf_bytes(conf, CONF_ALLUXIO_USER_FILE_RESERVED_BYTES);
     int64_t block_bytes = (int64_t)writer->status->block_size_bytes;
-    struct worker_ask ask = {0};
+    struct worker_query ask = {0};
     struct write_stream **grown;
     enum alx_code code = next_block_id(writer, &command.id, err);
 
@@ -522,7 +522,7 @@ static enum alx_code switch_to_streams(const struct writer *old, const struct wr
     return ALX_OK;
 }
 
-enum alx_code writer_go_through(const struct writer *old, const struct alx_status *status,
+enum alx_code writer_switch_to_ufs(const struct writer *old, const struct alx_status *status,
                                 uint64_t keep_bytes, struct writer **out_writer,
                                 struct alx_error *err)
 {
@@ -533,7 +533,7 @@ enum alx_code writer_go_through(const struct writer *old, const struct alx_statu
     return switch_to_streams(old, &as, out_writer, err);
 }
 
-enum alx_code writer_go_elsewhere(struct writer *old, uint64_t keep_bytes,
+enum alx_code writer_switch_to_remote(struct writer *old, uint64_t keep_bytes,
                                   struct writer **out_writer, struct alx_error *err)
 {
     uint64_t old_bytes = writer_length(old);
@@ -754,7 +754,7 @@ bool writer_continue(struct writer *writer, struct version_reader *old_file)
     }
     writer->old_fd = old_fd;
     writer->old_file = old_file;
-    writer->old_in_store = in_ufs;
+    writer->old_in_ufs = in_ufs;
     writer->old = (struct cache_handle_file){
         .file_id = (uint64_t)old->file_id,
         .length_bytes = old->length_bytes,
@@ -793,10 +793,10 @@ uint64_t writer_continued_bytes(const struct writer *writer)
     return writer->old.length_bytes;
 }
 
-enum alx_code writer_own(struct writer *writer, struct alx_error *err)
+enum alx_code writer_copy_base(struct writer *writer, struct alx_error *err)
 {
     if (writer->base != NULL) {
-        return writer_own_pages(writer, err);
+        return writer_copy_base_pages(writer, err);
     }
     return writer->old.length_bytes == 0 ? ALX_OK
                                          : copy_old_version(writer, writer->old.length_bytes, err);

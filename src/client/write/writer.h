@@ -45,17 +45,17 @@ bool writer_only_appends(const struct writer *writer);
 /* Return how many bytes of the old version are not in the staging file. */
 uint64_t writer_continued_bytes(const struct writer *writer);
 /* Copy those bytes into the staging file. */
-ALX_MUST_USE enum alx_code writer_own(struct writer *writer, struct alx_error *err);
+ALX_MUST_USE enum alx_code writer_copy_base(struct writer *writer, struct alx_error *err);
 /* Have the local worker, if it has the file, replace file @existing_id at @path with it should this
  * process die. UNIMPLEMENTED: the worker is too old. */
 ALX_MUST_USE enum alx_code writer_make_recoverable(struct writer *writer, const char *path,
                                                    int64_t existing_id, struct alx_error *err);
 /* Return true if the worker with the staging file is down. After its restart it completes the file,
  * unless that has been done. */
-bool writer_is_left(const struct writer *writer);
+bool writer_is_orphaned(const struct writer *writer);
 /* Return true if the worker restarted and lost the staging file. The data then dies with this
  * process. */
-bool writer_is_forgotten(const struct writer *writer);
+bool writer_is_lost(const struct writer *writer);
 uint64_t writer_length(const struct writer *writer);
 /* Return the descriptor of the staging file, or -1. */
 int writer_fd(const struct writer *writer);
@@ -64,7 +64,7 @@ bool writer_is_on_disk(const struct writer *writer);
 /* Create a writer that streams the same file to workers, once it outgrows the local disk. It starts
  * with the first @keep_bytes of @old, padded with zeros. NOT_FOUND: the file was deleted. After
  * other errors @old stops caching, or stays failed. */
-ALX_MUST_USE enum alx_code writer_go_elsewhere(struct writer *old, uint64_t keep_bytes,
+ALX_MUST_USE enum alx_code writer_switch_to_remote(struct writer *old, uint64_t keep_bytes,
                                                struct writer **out_writer, struct alx_error *err);
 /* When the file reaches the UFS. */
 enum writer_ufs { WRITER_NEVER, WRITER_LATER, WRITER_THROUGH };
@@ -72,7 +72,7 @@ enum writer_ufs writer_ufs(const struct writer *writer);
 /* Create a writer that streams to the UFS only, once the cache is full. It starts with the first
  * @keep_bytes of @old, padded with zeros; @keep_bytes is 0 if @old has no staging file. @status is
  * a write-through file, as for writer_open(). */
-ALX_MUST_USE enum alx_code writer_go_through(const struct writer *old,
+ALX_MUST_USE enum alx_code writer_switch_to_ufs(const struct writer *old,
                                              const struct alx_status *status, uint64_t keep_bytes,
                                              struct writer **out_writer, struct alx_error *err);
 /* Account for bytes that were written through the descriptor, which the worker does not see. */

@@ -77,7 +77,7 @@ static enum alx_code send_commit(struct writer *writer, Alluxd__Posix__CommitFil
     struct delegations *delegations = writer->fs->delegations;
     Alluxio__Grpc__File__FsOpPId operation = fs_operation_id(writer->fs);
     char directory[PATH_BUFFER_BYTES];
-    struct delegation_wish wish;
+    struct delegation_request wish;
     struct arena *arena = NULL;
     ProtobufCMessage *message = NULL;
     struct alx_status *status = NULL;
@@ -86,7 +86,7 @@ static enum alx_code send_commit(struct writer *writer, Alluxd__Posix__CommitFil
 
     path_parent(writer->status->path, directory);
     request->operation_id = &operation;
-    request->delegation = delegations_wish(delegations, directory, false, &wish);
+    request->delegation = delegations_request(delegations, directory, false, &wish);
     code = fs_call(writer->fs, "/alluxd.posix.PosixService/CommitFile", &request->base,
                    &alluxd__posix__commit_file_presponse__descriptor, &arena, &message, err);
     const Alluxd__Posix__CommitFilePResponse *reply =
@@ -94,9 +94,9 @@ static enum alx_code send_commit(struct writer *writer, Alluxd__Posix__CommitFil
 
     if (code == ALX_OK && reply->delegation != NULL && reply->file_info != NULL &&
         file_info_to_status(reply->file_info, &status, &ignored) == ALX_OK) {
-        delegations_take(delegations, &wish, reply->delegation, reply->containers, status);
+        delegations_apply_reply(delegations, &wish, reply->delegation, reply->containers, status);
     } else {
-        delegations_take(delegations, &wish, NULL, NULL, NULL);
+        delegations_apply_reply(delegations, &wish, NULL, NULL, NULL);
     }
     alx_status_free(status);
     arena_free(arena);
@@ -175,7 +175,7 @@ static enum alx_code commit_file(struct writer *writer, const struct writer_time
      * a log. The delay limits that to a tenth of its time. */
     request.persist_wait_ms += (int64_t)(writer->old.length_bytes / APPENDED_BYTES_PER_MS);
     if (code == ALX_OK && writer->made != NULL) {
-        code = delegated_create_tell(writer->made, &request, &needs_commit, err);
+        code = delegated_create_publish(writer->made, &request, &needs_commit, err);
     }
     if (code == ALX_OK && needs_commit) {
         code = writer->placing != NULL ? commit_in_place(writer, &request, err)
@@ -207,7 +207,7 @@ static enum alx_code commit_once(struct writer *writer, uint64_t length_bytes,
                                    out_place, err);
     }
     if (code == ALX_FAILED_PRECONDITION) { /* no old version, or another writer continues it */
-        code = writer_own(writer, err);
+        code = writer_copy_base(writer, err);
         if (code == ALX_OK) {
             code = cache_handle_commit(&writer->handle, &deadline, length_bytes, NULL, flags,
                                        out_place, err);
@@ -236,7 +236,7 @@ static enum alx_code send_once(struct writer *writer, uint64_t length_bytes, boo
     Alluxio__Grpc__Block__WriteRequestCommand command =
         ALLUXIO__GRPC__BLOCK__WRITE_REQUEST_COMMAND__INIT;
     Alluxd__Write__WholeFile file = ALLUXD__WRITE__WHOLE_FILE__INIT;
-    struct worker_ask ask = {.block_id = (uint64_t)writer->status->file_id,
+    struct worker_query ask = {.block_id = (uint64_t)writer->status->file_id,
                              .need_bytes = writer_measure_taken(writer),
                              .wanted = anywhere ? NULL : worker_of_base(writer)};
     enum alx_code code;
@@ -275,7 +275,7 @@ static enum alx_code send_whole(struct writer *writer, uint64_t length_bytes,
         code = send_once(writer, length_bytes, false, false, out_place, err);
     }
     if (code == ALX_FAILED_PRECONDITION || (code == ALX_UNAVAILABLE && writer->base != NULL)) {
-        code = writer_own_pages(writer, err);
+        code = writer_copy_base_pages(writer, err);
         code = code == ALX_OK ? send_once(writer, length_bytes, true, false, out_place, err) : code;
     }
     for (unsigned i = 1; i < SEND_TRIES && code == ALX_UNAVAILABLE; i++) {
@@ -419,7 +419,7 @@ static enum alx_code send_in_order(struct writer *writer, uint64_t length_bytes,
     for (unsigned i = 0; i < SEND_TRIES && code == ALX_UNAVAILABLE; i++) {
         struct writer *sender = NULL;
 
-        code = writer_go_elsewhere(writer, length_bytes, &sender, err);
+        code = writer_switch_to_remote(writer, length_bytes, &sender, err);
         if (code == ALX_OK) {
             code = complete_streams(sender, err);
         }
@@ -538,7 +538,7 @@ enum alx_code writer_complete(struct writer *writer, const struct writer_times *
         }
     }
     /* The failure is not sticky if the file can be completed once its worker is back. */
-    return code == ALX_OK || writer_is_left(writer) ? code : writer_note_failure(writer, err);
+    return code == ALX_OK || writer_is_orphaned(writer) ? code : writer_note_failure(writer, err);
 }
 
 enum alx_code writer_read_new(struct writer *writer, void **out_data, size_t *out_bytes,
@@ -550,7 +550,7 @@ enum alx_code writer_read_new(struct writer *writer, void **out_data, size_t *ou
     enum alx_code code;
 
     *out_data = NULL;
-    if (writer->error.code != ALX_OK || !writer->old_in_store || old_bytes == 0 ||
+    if (writer->error.code != ALX_OK || !writer->old_in_ufs || old_bytes == 0 ||
         length_bytes <= old_bytes || length_bytes - old_bytes > LIMIT_APPEND_BYTES) {
         return ALX_OK;
     }

@@ -30,7 +30,7 @@ struct page_group {
 void writer_open_on_disk(struct writer *writer)
 {
     static _Atomic long long last_ms;
-    uint64_t length_max = alx_fs_anywhere_bytes(writer->fs);
+    uint64_t length_max = alx_fs_staging_max_bytes(writer->fs);
     struct alx_error err;
 
     if (length_max == 0) {
@@ -78,18 +78,18 @@ enum alx_code writer_check_disk(struct writer *writer, uint64_t bytes, struct al
 
 static bool is_page_staged(const struct writer *writer, uint64_t page)
 {
-    const struct page_group *group = map_get(&writer->own_pages, page / GROUP_PAGES);
+    const struct page_group *group = map_get(&writer->staged_pages, page / GROUP_PAGES);
 
     return group != NULL && (group->own[page % GROUP_PAGES / 64] >> page % 64 & 1) != 0;
 }
 
 static bool mark_page_staged(struct writer *writer, uint64_t page)
 {
-    struct page_group *group = map_get(&writer->own_pages, page / GROUP_PAGES);
+    struct page_group *group = map_get(&writer->staged_pages, page / GROUP_PAGES);
 
     if (group == NULL) {
         group = calloc(1, sizeof(*group));
-        if (group == NULL || !map_put(&writer->own_pages, page / GROUP_PAGES, group)) {
+        if (group == NULL || !map_put(&writer->staged_pages, page / GROUP_PAGES, group)) {
             free(group);
             return false;
         }
@@ -102,11 +102,11 @@ static void clear_staged_pages(struct writer *writer)
 {
     struct map_slot slot;
 
-    for (size_t at = 0; map_next(&writer->own_pages, &at, &slot);) {
+    for (size_t at = 0; map_next(&writer->staged_pages, &at, &slot);) {
         free(slot.value);
     }
-    map_deinit(&writer->own_pages);
-    writer->own_pages = (struct map){0};
+    map_deinit(&writer->staged_pages);
+    writer->staged_pages = (struct map){0};
 }
 
 void writer_forget_base(struct writer *writer)
@@ -127,7 +127,7 @@ static bool is_staged(const struct writer *writer, uint64_t offset_bytes, uint64
         return true;
     }
     do {
-        page += map_get(&writer->own_pages, page / GROUP_PAGES) != NULL
+        page += map_get(&writer->staged_pages, page / GROUP_PAGES) != NULL
                     ? 1
                     : GROUP_PAGES - page % GROUP_PAGES;
     } while (page * PAGE_BYTES < kept && is_page_staged(writer, page) == own);
@@ -242,7 +242,7 @@ enum alx_code writer_begin_pages(struct writer *writer, size_t length_bytes, uin
     return code;
 }
 
-enum alx_code writer_own_pages(struct writer *writer, struct alx_error *err)
+enum alx_code writer_copy_base_pages(struct writer *writer, struct alx_error *err)
 {
     char *buffer = io_memory_new(COPY_BYTES);
     uint64_t kept = writer->old.length_bytes;
@@ -273,7 +273,7 @@ bool writer_only_appends(const struct writer *writer)
 {
     return writer->old.length_bytes > 0 &&
            (writer->base == NULL ||
-            (writer->own_pages.count == 0 && writer->old.length_bytes == writer->base_bytes));
+            (writer->staged_pages.count == 0 && writer->old.length_bytes == writer->base_bytes));
 }
 
 enum alx_code writer_send_pages(const struct writer *writer, uint64_t length_bytes, bool all,

@@ -18,7 +18,7 @@ struct writer {
     struct alx_error error;        /* sticky: code not ALX_OK once something failed */
     /* The staging file. If .conn is NULL, it is on the local disk; if .fd is -1, there is none. */
     struct cache_handle handle;
-    struct cache_handle_file lent;  /* the request that created it */
+    struct cache_handle_file create_request;  /* the request that created it */
     bool forgotten;                 /* the worker restarted and lost the staging file */
     bool may_move;                  /* until writer_share_fd() */
     bool syncs;                     /* writer_sync_at_end() */
@@ -30,15 +30,15 @@ struct writer {
     struct cache_handle_file old;
     int old_fd;                      /* -1: not fully cached on this host */
     struct version_reader *old_file; /* borrowed */
-    bool old_in_store;               /* the UFS has it, and may be able to append */
+    bool old_in_ufs;               /* the UFS has it, and may be able to append */
     /* Local disk only, instead of @old_fd: the reader of the old version (borrowed, or NULL), its
      * length, and the pages of it that are in the staging file. */
     struct version_reader *base;
     uint64_t base_bytes;
-    struct map own_pages;
+    struct map staged_pages;
     /* What writer_make_recoverable() last sent to the worker. */
-    int64_t outlives_id;
-    uint64_t outlives_old_bytes;
+    int64_t recovery_id;
+    uint64_t recovery_old_bytes;
     struct write_stream **blocks; /* open until the end: the last is being filled */
     size_t block_count;
     struct write_stream *ufs;
@@ -64,8 +64,8 @@ ALX_MUST_USE enum alx_code writer_read_pages(const struct writer *writer, void *
 /* Prepare a range of the staging file for writing: copy partial pages, and mark all as staged. */
 ALX_MUST_USE enum alx_code writer_begin_pages(struct writer *writer, size_t length_bytes,
                                               uint64_t offset_bytes, struct alx_error *err);
-/* As writer_own(). */
-ALX_MUST_USE enum alx_code writer_own_pages(struct writer *writer, struct alx_error *err);
+/* As writer_copy_base(). */
+ALX_MUST_USE enum alx_code writer_copy_base_pages(struct writer *writer, struct alx_error *err);
 /* Send the first @length_bytes: everything if @all, else only the staged data. */
 ALX_MUST_USE enum alx_code writer_send_pages(const struct writer *writer, uint64_t length_bytes,
                                              bool all, struct write_stream *to,
@@ -84,7 +84,7 @@ ALX_MUST_USE enum alx_code writer_reclaim_handle(struct writer *writer, bool wai
                                                  struct alx_error *err);
 /* Return the client id if this client watches for changes, else 0. The master can only detect that
  * a watching client is alive. */
-int64_t writer_heard_as(const struct alx_fs *fs);
+int64_t writer_client_id(const struct alx_fs *fs);
 /* Return the bytes allocated to the staging file, which excludes holes. */
 uint64_t writer_measure_taken(const struct writer *writer);
 /* Make all further calls fail with @err. Returns its code. */

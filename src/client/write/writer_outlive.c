@@ -8,9 +8,9 @@
 #define RECLAIM_MS 10000 /* timeout for a hung worker */
 #define RETRY_PAUSE_MS 100
 
-int64_t writer_heard_as(const struct alx_fs *fs)
+int64_t writer_client_id(const struct alx_fs *fs)
 {
-    return atomic_load(&fs->remembers) ? fs->client_id : 0;
+    return atomic_load(&fs->caches_metadata) ? fs->client_id : 0;
 }
 
 uint64_t writer_measure_taken(const struct writer *writer)
@@ -25,8 +25,8 @@ static enum alx_code try_reclaim(struct writer *writer, const struct deadline *d
 {
     struct cache_handle_client *handles = writer->fs->handles;
 
-    if (writer->lent.client_id != 0 && !writer->forgotten) {
-        return cache_handle_reclaim(handles, deadline, &writer->lent, &writer->handle, err);
+    if (writer->create_request.client_id != 0 && !writer->forgotten) {
+        return cache_handle_reclaim(handles, deadline, &writer->create_request, &writer->handle, err);
     }
     return cache_handle_client_available(handles)
                ? alx_fail(err, ALX_NOT_FOUND, "the local worker was restarted")
@@ -36,14 +36,14 @@ static enum alx_code try_reclaim(struct writer *writer, const struct deadline *d
 enum alx_code writer_reclaim_handle(struct writer *writer, bool waits, struct alx_error *err)
 {
     struct alx_fs *fs = writer->fs;
-    uint64_t wait_ms = waits ? workers_patience_ms(fs->workers) : 0;
+    uint64_t wait_ms = waits ? workers_retry_limit_ms(fs->workers) : 0;
     struct deadline deadline;
     enum alx_code code;
 
     fs_start_deadline(fs, &deadline, RECLAIM_MS + (int64_t)wait_ms);
     code = try_reclaim(writer, &deadline, err);
     /* All waiters count from when the worker was first found unavailable. */
-    while (code == ALX_UNAVAILABLE && cache_handle_client_away_ms(fs->handles) < wait_ms) {
+    while (code == ALX_UNAVAILABLE && cache_handle_client_unavailable_ms(fs->handles) < wait_ms) {
         struct alx_error over;
 
         if (deadline_sleep(&deadline, RETRY_PAUSE_MS, &over) != ALX_OK) {
@@ -85,12 +85,12 @@ enum alx_code writer_make_recoverable(struct writer *writer, const char *path, i
                                       struct alx_error *err)
 {
     const struct cache_handle_file file = {
-        .file_id = (uint64_t)existing_id, .path = path, .client_id = writer_heard_as(writer->fs)};
+        .file_id = (uint64_t)existing_id, .path = path, .client_id = writer_client_id(writer->fs)};
     struct cache_handle_file continued = writer->old;
     enum alx_code code;
 
-    if (writer->handle.conn == NULL || (writer->outlives_id == existing_id &&
-                                        writer->outlives_old_bytes == continued.length_bytes)) {
+    if (writer->handle.conn == NULL || (writer->recovery_id == existing_id &&
+                                        writer->recovery_old_bytes == continued.length_bytes)) {
         return ALX_OK;
     }
     continued.file_id = continued.length_bytes == 0 ? 0 : continued.file_id;
@@ -100,22 +100,22 @@ enum alx_code writer_make_recoverable(struct writer *writer, const char *path, i
         code = code == ALX_OK ? send_keep(writer, &file, &continued, err) : code;
     }
     if (code == ALX_OK) {
-        writer->outlives_id = existing_id;
-        writer->outlives_old_bytes = continued.length_bytes;
+        writer->recovery_id = existing_id;
+        writer->recovery_old_bytes = continued.length_bytes;
     }
     return code;
 }
 
-bool writer_is_left(const struct writer *writer)
+bool writer_is_orphaned(const struct writer *writer)
 {
     bool recoverable =
-        (writer->lent.flags & CACHE_HANDLE_RECOVERABLE) != 0 || writer->outlives_id != 0;
+        (writer->create_request.flags & CACHE_HANDLE_RECOVERABLE) != 0 || writer->recovery_id != 0;
 
-    return writer->handle.conn != NULL && writer->lent.client_id != 0 && recoverable &&
+    return writer->handle.conn != NULL && writer->create_request.client_id != 0 && recoverable &&
            !writer->forgotten && !cache_handle_holds(&writer->handle);
 }
 
-bool writer_is_forgotten(const struct writer *writer)
+bool writer_is_lost(const struct writer *writer)
 {
     return writer->handle.conn != NULL && writer->forgotten;
 }

@@ -128,7 +128,7 @@ void log_file_limit(uint64_t file_bytes, unsigned old_files)
     atomic_store(&log_size.limit_bytes, file_bytes);
 }
 
-bool log_file_put_aside(const char *path, unsigned old_files)
+bool log_file_rotate(const char *path, unsigned old_files)
 {
     char from[PATH_MAX + 16], to[PATH_MAX + 16];
     bool good = true;
@@ -172,7 +172,7 @@ static bool rotate_log(void)
     if (flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
         return false;
     }
-    good = !log_file_is_at(log_path, fd) || log_file_put_aside(log_path, log_size.old_files);
+    good = !log_file_is_at(log_path, fd) || log_file_rotate(log_path, log_size.old_files);
     (void)flock(fd, LOCK_UN); /* a child may share the descriptor and would keep the lock */
     return good;
 }

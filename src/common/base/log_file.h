@@ -13,7 +13,7 @@ void log_file_adopt(const char *path);
 void log_file_limit(uint64_t file_bytes, unsigned old_files);
 
 /* Rotate any file now. Returns false and sets errno if a rename fails. */
-bool log_file_put_aside(const char *path, unsigned old_files);
+bool log_file_rotate(const char *path, unsigned old_files);
 /* Return true if @fd is still the file at @path, which logrotate(8) may have renamed. */
 bool log_file_is_at(const char *path, int fd);
 

@@ -22,7 +22,7 @@ const char *alx_code_name(int code)
 static bool is_ufs_errno(int posix)
 {
     return posix == ALX_ERRNO_UFS || posix == ALX_ERRNO_UFS_UNAVAILABLE ||
-           posix == ALX_ERRNO_STORE_REFUSED;
+           posix == ALX_ERRNO_UFS_REFUSED;
 }
 
 int alx_error_errno(const struct alx_error *err)

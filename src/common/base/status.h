@@ -35,7 +35,7 @@ void alx_error_clear(struct alx_error *err);
 /* Likewise, but other requests have already timed out on this UFS: do not retry. */
 #define ALX_ERRNO_UFS_UNAVAILABLE EHOSTDOWN
 /* The UFS is up and refused a worker's read. Another worker may succeed; waiting will not help. */
-#define ALX_ERRNO_STORE_REFUSED EKEYREJECTED
+#define ALX_ERRNO_UFS_REFUSED EKEYREJECTED
 
 /* Mark an UNAVAILABLE or DEADLINE_EXCEEDED as caused by the UFS. Other errors are unchanged.
  * Returns @code. */

@@ -156,7 +156,7 @@ static bool schedule_retry(struct http_loop *loop, struct http_request *request,
     struct http_retry_state state = {
         .tries = request->tries,
         .passed_ms = clock_elapsed(now_ns, request->begun_ns) / NS_PER_MS,
-        .retry_after = http_headers_get(&request->answer_headers, "Retry-After"),
+        .retry_after = http_headers_get(&request->response_headers, "Retry-After"),
         .wall_s = clock_wall_ms(clock_real()) / 1000,
     };
 
@@ -196,8 +196,8 @@ static bool retry_if_worthwhile(struct http_loop *loop, struct http_request *req
     if (left_ms > 0 && schedule_retry(loop, request, left_ms)) {
         return true;
     }
-    request->in_vain = http_failing_end(&loop->failing, &failure) || left_ms == 0;
-    if (request->in_vain && request->error.code != ALX_OK) {
+    request->retries_exhausted = http_failing_end(&loop->failing, &failure) || left_ms == 0;
+    if (request->retries_exhausted && request->error.code != ALX_OK) {
         request->error.posix = ALX_ERRNO_UFS_UNAVAILABLE;
     }
     return false;
@@ -354,7 +354,7 @@ static bool may_begin(struct http_loop *loop, struct http_request *request)
     char host[256];
 
     host_of(request, host);
-    return request->tries > 0 || http_silence_may_ask(&loop->silence, host, &request->error);
+    return request->tries > 0 || http_silence_allows_request(&loop->silence, host, &request->error);
 }
 
 /* Return how late this thread is. While it or the whole machine is stalled no transfer can
@@ -804,7 +804,7 @@ enum alx_code http_start(struct http *http, struct http_request *request, struct
     request->loop = loop;
     request->transfer = NULL;
     request->signals = request->tries = request->sent = 0;
-    request->finished = request->fresh = request->in_vain = false;
+    request->finished = request->fresh = request->retries_exhausted = false;
     request->failed_ms = 0;
     request->begun_ns = clock_mono_ns(clock_real());
     list_init(&request->link);
@@ -890,6 +890,6 @@ enum alx_code http_run(struct http *http, struct http_request *request, struct a
 void http_request_deinit(struct http_request *request)
 {
     http_headers_deinit(&request->headers);
-    http_headers_deinit(&request->answer_headers);
+    http_headers_deinit(&request->response_headers);
     buf_deinit(&request->answer);
 }

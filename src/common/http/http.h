@@ -56,7 +56,7 @@ struct http_retry {
 
 #define HTTP_LENGTH_UNKNOWN UINT64_MAX
 #define HTTP_WAIT SIZE_MAX /* from http_request.send */
-#define HTTP_ANSWER_BYTES_MAX (16u << 20)
+#define HTTP_RESPONSE_BYTES_MAX (16u << 20)
 
 /* A request. Zero it and fill in the first part. From http_start() until @done it belongs to the
  * client, with everything it points to, and must not move. Call http_request_deinit() afterwards.
@@ -108,8 +108,8 @@ struct http_request {
     struct alx_error error; /* ALX_OK: there is a response, with any status */
     int status;             /* 200 ...; 0: no response */
     unsigned sent;          /* times sent; if above 1, an earlier attempt may have succeeded */
-    struct http_headers answer_headers;
-    struct buf answer;       /* at most HTTP_ANSWER_BYTES_MAX, else the request fails */
+    struct http_headers response_headers;
+    struct buf answer;       /* at most HTTP_RESPONSE_BYTES_MAX, else the request fails */
     uint64_t received_bytes; /* body bytes delivered */
     /* Size of the whole resource, even for a range or HEAD. HTTP_LENGTH_UNKNOWN if the server does
      * not report it. */
@@ -122,7 +122,7 @@ struct http_request {
     struct list_node link, signal;
     unsigned signals, tries;
     bool finished, fresh;
-    bool in_vain; /* given up by failing.h */
+    bool retries_exhausted; /* given up by failing.h */
     uint64_t begun_ns, due_ns, failed_ms;
 };
 

@@ -15,7 +15,7 @@ static struct http_host *find_host(struct http_silence *silence, const char *hos
 
 static bool is_less_needed(const struct http_host *host, const struct http_host *other)
 {
-    return host->away != other->away ? other->away : host->heard_ms < other->heard_ms;
+    return host->unavailable != other->unavailable ? other->unavailable : host->heard_ms < other->heard_ms;
 }
 
 /* Find or add @host, replacing the least recently seen one. Unavailable hosts are kept in
@@ -45,7 +45,7 @@ void http_silence_answered(struct http_silence *silence, const char *host, uint6
 
     found->answered_ms = now_ms;
     found->why.code = ALX_OK;
-    found->away = false;
+    found->unavailable = false;
 }
 
 bool http_silence_heard_since(struct http_silence *silence, const char *host, uint64_t since_ms)
@@ -67,15 +67,15 @@ bool http_silence_failed(struct http_silence *silence, const char *host, uint64_
         found->failing_ms = now_ms; /* until now it may have been working on this request */
     }
     found->why = *why;
-    found->away = found->away || silent || now_ms - found->failing_ms >= HTTP_AWAY_MS;
-    return found->away;
+    found->unavailable = found->unavailable || silent || now_ms - found->failing_ms >= HTTP_UNAVAILABLE_MS;
+    return found->unavailable;
 }
 
-bool http_silence_may_ask(struct http_silence *silence, const char *host, struct alx_error *err)
+bool http_silence_allows_request(struct http_silence *silence, const char *host, struct alx_error *err)
 {
     const struct http_host *found = find_host(silence, host);
 
-    if (found == NULL || !found->away) {
+    if (found == NULL || !found->unavailable) {
         return true;
     }
     *err = found->why;

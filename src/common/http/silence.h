@@ -9,13 +9,13 @@
 
 #include "common/base/status.h"
 
-#define HTTP_AWAY_MS 5000u  /* stop retrying after connections fail for this long */
+#define HTTP_UNAVAILABLE_MS 5000u  /* stop retrying after connections fail for this long */
 #define HTTP_HOSTS_MAX 256u /* unavailable and most recently seen hosts */
 
 struct http_host {
     char name[256]; /* with its port */
     uint64_t answered_ms, heard_ms, failing_ms;
-    bool away;
+    bool unavailable;
     struct alx_error why; /* ALX_OK if the last request got a response */
 };
 
@@ -33,6 +33,6 @@ bool http_silence_failed(struct http_silence *silence, const char *host, uint64_
                          uint64_t now_ms, bool silent, const struct alx_error *why);
 /* Check @host before a new request. If it is unavailable, return false and set @err
  * (ALX_ERRNO_UFS_UNAVAILABLE). */
-bool http_silence_may_ask(struct http_silence *silence, const char *host, struct alx_error *err);
+bool http_silence_allows_request(struct http_silence *silence, const char *host, struct alx_error *err);
 
 #endif

@@ -67,7 +67,7 @@ static bool parse_content_range(const char *text, uint64_t *out_first, uint64_t 
 static enum alx_code check_range(struct http_transfer *transfer, const char *range)
 {
     struct http_request *request = transfer->request;
-    const char *length = http_headers_get(&request->answer_headers, "Content-Length");
+    const char *length = http_headers_get(&request->response_headers, "Content-Length");
     uint64_t first, last, whole, end = request->offset_bytes + request->data_bytes;
 
     if (range == NULL || !parse_content_range(range, &first, &last, &whole)) {
@@ -103,8 +103,8 @@ static bool is_partial(long status, const char *range)
 static bool end_headers(struct http_transfer *transfer)
 {
     struct http_request *request = transfer->request;
-    const char *range = http_headers_get(&request->answer_headers, "Content-Range");
-    const char *length = http_headers_get(&request->answer_headers, "Content-Length");
+    const char *range = http_headers_get(&request->response_headers, "Content-Range");
+    const char *length = http_headers_get(&request->response_headers, "Content-Length");
     uint64_t first, last;
     long status = 0;
 
@@ -145,7 +145,7 @@ static size_t on_header(char *line, size_t size, size_t count, void *context)
     colon = memchr(line, ':', length);
     if (colon == NULL || (length > 5 && strncmp(line, "HTTP/", 5) == 0)) {
         /* Another status line: what came before was a "100 Continue". */
-        http_headers_clear(&request->answer_headers);
+        http_headers_clear(&request->response_headers);
         transfer->headers_end = false;
         return bytes;
     }
@@ -155,7 +155,7 @@ static size_t on_header(char *line, size_t size, size_t count, void *context)
         colon++;
         length--;
     }
-    if (!http_headers_add(&request->answer_headers, line, "%.*s", (int)length, colon)) {
+    if (!http_headers_add(&request->response_headers, line, "%.*s", (int)length, colon)) {
         (void)alx_fail(&request->error, ALX_RESOURCE_EXHAUSTED, "out of memory");
         return 0;
     }
@@ -165,12 +165,12 @@ static size_t on_header(char *line, size_t size, size_t count, void *context)
 /* False ends the transfer. */
 static bool buffer_response(struct http_request *request, const char *data, size_t bytes)
 {
-    size_t most = is_success(request) ? HTTP_ANSWER_BYTES_MAX : ERROR_BODY_BYTES_MAX;
+    size_t most = is_success(request) ? HTTP_RESPONSE_BYTES_MAX : ERROR_BODY_BYTES_MAX;
     size_t free_bytes = most - request->answer.length_bytes;
 
     if (bytes > free_bytes && is_success(request)) {
         (void)alx_fail(&request->error, ALX_RESOURCE_EXHAUSTED, "a response of more than %u MiB",
-                       HTTP_ANSWER_BYTES_MAX >> 20);
+                       HTTP_RESPONSE_BYTES_MAX >> 20);
         return false;
     }
     if (!buf_append(&request->answer, data, bytes < free_bytes ? bytes : free_bytes)) {
@@ -420,7 +420,7 @@ static void clear_response(struct http_request *request)
 {
     alx_error_clear(&request->error);
     request->status = 0;
-    http_headers_clear(&request->answer_headers);
+    http_headers_clear(&request->response_headers);
     buf_clear(&request->answer);
     request->received_bytes = 0;
     request->whole_bytes = HTTP_LENGTH_UNKNOWN;
@@ -606,6 +606,6 @@ enum alx_code http_check(const struct http_request *request, struct alx_error *e
                ? ALX_OK
                : alx_fail_posix(
                      err, code,
-                     request->in_vain && code == ALX_UNAVAILABLE ? ALX_ERRNO_UFS_UNAVAILABLE : 0,
+                     request->retries_exhausted && code == ALX_UNAVAILABLE ? ALX_ERRNO_UFS_UNAVAILABLE : 0,
                      "the server answered %s with status %d", request->method, request->status);
 }

@@ -127,7 +127,7 @@ struct metric *metric_counter_once(const char *name, const char *help)
 
     (void)pthread_mutex_lock(&registry.lock);
     metric = get_or_add_metric(name, help, METRIC_COUNTER);
-    metric->is_told_once = true;
+    metric->is_exported_once = true;
     (void)pthread_mutex_unlock(&registry.lock);
     return metric;
 }
@@ -240,7 +240,7 @@ static struct metric *make_share(struct metric *whole, const char *user)
     if (name != NULL) {
         share = make_metric(name, name, whole->help, whole->kind);
         share->user = must_alloc(strdup(user));
-        share->is_told_once = true;
+        share->is_exported_once = true;
         share->next_user = atomic_load(&whole->users);
         atomic_store(&whole->users, share); /* readers need no lock */
     }

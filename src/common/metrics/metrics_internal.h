@@ -29,7 +29,7 @@ struct metric {
     struct metric *next_user;
     const char *user; /* NULL unless this is a share */
     bool is_part;
-    bool is_told_once; /* exported to Prometheus under prometheus_name only */
+    bool is_exported_once; /* exported to Prometheus under prometheus_name only */
 };
 
 /* Return shallow copies of all visible metrics, or NULL if out of memory. The caller frees the

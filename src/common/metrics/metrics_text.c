@@ -155,7 +155,7 @@ static size_t add_samples(const struct metric *metric, struct sample *out)
     size_t count = 0;
 
     out[count++] = (struct sample){metric, metric->prometheus_name, "", false};
-    if (metric->is_told_once) {
+    if (metric->is_exported_once) {
         return count;
     }
     if (metric->kind == METRIC_TIMER) {

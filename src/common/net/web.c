@@ -81,7 +81,7 @@ int64_t web_count(const struct web_request *request, const char *name, int64_t o
     return *end != '\0' || errno != 0 || text[0] < '0' || text[0] > '9' ? -1 : value;
 }
 
-int web_refuse(struct web_answer *answer, int status, const char *message)
+int web_refuse(struct web_response *answer, int status, const char *message)
 {
     buf_clear(&answer->body);
     answer->content_type = "application/json";
@@ -95,7 +95,7 @@ void web_set_password_file(const char *path)
     atomic_store(&password_file, path);
 }
 
-int web_admit(const struct web_request *request, struct web_answer *answer)
+int web_admit(const struct web_request *request, struct web_response *answer)
 {
     static _Atomic long long logged_ms;
     const char *path = atomic_load(&password_file);
@@ -135,7 +135,7 @@ static int status_of_write(bool whole)
 }
 
 static int serve_prometheus(void *context, const struct web_request *request,
-                            struct web_answer *answer)
+                            struct web_response *answer)
 {
     (void)context;
     (void)request;
@@ -143,14 +143,14 @@ static int serve_prometheus(void *context, const struct web_request *request,
     return status_of_write(metrics_render_prometheus(&answer->body));
 }
 
-static int serve_json(void *context, const struct web_request *request, struct web_answer *answer)
+static int serve_json(void *context, const struct web_request *request, struct web_response *answer)
 {
     (void)context;
     (void)request;
     return status_of_write(metrics_render_json(&answer->body));
 }
 
-static int serve_health(void *context, const struct web_request *request, struct web_answer *answer)
+static int serve_health(void *context, const struct web_request *request, struct web_response *answer)
 {
     (void)context;
     (void)request;
@@ -169,7 +169,7 @@ static bool is_our_logger(const char *name)
 }
 
 static int serve_log_level(void *context, const struct web_request *request,
-                           struct web_answer *answer)
+                           struct web_response *answer)
 {
     const char *name = web_argument(request, "logName"), *text = web_argument(request, "level");
     enum log_level level;
@@ -234,7 +234,7 @@ static const struct web_route *find_route(const struct web_server *server, const
 
 /* Takes ownership of @answer's body. */
 static enum MHD_Result send_response(struct MHD_Connection *connection, int status,
-                                     struct web_answer *answer)
+                                     struct web_response *answer)
 {
     static const struct {
         const char *name, *value;
@@ -273,7 +273,7 @@ static enum MHD_Result send_response(struct MHD_Connection *connection, int stat
 
 static enum MHD_Result send_text(struct MHD_Connection *connection, int status, const char *text)
 {
-    struct web_answer answer = {.content_type = "text/plain; charset=utf-8"};
+    struct web_response answer = {.content_type = "text/plain; charset=utf-8"};
 
     return buf_append_text(&answer.body, text) ? send_response(connection, status, &answer)
                                                : MHD_NO;
@@ -307,7 +307,7 @@ static bool is_cross_origin(struct MHD_Connection *connection)
 static enum MHD_Result dispatch(const struct web_server *server, const struct web_request *request)
 {
     const struct web_route *route = find_route(server, request->path);
-    struct web_answer answer = {.content_type = "application/json"};
+    struct web_response answer = {.content_type = "application/json"};
     bool whole = true;
     int status;
 

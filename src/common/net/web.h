@@ -29,17 +29,17 @@ const char *web_argument(const struct web_request *request, const char *name);
  * integer. */
 int64_t web_count(const struct web_request *request, const char *name, int64_t otherwise);
 
-struct web_answer {
+struct web_response {
     struct buf body;          /* if empty with status >= 500, a default message is sent */
     const char *content_type; /* a constant; application/json unless it is set */
 };
 /* Fill @answer and return the HTTP status. Runs on the connection's thread, concurrently with other
  * handlers. */
 typedef int (*web_handler_fn)(void *context, const struct web_request *request,
-                              struct web_answer *answer);
+                              struct web_response *answer);
 /* Set the body to {"message":...} and return @status. @message must not contain quotes or
  * backslashes. */
-int web_refuse(struct web_answer *answer, int status, const char *message);
+int web_refuse(struct web_response *answer, int status, const char *message);
 /* Set the password file for all web ports of this process, before they start. @path is borrowed
  * until they stop; NULL disables authentication. The file is read on every check, so it may change.
  * While it is unreadable, every check fails. */
@@ -47,7 +47,7 @@ void web_set_password_file(const char *path);
 /* Authenticate a request. Returns 200 if it has the password or none is configured. Otherwise
  * @answer is filled and the handler must return the status; 401 makes a browser prompt for the
  * password. */
-int web_admit(const struct web_request *request, struct web_answer *answer);
+int web_admit(const struct web_request *request, struct web_response *answer);
 
 struct web_route {
     const char *path; /* exact */

@@ -319,7 +319,7 @@ static bool is_forwarded_errno(int error)
     case ENODATA:
     case ALX_ERRNO_UFS:
     case ALX_ERRNO_UFS_UNAVAILABLE:
-    case ALX_ERRNO_STORE_REFUSED:
+    case ALX_ERRNO_UFS_REFUSED:
         return true;
     default:
         return false;

@@ -96,7 +96,7 @@ const char *ufs_type_of_uri(const char *uri)
     return entry == NULL ? "unknown" : entry->type;
 }
 
-const struct ufs_abilities *ufs_abilities_of_uri(const char *uri)
+const struct ufs_capabilities *ufs_capabilities_of_uri(const char *uri)
 {
     const char *root;
     const struct registry_entry *entry = find_registry_entry(uri, &root);
@@ -188,7 +188,7 @@ void ufs_remove_leftovers(struct ufs *ufs, uint32_t after_ms)
     ufs->leftovers_ms = after_ms;
 }
 
-const struct ufs_abilities *ufs_abilities(const struct ufs *ufs)
+const struct ufs_capabilities *ufs_capabilities(const struct ufs *ufs)
 {
     return &ufs->driver->can;
 }
@@ -279,10 +279,10 @@ static enum alx_code filter_attributes(const struct ufs *ufs,
                                        const struct ufs_attributes *attributes,
                                        struct ufs_attributes *out, struct alx_error *err)
 {
-    const struct ufs_abilities *can = &ufs->driver->can;
+    const struct ufs_capabilities *can = &ufs->driver->can;
 
     *out = attributes != NULL ? *attributes
-                              : (struct ufs_attributes){.mode = -1, .mtime_ns = UFS_TIME_LEAVE};
+                              : (struct ufs_attributes){.mode = -1, .mtime_ns = UFS_TIME_UNCHANGED};
     if (out->mode != -1 && (out->mode & ~07777) != 0) {
         return alx_fail(err, ALX_INVALID_ARGUMENT,
                         "mode %#" PRIo32 " has more than permission bits (07777)",
@@ -295,7 +295,7 @@ static enum alx_code filter_attributes(const struct ufs *ufs,
         out->mode = -1;
     }
     if (!can->times) {
-        out->mtime_ns = UFS_TIME_LEAVE;
+        out->mtime_ns = UFS_TIME_UNCHANGED;
     }
     return ALX_OK;
 }
@@ -310,7 +310,7 @@ static uint64_t now_ms(void)
 static void begin_call(struct ufs *ufs)
 {
     if (atomic_load(&ufs->calls) == 0) {
-        atomic_store(&ufs->heard_ms, now_ms());
+        atomic_store(&ufs->last_reply_ms, now_ms());
     }
     atomic_fetch_add(&ufs->calls, 1);
     ufs_meter_begin(&ufs->meter);
@@ -319,7 +319,7 @@ static void begin_call(struct ufs *ufs)
 static enum alx_code end_call(struct ufs *ufs, enum ufs_work work, enum alx_code code,
                               struct alx_error *err)
 {
-    atomic_store(&ufs->heard_ms, now_ms());
+    atomic_store(&ufs->last_reply_ms, now_ms());
     if (code != ALX_OK && (err->posix == EROFS || err->posix == ENOSPC || err->posix == EDQUOT)) {
         atomic_store(&ufs->refused_ms, now_ms());
     }
@@ -345,14 +345,14 @@ static enum alx_code end_stream_call(enum ufs_work work, enum alx_code code, str
 
 uint64_t ufs_silent_ms(struct ufs *ufs)
 {
-    uint64_t heard_ms = atomic_load(&ufs->heard_ms), now = now_ms();
+    uint64_t last_reply_ms = atomic_load(&ufs->last_reply_ms), now = now_ms();
 
-    return !ufs->driver->may_hang || atomic_load(&ufs->calls) == 0 || heard_ms >= now
+    return !ufs->driver->may_hang || atomic_load(&ufs->calls) == 0 || last_reply_ms >= now
                ? 0
-               : now - heard_ms;
+               : now - last_reply_ms;
 }
 
-bool ufs_is_asked(struct ufs *ufs)
+bool ufs_is_busy(struct ufs *ufs)
 {
     return atomic_load(&ufs->calls) > 0;
 }
@@ -405,7 +405,7 @@ static bool visit_and_note_progress(void *context, const char *name,
 {
     struct visit *visit = context;
 
-    atomic_store(&visit->ufs->heard_ms, now_ms());
+    atomic_store(&visit->ufs->last_reply_ms, now_ms());
     return visit->visit(visit->context, name, status);
 }
 
@@ -795,7 +795,7 @@ enum alx_code ufs_symlink(struct ufs *ufs, const char *target, const char *path,
 }
 
 static enum alx_code remove_checked(struct ufs *ufs, const char *path, enum ufs_type type,
-                                    bool lasting, struct alx_error *err)
+                                    bool durable, struct alx_error *err)
 {
     enum alx_code code = check_change(ufs, path, err);
 
@@ -804,7 +804,7 @@ static enum alx_code remove_checked(struct ufs *ufs, const char *path, enum ufs_
     }
     return code != ALX_OK
                ? code
-               : CALL_DRIVER(ufs, CHANGE, ufs->driver->remove(ufs, path, type, lasting, err), err);
+               : CALL_DRIVER(ufs, CHANGE, ufs->driver->remove(ufs, path, type, durable, err), err);
 }
 
 enum alx_code ufs_delete(struct ufs *ufs, const char *path, enum ufs_type type,
@@ -908,13 +908,13 @@ enum alx_code ufs_end_copy(struct ufs *ufs, const char *from, const char *to, bo
                : CALL_DRIVER(ufs, CHANGE, ufs->driver->end_copy(ufs, from, to, moved, err), err);
 }
 
-bool ufs_keeps(const struct ufs *ufs, const struct ufs_attributes *attributes)
+bool ufs_stores_attributes(const struct ufs *ufs, const struct ufs_attributes *attributes)
 {
-    const struct ufs_abilities *can = &ufs->driver->can;
+    const struct ufs_capabilities *can = &ufs->driver->can;
 
     return (can->owners && (attributes->owner != NULL || attributes->group != NULL)) ||
            (can->modes && attributes->mode != -1) ||
-           (can->times && attributes->mtime_ns != UFS_TIME_LEAVE);
+           (can->times && attributes->mtime_ns != UFS_TIME_UNCHANGED);
 }
 
 enum alx_code ufs_set_attributes(struct ufs *ufs, const char *path,
@@ -926,7 +926,7 @@ enum alx_code ufs_set_attributes(struct ufs *ufs, const char *path,
     if (code == ALX_OK) {
         code = filter_attributes(ufs, attributes, &kept, err);
     }
-    if (code != ALX_OK || !ufs_keeps(ufs, &kept)) {
+    if (code != ALX_OK || !ufs_stores_attributes(ufs, &kept)) {
         return code;
     }
     return CALL_DRIVER(ufs, CHANGE, ufs->driver->set_attributes(ufs, path, &kept, err), err);

@@ -34,14 +34,14 @@ struct ufs_writer;
 
 enum ufs_type { UFS_FILE, UFS_DIRECTORY, UFS_LINK };
 
-#define UFS_TIME_LEAVE INT64_MIN
+#define UFS_TIME_UNCHANGED INT64_MIN
 #define UFS_USER_BYTES 64
 #define UFS_CONTENT_HASH_BYTES 96
 
 struct ufs_status {
     enum ufs_type type;
     uint64_t length_bytes; /* 0 unless a file */
-    /* See times.h. UFS_TIME_LEAVE for a directory whose mtime the UFS does not report. */
+    /* See times.h. UFS_TIME_UNCHANGED for a directory whose mtime the UFS does not report. */
     int64_t mtime_ns;
     uint32_t mode;              /* permission bits, with set-id and sticky */
     char owner[UFS_USER_BYTES]; /* "" if the UFS has no owners */
@@ -84,7 +84,7 @@ void ufs_remove_leftovers(struct ufs *ufs, uint32_t after_ms);
  * is idle, or has a driver with its own timeouts. Reader and writer calls do not count. */
 uint64_t ufs_silent_ms(struct ufs *ufs);
 /* Return true if a call is in progress, with any driver. Reader and writer calls do not count. */
-bool ufs_is_asked(struct ufs *ufs);
+bool ufs_is_busy(struct ufs *ufs);
 /* Return Server.UfsErrors for this URI. It counts every failed call, including those of readers and
  * writers. */
 int64_t ufs_failure_count(struct ufs *ufs);
@@ -94,7 +94,7 @@ bool ufs_has_refused(struct ufs *ufs, uint64_t within_ms);
 
 /* Capabilities of a UFS. Owners, modes and times that it cannot store exist only in the namespace:
  * the calls below ignore them, and statuses report constant values. */
-struct ufs_abilities {
+struct ufs_capabilities {
     bool changes; /* false: read-only; every change fails with FAILED_PRECONDITION */
     /* ufs_rename() is supported; it is atomic and takes constant time. If false, use ufs_copy(). */
     bool renames;
@@ -112,13 +112,13 @@ struct ufs_abilities {
     bool refuses;
     bool charges; /* each request may cost money */
 };
-const struct ufs_abilities *ufs_abilities(const struct ufs *ufs);
+const struct ufs_capabilities *ufs_capabilities(const struct ufs *ufs);
 
 /* Return Alluxio's name for the UFS type, as used in mount tables and fingerprints: "local", "s3",
  * "hdfs" ... Returns "unknown" if no driver handles the scheme. */
 const char *ufs_type_of_uri(const char *uri);
 /* Return the capabilities of the driver for @uri, or NULL if no driver handles the scheme. */
-const struct ufs_abilities *ufs_abilities_of_uri(const char *uri);
+const struct ufs_capabilities *ufs_capabilities_of_uri(const char *uri);
 /* Validate @uri without opening it. INVALID_ARGUMENT as for ufs_open(). */
 ALX_MUST_USE enum alx_code ufs_check_uri(const char *uri, struct alx_error *err);
 
@@ -209,7 +209,7 @@ ALX_MUST_USE enum alx_code ufs_pread(struct ufs_reader *reader, void *data, size
 ALX_MUST_USE enum alx_code ufs_pread_once(struct ufs_reader *reader, void *data,
                                           size_t length_bytes, uint64_t offset_bytes,
                                           size_t *out_bytes, struct alx_error *err);
-/* An asynchronous read, embedded in the caller's struct. Requires ufs_abilities.async. From a
+/* An asynchronous read, embedded in the caller's struct. Requires ufs_capabilities.async. From a
  * successful ufs_read_start() until @done, the driver owns this struct and @data, the struct must
  * not move, and the reader must stay open. */
 struct ufs_read {
@@ -243,7 +243,7 @@ struct ufs_attributes {
     /* Permission bits, with set-id and sticky. -1: unchanged; new files get 0644, directories 0755.
      * Set-id bits are applied only if both owner and group are given and can be set. */
     int32_t mode;
-    int64_t mtime_ns; /* UFS_TIME_LEAVE: unchanged */
+    int64_t mtime_ns; /* UFS_TIME_UNCHANGED: unchanged */
     /* Make ufs_set_attributes() fail with PERMISSION_DENIED, and change nothing, if the owner or
      * group cannot be set. */
     bool owner_required;
@@ -265,9 +265,9 @@ ALX_MUST_USE enum alx_code ufs_commit(struct ufs_writer *writer, struct ufs_stat
 void ufs_abort(struct ufs_writer *writer);
 
 /* Append @data to a file in place, durably. Open descriptors and hard links see the new data.
- * Requires ufs_abilities.grows.
+ * Requires ufs_capabilities.grows.
  * @known     the file's status from ufs_stat()
- * @mtime_ns  UFS_TIME_LEAVE means the current time
+ * @mtime_ns  UFS_TIME_UNCHANGED means the current time
  * @out       the new status; longer than expected after a concurrent append
  *
  * FAILED_PRECONDITION: the file was replaced or modified. After any error the file has its old
@@ -359,7 +359,7 @@ ALX_MUST_USE enum alx_code ufs_set_attributes(struct ufs *ufs, const char *path,
 ALX_MUST_USE enum alx_code ufs_check_writable(struct ufs *ufs, const char *path,
                                               struct alx_error *err);
 /* Return true if the UFS stores any of @attributes. */
-bool ufs_keeps(const struct ufs *ufs, const struct ufs_attributes *attributes);
+bool ufs_stores_attributes(const struct ufs *ufs, const struct ufs_attributes *attributes);
 /* Check that the root can be listed, in constant time where the UFS allows. */
 ALX_MUST_USE enum alx_code ufs_check(struct ufs *ufs, struct alx_error *err);
 /* Get the size and usage of the file system that holds the root; -1 if unknown. */

@@ -21,7 +21,7 @@
 #define UFS_DELETE_MAX 1000u
 
 struct ufs_driver {
-    struct ufs_abilities can; /* unsupported operations may be NULL and are never called */
+    struct ufs_capabilities can; /* unsupported operations may be NULL and are never called */
     bool may_hang;            /* calls have no timeout; see ufs_silent_ms() */
 
     /* @scheme is the URI's scheme, such as "s3a"; a driver may serve several. @root is what follows
@@ -99,13 +99,13 @@ struct ufs_driver {
     enum alx_code (*symlink)(struct ufs *ufs, const char *target, const char *path,
                              const struct ufs_attributes *attributes, struct alx_error *err);
     /* @durable: the removal must be durable on return. */
-    enum alx_code (*remove)(struct ufs *ufs, const char *path, enum ufs_type type, bool lasting,
+    enum alx_code (*remove)(struct ufs *ufs, const char *path, enum ufs_type type, bool durable,
                             struct alx_error *err);
     /* At most UFS_DELETE_MAX @paths; absent ones are not an error. If NULL, remove() is called for
      * each. */
     enum alx_code (*remove_files)(struct ufs *ufs, const char *const *paths, size_t count,
                                   struct alx_error *err);
-    /* A driver has either rename() or copy() and end_copy(); see ufs_abilities.renames. */
+    /* A driver has either rename() or copy() and end_copy(); see ufs_capabilities.renames. */
     enum alx_code (*rename)(struct ufs *ufs, const char *from, const char *to,
                             struct alx_error *err);
     enum alx_code (*copy)(struct ufs *ufs, const char *from, const char *to, struct alx_error *err);
@@ -129,7 +129,7 @@ struct ufs {
     uint32_t leftovers_ms; /* see ufs_remove_leftovers(); 0: keep them */
     /* For ufs_silent_ms(). */
     _Atomic unsigned calls;
-    _Atomic uint64_t heard_ms;
+    _Atomic uint64_t last_reply_ms;
     _Atomic uint64_t refused_ms; /* see ufs_has_refused(); 0: never */
     atomic_bool no_trees;        /* set by the driver to disable ufs_lists_trees() */
 };

@@ -150,11 +150,11 @@ int local_openat(struct local_ufs *ufs, const char *path, int flags)
     int root_fd = local_open_root(ufs);
     int fd = root_fd < 0 ? -1 : local_open_plain(root_fd, local_relative(path), flags);
 
-    fd = root_fd < 0 ? -1 : local_check_place(ufs, root_fd, fd, path);
+    fd = root_fd < 0 ? -1 : local_check_mount(ufs, root_fd, fd, path);
     if (fd < 0 && errno == LOCAL_UNMOUNTED && (flags & (O_PATH | O_DIRECTORY)) == O_PATH) {
         /* An automount may have expired. Only opening it as a directory remounts it. */
         fd = local_open_plain(root_fd, local_relative(path), flags | O_DIRECTORY);
-        fd = local_check_place(ufs, root_fd, fd, path);
+        fd = local_check_mount(ufs, root_fd, fd, path);
     }
     close_root(root_fd);
     return fd;
@@ -337,7 +337,7 @@ struct listing {
     ufs_visit_fn visit;
     void *context;
     int64_t leftovers_ns; /* temporary files unchanged since this time are leftovers */
-    struct local_away *unmounted;
+    struct local_unmounted *unmounted;
     bool found; /* at least one entry was listed */
     int error;  /* errno of the child that could not be read, or 0 */
     char failed_name[LIMIT_NAME_BYTES + 1];
@@ -404,7 +404,7 @@ static void sweep_old(const struct listing *listing, int dir_fd, const struct di
  * status. */
 static bool is_unmounted(const struct listing *listing, const char *name)
 {
-    const struct local_away *unmounted = listing->unmounted;
+    const struct local_unmounted *unmounted = listing->unmounted;
 
     while (unmounted != NULL && strcmp(unmounted->name, name) != 0) {
         unmounted = unmounted->next;
@@ -414,7 +414,7 @@ static bool is_unmounted(const struct listing *listing, const char *name)
 
 static void list_unmounted(struct listing *listing, bool keep_going)
 {
-    for (struct local_away *unmounted; (unmounted = listing->unmounted) != NULL; free(unmounted)) {
+    for (struct local_unmounted *unmounted; (unmounted = listing->unmounted) != NULL; free(unmounted)) {
         listing->unmounted = unmounted->next;
         keep_going =
             keep_going && listing->visit(listing->context, unmounted->name, &unmounted->status);
@@ -468,7 +468,7 @@ static enum alx_code local_list(struct ufs *base, const char *path, ufs_visit_fn
     if (base->leftovers_ms > 0) {
         listing.leftovers_ns = times_from_ms(clock_wall_ms(clock_real()) - base->leftovers_ms, 0);
     }
-    listing.unmounted = local_find_away(ufs, path);
+    listing.unmounted = local_find_unmounted(ufs, path);
     if (local_for_each_entry(fd, list_entry, &listing) != 0) {
         code = local_fail(ufs, errno, "listing", path, err);
     } else if (listing.error != 0) {
@@ -534,7 +534,7 @@ int local_open_parent(struct local_ufs *ufs, const char *relative, bool make, co
         parent[1 + (slash - relative)] = '\0';
     }
     fd = open_directory(root_fd, local_relative(parent));
-    fd = local_check_place(ufs, root_fd, fd, parent);
+    fd = local_check_mount(ufs, root_fd, fd, parent);
     if (fd < 0 && errno == ENOENT && make) {
         fd = make_parents(root_fd, relative);
     }
@@ -594,7 +594,7 @@ int local_apply(int dir_fd, const char *name, const struct ufs_attributes *attri
             return -1;
         }
     }
-    if (attributes->mtime_ns != UFS_TIME_LEAVE) {
+    if (attributes->mtime_ns != UFS_TIME_UNCHANGED) {
         struct timespec times[2] = {{.tv_nsec = UTIME_OMIT},
                                     times_to_timespec(attributes->mtime_ns)};
 
@@ -694,7 +694,7 @@ static int remove_directory(int parent_fd, const char *name)
 }
 
 static enum alx_code local_remove(struct ufs *base, const char *path, enum ufs_type type,
-                                  bool lasting, struct alx_error *err)
+                                  bool durable, struct alx_error *err)
 {
     struct local_ufs *ufs = local_of(base);
     enum alx_code code = ALX_OK;
@@ -708,7 +708,7 @@ static enum alx_code local_remove(struct ufs *base, const char *path, enum ufs_t
         code = errno == ENOTDIR ? alx_fail_posix(err, ALX_INVALID_ARGUMENT, ENOTDIR,
                                                  "deleting %.300s: it is not a directory", path)
                                 : local_fail(ufs, errno, "deleting", path, err);
-    } else if (lasting && local_sync_dir(fd) != 0) {
+    } else if (durable && local_sync_dir(fd) != 0) {
         code = local_fail(ufs, errno, "syncing the directory of", path, err);
     }
     (void)close(fd);

@@ -431,7 +431,7 @@ static int append_and_sync(int fd, const uint8_t *data, size_t length_bytes, int
         }
         *out_written += bytes > 0 ? (size_t)bytes : 0;
     }
-    if (mtime_ns != UFS_TIME_LEAVE) {
+    if (mtime_ns != UFS_TIME_UNCHANGED) {
         times[1] = times_to_timespec(mtime_ns);
         if (futimens(fd, times) != 0 && errno != EPERM) {
             return -1;

@@ -40,7 +40,7 @@ struct local_ufs {
 enum { LOCAL_ROOT_MISSING = 0x10000, LOCAL_UNMOUNTED };
 
 /* Open the root for *at() calls. The caller closes it. Returns -1 with errno. Does not verify the
- * mount; local_check_place() does that for each path. */
+ * mount; local_check_mount() does that for each path. */
 int local_open_root(struct local_ufs *ufs);
 /* Call openat(2) on @path, which begins with "/", below the root. No component may be a symbolic
  * link (ELOOP or ENOTDIR), except that O_PATH | O_NOFOLLOW opens a final link itself. */
@@ -55,7 +55,7 @@ void local_mounts_deinit(struct local_mounts *mounts);
  * UFS. @fd is the opened @path, or -1 if the open failed. In that case the nearest existing
  * ancestor shows whether @path is absent or its file system is unmounted. Returns @fd and preserves
  * errno, or returns -1 with errno. */
-int local_check_place(struct local_ufs *ufs, int root_fd, int fd, const char *path);
+int local_check_mount(struct local_ufs *ufs, int root_fd, int fd, const char *path);
 /* Record that @directory has entries, which a later mount over it would hide. */
 void local_mount_found(struct local_ufs *ufs, const char *directory);
 void local_mount_renamed(struct local_ufs *ufs, const char *from, const char *to);
@@ -63,13 +63,13 @@ void local_mount_renamed(struct local_ufs *ufs, const char *from, const char *to
 void local_mount_path(struct local_ufs *ufs, const char *path, char out[PATH_BUFFER_BYTES]);
 
 /* A currently unmounted file system in a directory, with its last known status. The caller of
- * local_find_away() frees each element. */
-struct local_away {
-    struct local_away *next;
+ * local_find_unmounted() frees each element. */
+struct local_unmounted {
+    struct local_unmounted *next;
     struct ufs_status status;
     char name[LIMIT_NAME_BYTES + 1];
 };
-struct local_away *local_find_away(struct local_ufs *ufs, const char *directory);
+struct local_unmounted *local_find_unmounted(struct local_ufs *ufs, const char *directory);
 
 bool local_covered(struct ufs *ufs, char *out_path);
 void local_end_cover(struct ufs *ufs, const char *path);

@@ -1,7 +1,7 @@
 /* Local driver: tracks the file systems that make up a UFS. One holds the root, and others may be
  * mounted below it.
  *
- * After opening a path, each call checks with local_check_place() that it is on the same mount as
+ * After opening a path, each call checks with local_check_mount() that it is on the same mount as
  * last time. If not, /proc/self/mountinfo distinguishes three cases:
  * - Unmounted: the call reached the directory under the mount point, which is not part of the UFS.
  * - Remounted, possibly with a different mount id.
@@ -504,7 +504,7 @@ static int open_nearest(int root_fd, const char *path)
     }
 }
 
-int local_check_place(struct local_ufs *ufs, int root_fd, int fd, const char *path)
+int local_check_mount(struct local_ufs *ufs, int root_fd, int fd, const char *path)
 {
     bool absent = fd < 0 && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP);
     char above[PATH_BUFFER_BYTES];
@@ -541,9 +541,9 @@ void local_mount_path(struct local_ufs *ufs, const char *path, char out[PATH_BUF
 
 /* --- Listings --- */
 
-struct local_away *local_find_away(struct local_ufs *ufs, const char *directory)
+struct local_unmounted *local_find_unmounted(struct local_ufs *ufs, const char *directory)
 {
-    struct local_away *first = NULL, *unmounted;
+    struct local_unmounted *first = NULL, *unmounted;
     char parent[PATH_BUFFER_BYTES];
 
     pthread_rwlock_rdlock(&ufs->mounts.lock);
@@ -563,7 +563,7 @@ struct local_away *local_find_away(struct local_ufs *ufs, const char *directory)
         }
     }
     pthread_rwlock_unlock(&ufs->mounts.lock);
-    for (struct local_away **at = &first; (unmounted = *at) != NULL;) {
+    for (struct local_unmounted **at = &first; (unmounted = *at) != NULL;) {
         int fd = path_join(directory, unmounted->name, parent)
                      ? local_openat(ufs, parent, O_PATH | O_NOFOLLOW | O_CLOEXEC)
                      : -1;

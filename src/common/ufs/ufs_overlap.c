@@ -47,7 +47,7 @@ static void strip_suffix(char *text, const char *end)
 
 /* Get the server named by property @key; "" for the default, which includes all Amazon endpoints.
  * Returns false if the options are invalid. */
-static bool find_server(const struct ufs_place *place, const char *key, char out[SERVER_BYTES])
+static bool find_server(const struct ufs_location *place, const char *key, char out[SERVER_BYTES])
 {
     struct conf *conf = NULL;
     struct alx_error ignored; /* ufs_open() will report it */
@@ -67,7 +67,7 @@ static bool find_server(const struct ufs_place *place, const char *key, char out
     return true;
 }
 
-bool ufs_places_overlap(const struct ufs_place *one, const struct ufs_place *other)
+bool ufs_locations_overlap(const struct ufs_location *one, const struct ufs_location *other)
 {
     const char *type = ufs_type_of_uri(one->uri);
     const char *root = without_scheme(one->uri), *other_root = without_scheme(other->uri);

@@ -6,7 +6,7 @@
 #include "common/ufs/ufs.h"
 
 /* The arguments of ufs_open(). */
-struct ufs_place {
+struct ufs_location {
     const char *uri;
     const struct ufs_option *options;
     size_t option_count;
@@ -14,6 +14,6 @@ struct ufs_place {
 
 /* Return true if the roots are equal or one contains the other. s3://b and s3a://b/d overlap unless
  * their endpoints differ. */
-bool ufs_places_overlap(const struct ufs_place *one, const struct ufs_place *other);
+bool ufs_locations_overlap(const struct ufs_location *one, const struct ufs_location *other);
 
 #endif

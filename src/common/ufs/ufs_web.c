@@ -111,7 +111,7 @@ static void handle_reply(struct http_request *http)
 {
     struct web_request *request = container_of(http, struct web_request, http);
     const char *location =
-        http->status / 100 == 3 ? http_headers_get(&http->answer_headers, "Location") : NULL;
+        http->status / 100 == 3 ? http_headers_get(&http->response_headers, "Location") : NULL;
     bool is_head = strcmp(http->method, "HEAD") == 0, again = false;
     enum alx_code code = http->error.code;
     struct alx_error err;
@@ -252,8 +252,8 @@ static const struct ufs_status directory_status = {.type = UFS_DIRECTORY, .mode 
 static enum alx_code read_status(const struct http_request *http, struct ufs_status *out,
                                  struct alx_error *err)
 {
-    const char *modified = http_headers_get(&http->answer_headers, "Last-Modified");
-    const char *version = http_headers_get(&http->answer_headers, "ETag");
+    const char *modified = http_headers_get(&http->response_headers, "Last-Modified");
+    const char *version = http_headers_get(&http->response_headers, "ETag");
     int64_t modified_s = 0;
 
     if (http->whole_bytes > INT64_MAX) {

@@ -94,7 +94,7 @@ int web_percent(int64_t part, int64_t total)
     return percent > 100 ? 100 : (int)percent;
 }
 
-int web_reply(struct web_answer *answer, json_t *root)
+int web_reply(struct web_response *answer, json_t *root)
 {
     char *text = root == NULL ? NULL : json_dumps(root, JSON_COMPACT | JSON_ENCODE_ANY);
     bool made = text != NULL && buf_append_text(&answer->body, text);

@@ -22,6 +22,6 @@ json_t *web_duration(int64_t ms);
 int web_percent(int64_t part, int64_t total);
 
 /* Serialize @root as the reply body and release it. Return the HTTP status. */
-int web_reply(struct web_answer *answer, json_t *root);
+int web_reply(struct web_response *answer, json_t *root);
 
 #endif

@@ -39,7 +39,7 @@ static const struct page {
     {"/icon.svg", "image/svg+xml", page_icon, page_icon_end},
 };
 
-int web_site_page(void *context, const struct web_request *request, struct web_answer *answer)
+int web_site_page(void *context, const struct web_request *request, struct web_response *answer)
 {
     const struct web_site *site = context;
     const struct page *page = pages; /* default for Alluxio's URLs, which the script routes */
@@ -81,7 +81,7 @@ static void add_triple(void *context, const char *key, const char *value, const 
                                           web_text(value), "right", web_text(source)));
 }
 
-int web_site_config(void *context, const struct web_request *request, struct web_answer *answer)
+int web_site_config(void *context, const struct web_request *request, struct web_response *answer)
 {
     const struct web_site *site = context;
     json_t *properties = json_array();
@@ -114,7 +114,7 @@ bool web_site_shows_files(const struct conf *conf)
     return conf_bool(conf, CONF_ALLUXIO_WEB_FILE_INFO_ENABLED);
 }
 
-int web_site_logs(void *context, const struct web_request *request, struct web_answer *answer)
+int web_site_logs(void *context, const struct web_request *request, struct web_response *answer)
 {
     const struct web_site *site = context;
     const char *path = web_argument(request, "path");

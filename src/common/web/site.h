@@ -37,14 +37,14 @@ struct web_server *web_site_start_for_jobs(const struct conf *conf, const char *
     {                                                                                              \
         "/icon.svg", web_site_page, (site)                                                         \
     }
-int web_site_page(void *context, const struct web_request *request, struct web_answer *answer);
+int web_site_page(void *context, const struct web_request *request, struct web_response *answer);
 
 /* {"configuration":[{"left":name,"middle":value,"right":source}, ...],"whitelist":[...]}, without
  * secrets. */
-int web_site_config(void *context, const struct web_request *request, struct web_answer *answer);
+int web_site_config(void *context, const struct web_request *request, struct web_response *answer);
 /* Serve the retained log as one file, ROLE.log. ?path=ROLE.log&offset=N returns up to 64 KB from
  * that offset; with end= the offset counts from the end. Access is checked with web_admit(). */
-int web_site_logs(void *context, const struct web_request *request, struct web_answer *answer);
+int web_site_logs(void *context, const struct web_request *request, struct web_response *answer);
 
 /* Return true if pages may show file contents and the log (alluxio.web.file.info.enabled). */
 bool web_site_shows_files(const struct conf *conf);

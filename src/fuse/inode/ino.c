@@ -17,7 +17,7 @@ struct shard {
     struct id_set nodes; /* by number */
 };
 
-struct numbers {
+struct ino_table {
     struct shard shards[SHARDS];
     _Atomic uint64_t spares;
     /* Rewritten files that have no node. The values are integers, not pointers. */
@@ -26,32 +26,32 @@ struct numbers {
     _Atomic size_t rewritten;
 };
 
-struct numbers *numbers_new(void)
+struct ino_table *ino_table_new(void)
 {
-    struct numbers *numbers = calloc(1, sizeof(*numbers));
+    struct ino_table *ino_table = calloc(1, sizeof(*ino_table));
 
-    if (numbers != NULL) {
-        (void)pthread_mutex_init(&numbers->lock, NULL);
+    if (ino_table != NULL) {
+        (void)pthread_mutex_init(&ino_table->lock, NULL);
         for (unsigned i = 0; i < SHARDS; i++) {
-            (void)pthread_mutex_init(&numbers->shards[i].lock, NULL);
+            (void)pthread_mutex_init(&ino_table->shards[i].lock, NULL);
         }
     }
-    return numbers;
+    return ino_table;
 }
 
-void numbers_free(struct numbers *numbers)
+void ino_table_free(struct ino_table *ino_table)
 {
-    if (numbers == NULL) {
+    if (ino_table == NULL) {
         return;
     }
     for (unsigned i = 0; i < SHARDS; i++) {
-        id_set_deinit(&numbers->shards[i].nodes);
-        (void)pthread_mutex_destroy(&numbers->shards[i].lock);
+        id_set_deinit(&ino_table->shards[i].nodes);
+        (void)pthread_mutex_destroy(&ino_table->shards[i].lock);
     }
-    map_deinit(&numbers->file_of);
-    map_deinit(&numbers->number_of);
-    (void)pthread_mutex_destroy(&numbers->lock);
-    free(numbers);
+    map_deinit(&ino_table->file_of);
+    map_deinit(&ino_table->number_of);
+    (void)pthread_mutex_destroy(&ino_table->lock);
+    free(ino_table);
 }
 
 /* --- Number = 2 * container id, plus 1 for a file. 0: the id has no number. --- */
@@ -79,15 +79,15 @@ static int64_t own_file(uint64_t number)
 /* --- Numbers that have a node --- */
 
 /* Use a different hash than the shard's set does. */
-static struct shard *shard_of(struct numbers *numbers, uint64_t number)
+static struct shard *shard_of(struct ino_table *ino_table, uint64_t number)
 {
-    return &numbers->shards[hash_u64(~number) % SHARDS];
+    return &ino_table->shards[hash_u64(~number) % SHARDS];
 }
 
 /* Return false if another node has the number, or if out of memory. */
-static bool insert_node(struct numbers *numbers, uint64_t number, struct node *node)
+static bool insert_node(struct ino_table *ino_table, uint64_t number, struct node *node)
 {
-    struct shard *shard = shard_of(numbers, number);
+    struct shard *shard = shard_of(ino_table, number);
     bool done;
 
     (void)pthread_mutex_lock(&shard->lock);
@@ -97,9 +97,9 @@ static bool insert_node(struct numbers *numbers, uint64_t number, struct node *n
     return done;
 }
 
-struct node *numbers_node(struct numbers *numbers, uint64_t number)
+struct node *ino_table_node(struct ino_table *ino_table, uint64_t number)
 {
-    struct shard *shard = shard_of(numbers, number);
+    struct shard *shard = shard_of(ino_table, number);
     struct node *node;
 
     (void)pthread_mutex_lock(&shard->lock);
@@ -110,67 +110,67 @@ struct node *numbers_node(struct numbers *numbers, uint64_t number)
 
 /* --- Rewritten files --- */
 
-static void record_rewritten(struct numbers *numbers, uint64_t number, int64_t file_id)
+static void record_rewritten(struct ino_table *ino_table, uint64_t number, int64_t file_id)
 {
-    (void)pthread_mutex_lock(&numbers->lock);
-    if (numbers->number_of.count >= REWRITTEN_MAX) {
-        map_deinit(&numbers->file_of);
-        map_deinit(&numbers->number_of);
+    (void)pthread_mutex_lock(&ino_table->lock);
+    if (ino_table->number_of.count >= REWRITTEN_MAX) {
+        map_deinit(&ino_table->file_of);
+        map_deinit(&ino_table->number_of);
     }
     /* If out of memory, the file's handles become stale. */
-    if (map_put(&numbers->file_of, number, (void *)(uintptr_t)file_id)) {
-        (void)!map_put(&numbers->number_of, (uint64_t)file_id, (void *)(uintptr_t)number);
+    if (map_put(&ino_table->file_of, number, (void *)(uintptr_t)file_id)) {
+        (void)!map_put(&ino_table->number_of, (uint64_t)file_id, (void *)(uintptr_t)number);
     }
-    atomic_store(&numbers->rewritten, numbers->number_of.count);
-    (void)pthread_mutex_unlock(&numbers->lock);
+    atomic_store(&ino_table->rewritten, ino_table->number_of.count);
+    (void)pthread_mutex_unlock(&ino_table->lock);
 }
 
 /* Return 0 if not found. */
-static uint64_t find_rewritten(struct numbers *numbers, const struct map *map, uint64_t key)
+static uint64_t find_rewritten(struct ino_table *ino_table, const struct map *map, uint64_t key)
 {
     uint64_t value;
 
-    if (atomic_load_explicit(&numbers->rewritten, memory_order_relaxed) == 0) {
+    if (atomic_load_explicit(&ino_table->rewritten, memory_order_relaxed) == 0) {
         return 0;
     }
-    (void)pthread_mutex_lock(&numbers->lock);
+    (void)pthread_mutex_lock(&ino_table->lock);
     value = (uintptr_t)map_get(map, key);
-    (void)pthread_mutex_unlock(&numbers->lock);
+    (void)pthread_mutex_unlock(&ino_table->lock);
     return value;
 }
 
 /* --- Allocation and release --- */
 
-uint64_t numbers_number(struct numbers *numbers, int64_t file_id)
+uint64_t ino_table_number(struct ino_table *ino_table, int64_t file_id)
 {
-    uint64_t number = find_rewritten(numbers, &numbers->number_of, (uint64_t)file_id);
+    uint64_t number = find_rewritten(ino_table, &ino_table->number_of, (uint64_t)file_id);
 
     return number != 0 ? number : own_number(file_id);
 }
 
-bool numbers_take(struct numbers *numbers, struct node *node, int64_t file_id)
+bool ino_table_assign(struct ino_table *ino_table, struct node *node, int64_t file_id)
 {
-    uint64_t number = numbers_number(numbers, file_id);
+    uint64_t number = ino_table_number(ino_table, file_id);
 
-    return (number != 0 && insert_node(numbers, number, node)) ||
-           insert_node(numbers, SPARE | atomic_fetch_add(&numbers->spares, 1), node);
+    return (number != 0 && insert_node(ino_table, number, node)) ||
+           insert_node(ino_table, SPARE | atomic_fetch_add(&ino_table->spares, 1), node);
 }
 
-void numbers_give_back(struct numbers *numbers, uint64_t number, int64_t file_id)
+void ino_table_release(struct ino_table *ino_table, uint64_t number, int64_t file_id)
 {
-    struct shard *shard = shard_of(numbers, number);
+    struct shard *shard = shard_of(ino_table, number);
 
     if (file_id != 0 && number < SPARE && own_number(file_id) != number) {
-        record_rewritten(numbers, number, file_id);
+        record_rewritten(ino_table, number, file_id);
     }
     (void)pthread_mutex_lock(&shard->lock);
     id_set_remove(&shard->nodes, number);
     (void)pthread_mutex_unlock(&shard->lock);
 }
 
-int64_t numbers_file(struct numbers *numbers, uint64_t number)
+int64_t ino_table_file(struct ino_table *ino_table, uint64_t number)
 {
-    int64_t file_id = (int64_t)find_rewritten(numbers, &numbers->file_of, number);
+    int64_t file_id = (int64_t)find_rewritten(ino_table, &ino_table->file_of, number);
 
     return file_id != 0 ? file_id : own_file(number);
 }

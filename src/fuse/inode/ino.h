@@ -11,23 +11,23 @@
 #include "common/base/status.h"
 
 struct node;
-struct numbers;
+struct ino_table;
 
 /* Return NULL if out of memory. */
-struct numbers *numbers_new(void);
-void numbers_free(struct numbers *numbers);
+struct ino_table *ino_table_new(void);
+void ino_table_free(struct ino_table *ino_table);
 
 /* Assign a permanent number to @node, which represents @file_id. The number is stored in the node's
  * first member, a uint64_t. Return false if out of memory. */
-ALX_MUST_USE bool numbers_take(struct numbers *numbers, struct node *node, int64_t file_id);
+ALX_MUST_USE bool ino_table_assign(struct ino_table *ino_table, struct node *node, int64_t file_id);
 /* Release the number of a freed node. @file_id: the file's current id, or 0 if it was deleted. */
-void numbers_give_back(struct numbers *numbers, uint64_t number, int64_t file_id);
+void ino_table_release(struct ino_table *ino_table, uint64_t number, int64_t file_id);
 
 /* Return the node with this number, or NULL. */
-struct node *numbers_node(struct numbers *numbers, uint64_t number);
+struct node *ino_table_node(struct ino_table *ino_table, uint64_t number);
 /* Return the number that the file would get, or 0 if it has none of its own. */
-uint64_t numbers_number(struct numbers *numbers, int64_t file_id);
+uint64_t ino_table_number(struct ino_table *ino_table, int64_t file_id);
 /* Return the file that last had a node with this number, or 0 if unknown. */
-int64_t numbers_file(struct numbers *numbers, uint64_t number);
+int64_t ino_table_file(struct ino_table *ino_table, uint64_t number);
 
 #endif

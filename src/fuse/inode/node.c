@@ -28,12 +28,12 @@ struct node_table *node_table_new(const char *path, uint64_t trust_ns)
         return NULL;
     }
     table->buckets = calloc(BUCKETS_MIN, sizeof(*table->buckets));
-    table->numbers = numbers_new();
-    table->briefs = briefs_new();
-    if (table->buckets == NULL || table->numbers == NULL || table->briefs == NULL) {
-        briefs_free(table->briefs);
+    table->ino_table = ino_table_new();
+    table->status_models = status_models_new();
+    if (table->buckets == NULL || table->ino_table == NULL || table->status_models == NULL) {
+        status_models_free(table->status_models);
         free(table->buckets);
-        numbers_free(table->numbers);
+        ino_table_free(table->ino_table);
         free(table);
         return NULL;
     }
@@ -70,9 +70,9 @@ void node_table_free(struct node_table *table)
         }
     }
     node_free_status(&table->root);
-    briefs_free(table->briefs);
+    status_models_free(table->status_models);
     free(table->buckets);
-    numbers_free(table->numbers);
+    ino_table_free(table->ino_table);
     for (unsigned i = 0; i < NODE_LOCKS; i++) {
         (void)pthread_mutex_destroy(&table->locks[i].mutex);
         free(table->locks[i].spare);
@@ -85,7 +85,7 @@ void node_table_free(struct node_table *table)
 
 struct node *node_of(struct node_table *table, fuse_ino_t ino)
 {
-    struct node *node = ino == FUSE_ROOT_ID ? &table->root : numbers_node(table->numbers, ino);
+    struct node *node = ino == FUSE_ROOT_ID ? &table->root : ino_table_node(table->ino_table, ino);
 
     ALX_ASSERT(node != NULL); /* a node lives while the kernel references it */
     return node;
@@ -195,7 +195,7 @@ static struct node *collect_dead(struct node_table *table, struct node *node)
         struct node *parent = node->parent;
 
         hash_remove(table, node);
-        numbers_give_back(table->numbers, node->ino, node->unlinked ? 0 : node->file_id);
+        ino_table_release(table->ino_table, node->ino, node->unlinked ? 0 : node->file_id);
         node->hash_next = dead;
         dead = node;
         ALX_ASSERT(parent->holds > 0);
@@ -215,13 +215,13 @@ static void free_dead(struct node *dead)
     }
 }
 
-/* Drop the reference from node_foresee(). Locking and result as for collect_dead(). */
+/* Drop the reference from node_cache_listed(). Locking and result as for collect_dead(). */
 static struct node *drop_listing_hold(struct node_table *table, struct node *node)
 {
-    if (node == NULL || !node->foreseen) {
+    if (node == NULL || !node->listed) {
         return NULL;
     }
-    node->foreseen = false;
+    node->listed = false;
     ALX_ASSERT(node->holds > 0);
     node->holds--;
     return collect_dead(table, node);
@@ -276,7 +276,7 @@ static struct node *new_node(struct node_table *table, struct node *parent, cons
         return NULL;
     }
     node->name = strdup(name);
-    if (node->name == NULL || !numbers_take(table->numbers, node, status->file_id)) {
+    if (node->name == NULL || !ino_table_assign(table->ino_table, node, status->file_id)) {
         free(node->name);
         free(node);
         return NULL;
@@ -372,7 +372,7 @@ static struct node *reuse_moved_directory(struct node_table *table, struct node 
     struct node *node =
         !status->folder
             ? NULL
-            : numbers_node(table->numbers, numbers_number(table->numbers, status->file_id));
+            : ino_table_node(table->ino_table, ino_table_number(table->ino_table, status->file_id));
     const struct node *above = parent;
     char *copy;
 
@@ -437,7 +437,7 @@ struct node *node_look_up(struct node_table *table, struct node *parent, const c
     return node;
 }
 
-void node_foresee(struct node_table *table, struct node *parent, const char *name,
+void node_cache_listed(struct node_table *table, struct node *parent, const char *name,
                   const struct alx_status *status, uint64_t asked_ns)
 {
     struct node *node, *dead = NULL;
@@ -456,10 +456,10 @@ void node_foresee(struct node_table *table, struct node *parent, const char *nam
         parent->holds++;
         hash_insert(table, node);
         dead = drop_listing_hold(
-            table, numbers_node(table->numbers, table->foreseen[table->foreseen_next]));
-        node->foreseen = true;
-        table->foreseen[table->foreseen_next] = node->ino;
-        table->foreseen_next = (table->foreseen_next + 1) % NODE_FORESEEN_MAX;
+            table, ino_table_node(table->ino_table, table->listed[table->listed_next]));
+        node->listed = true;
+        table->listed[table->listed_next] = node->ino;
+        table->listed_next = (table->listed_next + 1) % NODE_LISTED_MAX;
     }
     (void)pthread_mutex_unlock(&table->lock);
     free_dead(dead);
@@ -470,7 +470,7 @@ struct node *node_look_up_again(struct node_table *table, fuse_ino_t ino)
     struct node *node;
 
     (void)pthread_mutex_lock(&table->lock); /* nodes are removed under this lock */
-    node = ino == FUSE_ROOT_ID ? &table->root : numbers_node(table->numbers, ino);
+    node = ino == FUSE_ROOT_ID ? &table->root : ino_table_node(table->ino_table, ino);
     if (node != NULL) {
         count_lookup(node);
         (void)drop_listing_hold(table, node); /* the lookup keeps it alive */
@@ -481,12 +481,12 @@ struct node *node_look_up_again(struct node_table *table, fuse_ino_t ino)
 
 int64_t node_file_of(struct node_table *table, fuse_ino_t ino)
 {
-    return numbers_file(table->numbers, ino);
+    return ino_table_file(table->ino_table, ino);
 }
 
 fuse_ino_t node_ino_of(struct node_table *table, int64_t file_id)
 {
-    return numbers_number(table->numbers, file_id);
+    return ino_table_number(table->ino_table, file_id);
 }
 
 struct node *node_look_up_known(struct node_table *table, struct node *parent, const char *name,
@@ -639,7 +639,7 @@ void node_unlink(struct node_table *table, struct node *parent, const char *name
     free_dead(dead);
 }
 
-void node_part(struct node_table *table, struct node *node)
+void node_detach(struct node_table *table, struct node *node)
 {
     (void)pthread_mutex_lock(&table->lock);
     node_lock(table, node);
@@ -649,7 +649,7 @@ void node_part(struct node_table *table, struct node *node)
     (void)pthread_mutex_unlock(&table->lock);
 }
 
-bool node_rejoin(struct node_table *table, struct node *node)
+bool node_reattach(struct node_table *table, struct node *node)
 {
     bool joined = false;
 

@@ -19,8 +19,8 @@
 #include "common/base/list.h"
 #include "common/base/path.h"
 
-#define NODE_FORESEEN_MAX 50000u      /* about 15 MB */
-#define NODE_KEPT_NS 3600000000000ull /* the long cache timeout */
+#define NODE_LISTED_MAX 50000u      /* about 15 MB */
+#define NODE_LONG_TIMEOUT_NS 3600000000000ull /* the long cache timeout */
 /* Largest file for which the node tracks which pages the kernel has cached. */
 #define NODE_PAGED_BYTES_MAX (32u * NODE_PAGE_BYTES)
 #define NODE_PAGE_BYTES 4096u
@@ -46,12 +46,12 @@ struct node_use {
     /* Length with which this mount last completed the file; -1: use the master's. Needed for files
      * that stay open after their name is gone. */
     int64_t last_bytes;
-    uint64_t pages_turn; /* changed by node_disown_pages(); does not keep this struct alive */
+    uint64_t pages_generation; /* changed by node_disown_pages(); does not keep this struct alive */
     /* See truncate_wait.h: the number of running truncations, and the thread and reply time of the
      * last one (0: the kernel has applied it). */
-    unsigned cuts;
-    pid_t cutter;
-    uint64_t cut_ns;
+    unsigned truncations;
+    pid_t truncating_thread;
+    uint64_t truncated_ns;
 };
 
 /* Keep this at 128 bytes: the allocator's next size class is 160. */
@@ -63,8 +63,8 @@ struct node {
     char *name;
     uint32_t lookups; /* saturates at UINT32_MAX */
     unsigned holds;
-    bool foreseen : 1; /* held by node_foresee() */
-    bool untold : 1;   /* retry the invalidation: the kernel did not know the inode yet */
+    bool listed : 1; /* held by node_cache_listed() */
+    bool retry_invalidation : 1;   /* retry the invalidation: the kernel did not know the inode yet */
     bool : 0;
     /* The node is detached, but the kernel still has a name for it, which this mount renamed.
      * Locked like @gone. */
@@ -79,8 +79,8 @@ struct node {
     /* The kernel's length is too large, or is a smaller one from another version. */
     _Atomic bool resized;
     _Atomic bool name_kept;      /* the kernel may have cached the dentry */
-    _Atomic uint64_t told_bytes; /* the length last reported to the kernel */
-    _Atomic uint32_t told_time;  /* the mtime last reported, as node_time_mark() */
+    _Atomic uint64_t reported_bytes; /* the length last reported to the kernel */
+    _Atomic uint32_t reported_time;  /* the mtime last reported, as node_time_mark() */
 
     /* Under node_lock(). */
     bool owns_pages : 1;   /* the kernel's page cache has only pages of @file_id (open_file.h) */
@@ -88,7 +88,7 @@ struct node {
     bool stale_pages : 1;  /* mount.kernel_opens: @page_version has changed since then */
     bool grown : 1;        /* another client appended, so the file has a new id */
     bool fetched : 1;      /* prefetched (prefetch.h); the status lists no worker yet */
-    bool lengthened : 1;   /* by another client; op_tell_length() is pending */
+    bool lengthened : 1;   /* by another client; op_notify_length() is pending */
     bool granted : 1;      /* it was opened for reading since its owner, mode or ACL changed */
     bool cached_long : 1;  /* the kernel may cache it with the long timeout: node_cache_long() */
     bool outdated : 1;     /* ... and its copy is stale */
@@ -118,14 +118,14 @@ void node_table_trust(struct node_table *table, uint64_t until_ns);
 /* How long cached statuses are valid while that guarantee lasts. */
 enum node_memory {
     NODE_TRUSTED_BRIEFLY, /* for the table's @trust_ns */
-    NODE_TRUSTED_LONG,    /* for NODE_KEPT_NS */
+    NODE_TRUSTED_LONG,    /* for NODE_LONG_TIMEOUT_NS */
     /* The same, and the kernel may cache them as long. If they expire early, the kernel must be
      * notified (node_invalidate(), node_next_kept()). */
     NODE_KERNEL_TRUSTS,
 };
 void node_table_keep(struct node_table *table, enum node_memory memory);
 /* Limit existing entries to the short timeout, because access to them may have been revoked. */
-void node_table_closed(struct node_table *table);
+void node_table_access_revoked(struct node_table *table);
 /* Return true if, since @since_ns, no other client has moved a directory and no invalidation was
  * missed. Any move of a file has then invalidated its node. */
 bool node_table_knows_paths(const struct node_table *table, uint64_t since_ns);
@@ -157,7 +157,7 @@ bool node_kernel_name(struct node_table *table, fuse_ino_t ino, fuse_ino_t *out_
 /* Callback that invalidates an inode's attributes in the kernel, and returns false if the kernel
  * does not know the inode. It runs without the table lock, as it may wait for operations on the
  * file. */
-struct node_forgetter {
+struct node_invalidator {
     bool (*forget)(void *context, fuse_ino_t ino);
     void *context;
 };
@@ -165,7 +165,7 @@ struct node_forgetter {
  * statuses in flight. Return false if the kernel may be about to apply an earlier reply: the caller
  * should retry shortly. */
 bool node_invalidate(struct node_table *table, const char *path, bool below,
-                     const struct node_forgetter *forgetter);
+                     const struct node_invalidator *invalidator);
 /* Return true if node_invalidate() was called after @since_ns for a path without a node. */
 bool node_missed_since(const struct node_table *table, uint64_t since_ns);
 /* Get the directory and last component of @path, if the kernel has looked up that name for any
@@ -206,8 +206,8 @@ fuse_ino_t node_ino_of(struct node_table *table, int64_t file_id);
  * kernel keeps it locked. */
 struct node *node_look_up(struct node_table *table, struct node *parent, const char *name,
                           const struct alx_status *status, uint64_t asked_ns, bool *out_late);
-/* Cache a listing entry for the lookup that may follow. The last NODE_FORESEEN_MAX are kept. */
-void node_foresee(struct node_table *table, struct node *parent, const char *name,
+/* Cache a listing entry for the lookup that may follow. The last NODE_LISTED_MAX are kept. */
+void node_cache_listed(struct node_table *table, struct node *parent, const char *name,
                   const struct alx_status *status, uint64_t asked_ns);
 /* Return the node if its status is cached and valid at @now_ns, else NULL. Add a lookup reference
  * and a status reference. */
@@ -234,9 +234,9 @@ ALX_MUST_USE bool node_child_path(struct node_table *table, struct node *parent,
 void node_unlink(struct node_table *table, struct node *parent, const char *name);
 /* Detach @node from its name: the next lookup gets a new node, and existing opens keep this one.
  * No-op while this mount writes the file. */
-void node_part(struct node_table *table, struct node *node);
-/* Undo node_part(), unless another node has the name or this one is open. */
-ALX_MUST_USE bool node_rejoin(struct node_table *table, struct node *node);
+void node_detach(struct node_table *table, struct node *node);
+/* Undo node_detach(), unless another node has the name or this one is open. */
+ALX_MUST_USE bool node_reattach(struct node_table *table, struct node *node);
 /* Rename, and unlink any node at the target. Return false if out of memory. *out_misnamed (may be
  * NULL) is set if the caller must invalidate the new name, because the kernel has moved a detached
  * inode to it. */

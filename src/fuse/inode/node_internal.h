@@ -17,25 +17,25 @@ struct node_lock {
 };
 
 struct node_table {
-    struct numbers *numbers;
-    struct briefs *briefs;
+    struct ino_table *ino_table;
+    struct status_models *status_models;
     pthread_mutex_t lock; /* protects the tree and the hash table */
     struct node **buckets;
     size_t bucket_count; /* a power of two */
     size_t count;
-    fuse_ino_t foreseen[NODE_FORESEEN_MAX]; /* ring buffer for node_foresee(); 0: empty */
-    size_t foreseen_next;
+    fuse_ino_t listed[NODE_LISTED_MAX]; /* ring buffer for node_cache_listed(); 0: empty */
+    size_t listed_next;
     struct node root;
     uint64_t trust_ns;
     _Atomic uint64_t trusted_from_ns; /* replies to earlier requests are invalid */
     _Atomic uint64_t trusted_until_ns;
     _Atomic uint64_t missed_ns; /* last invalidation of a path without a node */
     _Atomic enum node_memory memory;
-    _Atomic uint64_t closed_ns; /* node_table_closed() */
+    _Atomic uint64_t closed_ns; /* node_table_access_revoked() */
     /* last NODE_TRUSTED_BRIEFLY; earlier statuses keep the short timeout */
-    _Atomic uint64_t brief_ns;
+    _Atomic uint64_t short_timeout_ns;
     _Atomic bool kept; /* the long timeout has been in use */
-    _Atomic bool entrusts;
+    _Atomic bool caches_long;
     pthread_mutex_t expired_lock; /* innermost lock */
     struct buf expired;           /* node_take_expired() */
     char root_path[PATH_BUFFER_BYTES];

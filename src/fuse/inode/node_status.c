@@ -54,7 +54,7 @@ static void make_compact_status(const struct node_table *table, struct node *nod
         return;
     }
     if (node->compact_status == NULL) {
-        node->compact_status = compact_status_new(table->briefs, use->whole);
+        node->compact_status = compact_status_new(table->status_models, use->whole);
     }
     if (node->compact_status != NULL) {
         alx_status_free(use->whole);
@@ -68,7 +68,7 @@ static bool is_used(const struct node *node)
 
     return use->whole != NULL || use->current != NULL || use->reader != NULL ||
            node_is_open(node) || use->left != NULL || use->number != 0 || use->last_bytes >= 0 ||
-           use->cuts > 0 || use->cut_ns != 0;
+           use->truncations > 0 || use->truncated_ns != 0;
 }
 
 /* Every change to a node ends here, so this is where the long timeout expires. */
@@ -132,7 +132,7 @@ void node_disown_pages(struct node *node)
 
     node->owns_pages = false;
     node->pages = 0;
-    node->use->pages_turn = ++generation;
+    node->use->pages_generation = ++generation;
 }
 
 bool node_grows(const struct node *node, const struct alx_status *status)

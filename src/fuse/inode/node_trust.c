@@ -17,12 +17,12 @@ void node_table_keep(struct node_table *table, enum node_memory memory)
     if (memory != NODE_TRUSTED_BRIEFLY) {
         atomic_store(&table->kept, true);
     } else {
-        atomic_store(&table->brief_ns, clock_mono_ns(clock_real()));
+        atomic_store(&table->short_timeout_ns, clock_mono_ns(clock_real()));
     }
     atomic_store(&table->memory, memory);
 }
 
-void node_table_closed(struct node_table *table)
+void node_table_access_revoked(struct node_table *table)
 {
     atomic_store(&table->closed_ns, clock_mono_ns(clock_real()));
 }
@@ -58,7 +58,7 @@ static bool is_settled(const struct node_table *table, const struct node *node, 
 {
     enum node_memory memory = atomic_load(&table->memory);
 
-    return asked_ns > atomic_load(&table->brief_ns) &&
+    return asked_ns > atomic_load(&table->short_timeout_ns) &&
            (memory == NODE_KERNEL_TRUSTS /* a read-only mount */ ||
             (memory == NODE_TRUSTED_LONG && asked_ns >= node->changed_ns + SETTLED_NS &&
              asked_ns > atomic_load(&table->closed_ns)));
@@ -73,8 +73,8 @@ static uint64_t trusted_until(const struct node_table *table, const struct node 
     if (asked_ns == 0) {
         return 0;
     }
-    if (trust_ns < NODE_KEPT_NS && is_settled(table, node, asked_ns)) {
-        trust_ns = NODE_KEPT_NS;
+    if (trust_ns < NODE_LONG_TIMEOUT_NS && is_settled(table, node, asked_ns)) {
+        trust_ns = NODE_LONG_TIMEOUT_NS;
     }
     return asked_ns + trust_ns < until_ns ? asked_ns + trust_ns : until_ns;
 }
@@ -104,7 +104,7 @@ uint64_t node_trust_left_ns(const struct node_table *table, const struct node *n
     switch (atomic_load(&table->memory)) {
     case NODE_KERNEL_TRUSTS: /* the guarantee is renewed, or the kernel is notified */
         return left_ns > 0 && is_settled(table, node, asked_ns)
-                   ? clock_elapsed(asked_ns + NODE_KEPT_NS, now_ns)
+                   ? clock_elapsed(asked_ns + NODE_LONG_TIMEOUT_NS, now_ns)
                    : left_ns;
     case NODE_TRUSTED_LONG:
         return left_ns < timeout_ns ? left_ns : timeout_ns;
@@ -117,7 +117,7 @@ uint64_t node_trust_left_ns(const struct node_table *table, const struct node *n
 
 void node_table_cache_long(struct node_table *table, bool on)
 {
-    atomic_store(&table->entrusts, on);
+    atomic_store(&table->caches_long, on);
 }
 
 /* Compare the attributes that the kernel sees. @known may be NULL. */
@@ -139,17 +139,17 @@ uint64_t node_cache_long(struct node_table *table, struct node *node,
 {
     uint64_t now_ns, left_ns = 0;
 
-    if (status->folder || !atomic_load(&table->entrusts)) {
+    if (status->folder || !atomic_load(&table->caches_long)) {
         return 0;
     }
     now_ns = clock_mono_ns(clock_real());
     node_lock(table, node);
-    if (atomic_load(&table->entrusts) && same_attributes(status, node_status(node)) &&
+    if (atomic_load(&table->caches_long) && same_attributes(status, node_status(node)) &&
         !node->gone && node_is_fresh(table, node, now_ns) &&
         is_settled(table, node, node->asked_ns) && !node_is_unsettled(node)) {
         node->cached_long = true;
         node->outdated = false;
-        left_ns = clock_elapsed(node->asked_ns + NODE_KEPT_NS, now_ns);
+        left_ns = clock_elapsed(node->asked_ns + NODE_LONG_TIMEOUT_NS, now_ns);
     }
     node_unlock(table, node);
     return left_ns;
@@ -197,7 +197,7 @@ bool node_kernel_name(struct node_table *table, fuse_ino_t ino, fuse_ino_t *out_
     bool known;
 
     (void)pthread_mutex_lock(&table->lock);
-    node = numbers_node(table->numbers, ino);
+    node = ino_table_node(table->ino_table, ino);
     known = node != NULL && node->lookups > 0;
     if (known) {
         *out_directory = node_ino(table, node->parent);
@@ -346,7 +346,7 @@ static fuse_ino_t invalidate_node(struct node_table *table, struct node *node)
     node_lock(table, node);
     node_changed(node, NULL);
     node_unlock(table, node);
-    node->untold = false;
+    node->retry_invalidation = false;
     return node->lookups == 0 ? 0 : node_ino(table, node);
 }
 
@@ -367,7 +367,7 @@ static struct node *find_top(struct node_table *table, const char *path)
 /* Return true if the node has anything to invalidate. */
 static bool is_trusted(const struct node *node, uint64_t now_ns, uint64_t trust_ns)
 {
-    return node->untold || (node->asked_ns != 0 && now_ns < node->asked_ns + trust_ns);
+    return node->retry_invalidation || (node->asked_ns != 0 && now_ns < node->asked_ns + trust_ns);
 }
 
 /* Invalidate a batch of nodes from bucket *@at on, and return the inodes to invalidate in the
@@ -376,7 +376,7 @@ static size_t invalidate_some(struct node_table *table, const struct node *top, 
                               fuse_ino_t inos[BUCKETS_AT_ONCE])
 {
     uint64_t now_ns = clock_mono_ns(clock_real());
-    uint64_t trust_ns = atomic_load(&table->kept) ? NODE_KEPT_NS : table->trust_ns;
+    uint64_t trust_ns = atomic_load(&table->kept) ? NODE_LONG_TIMEOUT_NS : table->trust_ns;
     size_t count = 0;
 
     for (size_t i = 0; i < BUCKETS_AT_ONCE && *at < table->bucket_count; i++, (*at)++) {
@@ -399,15 +399,15 @@ static void mark_for_retry(struct node_table *table, fuse_ino_t ino)
     struct node *node;
 
     (void)pthread_mutex_lock(&table->lock);
-    node = numbers_node(table->numbers, ino);
+    node = ino_table_node(table->ino_table, ino);
     if (node != NULL) {
-        node->untold = true;
+        node->retry_invalidation = true;
     }
     (void)pthread_mutex_unlock(&table->lock);
 }
 
 static bool invalidate_below(struct node_table *table, const char *path,
-                             const struct node_forgetter *forgetter)
+                             const struct node_invalidator *invalidator)
 {
     fuse_ino_t inos[BUCKETS_AT_ONCE];
     bool all = true, more = true;
@@ -423,7 +423,7 @@ static bool invalidate_below(struct node_table *table, const char *path,
         more = top != NULL && at < table->bucket_count;
         (void)pthread_mutex_unlock(&table->lock);
         for (size_t i = 0; i < count; i++) {
-            if (!forgetter->forget(forgetter->context, inos[i])) {
+            if (!invalidator->forget(invalidator->context, inos[i])) {
                 mark_for_retry(table, inos[i]);
                 all = false;
             }
@@ -433,7 +433,7 @@ static bool invalidate_below(struct node_table *table, const char *path,
 }
 
 bool node_invalidate(struct node_table *table, const char *path, bool below,
-                     const struct node_forgetter *forgetter)
+                     const struct node_invalidator *invalidator)
 {
     struct node *node;
     fuse_ino_t ino;
@@ -449,8 +449,8 @@ bool node_invalidate(struct node_table *table, const char *path, bool below,
     }
     ino = node == NULL ? 0 : invalidate_node(table, node);
     (void)pthread_mutex_unlock(&table->lock);
-    all = ino == 0 || forgetter->forget(forgetter->context, ino);
-    return below ? invalidate_below(table, path, forgetter) && all : all;
+    all = ino == 0 || invalidator->forget(invalidator->context, ino);
+    return below ? invalidate_below(table, path, invalidator) && all : all;
 }
 
 bool node_missed_since(const struct node_table *table, uint64_t since_ns)

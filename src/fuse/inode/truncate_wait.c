@@ -12,17 +12,17 @@ void truncate_wait_begin(struct node_table *nodes, struct node *node)
 {
     node_hold(nodes, node); /* an interrupted caller gets its reply early */
     node_lock(nodes, node);
-    node->use->cuts++;
+    node->use->truncations++;
     node_unlock(nodes, node);
 }
 
 void truncate_wait_end(struct node_table *nodes, struct node *node, pid_t thread)
 {
     node_lock(nodes, node);
-    ALX_ASSERT(node->use->cuts > 0);
-    node->use->cuts--;
-    node->use->cutter = thread;
-    node->use->cut_ns = clock_mono_ns(clock_real());
+    ALX_ASSERT(node->use->truncations > 0);
+    node->use->truncations--;
+    node->use->truncating_thread = thread;
+    node->use->truncated_ns = clock_mono_ns(clock_real());
     node_unlock(nodes, node);
     node_unhold(nodes, node);
 }
@@ -30,8 +30,8 @@ void truncate_wait_end(struct node_table *nodes, struct node *node, pid_t thread
 void truncate_wait_see_thread(struct node_table *nodes, struct node *node, pid_t thread)
 {
     node_lock(nodes, node);
-    if (node->use->cutter == thread) {
-        node->use->cut_ns = 0;
+    if (node->use->truncating_thread == thread) {
+        node->use->truncated_ns = 0;
     }
     node_unlock(nodes, node);
 }
@@ -41,8 +41,8 @@ static bool is_unknown_to_kernel(struct node_table *nodes, struct node *node, ui
     bool unknown;
 
     node_lock(nodes, node);
-    unknown = node->use->cuts > 0 ||
-              (node->use->cut_ns != 0 && now_ns < node->use->cut_ns + TRUNCATE_WAIT_TAKEN_NS);
+    unknown = node->use->truncations > 0 ||
+              (node->use->truncated_ns != 0 && now_ns < node->use->truncated_ns + TRUNCATE_WAIT_TAKEN_NS);
     node_unlock(nodes, node);
     return unknown;
 }

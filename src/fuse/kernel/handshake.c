@@ -56,7 +56,7 @@ void handshake_see_request(struct handshake *handshake, const void *request, siz
     handshake->init_id = head.unique;
 }
 
-bool handshake_is_answer(struct handshake *handshake, const struct iovec *iov, int count,
+bool handshake_is_reply(struct handshake *handshake, const struct iovec *iov, int count,
                          struct handshake_terms *out)
 {
     struct reply_head head;

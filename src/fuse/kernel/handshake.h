@@ -24,12 +24,12 @@ struct handshake {
 /* Inspect a request that was just read. */
 void handshake_see_request(struct handshake *handshake, const void *request, size_t bytes);
 
-/* handshake_is_answer() returns true, once, if @iov is libfuse's reply to INIT. */
+/* handshake_is_reply() returns true, once, if @iov is libfuse's reply to INIT. */
 struct handshake_terms {
     uint32_t offered;     /* also 0 if libfuse refused the mount */
     size_t payload_bytes; /* maximum for a request or a reply */
 };
-bool handshake_is_answer(struct handshake *handshake, const struct iovec *iov, int count,
+bool handshake_is_reply(struct handshake *handshake, const struct iovec *iov, int count,
                          struct handshake_terms *out);
 /* Patch the reply before it is written: copy its body to @out_body and point @iov[1] at that. */
 #define HANDSHAKE_BODY_BYTES 64u

@@ -302,7 +302,7 @@ static bool add_slot(struct ring *ring, unsigned processor)
 
 /* --- In an operation --- */
 
-bool ring_serves_here(void)
+bool ring_is_ring_thread(void)
 {
     return current_slot != NULL;
 }
@@ -324,7 +324,7 @@ void ring_may_wait(void)
     (void)pthread_mutex_unlock(&ring->lock);
 }
 
-size_t ring_answer(const struct iovec *iov, int count)
+size_t ring_store_reply(const struct iovec *iov, int count)
 {
     struct slot *slot = current_slot;
     struct reply_head reply;
@@ -341,7 +341,7 @@ size_t ring_answer(const struct iovec *iov, int count)
         uint8_t *to = slot->memory + PAYLOAD_AT + bytes;
 
         ALX_ASSERT(iov[i].iov_len <= slot->ring->options.payload_bytes - bytes);
-        if (iov[i].iov_len > 0 && to != iov[i].iov_base) { /* ring_answer_place() */
+        if (iov[i].iov_len > 0 && to != iov[i].iov_base) { /* ring_reply_buffer() */
             memcpy(to, iov[i].iov_base, iov[i].iov_len);
         }
         bytes += iov[i].iov_len;
@@ -352,7 +352,7 @@ size_t ring_answer(const struct iovec *iov, int count)
     return sizeof(reply) + bytes;
 }
 
-void *ring_answer_place(size_t bytes)
+void *ring_reply_buffer(size_t bytes)
 {
     return current_slot == NULL || bytes > current_slot->ring->options.payload_bytes
                ? NULL

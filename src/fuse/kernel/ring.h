@@ -46,12 +46,12 @@ void ring_free(struct ring *ring);
 /* --- For ring threads; no-ops on other threads --- */
 
 /* Return true on a ring thread. */
-bool ring_serves_here(void);
+bool ring_is_ring_thread(void);
 /* Announce that the current operation may block. */
 void ring_may_wait(void);
 /* Store the reply to this thread's request and return its size. Return 0 for any other message. */
-size_t ring_answer(const struct iovec *iov, int count);
+size_t ring_store_reply(const struct iovec *iov, int count);
 /* Return a buffer in which a reply of @bytes can be built without a further copy, or NULL. */
-void *ring_answer_place(size_t bytes);
+void *ring_reply_buffer(size_t bytes);
 
 #endif

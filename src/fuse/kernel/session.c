@@ -146,7 +146,7 @@ void session_may_give_up(void)
     must_finish--;
 }
 
-bool session_was_answered(void)
+bool session_has_replied(void)
 {
     return has_replied;
 }
@@ -208,7 +208,7 @@ bool session_interrupted(void)
     if (must_finish == 0) {
         return true;
     }
-    if (ring_serves_here()) {
+    if (ring_is_ring_thread()) {
         return is_interrupted_for(RING_FINISH_MAX_NS);
     }
     if (!has_replied) {
@@ -308,14 +308,14 @@ static ssize_t write_reply(int fd, struct iovec *iov, int count, void *userdata)
     struct session *session = userdata;
     uint8_t body[HANDSHAKE_BODY_BYTES];
     struct handshake_terms terms;
-    size_t taken = ring_answer(iov, count);
+    size_t taken = ring_store_reply(iov, count);
     uint32_t accepted;
     ssize_t written;
 
     if (taken != 0) {
         return (ssize_t)taken;
     }
-    if (!handshake_is_answer(&session->handshake, iov, count, &terms)) {
+    if (!handshake_is_reply(&session->handshake, iov, count, &terms)) {
         return writev(fd, iov, count);
     }
     accepted = choose_features(session, &terms);
@@ -340,17 +340,17 @@ static ssize_t splice_reply(int from, off_t *from_offset, int to, off_t *to_offs
     return splice(from, from_offset, to, to_offset, bytes, flags);
 }
 
-bool session_forget_attributes(struct session *session, fuse_ino_t ino)
+bool session_invalidate_attributes(struct session *session, fuse_ino_t ino)
 {
     return fuse_lowlevel_notify_inval_inode(session->fuse, ino, -1, 0) != -ENOENT;
 }
 
-void session_forget_pages(struct session *session, fuse_ino_t ino)
+void session_invalidate_pages(struct session *session, fuse_ino_t ino)
 {
     (void)fuse_lowlevel_notify_inval_inode(session->fuse, ino, 0, 0);
 }
 
-void session_lengthen(struct session *session, fuse_ino_t ino, uint64_t length_bytes, char last)
+void session_extend_file(struct session *session, fuse_ino_t ino, uint64_t length_bytes, char last)
 {
     struct fuse_bufvec data = FUSE_BUFVEC_INIT(1);
 
@@ -370,17 +370,17 @@ static void run_invalidation(struct pool_job *job)
 {
     struct invalidation *invalidation = container_of(job, struct invalidation, job);
 
-    session_forget_pages(invalidation->session, invalidation->ino);
+    session_invalidate_pages(invalidation->session, invalidation->ino);
     free(invalidation);
 }
 
-void session_forget_answered_pages(struct session *session, fuse_ino_t ino)
+void session_invalidate_pages_after_reply(struct session *session, fuse_ino_t ino)
 {
     struct invalidation *invalidation;
     struct alx_error err;
 
-    if (!ring_serves_here()) {
-        session_forget_pages(session, ino);
+    if (!ring_is_ring_thread()) {
+        session_invalidate_pages(session, ino);
         return;
     }
     /* On the ring, the reply is sent only when the operation returns. Invalidating here would
@@ -398,12 +398,12 @@ void session_forget_answered_pages(struct session *session, fuse_ino_t ino)
     }
 }
 
-void session_forget_name(struct session *session, fuse_ino_t directory, const char *name)
+void session_invalidate_entry(struct session *session, fuse_ino_t directory, const char *name)
 {
     (void)fuse_lowlevel_notify_inval_entry(session->fuse, directory, name, strlen(name));
 }
 
-void session_expire_name(struct session *session, fuse_ino_t directory, const char *name)
+void session_expire_entry(struct session *session, fuse_ino_t directory, const char *name)
 {
     /* fuse_out_header, fuse_notify_inval_entry_out. Linux before 6.2 ignores the flag. */
     struct {
@@ -823,7 +823,7 @@ enum alx_code session_start(struct session *session, void (*ended)(void *context
     return started ? ALX_OK : alx_fail(err, ALX_RESOURCE_EXHAUSTED, "cannot start a thread");
 }
 
-void session_go_down(void)
+void session_begin_shutdown(void)
 {
     uint64_t not_yet = 0;
 
@@ -835,7 +835,7 @@ void session_drain(struct session *session)
     if (session == NULL) {
         return;
     }
-    session_go_down();
+    session_begin_shutdown();
     pool_close(session->invalidate_pool); /* its jobs wait for running operations */
     (void)eventfd_write(session->stop_fd, 1);
     (void)pthread_mutex_lock(&session->lock);

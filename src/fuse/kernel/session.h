@@ -45,7 +45,7 @@ ALX_MUST_USE enum alx_code session_mount(struct session *session, const char *mo
 ALX_MUST_USE enum alx_code session_start(struct session *session, void (*ended)(void *context),
                                          struct alx_error *err);
 /* Interrupt all current and future operations. They still reply. */
-void session_go_down(void);
+void session_begin_shutdown(void);
 /* Stop reading requests, then interrupt the running operations and wait for them. NULL is a no-op,
  * here and in session_free(). */
 void session_drain(struct session *session);
@@ -71,19 +71,19 @@ bool session_interrupted(void);
  * the timeout. */
 void session_give_up_after(uint64_t timeout_ns);
 /* Invalidate the inode's attributes in the kernel. Return false if the kernel does not know it. */
-bool session_forget_attributes(struct session *session, fuse_ino_t ino);
+bool session_invalidate_attributes(struct session *session, fuse_ino_t ino);
 /* Invalidate the inode's page cache. Blocks while a page is being read or written. */
-void session_forget_pages(struct session *session, fuse_ino_t ino);
+void session_invalidate_pages(struct session *session, fuse_ino_t ino);
 /* Extend the kernel's file size to at least @length_bytes by storing the @last byte. The kernel
  * then discards replies to earlier attribute requests. Blocks while that page is being read. */
-void session_lengthen(struct session *session, fuse_ino_t ino, uint64_t length_bytes, char last);
-/* Like session_forget_pages(), after replying to a request for which the kernel locks pages. */
-void session_forget_answered_pages(struct session *session, fuse_ino_t ino);
+void session_extend_file(struct session *session, fuse_ino_t ino, uint64_t length_bytes, char last);
+/* Like session_invalidate_pages(), after replying to a request for which the kernel locks pages. */
+void session_invalidate_pages_after_reply(struct session *session, fuse_ino_t ino);
 /* Invalidate the kernel's dentry. Blocks while an operation changes the directory. */
-void session_forget_name(struct session *session, fuse_ino_t directory, const char *name);
+void session_invalidate_entry(struct session *session, fuse_ino_t directory, const char *name);
 
-/* Like session_forget_name(), but keep anything that is mounted on or below the name. */
-void session_expire_name(struct session *session, fuse_ino_t directory, const char *name);
+/* Like session_invalidate_entry(), but keep anything that is mounted on or below the name. */
+void session_expire_entry(struct session *session, fuse_ino_t directory, const char *name);
 
 /* Set the request whose interrupt ends this thread's waits. NULL: none. */
 void session_set_request(fuse_req_t request);
@@ -95,6 +95,6 @@ void session_must_finish(int64_t written_bytes);
 void session_may_give_up(void);
 /* Return true after an early reply. The request is then freed, and the caller's open file may have
  * been released. */
-bool session_was_answered(void);
+bool session_has_replied(void);
 
 #endif

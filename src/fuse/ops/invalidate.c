@@ -53,14 +53,14 @@ static bool invalidate_inode(void *context, fuse_ino_t ino)
     const struct mount *mount = context;
 
     return (ino == FUSE_ROOT_ID && !mount->root_entered) ||
-           session_forget_attributes(mount->session, ino);
+           session_invalidate_attributes(mount->session, ino);
 }
 
 /* Invalidate @path, retrying while the kernel does not know an inode. It is then either dropping
  * the inode, or about to apply a lookup reply that may be stale. Both take only a moment. */
 static void invalidate_path(struct mount *mount, const char *path, bool below)
 {
-    const struct node_forgetter forgetter = {.forget = invalidate_inode, .context = mount};
+    const struct node_invalidator forgetter = {.forget = invalidate_inode, .context = mount};
     const struct timespec pause = {.tv_nsec = PAUSE_NS};
 
     for (unsigned i = 0; !node_invalidate(mount->nodes, path, below, &forgetter) && i < TRIES_MAX;
@@ -102,13 +102,13 @@ static void detach_node(struct mount *mount, struct node *node, const struct wat
         return;
     }
     if (!node->is_directory) {
-        node_part(mount->nodes, node);
+        node_detach(mount->nodes, node);
     }
     if (used && path_lock_changing(mount->paths, node)) {
         node_misname(mount->nodes, node);
     } else if (used && node_is_known(mount->nodes, node)) {
         node->name_kept = false;
-        session_forget_name(mount->session, node_ino(mount->nodes, directory), name);
+        session_invalidate_entry(mount->session, node_ino(mount->nodes, directory), name);
     }
     node_unhold(mount->nodes, directory);
 }
@@ -121,7 +121,7 @@ static void invalidate_cached_name(struct mount *mount, const char *path)
     fuse_ino_t directory;
 
     if (invalidator_keeps_names(mount) && node_known_name(mount->nodes, path, &directory, name)) {
-        session_forget_name(mount->session, directory, name);
+        session_invalidate_entry(mount->session, directory, name);
     }
 }
 
@@ -135,7 +135,7 @@ static void invalidate_detached_name(struct mount *mount, const char *path)
 
     if (node != NULL) {
         if (!path_lock_changing(mount->paths, node)) {
-            session_forget_name(mount->session, directory, name);
+            session_invalidate_entry(mount->session, directory, name);
         }
         node_unhold(mount->nodes, node);
     }
@@ -150,14 +150,14 @@ static void invalidate_all(struct mount *mount)
 
     invalidate_path(mount, "/", true);
     while (kernel_keeps(mount) && node_next_kept(mount->nodes, &at, &directory, name)) {
-        session_expire_name(mount->session, directory, name);
+        session_expire_entry(mount->session, directory, name);
     }
 }
 
 /* Handle a change that may have revoked access to cached entries. */
 static void handle_revoked_access(struct invalidator *invalidator)
 {
-    node_table_closed(invalidator->mount->nodes);
+    node_table_access_revoked(invalidator->mount->nodes);
     (void)pthread_mutex_lock(&invalidator->lock);
     invalidator->must_expire_all = true;
     (void)pthread_mutex_unlock(&invalidator->lock);
@@ -259,11 +259,11 @@ static void invalidate_expired(struct mount *mount, struct buf *inos)
     fuse_ino_t directory;
 
     for (size_t i = 0; i < count; i++) {
-        (void)session_forget_attributes(mount->session, first[i]);
+        (void)session_invalidate_attributes(mount->session, first[i]);
     }
     for (size_t i = 0; i < count; i++) {
         if (node_kernel_name(mount->nodes, first[i], &directory, name)) {
-            session_expire_name(mount->session, directory, name);
+            session_expire_entry(mount->session, directory, name);
         }
     }
     buf_deinit(inos);

@@ -33,7 +33,7 @@ struct mount {
     /* The kernel opens files without OPEN and RELEASE requests. Each READ finds its file itself,
      * and this process does not know which files are open. Set by INIT. */
     bool kernel_opens;
-    bool names_expire; /* the kernel supports session_expire_name(); set by INIT */
+    bool names_expire; /* the kernel supports session_expire_entry(); set by INIT */
     /* The kernel has let a caller into the root. It starts with mode 000 there, and discards a
      * reply that an invalidation overtakes, which would deny that caller access. So until then the
      * root is not invalidated, and its attributes are not cached. */

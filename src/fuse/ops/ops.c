@@ -243,7 +243,7 @@ void op_may_wait_briefly(fuse_req_t request)
     session_may_wait_briefly(fuse_req_userdata(request));
 }
 
-void op_may_ask(fuse_req_t request, const char *path)
+void op_may_wait_for_path(fuse_req_t request, const char *path)
 {
     if (alx_fs_knows(mount_of(request)->fs, path)) {
         op_may_wait_briefly(request);
@@ -310,7 +310,7 @@ struct alx_status *op_last_known(struct mount *mount, struct node *node)
     return status;
 }
 
-enum alx_code op_take_status(struct mount *mount, struct node *node,
+enum alx_code op_apply_status(struct mount *mount, struct node *node,
                              const struct alx_status *status, uint64_t asked_ns,
                              struct alx_error *err)
 {
@@ -327,7 +327,7 @@ enum alx_code op_take_status(struct mount *mount, struct node *node,
         another && !unseen && !grows &&
         (node_is_open(node) || node->gone || node->changed_ns > asked_ns || mount->kernel_opens);
     if (unseen) {
-        node->resized = node->resized || (!grows && status->length_bytes > node->told_bytes);
+        node->resized = node->resized || (!grows && status->length_bytes > node->reported_bytes);
         node_changed(node, status);
         open_files_forget(mount->opens, node);
     } else if (!own && !parted && node_update(mount->nodes, node, status, asked_ns)) {
@@ -335,20 +335,20 @@ enum alx_code op_take_status(struct mount *mount, struct node *node,
     }
     node_unlock(mount->nodes, node);
     if (parted) {
-        node_part(mount->nodes, node);
+        node_detach(mount->nodes, node);
         return alx_fail_posix(err, ALX_NOT_FOUND, ESTALE, "%s was replaced by another file",
                               status->path);
     }
     /* The kernel has the old version's length, and maybe its pages. */
     if (another && mount->kernel_opens) {
-        (void)session_forget_attributes(mount->session, node_ino(mount->nodes, node));
+        (void)session_invalidate_attributes(mount->session, node_ino(mount->nodes, node));
     } else if (another && !grows) {
-        session_forget_pages(mount->session, node_ino(mount->nodes, node));
+        session_invalidate_pages(mount->session, node_ino(mount->nodes, node));
     }
     return ALX_OK;
 }
 
-void op_forget_old_pages(struct mount *mount, struct node *node, const struct alx_status *status)
+void op_invalidate_old_pages(struct mount *mount, struct node *node, const struct alx_status *status)
 {
     bool old;
 
@@ -359,10 +359,10 @@ void op_forget_old_pages(struct mount *mount, struct node *node, const struct al
     old = node->stale_pages;
     node->stale_pages = false;
     node_unlock(mount->nodes, node);
-    if (old && status->length_bytes == node->told_bytes &&
-        node_time_mark(status->modification_time_ns) == node->told_time) {
+    if (old && status->length_bytes == node->reported_bytes &&
+        node_time_mark(status->modification_time_ns) == node->reported_time) {
         session_may_wait(mount->session); /* other threads must serve pending reads */
-        session_forget_pages(mount->session, node_ino(mount->nodes, node));
+        session_invalidate_pages(mount->session, node_ino(mount->nodes, node));
     }
 }
 
@@ -403,7 +403,7 @@ static enum alx_code fetch_status(struct mount *mount, struct node *node,
     *out_late = node->writer == NULL && !node->unlinked && node->changed_ns > now_ns;
     node_unlock(mount->nodes, node);
     if (!*out_late) {
-        code = op_take_status(mount, node, status, now_ns, err);
+        code = op_apply_status(mount, node, status, now_ns, err);
     }
     if (code != ALX_OK) {
         alx_status_free(status);

@@ -67,17 +67,17 @@ void reply_attributes(fuse_req_t request, struct node *node, const struct alx_st
 /* Return S_IFREG, S_IFDIR or S_IFLNK. */
 mode_t type_of_status(const struct alx_status *status);
 
-struct open_answer {
+struct open_reply {
     uint64_t handle;
     enum open_mode mode;
     int32_t backing_id;
     bool keep_pages;
-    bool past_pages; /* OPEN_CACHED, but read(2) bypasses the page cache; only mappings use it */
+    bool bypass_pages; /* OPEN_CACHED, but read(2) bypasses the page cache; only mappings use it */
     bool no_flush;
 };
-void reply_open(fuse_req_t request, enum op op, const struct open_answer *answer);
+void reply_open(fuse_req_t request, enum op op, const struct open_reply *reply);
 void reply_create(fuse_req_t request, struct node *node, const struct alx_status *status,
-                  const struct open_answer *answer);
+                  const struct open_reply *reply);
 
 /* Most attempts of an operation whose file changes concurrently (ABORTED). */
 #define OP_ATTEMPTS_MAX 16u
@@ -98,7 +98,7 @@ void op_may_wait(fuse_req_t request);
 void op_may_wait_briefly(fuse_req_t request);
 /* Likewise before looking up or creating @path. The wait is brief if the client library can answer
  * locally. */
-void op_may_ask(fuse_req_t request, const char *path);
+void op_may_wait_for_path(fuse_req_t request, const char *path);
 
 /* Get the node's status, from the cache if it is valid and @fresh is false. The caller frees it.
  * NOT_FOUND: another client removed the file (ENOENT) or replaced it (ESTALE, which makes the
@@ -111,13 +111,13 @@ struct alx_status *op_last_known(struct mount *mount, struct node *node);
 /* Apply a status that was requested at @asked_ns or later. NOT_FOUND (ESTALE): the name now refers
  * to another file, and the old one is open here or was just invalidated. The next lookup gets a new
  * node. */
-ALX_MUST_USE enum alx_code op_take_status(struct mount *mount, struct node *node,
+ALX_MUST_USE enum alx_code op_apply_status(struct mount *mount, struct node *node,
                                           const struct alx_status *status, uint64_t asked_ns,
                                           struct alx_error *err);
 /* On GETATTR, invalidate pages of an older version. The kernel does that itself if the length or
  * mtime changes. Notify it only otherwise, since a notification makes it discard the pending
  * reply. */
-void op_forget_old_pages(struct mount *mount, struct node *node, const struct alx_status *status);
+void op_invalidate_old_pages(struct mount *mount, struct node *node, const struct alx_status *status);
 /* Get the path of @node, or of @name in it. NOT_FOUND (ESTALE): the node is detached. This thread's
  * next RPCs on @name also verify the directory's identity: see op_follow(). */
 ALX_MUST_USE enum alx_code op_path(struct mount *mount, struct node *node, const char *name,
@@ -211,7 +211,7 @@ void op_claim_pages(fuse_req_t request, struct node *node);
 /* Before replying to OPEN or GETATTR, notify the kernel that another client has extended an open
  * file. The kernel does not revalidate the length before mmap(2) or splice(2), and it discards a
  * reply that an invalidation overtakes. */
-void op_tell_length(fuse_req_t request, struct node *node);
+void op_notify_length(fuse_req_t request, struct node *node);
 /* After a writer has closed, switch the remaining opens to the file's current version, also if the
  * writer's data was discarded or merged with another client's. @cut: the writer only truncated. The
  * kernel then drops its pages itself, and we must not wait for them (truncate_wait.h). */

@@ -115,7 +115,7 @@ void op_mknod(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t mo
         code = alx_file_close(file, &err);
     }
     session_may_give_up();
-    if (code == ALX_OK && session_was_answered()) {
+    if (code == ALX_OK && session_has_replied()) {
         code = alx_fail_posix(&err, ALX_CANCELLED, EINTR, "interrupted");
     }
     if (code == ALX_OK) {
@@ -316,7 +316,7 @@ void op_rename(fuse_req_t request, fuse_ino_t parent, const char *name, fuse_ino
     }
     (void)fuse_reply_err(request, 0);
     if (misnamed) { /* only now: the kernel locks the directory until the reply */
-        session_forget_name(mount->session, new_parent, new_name);
+        session_invalidate_entry(mount->session, new_parent, new_name);
     }
 }
 
@@ -433,7 +433,7 @@ static size_t add_entry(fuse_req_t request, struct node *parent, const struct di
             return 0;
         }
         if (foresee) {
-            node_foresee(mount->nodes, parent, status->name, status, found->asked_ns);
+            node_cache_listed(mount->nodes, parent, status->name, status, found->asked_ns);
         }
         return bytes;
     }
@@ -491,7 +491,7 @@ static enum alx_code fill_buffer(fuse_req_t request, struct node *node, struct d
             if (code != ALX_OK || entry.status == NULL) {
                 break;
             }
-            added = add_entry(request, node, &entry, plus, directory->given < NODE_FORESEEN_MAX, at,
+            added = add_entry(request, node, &entry, plus, directory->given < NODE_LISTED_MAX, at,
                               free_bytes);
             directory->given += added > 0;
         }

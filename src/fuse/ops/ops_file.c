@@ -68,7 +68,7 @@ static void reply_not_opened(fuse_req_t request, struct node *node, const struct
 {
     struct mount *mount;
 
-    if (session_was_answered() || alx_error_errno(err) != ENOENT) {
+    if (session_has_replied() || alx_error_errno(err) != ENOENT) {
         reply_failed(request, OP_open, err);
         return;
     }
@@ -82,10 +82,10 @@ static void reply_not_opened(fuse_req_t request, struct node *node, const struct
 /* Handle OPEN_REFUSED. ESTALE makes the kernel repeat the lookup and open the new inode. */
 static void reply_new_inode(fuse_req_t request, enum op op, struct node *node)
 {
-    if (session_was_answered()) { /* during the release */
+    if (session_has_replied()) { /* during the release */
         return;
     }
-    node_part(mount_of(request)->nodes, node);
+    node_detach(mount_of(request)->nodes, node);
     reply_errno(request, op, ESTALE);
 }
 
@@ -135,14 +135,14 @@ static void reply_reader(fuse_req_t request, struct mount *mount, struct open_fi
     } else if (!mount->options.kernel_cache) {
         op_claim_pages(request, file->node);
     }
-    op_tell_length(request, file->node);
+    op_notify_length(request, file->node);
     reply_open(request, OP_open,
-               &(struct open_answer){
+               &(struct open_reply){
                    .handle = handle_of(file, mode, 0),
                    .mode = mode,
                    .backing_id = mode == OPEN_PASSTHROUGH ? file->backing_id : 0,
                    .keep_pages = true,
-                   .past_pages = opens_past_pages(mount, file->node),
+                   .bypass_pages = opens_past_pages(mount, file->node),
                    .no_flush = true,
                });
 }
@@ -153,7 +153,7 @@ static void drop_old_pages(struct mount *mount, struct node *node, struct writer
 {
     if (!writer_knows_pages(handle)) {
         if (mode == OPEN_CACHED && (flags & O_TRUNC) == 0) {
-            session_forget_pages(mount->session, node_ino(mount->nodes, node));
+            session_invalidate_pages(mount->session, node_ino(mount->nodes, node));
         }
         writer_know_pages(handle);
     }
@@ -175,12 +175,12 @@ static void reply_writer(fuse_req_t request, struct node *node, struct writer_ha
     drop_old_pages(mount_of(request), node, handle, mode, flags);
     reply_open(
         request, OP_open,
-        &(struct open_answer){
+        &(struct open_reply){
             .handle = handle_of(handle, mode, HANDLE_WRITER | (reading ? HANDLE_READING : 0)),
             .mode = mode,
             .backing_id = writer_backing_id(handle),
             .keep_pages = true,
-            .past_pages = reading && opens_past_pages(mount_of(request), node),
+            .bypass_pages = reading && opens_past_pages(mount_of(request), node),
             .no_flush = reading,
         });
 }
@@ -303,7 +303,7 @@ static enum alx_code open_new(fuse_req_t request, struct node *node, struct open
     }
     if (code == ALX_OK && alx_file_status(file) != status) {
         /* The UFS file had changed, so the library fetched a new status. */
-        code = op_take_status(mount, node, alx_file_status(file), asked_ns, err);
+        code = op_apply_status(mount, node, alx_file_status(file), asked_ns, err);
         if (code != ALX_OK) {
             alx_file_cancel(file);
         }
@@ -360,7 +360,7 @@ static bool adopt_replacement(struct mount *mount, struct node *node)
         old = alx_status_ref(node_status(node));
     }
     node_unlock(mount->nodes, node);
-    if (old == NULL || !node_rejoin(mount->nodes, node)) {
+    if (old == NULL || !node_reattach(mount->nodes, node)) {
         alx_status_free(old);
         return false;
     }
@@ -371,7 +371,7 @@ static bool adopt_replacement(struct mount *mount, struct node *node)
     alx_status_free(newest);
     alx_status_free(old);
     if (!becomes) {
-        node_part(mount->nodes, node);
+        node_detach(mount->nodes, node);
     }
     return becomes;
 }
@@ -413,7 +413,7 @@ static void open_for_reading(fuse_req_t request, struct mount *mount, struct nod
             prefetch_see_open(mount->prefetch, node, false, fuse_req_ctx(request)->pid);
             code = open_new(request, node, &file, &mode, &err);
         }
-        if (code == ALX_NOT_FOUND && !session_was_answered()) {
+        if (code == ALX_NOT_FOUND && !session_has_replied()) {
             code = open_replaced(mount, node, &file, &mode);
         }
     } while (code == ALX_ABORTED && ++attempt < OP_ATTEMPTS_MAX);
@@ -507,7 +507,7 @@ enum alx_code op_open_writer(fuse_req_t request, struct node *node, int flags,
     bool take_over = false;
 
     for (unsigned attempt = 0;
-         code == ALX_ABORTED && !session_was_answered() && attempt < OP_ATTEMPTS_MAX; attempt++) {
+         code == ALX_ABORTED && !session_has_replied() && attempt < OP_ATTEMPTS_MAX; attempt++) {
         struct alx_status *incomplete = NULL;
         struct path_use use;
 
@@ -529,7 +529,7 @@ enum alx_code op_open_writer(fuse_req_t request, struct node *node, int flags,
             code = ALX_ABORTED;
         }
     }
-    if (code == ALX_OK && session_was_answered()) {
+    if (code == ALX_OK && session_has_replied()) {
         writer_handle_release(*out_handle, *out_mode, false);
         code = alx_fail_posix(err, ALX_CANCELLED, EINTR, "interrupted");
     }
@@ -624,7 +624,7 @@ static enum alx_code create_handle(fuse_req_t request, const char *path, mode_t 
                                          .has_mode = true,
                                          .anywhere = (flags & O_ACCMODE) == O_RDWR ||
                                                      (flags & O_APPEND) != 0,
-                                         .outlives = true};
+                                         .recoverable = true};
 
     op_owner(request, &names);
     options.owner = names.owner;
@@ -654,13 +654,13 @@ static enum alx_code create_file(fuse_req_t request, struct node *directory, con
     do {
         code = op_path(mount, directory, name, path, err);
         if (code == ALX_OK) {
-            op_may_ask(request, path);
+            op_may_wait_for_path(request, path);
             session_must_finish(-1); /* or it is unknown whether the file was created */
             code = create_handle(request, path, mode, flags, &handle, err);
             session_may_give_up();
         }
     } while (code != ALX_OK && op_follow(request, directory, &restarts, err));
-    if (code == ALX_OK && session_was_answered()) {
+    if (code == ALX_OK && session_has_replied()) {
         writer_drop(handle);
         code = alx_fail_posix(err, ALX_CANCELLED, EINTR, "interrupted");
     }
@@ -700,13 +700,13 @@ void op_create(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t m
     if (code == ALX_OK) {
         reply_create(
             request, file.node, file.status,
-            &(struct open_answer){.handle = handle_of(file.handle, file.mode, HANDLE_WRITER),
+            &(struct open_reply){.handle = handle_of(file.handle, file.mode, HANDLE_WRITER),
                                   .mode = file.mode,
                                   .backing_id = writer_backing_id(file.handle),
                                   .keep_pages = true}); /* a new file has no pages */
         alx_status_free(file.status);
     } else if (code == ALX_ALREADY_EXISTS && (info->flags & O_EXCL) == 0 &&
-               !session_was_answered()) {
+               !session_has_replied()) {
         /* Another client created it after the lookup. The kernel repeats that and opens it. */
         reply_errno(request, OP_create, ESTALE);
     } else {
@@ -744,7 +744,7 @@ void op_write(fuse_req_t request, fuse_ino_t ino, const char *data, size_t bytes
     if (code != ALX_OK && info->writepage) {
         writer_handle_fail(writer, &err);
         reply_failed(request, OP_write, &err); /* reply first: the kernel has this page locked */
-        session_forget_answered_pages(session, ino);
+        session_invalidate_pages_after_reply(session, ino);
         return;
     }
     if (code != ALX_OK) {
@@ -753,12 +753,12 @@ void op_write(fuse_req_t request, fuse_ino_t ino, const char *data, size_t bytes
     }
     metric_add(fuse_metrics.bytes_written, (int64_t)bytes);
     /* an early reply may have freed it */
-    merged = !session_was_answered() && writer_is_merged(writer);
-    if (!session_was_answered()) {
+    merged = !session_has_replied() && writer_is_merged(writer);
+    if (!session_has_replied()) {
         (void)fuse_reply_write(request, bytes);
     }
     if (merged) {
-        session_forget_answered_pages(session, ino);
+        session_invalidate_pages_after_reply(session, ino);
     }
 }
 
@@ -780,8 +780,8 @@ void op_flush(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
             reply_failed(request, OP_flush, &err);
             return;
         }
-        if (!session_was_answered() && writer_is_merged(writer)) {
-            session_forget_pages(session, ino); /* for reads after close(2) */
+        if (!session_has_replied() && writer_is_merged(writer)) {
+            session_invalidate_pages(session, ino); /* for reads after close(2) */
         }
     }
     (void)fuse_reply_err(request, 0);

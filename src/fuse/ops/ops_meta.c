@@ -51,7 +51,7 @@ static enum alx_code look_up(fuse_req_t request, struct node *directory, const c
         late = false;
         code = op_path(mount, directory, name, path, err);
         if (code == ALX_OK) {
-            op_may_ask(request, path);
+            op_may_wait_for_path(request, path);
             asked_ns = clock_mono_ns(clock_real());
             code = alx_fs_get_status(mount->fs, path, ALX_SYNC_DEFAULT, &status, err);
         }
@@ -216,7 +216,7 @@ bool op_follow(fuse_req_t request, struct node *directory, unsigned *restarts,
     bool moved = err->code == ALX_ABORTED && (err->posix == 0 || err->posix == ESTALE);
 
     /* A lookup may also have detached the directory, which gives NOT_FOUND. */
-    if (session_was_answered() ||
+    if (session_has_replied() ||
         (!moved && (err->code != ALX_NOT_FOUND || node_path(mount->nodes, directory, path))) ||
         !op_may_restart(request, restarts)) {
         return false;
@@ -346,8 +346,8 @@ void op_getattr(fuse_req_t request, fuse_ino_t ino, struct fuse_file_info *info)
         reply_node_failed(request, OP_getattr, &err);
         return;
     }
-    op_tell_length(request, node);
-    op_forget_old_pages(mount, node, status);
+    op_notify_length(request, node);
+    op_invalidate_old_pages(mount, node, status);
     reply_attributes(request, node, status);
     alx_status_free(status);
 }
@@ -506,7 +506,7 @@ enum alx_code op_set_attributes(struct mount *mount, struct node *node,
         code = set_cached_attributes(mount, node, &all, err);
     }
     if (may_revoke_access(mount, node, change)) {
-        node_table_closed(mount->nodes);
+        node_table_access_revoked(mount->nodes);
     }
     if (!nowhere) {
         op_changed(mount, node);
@@ -550,7 +550,7 @@ static enum alx_code set_length(fuse_req_t request, struct node *node, uint64_t 
     if (code == ALX_OK) {
         code = writer_handle_set_length(writer, mode, length_bytes, err);
         /* after an early reply the kernel may have forgotten the node */
-        if (!session_was_answered()) {
+        if (!session_has_replied()) {
             op_settle_pages(request, node, code == ALX_OK);
         }
     }
@@ -578,7 +578,7 @@ void op_setattr(fuse_req_t request, fuse_ino_t ino, struct stat *attributes, int
         truncate_wait_begin(mount->nodes, node);
     }
     if (node_path(mount->nodes, node, path) && !writers_may_be_moved(mount->writers, node)) {
-        op_may_ask(request, path);
+        op_may_wait_for_path(request, path);
     } else {
         op_may_wait(request);
     }

@@ -75,7 +75,7 @@ static bool waits_for_ufs(struct read_call *read, const struct alx_error *err)
     };
     uint64_t deadline_ms;
 
-    if (!read->for_pages || !alx_error_is_ufs(err) || err->posix == ALX_ERRNO_STORE_REFUSED) {
+    if (!read->for_pages || !alx_error_is_ufs(err) || err->posix == ALX_ERRNO_UFS_REFUSED) {
         return false;
     }
     node_lock(mount->nodes, read->node);
@@ -95,7 +95,7 @@ static void fail_read(struct read_call *read, const struct alx_error *err)
     static _Atomic long long last_ms;
 
     read->retry =
-        !session_was_answered() && waits_for_ufs(read, err); /* else the request is freed */
+        !session_has_replied() && waits_for_ufs(read, err); /* else the request is freed */
     read->failed = !read->retry;
     if (read->failed) {
         reply_failed(read->request, OP_read, err);
@@ -197,7 +197,7 @@ static bool switch_version(struct mount *mount, struct node *node, const struct 
     }
     node_disown_pages(node);
     node_unlock(mount->nodes, node);
-    (void)session_forget_attributes(mount->session, node_ino(mount->nodes, node));
+    (void)session_invalidate_attributes(mount->session, node_ino(mount->nodes, node));
     return !parted;
 }
 
@@ -225,7 +225,7 @@ static void read_from(struct read_call *read, struct alx_file *file)
     enum alx_code code;
     fuse_ino_t ino = node_ino(mount->nodes, node);
     bool moved;
-    char *data = ring_answer_place(bytes);
+    char *data = ring_reply_buffer(bytes);
 
     if (data == NULL && alx_file_fd(file) >= 0) {
         reply_whole(request, node, file, bytes, offset);
@@ -254,7 +254,7 @@ static void read_from(struct read_call *read, struct alx_file *file)
     }
     reply_read(read, code, data, got, &err);
     if (moved && !mount->kernel_opens) { /* another reader may have cached old pages */
-        session_forget_answered_pages(mount->session, ino);
+        session_invalidate_pages_after_reply(mount->session, ino);
     }
 }
 
@@ -367,7 +367,7 @@ static bool read_written(struct read_call *read, struct writer_handle *writer)
     size_t bytes = read->bytes;
     uint64_t offset = (uint64_t)read->offset;
     struct mount *mount = mount_of(request);
-    char *data = ring_answer_place(bytes);
+    char *data = ring_reply_buffer(bytes);
     size_t got = 0;
     struct alx_error err;
 
@@ -490,17 +490,17 @@ void op_claim_pages(fuse_req_t request, struct node *node)
     if (!known) {
         node_disown_pages(node);
         node->has_pages = false;
-        generation = node->use->pages_turn;
+        generation = node->use->pages_generation;
     }
     node_unlock(mount->nodes, node);
     if (known) {
         return;
     }
     op_may_wait(request); /* other threads must serve pending reads */
-    session_forget_pages(mount->session, node_ino(mount->nodes, node));
+    session_invalidate_pages(mount->session, node_ino(mount->nodes, node));
     /* Pages read meanwhile are also from @file_id, unless a write has started. */
     node_lock(mount->nodes, node);
-    if (node->use->pages_turn == generation && node->writer == NULL && node->file_id == file_id) {
+    if (node->use->pages_generation == generation && node->writer == NULL && node->file_id == file_id) {
         node->owns_pages = true;
     }
     node_unlock(mount->nodes, node);
@@ -519,7 +519,7 @@ static bool read_last_byte(struct alx_file *content, int64_t file_id, char *out_
     return code == ALX_OK && got == 1 && alx_file_status(content)->file_id == file_id;
 }
 
-void op_tell_length(fuse_req_t request, struct node *node)
+void op_notify_length(fuse_req_t request, struct node *node)
 {
     struct mount *mount = mount_of(request);
     fuse_ino_t ino = node_ino(mount->nodes, node);
@@ -537,9 +537,9 @@ void op_tell_length(fuse_req_t request, struct node *node)
     file_id = open_file_id(file);
     op_may_wait(request); /* other threads must serve pending reads */
     if (read_last_byte(content, file_id, &last)) {
-        session_forget_pages(mount->session, ino); /* the last page has zeros after the old end */
+        session_invalidate_pages(mount->session, ino); /* the last page has zeros after the old end */
         if (node->writer == NULL) {
-            session_lengthen(mount->session, ino, alx_file_length(content), last);
+            session_extend_file(mount->session, ino, alx_file_length(content), last);
         }
         node_lock(mount->nodes, node);
         node->lengthened = node->lengthened && node->file_id != file_id;
@@ -593,7 +593,7 @@ static void read_by_node(struct read_call *read)
     if (node->resized) {
         /* The kernel would pad a short reply with zeros, or end a longer file at its old length.
          * ESTALE makes it fetch the attributes. */
-        (void)session_forget_attributes(mount->session, node_ino(mount->nodes, node));
+        (void)session_invalidate_attributes(mount->session, node_ino(mount->nodes, node));
         reply_errno(request, OP_read, ESTALE);
         open_files_release(mount->opens, file, mode);
         return;

@@ -60,7 +60,7 @@ int reply_errno_for(enum op op, const struct alx_error *err)
 
 void reply_failed(fuse_req_t request, enum op op, const struct alx_error *err)
 {
-    if (session_was_answered()) {
+    if (session_has_replied()) {
         return;
     }
     int error = reply_errno_for(op, err);
@@ -107,7 +107,7 @@ static void fill_stat(struct mount *mount, struct node *node, const struct alx_s
     last_bytes = node->use->last_bytes;
     node_unlock(mount->nodes, node);
     bytes = status->folder ? 0 : last_bytes >= 0 ? (uint64_t)last_bytes : status->length_bytes;
-    if (!status->folder && node->writer != NULL && writers_look(mount->writers, node, &written)) {
+    if (!status->folder && node->writer != NULL && writers_get_written(mount->writers, node, &written)) {
         bytes = written.length_bytes;
         if (written.modified_ns != ALX_TIME_LEAVE) {
             modified_ns = written.modified_ns;
@@ -117,8 +117,8 @@ static void fill_stat(struct mount *mount, struct node *node, const struct alx_s
                !node->unlinked) { /* another client is writing it */
         bytes = alx_fs_incomplete_length(mount->fs, status);
     }
-    node->told_bytes = bytes;
-    node->told_time = node_time_mark(modified_ns);
+    node->reported_bytes = bytes;
+    node->reported_time = node_time_mark(modified_ns);
     *out = (struct stat){
         .st_ino = node == node_of(mount->nodes, FUSE_ROOT_ID) ? FUSE_ROOT_ID
                   : number != 0                               ? (ino_t)number
@@ -251,14 +251,14 @@ struct open_out { /* fuse_open_out */
     int32_t backing_id;
 };
 
-static struct open_out fill_open(const struct open_answer *answer)
+static struct open_out fill_open(const struct open_reply *reply)
 {
-    struct open_out out = {.fh = answer->handle};
+    struct open_out out = {.fh = reply->handle};
 
-    switch (answer->mode) {
+    switch (reply->mode) {
     case OPEN_PASSTHROUGH:
         out.open_flags = PASSTHROUGH_OPEN_FLAG;
-        out.backing_id = answer->backing_id;
+        out.backing_id = reply->backing_id;
         metric_add(fuse_metrics.passthrough_opens, 1);
         break;
     case OPEN_DIRECT:
@@ -266,35 +266,35 @@ static struct open_out fill_open(const struct open_answer *answer)
         metric_add(fuse_metrics.plain_opens, 1);
         break;
     case OPEN_CACHED:
-        out.open_flags = (answer->keep_pages ? FOPEN_KEEP_CACHE : 0u) |
-                         (answer->past_pages ? FOPEN_DIRECT_IO : 0u);
+        out.open_flags = (reply->keep_pages ? FOPEN_KEEP_CACHE : 0u) |
+                         (reply->bypass_pages ? FOPEN_DIRECT_IO : 0u);
         metric_add(fuse_metrics.plain_opens, 1);
         break;
     case OPEN_REFUSED:
         ALX_ASSERT(!"a refused open is answered with an error");
     }
-    if (answer->no_flush) {
+    if (reply->no_flush) {
         out.open_flags |= PASSTHROUGH_NOFLUSH_FLAG;
     }
     return out;
 }
 
 /* Undo an open whose reply the kernel rejected after an interrupt. No RELEASE will follow. */
-static void undo_open(struct mount *mount, const struct open_answer *answer)
+static void undo_open(struct mount *mount, const struct open_reply *reply)
 {
     session_set_request(NULL); /* the request is freed */
-    op_end_open(mount, &(struct fuse_file_info){.fh = answer->handle});
+    op_end_open(mount, &(struct fuse_file_info){.fh = reply->handle});
 }
 
-void reply_open(fuse_req_t request, enum op op, const struct open_answer *answer)
+void reply_open(fuse_req_t request, enum op op, const struct open_reply *reply)
 {
     struct mount *mount = mount_of(request);
-    struct open_out out = fill_open(answer);
+    struct open_out out = fill_open(reply);
     struct iovec iov = {&out, sizeof(out)};
 
     (void)op;
     if (fuse_reply_iov(request, &iov, 1) != 0) {
-        undo_open(mount, answer);
+        undo_open(mount, reply);
     }
 }
 
@@ -325,13 +325,13 @@ static void fill_attr(const struct stat *from, struct fuse_attr *out)
 }
 
 void reply_create(fuse_req_t request, struct node *node, const struct alx_status *status,
-                  const struct open_answer *answer)
+                  const struct open_reply *reply)
 {
     struct mount *mount = mount_of(request);
     struct {
         struct fuse_entry_out entry;
         struct open_out open;
-    } out = {.open = fill_open(answer)};
+    } out = {.open = fill_open(reply)};
     struct iovec iov = {&out, sizeof(out)};
     struct stat attributes;
 
@@ -343,7 +343,7 @@ void reply_create(fuse_req_t request, struct node *node, const struct alx_status
              &out.entry.attr_valid_nsec);
     fill_attr(&attributes, &out.entry.attr);
     if (fuse_reply_iov(request, &iov, 1) != 0) {
-        undo_open(mount, answer);
+        undo_open(mount, reply);
         node_forget(mount->nodes, node, 1);
     }
 }

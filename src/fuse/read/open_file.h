@@ -64,7 +64,7 @@ enum open_mode {
     OPEN_DIRECT,      /* every read comes to us */
     OPEN_CACHED,      /* through the kernel's page cache */
     OPEN_PASSTHROUGH, /* no read comes to us */
-    OPEN_REFUSED,     /* no mode is allowed: use another inode (node_part()) */
+    OPEN_REFUSED,     /* no mode is allowed: use another inode (node_detach()) */
 };
 
 /* Choose a mode by the kernel's rules and count the open. @owner owns @backing_id (0: none). Needs

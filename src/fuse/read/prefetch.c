@@ -467,7 +467,7 @@ static bool add_entry(void *context, const struct alx_status *status)
 
     listing->count++;
     (void)snprintf(listing->last, sizeof(listing->last), "%s", status->name);
-    node_foresee(nodes, directory->node, status->name, status, listing->asked_ns);
+    node_cache_listed(nodes, directory->node, status->name, status, listing->asked_ns);
     if (!status->folder && (!status->completed || status->link != NULL ||
                             status->length_bytes == 0 || status->length_bytes > FILE_BYTES_MAX)) {
         return true;
@@ -551,7 +551,7 @@ static bool add_neighbour(void *context, const struct alx_status *status)
     struct node_table *nodes = neighbours->batch.prefetch->options.nodes;
     struct node *node;
 
-    node_foresee(nodes, neighbours->directory, status->name, status, neighbours->asked_ns);
+    node_cache_listed(nodes, neighbours->directory, status->name, status, neighbours->asked_ns);
     if (status->length_bytes <= NEIGHBOUR_BYTES_MAX &&
         neighbours->batch.bytes < NEIGHBOURS_BYTES_MAX &&
         (node = node_find(nodes, neighbours->directory, status->name)) != NULL) {

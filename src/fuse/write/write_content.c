@@ -110,7 +110,7 @@ void writer_hold_content(struct writer_handle *handle)
         code = writer_open_reader(handle, &err);
     } else if (handle->file != NULL && lacks_cache_handle(handle->file) &&
                alx_file_continued_bytes(handle->file) > 0) {
-        code = alx_file_own(handle->file, &err);
+        code = alx_file_copy_base(handle->file, &err);
     }
     if (code != ALX_OK) {
         LOG_DEBUG("event=keep_open_failed path=%s error=\"%s\"", log_text(handle->path),
@@ -279,7 +279,7 @@ static enum alx_code create_in_place(struct writer_handle *handle, struct alx_fi
     struct alx_create_options options = options_of(handle, true);
 
     options.existing_id = options.rewrite ? writer_existing_id(handle) : 0;
-    options.outlives = true;
+    options.recoverable = true;
     return alx_file_create(handle->writers->fs, handle->path, &options, out_file, err);
 }
 
@@ -405,7 +405,7 @@ enum alx_code writer_find(struct writer_handle *handle, struct alx_status **out_
     bool in_place = handle->file != NULL && handle->temp_path == NULL;
     int64_t id = in_place ? alx_file_status(handle->file)->file_id : writer_existing_id(handle);
 
-    if (in_place && alx_file_tell(handle->file, err) != ALX_OK) {
+    if (in_place && alx_file_publish(handle->file, err) != ALX_OK) {
         return err->code;
     }
     return alx_fs_find_grown(handle->writers->fs, id != 0 ? id : handle->first_id,
@@ -510,7 +510,7 @@ void writer_keep_written(struct writer_handle *handle)
 {
     struct alx_error err;
 
-    if (alx_file_own(handle->file, &err) != ALX_OK) {
+    if (alx_file_copy_base(handle->file, &err) != ALX_OK) {
         LOG_ERROR("event=keep_open_failed path=%s error=\"%s\"", log_text(handle->path),
                   log_text(err.message));
     }
@@ -735,7 +735,7 @@ static enum alx_code complete_once(struct writer_handle *handle, bool *out_again
         if (code != ALX_OK && (was_restarted(err) || can_complete_later(handle, err))) {
             struct alx_error ignored; /* then nothing is kept */
 
-            (void)!alx_file_own(file, &ignored);
+            (void)!alx_file_copy_base(file, &ignored);
         }
         keep_staging(handle, file);
     }
@@ -743,7 +743,7 @@ static enum alx_code complete_once(struct writer_handle *handle, bool *out_again
         code = alx_file_put_in_place(file, handle->path, &existing, err);
     }
     if ((code == ALX_UNAVAILABLE || code == ALX_CANCELLED) && !was_restarted(err) &&
-        alx_file_is_left(file)) {
+        alx_file_is_orphaned(file)) {
         return leave_to_worker(handle, file, err);
     }
     free(handle->temp_path);
@@ -788,7 +788,7 @@ static enum alx_code complete(struct writer_handle *handle, struct alx_error *er
         code = code == ALX_OK ? complete_once(handle, &again, err) : code;
     }
     if (code != ALX_OK && !handle->apart) {
-        if (session_was_answered()) { /* no close(2) will tell */
+        if (session_has_replied()) { /* no close(2) will tell */
             LOG_ERROR("event=file_not_completed path=%s error=\"%s\"", log_text(handle->path),
                       log_text(err->message));
         }
@@ -899,7 +899,7 @@ enum alx_code writer_settle(struct writer_handle *handle, struct alx_error *err)
     session_must_finish(-1);
     code = settle_handle(handle, err);
     session_may_give_up();
-    if (code == ALX_OK && session_was_answered()) {
+    if (code == ALX_OK && session_has_replied()) {
         code = alx_fail_posix(err, ALX_CANCELLED, EINTR, "interrupted");
     }
     return code;

@@ -605,7 +605,7 @@ static enum alx_code write_locked(struct writer_handle *handle, const void *data
         handle->length_bytes = (int64_t)(offset_bytes + length_bytes);
     }
     code = writer_ensure_file(handle, now_bytes, offset_bytes < now_bytes, err);
-    if (code != ALX_OK && handle->appends && writer_may_begin_anew(handle, err)) {
+    if (code != ALX_OK && handle->appends && writer_may_restart(handle, err)) {
         code = writer_begin_on_newest(handle, err);
         offset_bytes = handle->appended_at_bytes;
     }
@@ -652,7 +652,7 @@ enum alx_code writer_handle_write(struct writer_handle *handle, const void *data
                               : code;
     }
     session_may_give_up();
-    if (code != ALX_OK && session_was_answered()) { /* its close(2) tells */
+    if (code != ALX_OK && session_has_replied()) { /* its close(2) tells */
         writer_note_error(handle, err);
     }
     writer_unlock(handle);
@@ -737,7 +737,7 @@ enum alx_code writer_handle_truncate(struct writer_handle *handle, uint64_t leng
         code = code == ALX_OK ? truncate_locked(handle, length_bytes, err) : code;
     }
     session_may_give_up();
-    if (session_was_answered()) {
+    if (session_has_replied()) {
         if (code != ALX_OK) { /* its close(2) tells */
             writer_note_error(handle, err);
         }
@@ -824,7 +824,7 @@ enum alx_code writer_handle_set_length(struct writer_handle *handle, enum open_m
         writer_unlock(handle);
     }
     writer_handle_release(handle, mode, false);
-    return code == ALX_OK && session_was_answered()
+    return code == ALX_OK && session_has_replied()
                ? alx_fail_posix(err, ALX_CANCELLED, EINTR, "interrupted")
                : code;
 }

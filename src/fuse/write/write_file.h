@@ -105,7 +105,7 @@ struct written {
     uint64_t length_bytes;
     int64_t modified_ns, changed_ns; /* ALX_TIME_LEAVE: as the namespace has them */
 };
-bool writers_look(struct writers *writers, struct node *node, struct written *out);
+bool writers_get_written(struct writers *writers, struct node *node, struct written *out);
 /* Is it open for writing, and may others have moved it since without that its node has heard of it? */
 bool writers_may_be_moved(struct writers *writers, struct node *node);
 /* The file that is open for writing, wherever it is by now. NOT_FOUND: nowhere, or it is not open so. */

@@ -203,7 +203,7 @@ bool writer_is_behind(struct writer_handle *handle);
 /* After so many tries others are told to wait: he will come to an end with the next one, or with one after that. */
 void writer_take_turn(const struct writer_handle *handle, unsigned tries);
 /* writer_begin() has failed, since another client has changed the file just now. */
-bool writer_may_begin_anew(const struct writer_handle *handle, const struct alx_error *err);
+bool writer_may_restart(const struct writer_handle *handle, const struct alx_error *err);
 /* As writer_begin(), to append. What is newer, or comes meanwhile, is taken as it is. If another client goes on
  * writing it for long, the new content is handle->apart. */
 ALX_MUST_USE enum alx_code writer_begin_on_newest(struct writer_handle *handle,

@@ -290,7 +290,7 @@ static bool is_transient(const struct alx_error *err)
     return err->code == ALX_ABORTED || err->posix == ESTALE || err->posix == EBUSY;
 }
 
-bool writer_may_begin_anew(const struct writer_handle *handle, const struct alx_error *err)
+bool writer_may_restart(const struct writer_handle *handle, const struct alx_error *err)
 {
     return handle->file == NULL && handle->error.code == ALX_OK && is_transient(err);
 }
@@ -301,7 +301,7 @@ void writer_take_turn(const struct writer_handle *handle, unsigned tries)
     struct alx_error ignored; /* then it is tried without one, as before */
 
     if (tries >= TRIES_WITHOUT_TURN) {
-        (void)!alx_fs_take_turn(handle->writers->fs, handle->path,
+        (void)!alx_fs_lock_replace(handle->writers->fs, handle->path,
                                 TURN_MS << (longer < TURN_DOUBLED_MAX ? longer : TURN_DOUBLED_MAX),
                                 &ignored);
     }
@@ -510,7 +510,7 @@ static bool must_complete(const struct writer_handle *handle)
 {
     return handle->owed ||
            (handle->file != NULL && (handle->appends || !alx_file_has_cache_handle(handle->file) ||
-                                     alx_file_is_forgotten(handle->file)));
+                                     alx_file_is_lost(handle->file)));
 }
 
 /* Claim the file @file_id for what is being written, once. */
@@ -534,7 +534,7 @@ static enum alx_code secure_staging_file(struct writer_handle *handle, struct al
     int64_t id = writer_existing_id(handle);
     enum alx_code code = alx_file_make_recoverable(handle->file, handle->path, id, err);
 
-    if (code == ALX_UNIMPLEMENTED || (code != ALX_OK && alx_file_is_forgotten(handle->file))) {
+    if (code == ALX_UNIMPLEMENTED || (code != ALX_OK && alx_file_is_lost(handle->file))) {
         return writer_settle(handle, err);
     }
     return code == ALX_OK && id != 0 ? claim_file(handle, id, err) : code;
@@ -559,7 +559,7 @@ static enum alx_code keep_synced(struct writer_handle *handle, struct alx_error 
         }
     } else if (handle->file != NULL) {
         /* It has its place already. Should this mount die, the worker completes it, if the master knows it. */
-        code = alx_file_tell(handle->file, err);
+        code = alx_file_publish(handle->file, err);
         code = code == ALX_OK ? check_place(handle, err) : code;
         if (code == ALX_OK && handle->old != NULL) { /* else its UFS version would be restored */
             code = claim_file(handle, alx_file_status(handle->file)->file_id, err);

@@ -23,7 +23,7 @@ static enum alx_code complete_to_read(struct writer_handle *handle, struct alx_e
     session_must_finish(-1);
     code = writer_complete_sent(handle, err);
     session_may_give_up();
-    return code == ALX_OK && session_was_answered()
+    return code == ALX_OK && session_has_replied()
                ? alx_fail_posix(err, ALX_CANCELLED, EINTR, "interrupted")
                : code;
 }
@@ -87,7 +87,7 @@ bool writers_read(struct writers *writers, struct node *node, void *data, size_t
     return true;
 }
 
-bool writers_look(struct writers *writers, struct node *node, struct written *out)
+bool writers_get_written(struct writers *writers, struct node *node, struct written *out)
 {
     struct writer_handle *handle = writer_of_node(writers, node);
     struct stat status;

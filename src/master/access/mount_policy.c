@@ -47,7 +47,7 @@ static bool is_normalised(const char *uri)
     const char *at = authority == NULL ? uri : authority + 3 + strcspn(authority + 3, "/");
 
     if (uri[0] != '/' && (authority == NULL || authority[3] == '\0' ||
-                          strpbrk(uri, "%?#;\\") != NULL || ufs_abilities_of_uri(uri) == NULL)) {
+                          strpbrk(uri, "%?#;\\") != NULL || ufs_capabilities_of_uri(uri) == NULL)) {
         return false;
     }
     while (at[0] == '/' && at[1] != '\0') {

@@ -212,7 +212,7 @@ static void rotate(const char *path)
 {
     static _Atomic long long complained_ms;
 
-    if (!log_file_put_aside(path, OLD_FILES) && log_every(&complained_ms, COMPLAIN_MS)) {
+    if (!log_file_rotate(path, OLD_FILES) && log_every(&complained_ms, COMPLAIN_MS)) {
         LOG_WARN("event=audit_log_not_rotated path=%s error=\"%s\"", path, strerror(errno));
     }
 }

@@ -120,7 +120,7 @@ static void worker_apply_heartbeat(struct block_master *blocks, struct worker *w
     worker->idle_beats = worker->leaving && request->writes == 0 ? worker->idle_beats + 1 : 0;
     worker->directory_bytes = request->directorybytes;
     worker->contact_ms = block_now_ms(blocks);
-    worker->untold -= worker->untold > 0;
+    worker->unreported_beats -= worker->unreported_beats > 0;
     map_deinit(&worker->newest); /* its next block list will include them */
     for (size_t i = 0; i < request->n_usedbytesontiers; i++) {
         (void)worker_set_tier_used(worker, text_or_empty(request->usedbytesontiers[i]->key),
@@ -137,7 +137,7 @@ static void worker_apply_heartbeat(struct block_master *blocks, struct worker *w
             if (worker_add_lost(worker, text_or_empty(request->loststorage[i]->key),
                                 list->storage[j])) {
                 blocks->losses++;
-                worker->untold = UNTOLD_BEATS; /* until its blocks are reported as removed */
+                worker->unreported_beats = REPORT_BEATS; /* until its blocks are reported as removed */
             }
         }
     }

@@ -17,7 +17,7 @@
 
 #define NAME_BYTES 32u
 #define LOST_STORAGE_MAX 256u /* lost directories recorded per worker */
-#define UNTOLD_BEATS 2u       /* the second heartbeat is sent after the first was processed */
+#define REPORT_BEATS 2u       /* the second heartbeat is sent after the first was processed */
 #define BLOCK_BATCH 4096u     /* ids processed at a time */
 #define BLOCK_IDLE_BEATS 2u   /* likewise: the second reports the last block */
 
@@ -55,7 +55,7 @@ struct worker {
     uint64_t directory_bytes; /* size of its largest directory; 0: not reported */
     uint64_t damaged_pages;   /* as reported by heartbeats */
     unsigned idle_beats;      /* while leaving: heartbeats since its last write ended */
-    unsigned untold;          /* heartbeats until the changes during registration are known */
+    unsigned unreported_beats;          /* heartbeats until the changes during registration are known */
     struct map to_remove;     /* block ids to remove, until it confirms */
     size_t removal_turn;      /* selects the next part of them */
     size_t removal_cursor;    /* for very many: where the last part ended */

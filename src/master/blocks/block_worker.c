@@ -213,7 +213,7 @@ void worker_set_live(struct block_master *blocks, struct worker *worker, uint16_
     worker->state = WORKER_LIVE;
     blocks->registrations++;
     (void)map_remove(&blocks->expected, (uint64_t)worker->id);
-    worker->untold = UNTOLD_BEATS;
+    worker->unreported_beats = REPORT_BEATS;
     worker->leaving = false; /* set by its heartbeats */
     worker->directory_bytes = 0;
     worker->idle_beats = 0;
@@ -524,7 +524,7 @@ uint64_t block_master_losses(struct block_master *blocks)
         const struct worker *worker = slot.value;
 
         complete = worker->registering == 0 && worker->state != WORKER_PENDING &&
-                   (worker->state != WORKER_LIVE || worker->untold == 0);
+                   (worker->state != WORKER_LIVE || worker->unreported_beats == 0);
         /* Blocks that were committed at the former leader come with a later heartbeat. */
         complete = complete && (timed_out || worker->state != WORKER_LIVE ||
                                 worker->reported_ms >= blocks->serving_ms);

@@ -72,7 +72,7 @@ static enum alx_code set_in_ufs(struct fs_call *call, const struct setting *sett
         .mtime_ns = setting->change.has_modification_ms
                         ? times_from_ms(setting->change.modification_ms,
                                         setting->change.modification_rest_ns)
-                        : UFS_TIME_LEAVE,
+                        : UFS_TIME_UNCHANGED,
         .owner_required = setting->owner_in_ufs,
     };
     const char *ufs_path = call->ufs_path;
@@ -95,7 +95,7 @@ static enum alx_code set_in_ufs(struct fs_call *call, const struct setting *sett
         ufs_path = joined;
     }
     *out_fingerprint = NULL;
-    if (!ufs_keeps(call->ufs, &attributes)) {
+    if (!ufs_stores_attributes(call->ufs, &attributes)) {
         return ALX_OK;
     }
     bool known = target->directory ||
@@ -288,7 +288,7 @@ static void attributes_set(struct fs_call *call)
         persist_kick(call->master->persist);
     }
     if (setting->recursive || setting->went_below) {
-        fs_when_all_told(call, fs_reply_empty);
+        fs_when_all_acked(call, fs_reply_empty);
     } else {
         fs_reply_empty(call);
     }
@@ -469,7 +469,7 @@ static enum alx_code check_target(struct fs_call *call, struct target *out, bool
 
     namespace_rdlock(call->master->ns);
     /* A TTL applies to a link itself, not to its target. */
-    enum alx_code code = setting->change.has_ttl_ms ? fs_lookup_meant(call, call->path, &found)
+    enum alx_code code = setting->change.has_ttl_ms ? fs_lookup_nofollow(call, call->path, &found)
                                                     : fs_lookup(call, call->path, &found);
     if (code == ALX_OK) {
         code = check_permission(call, setting, &found.inode, call->path);
@@ -538,7 +538,7 @@ static void attributes_fresh(struct fs_call *call)
     repeated = fs_done_before(call, setting->common);
     namespace_rdunlock(call->master->ns);
     if (repeated) { /* a retry; the inode may have changed or gone since */
-        fs_when_told(call, fs_reply_empty);
+        fs_when_acked(call, fs_reply_empty);
     } else if (check_target(call, &target, &on_ufs) != ALX_OK) {
         fs_fail(call);
     } else if (on_ufs && !target.directory && !call->changing) {
@@ -583,7 +583,7 @@ static struct setting *setting_new(struct fs_call *call, const char *path)
     }
     alluxd__journal__set_attributes__init(&setting->change);
     call->state = setting;
-    return fs_take_path(call, path, &call->path) ? setting : NULL;
+    return fs_parse_path(call, path, &call->path) ? setting : NULL;
 }
 
 static void setting_start(struct fs_call *call)

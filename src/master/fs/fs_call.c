@@ -34,7 +34,7 @@ static void run_step(struct fs_call *call, fs_step_fn step)
     uint64_t before = trace_set_request(rpc_call_trace(call->rpc));
 
     (void)namespace_watch(&call->unread);
-    namespace_use_memory_only(memory_only ? &call->far : NULL);
+    namespace_use_memory_only(memory_only ? &call->misses : NULL);
     step(call);
     (void)trace_set_request(before);
     (void)namespace_watch(NULL); /* the call may be gone */
@@ -56,8 +56,8 @@ static void fetch_misses(struct pool_job *job)
     struct fs_call *call = container_of(job, struct fs_call, job);
 
     ALX_ASSERT(!call->settled); /* a restart would apply the change twice */
-    namespace_fetch(call->master->ns, &call->far);
-    call->far.any = call->unread = false;
+    namespace_fetch(call->master->ns, &call->misses);
+    call->misses.any = call->unread = false;
     call->fetches++;
     reset_attempt(call);
     run_step(call, call->method->handle);
@@ -69,7 +69,7 @@ static bool fetched_first(struct fs_call *call)
 {
     struct alx_error full;
 
-    if (!call->far.any) {
+    if (!call->misses.any) {
         return false;
     }
     call->job.run = fetch_misses;
@@ -77,7 +77,7 @@ static bool fetched_first(struct fs_call *call)
     if (pool_submit(call->master->reads, &call->job, &full) == ALX_OK) {
         return true;
     }
-    call->far.any = false; /* the call fails, since its reads are incomplete */
+    call->misses.any = false; /* the call fails, since its reads are incomplete */
     return false;
 }
 
@@ -122,7 +122,7 @@ static void fs_release(struct fs_call *call)
     group_list_unref(call->caller.groups);
     call->caller.groups = NULL;
     fs_record_rpc(call->took_ns);
-    rpc_call_set_about(call->rpc, call->path);
+    rpc_call_set_subject(call->rpc, call->path);
 }
 
 bool fs_is_current(struct fs_call *call)
@@ -191,8 +191,8 @@ void fs_fail(struct fs_call *call)
     if (fetched_first(call)) {
         return;
     }
-    if (call->led_on) {
-        call->led_on = false;
+    if (call->link_followed) {
+        call->link_followed = false;
         reset_attempt(call);
         fs_run_in(call, call->master->names, call->method->handle);
         return;
@@ -336,7 +336,7 @@ void fs_call_start(struct master *master, struct rpc_call *rpc, const struct fs_
     }
     memset(call, 0, offsetof(struct fs_call, err));
     alx_error_clear(&call->err);
-    call->far.any = false;
+    call->misses.any = false;
     call->master = master;
     call->rpc = rpc;
     call->arena = arena;
@@ -362,7 +362,7 @@ void fs_call_start(struct master *master, struct rpc_call *rpc, const struct fs_
     }
 }
 
-bool fs_take_path(struct fs_call *call, const char *text, const char **out_path)
+bool fs_parse_path(struct fs_call *call, const char *text, const char **out_path)
 {
     char normal[PATH_BUFFER_BYTES];
 
@@ -370,7 +370,7 @@ bool fs_take_path(struct fs_call *call, const char *text, const char **out_path)
         fs_fail(call);
         return false;
     }
-    *out_path = fs_routed(call, normal);
+    *out_path = fs_resolved_path(call, normal);
     if (*out_path == normal) {
         *out_path = arena_strdup(call->arena, normal);
     }
@@ -436,7 +436,7 @@ static void on_synced(struct sync_request *request)
             fs_fail(call);
         }
     } else if (request->interval_ms >= 0) { /* the sync may have changed cached inodes */
-        fs_when_all_told(call, call->next);
+        fs_when_all_acked(call, call->next);
     } else {
         run_step(call, call->next);
     }
@@ -552,7 +552,7 @@ static void continue_locked(struct fs_call *call)
         (void)alx_fail(&call->err, ALX_CANCELLED, "the caller did not wait for the change");
         fs_fail(call);
     } else {
-        call->at_turn(call);
+        call->after_lock(call);
     }
 }
 
@@ -579,7 +579,7 @@ void fs_call_on_cancel(void *service, struct rpc_call *rpc)
     struct master *master = service;
 
     (void)rpc;
-    ufs_guard_heed_given_up(master->guard);
+    ufs_guard_wake_abandoned(master->guard);
 }
 
 void fs_lock_paths(struct fs_call *call, const char *path, const char *other, fs_step_fn next)
@@ -589,11 +589,11 @@ void fs_lock_paths(struct fs_call *call, const char *path, const char *other, fs
     }
     ALX_ASSERT(!call->changing); /* the guard has call->change in a list */
     register_ufs_wait(call, path);
-    call->at_turn = next;
+    call->after_lock = next;
     call->change = (struct ufs_change){.path = path,
                                        .other = other,
                                        .kind = UFS_CHANGE_TREE,
-                                       .turn = on_paths_locked,
+                                       .granted = on_paths_locked,
                                        .given_up = given_up};
     call->waits_since_ns = clock_mono_ns(clock_real());
     rpc_call_keep_waits(call->rpc);
@@ -670,29 +670,29 @@ void fs_restart(struct fs_call *call)
 
 static void on_acknowledged(struct watch_wait *wait)
 {
-    struct fs_call *call = container_of(wait, struct fs_call, told);
+    struct fs_call *call = container_of(wait, struct fs_call, ack_wait);
 
     run_step(call, call->next);
 }
 
-void fs_when_all_told(struct fs_call *call, fs_step_fn next)
+void fs_when_all_acked(struct fs_call *call, fs_step_fn next)
 {
     call->next = next;
-    call->told.done = on_acknowledged;
-    if (!watchers_wait_all(call->master->watchers, &call->told)) {
+    call->ack_wait.done = on_acknowledged;
+    if (!watchers_wait_all(call->master->watchers, &call->ack_wait)) {
         run_step(call, next);
     }
 }
 
-void fs_when_told(struct fs_call *call, fs_step_fn next)
+void fs_when_acked(struct fs_call *call, fs_step_fn next)
 {
     if (call->result.repeated) { /* the state of its invalidations is unknown */
-        fs_when_all_told(call, next);
+        fs_when_all_acked(call, next);
         return;
     }
     call->next = next;
-    call->told.done = on_acknowledged;
-    if (!watchers_wait(call->master->watchers, call->result.change, &call->told)) {
+    call->ack_wait.done = on_acknowledged;
+    if (!watchers_wait(call->master->watchers, call->result.change, &call->ack_wait)) {
         run_step(call, next);
     }
 }
@@ -715,7 +715,7 @@ static void on_proposed(struct proposal *proposal)
         return;
     }
     call->unseen = true;
-    fs_when_told(call, call->next);
+    fs_when_acked(call, call->next);
 }
 
 void fs_propose(struct fs_call *call, const Alluxd__Journal__Command *command, fs_step_fn applied)
@@ -761,7 +761,7 @@ static enum alx_code look_up(struct fs_call *call, const char *path, enum fs_las
                              struct namespace_lookup *out)
 {
     enum alx_code code = fs_walk(call, path, last, out);
-    const char *asked = fs_asked(call, path);
+    const char *asked = fs_requested_path(call, path);
 
     if (code != ALX_OK || out->found) {
         return code;
@@ -778,9 +778,9 @@ enum alx_code fs_lookup(struct fs_call *call, const char *path, struct namespace
     return look_up(call, path, FS_FOLLOW, out);
 }
 
-enum alx_code fs_lookup_meant(struct fs_call *call, const char *path, struct namespace_lookup *out)
+enum alx_code fs_lookup_nofollow(struct fs_call *call, const char *path, struct namespace_lookup *out)
 {
-    return look_up(call, path, FS_MEANT, out);
+    return look_up(call, path, FS_NOFOLLOW, out);
 }
 
 enum alx_code fs_lookup_for(struct fs_call *call, const char *path, unsigned bits,
@@ -899,7 +899,7 @@ void fs_reply_file_info(struct fs_call *call, const struct inode_view *inode,
                         const struct mount_view *mount, const char *path)
 {
     struct buf *out = scratch_buffer();
-    const char *asked = fs_asked(call, path);
+    const char *asked = fs_requested_path(call, path);
     struct inode_view named;
     struct file_info_source source = {.inode = inode,
                                       .path = asked,

@@ -44,7 +44,7 @@ struct fs_call {
     const struct fs_method *method;
     void *request; /* unpacked, of method->request's type */
     struct caller caller;
-    const char *path;                   /* what the handler works on; set by fs_take_path() */
+    const char *path;                   /* what the handler works on; set by fs_parse_path() */
     const char *subject;                /* audited instead of a path; may be NULL */
     const char *target;                 /* destination, for the audit log; may be NULL */
     bool audited;                       /* the audit log was on when the call started */
@@ -57,7 +57,7 @@ struct fs_call {
     const char *for_user;                  /* RequestExtension.user; NULL: no impersonation */
     struct fs_route routes[FS_ROUTES_MAX]; /* fs_links.c */
     unsigned route_count, links_followed;
-    bool led_on;             /* a link was followed: restart the handler */
+    bool link_followed;             /* a link was followed: restart the handler */
     void *state;             /* private to the handler */
     struct ufs_mount *mount; /* referenced while a job runs on it */
     struct ufs *ufs;         /* opened by fs_run_on_mount() */
@@ -66,16 +66,16 @@ struct fs_call {
     bool waits;
     struct ufs_change change; /* fs_change_begin() */
     bool changing;
-    fs_step_fn at_turn;             /* next step of fs_lock_paths() */
+    fs_step_fn after_lock;             /* next step of fs_lock_paths() */
     bool settled;                   /* the journal has decided, so leadership no longer matters */
     struct namespace_result result; /* in the step after fs_propose() */
     void *locating;                 /* private to fs_locate_blocks() */
-    struct watch_wait told;         /* private to fs_when_told() */
+    struct watch_wait ack_wait;         /* private to fs_when_acked() */
     /* fs_delegate.h */
     uint64_t changed_directories[2];       /* fs_begin_change(); 0: none */
     Alluxd__Posix__Delegation *delegation; /* fs_delegate(): for the reply; NULL: none */
     Alluxd__Posix__Containers *containers;
-    fs_step_fn after_lending;
+    fs_step_fn after_delegation;
     struct list_node delay;
     uint64_t delay_until_ms;
     /* Private to fs_call.c. */
@@ -91,7 +91,7 @@ struct fs_call {
     bool unread; /* a metastore read failed: all lookups are invalid */
     /* The fields below are large and rarely used, so they are not zeroed. */
     struct alx_error err;        /* set by the handler on failure */
-    struct metastore_misses far; /* what to fetch before restarting the handler */
+    struct metastore_misses misses; /* what to fetch before restarting the handler */
     struct sync_request sync;
     struct proposal proposal;
 };
@@ -136,7 +136,7 @@ void fs_audit(struct fs_call *call, bool succeeded);
 
 /* Normalize a request path (NULL is invalid) into the arena, or return what its links resolved to.
  * Returns false if the call has failed. */
-bool fs_take_path(struct fs_call *call, const char *text, const char **out_path);
+bool fs_parse_path(struct fs_call *call, const char *text, const char **out_path);
 
 /* Sync @path with the UFS as needed, then continue with @next: at once if it is fresh, otherwise
  * from the mount's pool, after clients have invalidated what changed. A UFS error fails the
@@ -173,13 +173,13 @@ void fs_lock_paths(struct fs_call *call, const char *path, const char *other, fs
 void fs_restart(struct fs_call *call);
 
 /* Propose a change. @applied, which must be quick, runs with call->result once the change is made
- * and fs_when_told() has passed. ABORTED restarts the handler; other errors fail the call. */
+ * and fs_when_acked() has passed. ABORTED restarts the handler; other errors fail the call. */
 void fs_propose(struct fs_call *call, const Alluxd__Journal__Command *command, fs_step_fn applied);
 /* Continue with @next, possibly on another thread, once all clients have invalidated what the
  * change of call->result affects. */
-void fs_when_told(struct fs_call *call, fs_step_fn next);
+void fs_when_acked(struct fs_call *call, fs_step_fn next);
 /* The same for all changes so far. */
-void fs_when_all_told(struct fs_call *call, fs_step_fn next);
+void fs_when_all_acked(struct fs_call *call, fs_step_fn next);
 /* Blocking form of fs_propose() for pool threads; does not wait for invalidations. Returns false if
  * the call was consumed. @undo (may be NULL) then ran first if the change was certainly not made.
  * @undo must not touch call->err. */
@@ -204,16 +204,16 @@ bool fs_begun_before(const struct fs_call *call,
 
 /* --- Lookups with the caller's permissions; under the namespace lock --- */
 
-/* permission_lookup() for a request path, following symbolic links as the caller asked. FS_MEANT
+/* permission_lookup() for a request path, following symbolic links as the caller asked. FS_NOFOLLOW
  * does not follow the last component. The lookup fails at a link; fs_fail() then restarts the
- * handler, and fs_take_path() returns the resolved path. */
-enum fs_last { FS_FOLLOW, FS_MEANT };
+ * handler, and fs_parse_path() returns the resolved path. */
+enum fs_last { FS_FOLLOW, FS_NOFOLLOW };
 ALX_MUST_USE enum alx_code fs_walk(struct fs_call *call, const char *path, enum fs_last last,
                                    struct namespace_lookup *out);
 /* Return the path that the request used for the resolved @path. */
-const char *fs_asked(const struct fs_call *call, const char *path);
+const char *fs_requested_path(const struct fs_call *call, const char *path);
 /* Return what @path has resolved to so far. */
-const char *fs_routed(const struct fs_call *call, const char *path);
+const char *fs_resolved_path(const struct fs_call *call, const char *path);
 
 /* Get the path of the inode @id.
  * NOT_FOUND          no such inode
@@ -224,7 +224,7 @@ ALX_MUST_USE enum alx_code fs_path_of_id(struct fs_call *call, uint64_t id,
 ALX_MUST_USE enum alx_code fs_lookup(struct fs_call *call, const char *path,
                                      struct namespace_lookup *out);
 /* As fs_lookup(), without following a final link. */
-ALX_MUST_USE enum alx_code fs_lookup_meant(struct fs_call *call, const char *path,
+ALX_MUST_USE enum alx_code fs_lookup_nofollow(struct fs_call *call, const char *path,
                                            struct namespace_lookup *out);
 /* As fs_lookup(), and require the permission @bits on the inode. */
 ALX_MUST_USE enum alx_code fs_lookup_for(struct fs_call *call, const char *path, unsigned bits,

@@ -37,7 +37,7 @@ void fs_check_consistency(struct fs_call *call)
     const Alluxio__Grpc__File__CheckConsistencyPRequest *request = call->request;
     struct namespace_lookup lookup;
 
-    if (!fs_take_path(call, request->path, &call->path)) {
+    if (!fs_parse_path(call, request->path, &call->path)) {
         return;
     }
     namespace_rdlock(call->master->ns);

@@ -27,7 +27,7 @@ static enum alx_code check_request(struct fs_call *call)
     if (call->path == NULL) {
         return alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
-    code = fs_lookup_meant(call, call->path, &found);
+    code = fs_lookup_nofollow(call, call->path, &found);
     if (code == ALX_OK) {
         code = fs_check_rewritable(call, &found.inode, call->path);
     }

@@ -93,7 +93,7 @@ static enum alx_code check_path(struct fs_call *call, struct create *create, boo
     struct namespace_lookup found;
     struct inode_view parent;
     bool existing = create->overwrite || create->allow_exists; /* an existing inode is acceptable */
-    enum alx_code code = fs_walk(call, create->path, existing ? FS_FOLLOW : FS_MEANT, &found);
+    enum alx_code code = fs_walk(call, create->path, existing ? FS_FOLLOW : FS_NOFOLLOW, &found);
 
     *out_there = create->replaces = false; /* this may be a second lookup */
     if (code == ALX_OK) {
@@ -379,7 +379,7 @@ static void reply_made(struct fs_call *call)
         fs_reply(call, &reply.base);
         return;
     }
-    if (create->directory && !create->tell_info) {
+    if (create->directory && !create->reply_with_info) {
         fs_reply_empty(call);
         return;
     }
@@ -442,7 +442,7 @@ static enum alx_code make_directories(struct fs_call *call, struct create *creat
 {
     const char *name = create->missing;
     struct ufs_attributes attributes = {
-        .owner = create->owner, .group = create->group, .mtime_ns = UFS_TIME_LEAVE};
+        .owner = create->owner, .group = create->group, .mtime_ns = UFS_TIME_UNCHANGED};
     char at[PATH_BUFFER_BYTES], fingerprint[FINGERPRINT_BYTES];
     size_t made_count = 0;
 
@@ -543,7 +543,7 @@ static void propose_made(struct fs_call *call)
         LOG_WARN("event=directories_not_persisted path=%s error=%s action=persist_later",
                  log_text(call->path), log_text(err.message));
     }
-    fs_when_told(call, made);
+    fs_when_acked(call, made);
 }
 
 static void create_through(struct fs_call *call)
@@ -586,7 +586,7 @@ static void create_fresh(struct fs_call *call)
     if (code != ALX_OK) {
         fs_fail(call);
     } else if (repeated) {
-        fs_when_told(call, reply_made);
+        fs_when_acked(call, reply_made);
     } else if (there) {
         reply_made(call);
     } else if (needs_lock && !call->changing) {

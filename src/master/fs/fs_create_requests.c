@@ -180,7 +180,7 @@ static struct create *create_new(struct fs_call *call, const char *path)
         return NULL;
     }
     alluxd__journal__optional_attrs__init(&create->opt_attrs);
-    if (!fs_take_path(call, path, &create->path)) {
+    if (!fs_parse_path(call, path, &create->path)) {
         return NULL;
     }
     call->path = create->path;
@@ -326,7 +326,7 @@ void fs_make_directory(struct fs_call *call)
         return;
     }
     create->delegation = request->delegation;
-    create->tell_info = true;
+    create->reply_with_info = true;
     if (parse_directory_options(call, create, request->options) != ALX_OK) {
         fs_fail(call);
         return;

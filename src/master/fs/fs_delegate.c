@@ -147,7 +147,7 @@ static void add_names(struct fs_call *call)
             namespace_children(ns, (uint64_t)delegation->directory_id, after, views, NAMES_PAGE);
         if (delegation->names == NULL || delegation->n_names + count > NAMES_MAX) {
             namespace_rdunlock(ns);
-            delegations_take_back(call->master->delegations, (uint64_t)delegation->directory_id);
+            delegations_revoke(call->master->delegations, (uint64_t)delegation->directory_id);
             call->delegation = NULL;
             break;
         }
@@ -160,7 +160,7 @@ static void add_names(struct fs_call *call)
         }
         namespace_rdunlock(ns);
     } while (count == NAMES_PAGE);
-    call->after_lending(call);
+    call->after_delegation(call);
 }
 
 /* Return true, and fill @out, if the caller may create files in the directory locally. Directories
@@ -230,7 +230,7 @@ void fs_delegate(struct fs_call *call, uint64_t directory_id, uint64_t client,
 {
     struct master *master = call->master;
     Alluxd__Posix__Delegation *delegation;
-    enum delegation_answer answer;
+    enum delegation_result answer;
     char path[PATH_BUFFER_BYTES];
 
     fs_end_change(call); /* so that this call does not block its own grant */
@@ -260,7 +260,7 @@ void fs_delegate(struct fs_call *call, uint64_t directory_id, uint64_t client,
     call->delegation = delegation;
     give_containers(call, wanted);
     if (delegation->names_told && !is_empty(master->ns, directory_id)) {
-        call->after_lending = next;
+        call->after_delegation = next;
         fs_run_in(call, master->lists, add_names);
     } else {
         next(call);

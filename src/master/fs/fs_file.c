@@ -57,7 +57,7 @@ void fs_get_new_block_id(struct fs_call *call)
     struct namespace_lookup found;
     uint64_t file_id = 0;
 
-    if (!fs_take_path(call, request->path, &call->path)) {
+    if (!fs_parse_path(call, request->path, &call->path)) {
         return;
     }
     namespace_rdlock(call->master->ns);
@@ -201,7 +201,7 @@ static bool resolve_written_path(struct fs_call *call)
     bool repeated;
 
     if (text == NULL || sscanf(text, ID_WRITTEN, &file_id) != 1) {
-        return fs_take_path(call, request->path, &call->path);
+        return fs_parse_path(call, request->path, &call->path);
     }
     namespace_rdlock(call->master->ns);
     code = fs_path_of_id(call, file_id, path);
@@ -219,7 +219,7 @@ static bool resolve_written_path(struct fs_call *call)
         fs_fail(call);
         return false;
     }
-    return fs_take_path(call, path, &call->path);
+    return fs_parse_path(call, path, &call->path);
 }
 
 void fs_complete_file(struct fs_call *call)
@@ -321,7 +321,7 @@ static enum alx_code check_scheduled(struct fs_call *call, struct scheduling *sc
                         "Cannot persist an incomplete Alluxio file: %.300s", call->path);
     }
     if (code == ALX_OK) {
-        const struct ufs_abilities *can = ufs_abilities_of_uri(found.mount.ufs_uri);
+        const struct ufs_capabilities *can = ufs_capabilities_of_uri(found.mount.ufs_uri);
 
         scheduling->id = found.inode.id;
         scheduling->persisted = found.inode.persistence == INODE_PERSISTED;
@@ -357,7 +357,7 @@ void fs_schedule_async_persistence(struct fs_call *call)
 {
     const Alluxio__Grpc__File__ScheduleAsyncPersistencePRequest *request = call->request;
 
-    if (fs_take_path(call, request->path, &call->path)) {
+    if (fs_parse_path(call, request->path, &call->path)) {
         fs_freshen(call, call->path, fs_freshness_of(call, SYNC_SELF, NULL, NULL), schedule_fresh);
     }
 }
@@ -512,7 +512,7 @@ void fs_free(struct fs_call *call)
 {
     const Alluxio__Grpc__File__FreePRequest *request = call->request;
 
-    if (fs_take_path(call, request->path, &call->path)) {
+    if (fs_parse_path(call, request->path, &call->path)) {
         fs_freshen(call, call->path,
                    fs_freshness_of(
                        call, SYNC_SELF,

@@ -352,7 +352,7 @@ static void add_done_files(struct files *files)
             files->count = before;
             files->page = 0;
             memory_read_begin(&read, ns);
-            end = load_walk_on(walk, ns, visit_file, files);
+            end = load_walk_continue(walk, ns, visit_file, files);
         } while (memory_read_retry(&read));
         walk->listed = true; /* the job has loaded it already */
     }

@@ -55,13 +55,13 @@ void fs_submit_plan(struct fs_call *call, const Alluxd__Jobs__Plan *plan, fs_ste
         fs_fail_memory(call);
         return;
     }
-    if (!fs_take_path(call, plan->path, &call->path)) {
+    if (!fs_parse_path(call, plan->path, &call->path)) {
         return;
     }
     if (plan->kind_case == ALLUXD__JOBS__PLAN__KIND_COPY) {
         const char *target;
 
-        if (!fs_take_path(call, plan->copy->target, &target)) {
+        if (!fs_parse_path(call, plan->copy->target, &target)) {
             return;
         }
         plan->copy->target = (char *)(uintptr_t)target;
@@ -190,7 +190,7 @@ void fs_get_jobs(struct fs_call *call)
 {
     const Alluxd__Jobs__GetJobsRequest *request = call->request;
 
-    if (request->path[0] == '\0' || fs_take_path(call, request->path, &call->path)) {
+    if (request->path[0] == '\0' || fs_parse_path(call, request->path, &call->path)) {
         fs_run_in(call, call->master->names, get_jobs_now);
     }
 }
@@ -258,7 +258,7 @@ static bool parse_description(struct fs_call *call,
         fs_fail(call);
         return false;
     }
-    return fs_take_path(call, description->path, &call->path);
+    return fs_parse_path(call, description->path, &call->path);
 }
 
 static struct jobs_filter load_at(const struct fs_call *call)

@@ -7,7 +7,7 @@
 #include "common/base/map.h"
 #include "master/fs/fs_call.h"
 
-const char *fs_routed(const struct fs_call *call, const char *path)
+const char *fs_resolved_path(const struct fs_call *call, const char *path)
 {
     for (unsigned i = 0; i < call->route_count; i++) {
         if (strcmp(call->routes[i].asked, path) == 0) {
@@ -17,7 +17,7 @@ const char *fs_routed(const struct fs_call *call, const char *path)
     return path;
 }
 
-const char *fs_asked(const struct fs_call *call, const char *path)
+const char *fs_requested_path(const struct fs_call *call, const char *path)
 {
     for (unsigned i = 0; i < call->route_count; i++) {
         if (strcmp(call->routes[i].path, path) == 0) {
@@ -50,9 +50,9 @@ static enum alx_code follow_links(struct fs_call *call, const char *path, bool l
     struct fs_route *known;
 
     if (code != ALX_OK) {
-        return alx_wrap(&call->err, "Path \"%.300s\"", fs_asked(call, path));
+        return alx_wrap(&call->err, "Path \"%.300s\"", fs_requested_path(call, path));
     }
-    if (!call->far.any) { /* after a cache miss the lookup is repeated anyway */
+    if (!call->misses.any) { /* after a cache miss the lookup is repeated anyway */
         const char *to = arena_strdup(call->arena, route.path);
 
         known = route_of(call, path);
@@ -61,7 +61,7 @@ static enum alx_code follow_links(struct fs_call *call, const char *path, bool l
         }
         known->path = to;
         call->links_followed = route.links;
-        call->led_on = true;
+        call->link_followed = true;
     }
     return alx_fail(&call->err, ALX_UNAVAILABLE, "%.300s leads elsewhere", path);
 }

@@ -183,7 +183,7 @@ enum alx_code fs_new_lister(struct fs_call *call, struct lister_options *options
     code = fs_walk(call, call->path, FS_FOLLOW, &found);
     namespace_rdunlock(call->master->ns);
     options->path = call->path;
-    options->shown_path = fs_asked(call, call->path);
+    options->shown_path = fs_requested_path(call, call->path);
     options->show_links = call->links != ALLUXD__POSIX__LINKS__LINKS_HIDDEN;
     return code != ALX_OK
                ? code
@@ -227,7 +227,7 @@ static void list_settled(struct fs_call *call, const char *path)
             found.found && found.inode.directory; /* not a link, which would restart the call */
         namespace_rdunlock(call->master->ns);
         options.path = call->path;
-        options.shown_path = fs_asked(call, call->path);
+        options.shown_path = fs_requested_path(call, call->path);
         options.show_links = call->links != ALLUXD__POSIX__LINKS__LINKS_HIDDEN;
         if (!directory || lister_new(call->master, &call->caller, &options, &stream->lister,
                                      &call->err) != ALX_OK) {
@@ -291,7 +291,7 @@ static bool parse_freshness(struct fs_call *call, const char *path,
 {
     bool recursive = options != NULL && options->recursive;
 
-    if (!fs_take_path(call, path, &call->path)) {
+    if (!fs_parse_path(call, path, &call->path)) {
         return false;
     }
     *out = fs_freshness_of(

@@ -225,8 +225,8 @@ static bool overlaps(const Alluxd__Journal__MountInfo *one, const Alluxd__Journa
     struct ufs_option *ones = plain_options(one->options, one->n_options);
     struct ufs_option *others = plain_options(other->options, other->n_options);
     bool result = ones == NULL || others == NULL ||
-                  ufs_places_overlap(&(struct ufs_place){one->ufs_uri, ones, one->n_options},
-                                     &(struct ufs_place){other->ufs_uri, others, other->n_options});
+                  ufs_locations_overlap(&(struct ufs_location){one->ufs_uri, ones, one->n_options},
+                                     &(struct ufs_location){other->ufs_uri, others, other->n_options});
 
     free(ones);
     free(others);
@@ -259,7 +259,7 @@ static enum alx_code check_overlap(struct fs_call *call, const struct mount_view
 static enum alx_code check_place(struct fs_call *call, uint64_t *out_parent_id)
 {
     struct namespace_lookup found;
-    enum alx_code code = fs_walk(call, call->path, FS_MEANT, &found);
+    enum alx_code code = fs_walk(call, call->path, FS_NOFOLLOW, &found);
 
     if (code != ALX_OK) {
         return code;
@@ -319,7 +319,7 @@ static enum alx_code check_prefix(struct fs_call *call, struct ufs *ufs,
     struct ufs *parent = NULL;
     bool any, found;
 
-    if (name == NULL || ufs_mounts_look_inside(ufs, &any, &ignored) != ALX_OK || any) {
+    if (name == NULL || ufs_mounts_has_entries(ufs, &any, &ignored) != ALX_OK || any) {
         return ALX_OK;
     }
     (void)snprintf(uri, sizeof(uri), "%.*s", (int)(name - mounting->ufs_uri), mounting->ufs_uri);
@@ -355,12 +355,12 @@ static enum alx_code probe_ufs(struct fs_call *call, struct ufs_status *out_stat
     }
     code = ufs_open(mounting->ufs_uri, options, mounting->option_count, &ufs, &call->err);
     if (code == ALX_OK) {
-        mounting->read_only = mounting->read_only || !ufs_abilities(ufs)->changes;
+        mounting->read_only = mounting->read_only || !ufs_capabilities(ufs)->changes;
         code = ufs_stat(ufs, "/", out_status, &call->err);
     }
     mounting->warning_count = 0;
     check_effects(call);
-    if (code == ALX_OK && mounting->old_id == 0 && !ufs_abilities(ufs)->directories) {
+    if (code == ALX_OK && mounting->old_id == 0 && !ufs_capabilities(ufs)->directories) {
         code = check_prefix(call, ufs, options);
     }
     if (code == ALX_OK && !mounting->read_only) {
@@ -373,7 +373,7 @@ static enum alx_code probe_ufs(struct fs_call *call, struct ufs_status *out_stat
 static void fill_info(const struct mounting *mounting, const char *path,
                       Alluxd__Journal__MountInfo *info)
 {
-    const struct ufs_abilities *can = ufs_abilities_of_uri(mounting->ufs_uri);
+    const struct ufs_capabilities *can = ufs_capabilities_of_uri(mounting->ufs_uri);
 
     info->has_mount_id = 1;
     info->mount_id = mounting->mount_id;
@@ -482,7 +482,7 @@ void fs_mount(struct fs_call *call)
         return;
     }
     call->state = mounting;
-    if (!fs_take_path(call, request->alluxiopath, &call->path)) {
+    if (!fs_parse_path(call, request->alluxiopath, &call->path)) {
         return;
     }
     if (!normalize_uri(text_or_empty(request->ufspath), mounting->ufs_uri,
@@ -548,7 +548,7 @@ static void forget_emptied(struct fs_call *call)
 {
     bool any;
 
-    if (ufs_mounts_look_inside(call->ufs, &any, &call->err) != ALX_OK) {
+    if (ufs_mounts_has_entries(call->ufs, &any, &call->err) != ALX_OK) {
         fs_fail(call);
     } else if (any) {
         reply_mounted(call);
@@ -642,7 +642,7 @@ void fs_unmount(struct fs_call *call)
         return;
     }
     call->state = mounting;
-    if (!fs_take_path(call, request->alluxiopath, &call->path)) {
+    if (!fs_parse_path(call, request->alluxiopath, &call->path)) {
         return;
     }
     namespace_rdlock(call->master->ns);
@@ -732,7 +732,7 @@ void fs_update_mount(struct fs_call *call)
         fs_fail(call);
         return;
     }
-    if (!fs_take_path(call, request->alluxiopath, &call->path)) {
+    if (!fs_parse_path(call, request->alluxiopath, &call->path)) {
         return;
     }
     namespace_rdlock(call->master->ns);

@@ -525,7 +525,7 @@ static enum alx_code finish_in_ufs(struct master *master, struct unfinished *mov
         return finish_hidden(master, ufs, move, err);
     }
     if (code == ALX_OK) {
-        code = ufs_abilities(ufs)->renames ? finish_rename(master, move->mount, ufs, move, err)
+        code = ufs_capabilities(ufs)->renames ? finish_rename(master, move->mount, ufs, move, err)
                                            : finish_copy(ufs, move, err);
     }
     if (code == ALX_OK && move->directory && !move->moved) { /* it was removed for the rename */

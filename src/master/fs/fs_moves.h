@@ -2,7 +2,7 @@
  * journal records a move before the UFS changes and until both are done. The next leader finishes
  * half-done moves. Until then both paths are locked against syncs and changes.
  *
- * - With native rename (ufs_abilities.renames), the UFS moves the file. One journal entry then
+ * - With native rename (ufs_capabilities.renames), the UFS moves the file. One journal entry then
  *   moves the inode and clears the record. Recovery rolls forward.
  * - Without it, the UFS copies, the journal moves the inode, and the originals are deleted.
  *   Recovery rolls back unless the journal has moved the inode.

@@ -100,7 +100,7 @@ static bool reply_status(struct fs_call *call, bool final)
         touch_id = wants_touch(call, &found.inode) ? found.inode.id : 0;
         struct master *master = call->master;
 
-        watchers_know(master->watchers, reader_of(request->options), &found.inode);
+        watchers_track_reader(master->watchers, reader_of(request->options), &found.inode);
         fs_count(FS_FILE_INFOS_GOT, 1);
         fs_reply_file_info(call, &found.inode, &found.mount, call->path);
         namespace_rdunlock(master->ns);
@@ -128,7 +128,7 @@ void fs_get_status(struct fs_call *call)
     const Alluxio__Grpc__File__GetStatusPRequest *request = call->request;
     const Alluxio__Grpc__File__GetStatusPOptions *options = request->options;
 
-    if (!fs_take_path(call, request->path, &call->path)) {
+    if (!fs_parse_path(call, request->path, &call->path)) {
         return;
     }
     struct fs_freshness freshness = fs_freshness_of(
@@ -166,7 +166,7 @@ void fs_exists(struct fs_call *call)
     const Alluxio__Grpc__File__ExistsPRequest *request = call->request;
     const Alluxio__Grpc__File__ExistsPOptions *options = request->options;
 
-    if (!fs_take_path(call, request->path, &call->path)) {
+    if (!fs_parse_path(call, request->path, &call->path)) {
         return;
     }
     fs_freshen(call, call->path,
@@ -199,7 +199,7 @@ void fs_check_access(struct fs_call *call)
 {
     const Alluxio__Grpc__File__CheckAccessPRequest *request = call->request;
 
-    if (!fs_take_path(call, request->path, &call->path)) {
+    if (!fs_parse_path(call, request->path, &call->path)) {
         return;
     }
     fs_freshen(call, call->path,
@@ -359,7 +359,7 @@ struct partial {
  * outside. */
 static bool parse_start_after(struct fs_call *call, const char *start_after, const char **out)
 {
-    const char *rest = start_after, *listed = fs_asked(call, call->path);
+    const char *rest = start_after, *listed = fs_requested_path(call, call->path);
     char normal[PATH_BUFFER_BYTES];
     bool valid = true;
 

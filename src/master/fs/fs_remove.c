@@ -111,7 +111,7 @@ static void propose_or_undo(struct fs_call *call)
     Alluxd__Journal__Command command = delete_command(call, &change);
 
     if (fs_change(call, &command, restore_directory)) {
-        fs_when_told(call, removed);
+        fs_when_acked(call, removed);
     }
 }
 
@@ -509,7 +509,7 @@ static enum alx_code check_version(struct fs_call *call, const struct inode_view
 static enum alx_code check_removal(struct fs_call *call, struct removal *removal)
 {
     struct namespace_lookup found;
-    enum alx_code code = fs_lookup_meant(call, call->path, &found);
+    enum alx_code code = fs_lookup_nofollow(call, call->path, &found);
     const struct inode_view *inode = &found.inode;
 
     if (code != ALX_OK) {
@@ -558,7 +558,7 @@ static enum alx_code check_removal(struct fs_call *call, struct removal *removal
     removal->kept = (struct ufs_attributes){.owner = arena_strdup(call->arena, inode->owner),
                                             .group = arena_strdup(call->arena, inode->group),
                                             .mode = (int32_t)inode->mode,
-                                            .mtime_ns = UFS_TIME_LEAVE};
+                                            .mtime_ns = UFS_TIME_UNCHANGED};
     return code;
 }
 
@@ -678,7 +678,7 @@ static void remove_fresh(struct fs_call *call)
         return;
     }
     if (repeated) {
-        fs_when_told(call, fs_reply_empty);
+        fs_when_acked(call, fs_reply_empty);
     } else if (needs_path_lock(removal) && !call->changing) {
         fs_lock_paths(call, call->path, NULL, remove_fresh);
     } else if (removal->directory && !begin_change(call, removal)) {
@@ -722,7 +722,7 @@ static void unmount_then_remove(struct fs_call *call)
     struct namespace_lookup found;
 
     namespace_rdlock(call->master->ns);
-    enum alx_code code = fs_lookup_meant(call, call->path, &found);
+    enum alx_code code = fs_lookup_nofollow(call, call->path, &found);
     bool was_mount = code == ALX_OK && found.inode.mount_point;
     if (code == ALX_OK) {
         code = fs_check_parent_writable(call, &found.inode, call->path);
@@ -790,7 +790,7 @@ void fs_remove(struct fs_call *call)
         fs_fail_memory(call);
         return;
     }
-    if (!fs_take_path(call, request->path, &call->path)) {
+    if (!fs_parse_path(call, request->path, &call->path)) {
         return;
     }
     removal->options = options_of(call);

@@ -80,7 +80,7 @@ static enum alx_code check_target(struct fs_call *call, const struct inode_view 
     struct renaming *renaming = call->state;
     struct namespace *ns = call->master->ns;
     struct inode_view parent;
-    enum alx_code code = fs_walk(call, renaming->to, FS_MEANT, target);
+    enum alx_code code = fs_walk(call, renaming->to, FS_NOFOLLOW, target);
 
     renaming->target_found = renaming->target_in_ufs = false; /* this may be a second lookup */
     renaming->target_stays = false;
@@ -148,7 +148,7 @@ static enum alx_code check_target(struct fs_call *call, const struct inode_view 
         .owner = arena_strdup(call->arena, target->inode.owner),
         .group = arena_strdup(call->arena, target->inode.group),
         .mode = (int32_t)(target->inode.mode),
-        .mtime_ns = UFS_TIME_LEAVE,
+        .mtime_ns = UFS_TIME_UNCHANGED,
     };
     enum persist_stage stage = persist_stage(call->master->persist, &target->inode);
     bool in_ufs = inode_is_in_ufs(&target->inode) || stage == PERSIST_MAY_BE_DONE;
@@ -172,7 +172,7 @@ static enum alx_code check_paths(struct fs_call *call)
 {
     struct renaming *renaming = call->state;
     struct namespace_lookup source, target;
-    enum alx_code code = fs_lookup_meant(call, call->path, &source);
+    enum alx_code code = fs_lookup_nofollow(call, call->path, &source);
 
     if (code != ALX_OK) {
         return code;
@@ -490,7 +490,7 @@ static bool propose_or_undo(struct fs_call *call)
     code = journal_change(call->master->journal, &command, &call->result, &call->err);
     if (code == ALX_OK) {
         delete_rest(call);
-        fs_when_told(call, rename_done);
+        fs_when_acked(call, rename_done);
         return true;
     }
     end_refused(call);
@@ -511,7 +511,7 @@ static void on_proposed(struct proposal *proposal)
 
     if (proposal->error.code == ALX_OK) {
         call->result = proposal->result;
-        fs_when_told(call, rename_done);
+        fs_when_acked(call, rename_done);
         return;
     }
     call->err = proposal->error;
@@ -582,7 +582,7 @@ static enum alx_code remove_target(struct fs_call *call)
     uint64_t random;
     enum alx_code code;
 
-    if (!renaming->directory && !ufs_abilities(call->ufs)->renames) {
+    if (!renaming->directory && !ufs_capabilities(call->ufs)->renames) {
         renaming->target_goes = true;
         return ALX_OK;
     }
@@ -636,7 +636,7 @@ static void propose_and_clean_up(struct fs_call *call)
 static enum alx_code check_may_delete(struct fs_call *call)
 {
     const struct renaming *renaming = call->state;
-    const struct ufs_abilities *can = ufs_abilities(call->ufs);
+    const struct ufs_capabilities *can = ufs_capabilities(call->ufs);
     char name[UFS_TEMPORARY_BYTES], path[PATH_BUFFER_BYTES];
     struct alx_error err; /* the copy reports other errors */
 
@@ -667,7 +667,7 @@ static enum alx_code rename_source(struct fs_call *call)
     if (code != ALX_OK) {
         return code;
     }
-    if (!ufs_abilities(call->ufs)->renames) {
+    if (!ufs_capabilities(call->ufs)->renames) {
         renaming->ufs_copied = true;
         ufs_guard_copies(call->master->guard, &call->change, true);
         code = ufs_copy(call->ufs, call->ufs_path, renaming->to_ufs_path, &call->err);
@@ -796,7 +796,7 @@ static void target_fresh(struct fs_call *call)
     } else if (code != ALX_OK) {
         fs_fail(call);
     } else if (repeated) {
-        fs_when_told(call, fs_reply_empty);
+        fs_when_acked(call, fs_reply_empty);
     } else if (renaming->nothing_to_do) {
         fs_reply_empty(call);
     } else if (in_ufs && renaming->how.commit != NULL) { /* the next leader could not recover it */
@@ -853,7 +853,7 @@ static void start_rename(struct fs_call *call, const char *from, const char *to,
     call->state = renaming;
     renaming->common = common;
     renaming->how = how;
-    if (!fs_take_path(call, from, &call->path) || !fs_take_path(call, to, &renaming->to)) {
+    if (!fs_parse_path(call, from, &call->path) || !fs_parse_path(call, to, &renaming->to)) {
         return;
     }
     call->target = renaming->to;
@@ -934,7 +934,7 @@ void fs_grow_file(struct fs_call *call)
                                      .mtime_ns =
                                          request->has_modification_time_ms
                                              ? times_from_ms(request->modification_time_ms, 0)
-                                             : UFS_TIME_LEAVE};
+                                             : UFS_TIME_UNCHANGED};
 
     if (request->rename == NULL || request->rename->existing_id == 0 ||
         request->rename->operation_id == NULL || !request->rename->grows ||

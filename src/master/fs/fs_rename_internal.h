@@ -10,7 +10,7 @@ struct fs_growth {
     uint64_t old_bytes; /* length before the append */
     const uint8_t *data;
     size_t length_bytes;
-    int64_t mtime_ns; /* or UFS_TIME_LEAVE */
+    int64_t mtime_ns; /* or UFS_TIME_UNCHANGED */
     /* An earlier try of this call, possibly on another master, may have appended part of it. */
     bool begun;
     const Alluxio__Grpc__File__FileSystemMasterCommonPOptions *common; /* of the call */

@@ -29,7 +29,7 @@ void restore_fill_command(struct restore *restore, struct namespace *ns, const c
     inode->has_length_bytes = inode->has_block_bytes = 1;
     inode->length_bytes = status->length_bytes;
     inode->block_bytes = restore->block_bytes;
-    if (status->mtime_ns != UFS_TIME_LEAVE) {
+    if (status->mtime_ns != UFS_TIME_UNCHANGED) {
         inode->has_modification_ms = inode->has_modification_rest_ns = 1;
         inode->modification_ms = times_to_ms(status->mtime_ns);
         inode->modification_rest_ns = times_rest_ns(status->mtime_ns);
@@ -90,7 +90,7 @@ static enum alx_code check_request(struct fs_call *call, struct restore *restore
 
     if (code == ALX_OK) {
         call->path = arena_strdup(call->arena, path);
-        code = call->path != NULL ? fs_lookup_meant(call, call->path, &found)
+        code = call->path != NULL ? fs_lookup_nofollow(call, call->path, &found)
                                   : alx_fail(&call->err, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
     if (code == ALX_OK) {
@@ -139,7 +139,7 @@ void fs_restore_file(struct fs_call *call)
     if (code != ALX_OK) {
         fs_fail(call);
     } else if (repeated) {
-        fs_when_told(call, reply_restored);
+        fs_when_acked(call, reply_restored);
     } else if (!call->changing) {
         fs_lock_paths(call, call->path, NULL, fs_restore_file);
     } else if (strcmp(call->path, call->change.path) != 0) { /* renamed while this call waited */

@@ -431,7 +431,7 @@ static const struct rpc_method methods[] = {
     POSIX_FOR_WORKERS(FindClient),
     {.path = POSIX_PATH(WatchChanges),
      .caller = RPC_CALLER_USER,
-     .flags = RPC_METHOD_WAITS,
+     .flags = RPC_METHOD_LONG_POLL,
      .on_unary = on_WatchChanges,
      .on_cancel = fs_call_on_cancel},
     JOB_MASTER(Cancel),

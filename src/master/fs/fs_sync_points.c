@@ -9,7 +9,7 @@ void fs_needs_sync(struct fs_call *call)
 {
     const Alluxio__Grpc__File__NeedsSyncRequest *request = call->request;
 
-    if (fs_take_path(call, request->path, &call->path)) {
+    if (fs_parse_path(call, request->path, &call->path)) {
         ufs_sync_mark_stale(call->master->sync, call->path);
         fs_reply_empty(call);
     }
@@ -113,7 +113,7 @@ void fs_start_sync(struct fs_call *call)
 {
     const Alluxio__Grpc__File__StartSyncPRequest *request = call->request;
 
-    if (fs_take_path(call, request->path, &call->path)) {
+    if (fs_parse_path(call, request->path, &call->path)) {
         fs_freshen(
             call, call->path,
             (struct fs_freshness){.depth = SYNC_SELF, .load = SYNC_LOAD_ONCE, .interval_ms = -1},
@@ -125,7 +125,7 @@ void fs_stop_sync(struct fs_call *call)
 {
     const Alluxio__Grpc__File__StopSyncPRequest *request = call->request;
 
-    if (fs_take_path(call, request->path, &call->path)) {
+    if (fs_parse_path(call, request->path, &call->path)) {
         set_point(call, check_stop,
                   request->options == NULL ? NULL : request->options->commonoptions, NULL);
     }

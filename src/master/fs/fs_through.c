@@ -46,7 +46,7 @@ static bool read_attributes(struct fs_call *call, struct fs_written *written)
 static void apply_attributes(struct fs_call *call, struct ufs_status *status)
 {
     const struct fs_written *written = call->state;
-    struct ufs_attributes attributes = {.mode = -1, .mtime_ns = UFS_TIME_LEAVE};
+    struct ufs_attributes attributes = {.mode = -1, .mtime_ns = UFS_TIME_UNCHANGED};
     bool set_ids = (written->mode & 06000) != 0; /* setuid and setgid need the right owner */
     struct alx_error err = {0};
 
@@ -59,7 +59,7 @@ static void apply_attributes(struct fs_call *call, struct ufs_status *status)
     if ((status->mode & 07777u) != written->mode) {
         attributes.mode = (int32_t)written->mode;
     }
-    if (!ufs_keeps(call->ufs, &attributes)) {
+    if (!ufs_stores_attributes(call->ufs, &attributes)) {
         return;
     }
     if (ufs_set_attributes(call->ufs, call->ufs_path, &attributes, &err) != ALX_OK ||

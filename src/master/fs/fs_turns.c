@@ -42,7 +42,7 @@ void fs_take_turn(struct fs_call *call)
     struct turn_asker asker;
     enum alx_code code;
 
-    if (!fs_take_path(call, request->path, &call->path)) {
+    if (!fs_parse_path(call, request->path, &call->path)) {
         return;
     }
     namespace_rdlock(call->master->ns);

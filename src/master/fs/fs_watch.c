@@ -93,7 +93,7 @@ static void remove_client(void *context, uint64_t client)
 
 struct poll_state {
     struct fs_call *call;
-    struct watch_question question;
+    struct watch_poll long_poll;
     struct conf_updates conf; /* number 0: none. Computed early, as replies are sent under a lock */
     char path_hash[CONF_UPDATES_HASH_BYTES];
 };
@@ -130,24 +130,24 @@ static bool fill_changes(struct fs_call *call, const struct list_node *events,
     return true;
 }
 
-static void reply_to_poll(struct watch_question *question, const struct list_node *events)
+static void reply_to_poll(struct watch_poll *long_poll, const struct list_node *events)
 {
-    const struct poll_state *poll_state = container_of(question, struct poll_state, question);
+    const struct poll_state *poll_state = container_of(long_poll, struct poll_state, long_poll);
     struct fs_call *call = poll_state->call;
     Alluxd__Posix__WatchChangesPResponse reply = ALLUXD__POSIX__WATCH_CHANGES_PRESPONSE__INIT;
 
-    if (question->replaced) {
+    if (long_poll->replaced) {
         (void)alx_fail(&call->err, ALX_ABORTED, "superseded by a newer poll");
         fs_fail(call);
     } else if (!fill_changes(call, events, &reply)) {
         fs_fail_memory(call); /* the client polls again and drops its whole cache */
     } else {
         reply.has_number = reply.has_trust_ms = reply.has_everything = 1;
-        reply.number = question->number;
-        reply.trust_ms = question->trust_ms;
-        reply.everything = question->everything;
+        reply.number = long_poll->number;
+        reply.trust_ms = long_poll->trust_ms;
+        reply.everything = long_poll->everything;
         reply.has_may_keep = 1;
-        reply.may_keep = question->keeps && !ufs_sync_waits_for_questions(call->master->sync);
+        reply.may_keep = long_poll->keeps && !ufs_sync_needs_revalidation(call->master->sync);
         reply.path_config_hash =
             (char *)(uintptr_t)poll_state->path_hash; /* protobuf-c has no const fields */
         if (poll_state->conf.number != 0) {
@@ -164,7 +164,7 @@ static void on_client_journaled(struct fs_call *call)
 {
     struct poll_state *poll_state = call->state;
 
-    watchers_add(call->master->watchers, &poll_state->question);
+    watchers_add(call->master->watchers, &poll_state->long_poll);
 }
 
 static void journal_client(struct fs_call *call, uint64_t client)
@@ -195,7 +195,7 @@ void fs_watch_changes(struct fs_call *call)
         fs_reply_empty(call);
     } else {
         poll_state->call = call;
-        poll_state->question = (struct watch_question){.client = client,
+        poll_state->long_poll = (struct watch_poll){.client = client,
                                                        .known = request->known,
                                                        .keeps = request->keeps,
                                                        .answer = reply_to_poll};
@@ -207,7 +207,7 @@ void fs_watch_changes(struct fs_call *call)
         namespace_rdlock(call->master->ns);
         conf_updates_hash_paths(call->master->ns, poll_state->path_hash);
         namespace_rdunlock(call->master->ns);
-        if (!watchers_ask(call->master->watchers, &poll_state->question)) {
+        if (!watchers_poll(call->master->watchers, &poll_state->long_poll)) {
             journal_client(call, client);
         }
     }

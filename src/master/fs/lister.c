@@ -298,7 +298,7 @@ static bool emit_entry(struct lister *lister, struct filling *filling, const str
         source.path = shown;
     }
     filling->items++;
-    watchers_know(lister->master->watchers, lister->client, entry->inode);
+    watchers_track_reader(lister->master->watchers, lister->client, entry->inode);
     return file_info_append(filling->out, filling->tag, &source);
 }
 

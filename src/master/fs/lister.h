@@ -24,7 +24,7 @@ struct lister_options {
     /* Start after this path, relative to @path ("a/b"); NULL: from the start. */
     const char *start_after;
     uint64_t skip;   /* number of leading entries to skip */
-    uint64_t client; /* watchers_know() */
+    uint64_t client; /* watchers_track_reader() */
 };
 
 /* @caller must outlive the lister.

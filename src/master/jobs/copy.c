@@ -327,7 +327,7 @@ static bool enter_directory(struct copying *copying, struct alx_error *out_error
     for (unsigned attempt = 0;; attempt++) {
         alx_error_clear(out_error);
         code = tree_names_await(copying->names, copying->walk.directory, out_error);
-        if (!persist_may_pass(code) || attempt == COPY_TRIES || copying->late) {
+        if (!persist_is_transient(code) || attempt == COPY_TRIES || copying->wait_expired) {
             break;
         }
         if (!copy_pause_before(copying, attempt)) {
@@ -386,7 +386,7 @@ static enum load_walk_end fill_wave(struct copying *copying, load_walk_fn see)
         copying->count = copying->looked = 0;
         copying->checked[0] = copying->waits_for[0] = '\0'; /* may have changed since */
         memory_read_begin(&read, copying->job->master->ns);
-        end = load_walk_on(&copying->walk, copying->job->master->ns, see, copying);
+        end = load_walk_continue(&copying->walk, copying->job->master->ns, see, copying);
     } while (memory_read_retry(&read));
     copying->give_up |= read.unread; /* what seemed absent may exist */
     return end;
@@ -458,7 +458,7 @@ static bool enter_with_retries(struct copying *copying)
         if (!enter_directory(copying, &error) || copying->give_up) {
             return false;
         }
-        if (!persist_may_pass(error.code) || copying->late) {
+        if (!persist_is_transient(error.code) || copying->wait_expired) {
             break;
         }
         if (!copy_wait_after(copying, &error)) {
@@ -483,8 +483,8 @@ bool copy_next_wave(struct copying *copying, load_walk_fn see, enum load_walk_en
         if (copying->give_up || !copy_wave(copying)) {
             return false;
         }
-        unavailable = copy_find_away(copying);
-        if (unavailable == NULL || copying->late) {
+        unavailable = copy_find_unavailable(copying);
+        if (unavailable == NULL || copying->wait_expired) {
             return true;
         }
         if (!copy_wait_after(copying, unavailable)) {
@@ -503,8 +503,8 @@ static bool copy_tree(struct copying *copying, void (*keep)(struct job *job))
         if (!copy_next_wave(copying, visit_file, &end)) {
             return false;
         }
-        if (copying->count > 0 && copy_find_away(copying) == NULL) {
-            copy_went_on(copying);
+        if (copying->count > 0 && copy_find_unavailable(copying) == NULL) {
+            copy_note_progress(copying);
         }
         copy_settle(copying);
         if (end == LOAD_WALK_ENTERS && !enter_with_retries(copying)) {

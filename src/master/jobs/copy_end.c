@@ -36,7 +36,7 @@ static bool may_be_persisted(struct copying *copying, uint64_t copy_id, struct a
         alx_error_clear(&copying->delayed);
         return true;
     }
-    if (trouble != PERSIST_REFUSED && !copying->late) {
+    if (trouble != PERSIST_REFUSED && !copying->wait_expired) {
         return true;
     }
     if (err->code == ALX_OK) {
@@ -232,7 +232,7 @@ static bool wait_for_copy(struct copying *copying)
 
     (void)snprintf(what, sizeof(what), "waits until %s is persisted", copying->waits_for);
     if (strncmp(before, what, strlen(what)) != 0) { /* the previous copy was persisted */
-        copy_went_on(copying);
+        copy_note_progress(copying);
     }
     (void)snprintf(reason, sizeof(reason), "%s%s%s", what,
                    copying->delayed.code == ALX_OK ? "" : ": ", copying->delayed.message);

@@ -46,8 +46,8 @@ struct copying {
     size_t looked;                     /* second walk: copies checked */
     char waits_for[PATH_BUFFER_BYTES]; /* the copy awaiting persistence; "": none */
     struct alx_error delayed;          /* its last persist error, or OK */
-    uint64_t patient_until_ms;         /* monotonic; a job still waiting then is suspended */
-    bool late;                         /* the wait timed out; cleared by copy_went_on() */
+    uint64_t suspend_at_ms;         /* monotonic; a job still waiting then is suspended */
+    bool wait_expired;                         /* the wait timed out; cleared by copy_note_progress() */
     uint64_t next_worker;
     bool give_up; /* out of memory or metastore unreadable: restart the job */
     size_t asked; /* requests in flight; under the job's lock */
@@ -73,7 +73,7 @@ void copy_note_failure(struct job *job, const char *path, const struct alx_error
  * false if the job must stop; the wave then does not count. */
 bool copy_wave(struct copying *copying);
 /* Return the transient error if no request of the wave has finished, otherwise NULL. */
-const struct alx_error *copy_find_away(const struct copying *copying);
+const struct alx_error *copy_find_unavailable(const struct copying *copying);
 /* Back off before a retry. Return false if the job must stop. */
 bool copy_pause_before(struct copying *copying, unsigned attempt);
 
@@ -85,11 +85,11 @@ void copy_begin_waiting(struct copying *copying);
  * job that waits for long is suspended to free its slot, and the scheduler resumes it later. Return
  * false if the job is suspended or must stop. After alluxd.job.ufs.retry.max.duration with
  * @unavailable, the wait expires and the job waits no more. */
-bool copy_wait(struct copying *copying, bool away, const char *reason);
+bool copy_wait(struct copying *copying, bool unavailable, const char *reason);
 /* Like copy_wait(), after the transient @error. */
 bool copy_wait_after(struct copying *copying, const struct alx_error *error);
 /* Note that the job made progress, which restarts the wait timers. */
-void copy_went_on(struct copying *copying);
+void copy_note_progress(struct copying *copying);
 
 /* --- copy_end.c --- */
 

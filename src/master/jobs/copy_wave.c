@@ -53,7 +53,7 @@ static enum alx_code send_item(struct copying *copying, struct copy_item *item, 
     item->request = (struct rpc_request){
         .path = "/alluxd.worker.WorkerControl/Copy",
         .message = {packed, alluxd__worker__copy_request__pack(&item->wire, packed)},
-        .timeout_ms = job_ask_timeout_ms(item->bytes, item->wire.bandwidth),
+        .timeout_ms = job_request_timeout_ms(item->bytes, item->wire.bandwidth),
         .done = on_reply,
     };
     pthread_mutex_lock(&copying->job->lock);
@@ -83,7 +83,7 @@ static void await_replies(struct copying *copying)
     }
     pthread_mutex_unlock(&job->lock);
     for (size_t i = 0; i < copying->count; i++) {
-        worker_channels_give_back(job->master->workers, copying->items[i].channel);
+        worker_channels_release(job->master->workers, copying->items[i].channel);
         copying->items[i].channel = NULL;
     }
 }
@@ -136,7 +136,7 @@ static bool send_pending(struct copying *copying, unsigned attempt)
         if (!item->done && item->error.code == ALX_OK && item->wire.bandwidth > 0) {
             bytes += item->bytes;
         }
-        item->done |= !persist_may_pass(item->error.code);
+        item->done |= !persist_is_transient(item->error.code);
         again |= !item->done;
     }
     if (bytes > 0) {
@@ -148,7 +148,7 @@ static bool send_pending(struct copying *copying, unsigned attempt)
 bool copy_wave(struct copying *copying)
 {
     for (unsigned attempt = 0;
-         send_pending(copying, attempt) && attempt + 1 < COPY_TRIES && !copying->late; attempt++) {
+         send_pending(copying, attempt) && attempt + 1 < COPY_TRIES && !copying->wait_expired; attempt++) {
         if (!copy_pause_before(copying, attempt)) {
             return false;
         }
@@ -156,7 +156,7 @@ bool copy_wave(struct copying *copying)
     return !job_is_stopping(copying->job);
 }
 
-const struct alx_error *copy_find_away(const struct copying *copying)
+const struct alx_error *copy_find_unavailable(const struct copying *copying)
 {
     const struct alx_error *unavailable = NULL;
 

@@ -59,7 +59,7 @@ bool job_pause(struct job *job, uint64_t ms)
     return !stopping;
 }
 
-uint32_t job_ask_timeout_ms(uint64_t bytes, uint64_t bandwidth)
+uint32_t job_request_timeout_ms(uint64_t bytes, uint64_t bandwidth)
 {
     uint64_t ms =
         REQUEST_MS + bytes / SLOWEST_BYTES_PER_MS + (bandwidth == 0 ? 0 : bytes * 1000 / bandwidth);

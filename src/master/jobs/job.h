@@ -12,7 +12,7 @@
 struct master;
 
 #define JOB_FAILURES_MAX 100u /* failures listed with their causes; all are counted */
-#define JOB_REST_MAX_MS 30000 /* longest suspension; see rests_until_ms in the progress */
+#define JOB_SUSPEND_MAX_MS 30000 /* longest suspension; see rests_until_ms in the progress */
 
 struct job {
     struct master *master; /* borrowed */
@@ -23,7 +23,7 @@ struct job {
     Alluxd__Jobs__Job *message;
     bool milestone;   /* set by the job's thread: the next keep() saves at once */
     bool stopping;    /* cancelled, or leadership lost: end soon */
-    bool news;        /* set when @changed is signalled: there is work to do */
+    bool has_work;        /* set when @changed is signalled: there is work to do */
     unsigned running; /* running jobs including this one; they share the workers */
     uint64_t ran_ms;  /* run time under earlier leaders; constant */
     /* Private to jobs.c. */
@@ -45,6 +45,6 @@ bool job_pause(struct job *job, uint64_t ms);
 
 /* Return the timeout for a worker to load or copy @bytes, allowing for a slow UFS. @bandwidth is
  * the limit in bytes per second, or 0. */
-uint32_t job_ask_timeout_ms(uint64_t bytes, uint64_t bandwidth);
+uint32_t job_request_timeout_ms(uint64_t bytes, uint64_t bandwidth);
 
 #endif

@@ -397,7 +397,7 @@ static bool is_suspended(const struct jobs *jobs, const Alluxd__Jobs__Progress *
 {
     int64_t left_ms = progress->rests_until_ms - clock_wall_ms(jobs->master->clock);
 
-    return left_ms > 0 && left_ms <= JOB_REST_MAX_MS;
+    return left_ms > 0 && left_ms <= JOB_SUSPEND_MAX_MS;
 }
 
 static void start_saved(struct jobs *jobs, int64_t id)
@@ -460,7 +460,7 @@ static void stop_all(struct jobs *jobs)
         struct job *job = container_of(node, struct job, link);
 
         pthread_mutex_lock(&job->lock);
-        job->stopping = job->news = true;
+        job->stopping = job->has_work = true;
         pthread_cond_broadcast(&job->changed);
         pthread_mutex_unlock(&job->lock);
     }
@@ -740,7 +740,7 @@ static enum alx_code cancel_job(struct jobs *jobs, Alluxd__Jobs__Job *message,
     job = find_running(jobs, message->id);
     if (job != NULL) {
         pthread_mutex_lock(&job->lock);
-        job->cancelled = job->stopping = job->news = true;
+        job->cancelled = job->stopping = job->has_work = true;
         pthread_cond_broadcast(&job->changed);
         pthread_mutex_unlock(&job->lock);
     }

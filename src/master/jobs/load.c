@@ -26,7 +26,7 @@
 
 /* --- Lifecycle --- */
 
-struct load *load_new(struct job *job, const struct load_means *means)
+struct load *load_new(struct job *job, const struct load_callbacks *means)
 {
     struct load *load = calloc(1, sizeof(*load));
     const Alluxd__Jobs__Load *plan = job->message->plan->load;
@@ -46,7 +46,7 @@ struct load *load_new(struct job *job, const struct load_means *means)
         load->replication = plan->replication == 0 ? 1 : plan->replication;
         load->phase_ms = clock_mono_ms(job->master->clock);
         load->pass = progress->state == ALLUXD__JOBS__STATE__VERIFYING;
-        load->anew = load->pass > 0 && plan->verify;
+        load->force_sync = load->pass > 0 && plan->verify;
         load->look_at_ms = plan->look_at_ms;
         load->resumed = job->ran_ms > 0;
         /* Workers may have been lost unnoticed while there was no leader. */
@@ -64,7 +64,7 @@ void load_free(struct load *load)
     if (load == NULL) {
         return;
     }
-    ALX_ASSERT(load->asked_count == 0);
+    ALX_ASSERT(load->in_flight_count == 0);
     while ((node = list_pop_front(&load->window)) != NULL) {
         load_batch_free(container_of(node, struct load_batch, link));
     }
@@ -77,7 +77,7 @@ void load_free(struct load *load)
 static void set_phase(struct load *load, enum load_phase phase)
 {
     load->phase = phase;
-    load->phase_ms = load->heard_ms = clock_mono_ms(load->job->master->clock);
+    load->phase_ms = load->last_reply_ms = clock_mono_ms(load->job->master->clock);
 }
 
 /* --- Status --- */
@@ -142,7 +142,7 @@ static void begin_verifying(struct load *load)
     load->crowded = false;
     load->former_pass_bytes = load->pass_bytes;
     load->pass_bytes = 0;
-    load->anew = load->look_at_ms == 0 && (load->verify || load->outdated);
+    load->force_sync = load->look_at_ms == 0 && (load->verify || load->outdated);
     set_phase(load, LOAD_REPORTS);
 }
 
@@ -152,7 +152,7 @@ static uint64_t await_workers(struct load *load, uint64_t now_ms)
     const Alluxd__Jobs__Load *plan = load->job->message->plan->load;
     bool others; /* if other workers are registered, eligible ones would follow soon */
 
-    load_workers_look(load, now_ms, LOAD_LOOK_MS);
+    load_workers_refresh(load, now_ms, LOAD_REFRESH_MS);
     if (block_master_in_safe_mode(load->job->master->blocks)) {
         load->phase_ms = now_ms;
         set_wait_reason(load, "waiting for the workers to report their blocks");
@@ -203,14 +203,14 @@ static struct load_need own_need(const struct load *load)
 }
 
 /* Return true if the load does not fit. A fully cached tree needs no space. */
-static bool lacks_space(struct load *load, struct load_lack *out)
+static bool lacks_space(struct load *load, struct load_shortage *out)
 {
     uint64_t bytes = load->job->message->plan->load->together_bytes;
     const struct load_need together = {.once_bytes = bytes, .all_bytes = load->replication * bytes};
     const struct load_need own = own_need(load);
 
-    return load_room_lacks(load, &together, out) ||
-           (load->job->message->progress->bytes_total > 0 && load_room_lacks(load, &own, out));
+    return load_space_lacks(load, &together, out) ||
+           (load->job->message->progress->bytes_total > 0 && load_space_lacks(load, &own, out));
 }
 
 /* Return true if the capacity grew during counting, which may take minutes. */
@@ -218,7 +218,7 @@ static bool has_capacity_grown(struct load *load)
 {
     uint64_t before_bytes = load->workers.capacity_bytes;
 
-    load_workers_look(load, clock_mono_ms(load->job->master->clock), 0);
+    load_workers_refresh(load, clock_mono_ms(load->job->master->clock), 0);
     return load->workers.capacity_bytes > before_bytes;
 }
 
@@ -256,7 +256,7 @@ static bool awaits_persistence(struct load *load, uint64_t bytes, uint64_t now_m
 /* After counting, start loading if the data fits, or fail. */
 static uint64_t check_space(struct load *load, uint64_t now_ms)
 {
-    struct load_lack lack;
+    struct load_shortage lack;
 
     if (load->replication > load->workers.count) {
         (void)snprintf(lack.text, sizeof(lack.text),
@@ -277,7 +277,7 @@ static uint64_t check_space(struct load *load, uint64_t now_ms)
 /* Retry an unavailable UFS for a while, then fail the job. Return the delay. */
 static uint64_t pause_for_ufs(struct load *load, const struct alx_error *err)
 {
-    if (++load->store_tries < UFS_TRIES && err->code == ALX_UNAVAILABLE) {
+    if (++load->ufs_tries < UFS_TRIES && err->code == ALX_UNAVAILABLE) {
         set_wait_reason(load, err->message);
         return UFS_PAUSE_MS;
     }
@@ -296,7 +296,7 @@ static uint64_t count_step(struct load *load, uint64_t now_ms)
         return IDLE_MS;
     }
     if (load_batch_fill(batch, &ended, &err) == ALX_OK) {
-        load->store_tries = 0;
+        load->ufs_tries = 0;
     }
     load->need.once_bytes += batch->done.bytes_once;
     load->need.all_bytes += batch->done.bytes_all;
@@ -389,8 +389,8 @@ static void settle_batch(struct load *load, struct load_batch *batch, uint64_t n
     }
     set_wait_reason(load, error.code == ALX_UNAVAILABLE ? error.message : "");
     if (error.code != ALX_UNAVAILABLE) {
-        load->heard_ms = now_ms;
-    } else if (batch->state == BATCH_DONE && now_ms >= load->heard_ms + LOAD_AWAY_MS) {
+        load->last_reply_ms = now_ms;
+    } else if (batch->state == BATCH_DONE && now_ms >= load->last_reply_ms + LOAD_UNAVAILABLE_MS) {
         finish_load(load, error.message);
     }
 }
@@ -417,8 +417,8 @@ static void process_replies(struct load *load, uint64_t now_ms)
         struct load_batch *batch = container_of(node, struct load_batch, answer);
         struct load_worker *worker = load_workers_find(load, batch->worker_id);
 
-        ALX_ASSERT(batch->state == BATCH_ASKED && load->asked_count > 0);
-        load->asked_count--;
+        ALX_ASSERT(batch->state == BATCH_ASKED && load->in_flight_count > 0);
+        load->in_flight_count--;
         free(batch->asking);
         batch->asking = NULL;
         if (worker != NULL && worker->asked > 0) {
@@ -426,7 +426,7 @@ static void process_replies(struct load *load, uint64_t now_ms)
         }
         if (worker != NULL &&
             (batch->error.code == ALX_UNAVAILABLE || batch->error.code == ALX_DEADLINE_EXCEEDED)) {
-            worker->rests_until_ms = now_ms + AVOID_MS;
+            worker->avoid_until_ms = now_ms + AVOID_MS;
             worker->failed_ms = now_ms;
             load->doubtful |= !load_workers_is_silent(&load->workers, worker->id);
         }
@@ -451,7 +451,7 @@ static void ask(struct load *load, struct load_batch *batch, struct load_worker 
     batch->state = BATCH_ASKED;
     worker->asked++;
     worker->free_bytes -= worker->free_bytes < batch->bytes ? worker->free_bytes : batch->bytes;
-    load->asked_count++;
+    load->in_flight_count++;
     load->means.ask(load->means.context, batch);
 }
 
@@ -460,7 +460,7 @@ static void handle_no_worker(struct load *load, struct load_batch *batch, uint64
 {
     static const char few[] = "fewer eligible workers than requested replicas";
 
-    if (load->workers.count > 0 && now_ms < load->workers.enough_ms + LOAD_AWAY_MS) {
+    if (load->workers.count > 0 && now_ms < load->workers.enough_ms + LOAD_UNAVAILABLE_MS) {
         batch->due_ms = now_ms + IDLE_MS; /* the other workers may return */
         set_wait_reason(load, few);
         return;
@@ -504,7 +504,7 @@ static uint64_t send_ready(struct load *load, uint64_t now_ms)
 static bool has_idle_worker(const struct load *load)
 {
     for (size_t i = 0; i < load->workers.count; i++) {
-        if (load->workers.all[i].asked < load->asks_max) {
+        if (load->workers.all[i].asked < load->requests_max) {
             return true;
         }
     }
@@ -520,7 +520,7 @@ static bool add_batch(struct load *load, struct alx_error *err)
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory") == ALX_OK;
     }
     if (load_batch_fill(batch, &ended, err) == ALX_OK) {
-        load->store_tries = 0;
+        load->ufs_tries = 0;
     }
     load->walk.ended = ended;
     list_push_back(&load->window, &batch->link); /* a partly filled batch counts too */
@@ -552,8 +552,8 @@ static void end_pass(struct load *load, uint64_t now_ms)
 {
     bool evicted = may_have_evicted(load), again;
 
-    load_workers_look(load, now_ms, 0);
-    again = load->doubtful || (!load->anew && (load->verify || load->outdated));
+    load_workers_refresh(load, now_ms, 0);
+    again = load->doubtful || (!load->force_sync && (load->verify || load->outdated));
     if (load->look_at_ms != 0 || (!again && !evicted)) {
         finish_load(load, NULL);
     } else if (!again && !is_converging(load)) {
@@ -571,7 +571,7 @@ static uint64_t loading_step(struct load *load, uint64_t now_ms)
     struct alx_error err = {0};
     uint64_t next_ms;
 
-    load_workers_look(load, now_ms, LOAD_LOOK_MS);
+    load_workers_refresh(load, now_ms, LOAD_REFRESH_MS);
     next_ms = send_ready(load, now_ms);
     if (load->phase != LOAD_LOADS) { /* no worker is left */
         return 0;
@@ -616,7 +616,7 @@ static uint64_t await_reports(struct load *load, uint64_t now_ms)
     if (load->look_at_ms == 0 && now_ms < load->phase_ms + REPORTS_MS) {
         return load->phase_ms + REPORTS_MS - now_ms;
     }
-    load_workers_look(load, now_ms, 0);
+    load_workers_refresh(load, now_ms, 0);
     load->doubtful = false;
     begin_walk(load, LOAD_LOADS, "");
     return 0;
@@ -626,9 +626,9 @@ static uint64_t await_reports(struct load *load, uint64_t now_ms)
 
 static unsigned requests_per_worker(unsigned running)
 {
-    unsigned asks = running == 0 ? LOAD_ASKS_MAX : LOAD_ASKS_ALL_MAX / running;
+    unsigned asks = running == 0 ? LOAD_REQUESTS_MAX : LOAD_REQUESTS_ALL_MAX / running;
 
-    return asks == 0 ? 1 : asks < LOAD_ASKS_MAX ? asks : LOAD_ASKS_MAX;
+    return asks == 0 ? 1 : asks < LOAD_REQUESTS_MAX ? asks : LOAD_REQUESTS_MAX;
 }
 
 static void cancel_in_flight(struct load *load)
@@ -645,7 +645,7 @@ static void cancel_in_flight(struct load *load)
 static uint64_t stop_load(struct load *load)
 {
     cancel_in_flight(load);
-    return load->asked_count == 0 ? LOAD_ENDED : IDLE_MS;
+    return load->in_flight_count == 0 ? LOAD_ENDED : IDLE_MS;
 }
 
 uint64_t load_step(struct load *load)
@@ -657,7 +657,7 @@ uint64_t load_step(struct load *load)
     count_in_order(load);
     pthread_mutex_lock(&load->job->lock);
     stopping = load->job->stopping;
-    load->asks_max = requests_per_worker(load->job->running);
+    load->requests_max = requests_per_worker(load->job->running);
     bandwidth = load->job->message->plan->load->bandwidth;
     load->verify = load->job->message->plan->load->verify;
     pthread_mutex_unlock(&load->job->lock);

@@ -10,7 +10,7 @@
  * The cursor and the counters therefore always agree, and a resumed job does nothing twice. The
  * window bounds memory regardless of the number of files.
  *
- * Thread: one thread calls load_step(); any may call load_piece_failed() and load_answered(). */
+ * Thread: one thread calls load_step(); any may call load_piece_failed() and load_batch_replied(). */
 #ifndef ALX_MASTER_LOAD_H
 #define ALX_MASTER_LOAD_H
 
@@ -47,14 +47,14 @@ struct load_batch {
     enum load_batch_state { BATCH_READY, BATCH_ASKED, BATCH_DONE } state;
     uint64_t due_ms;
     unsigned attempts;
-    uint64_t away_ms; /* since when its workers are unavailable; 0: they are not */
+    uint64_t unavailable_since_ms; /* since when its workers are unavailable; 0: they are not */
     int64_t worker_id, avoided_id;
     unsigned copies; /* missing replicas */
     struct load_holders {
         int64_t ids[16];
         unsigned count;
     } holders;                     /* workers that already have the data */
-    struct load_verdict *verdicts; /* per-piece errors of this attempt */
+    struct load_piece_error *verdicts; /* per-piece errors of this attempt */
     struct load_done {
         uint64_t files, bytes, blocks, files_failed, bytes_failed;
         uint64_t looked;                /* entries of any type visited by the walk */
@@ -67,26 +67,26 @@ struct load_batch {
 };
 
 /* Callbacks for UFS and worker access. */
-struct load_means {
+struct load_callbacks {
     /* Load a directory's listing into the namespace; with @force_sync, force a metadata sync.
      * Blocks. */
-    enum alx_code (*list)(void *context, const char *path, bool anew, struct alx_error *err);
-    /* Send the batch to batch->host. load_answered() always follows, possibly before this
+    enum alx_code (*list)(void *context, const char *path, bool force_sync, struct alx_error *err);
+    /* Send the batch to batch->host. load_batch_replied() always follows, possibly before this
      * returns. */
     void (*ask)(void *context, struct load_batch *batch);
-    /* Cancel the request so that load_answered() follows soon. Called under a lock; must not
+    /* Cancel the request so that load_batch_replied() follows soon. Called under a lock; must not
      * block. */
     void (*cancel)(void *context, struct load_batch *batch);
     void *context;
 };
-/* Report a failed piece of a batch in flight. Call before load_answered(). */
+/* Report a failed piece of a batch in flight. Call before load_batch_replied(). */
 void load_piece_failed(struct load_batch *batch, size_t index, const struct alx_error *error);
 /* Complete a batch. If @error is NULL, all pieces not reported as failed are cached. */
-void load_answered(struct load_batch *batch, const struct alx_error *error);
+void load_batch_replied(struct load_batch *batch, const struct alx_error *error);
 
 /* Create a load that resumes from the job's progress. It uses the clock, namespace and blocks of
  * job->master. Return NULL if out of memory. */
-struct load *load_new(struct job *job, const struct load_means *means);
+struct load *load_new(struct job *job, const struct load_callbacks *means);
 /* Free a load that has no batch in flight. NULL is a no-op. */
 void load_free(struct load *load);
 

@@ -415,7 +415,7 @@ static bool visit_to_count(void *context, const struct inode_view *file, const c
         batch->done.bytes_all += all_bytes;
         batch->done.bytes += missing * file->length_bytes;
         if (missing > 0) {
-            load_room_note_file(batch->load, file, path, all_bytes);
+            load_space_note_file(batch->load, file, path, all_bytes);
         }
     }
     return true;
@@ -445,7 +445,7 @@ static enum load_walk_end walk_on(struct filling *filling, struct alx_error *err
     do {
         roll_back(batch, &before, &place);
         memory_read_begin(&read, ns);
-        end = load_walk_on(&load->walk, ns,
+        end = load_walk_continue(&load->walk, ns,
                            load->phase == LOAD_COUNTS ? visit_to_count : visit_to_load, filling);
     } while (memory_read_retry(&read));
     if (read.unread) { /* what seemed absent may exist */
@@ -461,7 +461,7 @@ static enum alx_code enter_directory(struct load_batch *batch, struct alx_error 
 {
     struct load *load = batch->load;
     enum alx_code code =
-        load->means.list(load->means.context, load->walk.directory, load->anew, err);
+        load->means.list(load->means.context, load->walk.directory, load->force_sync, err);
 
     if (code == ALX_UNAVAILABLE) {
         return code;
@@ -515,10 +515,10 @@ void load_piece_failed(struct load_batch *batch, size_t index, const struct alx_
     ALX_ASSERT(index < batch->count);
     free(batch->verdicts[index].message);
     batch->verdicts[index] =
-        (struct load_verdict){.code = error->code, .message = strdup(error->message)};
+        (struct load_piece_error){.code = error->code, .message = strdup(error->message)};
 }
 
-void load_answered(struct load_batch *batch, const struct alx_error *error)
+void load_batch_replied(struct load_batch *batch, const struct alx_error *error)
 {
     struct job *job = batch->load->job;
 
@@ -527,7 +527,7 @@ void load_answered(struct load_batch *batch, const struct alx_error *error)
     }
     pthread_mutex_lock(&job->lock);
     list_push_back(&batch->load->answers, &batch->answer);
-    job->news = true;
+    job->has_work = true;
     pthread_cond_broadcast(&job->changed);
     pthread_mutex_unlock(&job->lock);
 }
@@ -574,7 +574,7 @@ static size_t sort_pieces(struct load_batch *batch, struct load_piece **again)
 
     for (size_t i = 0; i < count; i++) {
         struct load_piece *piece = batch->pieces[i];
-        const struct load_verdict *verdict = batch->verdicts == NULL ? NULL : &batch->verdicts[i];
+        const struct load_piece_error *verdict = batch->verdicts == NULL ? NULL : &batch->verdicts[i];
 
         if (verdict != NULL && verdict->code != ALX_OK) {
             if (is_retryable(verdict->code) && batch->attempts < ATTEMPTS_MAX) {
@@ -640,8 +640,8 @@ static bool may_retry(struct load_batch *batch, enum alx_code code, uint64_t now
     if (code != ALX_UNAVAILABLE) {
         return is_retryable(code) && batch->attempts < ATTEMPTS_MAX;
     }
-    batch->away_ms = batch->away_ms == 0 ? now_ms : batch->away_ms;
-    return now_ms < batch->away_ms + LOAD_AWAY_MS;
+    batch->unavailable_since_ms = batch->unavailable_since_ms == 0 ? now_ms : batch->unavailable_since_ms;
+    return now_ms < batch->unavailable_since_ms + LOAD_UNAVAILABLE_MS;
 }
 
 void load_batch_settle(struct load_batch *batch, uint64_t now_ms, struct load_batch **out_rest)
@@ -664,8 +664,8 @@ void load_batch_settle(struct load_batch *batch, uint64_t now_ms, struct load_ba
         }
         return;
     }
-    if (batch->away_ms != 0) { /* attempts during the outage do not count */
-        batch->away_ms = 0;
+    if (batch->unavailable_since_ms != 0) { /* attempts during the outage do not count */
+        batch->unavailable_since_ms = 0;
         batch->attempts = 1;
     }
     again_count = sort_pieces(batch, again);

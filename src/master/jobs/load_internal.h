@@ -9,9 +9,9 @@
 #include "master/jobs/load_walk.h"
 #include "master/parts.h"
 
-#define LOAD_ASKS_MAX 4u      /* requests in flight per worker */
-#define LOAD_ASKS_ALL_MAX 16u /* the same over all jobs: half of a worker's threads per mount */
-#define LOAD_AWAY_MS 120000u  /* how long to wait for unavailable workers */
+#define LOAD_REQUESTS_MAX 4u      /* requests in flight per worker */
+#define LOAD_REQUESTS_ALL_MAX 16u /* the same over all jobs: half of a worker's threads per mount */
+#define LOAD_UNAVAILABLE_MS 120000u  /* how long to wait for unavailable workers */
 
 struct load_failure {
     struct load_failure *next;
@@ -19,7 +19,7 @@ struct load_failure {
     char path[];
 };
 
-struct load_verdict {
+struct load_piece_error {
     enum alx_code code; /* OK: the piece is cached */
     char *message;      /* owned; NULL: out of memory */
 };
@@ -32,7 +32,7 @@ struct load_worker {
     uint64_t capacity_bytes, free_bytes;
     uint64_t directory_bytes; /* its largest storage directory; its capacity if unknown */
     unsigned asked;           /* batches in flight */
-    uint64_t rests_until_ms;  /* prefer other workers until then */
+    uint64_t avoid_until_ms;  /* prefer other workers until then */
     uint64_t failed_ms;       /* time of a failed request; 0 once it has reported again */
 };
 
@@ -63,7 +63,7 @@ enum load_phase { LOAD_AWAITS, LOAD_COUNTS, LOAD_LOADS, LOAD_REPORTS, LOAD_ENDS 
 
 struct load {
     struct job *job;
-    struct load_means means;
+    struct load_callbacks means;
     /* From the plan. */
     const char *path; /* borrowed from the job */
     const struct group_list *groups;
@@ -72,7 +72,7 @@ struct load {
     uint64_t bandwidth; /* mutable, like @verify */
     bool verify;        /* end with a verify pass, unless one has run */
     unsigned pass;      /* pass number; passes after the first verify */
-    bool anew;          /* this pass forces a metadata sync */
+    bool force_sync;          /* this pass forces a metadata sync */
     bool outdated;      /* the UFS has a different version of some file */
     bool waits;         /* the job's reason holds a wait message */
     bool doubtful;      /* a worker may have lost data during this pass */
@@ -82,14 +82,14 @@ struct load {
     struct load_walk walk;
     struct load_workers workers;
     struct list_node window; /* of struct load_batch */
-    size_t window_count, asked_count;
-    unsigned asks_max;    /* requests per worker; lower while other jobs run */
+    size_t window_count, in_flight_count;
+    unsigned requests_max;    /* requests per worker; lower while other jobs run */
     uint64_t send_ms;     /* earliest next request under --bandwidth */
     uint64_t phase_ms;    /* when the phase began */
     bool resumed;         /* started by another leader */
     uint64_t walk_ms;     /* earliest retry of a listing */
-    unsigned store_tries; /* consecutive failed listings */
-    uint64_t heard_ms;    /* time of the last reply from a worker */
+    unsigned ufs_tries; /* consecutive failed listings */
+    uint64_t last_reply_ms;    /* time of the last reply from a worker */
     uint64_t failed_file; /* the split file with a failed piece */
     enum load_phase phase;
     /* Used while counting. */
@@ -102,9 +102,9 @@ struct load {
 
 /* --- load_workers.c --- */
 
-#define LOAD_LOOK_MS 1000u
+#define LOAD_REFRESH_MS 1000u
 /* Refresh the worker list if it is at least @age_ms old. */
-void load_workers_look(struct load *load, uint64_t now_ms, uint64_t age_ms);
+void load_workers_refresh(struct load *load, uint64_t now_ms, uint64_t age_ms);
 /* Choose a worker for @batch. Prefer one that need not evict, then the fewest batches in flight,
  * then the most free space. Return NULL if none is available now; *out_possible is true if one
  * could be later. */
@@ -118,16 +118,16 @@ bool load_workers_is_silent(const struct load_workers *workers, int64_t id);
 
 /* Set load->too_large if a partly or wholly uncached file that needs @all_bytes (see struct
  * load_need) cannot fit. */
-void load_room_note_file(struct load *load, const struct inode_view *file, const char *path,
+void load_space_note_file(struct load *load, const struct inode_view *file, const char *path,
                          uint64_t all_bytes);
 
-struct load_lack {
+struct load_shortage {
     char text[LOAD_REASON_BYTES]; /* the reason, with sizes */
     uint64_t saving_bytes;        /* if nonzero, it fits once these pending bytes are persisted */
 };
 /* Return true if @need does not fit even after evicting all evictable data. May block on the
  * metastore. */
-bool load_room_lacks(struct load *load, const struct load_need *need, struct load_lack *out);
+bool load_space_lacks(struct load *load, const struct load_need *need, struct load_shortage *out);
 
 /* --- load_batch.c --- */
 

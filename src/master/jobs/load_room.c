@@ -48,7 +48,7 @@ static uint64_t space_for_file(const struct load *load, const struct inode_view 
     return space_bytes;
 }
 
-void load_room_note_file(struct load *load, const struct inode_view *file, const char *path,
+void load_space_note_file(struct load *load, const struct inode_view *file, const char *path,
                          uint64_t all_bytes)
 {
     uint64_t space_bytes;
@@ -256,7 +256,7 @@ static struct space sum_up(const struct load *load, const struct load_need *need
 }
 
 static void explain_shortage(const struct load *load, const struct load_need *need,
-                             const struct space *space, struct load_lack *out)
+                             const struct space *space, struct load_shortage *out)
 {
     uint64_t pinned_bytes = space->kept.bytes[KEPT_PINNED];
     uint64_t unpersisted_bytes =
@@ -285,7 +285,7 @@ static void explain_shortage(const struct load *load, const struct load_need *ne
         need->all_bytes <= space->saved_bytes ? space->kept.bytes[KEPT_PERSISTING] : 0;
 }
 
-bool load_room_lacks(struct load *load, const struct load_need *need, struct load_lack *out)
+bool load_space_lacks(struct load *load, const struct load_need *need, struct load_shortage *out)
 {
     struct kept *kept = is_free(load, need) ? NULL : find_kept(load, need);
     struct space space;

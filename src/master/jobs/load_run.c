@@ -12,25 +12,25 @@
 
 #define REPLY_BYTES (16u << 20)
 
-/* Context of the load_means callbacks. */
+/* Context of the load_callbacks callbacks. */
 struct run {
     struct job *job;
     struct tree_names *names;
-    bool anew; /* @names forces a metadata sync */
+    bool force_sync; /* @names forces a metadata sync */
 };
 
-static enum alx_code list_directory(void *context, const char *path, bool anew,
+static enum alx_code list_directory(void *context, const char *path, bool force_sync,
                                     struct alx_error *err)
 {
     struct run *run = context;
 
-    if (run->names != NULL && run->anew != anew) {
+    if (run->names != NULL && run->force_sync != force_sync) {
         tree_names_free(run->names);
         run->names = NULL;
     }
     if (run->names == NULL) {
-        run->names = tree_names_new(run->job, anew);
-        run->anew = anew;
+        run->names = tree_names_new(run->job, force_sync);
+        run->force_sync = force_sync;
     }
     return run->names == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory")
                               : tree_names_await(run->names, path, err);
@@ -86,8 +86,8 @@ static void on_reply(struct rpc_request *request)
     } else {
         (void)alx_wrap(&err, "worker %s", asking->channel->address);
     }
-    worker_channels_give_back(asking->channels, asking->channel);
-    load_answered(batch, err.code == ALX_OK ? NULL : &err); /* @asking may be freed after this */
+    worker_channels_release(asking->channels, asking->channel);
+    load_batch_replied(batch, err.code == ALX_OK ? NULL : &err); /* @asking may be freed after this */
 }
 
 static struct asking *pack_request(const struct load_batch *batch)
@@ -142,18 +142,18 @@ static void ask(void *context, struct load_batch *batch)
     address.rpcport = batch->port;
     if (asking == NULL) {
         (void)alx_fail(&err, ALX_RESOURCE_EXHAUSTED, "out of memory");
-        load_answered(batch, &err);
+        load_batch_replied(batch, &err);
         return;
     }
     batch->asking = asking;
     asking->batch = batch;
     asking->channels = master->workers;
     if (worker_channels_take(master->workers, &address, &asking->channel, &err) != ALX_OK) {
-        load_answered(batch, &err);
+        load_batch_replied(batch, &err);
         return;
     }
     asking->request.path = "/alluxd.worker.WorkerControl/LoadPieces";
-    asking->request.timeout_ms = job_ask_timeout_ms(batch->bytes, batch->bandwidth);
+    asking->request.timeout_ms = job_request_timeout_ms(batch->bytes, batch->bandwidth);
     asking->request.done = on_reply;
     rpc_channel_call(asking->channel->rpc, &asking->request);
 }
@@ -175,16 +175,16 @@ static void wait_for_work(struct job *job, uint64_t ms)
     uint64_t end_ns = cond_deadline_ns(ms);
 
     pthread_mutex_lock(&job->lock);
-    while (!job->news && cond_wait_until(&job->changed, &job->lock, end_ns)) {
+    while (!job->has_work && cond_wait_until(&job->changed, &job->lock, end_ns)) {
     }
-    job->news = false;
+    job->has_work = false;
     pthread_mutex_unlock(&job->lock);
 }
 
 void load_run(struct job *job, void (*keep)(struct job *job))
 {
     struct run run = {.job = job};
-    const struct load_means means = {
+    const struct load_callbacks means = {
         .list = list_directory, .ask = ask, .cancel = cancel, .context = &run};
     struct load *load = load_new(job, &means);
     uint64_t wait_ms = 0;

@@ -37,7 +37,7 @@ enum load_walk_end {
     LOAD_WALK_ENDED,
 };
 /* Continue the walk. The caller holds the namespace lock. */
-enum load_walk_end load_walk_on(struct load_walk *walk, const struct namespace *ns,
+enum load_walk_end load_walk_continue(struct load_walk *walk, const struct namespace *ns,
                                 load_walk_fn visit, void *context);
 
 #endif

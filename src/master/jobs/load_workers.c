@@ -140,7 +140,7 @@ static void update_workers(struct load *load, Alluxio__Grpc__Block__WorkerInfo *
             infos[i]->has_directorybytes ? infos[i]->directorybytes : capacity;
         (void)snprintf(all[taken].host, sizeof(all[taken].host), "%s", address->host);
         const struct load_worker *before = load_workers_find(load, infos[i]->id);
-        all[taken].rests_until_ms = before == NULL ? 0 : before->rests_until_ms;
+        all[taken].avoid_until_ms = before == NULL ? 0 : before->avoid_until_ms;
         all[taken].failed_ms = failed_ms(before, infos[i], now_ms);
         taken++;
     }
@@ -160,7 +160,7 @@ static void update_workers(struct load *load, Alluxio__Grpc__Block__WorkerInfo *
     }
 }
 
-void load_workers_look(struct load *load, uint64_t now_ms, uint64_t age_ms)
+void load_workers_refresh(struct load *load, uint64_t now_ms, uint64_t age_ms)
 {
     const struct block_worker_filter filter = {.live = true};
     Alluxio__Grpc__Block__WorkerInfo **infos;
@@ -227,7 +227,7 @@ struct load_worker *load_workers_choose(struct load *load, const struct load_bat
     *out_possible = false;
     for (size_t i = 0; i < load->workers.count; i++) {
         struct load_worker *worker = &load->workers.all[i];
-        bool doubtful = worker->id == batch->avoided_id || now_ms < worker->rests_until_ms ||
+        bool doubtful = worker->id == batch->avoided_id || now_ms < worker->avoid_until_ms ||
                         load_workers_is_silent(&load->workers, worker->id);
         struct load_worker **among = doubtful ? &last_resort : &best;
 
@@ -236,7 +236,7 @@ struct load_worker *load_workers_choose(struct load *load, const struct load_bat
         }
         *out_possible = true;
         others |= !doubtful;
-        if (worker->asked < load->asks_max && is_better(worker, *among, batch->bytes)) {
+        if (worker->asked < load->requests_max && is_better(worker, *among, batch->bytes)) {
             *among = worker;
         }
     }

@@ -31,7 +31,7 @@ struct listing {
 
 struct tree_names {
     struct job *job;
-    bool anew;
+    bool force_sync;
     bool whole;           /* the whole tree is listed */
     struct listing *tree; /* NULL: not started, or finished */
     bool begun;
@@ -136,7 +136,7 @@ static int64_t interval_of(const struct tree_names *names, const char *path, enu
 {
     const struct master *master = names->job->master;
     int64_t interval_ms =
-        names->anew ? 0
+        names->force_sync ? 0
                     : ufs_sync_path_interval(
                           master->sync, path,
                           conf_ms(master->conf, CONF_ALLUXIO_USER_FILE_METADATA_SYNC_INTERVAL));
@@ -144,13 +144,13 @@ static int64_t interval_of(const struct tree_names *names, const char *path, enu
     return ufs_sync_interval(master->sync, path, depth, interval_ms);
 }
 
-struct tree_names *tree_names_new(struct job *job, bool anew)
+struct tree_names *tree_names_new(struct job *job, bool force_sync)
 {
     struct tree_names *names = calloc(1, sizeof(*names));
 
     if (names != NULL) {
         names->job = job;
-        names->anew = anew;
+        names->force_sync = force_sync;
     }
     return names;
 }
@@ -200,7 +200,7 @@ enum alx_code tree_names_await(struct tree_names *names, const char *directory,
     struct ufs_sync *sync = names->job->master->sync;
     int64_t interval_ms;
 
-    if (names->whole && names->anew) { /* just synced */
+    if (names->whole && names->force_sync) { /* just synced */
         return ALX_OK;
     }
     interval_ms = interval_of(names, directory, SYNC_CHILDREN);

@@ -14,7 +14,7 @@ struct tree_names;
 
 /* Create a prefetcher for the tree at the path of @job. With @force_sync, force a metadata sync.
  * Return NULL if out of memory. */
-struct tree_names *tree_names_new(struct job *job, bool anew);
+struct tree_names *tree_names_new(struct job *job, bool force_sync);
 /* Free @names without waiting for the UFS. NULL is a no-op. */
 void tree_names_free(struct tree_names *names);
 /* Wait until the listing of @directory is in the namespace; a file succeeds too. UNAVAILABLE: the

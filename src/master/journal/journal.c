@@ -355,7 +355,7 @@ void journal_status(struct journal *journal, struct journal_status *out)
 
 /* ---------------------------------------------------------------- changes */
 
-bool journal_has_room(const struct journal *journal)
+bool journal_has_space(const struct journal *journal)
 {
     return !atomic_load_explicit(&journal->disk_full, memory_order_relaxed) &&
            namespace_admit(journal->ns, NULL) == ALX_OK;

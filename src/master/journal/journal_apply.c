@@ -379,7 +379,7 @@ static enum alx_code apply_entry(struct journal *journal, struct journal_entry_r
     return code;
 }
 
-void journal_take_position(struct journal *journal, struct namespace_position position)
+void journal_set_position(struct journal *journal, struct namespace_position position)
 {
     atomic_store(&journal->applied_index, position.index);
     journal->partial_count = position.partial;

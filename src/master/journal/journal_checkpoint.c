@@ -482,7 +482,7 @@ static enum alx_code load_content(struct journal *journal, const struct checkpoi
         code = namespace_replace(journal->ns, loaded, namespace_position(loaded), err);
     }
     if (code == ALX_OK) {
-        journal_take_position(journal, namespace_position(journal->ns));
+        journal_set_position(journal, namespace_position(journal->ns));
         metric_record_ns(journal->metrics.snapshot_replay, journal_now_ns() - began_ns);
     }
     namespace_free(loaded);

@@ -45,7 +45,7 @@ static enum alx_code open_file(const char *folder, uint64_t index, bool temporar
     if (temporary) {
         (void)unlink(path); /* on failure, checkpoint_clean() removes it */
     }
-    code = checkpoint_look(*out_fd, out, err);
+    code = checkpoint_peek(*out_fd, out, err);
     if (code != ALX_OK) {
         (void)close(*out_fd);
     }
@@ -130,7 +130,7 @@ enum alx_code journal_import(struct journal *journal, int fd, struct alx_error *
     if (data == NULL) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "no memory to import a state");
     }
-    code = checkpoint_look(fd, &from, err);
+    code = checkpoint_peek(fd, &from, err);
     if (code == ALX_OK) {
         code = propose_file(journal, fd, &from, data, err);
     }

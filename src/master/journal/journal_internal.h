@@ -147,7 +147,7 @@ struct journal {
     struct journal_member members[JOURNAL_MEMBERS_MAX]; /* likewise */
     size_t member_count;
     struct commit_marks marks;
-    struct wish *wish;        /* pending request: see journal_members.c */
+    struct member_request *member_request;        /* pending request: see journal_members.c */
     _Atomic int phase;        /* enum journal_phase */
     _Atomic uint64_t waiting; /* proposals accepted and not completed */
     _Atomic bool disk_full;
@@ -177,12 +177,12 @@ struct journal {
     uint64_t leading_ms;   /* when it became leader; 0: it is not */
     uint64_t gained_term;  /* last term in which it accepted changes */
     bool was_led;          /* it has had a leader, possibly itself, since it started */
-    uint64_t looking_ms;   /* when a single master began waiting for hello replies */
-    bool looked_around;
+    uint64_t discovery_ms;   /* when a single master began waiting for hello replies */
+    bool discovery_done;
     char leader_client_address[JOURNAL_ADDRESS_BYTES];
-    uint64_t told_leader_id; /* last leader logged; 0: this master led since */
+    uint64_t logged_leader_id; /* last leader logged; 0: this master led since */
     /* time of the last warning, and of the last disk-full transfer */
-    uint64_t complained_ms, left_ms;
+    uint64_t warned_ms, left_ms;
     struct list_node messages;      /* under the mutex: from other masters */
     struct list_node held;          /* replies waiting for a disk write */
     bool stopping;                  /* the loop ends once the log storage is closed */
@@ -307,7 +307,7 @@ void journal_follow_quorum(struct journal *journal);
 /* ---------------------------------------------------------------- journal_apply.c */
 
 /* Record the namespace's position after it was resumed or loaded from a checkpoint. */
-void journal_take_position(struct journal *journal, struct namespace_position position);
+void journal_set_position(struct journal *journal, struct namespace_position position);
 /* Commit the last fully applied entry as the metastore's position. */
 ALX_MUST_USE enum alx_code journal_note_position(struct journal *journal, struct alx_error *err);
 /* Batch the waiting proposals into an entry, unless one is in flight. */
@@ -328,9 +328,9 @@ extern const struct quorum_ops journal_quorum_ops; /* their context is the journ
 void journal_explain_fresh(struct journal *journal, char out[JOURNAL_WAITS_BYTES]);
 /* Queue a message. Any thread. */
 void journal_on_message(void *journal, struct peer_message *message);
-void journal_take_messages(struct journal *journal);
+void journal_process_messages(struct journal *journal);
 /* Send the held replies whose entries are now on disk. */
-void journal_answer_held(struct journal *journal);
+void journal_send_held_replies(struct journal *journal);
 /* Fail the held replies because the log storage is closed. New messages are still handled. */
 void journal_drop_held(struct journal *journal);
 /* Drop all messages at shutdown. */
@@ -339,15 +339,15 @@ void journal_drop_messages(struct journal *journal);
 /* ---------------------------------------------------------------- journal_rivals.c */
 
 /* Send hellos to masters that are out of contact. Call on each tick. */
-void journal_ask_others(struct journal *journal);
-void journal_say_hello(struct journal *journal, uint64_t id, const char *address);
+void journal_probe_others(struct journal *journal);
+void journal_send_hello(struct journal *journal, uint64_t id, const char *address);
 /* Return the entry for @address, creating an empty one if needed. */
 struct neighbour *journal_neighbour(struct journal *journal, const char *address);
 /* Reply to a hello on a network loop while the journal is loading. Returns false if not handled. */
 bool journal_on_early_hello(struct journal *journal, struct peer_message *hello);
 /* Reply to @hello. The caller has filled in empty and members_hash. */
 void journal_on_hello(struct journal *journal, struct peer_message *hello);
-void journal_on_hello_answer(struct journal *journal, const struct peer_message *answer);
+void journal_on_hello_reply(struct journal *journal, const struct peer_message *answer);
 /* Return false while a single master waits for the others' hello replies. */
 bool journal_may_lead(struct journal *journal);
 bool journal_has_given_way(const struct journal *journal);
@@ -413,7 +413,7 @@ void journal_import_end(struct journal *journal);
 /* ---------------------------------------------------------------- journal_members.c */
 
 /* Advance the pending membership request. On the journal's thread. */
-void journal_take_wishes(struct journal *journal);
+void journal_step_member_request(struct journal *journal);
 /* Transfer the leadership if this leader's disk is full. Call on each tick. */
 void journal_leave_full_disk(struct journal *journal);
 void journal_follow_configuration(struct journal *journal);
@@ -451,7 +451,7 @@ ALX_MUST_USE enum alx_code journal_store_format(const struct journal_paths *path
 /* ---------------------------------------------------------------- journal.c */
 
 /* Return true if neither the journal's disk nor the namespace is full. Any thread. */
-bool journal_has_room(const struct journal *journal);
+bool journal_has_space(const struct journal *journal);
 void journal_set_phase(struct journal *journal, enum journal_phase phase,
                        const struct alx_error *error);
 /* Report a checkpoint's result to the waiting callers. */

@@ -15,7 +15,7 @@
 
 enum member_request_kind { REQUEST_TRANSFER, REQUEST_ADD, REQUEST_REMOVE, REQUEST_ALONE };
 
-struct wish {
+struct member_request {
     enum member_request_kind kind;
     const char *address;       /* NULL: any (REQUEST_TRANSFER) */
     bool force;                /* REMOVE: even if no majority is left; ADD: without checks */
@@ -41,20 +41,20 @@ size_t journal_members(struct journal *journal, struct journal_member *out, size
     return count;
 }
 
-static enum alx_code submit_request(struct journal *journal, struct wish *request,
+static enum alx_code submit_request(struct journal *journal, struct member_request *request,
                                     uint64_t timeout_ms, struct alx_error *err)
 {
     request->begin_ms = journal_now_ms();
     request->end_ms = request->begin_ms + timeout_ms;
     pthread_mutex_lock(&journal->mutex);
-    while (journal->wish != NULL && !journal->closing) {
+    while (journal->member_request != NULL && !journal->closing) {
         pthread_cond_wait(&journal->changed, &journal->mutex);
     }
     if (journal->closing) {
         pthread_mutex_unlock(&journal->mutex);
         return alx_fail(err, ALX_UNAVAILABLE, "the master is stopping");
     }
-    journal->wish = request;
+    journal->member_request = request;
     (void)uv_async_send(&journal->doorbell);
     while (!request->done && !journal->closing) {
         pthread_cond_wait(&journal->changed, &journal->mutex);
@@ -62,7 +62,7 @@ static enum alx_code submit_request(struct journal *journal, struct wish *reques
     if (!request->done) {
         (void)alx_fail(&request->error, ALX_UNAVAILABLE, "the master is stopping");
     }
-    journal->wish = NULL;
+    journal->member_request = NULL;
     pthread_cond_broadcast(&journal->changed);
     pthread_mutex_unlock(&journal->mutex);
     if (err != NULL) {
@@ -74,7 +74,7 @@ static enum alx_code submit_request(struct journal *journal, struct wish *reques
 enum alx_code journal_transfer(struct journal *journal, const char *address, uint64_t timeout_ms,
                                struct alx_error *err)
 {
-    struct wish request = {.kind = REQUEST_TRANSFER, .address = address};
+    struct member_request request = {.kind = REQUEST_TRANSFER, .address = address};
 
     return submit_request(journal, &request, timeout_ms, err);
 }
@@ -82,7 +82,7 @@ enum alx_code journal_transfer(struct journal *journal, const char *address, uin
 enum alx_code journal_add_member(struct journal *journal, const char *address, bool force,
                                  struct alx_error *err)
 {
-    struct wish request = {.kind = REQUEST_ADD, .address = address, .force = force};
+    struct member_request request = {.kind = REQUEST_ADD, .address = address, .force = force};
 
     return submit_request(journal, &request, CHANGE_MS, err);
 }
@@ -90,14 +90,14 @@ enum alx_code journal_add_member(struct journal *journal, const char *address, b
 enum alx_code journal_remove_member(struct journal *journal, const char *address, bool force,
                                     struct alx_error *err)
 {
-    struct wish request = {.kind = REQUEST_REMOVE, .address = address, .force = force};
+    struct member_request request = {.kind = REQUEST_REMOVE, .address = address, .force = force};
 
     return submit_request(journal, &request, CHANGE_MS, err);
 }
 
 enum alx_code journal_stay_alone(struct journal *journal, struct alx_error *err)
 {
-    struct wish request = {.kind = REQUEST_ALONE, .address = journal->self.address};
+    struct member_request request = {.kind = REQUEST_ALONE, .address = journal->self.address};
 
     return submit_request(journal, &request, CHANGE_MS, err);
 }
@@ -148,7 +148,7 @@ void journal_leave_full_disk(struct journal *journal)
     const struct quorum_peer *to = NULL;
     struct alx_error error;
 
-    if (journal_has_room(journal) || journal->quorum.role != QUORUM_LEADER) {
+    if (journal_has_space(journal) || journal->quorum.role != QUORUM_LEADER) {
         atomic_store(&journal->must_stay, false);
         return;
     }
@@ -169,7 +169,7 @@ void journal_leave_full_disk(struct journal *journal)
 }
 
 /* Advance a transfer. Returns true when it has succeeded or failed. */
-static bool step_transfer(struct journal *journal, struct wish *request, struct alx_error *err)
+static bool step_transfer(struct journal *journal, struct member_request *request, struct alx_error *err)
 {
     const struct quorum *quorum = &journal->quorum;
     const struct quorum_peer *to;
@@ -191,7 +191,7 @@ static bool step_transfer(struct journal *journal, struct wish *request, struct 
     return false;
 }
 
-static enum alx_code change_members(struct journal *journal, const struct wish *request,
+static enum alx_code change_members(struct journal *journal, const struct member_request *request,
                                     struct alx_error *err)
 {
     struct quorum_members members = journal->quorum.members;
@@ -220,7 +220,7 @@ static enum alx_code change_members(struct journal *journal, const struct wish *
 /* Return true if a majority would remain after the removal. A master may have died since its last
  * reply, so only replies to requests sent after @request began count. False without @err: not known
  * yet. */
-static bool leaves_majority(const struct quorum *quorum, const struct wish *request,
+static bool leaves_majority(const struct quorum *quorum, const struct member_request *request,
                             struct alx_error *err)
 {
     size_t voters = 0, reachable = 0, heard = 0;
@@ -247,7 +247,7 @@ static bool leaves_majority(const struct quorum *quorum, const struct wish *requ
 
 /* Return true if the new master is running, has that name and is not in another cluster. False
  * without @err: not known yet. */
-static bool may_join(struct journal *journal, const struct wish *request, struct alx_error *err)
+static bool may_join(struct journal *journal, const struct member_request *request, struct alx_error *err)
 {
     struct quorum_members members = journal->quorum.members;
     uint64_t id = quorum_id_of(request->address);
@@ -267,7 +267,7 @@ static bool may_join(struct journal *journal, const struct wish *request, struct
     }
     neighbour = journal_neighbour(journal, request->address);
     if (neighbour->asked_ms < request->begin_ms) {
-        journal_say_hello(journal, id, request->address);
+        journal_send_hello(journal, id, request->address);
         return false;
     }
     if (neighbour->heard_ms < neighbour->asked_ms) {
@@ -303,7 +303,7 @@ static bool has_old_name(const struct journal *journal)
            strcmp(members->all[0].address, journal->self.address) != 0;
 }
 
-static bool step_member_change(struct journal *journal, struct wish *request, struct alx_error *err)
+static bool step_member_change(struct journal *journal, struct member_request *request, struct alx_error *err)
 {
     const struct quorum *quorum = &journal->quorum;
 
@@ -337,14 +337,14 @@ static bool step_member_change(struct journal *journal, struct wish *request, st
     return false;
 }
 
-void journal_take_wishes(struct journal *journal)
+void journal_step_member_request(struct journal *journal)
 {
     struct alx_error error;
-    struct wish *request;
+    struct member_request *request;
     bool done;
 
     pthread_mutex_lock(&journal->mutex);
-    request = journal->wish;
+    request = journal->member_request;
     done = request == NULL || request->done;
     pthread_mutex_unlock(&journal->mutex);
     if (done) {

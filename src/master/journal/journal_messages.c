@@ -65,7 +65,7 @@ static void send_hello(void *context, uint64_t to)
 {
     struct journal *journal = context;
 
-    journal_say_hello(journal, to, address_of(journal, to).address);
+    journal_send_hello(journal, to, address_of(journal, to).address);
 }
 
 static void send_vote(void *context, uint64_t to, const struct vote_request *request)
@@ -142,8 +142,8 @@ static void warn_other_cluster(struct journal *journal, const struct peer_identi
 {
     uint64_t now_ms = journal_now_ms();
 
-    if (now_ms >= journal->complained_ms + WARN_INTERVAL_MS) {
-        journal->complained_ms = now_ms;
+    if (now_ms >= journal->warned_ms + WARN_INTERVAL_MS) {
+        journal->warned_ms = now_ms;
         LOG_WARN("event=master_of_another_cluster master=%s its_cluster_id=%s cluster_id=%s "
                  "action=refuse",
                  log_text(about->address), log_text(about->cluster_id),
@@ -186,8 +186,8 @@ static void note_leader(struct journal *journal, const struct peer_identity *fro
         (void)snprintf(journal->leader_client_address, sizeof(journal->leader_client_address), "%s",
                        from->client_address);
     }
-    if (journal->told_leader_id != from->id) {
-        journal->told_leader_id = from->id;
+    if (journal->logged_leader_id != from->id) {
+        journal->logged_leader_id = from->id;
         LOG_INFO("event=follows leader=%s", log_text(from->address));
     }
 }
@@ -213,7 +213,7 @@ static void on_append(struct journal *journal, struct peer_message *message)
         peer_message_free(message, NULL);
         return;
     }
-    reply->no_room = !journal_has_room(journal);
+    reply->no_room = !journal_has_space(journal);
     list_push_back(&journal->held, &message->link);
 }
 
@@ -227,7 +227,7 @@ static void on_offer(struct journal *journal, struct peer_message *message)
     if (wanted) {
         journal_install_begin(journal, message);
     }
-    peer_message_answer(message);
+    peer_message_reply(message);
 }
 
 static void on_request(struct journal *journal, struct peer_message *message)
@@ -251,7 +251,7 @@ static void on_request(struct journal *journal, struct peer_message *message)
         quorum_on_vote(&journal->quorum, message->from.id, &message->vote, &message->vote_reply,
                        journal_now_ms());
         end_lease_unless_leader(journal);
-        peer_message_answer(message);
+        peer_message_reply(message);
         break;
     case PEER_APPEND:
         on_append(journal, message);
@@ -262,7 +262,7 @@ static void on_request(struct journal *journal, struct peer_message *message)
     case PEER_ELECT:
     default:
         quorum_on_elect(&journal->quorum, message->from.id, message->term, journal_now_ms());
-        peer_message_answer(message);
+        peer_message_reply(message);
         break;
     }
 }
@@ -323,8 +323,8 @@ void journal_explain_fresh(struct journal *journal, char out[JOURNAL_WAITS_BYTES
     uint64_t now_ms = journal_now_ms();
 
     explain_fresh(journal, out);
-    if (out[0] != '\0' && now_ms >= journal->complained_ms + WARN_INTERVAL_MS) {
-        journal->complained_ms = now_ms;
+    if (out[0] != '\0' && now_ms >= journal->warned_ms + WARN_INTERVAL_MS) {
+        journal->warned_ms = now_ms;
         LOG_WARN("event=new_master_waits reason=\"%s\"", log_text(out));
     }
 }
@@ -339,7 +339,7 @@ static void on_reply(struct journal *journal, struct peer_message *message)
         if (message->answered && !quorum->joined) {
             begin_cluster(journal, message);
         }
-        journal_on_hello_answer(journal, message);
+        journal_on_hello_reply(journal, message);
         break;
     case PEER_VOTE:
         quorum_on_vote_reply(quorum, message->from.id, &message->vote,
@@ -388,7 +388,7 @@ static void drain_messages(struct journal *journal, struct list_node *out)
     pthread_mutex_unlock(&journal->mutex);
 }
 
-void journal_take_messages(struct journal *journal)
+void journal_process_messages(struct journal *journal)
 {
     struct list_node messages, *node;
 
@@ -397,21 +397,21 @@ void journal_take_messages(struct journal *journal)
         struct peer_message *message = container_of(node, struct peer_message, link);
 
         if (!journal_is_usable(journal)) {
-            if (message->kind == PEER_HELLO && !message->is_answer) {
+            if (message->kind == PEER_HELLO && !message->is_reply) {
                 journal_on_hello(journal, message);
             } else {
                 peer_message_free(message, NULL);
             }
-        } else if (message->is_answer) {
+        } else if (message->is_reply) {
             on_reply(journal, message);
         } else {
             on_request(journal, message);
         }
     }
-    journal_answer_held(journal);
+    journal_send_held_replies(journal);
 }
 
-void journal_answer_held(struct journal *journal)
+void journal_send_held_replies(struct journal *journal)
 {
     struct list_node waiting, *node;
 
@@ -425,7 +425,7 @@ void journal_answer_held(struct journal *journal)
         } else if (reply->accepted && reply->index > journal->quorum.stored_index) {
             list_push_back(&waiting, node);
         } else {
-            peer_message_answer(message);
+            peer_message_reply(message);
         }
     }
     list_splice_back(&journal->held, &waiting);

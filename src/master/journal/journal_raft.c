@@ -130,7 +130,7 @@ static void log_contact_changes(struct journal *journal)
     if (quorum->role != QUORUM_LEADER) {
         return;
     }
-    journal->told_leader_id = 0;
+    journal->logged_leader_id = 0;
     for (size_t i = 0; i < quorum->members.count; i++) {
         const char *address = quorum->members.all[i].address;
         bool heard = quorum_reaches(quorum, &quorum->peers[i]);
@@ -346,7 +346,7 @@ static enum alx_code check_metastore(struct journal *journal, struct alx_error *
         return err->code;
     }
     /* the log need not reach the old position */
-    journal_take_position(journal, namespace_position(journal->ns));
+    journal_set_position(journal, namespace_position(journal->ns));
     journal->open_again = true;
     return alx_fail(err, ALX_UNAVAILABLE,
                     "the metastore is at entry %" PRIu64
@@ -373,7 +373,7 @@ static enum alx_code open_now(struct journal *journal, struct alx_error *err)
     if (code != ALX_OK) {
         return code;
     }
-    journal_take_position(journal, position);
+    journal_set_position(journal, position);
     journal->starting = true;
     code = journal_store_open(journal, &state, err);
     if (code == ALX_OK) {
@@ -409,7 +409,7 @@ static enum alx_code open_now(struct journal *journal, struct alx_error *err)
 
 static void tick_quorum(struct journal *journal)
 {
-    journal_ask_others(journal);
+    journal_probe_others(journal);
     if (journal_may_lead(journal)) {
         quorum_tick(&journal->quorum, journal_now_ms());
     }
@@ -591,8 +591,8 @@ void journal_on_doorbell(uv_async_t *doorbell)
         stop_loop(journal);
         return;
     }
-    journal_take_messages(journal);
-    journal_take_wishes(journal);
+    journal_process_messages(journal);
+    journal_step_member_request(journal);
     journal_install_step(journal);
     journal_pump(journal);
     journal_follow_quorum(journal);
@@ -678,7 +678,7 @@ void journal_on_tick(uv_timer_t *tick)
         log_contact_changes(journal);
         journal_follow_configuration(journal);
         journal_leave_full_disk(journal);
-        journal_take_wishes(journal);
+        journal_step_member_request(journal);
         journal_follow_quorum(journal);
     }
     journal_install_step(journal);
@@ -691,7 +691,7 @@ void *journal_run(void *context)
     struct alx_error error;
 
     (void)pthread_setname_np(pthread_self(), "journal");
-    journal->complained_ms = journal_now_ms(); /* the others may start a moment later */
+    journal->warned_ms = journal_now_ms(); /* the others may start a moment later */
     check_free_space(journal);
     start_now(journal);
     journal_publish_status(journal);

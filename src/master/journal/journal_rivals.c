@@ -60,7 +60,7 @@ static struct cluster_claim own_claim(const struct journal *journal)
 
 /* ---------------------------------------------------------------- sending hellos */
 
-void journal_say_hello(struct journal *journal, uint64_t id, const char *address)
+void journal_send_hello(struct journal *journal, uint64_t id, const char *address)
 {
     struct cluster_claim claim = own_claim(journal);
     struct neighbour *neighbour = journal_neighbour(journal, address);
@@ -86,7 +86,7 @@ static void maybe_send_hello(struct journal *journal, const struct quorum_member
         return;
     }
     if (neighbour->asked_ms == 0 || journal_now_ms() >= neighbour->asked_ms + HELLO_INTERVAL_MS) {
-        journal_say_hello(journal, member->id, member->address);
+        journal_send_hello(journal, member->id, member->address);
     }
 }
 
@@ -106,7 +106,7 @@ static void update_served(struct journal *journal)
     }
 }
 
-void journal_ask_others(struct journal *journal)
+void journal_probe_others(struct journal *journal)
 {
     const struct quorum_members *members = &journal->quorum.members;
 
@@ -131,16 +131,16 @@ bool journal_may_lead(struct journal *journal)
     static _Atomic long long logged_ms;
     uint64_t now_ms = journal_now_ms();
 
-    if (journal->looked_around || journal->peers == NULL ||
+    if (journal->discovery_done || journal->peers == NULL ||
         quorum_members_voters(&journal->quorum.members) > 1) {
         return true;
     }
-    journal->looking_ms = journal->looking_ms == 0 ? now_ms : journal->looking_ms;
+    journal->discovery_ms = journal->discovery_ms == 0 ? now_ms : journal->discovery_ms;
     for (size_t i = 0; i < NEIGHBOURS_MAX; i++) {
         const struct neighbour *neighbour = &journal->neighbours[i];
 
         if (neighbour->asked_ms != 0 && (neighbour->heard_ms == 0 || neighbour->may_win) &&
-            (neighbour->loading || now_ms < journal->looking_ms + DISCOVERY_MS)) {
+            (neighbour->loading || now_ms < journal->discovery_ms + DISCOVERY_MS)) {
             if (neighbour->loading && log_every(&logged_ms, LOG_INTERVAL_MS)) {
                 LOG_INFO("event=not_leading_yet master=%s cluster_id=%s reason=\"it is loading the "
                          "journal of another cluster\"",
@@ -149,7 +149,7 @@ bool journal_may_lead(struct journal *journal)
             return false;
         }
     }
-    journal->looked_around = true;
+    journal->discovery_done = true;
     return true;
 }
 
@@ -226,7 +226,7 @@ bool journal_on_early_hello(struct journal *journal, struct peer_message *hello)
     struct peer_identity self = {0};
     bool joined;
 
-    if (hello->kind != PEER_HELLO || hello->is_answer ||
+    if (hello->kind != PEER_HELLO || hello->is_reply ||
         journal_phase(journal) != JOURNAL_LOADING) {
         return false;
     }
@@ -245,7 +245,7 @@ bool journal_on_early_hello(struct journal *journal, struct peer_message *hello)
     hello->hello.claim = (struct cluster_claim){
         .id = self.cluster_id, .replaces = self.replaces, .joined = true, .loading = true};
     hello->hello.self = &self;
-    peer_message_answer(hello);
+    peer_message_reply(hello);
     return true;
 }
 
@@ -254,10 +254,10 @@ void journal_on_hello(struct journal *journal, struct peer_message *hello)
     check_rival(journal, hello);
     hello->hello.claim = own_claim(journal);
     hello->hello.self = &journal->self;
-    peer_message_answer(hello);
+    peer_message_reply(hello);
 }
 
-void journal_on_hello_answer(struct journal *journal, const struct peer_message *reply)
+void journal_on_hello_reply(struct journal *journal, const struct peer_message *reply)
 {
     struct cluster_claim mine = own_claim(journal);
 

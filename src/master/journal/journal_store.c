@@ -128,7 +128,7 @@ static void on_written(struct raft_io_append *append, int status)
     metric_record_ns(journal->metrics.flush, now_ns - store->began_ns);
     quorum_stored(&journal->quorum, store->written_index, now_ns / 1000000);
     journal_follow_quorum(journal);
-    journal_answer_held(journal);
+    journal_send_held_replies(journal);
     journal_store_pump(journal);
 }
 

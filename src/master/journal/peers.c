@@ -128,8 +128,8 @@ static bool unpack_hello_reply(struct peer_message *result, struct rpc_bytes rep
     }
     result->hello.empty = wire->empty != 0;
     result->hello.members_hash = wire->members_hash;
-    good = wire->from != NULL && peers_take_sender(wire->from, &result->from);
-    result->hello.claim = peers_take_claim(wire->claim, &result->from);
+    good = wire->from != NULL && peers_parse_sender(wire->from, &result->from);
+    result->hello.claim = peers_parse_claim(wire->claim, &result->from);
     protobuf_c_message_free_unpacked(&wire->base, NULL);
     return good;
 }
@@ -182,7 +182,7 @@ static void start_call(struct peers *peers, struct peer_address to, const char *
     struct call *call = malloc(sizeof(*call) + bytes);
     struct rpc_channel *channel = NULL;
 
-    result->is_answer = true;
+    result->is_reply = true;
     result->from.id = to.id;
     pthread_mutex_lock(&peers->lock);
     if (call != NULL && !peers->closing) {
@@ -301,7 +301,7 @@ void peers_append(struct peers *peers, struct peer_address to, const struct peer
         wire.entries = pointers;
         start_call(peers, to, SERVICE "Append", &wire.base, peers->append_ms, result);
     } else if (result != NULL) {
-        result->is_answer = true;
+        result->is_reply = true;
         result->from.id = to.id;
         peers->options.deliver(peers->options.context, result);
     }

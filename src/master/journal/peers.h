@@ -30,11 +30,11 @@ struct peer_identity {
 enum peer_kind { PEER_HELLO, PEER_VOTE, PEER_APPEND, PEER_OFFER, PEER_ELECT };
 
 /* A request from another master, or its reply to ours. The recipient owns it until
- * peer_message_answer() or peer_message_free(). */
+ * peer_message_reply() or peer_message_free(). */
 struct peer_message {
     struct list_node link; /* for the owner */
     enum peer_kind kind;
-    bool is_answer;
+    bool is_reply;
     bool answered; /* replies: false if none arrived */
     /* In a reply, only the id that we called. A hello reply also has the peer's other fields. */
     struct peer_identity from;
@@ -76,7 +76,7 @@ ALX_MUST_USE enum alx_code peers_open(const struct peers_options *options, struc
 void peers_close(struct peers *peers);
 
 /* Reply to a request with its hello, vote_reply or append_reply, and free it. */
-void peer_message_answer(struct peer_message *message);
+void peer_message_reply(struct peer_message *message);
 /* Free a message. A request is failed with @error, or UNAVAILABLE if that is NULL. */
 void peer_message_free(struct peer_message *message, const struct alx_error *error);
 

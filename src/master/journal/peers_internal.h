@@ -17,9 +17,9 @@ void peers_server_stop(struct peers_server *server); /* NULL is a no-op */
 void peers_fill_sender(const struct peer_identity *from, Alluxd__Quorum__Sender *out);
 void peers_fill_claim(const struct cluster_claim *from, Alluxd__Quorum__Claim *out);
 /* Parse all of a sender but the id. Returns false if a string is too long. */
-ALX_MUST_USE bool peers_take_sender(const Alluxd__Quorum__Sender *wire, struct peer_identity *out);
+ALX_MUST_USE bool peers_parse_sender(const Alluxd__Quorum__Sender *wire, struct peer_identity *out);
 /* Parse a claim. Its strings point into @from. */
-struct cluster_claim peers_take_claim(const Alluxd__Quorum__Claim *wire,
+struct cluster_claim peers_parse_claim(const Alluxd__Quorum__Claim *wire,
                                       const struct peer_identity *from);
 
 #endif

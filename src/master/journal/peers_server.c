@@ -46,7 +46,7 @@ void peers_fill_sender(const struct peer_identity *from, Alluxd__Quorum__Sender 
     out->served = from->served;
 }
 
-bool peers_take_sender(const Alluxd__Quorum__Sender *wire, struct peer_identity *out)
+bool peers_parse_sender(const Alluxd__Quorum__Sender *wire, struct peer_identity *out)
 {
     out->served = wire->served != 0;
     return copy_text(out->address, sizeof(out->address), wire->address) &&
@@ -68,7 +68,7 @@ void peers_fill_claim(const struct cluster_claim *from, Alluxd__Quorum__Claim *o
     out->loading = from->loading;
 }
 
-struct cluster_claim peers_take_claim(const Alluxd__Quorum__Claim *wire,
+struct cluster_claim peers_parse_claim(const Alluxd__Quorum__Claim *wire,
                                       const struct peer_identity *from)
 {
     struct cluster_claim claim = {
@@ -95,7 +95,7 @@ static struct peer_message *request_new(struct rpc_call *call, enum peer_kind ki
         rpc_call_fail(call, error);
         return NULL;
     }
-    if (message == NULL || from->id == 0 || !peers_take_sender(from, &message->from)) {
+    if (message == NULL || from->id == 0 || !peers_parse_sender(from, &message->from)) {
         rpc_call_fail_with(call, ALX_INVALID_ARGUMENT,
                            "the request does not identify the sending master");
         free(message);
@@ -121,7 +121,7 @@ static void on_hello(void *service, struct rpc_call *call, struct rpc_bytes requ
         request_new(call, PEER_HELLO, wire == NULL ? NULL : wire->from, wire == NULL ? &err : NULL);
 
     if (message != NULL) {
-        message->hello.claim = peers_take_claim(wire->claim, &message->from);
+        message->hello.claim = peers_parse_claim(wire->claim, &message->from);
         deliver(service, message);
     }
 }
@@ -333,7 +333,7 @@ static void reply_hello(struct peer_message *message)
     rpc_call_reply(message->call, &reply.base);
 }
 
-void peer_message_answer(struct peer_message *message)
+void peer_message_reply(struct peer_message *message)
 {
     Alluxd__Quorum__ElectReply elect = ALLUXD__QUORUM__ELECT_REPLY__INIT;
 

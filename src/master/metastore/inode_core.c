@@ -25,7 +25,7 @@ unsigned inode_core_times_flags(const struct inode_view *inode)
 {
     bool rests = times_rest_ns(inode->modification_ns) != 0 || times_rest_ns(inode->access_ns) != 0;
 
-    return (rests ? CORE_RESTS : 0u) |
+    return (rests ? CORE_SUB_MS : 0u) |
            (times_to_ms(inode->change_ns) != times_to_ms(inode->modification_ns) ? CORE_CHANGE
                                                                                  : 0u);
 }
@@ -34,7 +34,7 @@ static void rests_write(uint8_t *out, uint32_t modification_ns, uint32_t access_
 {
     uint64_t rests = modification_ns | (uint64_t)access_ns << 20;
 
-    memcpy(out, &rests, RESTS_BYTES);
+    memcpy(out, &rests, SUB_MS_BYTES);
 }
 
 static void change_write(uint8_t *out, int64_t change_ms, int64_t creation_ms)
@@ -84,9 +84,9 @@ void inode_core_write(struct inode_core *core, uint8_t *times, const struct inod
     time_write(core->creation_ms, inode->creation_ms);
     time_write(core->modification_ms, times_to_ms(inode->modification_ns));
     time_write(core->access_ms, times_to_ms(inode->access_ns));
-    if ((core->flags & CORE_RESTS) != 0) {
+    if ((core->flags & CORE_SUB_MS) != 0) {
         rests_write(times, times_rest_ns(inode->modification_ns), times_rest_ns(inode->access_ns));
-        times += RESTS_BYTES;
+        times += SUB_MS_BYTES;
     }
     if ((core->flags & CORE_CHANGE) != 0) {
         change_write(times, times_to_ms(inode->change_ns), inode->creation_ms);
@@ -98,9 +98,9 @@ static void read_times(const struct inode_core *core, const uint8_t *times, stru
     int64_t modification_ms = time_read(core->modification_ms);
     uint64_t rests = 0, since_ms = 0;
 
-    if ((core->flags & CORE_RESTS) != 0) {
-        memcpy(&rests, times, RESTS_BYTES);
-        times += RESTS_BYTES;
+    if ((core->flags & CORE_SUB_MS) != 0) {
+        memcpy(&rests, times, SUB_MS_BYTES);
+        times += SUB_MS_BYTES;
     }
     out->modification_ns = times_from_ms(modification_ms, rests & 0xFFFFF);
     out->access_ns = times_from_ms(time_read(core->access_ms), (uint32_t)(rests >> 20));
@@ -155,12 +155,12 @@ void inode_core_set_block_bytes(struct inode_view *inode, uint64_t block_bytes)
 void inode_core_touch(struct inode_core *core, uint8_t *times, int64_t now_ms)
 {
     time_write(core->modification_ms, now_ms);
-    if ((core->flags & CORE_RESTS) != 0) {
+    if ((core->flags & CORE_SUB_MS) != 0) {
         uint64_t rests = 0;
 
-        memcpy(&rests, times, RESTS_BYTES);
+        memcpy(&rests, times, SUB_MS_BYTES);
         rests_write(times, 0, (uint32_t)(rests >> 20));
-        times += RESTS_BYTES;
+        times += SUB_MS_BYTES;
     }
     if ((core->flags & CORE_CHANGE) != 0) {
         change_write(times, now_ms, time_read(core->creation_ms));

@@ -25,7 +25,7 @@ enum {
     CORE_REPLICATION = 1 << 11,
     CORE_BLOCK_ODD = 1 << 12, /* the block size is not a power of two and is stored in the record */
     CORE_LINK = 1 << 13,
-    CORE_RESTS = 1 << 14,  /* the record has RESTS_BYTES of sub-millisecond times */
+    CORE_SUB_MS = 1 << 14,  /* the record has SUB_MS_BYTES of sub-millisecond times */
     CORE_CHANGE = 1 << 15, /* ctime differs from mtime: the record has CHANGE_BYTES */
     /* The "written" flag reuses a bit that the inode type does not otherwise need. */
     CORE_DIRECTORY_WRITTEN = CORE_LINK,
@@ -47,13 +47,13 @@ struct inode_core {
 static_assert(sizeof(struct inode_core) == 28, "record sizes depend on this");
 
 /* Optional time fields. Most records omit them, and every 8 bytes count. */
-#define RESTS_BYTES 5u  /* sub-millisecond ns: 20 bits each for mtime and atime */
+#define SUB_MS_BYTES 5u  /* sub-millisecond ns: 20 bits each for mtime and atime */
 #define CHANGE_BYTES 5u /* ms since creation, up to 34 years */
-#define TIMES_BYTES_MAX (RESTS_BYTES + CHANGE_BYTES)
+#define TIMES_BYTES_MAX (SUB_MS_BYTES + CHANGE_BYTES)
 
 static inline size_t inode_core_times_bytes(unsigned flags)
 {
-    return ((flags & CORE_RESTS) != 0 ? RESTS_BYTES : 0u) +
+    return ((flags & CORE_SUB_MS) != 0 ? SUB_MS_BYTES : 0u) +
            ((flags & CORE_CHANGE) != 0 ? CHANGE_BYTES : 0u);
 }
 
@@ -63,7 +63,7 @@ static inline bool inode_core_is_odd(uint64_t block_bytes)
     return (block_bytes & (block_bytes - 1)) != 0; /* false for 0 and powers of two */
 }
 
-/* Return CORE_RESTS and CORE_CHANGE as @inode needs them. */
+/* Return CORE_SUB_MS and CORE_CHANGE as @inode needs them. */
 unsigned inode_core_times_flags(const struct inode_view *inode);
 /* Pack @inode. @children applies to directories. Writes inode_core_times_bytes() to @times. */
 void inode_core_write(struct inode_core *core, uint8_t *times, const struct inode_view *inode,

@@ -51,7 +51,7 @@ struct metastore_ops {
     void (*remove)(struct metastore *store, const struct inode_view *inode);
     bool (*scan)(const struct metastore *store,
                  bool (*visit)(void *context, const struct inode_view *inode), void *context);
-    bool (*has_room)(const struct metastore *store);
+    bool (*has_space)(const struct metastore *store);
     uint64_t (*bytes)(const struct metastore *store);
     void (*release)(void); /* NULL: views point into the metastore itself */
     /* set if @release is */
@@ -126,9 +126,9 @@ static inline bool metastore_scan(const struct metastore *store,
 }
 /* Return true if many thousands more inodes fit. Check this before proposing a change, since
  * applying it must not run out of memory. */
-static inline bool metastore_has_room(const struct metastore *store)
+static inline bool metastore_has_space(const struct metastore *store)
 {
-    return store->ops->has_room(store);
+    return store->ops->has_space(store);
 }
 /* Return the memory in use. */
 static inline uint64_t metastore_bytes(const struct metastore *store)

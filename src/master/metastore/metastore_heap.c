@@ -6,7 +6,7 @@
  *                 | [fingerprint: head u24, length u8, bytes]
  *                 | [optional attributes: length u16, bytes  or  struct opt_attrs_outside]
  *
- * Nothing here fails for lack of memory, because a logged change must be applied. has_room() is
+ * Nothing here fails for lack of memory, because a logged change must be applied. has_space() is
  * checked before a change is proposed. */
 #include <assert.h>
 #include <stdlib.h>
@@ -533,11 +533,11 @@ static void heap_remove(struct metastore *store, const struct inode_view *inode)
 
 /* ---------------------------------------------------------------- the metastore */
 
-static bool heap_has_room(const struct metastore *store)
+static bool heap_has_space(const struct metastore *store)
 {
     const struct heap *heap = heap_of_const(store);
 
-    return slab_space_has_room(heap->space) && heap->ownership.count < INTERN_MAX - 65536 &&
+    return slab_space_can_grow(heap->space) && heap->ownership.count < INTERN_MAX - 65536 &&
            heap->fingerprint_heads.count < INTERN_MAX - 65536;
 }
 
@@ -584,7 +584,7 @@ enum alx_code metastore_heap_new(struct metastore **out, struct alx_error *err)
         .load = heap_load,
         .remove = heap_remove,
         .scan = heap_scan,
-        .has_room = heap_has_room,
+        .has_space = heap_has_space,
         .bytes = heap_bytes,
     };
     struct heap *heap = calloc(1, sizeof(*heap));

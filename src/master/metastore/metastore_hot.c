@@ -140,7 +140,7 @@ const char *hot_get(struct hot *hot, const void *key, size_t key_bytes, size_t *
     if (at != NULL) {
         size_t bytes = (*at)->value_bytes + key_bytes + 1;
 
-        copy = metastore_lend(bytes);
+        copy = metastore_arena_alloc(bytes);
         if (copy != NULL) {
             memcpy(copy, (*at)->data, bytes);
             *out_value_bytes = (*at)->value_bytes;

@@ -38,7 +38,7 @@ static struct arena *make_thread_arena(void)
     return thread_arena;
 }
 
-void *metastore_lend(size_t bytes)
+void *metastore_arena_alloc(size_t bytes)
 {
     if (thread_arena == NULL && make_thread_arena() == NULL) {
         return NULL;
@@ -46,7 +46,7 @@ void *metastore_lend(size_t bytes)
     return arena_alloc(thread_arena, bytes);
 }
 
-void metastore_lend_release(void)
+void metastore_arena_release(void)
 {
 #ifdef ALLUXD_SANITIZED
     /* Free the arena, so that the sanitizer detects use after release. */
@@ -61,7 +61,7 @@ void metastore_lend_release(void)
 #endif
 }
 
-void metastore_lend_unread(void)
+void metastore_flag_read_error(void)
 {
     if (unread_flag != NULL) {
         *unread_flag = true;
@@ -81,7 +81,7 @@ void metastore_use_memory_only(struct metastore_misses *misses)
     thread_misses = misses;
 }
 
-struct metastore_misses *metastore_lend_far(void)
+struct metastore_misses *metastore_thread_misses(void)
 {
     return thread_misses;
 }

@@ -5,15 +5,15 @@
 
 #include <stddef.h>
 
-/* Allocate from the thread's arena. Valid until metastore_lend_release() on this thread, or thread
+/* Allocate from the thread's arena. Valid until metastore_arena_release() on this thread, or thread
  * exit. Returns NULL if out of memory. */
-void *metastore_lend(size_t bytes);
-void metastore_lend_release(void);
+void *metastore_arena_alloc(size_t bytes);
+void metastore_arena_release(void);
 
 /* Flag a failed read on this thread; see metastore_watch(). */
-void metastore_lend_unread(void);
+void metastore_flag_read_error(void);
 
 /* Return this thread's last argument to metastore_use_memory_only(). */
-struct metastore_misses *metastore_lend_far(void);
+struct metastore_misses *metastore_thread_misses(void);
 
 #endif

@@ -34,7 +34,7 @@ static void report_read_error(const struct rocks *rocks, const struct alx_error 
     static _Atomic long long last_ms;
 
     rocks_note_damage(rocks, error->code);
-    metastore_lend_unread();
+    metastore_flag_read_error();
     if (log_every(&last_ms, UNREAD_LOG_MS)) {
         LOG_ERROR("event=metastore_unreadable folder=%s error=\"%s\" action=refuse_call",
                   rocks->folder, log_text(error->message));
@@ -59,9 +59,9 @@ static void report_damaged(const struct rocks *rocks)
 
 static void record_miss(unsigned table, const char *key, size_t key_bytes, bool row)
 {
-    struct metastore_misses *misses = metastore_lend_far();
+    struct metastore_misses *misses = metastore_thread_misses();
 
-    metastore_lend_unread();
+    metastore_flag_read_error();
     if (!misses->any) {
         misses->any = true;
         misses->row = row;
@@ -75,7 +75,7 @@ static void record_miss(unsigned table, const char *key, size_t key_bytes, bool 
  * @text and record the miss for metastore_fetch(). */
 static bool check_miss(unsigned table, const char *key, size_t key_bytes, bool row, char *text)
 {
-    if (metastore_lend_far() == NULL || strncmp(text, INCOMPLETE, strlen(INCOMPLETE)) != 0) {
+    if (metastore_thread_misses() == NULL || strncmp(text, INCOMPLETE, strlen(INCOMPLETE)) != 0) {
         return false;
     }
     free(text);
@@ -119,12 +119,12 @@ static bool value_get(const struct rocks *rocks, unsigned table, const char *key
         out->data = out->copy;
     } else {
         out->pinned = rocksdb_get_pinned_cf(
-            rocks->db.db, metastore_lend_far() == NULL ? rocks->db.get : rocks->db.get_near,
+            rocks->db.db, metastore_thread_misses() == NULL ? rocks->db.get : rocks->db.get_memory_only,
             rocks->db.tables[table], key, key_bytes, &text);
         out->data =
             out->pinned == NULL ? NULL : rocksdb_pinnableslice_value(out->pinned, &out->bytes);
     }
-    if (out->pinned != NULL && out->bytes == 0 && metastore_lend_far() != NULL) {
+    if (out->pinned != NULL && out->bytes == 0 && metastore_thread_misses() != NULL) {
         /* RocksDB before 9.1 returns an empty value for an unopened table. No record is empty. */
         value_free(out);
         *out = (struct value){0};
@@ -170,7 +170,7 @@ static bool unpack_copy(const struct rocks *rocks, const char *copied, size_t va
 static bool view_copy(const struct rocks *rocks, const char *value, size_t value_bytes,
                       const char *key, size_t key_bytes, struct inode_view *out)
 {
-    char *copied = metastore_lend(value_bytes + key_bytes + 1);
+    char *copied = metastore_arena_alloc(value_bytes + key_bytes + 1);
 
     if (copied == NULL) {
         report_no_memory(rocks);
@@ -311,7 +311,7 @@ static size_t rocks_children(const struct metastore *store, uint64_t parent_id,
                ? rocks->drained
                : &from;
     at = iterate(rocks, TABLE_INODES,
-                 metastore_lend_far() == NULL ? rocks->db.list : rocks->db.list_near);
+                 metastore_thread_misses() == NULL ? rocks->db.list : rocks->db.list_memory_only);
     for (rocksdb_iter_seek(at, seek->data, seek->bytes); count < max && rocksdb_iter_valid(at);
          rocksdb_iter_next(at)) {
         size_t key_bytes, value_bytes;
@@ -714,8 +714,8 @@ const struct metastore_ops rocks_ops = {
     .load = rocks_load,
     .remove = rocks_remove,
     .scan = rocks_scan,
-    .has_room = rocks_has_room,
+    .has_space = rocks_has_space,
     .bytes = rocks_bytes,
-    .release = metastore_lend_release,
+    .release = metastore_arena_release,
     .fetch = rocks_fetch,
 };

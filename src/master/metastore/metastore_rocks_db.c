@@ -113,8 +113,8 @@ void rocks_db_init(struct rocks_db *db, const struct metastore_rocks_options *op
         .get = rocksdb_readoptions_create(),
         .list = rocksdb_readoptions_create(),
         .scan = rocksdb_readoptions_create(),
-        .get_near = rocksdb_readoptions_create(),
-        .list_near = rocksdb_readoptions_create(),
+        .get_memory_only = rocksdb_readoptions_create(),
+        .list_memory_only = rocksdb_readoptions_create(),
         .write = rocksdb_writeoptions_create(),
     };
     lower_background();
@@ -122,9 +122,9 @@ void rocks_db_init(struct rocks_db *db, const struct metastore_rocks_options *op
         db->options[TABLE_INODES],
         rocksdb_slicetransform_create_fixed_prefix(CONTAINER_BYTES)); /* takes ownership */
     rocksdb_readoptions_set_prefix_same_as_start(db->list, 1);
-    rocksdb_readoptions_set_read_tier(db->get_near, READ_MEMORY);
-    rocksdb_readoptions_set_read_tier(db->list_near, READ_MEMORY);
-    rocksdb_readoptions_set_prefix_same_as_start(db->list_near, 1);
+    rocksdb_readoptions_set_read_tier(db->get_memory_only, READ_MEMORY);
+    rocksdb_readoptions_set_read_tier(db->list_memory_only, READ_MEMORY);
+    rocksdb_readoptions_set_prefix_same_as_start(db->list_memory_only, 1);
     rocksdb_readoptions_set_total_order_seek(db->scan, 1);
     rocksdb_readoptions_set_fill_cache(db->scan, 0);
     rocksdb_readoptions_set_readahead_size(db->scan, options->readahead_bytes);
@@ -140,8 +140,8 @@ void rocks_db_deinit(struct rocks_db *db)
     rocksdb_readoptions_destroy(db->get);
     rocksdb_readoptions_destroy(db->list);
     rocksdb_readoptions_destroy(db->scan);
-    rocksdb_readoptions_destroy(db->get_near);
-    rocksdb_readoptions_destroy(db->list_near);
+    rocksdb_readoptions_destroy(db->get_memory_only);
+    rocksdb_readoptions_destroy(db->list_memory_only);
     rocksdb_writeoptions_destroy(db->write);
 }
 

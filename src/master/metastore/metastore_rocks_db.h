@@ -22,7 +22,7 @@ struct rocks_db {
     rocksdb_readoptions_t *get;
     rocksdb_readoptions_t *list;                 /* for iterators over one parent's children */
     rocksdb_readoptions_t *scan;                 /* for full scans */
-    rocksdb_readoptions_t *get_near, *list_near; /* memory-only variants */
+    rocksdb_readoptions_t *get_memory_only, *list_memory_only; /* memory-only variants */
     rocksdb_writeoptions_t *write;
 };
 

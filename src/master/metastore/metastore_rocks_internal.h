@@ -56,7 +56,7 @@ struct rocks {
     rocksdb_writebatch_t *load; /* for metastore_load() */
 
     _Atomic bool damaged; /* set until the content is replaced; a view uses @live's */
-    _Atomic uint64_t room_checked_ms;
+    _Atomic uint64_t space_checked_ms;
     _Atomic bool full;
     unsigned commits; /* since the last backlog check */
 };
@@ -93,7 +93,7 @@ extern const struct metastore_ops rocks_ops;
 /* ---------------------------------------------------------------- metastore_rocks_whole.c */
 
 void rocks_free(struct metastore *store);
-bool rocks_has_room(const struct metastore *store);
+bool rocks_has_space(const struct metastore *store);
 uint64_t rocks_bytes(const struct metastore *store);
 
 #endif

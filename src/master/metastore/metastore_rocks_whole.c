@@ -528,14 +528,14 @@ static bool disk_has_space(const struct rocks *rocks)
     return has_free_bytes(rocks->folder, rocks->options.free_bytes_min);
 }
 
-bool rocks_has_room(const struct metastore *store)
+bool rocks_has_space(const struct metastore *store)
 {
     struct rocks *rocks = (struct rocks *)(uintptr_t)store;
     uint64_t now = clock_mono_ms(clock_real());
-    uint64_t checked = atomic_load_explicit(&rocks->room_checked_ms, memory_order_relaxed);
+    uint64_t checked = atomic_load_explicit(&rocks->space_checked_ms, memory_order_relaxed);
 
     if (checked == 0 || clock_elapsed(now, checked) >= SPACE_CHECK_MS) {
-        atomic_store_explicit(&rocks->room_checked_ms, now, memory_order_relaxed);
+        atomic_store_explicit(&rocks->space_checked_ms, now, memory_order_relaxed);
         atomic_store_explicit(&rocks->full, !disk_has_space(rocks), memory_order_relaxed);
     }
     return !atomic_load_explicit(&rocks->full, memory_order_relaxed);

@@ -18,7 +18,7 @@
 #define SLAB_GROW (HUGE_PAGE_BYTES / SLAB_BYTES) /* slabs made usable at a time */
 #define SLAB_PREFAULT_FROM (8 * SLAB_GROW)       /* a small metastore needs no prefault thread */
 #define SLAB_NONE UINT32_MAX
-#define SLAB_RESERVE 1024u /* slabs that slab_space_has_room() keeps in reserve */
+#define SLAB_RESERVE 1024u /* slabs that slab_space_can_grow() keeps in reserve */
 
 struct slab {
     uint32_t next, previous; /* in its class's list or the free list */
@@ -264,7 +264,7 @@ void slab_release(struct slab_space *space, uint32_t ref, size_t bytes)
     }
 }
 
-bool slab_space_has_room(const struct slab_space *space)
+bool slab_space_can_grow(const struct slab_space *space)
 {
     return space->in_use + SLAB_RESERVE < SLAB_COUNT;
 }

@@ -23,7 +23,7 @@ ALX_MUST_USE enum alx_code slab_space_new(struct slab_space **out, struct alx_er
 void slab_space_free(struct slab_space *space);
 
 /* Allocate @bytes (1..SLAB_PIECE_MAX), not zeroed. Never returns 0. Aborts when the space is full,
- * so check slab_space_has_room() before starting a change. */
+ * so check slab_space_can_grow() before starting a change. */
 uint32_t slab_alloc(struct slab_space *space, size_t bytes);
 /* Free a piece. @bytes must round to the same size class as in slab_alloc(). */
 void slab_release(struct slab_space *space, uint32_t ref, size_t bytes);
@@ -45,7 +45,7 @@ static inline void *slab_at(const struct slab_space *space, uint32_t ref)
 }
 
 /* Return true if there is space for many more pieces. */
-bool slab_space_has_room(const struct slab_space *space);
+bool slab_space_can_grow(const struct slab_space *space);
 /* Return the memory in use. */
 uint64_t slab_space_bytes(const struct slab_space *space);
 

@@ -8,10 +8,10 @@ void memory_read_begin(struct memory_read *read, struct namespace *ns)
 {
     read->ns = ns;
     read->unread = false;
-    read->far.any = false;
+    read->misses.any = false;
     read->watcher = namespace_watch(&read->unread);
-    read->before = metastore_lend_far();
-    namespace_use_memory_only(read->fetches < FETCHES_MAX ? &read->far : NULL);
+    read->before = metastore_thread_misses();
+    namespace_use_memory_only(read->fetches < FETCHES_MAX ? &read->misses : NULL);
     namespace_rdlock(ns);
 }
 
@@ -20,14 +20,14 @@ bool memory_read_retry(struct memory_read *read)
     namespace_rdunlock(read->ns);
     namespace_use_memory_only(read->before);
     (void)namespace_watch(read->watcher);
-    if (read->far.any) {
-        namespace_fetch(read->ns, &read->far);
+    if (read->misses.any) {
+        namespace_fetch(read->ns, &read->misses);
         read->fetches++;
         return true;
     }
     read->fetches = 0;
     if (read->unread) {
-        metastore_lend_unread();
+        metastore_flag_read_error();
     }
     return false;
 }

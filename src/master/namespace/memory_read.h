@@ -24,7 +24,7 @@ struct memory_read {
     /* Private. */
     struct namespace *ns;
     bool *watcher;
-    struct metastore_misses far, *before; /* our miss; that of an enclosing memory-only read */
+    struct metastore_misses misses, *before; /* our miss; that of an enclosing memory-only read */
     unsigned fetches;                     /* consecutive */
 };
 
@@ -32,7 +32,7 @@ void memory_read_begin(struct memory_read *read, struct namespace *ns);
 /* Return true if this attempt missed a record, which appeared absent. A retry will follow. */
 static inline bool memory_read_missed(const struct memory_read *read)
 {
-    return read->far.any;
+    return read->misses.any;
 }
 /* Unlock. Returns true if the caller must retry; otherwise @read may be reused. */
 bool memory_read_retry(struct memory_read *read);

@@ -92,7 +92,7 @@ enum alx_code namespace_new_over(struct metastore *store, const struct namespace
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "no memory for the namespace");
         goto out;
     }
-    code = ns->on_disk ? namespace_recall(ns, err) : ALX_OK;
+    code = ns->on_disk ? namespace_load_notes(ns, err) : ALX_OK;
     if (code != ALX_OK) {
         goto out;
     }
@@ -110,7 +110,7 @@ void namespace_free(struct namespace *ns)
     }
     metastore_free(ns->store);
     namespace_free_tables(ns);
-    buf_deinit(&ns->unkept.leaves);
+    buf_deinit(&ns->dirty_notes.leaves);
     arena_free(ns->scratch);
     (void)pthread_rwlock_destroy(&ns->lock);
     free(ns);
@@ -137,7 +137,7 @@ void namespace_rdlock(struct namespace *ns)
     }
     ALX_ASSERT(error == 0); /* EDEADLK: this thread already holds it */
     if (ns->behind) {
-        metastore_lend_unread();
+        metastore_flag_read_error();
     }
 }
 
@@ -162,7 +162,7 @@ void namespace_wrunlock(struct namespace *ns)
 {
     (void)metastore_watch(NULL);
     metastore_release(ns->store);
-    atomic_store_explicit(&ns->full, !metastore_has_room(ns->store), memory_order_relaxed);
+    atomic_store_explicit(&ns->full, !metastore_has_space(ns->store), memory_order_relaxed);
     (void)pthread_rwlock_unlock(&ns->lock);
 }
 
@@ -320,7 +320,7 @@ bool namespace_path(const struct namespace *ns, uint64_t id, char *out)
     return true;
 }
 
-const char *namespace_say(struct namespace *ns, uint64_t id)
+const char *namespace_path_for_message(struct namespace *ns, uint64_t id)
 {
     char path[PATH_BUFFER_BYTES];
     const char *text = NULL;
@@ -443,7 +443,7 @@ size_t namespace_set_ids(const struct namespace *ns, enum namespace_set set, uin
                          uint64_t *out_ids, size_t max)
 {
     uint64_t container = after_id == 0 ? 0 : id_container(after_id) + 1;
-    const struct metastore_misses *misses = metastore_lend_far();
+    const struct metastore_misses *misses = metastore_thread_misses();
     size_t count = 0;
 
     /* Stop at the first miss: a memory-only reader retries anyway. */
@@ -585,7 +585,7 @@ static void change_sets(struct namespace *ns, uint64_t container, unsigned befor
             inode_set_remove(&ns->sets[set], container);
         }
         if (ns->on_disk) {
-            namespace_keep_leaf(ns, set, container);
+            namespace_mark_leaf_dirty(ns, set, container);
         }
     }
 }

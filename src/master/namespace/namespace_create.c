@@ -109,7 +109,7 @@ static enum alx_code find_parent(struct change *change, uint64_t id, struct inod
     }
     if (!out->directory) {
         return alx_fail_posix(change->err, ALX_NOT_FOUND, ENOTDIR, "%s is not a directory",
-                              namespace_say(change->ns, id));
+                              namespace_path_for_message(change->ns, id));
     }
     return ALX_OK;
 }
@@ -118,7 +118,7 @@ static enum alx_code find_parent(struct change *change, uint64_t id, struct inod
 static enum alx_code refuse_existing(struct change *change, const struct inode_view *existing,
                                      const Alluxd__Journal__NewInode *wire, bool overwrite)
 {
-    const char *path = namespace_say(change->ns, existing->id);
+    const char *path = namespace_path_for_message(change->ns, existing->id);
 
     if (wire->directory) {
         return alx_fail(change->err, ALX_ALREADY_EXISTS,
@@ -166,7 +166,7 @@ static enum alx_code place_chain(struct change *change, const Alluxd__Journal__C
             parent = existing;
         } else if (!last) {
             return alx_fail_posix(change->err, ALX_NOT_FOUND, ENOTDIR, "%s is not a directory",
-                                  namespace_say(ns, existing.id));
+                                  namespace_path_for_message(ns, existing.id));
         } else if (create->overwrite && !existing.directory && !wire->directory) {
             *out_replaced = existing;
         } else {
@@ -279,7 +279,7 @@ static enum alx_code create_chain(struct change *change,
             !create->inodes[create->n_inodes - 1]->directory) {
             return alx_fail(change->err, ALX_ALREADY_EXISTS,
                             "Mount point %s already exists: choose a path that does not",
-                            namespace_say(ns, places[create->n_inodes - 1].id));
+                            namespace_path_for_message(ns, places[create->n_inodes - 1].id));
         }
         views[create->n_inodes - 1].mount_point = true;
     }

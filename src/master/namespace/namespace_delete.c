@@ -107,7 +107,7 @@ static enum alx_code refuse_mounts(struct change *change, const struct inode_vie
     if (namespace_covers_mount(change->ns, inode)) {
         return alx_fail_posix(change->err, ALX_INVALID_ARGUMENT, EBUSY,
                               "%s is or contains a mount point: unmount it first",
-                              namespace_say(change->ns, inode->id));
+                              namespace_path_for_message(change->ns, inode->id));
     }
     return ALX_OK;
 }
@@ -183,7 +183,7 @@ enum alx_code namespace_check_persistence(struct change *change, bool asked,
         return ALX_OK;
     }
     return alx_fail(change->err, ALX_ABORTED, "the persistence state of %s changed meanwhile",
-                    namespace_say(change->ns, inode->id));
+                    namespace_path_for_message(change->ns, inode->id));
 }
 
 enum alx_code apply_delete(struct change *change, const Alluxd__Journal__Delete *delete)
@@ -208,7 +208,7 @@ enum alx_code apply_delete(struct change *change, const Alluxd__Journal__Delete 
         return alx_fail_posix(change->err, ALX_FAILED_PRECONDITION, ENOTEMPTY,
                               "Cannot delete non-empty directory %s because recursive is set to "
                               "false",
-                              namespace_say(change->ns, inode.id));
+                              namespace_path_for_message(change->ns, inode.id));
     }
     code = refuse_mounts(change, &inode);
     if (code != ALX_OK) {
@@ -217,7 +217,7 @@ enum alx_code apply_delete(struct change *change, const Alluxd__Journal__Delete 
     if (delete->unload && holds_unpersisted(change->ns, &inode, &below)) {
         return alx_fail(change->err, ALX_ABORTED,
                         "%s holds files that are not persisted, or too many to check",
-                        namespace_say(change->ns, inode.id));
+                        namespace_path_for_message(change->ns, inode.id));
     }
     change->result->id = inode.id;
     if (delete->unload && inode.directory) {
@@ -238,12 +238,12 @@ static enum alx_code check_replace(struct change *change, const Alluxd__Journal_
                                    const struct inode_view *moved,
                                    const struct inode_view *existing)
 {
-    const char *path = namespace_say(change->ns, existing->id);
+    const char *path = namespace_path_for_message(change->ns, existing->id);
 
     if (!rename->replace) {
         return alx_fail(change->err, ALX_ALREADY_EXISTS,
                         "Cannot rename because destination already exists. src: %s dst: %s",
-                        namespace_say(change->ns, moved->id), path);
+                        namespace_path_for_message(change->ns, moved->id), path);
     }
     if (existing->directory && !moved->directory) {
         return alx_fail_posix(change->err, ALX_INVALID_ARGUMENT, EISDIR, "%s is a directory", path);
@@ -275,12 +275,12 @@ static enum alx_code check_rename(struct change *change, const Alluxd__Journal__
     }
     if (!to_parent.directory) {
         return alx_fail_posix(change->err, ALX_NOT_FOUND, ENOTDIR, "%s is not a directory",
-                              namespace_say(ns, to_parent.id));
+                              namespace_path_for_message(ns, to_parent.id));
     }
     if (inode->directory && namespace_is_below(ns, to_parent.id, inode->id)) {
         return alx_fail(change->err, ALX_INVALID_ARGUMENT,
-                        "Cannot rename %s to below itself: %s/%s", namespace_say(ns, inode->id),
-                        namespace_say(ns, to_parent.id), rename->to_name);
+                        "Cannot rename %s to below itself: %s/%s", namespace_path_for_message(ns, inode->id),
+                        namespace_path_for_message(ns, to_parent.id), rename->to_name);
     }
     if (rename->has_persistence && (unsigned)rename->persistence > INODE_LOST) {
         return alx_fail(change->err, ALX_INVALID_ARGUMENT, "Rename: persistence %d",
@@ -315,7 +315,7 @@ enum alx_code apply_rename(struct change *change, const Alluxd__Journal__Rename 
     after = before;
     if (rename->complete != NULL) {
         code = before.directory ? alx_fail(change->err, ALX_INVALID_ARGUMENT, "%s is a directory",
-                                           namespace_say(ns, before.id))
+                                           namespace_path_for_message(ns, before.id))
                                 : namespace_complete(change, rename->complete, &after);
         if (code != ALX_OK) {
             return code;
@@ -333,11 +333,11 @@ enum alx_code apply_rename(struct change *change, const Alluxd__Journal__Rename 
     if (rename->has_if_existing_id && (!replaces || existing.id != rename->if_existing_id)) {
         return alx_fail(change->err, ALX_ABORTED,
                         "the rename target of %s was replaced or removed meanwhile",
-                        namespace_say(ns, before.id));
+                        namespace_path_for_message(ns, before.id));
     }
     if (replaces && rename->if_existing_unfinished && existing.completed) {
         return alx_fail(change->err, ALX_ABORTED, "the rename target of %s was completed meanwhile",
-                        namespace_say(ns, before.id));
+                        namespace_path_for_message(ns, before.id));
     }
     if (replaces) {
         if (existing.id == before.id) {

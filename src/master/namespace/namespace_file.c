@@ -27,11 +27,11 @@ enum alx_code apply_add_block(struct change *change, const Alluxd__Journal__AddB
     }
     if (before.completed) {
         return alx_fail(change->err, ALX_ALREADY_EXISTS, "File %s has already been completed.",
-                        namespace_say(change->ns, before.id));
+                        namespace_path_for_message(change->ns, before.id));
     }
     if (before.block_count >= LIMIT_BLOCKS_PER_FILE - 1) {
         return alx_fail(change->err, ALX_INVALID_ARGUMENT, "File %s has too many blocks",
-                        namespace_say(change->ns, before.id));
+                        namespace_path_for_message(change->ns, before.id));
     }
     after = before;
     after.block_count++;
@@ -70,13 +70,13 @@ static enum alx_code commit_first(struct change *change, const struct inode_view
         }
         return alx_fail(change->err, ALX_INVALID_ARGUMENT,
                         "Block %u of %s has %" PRIu64 " bytes, not %" PRIu64, index,
-                        namespace_say(change->ns, before->id), known, length);
+                        namespace_path_for_message(change->ns, before->id), known, length);
     }
     if (length < before->block_bytes) {
         if (opt_attrs.has_partial_index) {
             return alx_fail(change->err, ALX_INVALID_ARGUMENT,
                             "Blocks %u and %u of %s are both smaller than the file's block size",
-                            opt_attrs.partial_index, index, namespace_say(change->ns, before->id));
+                            opt_attrs.partial_index, index, namespace_path_for_message(change->ns, before->id));
         }
         opt_attrs.has_partial_index = opt_attrs.has_partial_bytes = 1;
         opt_attrs.partial_index = index;
@@ -114,7 +114,7 @@ enum alx_code apply_commit_block(struct change *change, const Alluxd__Journal__C
     change->result->id = inode.id;
     if (index >= inode.block_count) {
         return alx_fail(change->err, ALX_NOT_FOUND, "Block %" PRIu64 " is not one of %s",
-                        commit->block_id, namespace_say(change->ns, inode.id));
+                        commit->block_id, namespace_path_for_message(change->ns, inode.id));
     }
     if (inode.completed) {
         return ALX_OK; /* a later replica: only its location is new, and that is not journaled */
@@ -122,7 +122,7 @@ enum alx_code apply_commit_block(struct change *change, const Alluxd__Journal__C
     if (commit->length_bytes > inode.block_bytes) {
         return alx_fail(change->err, ALX_INVALID_ARGUMENT,
                         "Block %u of %s: %" PRIu64 " bytes are more than the block size", index,
-                        namespace_say(change->ns, inode.id), commit->length_bytes);
+                        namespace_path_for_message(change->ns, inode.id), commit->length_bytes);
     }
     return commit_first(change, &inode, index, commit->length_bytes);
 }
@@ -138,14 +138,14 @@ static enum alx_code committed_length(struct change *change, const struct inode_
         if (!is_committed(opt_attrs, i)) {
             return alx_fail(change->err, ALX_INVALID_ARGUMENT,
                             "Cannot complete %s: block %u of %u is not committed",
-                            namespace_say(change->ns, inode->id), i, inode->block_count);
+                            namespace_path_for_message(change->ns, inode->id), i, inode->block_count);
         }
         if (opt_attrs->has_partial_index && opt_attrs->partial_index == i) {
             if (i + 1 < inode->block_count) {
                 return alx_fail(change->err, ALX_INVALID_ARGUMENT,
                                 "Cannot complete %s: block %u has a size smaller than the file's "
                                 "block size",
-                                namespace_say(change->ns, inode->id), i);
+                                namespace_path_for_message(change->ns, inode->id), i);
             }
             length += opt_attrs->partial_bytes;
         } else {
@@ -187,7 +187,7 @@ enum alx_code namespace_complete(struct change *change,
 
     if (before.completed) {
         return alx_fail(change->err, ALX_ALREADY_EXISTS, "File %s has already been completed.",
-                        namespace_say(change->ns, before.id));
+                        namespace_path_for_message(change->ns, before.id));
     }
     code = namespace_copy_opt_attrs(change, &before, &opt_attrs);
     if (code == ALX_OK && !complete->has_length_bytes) {
@@ -200,7 +200,7 @@ enum alx_code namespace_complete(struct change *change,
         (complete->has_persistence && (unsigned)complete->persistence > INODE_LOST)) {
         return alx_fail(change->err, ALX_INVALID_ARGUMENT,
                         "File %s cannot have a length of %" PRIu64 " bytes in blocks of %" PRIu64,
-                        namespace_say(change->ns, before.id), length, before.block_bytes);
+                        namespace_path_for_message(change->ns, before.id), length, before.block_bytes);
     }
     after.completed = true;
     after.length_bytes = length;

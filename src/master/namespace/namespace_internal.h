@@ -38,7 +38,7 @@ struct key_value {
 };
 
 /* State not yet written to the notes of an on-disk metastore; see namespace_keep.c. */
-struct unkept {
+struct dirty_notes {
     struct buf leaves;     /* dirty set leaves, uint64_t each */
     uint64_t operations;   /* operations.total as last written */
     uint64_t keys_version; /* keys_version as last written */
@@ -72,7 +72,7 @@ struct namespace
     bool unread;                       /* a read failed during a change */
     bool refused;                      /* a commit failed: the metastore must be reopened */
     char journal_id[NAMESPACE_JOURNAL_ID_BYTES];
-    struct unkept unkept;
+    struct dirty_notes dirty_notes;
 
     uint64_t files, directories, bytes;
     uint64_t detached;                      /* tops of deleted trees, below parent 0 */
@@ -125,15 +125,15 @@ void namespace_touch(struct namespace *ns, uint64_t directory_id, int64_t wall_m
 /* Mark @container as used. */
 void namespace_use_container(struct namespace *ns, uint64_t container);
 /* Return an inode's path for a message, in the scratch arena. */
-const char *namespace_say(struct namespace *ns, uint64_t id);
+const char *namespace_path_for_message(struct namespace *ns, uint64_t id);
 void mount_view_of(const Alluxd__Journal__MountInfo *info, struct mount_view *out);
 
 /* ---------------------------------------------------------------- namespace_keep.c */
 
 /* Load the sets, keys, counters and so on from the notes of an on-disk metastore. */
-ALX_MUST_USE enum alx_code namespace_recall(struct namespace *ns, struct alx_error *err);
+ALX_MUST_USE enum alx_code namespace_load_notes(struct namespace *ns, struct alx_error *err);
 /* Mark the set's leaf for @container as dirty. */
-void namespace_keep_leaf(struct namespace *ns, unsigned set, uint64_t container);
+void namespace_mark_leaf_dirty(struct namespace *ns, unsigned set, uint64_t container);
 
 /* ---------------------------------------------------------------- namespace_save.c */
 

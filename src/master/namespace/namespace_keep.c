@@ -44,13 +44,13 @@ static uint64_t leaf_name(unsigned set, uint64_t container)
     return (uint64_t)set << 56 | container / RADIX_LEAF_SLOTS;
 }
 
-void namespace_keep_leaf(struct namespace *ns, unsigned set, uint64_t container)
+void namespace_mark_leaf_dirty(struct namespace *ns, unsigned set, uint64_t container)
 {
-    struct buf *leaves = &ns->unkept.leaves;
+    struct buf *leaves = &ns->dirty_notes.leaves;
     uint64_t name = leaf_name(set, container);
     uint64_t last;
 
-    if (ns->unkept.everything) {
+    if (ns->dirty_notes.everything) {
         return;
     }
     for (size_t back = 1; back <= 2 && back * sizeof(last) <= leaves->length_bytes; back++) {
@@ -60,7 +60,7 @@ void namespace_keep_leaf(struct namespace *ns, unsigned set, uint64_t container)
         }
     }
     if (!buf_append(leaves, &name, sizeof(name))) {
-        ns->unkept.everything = true; /* needs no memory */
+        ns->dirty_notes.everything = true; /* needs no memory */
     }
 }
 
@@ -75,7 +75,7 @@ static void write_leaf(struct namespace *ns, unsigned set, uint64_t container)
 
 static void write_leaves(struct namespace *ns)
 {
-    const struct buf *leaves = &ns->unkept.leaves;
+    const struct buf *leaves = &ns->dirty_notes.leaves;
 
     for (size_t at = 0; at < leaves->length_bytes; at += sizeof(uint64_t)) {
         uint64_t name;
@@ -161,16 +161,16 @@ static void write_state(struct namespace *ns, struct namespace_position position
 static enum alx_code write_notes(struct namespace *ns, struct namespace_position position,
                                  struct alx_error *err)
 {
-    struct unkept *unkept = &ns->unkept;
+    struct dirty_notes *dirty_notes = &ns->dirty_notes;
 
-    if (unkept->everything) {
+    if (dirty_notes->everything) {
         write_all_leaves(ns);
         write_operations(ns, 0);
     } else {
         write_leaves(ns);
-        write_operations(ns, unkept->operations);
+        write_operations(ns, dirty_notes->operations);
     }
-    if ((unkept->everything || unkept->keys_version != ns->keys_version) && !write_tables(ns)) {
+    if ((dirty_notes->everything || dirty_notes->keys_version != ns->keys_version) && !write_tables(ns)) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "no memory for a change of the metastore");
     }
     write_state(ns, position);
@@ -179,10 +179,10 @@ static enum alx_code write_notes(struct namespace *ns, struct namespace_position
 
 static void mark_clean(struct namespace *ns)
 {
-    buf_clear(&ns->unkept.leaves);
-    ns->unkept.operations = ns->operations.total;
-    ns->unkept.keys_version = ns->keys_version;
-    ns->unkept.everything = false;
+    buf_clear(&ns->dirty_notes.leaves);
+    ns->dirty_notes.operations = ns->operations.total;
+    ns->dirty_notes.keys_version = ns->keys_version;
+    ns->dirty_notes.everything = false;
 }
 
 /* ---------------------------------------------------------------- reading */
@@ -321,7 +321,7 @@ static void move_tables(struct namespace *ns, struct namespace *fresh,
 }
 
 /* Reads everything before changing @ns, so that @ns stays readable on failure. */
-enum alx_code namespace_recall(struct namespace *ns, struct alx_error *err)
+enum alx_code namespace_load_notes(struct namespace *ns, struct alx_error *err)
 {
     struct namespace *fresh = calloc(1, sizeof(*fresh));
     struct notes notes = {.ns = fresh};
@@ -390,7 +390,7 @@ enum alx_code namespace_commit(struct namespace *ns, struct namespace_position p
         note_position(ns, position);
         return ALX_OK;
     }
-    if (namespace_recall(ns, &again) != ALX_OK) {
+    if (namespace_load_notes(ns, &again) != ALX_OK) {
         LOG_ERROR("event=metastore_unreadable error=\"%s\" action=refuse_calls",
                   log_text(again.message));
         ns->refused = true; /* namespace_resume() reopens it */
@@ -420,7 +420,7 @@ static enum alx_code clear_locked(struct namespace *ns, struct alx_error *err)
             metastore_free(old);
         }
     }
-    return code == ALX_OK ? namespace_recall(ns, err) : code;
+    return code == ALX_OK ? namespace_load_notes(ns, err) : code;
 }
 
 enum alx_code namespace_clear(struct namespace *ns, struct namespace_position end,
@@ -445,7 +445,7 @@ static enum alx_code resume_locked(struct namespace *ns, const char *journal_id,
     if (ns->refused) {
         code = metastore_rocks_reopen(ns->store, err);
         if (code == ALX_OK) {
-            code = namespace_recall(ns, err);
+            code = namespace_load_notes(ns, err);
         }
         ns->refused = code != ALX_OK;
     }
@@ -526,7 +526,7 @@ enum alx_code namespace_adopt_folder(struct namespace *ns, const char *path, str
     namespace_wrlock(ns);
     code = metastore_rocks_adopt(ns->store, path, err);
     if (code == ALX_OK) {
-        code = namespace_recall(ns, err);
+        code = namespace_load_notes(ns, err);
     }
     ns->refused = code != ALX_OK;
     note_position(ns, ns->position);

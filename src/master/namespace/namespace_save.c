@@ -809,7 +809,7 @@ static void load_inodes(struct loader *loader)
         if (loader->code != ALX_OK) {
             return;
         }
-        if (!metastore_has_room(ns->store)) {
+        if (!metastore_has_space(ns->store)) {
             loader->code = namespace_fail_full(ns, loader->err);
             return;
         }
@@ -878,7 +878,7 @@ enum alx_code namespace_load(struct namespace *ns, namespace_source_fn source, v
     if (loader == NULL) {
         return ALX_RESOURCE_EXHAUSTED;
     }
-    ns->unkept.everything = true;
+    ns->dirty_notes.everything = true;
     get_bytes(loader, magic, sizeof(magic));
     if (loader->code == ALX_OK &&
         (memcmp(magic, SAVE_MAGIC, sizeof(magic)) != 0 || get_number(loader) != SAVE_VERSION)) {

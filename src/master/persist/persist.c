@@ -125,7 +125,7 @@ static void task_delay(struct persist *persist, struct task *task, const struct 
         task->retry_ms = now_ms(persist) + task->delay_ms;
     }
     task->failures++;
-    task->refusals = persist_may_pass(error->code) ? 0 : task->refusals + 1;
+    task->refusals = persist_is_transient(error->code) ? 0 : task->refusals + 1;
     task->code = error->code;
     task_set_reason(persist, task, error->message);
 }
@@ -156,7 +156,7 @@ static void count_outcome(struct persist *persist, const struct persist_attempt 
     case PERSIST_FAILED:
         metric_add(persist->failed, 1);
         break;
-    case PERSIST_MOOT:
+    case PERSIST_OBSOLETE:
         metric_add(persist->cancelled, 1);
         break;
     }
@@ -579,7 +579,7 @@ void persist_get_root_error(struct persist *persist, struct alx_error *out_error
     pthread_mutex_unlock(&persist->lock);
 }
 
-bool persist_may_pass(enum alx_code code)
+bool persist_is_transient(enum alx_code code)
 {
     return code == ALX_UNAVAILABLE || code == ALX_DEADLINE_EXCEEDED || code == ALX_ABORTED ||
            code == ALX_RESOURCE_EXHAUSTED || code == ALX_CANCELLED;

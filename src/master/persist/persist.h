@@ -45,7 +45,7 @@ void persist_set_root_error(struct persist *persist, const struct alx_error *err
 void persist_get_root_error(struct persist *persist, struct alx_error *out_error);
 
 /* Return true if @code is transient: a server or UFS is unavailable or out of space. */
-bool persist_may_pass(enum alx_code code);
+bool persist_is_transient(enum alx_code code);
 /* The progress of a TO_BE_PERSISTED file. */
 enum persist_trouble {
     PERSIST_QUEUED,  /* not yet tried by this master, or just started */

@@ -32,7 +32,7 @@ enum alx_code persist_link(struct ufs *ufs, const char *ufs_uri, const char *ufs
     enum alx_code code;
 
     out_fingerprint[0] = '\0';
-    if (!ufs_abilities(ufs)->links) {
+    if (!ufs_capabilities(ufs)->links) {
         return ALX_OK;
     }
     code = ufs_symlink(ufs, target, ufs_path, attributes, err);
@@ -136,7 +136,7 @@ static enum alx_code persist_directories(struct master *master, struct ufs *ufs,
         struct ufs_attributes attributes = {.owner = first->owner,
                                             .group = first->group,
                                             .mode = (int32_t)first->mode,
-                                            .mtime_ns = UFS_TIME_LEAVE};
+                                            .mtime_ns = UFS_TIME_UNCHANGED};
         struct ufs_status status;
         struct alx_error ignored; /* then assume that it exists and has external entries */
 

@@ -153,7 +153,7 @@ static void run_step_locked(struct persist_attempt *attempt)
         .path = places->temporary[0] != '\0' ? places->temporary : attempt->path,
         .other = places->file[0] != '\0' ? places->file : NULL,
         .kind = UFS_CHANGE_TREE,
-        .turn = on_paths_locked,
+        .granted = on_paths_locked,
     };
     if (ufs_guard_enter(attempt->master->guard, &attempt->change)) {
         attempt->changing = true;
@@ -226,7 +226,7 @@ static void apply_late_attributes(struct persist_attempt *attempt, struct ufs *u
     struct alx_error err;
 
     do {
-        now = (struct ufs_attributes){.mode = -1, .mtime_ns = UFS_TIME_LEAVE};
+        now = (struct ufs_attributes){.mode = -1, .mtime_ns = UFS_TIME_UNCHANGED};
         memory_read_begin(&read, attempt->master->ns);
         if (namespace_get(attempt->master->ns, attempt->file_id, &file)) {
             if (strcmp(file.owner, attempt->user) != 0 || strcmp(file.group, attempt->group) != 0 ||
@@ -240,7 +240,7 @@ static void apply_late_attributes(struct persist_attempt *attempt, struct ufs *u
             }
         }
     } while (memory_read_retry(&read));
-    if (!ufs_keeps(ufs, &now)) {
+    if (!ufs_stores_attributes(ufs, &now)) {
         return;
     }
     if (ufs_set_attributes(ufs, ufs_path, &now, &err) != ALX_OK ||
@@ -363,7 +363,7 @@ static enum persist_outcome put_in_place(struct persist_attempt *attempt, struct
             LOG_WARN("event=persisted_orphan path=%s reason=\"%s\" action=keep_in_ufs",
                      log_text(attempt->places.file), log_text(err.message));
         }
-        return PERSIST_MOOT;
+        return PERSIST_OBSOLETE;
     }
     if (code == ALX_OK) {
         apply_late_attributes(attempt, ufs);
@@ -374,7 +374,7 @@ static enum persist_outcome put_in_place(struct persist_attempt *attempt, struct
 static void conclude_attempt(struct persist_attempt *attempt)
 {
     bool failed = attempt->error.code != ALX_OK, wanted = attempt->places.file[0] != '\0';
-    enum persist_outcome outcome = wanted ? PERSIST_FAILED : PERSIST_MOOT;
+    enum persist_outcome outcome = wanted ? PERSIST_FAILED : PERSIST_OBSOLETE;
     struct alx_error err = {0};
     struct ufs *ufs;
 
@@ -485,7 +485,7 @@ static void call_worker(struct persist_attempt *attempt)
     }
     pthread_mutex_unlock(&attempt->lock);
     if (cancelled) {
-        finish(attempt, PERSIST_MOOT);
+        finish(attempt, PERSIST_OBSOLETE);
     }
 }
 
@@ -500,7 +500,7 @@ static enum alx_code make_directory(struct persist_attempt *attempt, struct ufs 
         return alx_fail(&attempt->error, ALX_RESOURCE_EXHAUSTED, "out of memory");
     }
     path_parent(attempt->temporary, directory);
-    if (!ufs_abilities(ufs)->directories) { /* object stores need no parent */
+    if (!ufs_capabilities(ufs)->directories) { /* object stores need no parent */
         return ALX_OK;
     }
     return ufs_mkdir(ufs, directory, NULL, &attempt->error);
@@ -511,7 +511,7 @@ static void prepare_place(struct persist_attempt *attempt)
     struct ufs *ufs;
 
     if (attempt->places.file[0] == '\0' || attempt->places.temporary[0] == '\0') {
-        finish(attempt, PERSIST_MOOT);
+        finish(attempt, PERSIST_OBSOLETE);
         return;
     }
     if (ufs_mount_open(attempt->mount, true, &ufs, &attempt->error) != ALX_OK ||
@@ -545,7 +545,7 @@ static void persist_as_directory(struct persist_attempt *attempt)
     struct ufs *ufs;
 
     if (path[0] == '\0') {
-        finish(attempt, PERSIST_MOOT);
+        finish(attempt, PERSIST_OBSOLETE);
     } else if (ufs_mount_open(attempt->mount, true, &ufs, &attempt->error) != ALX_OK ||
                persist_with_ancestors(attempt->master, ufs, path, &attempt->error) != ALX_OK) {
         finish(attempt, PERSIST_FAILED);
@@ -657,7 +657,7 @@ enum alx_code persist_attempt_init(struct persist_attempt *attempt)
 
 void persist_attempt_deinit(struct persist_attempt *attempt)
 {
-    worker_channels_give_back(attempt->workers, attempt->worker);
+    worker_channels_release(attempt->workers, attempt->worker);
     ufs_mount_unref(attempt->mount);
     arena_free(attempt->arena);
     pthread_mutex_destroy(&attempt->lock);

@@ -103,7 +103,7 @@ enum alx_code worker_channels_take(struct worker_channels *channels,
     return code;
 }
 
-void worker_channels_give_back(struct worker_channels *channels, struct worker_channel *channel)
+void worker_channels_release(struct worker_channels *channels, struct worker_channel *channel)
 {
     if (channel == NULL) {
         return;

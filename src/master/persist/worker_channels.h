@@ -31,7 +31,7 @@ ALX_MUST_USE enum alx_code worker_channels_take(struct worker_channels *channels
                                                 struct worker_channel **out_channel,
                                                 struct alx_error *err);
 /* Release a channel once the caller's calls on it have ended. NULL is a no-op. */
-void worker_channels_give_back(struct worker_channels *channels, struct worker_channel *channel);
+void worker_channels_release(struct worker_channels *channels, struct worker_channel *channel);
 
 /* Close channels idle for WORKER_CHANNEL_IDLE_MS and return how many remain. Call periodically. */
 size_t worker_channels_reap(struct worker_channels *channels);

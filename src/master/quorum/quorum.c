@@ -81,7 +81,7 @@ static void set_members(struct quorum *quorum, const struct quorum_members *memb
     }
 }
 
-bool quorum_take_members(struct quorum *quorum, uint64_t index, const struct log_entry *entry)
+bool quorum_set_members(struct quorum *quorum, uint64_t index, const struct log_entry *entry)
 {
     struct quorum_members members;
     struct alx_error err;

@@ -208,7 +208,7 @@ enum alx_code quorum_propose(struct quorum *quorum, enum log_kind kind, void *da
         return code;
     }
     if (kind == LOG_MEMBERS) {
-        bool taken = quorum_take_members(quorum, journal_log_last(quorum->log), &entry);
+        bool taken = quorum_set_members(quorum, journal_log_last(quorum->log), &entry);
 
         ALX_ASSERT(taken); /* quorum_change() just packed it */
     }
@@ -287,12 +287,12 @@ static bool append_entry(struct quorum *quorum, uint64_t index, struct log_entry
             return false;
         }
         if (quorum->members_index >= index) {
-            (void)quorum_take_members(quorum, 0, NULL); /* never fails */
+            (void)quorum_set_members(quorum, 0, NULL); /* never fails */
         }
         journal_log_truncate(quorum->log, index);
         quorum->stored_index = quorum->stored_index < index ? quorum->stored_index : index - 1;
     }
-    if (entry->kind == LOG_MEMBERS && !quorum_take_members(quorum, index, entry)) {
+    if (entry->kind == LOG_MEMBERS && !quorum_set_members(quorum, index, entry)) {
         return false;
     }
     if (journal_log_append(quorum->log, entry, &err) != ALX_OK) {

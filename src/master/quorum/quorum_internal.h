@@ -13,7 +13,7 @@ bool quorum_counts(const struct quorum *quorum, size_t at);
 bool quorum_adopt_term(struct quorum *quorum, uint64_t term);
 void quorum_follow(struct quorum *quorum, uint64_t leader_id);
 /* Switch to the membership in @entry (NULL: the last committed membership). */
-bool quorum_take_members(struct quorum *quorum, uint64_t index, const struct log_entry *entry);
+bool quorum_set_members(struct quorum *quorum, uint64_t index, const struct log_entry *entry);
 
 void quorum_replicate_all(struct quorum *quorum);
 

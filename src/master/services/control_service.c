@@ -198,7 +198,7 @@ static enum alx_code set_leaving(struct call_job *job, const struct block_found 
                                  &alluxd__worker__set_leaving_response__descriptor,
                                  rpc_call_arena(job->call), &reply, err);
     }
-    worker_channels_give_back(workers, channel);
+    worker_channels_release(workers, channel);
     return code;
 }
 
@@ -265,7 +265,7 @@ static void run_check_superuser(struct call_job *job)
     struct alx_error err;
 
     if (call_job_check_user(job, text_or_empty(wire->user), &err) != ALX_OK) {
-        call_job_tell(job, &(struct call_deed){.command = text_or_empty(wire->command),
+        call_job_log(job, &(struct call_action){.command = text_or_empty(wire->command),
                                                .subject = rpc_call_peer(job->call),
                                                .user = text_or_empty(wire->user),
                                                .code = err.code});

@@ -240,7 +240,7 @@ static void run_backup(struct call_job *job)
     if (options == NULL || !options->runasync) {
         backups_status(job->master->backups, status.id, true, &status);
     }
-    call_job_tell(job, &(struct call_deed){.command = job->command,
+    call_job_log(job, &(struct call_action){.command = job->command,
                                            .subject = request.directory,
                                            .code = status.state == BACKUP_FAILED ? status.error.code
                                                                                  : ALX_OK});

@@ -39,7 +39,7 @@ static void metrics_heartbeat(void *service, struct rpc_call *call, struct rpc_b
 static void run_clear(struct call_job *job)
 {
     cluster_metrics_clear();
-    call_job_tell(job, &(struct call_deed){.command = job->command});
+    call_job_log(job, &(struct call_action){.command = job->command});
     reply_empty(job->call);
 }
 

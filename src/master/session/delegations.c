@@ -157,11 +157,11 @@ void delegations_end_change(struct delegations *delegations, uint64_t directory_
     (void)pthread_mutex_unlock(&delegations->lock);
 }
 
-enum delegation_answer delegations_grant(struct delegations *delegations, uint64_t directory_id,
+enum delegation_result delegations_grant(struct delegations *delegations, uint64_t directory_id,
                                          uint64_t client, const struct delegation_names *names)
 {
     uint64_t now_ms = clock_mono_ms(delegations->clock);
-    enum delegation_answer answer = DELEGATION_REFUSED;
+    enum delegation_result answer = DELEGATION_REFUSED;
     struct directory *directory;
     bool knows_all;
 
@@ -198,7 +198,7 @@ void delegations_note_new(struct delegations *delegations, uint64_t directory_id
     (void)pthread_mutex_unlock(&delegations->lock);
 }
 
-void delegations_take_back(struct delegations *delegations, uint64_t directory_id)
+void delegations_revoke(struct delegations *delegations, uint64_t directory_id)
 {
     struct directory *directory;
 

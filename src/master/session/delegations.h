@@ -40,7 +40,7 @@ ALX_MUST_USE uint32_t delegations_begin_change(struct delegations *delegations,
                                                const struct delegation_change *change);
 void delegations_end_change(struct delegations *delegations, uint64_t directory_id);
 
-enum delegation_answer {
+enum delegation_result {
     DELEGATION_REFUSED,
     DELEGATION_GRANTED, /* the client must be sent the directory's names */
     DELEGATION_RENEWED, /* no other client has added a name since */
@@ -52,7 +52,7 @@ struct delegation_names {
     bool complete;
 };
 /* Delegate the directory for DELEGATION_MS from now. */
-enum delegation_answer delegations_grant(struct delegations *delegations, uint64_t directory_id,
+enum delegation_result delegations_grant(struct delegations *delegations, uint64_t directory_id,
                                          uint64_t client, const struct delegation_names *names);
 /* Record, before a directory is persisted, whether it was absent from the UFS. */
 void delegations_note_new(struct delegations *delegations, uint64_t directory_id, bool is_new);
@@ -63,7 +63,7 @@ uint64_t delegations_take_containers(struct delegations *delegations, uint32_t c
 bool delegations_want_containers(struct delegations *delegations);
 void delegations_add_containers(struct delegations *delegations, uint64_t first, uint32_t count);
 /* Undo a grant that was never sent to the client. */
-void delegations_take_back(struct delegations *delegations, uint64_t directory_id);
+void delegations_revoke(struct delegations *delegations, uint64_t directory_id);
 /* Return the number of tracked directories. */
 size_t delegations_count(struct delegations *delegations);
 

@@ -1,4 +1,4 @@
-/* Cache invalidation. watchers_see() queues an invalidation for each client that may have cached
+/* Cache invalidation. watchers_on_change() queues an invalidation for each client that may have cached
  * the inode. The client receives it in its long poll and acknowledges it with the next poll.
  * watchers_wait() delays the reply to the change until every such client has acknowledged or timed
  * out.
@@ -40,13 +40,13 @@ struct invalidation {
 struct watcher {
     struct list_node link;
     uint64_t client;
-    struct watch_question *question; /* the held long poll; NULL: none */
+    struct watch_poll *long_poll; /* the held long poll; NULL: none */
     uint64_t polled_ms;
     uint64_t trusted_until_ms; /* according to the replies so far */
     uint64_t number;           /* of the last reply */
     bool everything;           /* missed an event and must drop its whole cache */
     bool unknown;              /* may have cached replies of another master */
-    bool keeps;                /* see watch_question.keeps */
+    bool keeps;                /* see watch_poll.keeps */
     struct list_node unsent, sent;
     unsigned unsent_count;
 };
@@ -193,16 +193,16 @@ static void queue_invalidation(struct watchers *watchers, struct watcher *watche
 /* The client counts trust_ms from when it sent the poll, which is before the poll arrived. */
 static void reply_to_poll(const struct watchers *watchers, struct watcher *watcher)
 {
-    struct watch_question *question = watcher->question;
+    struct watch_poll *long_poll = watcher->long_poll;
     uint64_t now_ms = clock_mono_ms(watchers->clock);
     struct list_node nothing;
 
     list_init(&nothing);
-    watcher->question = NULL;
-    question->number = ++watcher->number;
-    question->trust_ms = (uint32_t)(now_ms - watcher->polled_ms) + WATCH_TRUST_MS;
-    question->everything = watcher->everything;
-    question->answer(question, watcher->everything ? &nothing : &watcher->unsent);
+    watcher->long_poll = NULL;
+    long_poll->number = ++watcher->number;
+    long_poll->trust_ms = (uint32_t)(now_ms - watcher->polled_ms) + WATCH_TRUST_MS;
+    long_poll->everything = watcher->everything;
+    long_poll->answer(long_poll, watcher->everything ? &nothing : &watcher->unsent);
     list_splice_back(&watcher->sent, &watcher->unsent);
     watcher->unsent_count = 0;
     watcher->everything = false;
@@ -211,15 +211,15 @@ static void reply_to_poll(const struct watchers *watchers, struct watcher *watch
 
 static void replace_poll(struct watcher *watcher)
 {
-    struct watch_question *question = watcher->question;
+    struct watch_poll *long_poll = watcher->long_poll;
 
-    if (question != NULL) {
+    if (long_poll != NULL) {
         struct list_node nothing;
 
         list_init(&nothing);
-        watcher->question = NULL;
-        question->replaced = true;
-        question->answer(question, &nothing);
+        watcher->long_poll = NULL;
+        long_poll->replaced = true;
+        long_poll->answer(long_poll, &nothing);
     }
 }
 
@@ -233,7 +233,7 @@ static void flush_events(struct watchers *watchers)
     list_for_each (at, &watchers->all) {
         struct watcher *watcher = container_of(at, struct watcher, link);
 
-        if (watcher->question != NULL && has_events(watcher)) {
+        if (watcher->long_poll != NULL && has_events(watcher)) {
             reply_to_poll(watchers, watcher);
         }
     }
@@ -316,16 +316,16 @@ static void lock(struct watchers *watchers, struct list_node *ready)
 }
 
 static void accept_poll(struct watchers *watchers, struct watcher *watcher,
-                        struct watch_question *question, struct list_node *ready)
+                        struct watch_poll *long_poll, struct list_node *ready)
 {
     replace_poll(watcher);
-    watcher->question = question;
+    watcher->long_poll = long_poll;
     watcher->polled_ms = clock_mono_ms(watchers->clock);
-    if (question->keeps && !watcher->keeps) { /* before a reply lets it cache anything */
+    if (long_poll->keeps && !watcher->keeps) { /* before a reply lets it cache anything */
         watcher->keeps = true;
         count_keepers(watchers);
     }
-    if (question->known == watcher->number) {
+    if (long_poll->known == watcher->number) {
         ack_invalidations(watchers, &watcher->sent, ready);
         watcher->unknown = false;
     } else {
@@ -336,36 +336,36 @@ static void accept_poll(struct watchers *watchers, struct watcher *watcher,
     }
 }
 
-bool watchers_ask(struct watchers *watchers, struct watch_question *question)
+bool watchers_poll(struct watchers *watchers, struct watch_poll *long_poll)
 {
     struct list_node ready;
     struct watcher *watcher;
 
     lock(watchers, &ready);
-    watcher = find_watcher(watchers, question->client);
+    watcher = find_watcher(watchers, long_poll->client);
     if (watcher != NULL) {
-        accept_poll(watchers, watcher, question, &ready);
+        accept_poll(watchers, watcher, long_poll, &ready);
     }
     unlock(watchers, &ready);
     return watcher != NULL;
 }
 
-void watchers_add(struct watchers *watchers, struct watch_question *question)
+void watchers_add(struct watchers *watchers, struct watch_poll *long_poll)
 {
     struct list_node ready, nothing;
     struct watcher *watcher;
 
     lock(watchers, &ready);
-    watcher = find_watcher(watchers, question->client);
+    watcher = find_watcher(watchers, long_poll->client);
     if (watcher == NULL) {
-        watcher = add_watcher(watchers, question->client);
+        watcher = add_watcher(watchers, long_poll->client);
     }
     if (watcher != NULL) {
-        accept_poll(watchers, watcher, question, &ready);
+        accept_poll(watchers, watcher, long_poll, &ready);
     } else {
         list_init(&nothing);
-        question->replaced = true;
-        question->answer(question, &nothing);
+        long_poll->replaced = true;
+        long_poll->answer(long_poll, &nothing);
     }
     unlock(watchers, &ready);
 }
@@ -416,13 +416,13 @@ void watchers_tick(struct watchers *watchers, void (*gone)(void *context, uint64
     list_for_each_safe (at, &watchers->all) {
         struct watcher *watcher = container_of(at, struct watcher, link);
 
-        if (watcher->question != NULL &&
+        if (watcher->long_poll != NULL &&
             (has_events(watcher) || now_ms >= watcher->polled_ms + WATCH_HOLD_MS)) {
             reply_to_poll(watchers, watcher);
         }
         release_overdue(watchers, &watcher->sent, now_ms, &ready);
         release_overdue(watchers, &watcher->unsent, now_ms, &ready);
-        if (watcher->question == NULL && now_ms >= watcher->trusted_until_ms) {
+        if (watcher->long_poll == NULL && now_ms >= watcher->trusted_until_ms) {
             gone(context, watcher->client);
             drop_watcher(watchers, watcher, &ready);
         }
@@ -459,7 +459,7 @@ void watchers_stop(struct watchers *watchers)
     list_for_each (at, &watchers->all) {
         struct watcher *watcher = container_of(at, struct watcher, link);
 
-        if (watcher->question != NULL) {
+        if (watcher->long_poll != NULL) {
             reply_to_poll(watchers, watcher);
         }
     }
@@ -500,7 +500,7 @@ static void set_reader(struct reader_table *reader_table, size_t slot, uint64_t 
     }
 }
 
-void watchers_know(struct watchers *watchers, uint64_t client, const struct inode_view *inode)
+void watchers_track_reader(struct watchers *watchers, uint64_t client, const struct inode_view *inode)
 {
     size_t slot;
     uint64_t bit;
@@ -613,7 +613,7 @@ static void notify_clients(struct watchers *watchers, const struct namespace *ns
     (void)pthread_mutex_unlock(&watchers->lock);
 }
 
-void watchers_see(struct watchers *watchers, const struct namespace *ns,
+void watchers_on_change(struct watchers *watchers, const struct namespace *ns,
                   const struct namespace_notice *notice)
 {
     const struct inode_view *before = notice->before;
@@ -629,7 +629,7 @@ void watchers_see(struct watchers *watchers, const struct namespace *ns,
         (void)rotate_table(&watchers->kept, now_ms, WATCH_KEPT_MS);
     }
     if (notice->after != NULL) {
-        watchers_know(watchers, notice->client, notice->after);
+        watchers_track_reader(watchers, notice->client, notice->after);
     }
     if (before == NULL) {
         return;

@@ -40,9 +40,9 @@ void watchers_stop(struct watchers *watchers);
 
 /* Record that @client (0: none) may cache @inode. Call it within the namespace lock hold in which
  * the inode was read. */
-void watchers_know(struct watchers *watchers, uint64_t client, const struct inode_view *inode);
+void watchers_track_reader(struct watchers *watchers, uint64_t client, const struct inode_view *inode);
 /* The namespace_options.changed callback. */
-void watchers_see(struct watchers *watchers, const struct namespace *ns,
+void watchers_on_change(struct watchers *watchers, const struct namespace *ns,
                   const struct namespace_notice *notice);
 
 /* --- Long polls --- */
@@ -54,14 +54,14 @@ struct watch_event {
     bool renamed, below, grows; /* as in WatchedChange */
     const char *path;           /* "": no change, only a request to acknowledge */
 };
-struct watch_question {
+struct watch_poll {
     /* Set by the caller. */
     uint64_t client;
     uint64_t known; /* number of the last reply received */
     bool keeps;     /* the client caches for an hour, not a second; constant per client */
     /* Called exactly once, possibly at once, with a list of struct watch_event. It must not call
      * into this module. */
-    void (*answer)(struct watch_question *question, const struct list_node *events);
+    void (*answer)(struct watch_poll *long_poll, const struct list_node *events);
     /* Valid in the callback. */
     uint64_t number;
     uint32_t trust_ms; /* counted from when the poll was sent */
@@ -69,9 +69,9 @@ struct watch_question {
     bool replaced;     /* superseded by another poll of the client: reply with an error */
 };
 /* Submit a poll. Returns false if the client is not registered. */
-ALX_MUST_USE bool watchers_ask(struct watchers *watchers, struct watch_question *question);
+ALX_MUST_USE bool watchers_poll(struct watchers *watchers, struct watch_poll *long_poll);
 /* Submit a poll, registering the client if needed. */
-void watchers_add(struct watchers *watchers, struct watch_question *question);
+void watchers_add(struct watchers *watchers, struct watch_poll *long_poll);
 /* Return true if @client is registered. That ends after WATCH_GONE_MS without a poll. */
 bool watchers_have(struct watchers *watchers, uint64_t client);
 /* Unregister a client that has dropped its cache. */

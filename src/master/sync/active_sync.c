@@ -177,7 +177,7 @@ static bool sync_path(struct branch *branch, const char *path, enum sync_depth d
 }
 
 /* Sync what @change names. Returns false if it should be retried. */
-static bool apply_change(struct branch *branch, const struct store_change *change)
+static bool apply_change(struct branch *branch, const struct ufs_event_batch *change)
 {
     char path[PATH_BUFFER_BYTES];
     bool done = true;
@@ -202,12 +202,12 @@ static void apply_events(struct branch *branch)
         interval_ms(branch) *
         (uint64_t)conf_int(master->conf, CONF_ALLUXIO_MASTER_UFS_ACTIVE_SYNC_MAX_AGE);
     uint64_t now_ms = clock_mono_ms(master->clock);
-    struct store_change *change;
+    struct ufs_event_batch *change;
 
     while (!branch->missed && !atomic_load(&branch->stopping) &&
            (change = ufs_events_take(branch->events, now_ms, busy_max_ms)) != NULL) {
         if (apply_change(branch, change)) {
-            store_change_free(change);
+            ufs_event_batch_free(change);
         } else if (!ufs_events_put_back(branch->events, change, clock_mono_ms(master->clock))) {
             branch->missed = true;
         }

@@ -78,7 +78,7 @@ static struct entry *entry_find(struct path_cache *cache, const char *path, size
     return entry;
 }
 
-size_t path_cache_room(struct path_cache *cache)
+size_t path_cache_free_slots(struct path_cache *cache)
 {
     pthread_mutex_lock(&cache->lock);
     size_t free_slots = cache->capacity - cache->paths.count;

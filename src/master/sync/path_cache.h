@@ -21,7 +21,7 @@ struct path_cache *path_cache_new(size_t capacity);
 void path_cache_free(struct path_cache *cache);
 
 /* Return how many more paths fit before one is evicted. */
-size_t path_cache_room(struct path_cache *cache);
+size_t path_cache_free_slots(struct path_cache *cache);
 bool path_cache_get(struct path_cache *cache, const char *path, struct path_note *out);
 /* Merge @note, keeping the newest times. Another mount id replaces the entry. Best effort. */
 void path_cache_put(struct path_cache *cache, const char *path, const struct path_note *note);

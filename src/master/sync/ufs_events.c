@@ -24,7 +24,7 @@ struct ufs_events *ufs_events_new(size_t names_max)
     return events;
 }
 
-void store_change_free(struct store_change *change)
+void ufs_event_batch_free(struct ufs_event_batch *change)
 {
     for (size_t i = 0; i < change->name_count; i++) {
         free(change->names[i]);
@@ -41,17 +41,17 @@ void ufs_events_free(struct ufs_events *events)
         return;
     }
     while ((node = list_pop_front(&events->changes)) != NULL) {
-        store_change_free(container_of(node, struct store_change, link));
+        ufs_event_batch_free(container_of(node, struct ufs_event_batch, link));
     }
     map_deinit(&events->by_path);
     free(events);
 }
 
 /* Find or create the directory's entry. Returns NULL at the limit or when memory runs out. */
-static struct store_change *change_of(struct ufs_events *events, const char *path, uint64_t now_ms)
+static struct ufs_event_batch *change_of(struct ufs_events *events, const char *path, uint64_t now_ms)
 {
     size_t bytes = strlen(path);
-    struct store_change *change = map_get_text(&events->by_path, path, bytes);
+    struct ufs_event_batch *change = map_get_text(&events->by_path, path, bytes);
 
     if (change != NULL) {
         change->last_ms = now_ms;
@@ -67,14 +67,14 @@ static struct store_change *change_of(struct ufs_events *events, const char *pat
     change->names = calloc(events->names_max + 1, sizeof(*change->names));
     change->first_ms = change->last_ms = now_ms;
     if (change->names == NULL || !map_put_text(&events->by_path, change->path, bytes, change)) {
-        store_change_free(change);
+        ufs_event_batch_free(change);
         return NULL;
     }
     list_push_back(&events->changes, &change->link);
     return change;
 }
 
-static bool add_name(struct ufs_events *events, struct store_change *change, const char *name)
+static bool add_name(struct ufs_events *events, struct ufs_event_batch *change, const char *name)
 {
     for (size_t i = 0; i < change->name_count; i++) {
         if (strcmp(change->names[i], name) == 0) {
@@ -93,7 +93,7 @@ bool ufs_events_add(struct ufs_events *events, const char *directory, const char
                     uint64_t now_ms)
 {
     char path[PATH_BUFFER_BYTES];
-    struct store_change *change;
+    struct ufs_event_batch *change;
 
     if (tree) {
         if (!path_join(directory, name, path)) {
@@ -109,7 +109,7 @@ bool ufs_events_add(struct ufs_events *events, const char *directory, const char
     return change != NULL && (change->tree || change->whole || add_name(events, change, name));
 }
 
-static bool is_due(const struct store_change *change, uint64_t now_ms, uint64_t busy_max_ms)
+static bool is_due(const struct ufs_event_batch *change, uint64_t now_ms, uint64_t busy_max_ms)
 {
     uint64_t quiet_ms = clock_elapsed(now_ms, change->last_ms);
     uint64_t age_ms = clock_elapsed(now_ms, change->first_ms);
@@ -118,11 +118,11 @@ static bool is_due(const struct store_change *change, uint64_t now_ms, uint64_t 
                          : quiet_ms >= UFS_EVENTS_SETTLE_MS || age_ms >= UFS_EVENTS_QUIET_MS;
 }
 
-struct store_change *ufs_events_take(struct ufs_events *events, uint64_t now_ms,
+struct ufs_event_batch *ufs_events_take(struct ufs_events *events, uint64_t now_ms,
                                      uint64_t busy_max_ms)
 {
     list_for_each (node, &events->changes) {
-        struct store_change *change = container_of(node, struct store_change, link);
+        struct ufs_event_batch *change = container_of(node, struct ufs_event_batch, link);
 
         if (is_due(change, now_ms, busy_max_ms)) {
             list_remove(&change->link);
@@ -133,9 +133,9 @@ struct store_change *ufs_events_take(struct ufs_events *events, uint64_t now_ms,
     return NULL;
 }
 
-bool ufs_events_put_back(struct ufs_events *events, struct store_change *change, uint64_t now_ms)
+bool ufs_events_put_back(struct ufs_events *events, struct ufs_event_batch *change, uint64_t now_ms)
 {
-    struct store_change *now = change_of(events, change->path, now_ms);
+    struct ufs_event_batch *now = change_of(events, change->path, now_ms);
     bool kept = now != NULL;
 
     if (kept) {
@@ -145,6 +145,6 @@ bool ufs_events_put_back(struct ufs_events *events, struct store_change *change,
     for (size_t i = 0; kept && !now->whole && i < change->name_count; i++) {
         kept = add_name(events, now, change->names[i]);
     }
-    store_change_free(change);
+    ufs_event_batch_free(change);
     return kept;
 }

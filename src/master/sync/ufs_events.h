@@ -17,7 +17,7 @@
 struct ufs_events;
 
 /* A pending sync of one directory. */
-struct store_change {
+struct ufs_event_batch {
     bool tree;  /* sync the whole subtree */
     bool whole; /* sync all children, not only @names */
     char **names;
@@ -38,10 +38,10 @@ bool ufs_events_add(struct ufs_events *events, const char *directory, const char
                     uint64_t now_ms);
 /* Take the next change that is due, or NULL. A busy directory is delayed by at most
  * @busy_max_ms. */
-struct store_change *ufs_events_take(struct ufs_events *events, uint64_t now_ms,
+struct ufs_event_batch *ufs_events_take(struct ufs_events *events, uint64_t now_ms,
                                      uint64_t busy_max_ms);
 /* Requeue a change whose sync failed, taking ownership. Returns false on overflow. */
-bool ufs_events_put_back(struct ufs_events *events, struct store_change *change, uint64_t now_ms);
-void store_change_free(struct store_change *change);
+bool ufs_events_put_back(struct ufs_events *events, struct ufs_event_batch *change, uint64_t now_ms);
+void ufs_event_batch_free(struct ufs_event_batch *change);
 
 #endif

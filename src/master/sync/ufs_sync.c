@@ -157,7 +157,7 @@ static int64_t mark_ms(struct ufs_sync *sync)
     return now_ms;
 }
 
-bool ufs_sync_waits_for_questions(const struct ufs_sync *sync)
+bool ufs_sync_needs_revalidation(const struct ufs_sync *sync)
 {
     int64_t marked_ms = atomic_load(&sync->marked_ms);
 
@@ -167,7 +167,7 @@ bool ufs_sync_waits_for_questions(const struct ufs_sync *sync)
 
 void ufs_sync_invalidate(struct ufs_sync *sync)
 {
-    atomic_store(&sync->distrusted_ms, mark_ms(sync));
+    atomic_store(&sync->invalidated_ms, mark_ms(sync));
 }
 
 void ufs_sync_mark_stale(struct ufs_sync *sync, const char *path)
@@ -177,7 +177,7 @@ void ufs_sync_mark_stale(struct ufs_sync *sync, const char *path)
     char at[PATH_BUFFER_BYTES], parent[PATH_BUFFER_BYTES];
 
     path_cache_forget(sync->absent, path);
-    if (path_cache_room(sync->marks) <= path_depth(path)) {
+    if (path_cache_free_slots(sync->marks) <= path_depth(path)) {
         ufs_sync_invalidate(sync); /* rather than evict a mark */
         path_cache_clear(sync->marks);
         return;
@@ -285,7 +285,7 @@ bool ufs_sync_is_settled(const struct ufs_sync *sync)
 int64_t ufs_sync_interval(struct ufs_sync *sync, const char *path, enum sync_depth depth,
                           int64_t wanted_ms)
 {
-    int64_t since_ms = later(atomic_load_explicit(&sync->distrusted_ms, memory_order_relaxed),
+    int64_t since_ms = later(atomic_load_explicit(&sync->invalidated_ms, memory_order_relaxed),
                              marked_ms(sync, path, depth));
 
     if (since_ms == 0) {

@@ -53,7 +53,7 @@ void ufs_sync_keys_changed(struct ufs_sync *sync);
 
 /* Return true if accesses may trigger syncs, because of per-path intervals or a recent stale mark.
  * Clients must then revalidate what they cache. */
-bool ufs_sync_waits_for_questions(const struct ufs_sync *sync);
+bool ufs_sync_needs_revalidation(const struct ufs_sync *sync);
 
 /* Return true if such a request needs no UFS access. Takes the namespace lock. */
 bool ufs_sync_is_fresh(struct ufs_sync *sync, const char *path, enum sync_depth depth,

@@ -195,7 +195,7 @@ static void merge_filter(struct merge *merge)
     struct batch *batch = &merge->batch;
     size_t kept = 0;
 
-    if (ufs_guard_all_still(guard, merge->moment)) {
+    if (ufs_guard_all_unchanged(guard, merge->moment)) {
         return;
     }
     if (find_touched(merge, batch->create_names, batch->create_count)) {
@@ -283,14 +283,14 @@ static enum alx_code merge_note(struct merge *merge)
     enum alx_code code = ALX_OK;
 
     ufs_guard_lock(guard);
-    bool lost = ufs_guard_lost(guard, merge->moment);
+    bool lost = ufs_guard_overflowed(guard, merge->moment);
     merge_filter(merge);
     ufs_guard_unlock(guard);
     if (lost) {
         return fail_lost(merge);
     }
     for (size_t i = 0; code == ALX_OK && i < batch->change_count; i++) {
-        if (sync_is_told(batch->changes[i]) &&
+        if (sync_is_visible(batch->changes[i]) &&
             path_join(merge->directory->path, batch->change_names[i], path)) {
             code = sync_note(merge->run, path);
         }
@@ -366,7 +366,7 @@ static enum alx_code merge_propose(struct merge *merge)
         sync_names_begin(run, merge->directory);
     }
     ufs_guard_lock(guard);
-    if (ufs_guard_lost(guard, merge->moment)) {
+    if (ufs_guard_overflowed(guard, merge->moment)) {
         code = fail_lost(merge);
     }
     merge_filter(merge);
@@ -553,7 +553,7 @@ static void load_targets(struct sync_run *run, const char *path)
 enum alx_code sync_settle_children(struct sync_run *run, const char *path, bool compare)
 {
     struct sync_place place;
-    enum alx_code code = sync_look(run, path, &place);
+    enum alx_code code = sync_lookup(run, path, &place);
 
     if (code != ALX_OK || place.missing != NULL || !place.directory ||
         place.persistence != INODE_PERSISTED) {

@@ -120,7 +120,7 @@ static void end_job(struct covers_job *covers)
 {
     struct ufs_sync *sync = covers->sync;
 
-    atomic_store(&covers->mount->covers_looked_at, false);
+    atomic_store(&covers->mount->covers_job_running, false);
     ufs_mount_unref(covers->mount);
     free(covers);
     (void)pthread_mutex_lock(&sync->lock);
@@ -150,12 +150,12 @@ static void start_job(void *context, struct ufs_mount *mount, struct ufs *ufs)
     struct alx_error ignored; /* retried on the next check */
 
     if (strcmp(ufs_type_of_uri(mount->uri), "local") != 0 ||
-        atomic_exchange(&mount->covers_looked_at, true)) {
+        atomic_exchange(&mount->covers_job_running, true)) {
         return;
     }
     covers = malloc(sizeof(*covers));
     if (covers == NULL) {
-        atomic_store(&mount->covers_looked_at, false);
+        atomic_store(&mount->covers_job_running, false);
         return;
     }
     *covers = (struct covers_job){

@@ -60,7 +60,7 @@ Alluxd__Journal__NewInode *sync_inode_from(struct sync_run *run, const struct sy
     inode->directory = status->type == UFS_DIRECTORY;
     inode->has_mode = 1;
     inode->mode = status->mode;
-    if (status->mtime_ns != UFS_TIME_LEAVE) {
+    if (status->mtime_ns != UFS_TIME_UNCHANGED) {
         inode->has_modification_ms = inode->has_access_ms = 1;
         inode->modification_ms = inode->access_ms = times_to_ms(status->mtime_ns);
         inode->has_modification_rest_ns = inode->has_access_rest_ns = 1;
@@ -129,7 +129,7 @@ static Alluxd__Journal__OptionalAttrs *opt_attrs_kept(struct sync_run *run,
 static bool keep_attributes(struct sync_run *run, const struct sync_known *known,
                             Alluxd__Journal__NewInode *inode)
 {
-    const struct ufs_abilities *can = ufs_abilities(run->ufs);
+    const struct ufs_capabilities *can = ufs_capabilities(run->ufs);
 
     if (!can->owners) {
         inode->owner = arena_strdup(run->scratch, known->owner);
@@ -207,7 +207,7 @@ static bool fill_metadata(struct sync_run *run, const struct sync_known *known,
 {
     Alluxd__Journal__SetAttributes *set =
         message_new(run->scratch, &alluxd__journal__set_attributes__descriptor);
-    const struct ufs_abilities *can = ufs_abilities(run->ufs);
+    const struct ufs_capabilities *can = ufs_capabilities(run->ufs);
     uint64_t *ids = arena_alloc(run->scratch, sizeof(*ids));
 
     if (set == NULL || ids == NULL) {
@@ -271,7 +271,7 @@ static bool fill_hidden(struct sync_run *run, const struct sync_known *known,
     return change->set->fingerprint != NULL;
 }
 
-bool sync_is_told(const Alluxd__Journal__UfsChange *change)
+bool sync_is_visible(const Alluxd__Journal__UfsChange *change)
 {
     return change->delete_ != NULL || change->set->has_mode || change->set->owner != NULL ||
            change->set->group != NULL;

@@ -20,7 +20,7 @@ struct ufs_sync {
     _Atomic bool marked;           /* a path has been marked */
     _Atomic bool path_intervals;   /* some path has an interval of its own */
     _Atomic int64_t marked_ms;     /* time of the last mark or invalidation; 0: never */
-    _Atomic int64_t distrusted_ms; /* syncs before this time do not count; 0: never */
+    _Atomic int64_t invalidated_ms; /* syncs before this time do not count; 0: never */
     _Atomic int64_t settled_ms;    /* end of the grace period of ufs_sync_lead() */
     _Atomic bool loads_at_once;    /* unlisted directories are exempt from it */
     pthread_mutex_t lock;

@@ -50,7 +50,7 @@ static bool copy_place(struct sync_run *run, const struct namespace_lookup *foun
            (!inode->has_opt_attrs || out->opt_attrs != NULL);
 }
 
-enum alx_code sync_look(struct sync_run *run, const char *path, struct sync_place *out)
+enum alx_code sync_lookup(struct sync_run *run, const char *path, struct sync_place *out)
 {
     struct memory_read read = {0};
     struct namespace_lookup found;

@@ -285,7 +285,7 @@ static void drop_passed(struct sync_prefetch *prefetch, const struct sync_level 
 /* Find the job that has the complete listing. Under the lock. */
 static struct prefetch_job *find_job(const struct sync_run *run, const char *within)
 {
-    struct prefetch_job *job = run->ahead->jobs;
+    struct prefetch_job *job = run->prefetch->jobs;
 
     while (job != NULL &&
            (job->ufs != run->ufs || map_get_text(&job->listings, within, strlen(within)) == NULL)) {
@@ -296,9 +296,9 @@ static struct prefetch_job *find_job(const struct sync_run *run, const char *wit
 
 static bool is_listed(const struct sync_run *run, const char *within)
 {
-    (void)pthread_mutex_lock(&run->ahead->lock);
+    (void)pthread_mutex_lock(&run->prefetch->lock);
     bool listed = find_job(run, within) != NULL;
-    (void)pthread_mutex_unlock(&run->ahead->lock);
+    (void)pthread_mutex_unlock(&run->prefetch->lock);
     return listed;
 }
 
@@ -323,8 +323,8 @@ static struct prefetch_job *new_job(struct sync_run *run, struct sync_level *lev
     }
     atomic_init(&job->refs, 1);
     job->job.run = run_job;
-    job->prefetch = run->ahead;
-    (void)atomic_fetch_add(&run->ahead->refs, 1);
+    job->prefetch = run->prefetch;
+    (void)atomic_fetch_add(&run->prefetch->refs, 1);
     job->mount = ufs_mount_ref(run->mount);
     job->ufs = run->ufs;
     job->moment = ufs_guard_now(run->sync->master->guard);
@@ -340,7 +340,7 @@ static struct prefetch_job *new_job(struct sync_run *run, struct sync_level *lev
 static bool begin_job(struct sync_run *run, struct sync_level *level, bool compare)
 {
     size_t left = level->names.count - level->asked;
-    size_t width = ufs_lists_trees(run->ufs) ? run->ahead->width : 1;
+    size_t width = ufs_lists_trees(run->ufs) ? run->prefetch->width : 1;
     struct prefetch_job *job = new_job(run, level, width < left ? width : left);
     char path[PATH_BUFFER_BYTES], parent[PATH_BUFFER_BYTES];
     struct alx_error ignored;
@@ -357,7 +357,7 @@ static bool begin_job(struct sync_run *run, struct sync_level *level, bool compa
         if (!path_join(level->path, level->names.paths[level->asked], path)) {
             continue;
         }
-        if (sync_look(run, path, &place) != ALX_OK) {
+        if (sync_lookup(run, path, &place) != ALX_OK) {
             alx_error_clear(run->err); /* reported when the walk gets there */
             continue;
         }
@@ -374,23 +374,23 @@ static bool begin_job(struct sync_run *run, struct sync_level *level, bool compa
         drop_job(job);
         return false;
     }
-    job->next = run->ahead->jobs;
-    run->ahead->jobs = job;
+    job->next = run->prefetch->jobs;
+    run->prefetch->jobs = job;
     return true;
 }
 
 static bool init_prefetch(struct sync_run *run)
 {
-    if (run->ahead == NULL) {
-        run->ahead = calloc(1, sizeof(*run->ahead));
-        if (run->ahead != NULL) {
-            atomic_init(&run->ahead->refs, 1);
-            run->ahead->width = 1;
-            (void)pthread_mutex_init(&run->ahead->lock, NULL);
-            (void)pthread_cond_init(&run->ahead->changed, NULL);
+    if (run->prefetch == NULL) {
+        run->prefetch = calloc(1, sizeof(*run->prefetch));
+        if (run->prefetch != NULL) {
+            atomic_init(&run->prefetch->refs, 1);
+            run->prefetch->width = 1;
+            (void)pthread_mutex_init(&run->prefetch->lock, NULL);
+            (void)pthread_cond_init(&run->prefetch->changed, NULL);
         }
     }
-    return run->ahead != NULL;
+    return run->prefetch != NULL;
 }
 
 /* Adapt the number of directories per job, aiming at JOB_ENTRIES entries. */
@@ -407,21 +407,21 @@ static void adapt_width(struct sync_prefetch *prefetch, struct prefetch_job *job
     }
 }
 
-void sync_prefetch_look(struct sync_run *run, struct sync_level *top, bool compare)
+void sync_prefetch_advance(struct sync_run *run, struct sync_level *top, bool compare)
 {
     size_t waiting = 0;
 
     if (!init_prefetch(run)) {
         return;
     }
-    drop_passed(run->ahead, top); /* always, because the caller frees levels */
+    drop_passed(run->prefetch, top); /* always, because the caller frees levels */
     if (run->mount == NULL) {
         return; /* the last mount failed to open */
     }
-    for (struct prefetch_job *job = run->ahead->jobs; job != NULL; job = job->next) {
+    for (struct prefetch_job *job = run->prefetch->jobs; job != NULL; job = job->next) {
         waiting += !job->used;
         if (!job->measured) {
-            adapt_width(run->ahead, job);
+            adapt_width(run->prefetch, job);
         }
     }
     for (struct sync_level *level = top; level != NULL && waiting < JOBS_MAX;
@@ -439,7 +439,7 @@ static bool is_lost(const struct sync_run *run, uint64_t moment)
     struct ufs_guard *guard = run->sync->master->guard;
 
     ufs_guard_lock(guard);
-    bool lost = ufs_guard_lost(guard, moment);
+    bool lost = ufs_guard_overflowed(guard, moment);
     ufs_guard_unlock(guard);
     return lost;
 }
@@ -448,7 +448,7 @@ static bool is_lost(const struct sync_run *run, uint64_t moment)
 static struct prefetch_job *wait_for_listing(struct sync_run *run, struct prefetch_job *job,
                                              const char *within)
 {
-    struct sync_prefetch *prefetch = run->ahead;
+    struct sync_prefetch *prefetch = run->prefetch;
     struct prefetch_job *found;
 
     job->awaited = within;
@@ -468,7 +468,7 @@ static struct prefetch_job *wait_for_listing(struct sync_run *run, struct prefet
 
 struct sync_listing *sync_prefetch_take(struct sync_run *run, const char *within)
 {
-    struct sync_prefetch *prefetch = run->ahead;
+    struct sync_prefetch *prefetch = run->prefetch;
     struct prefetch_job *job, *next;
 
     if (prefetch == NULL) {
@@ -495,7 +495,7 @@ struct sync_listing *sync_prefetch_take(struct sync_run *run, const char *within
 
 void sync_prefetch_clear(struct sync_run *run)
 {
-    struct sync_prefetch *prefetch = run->ahead;
+    struct sync_prefetch *prefetch = run->prefetch;
 
     if (prefetch != NULL) {
         drop_taken(prefetch);
@@ -507,5 +507,5 @@ void sync_prefetch_clear(struct sync_run *run)
         drop_job(job);
     }
     unref_prefetch(prefetch);
-    run->ahead = NULL;
+    run->prefetch = NULL;
 }

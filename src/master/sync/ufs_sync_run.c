@@ -129,7 +129,7 @@ static enum alx_code load_missing(struct sync_run *run, const char *path,
     command.create_inodes = &create;
     sync_names_begin(run, deepest);
     ufs_guard_lock(run->sync->master->guard);
-    bool unchanged = ufs_guard_still(run->sync->master->guard, deepest->moment, path);
+    bool unchanged = ufs_guard_unchanged(run->sync->master->guard, deepest->moment, path);
     code = unchanged ? sync_change_begin(run, &change, &command)
                      : alx_fail(run->err, ALX_ABORTED, "%.200s changed while it was loaded", path);
     ufs_guard_unlock(run->sync->master->guard);
@@ -158,7 +158,7 @@ static enum alx_code propose_if_unchanged(struct sync_run *run, const char *path
     update.changes = changes;
     command.update_from_ufs = &update;
     ufs_guard_lock(guard);
-    code = ufs_guard_still(guard, moment, path)
+    code = ufs_guard_unchanged(guard, moment, path)
                ? sync_change_begin(run, &change, &command)
                : alx_fail(run->err, ALX_ABORTED, "%.200s changed during the sync", path);
     ufs_guard_unlock(guard);
@@ -200,7 +200,7 @@ static enum alx_code compare_one(struct sync_run *run, const struct sync_place *
         return code;
     }
     if (run->task->findings != NULL) {
-        return sync_is_told(difference_found) ? sync_note(run, place->path) : ALX_OK;
+        return sync_is_visible(difference_found) ? sync_note(run, place->path) : ALX_OK;
     }
     if (sync_check_settled(run, place, true) != ALX_OK) {
         return run->err->code;
@@ -214,7 +214,7 @@ static enum alx_code compare_one(struct sync_run *run, const struct sync_place *
 static enum alx_code settle_self(struct sync_run *run, const char *path, bool compare)
 {
     struct sync_place place;
-    enum alx_code code = sync_look(run, path, &place);
+    enum alx_code code = sync_lookup(run, path, &place);
 
     if (code != ALX_OK) {
         return code;
@@ -272,7 +272,7 @@ static enum alx_code drop_or_keep(struct sync_run *run, const char *path)
     struct sync_place place;
     struct ufs_status status;
     bool exists;
-    enum alx_code code = sync_look(run, path, &place);
+    enum alx_code code = sync_lookup(run, path, &place);
 
     if (code != ALX_OK || place.missing != NULL || place.persistence != INODE_PERSISTED) {
         return code;
@@ -305,7 +305,7 @@ static enum alx_code clear_children(struct sync_run *run, const char *path)
     struct sync_place place;
     struct ufs_status status;
     bool exists;
-    enum alx_code code = sync_look(run, path, &place);
+    enum alx_code code = sync_lookup(run, path, &place);
 
     if (code != ALX_OK || place.missing != NULL) {
         return code;
@@ -387,7 +387,7 @@ static enum alx_code run_once(struct sync_run *run)
     }
     arena_reset(run->arena);
     if (code == ALX_OK && task->findings == NULL && (compare || task->depth == SYNC_RECURSIVE) &&
-        sync_look(run, task->path, &place) == ALX_OK) {
+        sync_lookup(run, task->path, &place) == ALX_OK) {
         note.mount_id = place.mount_id;
         note.self_ms = compare ? run->start_ms : 0;
         path_cache_put(run->sync->times, task->path, &note);

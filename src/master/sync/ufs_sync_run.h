@@ -61,7 +61,7 @@ struct sync_run {
     struct ufs_mount *mount;
     struct ufs *ufs;             /* of the mount */
     struct sync_link *links;     /* links in the last listing */
-    struct sync_prefetch *ahead; /* prefetched listings */
+    struct sync_prefetch *prefetch; /* prefetched listings */
     /* Directories deleted in the UFS that could not be dropped at once, because they hold
      * unpersisted inodes or are too large. See clear_gone(). */
     struct sync_paths gone;
@@ -129,7 +129,7 @@ enum alx_code sync_no_memory(struct sync_run *run);
 
 /* --- ufs_sync_look.c --- */
 
-enum alx_code sync_look(struct sync_run *run, const char *path, struct sync_place *out);
+enum alx_code sync_lookup(struct sync_run *run, const char *path, struct sync_place *out);
 /* Set run->mount and run->ufs. On an error both are NULL. */
 enum alx_code sync_open_mount(struct sync_run *run, int64_t mount_id);
 /* Call before applying a difference at or below @place; see ufs_sync_lead(). @listed: its contents
@@ -178,7 +178,7 @@ enum alx_code sync_difference(struct sync_run *run, const struct sync_place *par
 enum alx_code sync_note_gone(struct sync_run *run, const char *path, uint64_t id);
 /* Return true if @change is visible to users, not only a new fingerprint. For
  * sync_task.findings. */
-bool sync_is_told(const Alluxd__Journal__UfsChange *change);
+bool sync_is_visible(const Alluxd__Journal__UfsChange *change);
 enum alx_code sync_note(struct sync_run *run, const char *path);
 
 /* --- ufs_sync_list.c --- */
@@ -214,9 +214,9 @@ void sync_listing_sort(struct sync_listing *listing);
 
 /* Prefetch the listings of the next directories of @top and its ancestors, and drop those that the
  * walk has passed. */
-void sync_prefetch_look(struct sync_run *run, struct sync_level *top, bool compare);
+void sync_prefetch_advance(struct sync_run *run, struct sync_level *top, bool compare);
 /* Return the prefetched listing of @within, a path in the mount, waiting for it if needed. NULL:
- * the caller must list it. Valid until the next sync_prefetch_look(). */
+ * the caller must list it. Valid until the next sync_prefetch_advance(). */
 struct sync_listing *sync_prefetch_take(struct sync_run *run, const char *within);
 /* Drop all prefetched listings. */
 void sync_prefetch_clear(struct sync_run *run);

@@ -91,7 +91,7 @@ enum alx_code sync_settle_below(struct sync_run *run, const char *path, bool com
     run->walking = run->task->findings == NULL && !compare;
     while (code == ALX_OK && top != NULL) {
         arena_reset(run->arena);
-        sync_prefetch_look(run, top, compare);
+        sync_prefetch_advance(run, top, compare);
         if (top->next == top->names.count) {
             pop_level(&top);
             continue;

@@ -95,7 +95,7 @@ bool ufs_guard_enter(struct ufs_guard *guard, struct ufs_change *change)
     begins = (!conflicts_with_any(change, &guard->running) &&
               !conflicts_with_any(change, &guard->waiting)) ||
              is_given_up(change);
-    if (begins || change->turn != NULL) {
+    if (begins || change->granted != NULL) {
         list_push_back(begins ? &guard->running : &guard->waiting, &change->link);
     }
     pthread_mutex_unlock(&guard->lock);
@@ -126,7 +126,7 @@ static void grant_waiters(struct ufs_guard *guard, bool only_given_up)
 {
     for (struct ufs_change *next; (next = grant_next(guard, only_given_up)) != NULL;) {
         pthread_mutex_unlock(&guard->lock);
-        next->turn(next);
+        next->granted(next);
         pthread_mutex_lock(&guard->lock);
     }
 }
@@ -158,7 +158,7 @@ void ufs_guard_copies(struct ufs_guard *guard, struct ufs_change *change, bool c
     pthread_mutex_unlock(&guard->lock);
 }
 
-void ufs_guard_heed_given_up(struct ufs_guard *guard)
+void ufs_guard_wake_abandoned(struct ufs_guard *guard)
 {
     pthread_mutex_lock(&guard->lock);
     grant_waiters(guard, true);
@@ -183,12 +183,12 @@ void ufs_guard_unlock(struct ufs_guard *guard)
     pthread_mutex_unlock(&guard->lock);
 }
 
-bool ufs_guard_lost(const struct ufs_guard *guard, uint64_t moment)
+bool ufs_guard_overflowed(const struct ufs_guard *guard, uint64_t moment)
 {
     return guard->moment - moment >= LOG_COUNT;
 }
 
-bool ufs_guard_all_still(const struct ufs_guard *guard, uint64_t moment)
+bool ufs_guard_all_unchanged(const struct ufs_guard *guard, uint64_t moment)
 {
     return guard->moment == moment && list_empty(&guard->running);
 }
@@ -202,7 +202,7 @@ static bool affects(const char *changed, const char *path, bool below)
 static bool is_unchanged(const struct ufs_guard *guard, uint64_t moment, const char *path,
                          bool below)
 {
-    if (ufs_guard_lost(guard, moment)) {
+    if (ufs_guard_overflowed(guard, moment)) {
         return false;
     }
     list_for_each (node, &guard->running) {
@@ -223,7 +223,7 @@ static bool is_unchanged(const struct ufs_guard *guard, uint64_t moment, const c
     return true;
 }
 
-bool ufs_guard_still(const struct ufs_guard *guard, uint64_t moment, const char *path)
+bool ufs_guard_unchanged(const struct ufs_guard *guard, uint64_t moment, const char *path)
 {
     return is_unchanged(guard, moment, path, true);
 }
@@ -271,7 +271,7 @@ bool ufs_guard_touched(const struct ufs_guard *guard, uint64_t moment,
     bool any = false;
 
     memset(children->touched, false, children->count * sizeof(*children->touched));
-    if (ufs_guard_lost(guard, moment)) {
+    if (ufs_guard_overflowed(guard, moment)) {
         return touch_children(children, "/");
     }
     list_for_each (node, &guard->running) {

@@ -25,7 +25,7 @@ struct ufs_change {
     enum ufs_change_kind kind;
     /* Called when the path lock is granted; see ufs_guard_enter(). Runs on the thread that ended
      * the conflicting change, without the guard's lock, and must be brief. May be NULL. */
-    void (*turn)(struct ufs_change *change);
+    void (*granted)(struct ufs_change *change);
     /* Return true if the change was abandoned. It then begins despite conflicts, and must end
      * without changing anything. Called with the guard's lock held. May be NULL. */
     bool (*given_up)(const struct ufs_change *change);
@@ -47,7 +47,7 @@ void ufs_guard_end(struct ufs_guard *guard, struct ufs_change *change);
  * stays intact in the UFS meanwhile, so a path missing there is really absent. */
 void ufs_guard_copies(struct ufs_guard *guard, struct ufs_change *change, bool copies);
 /* Begin, on this thread, the waiting changes that were abandoned. */
-void ufs_guard_heed_given_up(struct ufs_guard *guard);
+void ufs_guard_wake_abandoned(struct ufs_guard *guard);
 
 /* Return the current moment. Call it before reading the UFS. */
 uint64_t ufs_guard_now(struct ufs_guard *guard);
@@ -56,7 +56,7 @@ uint64_t ufs_guard_now(struct ufs_guard *guard);
 void ufs_guard_lock(struct ufs_guard *guard);
 void ufs_guard_unlock(struct ufs_guard *guard);
 /* Return true if no change at, above or below @path ran since @moment. Under the lock. */
-bool ufs_guard_still(const struct ufs_guard *guard, uint64_t moment, const char *path);
+bool ufs_guard_unchanged(const struct ufs_guard *guard, uint64_t moment, const char *path);
 /* The same, but ignore changes below @path and changes that only copy it. */
 bool ufs_guard_in_place(const struct ufs_guard *guard, uint64_t moment, const char *path);
 
@@ -67,14 +67,14 @@ struct ufs_children {
     size_t count;
     bool *touched; /* for each name: set by ufs_guard_touched() */
 };
-/* Batch form of ufs_guard_still(), in one pass. Returns false if no name changed. Under the
+/* Batch form of ufs_guard_unchanged(), in one pass. Returns false if no name changed. Under the
  * lock. */
 bool ufs_guard_touched(const struct ufs_guard *guard, uint64_t moment,
                        const struct ufs_children *children);
 
 /* Return true if nothing at all changed since @moment. Under the lock. */
-bool ufs_guard_all_still(const struct ufs_guard *guard, uint64_t moment);
+bool ufs_guard_all_unchanged(const struct ufs_guard *guard, uint64_t moment);
 /* Return true if the change log has overflowed since @moment. Under the lock. */
-bool ufs_guard_lost(const struct ufs_guard *guard, uint64_t moment);
+bool ufs_guard_overflowed(const struct ufs_guard *guard, uint64_t moment);
 
 #endif

@@ -2,7 +2,7 @@
  * pool. ufs_mount_open() opens the UFS on first use.
  *
  * A local UFS may be a network share whose server is down. Its calls, and the pool's threads, then
- * hang in the kernel, possibly forever. ufs_mounts_end_silence() fails the waiting requests, and
+ * hang in the kernel, possibly forever. ufs_mounts_fail_overdue() fails the waiting requests, and
  * new ones are refused until a call returns.
  *
  * When a mount changes, ufs_mounts_drop() removes the entry from the table. Current users continue,
@@ -278,7 +278,7 @@ static bool has_pending_call(const struct entry *entry)
 {
     struct ufs *ufs = atomic_load(&entry->ufs);
 
-    return atomic_load(&entry->opening_ms) != 0 || (ufs != NULL && ufs_is_asked(ufs));
+    return atomic_load(&entry->opening_ms) != 0 || (ufs != NULL && ufs_is_busy(ufs));
 }
 
 /* Return true if the client will soon time out and blame this master instead of the UFS. */
@@ -325,7 +325,7 @@ static void fail_waiters(struct entry *entry, const struct alx_error *silent)
     }
 }
 
-void ufs_mounts_end_silence(struct ufs_mounts *mounts)
+void ufs_mounts_fail_overdue(struct ufs_mounts *mounts)
 {
     struct map_slot slot;
     size_t cursor = 0;
@@ -463,7 +463,7 @@ static bool note_any(void *context, const char *name, const struct ufs_status *s
     return false;
 }
 
-enum alx_code ufs_mounts_look_inside(struct ufs *ufs, bool *out_any, struct alx_error *err)
+enum alx_code ufs_mounts_has_entries(struct ufs *ufs, bool *out_any, struct alx_error *err)
 {
     *out_any = false;
     return ufs_list(ufs, "/", note_any, out_any, err);
@@ -477,7 +477,7 @@ static enum alx_code check_not_empty(const struct entry *entry, struct ufs *ufs,
     bool any = true;
     enum alx_code code = entry->may_be_empty || strcmp(ufs_type_of_uri(entry->uri), "local") != 0
                              ? ALX_OK
-                             : ufs_mounts_look_inside(ufs, &any, err);
+                             : ufs_mounts_has_entries(ufs, &any, err);
 
     return code != ALX_OK || any || !has_persisted(entry)
                ? code

@@ -23,7 +23,7 @@ struct ufs_mount {
     /* Used by master/sync/ufs_sync_covers.c. */
     pthread_mutex_t covers_lock;
     int64_t covered_ms; /* under covers_lock: when an overmount was seen; 0: none pending */
-    _Atomic bool covers_looked_at;
+    _Atomic bool covers_job_running;
 };
 
 enum ufs_access { UFS_READ_WRITE, UFS_READ_ONLY, UFS_NO_ACCESS };
@@ -61,7 +61,7 @@ void ufs_mounts_visit_open(struct ufs_mounts *mounts,
 /* Accept the UFS even if it is empty, on an administrator's request. */
 void ufs_mount_allow_empty(struct ufs_mount *mount);
 /* Check whether the UFS root has any entry. May block. */
-ALX_MUST_USE enum alx_code ufs_mounts_look_inside(struct ufs *ufs, bool *out_any,
+ALX_MUST_USE enum alx_code ufs_mounts_has_entries(struct ufs *ufs, bool *out_any,
                                                   struct alx_error *err);
 
 /* A request that waits for the UFS of a path, directly or in a queue. UFS calls cannot be
@@ -84,7 +84,7 @@ void ufs_mounts_wait(struct ufs_mounts *mounts, struct ufs_wait *wait);
 /* May be called with the namespace lock held. */
 void ufs_mounts_end_wait(struct ufs_mounts *mounts, struct ufs_wait *wait);
 /* Fail requests whose UFS is unresponsive or that have waited too long. Call periodically. */
-void ufs_mounts_end_silence(struct ufs_mounts *mounts);
+void ufs_mounts_fail_overdue(struct ufs_mounts *mounts);
 
 /* Drop an updated or removed mount. The next use reopens it. */
 void ufs_mounts_drop(struct ufs_mounts *mounts, int64_t mount_id);

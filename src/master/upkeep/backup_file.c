@@ -102,7 +102,7 @@ enum alx_code backup_file_write(struct ufs *ufs, const char *path, int fd,
                                 const _Atomic bool *give_up, struct alx_error *err)
 {
     /* The backup contains the credentials of mounts. */
-    struct ufs_attributes attributes = {.mode = 0600, .mtime_ns = UFS_TIME_LEAVE};
+    struct ufs_attributes attributes = {.mode = 0600, .mtime_ns = UFS_TIME_UNCHANGED};
     struct buffers *buffers = malloc(sizeof(*buffers));
     struct ufs_writer *writer;
     z_stream stream = {0};

@@ -68,7 +68,7 @@ static enum alx_code verify_backup(const char *folder, int fd, struct alx_error 
     char from[PATH_MAX + sizeof(UNPACKED)], to[PATH_MAX + CHECKPOINT_NAME_BYTES];
     char name[CHECKPOINT_NAME_BYTES];
     struct checkpoint checkpoint;
-    enum alx_code code = checkpoint_look(fd, &checkpoint, err);
+    enum alx_code code = checkpoint_peek(fd, &checkpoint, err);
 
     if (code == ALX_DATA_LOSS) {
         return alx_fail(err, code,

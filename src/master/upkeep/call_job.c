@@ -17,7 +17,7 @@ enum alx_code call_job_check_caller(const struct call_job *job, struct alx_error
     return call_job_check_user(job, rpc_call_user(job->call), err);
 }
 
-void call_job_tell(const struct call_job *job, const struct call_deed *deed)
+void call_job_log(const struct call_job *job, const struct call_action *deed)
 {
     static struct log_rate denied_rate;
     struct master *master = job->master;
@@ -52,8 +52,8 @@ void call_job_tell(const struct call_job *job, const struct call_deed *deed)
 void call_job_finish(const struct call_job *job, const char *subject, enum alx_code code,
                      const ProtobufCMessage *reply, const struct alx_error *err)
 {
-    call_job_tell(job,
-                  &(struct call_deed){.command = job->command, .subject = subject, .code = code});
+    call_job_log(job,
+                  &(struct call_action){.command = job->command, .subject = subject, .code = code});
     if (code == ALX_OK) {
         rpc_call_reply(job->call, reply);
     } else {
@@ -74,7 +74,7 @@ static void run_for_superusers(struct pool_job *pool_job)
     struct alx_error err;
 
     if (call_job_check_caller(job, &err) != ALX_OK) {
-        call_job_tell(job, &(struct call_deed){.command = job->command, .code = err.code});
+        call_job_log(job, &(struct call_action){.command = job->command, .code = err.code});
         rpc_call_fail(job->call, &err);
         return;
     }

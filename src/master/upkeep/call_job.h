@@ -22,7 +22,7 @@ struct call_job {
 
 /* Unpack @request as @type and run the job in the master's pool for slow work. Any earlier failure
  * finishes the call. A caller that is not a superuser gets PERMISSION_DENIED, which is logged by
- * call_job_tell() under @command, a constant string. */
+ * call_job_log() under @command, a constant string. */
 void call_job_start(struct master *master, struct rpc_call *call, const char *command,
                     const ProtobufCMessageDescriptor *type, struct rpc_bytes request,
                     void (*run)(struct call_job *job));
@@ -38,7 +38,7 @@ ALX_MUST_USE enum alx_code call_job_check_caller(const struct call_job *job, str
 ALX_MUST_USE enum alx_code call_job_check_user(const struct call_job *job, const char *user,
                                                struct alx_error *err);
 
-struct call_deed {
+struct call_action {
     const char *command;          /* "updateConf" */
     const char *subject, *detail; /* no secrets; NULL: none */
     const char *user;             /* the user that a worker acts for; NULL: the caller */
@@ -46,7 +46,7 @@ struct call_deed {
 };
 /* Log an administrative action or attempt to the master's log. Also write it to the audit log if
  * that is on, or was when the call arrived. Call before replying. */
-void call_job_tell(const struct call_job *job, const struct call_deed *deed);
+void call_job_log(const struct call_job *job, const struct call_action *deed);
 /* Log a job of call_job_start() and finish its call: with @reply if @code is OK, otherwise with
  * @err. */
 void call_job_finish(const struct call_job *job, const char *subject, enum alx_code code,

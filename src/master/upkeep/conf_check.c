@@ -26,7 +26,7 @@ struct item {
     enum origin origin;
 };
 
-struct conf_said {
+struct conf_reported {
     struct arena *arena;
     unsigned scope;
     uint64_t hash;
@@ -37,7 +37,7 @@ struct conf_said {
 
 struct conf_check {
     pthread_mutex_t lock;
-    struct map by_worker; /* id -> struct conf_said */
+    struct map by_worker; /* id -> struct conf_reported */
 };
 
 /* --- Reported configurations --- */
@@ -54,7 +54,7 @@ static enum origin origin_of(const char *source)
     return strstr(source, "SYSTEM_PROPERTY") == source ? ORIGIN_OWN : ORIGIN_SET;
 }
 
-static bool add_item(struct conf_said *reported, const Alluxio__Grpc__ConfigProperty *from)
+static bool add_item(struct conf_reported *reported, const Alluxio__Grpc__ConfigProperty *from)
 {
     const struct conf_property *property = conf_property_find(text_or_empty(from->name));
     struct item *item = &reported->items[reported->count];
@@ -78,11 +78,11 @@ static bool add_item(struct conf_said *reported, const Alluxio__Grpc__ConfigProp
     return true;
 }
 
-struct conf_said *conf_said_new(Alluxio__Grpc__ConfigProperty *const *properties, size_t count,
+struct conf_reported *conf_reported_new(Alluxio__Grpc__ConfigProperty *const *properties, size_t count,
                                 unsigned scope)
 {
     struct arena *arena = arena_new(REPORTED_BYTES_MAX);
-    struct conf_said *reported = arena == NULL ? NULL : arena_zalloc(arena, sizeof(*reported));
+    struct conf_reported *reported = arena == NULL ? NULL : arena_zalloc(arena, sizeof(*reported));
 
     if (reported != NULL) {
         reported->arena = arena;
@@ -101,7 +101,7 @@ struct conf_said *conf_said_new(Alluxio__Grpc__ConfigProperty *const *properties
     return reported;
 }
 
-void conf_said_free(struct conf_said *reported)
+void conf_reported_free(struct conf_reported *reported)
 {
     if (reported != NULL) {
         arena_free(reported->arena);
@@ -120,10 +120,10 @@ struct conf_check *conf_check_new(void)
     return check;
 }
 
-static void unref_reported(struct conf_said *reported)
+static void unref_reported(struct conf_reported *reported)
 {
     if (reported != NULL && --reported->workers == 0) {
-        conf_said_free(reported);
+        conf_reported_free(reported);
     }
 }
 
@@ -144,13 +144,13 @@ void conf_check_free(struct conf_check *check)
 }
 
 /* Return an identical configuration of another worker, or NULL. The caller holds the lock. */
-static struct conf_said *find_same(const struct conf_check *check, const struct conf_said *reported)
+static struct conf_reported *find_same(const struct conf_check *check, const struct conf_reported *reported)
 {
     struct map_slot slot;
     size_t cursor = 0;
 
     while (map_next(&check->by_worker, &cursor, &slot)) {
-        struct conf_said *other = slot.value;
+        struct conf_reported *other = slot.value;
 
         if (other->hash == reported->hash && other->count == reported->count) {
             return other;
@@ -162,19 +162,19 @@ static struct conf_said *find_same(const struct conf_check *check, const struct 
 void conf_check_note(struct conf_check *check, int64_t worker_id,
                      Alluxio__Grpc__ConfigProperty *const *properties, size_t count)
 {
-    struct conf_said *reported = conf_said_new(properties, count, CONF_SCOPE_WORKER), *same;
+    struct conf_reported *reported = conf_reported_new(properties, count, CONF_SCOPE_WORKER), *same;
 
     (void)pthread_mutex_lock(&check->lock);
     unref_reported(map_remove(&check->by_worker, (uint64_t)worker_id));
     same = reported == NULL ? NULL : find_same(check, reported);
     if (same != NULL) {
-        conf_said_free(reported);
+        conf_reported_free(reported);
         reported = same;
     }
     if (reported != NULL && map_put(&check->by_worker, (uint64_t)worker_id, reported)) {
         reported->workers++;
     } else if (reported != NULL && reported->workers == 0) {
-        conf_said_free(reported);
+        conf_reported_free(reported);
     }
     (void)pthread_mutex_unlock(&check->lock);
 }
@@ -182,7 +182,7 @@ void conf_check_note(struct conf_check *check, int64_t worker_id,
 /* --- Comparing --- */
 
 struct side {
-    const struct conf_said *reported;
+    const struct conf_reported *reported;
     char **names; /* its servers */
     size_t count;
 };
@@ -204,7 +204,7 @@ struct comparison {
     bool failed; /* out of memory */
 };
 
-static void add_server(struct comparison *all, const struct conf_said *reported, const char *name,
+static void add_server(struct comparison *all, const struct conf_reported *reported, const char *name,
                        size_t servers)
 {
     struct side *side = all->sides;
@@ -245,7 +245,7 @@ static struct row *row_of(struct comparison *all, const struct item *item)
 static void fill_rows(struct comparison *all)
 {
     for (size_t side = 0; side < all->count; side++) {
-        const struct conf_said *reported = all->sides[side].reported;
+        const struct conf_reported *reported = all->sides[side].reported;
 
         for (size_t i = 0; i < reported->count && !all->failed; i++) {
             struct row *row = row_of(all, &reported->items[i]);
@@ -461,7 +461,7 @@ Alluxio__Grpc__Meta__ConfigCheckReport *conf_check_compare(struct conf_check *ch
     }
     (void)pthread_mutex_lock(&check->lock); /* keeps the workers' configurations alive */
     for (size_t i = 0; i < count && !all.failed; i++) {
-        const struct conf_said *reported =
+        const struct conf_reported *reported =
             servers[i].said != NULL ? servers[i].said
                                     : map_get(&check->by_worker, (uint64_t)servers[i].worker_id);
 

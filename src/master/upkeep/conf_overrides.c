@@ -126,12 +126,12 @@ static void hurry_all(struct worker_channels *channels,
         running -= sem_wait(&ended) == 0; /* retry after a signal */
     }
     for (size_t i = 0; i < count; i++) {
-        worker_channels_give_back(channels, calls[i].channel);
+        worker_channels_release(channels, calls[i].channel);
     }
     (void)sem_destroy(&ended);
 }
 
-void conf_overrides_hurry_workers(struct master *master)
+void conf_overrides_notify_workers(struct master *master)
 {
     const struct block_worker_filter filter = {.live = true, .leaving = true};
     struct arena *arena = arena_new(ARENA_BYTES);

@@ -16,7 +16,7 @@ ALX_MUST_USE enum alx_code conf_override_check(const struct master *master, cons
 uint64_t conf_overrides_apply(struct master *master);
 /* Ask all workers to send a heartbeat now; its reply carries the change. An unreachable worker gets
  * it with its regular heartbeat. Blocks for at most half a second. */
-void conf_overrides_hurry_workers(struct master *master);
+void conf_overrides_notify_workers(struct master *master);
 
 /* Validate a path default. A client does not start with a value that it cannot parse.
  * INVALID_ARGUMENT: the property cannot be set per path, or the value is invalid. */

@@ -68,7 +68,7 @@ struct servers {
     struct arena *arena;
     struct conf_server *list;
     size_t count;
-    struct conf_said *masters[CONF_MASTERS_MAX];
+    struct conf_reported *masters[CONF_MASTERS_MAX];
     size_t master_count;
 };
 
@@ -76,11 +76,11 @@ struct servers {
 static bool add_master(struct servers *all, const char *host, uint16_t port,
                        Alluxio__Grpc__ConfigProperty *const *properties, size_t count)
 {
-    struct conf_said *said = conf_said_new(properties, count, CONF_SCOPE_MASTER);
+    struct conf_reported *said = conf_reported_new(properties, count, CONF_SCOPE_MASTER);
     const char *name = arena_printf(all->arena, "%s:%u", host, port);
 
     if (said == NULL || name == NULL) {
-        conf_said_free(said);
+        conf_reported_free(said);
         return false;
     }
     all->masters[all->master_count++] = said;
@@ -188,7 +188,7 @@ enum alx_code conf_report(struct master *master, bool with_others, struct arena 
         code = *out_report == NULL ? alx_fail(err, ALX_RESOURCE_EXHAUSTED, "out of memory") : code;
     }
     for (size_t i = 0; i < all.master_count; i++) {
-        conf_said_free(all.masters[i]);
+        conf_reported_free(all.masters[i]);
     }
     return code;
 }

@@ -114,7 +114,7 @@ static enum alx_code request_replica(struct round *round, const struct file *fil
         channel->rpc, "/alluxd.worker.WorkerControl/TakeReplica", &request.base,
         COPY_MS_MIN + (uint32_t)(file->block_bytes / COPY_BYTES_PER_MS),
         &alluxd__worker__take_replica_response__descriptor, round->arena, &reply, err);
-    worker_channels_give_back(workers, channel);
+    worker_channels_release(workers, channel);
     return code;
 }
 
@@ -248,7 +248,7 @@ static enum alx_code request_move(struct round *round, const struct file *file,
                              &request.base, ms < UINT32_MAX ? (uint32_t)ms : UINT32_MAX,
                              &alluxio__grpc__block__move_block_response__descriptor, round->arena,
                              &reply, err);
-    worker_channels_give_back(workers, channel);
+    worker_channels_release(workers, channel);
     return code;
 }
 

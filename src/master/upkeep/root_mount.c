@@ -78,7 +78,7 @@ static enum alx_code propose_root(struct master *master, const char *uri,
     Alluxd__Journal__MountInfo info = ALLUXD__JOURNAL__MOUNT_INFO__INIT;
     Alluxd__Journal__CreateInodes create = ALLUXD__JOURNAL__CREATE_INODES__INIT;
     Alluxd__Journal__NewInode inode = ALLUXD__JOURNAL__NEW_INODE__INIT, *inodes[] = {&inode};
-    const struct ufs_abilities *can = ufs_abilities_of_uri(uri);
+    const struct ufs_capabilities *can = ufs_capabilities_of_uri(uri);
     const struct group_list *groups = groups_lookup(master->groups, master->permission.superuser);
     struct namespace_result result;
 

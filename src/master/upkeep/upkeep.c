@@ -172,7 +172,7 @@ static void check_root_writable(struct upkeep *upkeep, const struct ufs_mount *m
     struct alx_error before, now = {0};
     enum alx_code code;
 
-    if (upkeep->root_writable && ufs_abilities(ufs)->charges) {
+    if (upkeep->root_writable && ufs_capabilities(ufs)->charges) {
         return; /* each request costs money */
     }
     code = mount->read_only ? ALX_OK : ufs_check_writable(ufs, "/", &now);
@@ -336,7 +336,7 @@ static void run_hurry(struct pool_job *job)
 {
     struct upkeep *upkeep = container_of(job, struct upkeep, hurry_job);
 
-    conf_overrides_hurry_workers(upkeep->master);
+    conf_overrides_notify_workers(upkeep->master);
     atomic_store(&upkeep->hurry_running, false);
 }
 
@@ -426,7 +426,7 @@ static void run_chore(struct upkeep *upkeep, enum chore_kind kind)
         submit_blocking(upkeep, &upkeep->clean_job, &upkeep->clean_running);
         break;
     case CHORE_SILENCE:
-        ufs_mounts_end_silence(master->mounts);
+        ufs_mounts_fail_overdue(master->mounts);
         break;
     case CHORE_PRIORITIES:
         submit_blocking(upkeep, &upkeep->priorities_job, &upkeep->priorities_running);

@@ -16,7 +16,7 @@ enum line { LINE_READ, LINE_MISSED, LINE_WRITTEN, LINE_RPCS, LINE_HITS, LINE_USE
 
 static const struct web_line lines[LINES] = {
     [LINE_READ] = {"Read from the cache", "bytes", true, REPORTS_MS},
-    [LINE_MISSED] = {"Read from the stores", "bytes", true, REPORTS_MS},
+    [LINE_MISSED] = {"Read from the UFS", "bytes", true, REPORTS_MS},
     [LINE_WRITTEN] = {"Written", "bytes", true, REPORTS_MS},
     [LINE_RPCS] = {"File operations", "", true},
     [LINE_HITS] = {"Cache hits", "percent", false},

@@ -362,7 +362,7 @@ static enum alx_code fill_page(struct browsing *at, json_t *page, const char *pa
     return code;
 }
 
-int web_browse(void *context, const struct web_request *request, struct web_answer *answer)
+int web_browse(void *context, const struct web_request *request, struct web_response *answer)
 {
     const struct master_web *web = context;
     const char *requested = web_argument(request, "path");

@@ -88,7 +88,7 @@ static json_t *master_info(const struct journal_member *member)
                      web_text(member->address));
 }
 
-int web_masters(void *context, const struct web_request *request, struct web_answer *answer)
+int web_masters(void *context, const struct web_request *request, struct web_response *answer)
 {
     const struct master_web *web = context;
     struct journal_member members[JOURNAL_MEMBERS_MAX];
@@ -202,7 +202,7 @@ static json_t *workers_json(const struct master *master, bool lost, bool shown)
     return array;
 }
 
-int web_workers(void *context, const struct web_request *request, struct web_answer *answer)
+int web_workers(void *context, const struct web_request *request, struct web_response *answer)
 {
     const struct master_web *web = context;
 
@@ -291,12 +291,12 @@ static void count_activity(void *context, struct ufs_mount *mount, struct ufs *u
 {
     const struct web_stores *stores = context;
 
-    for (size_t i = 0; ufs_abilities(ufs)->charges && i < stores->count; i++) {
+    for (size_t i = 0; ufs_capabilities(ufs)->charges && i < stores->count; i++) {
         struct web_store *store = &stores->all[i];
 
         if (store->found.mount_id == mount->mount_id) {
             store->activity_now = ufs_failure_count(ufs) + cluster_metrics_ufs_calls(ufs_uri(ufs));
-            store->spared = !ufs_is_asked(ufs) && store->activity_now == store->activity;
+            store->spared = !ufs_is_busy(ufs) && store->activity_now == store->activity;
         }
     }
 }
@@ -442,7 +442,7 @@ static json_t *stores_json(struct master_web *web)
     return infos;
 }
 
-int web_mount_table(void *context, const struct web_request *request, struct web_answer *answer)
+int web_mount_table(void *context, const struct web_request *request, struct web_response *answer)
 {
     struct master_web *web = context;
     json_t *infos;
@@ -484,7 +484,7 @@ static json_t *address_text(const struct master *master)
     return json_sprintf("%s:%u", master->host, master->rpc_port);
 }
 
-int web_init(void *context, const struct web_request *request, struct web_answer *answer)
+int web_init(void *context, const struct web_request *request, struct web_response *answer)
 {
     const struct master_web *web = context;
     const struct conf *conf = web->master->conf;
@@ -544,7 +544,7 @@ static void add_space(json_t *overview, const struct master *master)
                   web_size(total < 0 ? -1 : total - used)));
 }
 
-int web_overview(void *context, const struct web_request *request, struct web_answer *answer)
+int web_overview(void *context, const struct web_request *request, struct web_response *answer)
 {
     const struct master_web *web = context;
     const struct master *master = web->master;
@@ -574,7 +574,7 @@ int web_overview(void *context, const struct web_request *request, struct web_an
     return web_reply(answer, overview);
 }
 
-int web_info(void *context, const struct web_request *request, struct web_answer *answer)
+int web_info(void *context, const struct web_request *request, struct web_response *answer)
 {
     const struct master_web *web = context;
     const struct master *master = web->master;
@@ -647,7 +647,7 @@ static json_t *value_of(const struct master *master, const char *name)
                                                           : workers_json(master, false, false);
 }
 
-int web_value(void *context, const struct web_request *request, struct web_answer *answer)
+int web_value(void *context, const struct web_request *request, struct web_response *answer)
 {
     const struct master_web *web = context;
 

@@ -92,7 +92,7 @@ static size_t collect_files(const struct master *master, struct cached_file *fil
     return count;
 }
 
-int web_data(void *context, const struct web_request *request, struct web_answer *answer)
+int web_data(void *context, const struct web_request *request, struct web_response *answer)
 {
     const struct master_web *web = context;
     const struct master *master = web->master;

@@ -33,14 +33,14 @@ const char *web_role(const struct journal_status *status);
 struct journal *web_journal(const struct master_web *web, struct journal_status *out);
 
 /* web_cluster.c */
-int web_info(void *context, const struct web_request *request, struct web_answer *answer);
-int web_init(void *context, const struct web_request *request, struct web_answer *answer);
-int web_overview(void *context, const struct web_request *request, struct web_answer *answer);
-int web_masters(void *context, const struct web_request *request, struct web_answer *answer);
-int web_workers(void *context, const struct web_request *request, struct web_answer *answer);
-int web_mount_table(void *context, const struct web_request *request, struct web_answer *answer);
-int web_shown_metrics(void *context, const struct web_request *request, struct web_answer *answer);
-int web_value(void *context, const struct web_request *request, struct web_answer *answer);
+int web_info(void *context, const struct web_request *request, struct web_response *answer);
+int web_init(void *context, const struct web_request *request, struct web_response *answer);
+int web_overview(void *context, const struct web_request *request, struct web_response *answer);
+int web_masters(void *context, const struct web_request *request, struct web_response *answer);
+int web_workers(void *context, const struct web_request *request, struct web_response *answer);
+int web_mount_table(void *context, const struct web_request *request, struct web_response *answer);
+int web_shown_metrics(void *context, const struct web_request *request, struct web_response *answer);
+int web_value(void *context, const struct web_request *request, struct web_response *answer);
 /* List the workers as messages in @arena. */
 #define WEB_ARENA_BYTES (64u << 20) /* a few thousand workers */
 size_t web_list_workers(const struct master *master, bool lost, struct arena *arena,
@@ -60,10 +60,10 @@ unsigned web_silent_workers(const struct master *master);
 void web_add_conf_check(json_t *overview, struct master *master);
 
 /* web_browse.c */
-int web_browse(void *context, const struct web_request *request, struct web_answer *answer);
+int web_browse(void *context, const struct web_request *request, struct web_response *answer);
 /* web_data.c */
-int web_data(void *context, const struct web_request *request, struct web_answer *answer);
+int web_data(void *context, const struct web_request *request, struct web_response *answer);
 /* web_jobs.c */
-int web_jobs(void *context, const struct web_request *request, struct web_answer *answer);
+int web_jobs(void *context, const struct web_request *request, struct web_response *answer);
 
 #endif

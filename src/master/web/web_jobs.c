@@ -58,7 +58,7 @@ static enum alx_code add_jobs(const struct master_web *web, struct arena *arena,
     return ALX_OK;
 }
 
-int web_jobs(void *context, const struct web_request *request, struct web_answer *answer)
+int web_jobs(void *context, const struct web_request *request, struct web_response *answer)
 {
     const struct master_web *web = context;
     struct alx_error err;

@@ -156,7 +156,7 @@ static json_t *share(int64_t part, int64_t total)
     return json_sprintf("%.2f", total <= 0 ? 0 : 100.0 * (double)part / (double)total);
 }
 
-int web_shown_metrics(void *context, const struct web_request *request, struct web_answer *answer)
+int web_shown_metrics(void *context, const struct web_request *request, struct web_response *answer)
 {
     const struct master_web *web = context;
     json_t *metrics = web_metrics();

@@ -15,8 +15,8 @@
 #define CACHE_HANDLE_VERIFY_IN_OPEN_BYTES (64u << 20)
 
 /* State for recovering a file whose writer dies or reconnects. */
-struct cache_handle_left {
-    bool outlives;     /* CACHE_HANDLE_RECOVERABLE */
+struct cache_handle_recovery {
+    bool recoverable;     /* CACHE_HANDLE_RECOVERABLE */
     int64_t client_id; /* the writer's id at the master */
     /* Set by CACHE_HANDLE_KEEP. */
     struct cache_handle_kept {
@@ -32,12 +32,12 @@ struct cache_handle {
     struct fetch_source *source;  /* reading a partly cached file */
     uint64_t file_id, block_size_bytes;
     /* Sequential read detection: start, next expected offset and end of readahead. */
-    uint64_t order_begin, next_offset, ahead_end;
+    uint64_t order_begin, next_offset, readahead_end;
     uint32_t generation; /* part of the id, so that a stale id matches no new handle */
     bool used, unpersisted, complete;
     bool writes;                    /* from CREATE: counted in worker->writes until released */
     bool cached_only;               /* from CREATE */
-    struct cache_handle_left *left; /* NULL: not recoverable */
+    struct cache_handle_recovery *left; /* NULL: not recoverable */
     bool withheld;                  /* committed here; @file is reported to the master on release */
 };
 
@@ -89,11 +89,11 @@ struct cache_handle_server {
 void cache_handle_dispatch(struct cache_handle_connection *connection);
 void cache_handle_release(struct cache_handle_connection *connection, struct cache_handle *handle);
 /* Send a reply. @text and @fds may be NULL. */
-void cache_handle_answer(struct cache_handle_connection *connection,
+void cache_handle_send_reply(struct cache_handle_connection *connection,
                          const struct cache_handle_reply *reply, const char *text, const int *fds);
-void cache_handle_answer_fail(struct cache_handle_connection *connection, enum alx_code code,
+void cache_handle_reply_fail(struct cache_handle_connection *connection, enum alx_code code,
                               const char *text);
-void cache_handle_answer_error(struct cache_handle_connection *connection,
+void cache_handle_reply_error(struct cache_handle_connection *connection,
                                const struct alx_error *error);
 /* Allocate a handle and count it in the metrics. */
 struct cache_handle *cache_handle_take(struct cache_handle_connection *connection,
@@ -130,10 +130,10 @@ void cache_handle_serve_commit(struct cache_handle_connection *connection,
 void cache_handle_leave(struct cache_handle_connection *connection, struct cache_handle *handle);
 /* Encode a staging file's recovery note, and recover the files of the previous worker process. */
 void cache_handle_write_note(const struct cache_handle *handle, char out_note[STAGING_NOTE_BYTES]);
-void cache_handle_take_left(struct cache_handle_server *server);
+void cache_handle_recover_orphans(struct cache_handle_server *server);
 /* Return a staging file to its reconnected writer, which still has the descriptor. *out_kept
  * receives its CACHE_HANDLE_KEEP state. Return NULL if the file is gone or being completed. */
-struct staging_file *cache_handle_take_back(struct cache_handle_server *server, uint64_t file_id,
+struct staging_file *cache_handle_reclaim(struct cache_handle_server *server, uint64_t file_id,
                                             struct cache_handle_kept *out_kept);
 
 /* cache_handle_server.c */

@@ -48,7 +48,7 @@
 
 struct orphan {
     struct cache_handle_server *server;
-    struct cache_handle_left *left;
+    struct cache_handle_recovery *left;
     struct staging_file *staging; /* or */
     struct cache_file *file;      /* a use: it was committed, and the master perhaps not told yet */
     struct file_facts facts;
@@ -573,7 +573,7 @@ static enum alx_code stat_orphan(struct orphan *orphan, int *out_fd, struct stat
 static enum alx_code complete_itself(struct orphan *orphan, const struct stat *written,
                                      struct alx_error *err)
 {
-    struct left_file left = {
+    struct orphan_file left = {
         .file_id = orphan->facts.file_id,
         .length_bytes = orphan->facts.length_bytes,
         .modification_ms = times_to_ms(times_from_timespec(&written->st_mtim)),
@@ -594,7 +594,7 @@ static enum alx_code complete_itself(struct orphan *orphan, const struct stat *w
     left.dir = orphan->file == NULL ? NULL : cache_file_facts(orphan->file).dir;
     random_fill(left.operation, sizeof(left.operation));
     do {
-        code = master_client_complete_left(orphan->server->worker->master, &left, err);
+        code = master_client_complete_orphan(orphan->server->worker->master, &left, err);
     } while (back_off_and_retry(orphan, code, &retries));
     return code;
 }
@@ -654,7 +654,7 @@ static enum alx_code complete_orphan(struct orphan *orphan, struct alx_error *er
     /* Where nobody knows what the master has done, the file stays: it may be complete. */
     if (orphan->file != NULL && (joined || !is_undecided(code))) {
         if (!joined && (code == ALX_OK || (committed && code == ALX_ALREADY_EXISTS))) {
-            store_tell(orphan->file);
+            store_report_file(orphan->file);
         } else {
             drop_cache_file(orphan->file, code);
         }
@@ -671,7 +671,7 @@ static void end_orphan(struct orphan *orphan)
 
     (void)claim_orphan(orphan); /* else he could take it back while it goes */
     if (orphan->file != NULL) { /* as if the client had given it back */
-        store_tell(orphan->file);
+        store_report_file(orphan->file);
         store_put(orphan->file);
     }
     staging_abort(orphan->staging);
@@ -695,7 +695,7 @@ static void put_back(struct orphan *orphan)
 {
     (void)pthread_mutex_lock(&orphan->server->lock);
     if (orphan->staging != NULL) {
-        store_put_left(orphan->staging);
+        store_put_orphan(orphan->staging);
         orphan->staging = NULL;
     }
     (void)pthread_mutex_unlock(&orphan->server->lock);
@@ -709,7 +709,7 @@ static void orphan_job(struct pool_job *job)
     struct cache_handle_server *server = orphan->server;
     struct alx_error err = {0};
     bool died = has_died(orphan) && claim_orphan(orphan);
-    bool wanted = died && (orphan->left->outlives || orphan->left->kept.replaced_id != 0);
+    bool wanted = died && (orphan->left->recoverable || orphan->left->kept.replaced_id != 0);
     enum alx_code code = wanted ? complete_orphan(orphan, &err) : ALX_OK;
     bool stays = is_undecided(code) || code == ALX_RESOURCE_EXHAUSTED;
 
@@ -756,11 +756,11 @@ static void start_orphan(struct orphan *orphan)
 void cache_handle_leave(struct cache_handle_connection *connection, struct cache_handle *handle)
 {
     struct cache_handle_server *server = connection->server;
-    const struct cache_handle_left *left = handle->left;
+    const struct cache_handle_recovery *left = handle->left;
     struct orphan *orphan;
 
     if ((handle->staging == NULL && !handle->withheld) || atomic_load(&server->stopping) ||
-        left == NULL || (!left->outlives && left->client_id == 0) ||
+        left == NULL || (!left->recoverable && left->client_id == 0) ||
         (orphan = calloc(1, sizeof(*orphan))) == NULL) {
         return;
     }
@@ -790,10 +790,10 @@ void cache_handle_leave(struct cache_handle_connection *connection, struct cache
 
 void cache_handle_write_note(const struct cache_handle *handle, char out_note[STAGING_NOTE_BYTES])
 {
-    const struct cache_handle_left *left = handle->left;
+    const struct cache_handle_recovery *left = handle->left;
     unsigned flags = (handle->unpersisted ? CACHE_HANDLE_UNPERSISTED : 0) |
                      (handle->cached_only ? CACHE_HANDLE_CACHED_ONLY : 0) |
-                     (left->outlives ? CACHE_HANDLE_RECOVERABLE : 0);
+                     (left->recoverable ? CACHE_HANDLE_RECOVERABLE : 0);
 
     (void)snprintf(out_note, STAGING_NOTE_BYTES, "%x.%" PRIx64 ".%" PRIx64 ".%" PRIx64 ".%" PRIx64,
                    flags, (uint64_t)left->client_id, left->kept.replaced_id,
@@ -814,7 +814,7 @@ static unsigned read_note(const char *note, uint64_t *out_client_id,
                : flags | CACHE_HANDLE_RECOVERABLE; /* an older worker noted only such files */
 }
 
-struct staging_file *cache_handle_take_back(struct cache_handle_server *server, uint64_t file_id,
+struct staging_file *cache_handle_reclaim(struct cache_handle_server *server, uint64_t file_id,
                                             struct cache_handle_kept *out_kept)
 {
     struct staging_file *staging = NULL;
@@ -834,7 +834,7 @@ struct staging_file *cache_handle_take_back(struct cache_handle_server *server, 
         }
     }
     if (staging == NULL) {
-        staging = store_take_left_of(server->worker->store, file_id, note);
+        staging = store_take_orphan_by_id(server->worker->store, file_id, note);
         if (staging != NULL) {
             (void)read_note(note, &client_id, out_kept);
         }
@@ -848,7 +848,7 @@ static bool adopt_orphan(struct cache_handle_server *server, struct staging_file
                          uint64_t file_id, const char *note)
 {
     struct orphan *orphan = calloc(1, sizeof(*orphan));
-    struct cache_handle_left *left = calloc(1, sizeof(*left) + 1); /* its path is not known */
+    struct cache_handle_recovery *left = calloc(1, sizeof(*left) + 1); /* its path is not known */
     struct alx_error ignored;
     unsigned flags;
     uint64_t client_id;
@@ -860,7 +860,7 @@ static bool adopt_orphan(struct cache_handle_server *server, struct staging_file
     }
     flags = read_note(note, &client_id, &left->kept);
     left->client_id = (int64_t)client_id;
-    left->outlives = (flags & CACHE_HANDLE_RECOVERABLE) != 0;
+    left->recoverable = (flags & CACHE_HANDLE_RECOVERABLE) != 0;
     *orphan = (struct orphan){
         .server = server,
         .staging = staging,
@@ -898,19 +898,19 @@ static void adopt_next_orphan(struct cache_handle_server *server)
     if (!may_take_another(server)) {
         return;
     }
-    staging = store_take_left(server->worker->store, &file_id, note);
+    staging = store_take_orphan(server->worker->store, &file_id, note);
     if (staging != NULL && adopt_orphan(server, staging, file_id, note)) {
         return;
     }
     if (staging != NULL) {
-        store_put_left(staging);
+        store_put_orphan(staging);
     }
     (void)pthread_mutex_lock(&server->lock);
     server->inherited--;
     (void)pthread_mutex_unlock(&server->lock);
 }
 
-void cache_handle_take_left(struct cache_handle_server *server)
+void cache_handle_recover_orphans(struct cache_handle_server *server)
 {
     for (unsigned i = 0; i < ORPHANS_AT_ONCE; i++) {
         adopt_next_orphan(server); /* each brings another one at its end */

@@ -28,9 +28,9 @@ struct prefetch_load {
 
 static bool is_over(struct load *load)
 {
-    const struct prefetch_load *ahead = container_of(load, struct prefetch_load, load);
+    const struct prefetch_load *prefetch = container_of(load, struct prefetch_load, load);
 
-    return atomic_load(&ahead->failed) || atomic_load(&ahead->connection->server->stopping);
+    return atomic_load(&prefetch->failed) || atomic_load(&prefetch->connection->server->stopping);
 }
 
 /* Return true if the error concerns only one file. A later read reports it. */
@@ -42,42 +42,42 @@ static bool is_per_file_error(enum alx_code code)
 
 static void note_piece(struct load *load, size_t index, const struct alx_error *error)
 {
-    struct prefetch_load *ahead = container_of(load, struct prefetch_load, load);
+    struct prefetch_load *prefetch = container_of(load, struct prefetch_load, load);
 
     (void)index;
     if (error != NULL && !is_per_file_error(error->code) &&
-        !atomic_exchange(&ahead->failed, true)) {
-        ahead->error = *error;
+        !atomic_exchange(&prefetch->failed, true)) {
+        prefetch->error = *error;
     }
 }
 
 static void reply_prefetch(struct load *load, const struct alx_error *error)
 {
-    struct prefetch_load *ahead = container_of(load, struct prefetch_load, load);
+    struct prefetch_load *prefetch = container_of(load, struct prefetch_load, load);
 
-    if (error == NULL && atomic_load(&ahead->failed)) {
-        error = &ahead->error;
+    if (error == NULL && atomic_load(&prefetch->failed)) {
+        error = &prefetch->error;
     }
     if (error == NULL) {
-        cache_handle_answer(ahead->connection, &(struct cache_handle_reply){0}, NULL, NULL);
+        cache_handle_send_reply(prefetch->connection, &(struct cache_handle_reply){0}, NULL, NULL);
     }
-    cache_handle_finish_job(ahead->connection, error);
-    free(ahead);
+    cache_handle_finish_job(prefetch->connection, error);
+    free(prefetch);
 }
 
 /* Parse the request's file list. Return false if it is malformed. */
-static bool parse_files(struct prefetch_load *ahead)
+static bool parse_files(struct prefetch_load *prefetch)
 {
-    char *text = ahead->connection->path;
+    char *text = prefetch->connection->path;
     struct cache_handle_prefetch_file file;
 
     while (*text != '\0') {
-        if (ahead->load.count == CACHE_HANDLE_PREFETCH_MAX ||
+        if (prefetch->load.count == CACHE_HANDLE_PREFETCH_MAX ||
             !cache_handle_get_file(&text, &file)) {
             return false;
         }
-        ahead->pieces[ahead->load.count++] = (struct load_piece){
-            .facts = facts_of(ahead->connection, &file),
+        prefetch->pieces[prefetch->load.count++] = (struct load_piece){
+            .facts = facts_of(prefetch->connection, &file),
             .content_hash = file.content_hash,
             .length_bytes = file.length_bytes,
         };
@@ -87,27 +87,27 @@ static bool parse_files(struct prefetch_load *ahead)
 
 void cache_handle_serve_prefetch(struct cache_handle_connection *connection)
 {
-    struct prefetch_load *ahead = calloc(1, sizeof(*ahead));
+    struct prefetch_load *prefetch = calloc(1, sizeof(*prefetch));
 
-    if (ahead == NULL) {
-        cache_handle_answer_fail(connection, ALX_RESOURCE_EXHAUSTED, "PREFETCH: out of memory");
+    if (prefetch == NULL) {
+        cache_handle_reply_fail(connection, ALX_RESOURCE_EXHAUSTED, "PREFETCH: out of memory");
         return;
     }
-    ahead->connection = connection;
-    ahead->load = (struct load){.worker = connection->server->worker,
+    prefetch->connection = connection;
+    prefetch->load = (struct load){.worker = connection->server->worker,
                                 .mount_id = connection->request.mount_id,
-                                .pieces = ahead->pieces,
-                                .ahead = true,
+                                .pieces = prefetch->pieces,
+                                .prefetch = true,
                                 .is_over = is_over,
                                 .ended = note_piece,
                                 .done = reply_prefetch};
-    if (!parse_files(ahead)) {
-        free(ahead);
-        cache_handle_answer_fail(connection, ALX_INVALID_ARGUMENT, "PREFETCH: malformed file list");
+    if (!parse_files(prefetch)) {
+        free(prefetch);
+        cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT, "PREFETCH: malformed file list");
         return;
     }
     cache_handle_job_begin(connection);
-    load_start(&ahead->load);
+    load_start(&prefetch->load);
 }
 
 /* --- OPEN_MANY --- */
@@ -149,7 +149,7 @@ static void open_and_reply(struct many *many)
         cache_handle_put_id(text + 2 * i * CACHE_HANDLE_ID_DIGITS, one.cache_handle_id);
         cache_handle_put_id(text + (2 * i + 1) * CACHE_HANDLE_ID_DIGITS, one.flags);
     }
-    cache_handle_answer(connection, &(struct cache_handle_reply){.fd_count = count}, text, fds);
+    cache_handle_send_reply(connection, &(struct cache_handle_reply){.fd_count = count}, text, fds);
     while (count > 0) {
         store_put(opened[--count]);
     }
@@ -219,7 +219,7 @@ void cache_handle_serve_open_many(struct cache_handle_connection *connection)
     struct alx_error err = {0};
 
     if (many == NULL) {
-        cache_handle_answer_fail(connection, ALX_RESOURCE_EXHAUSTED, "OPEN_MANY: out of memory");
+        cache_handle_reply_fail(connection, ALX_RESOURCE_EXHAUSTED, "OPEN_MANY: out of memory");
         return;
     }
     many->connection = connection;

@@ -54,7 +54,7 @@ static void count(const struct cache_handle_connection *connection, enum alx_cod
     }
 }
 
-void cache_handle_answer(struct cache_handle_connection *connection,
+void cache_handle_send_reply(struct cache_handle_connection *connection,
                          const struct cache_handle_reply *reply, const char *text, const int *fds)
 {
     uint8_t packet[sizeof(*reply) + CACHE_HANDLE_TEXT_MAX_BYTES];
@@ -78,30 +78,30 @@ void cache_handle_answer(struct cache_handle_connection *connection,
     }
 }
 
-void cache_handle_answer_error(struct cache_handle_connection *connection,
+void cache_handle_reply_error(struct cache_handle_connection *connection,
                                const struct alx_error *error)
 {
     struct cache_handle_reply reply = {.code = (uint32_t)error->code};
 
-    cache_handle_answer(connection, &reply, error->message, NULL);
+    cache_handle_send_reply(connection, &reply, error->message, NULL);
 }
 
-void cache_handle_answer_fail(struct cache_handle_connection *connection, enum alx_code code,
+void cache_handle_reply_fail(struct cache_handle_connection *connection, enum alx_code code,
                               const char *text)
 {
     struct alx_error err = {0};
 
     (void)alx_fail(&err, code, "%s", text);
-    cache_handle_answer_error(connection, &err);
+    cache_handle_reply_error(connection, &err);
 }
 
 void cache_handle_release(struct cache_handle_connection *connection, struct cache_handle *handle)
 {
     if (handle->file != NULL) {
         if (handle->withheld) {
-            store_tell(handle->file); /* the master knows it by now, or never will */
+            store_report_file(handle->file); /* the master knows it by now, or never will */
         }
-        store_unlease(handle->file);
+        store_close_handle(handle->file);
     }
     if (atomic_load(&connection->server->stopping)) { /* the whole host may be going down */
         staging_leave(handle->staging);
@@ -143,7 +143,7 @@ void cache_handle_finish_job(struct cache_handle_connection *connection,
     connection->file = NULL;
     connection->source = NULL;
     if (error != NULL) {
-        cache_handle_answer_error(connection, error);
+        cache_handle_reply_error(connection, error);
     }
     connection->handle = NULL;
     cache_handle_job_end(connection);
@@ -187,10 +187,10 @@ bool cache_handle_good_open(const struct cache_handle_request *request)
 static void count_open(struct worker *worker, const struct file_facts *facts,
                        struct cache_file *file, bool cached)
 {
-    bool prefetched = store_take_foreseen(file);
+    bool prefetched = store_take_prefetched(file);
 
     metric_add(worker->metrics.handles_opened, 1);
-    metric_add(worker->metrics.handles_foreseen, prefetched);
+    metric_add(worker->metrics.handles_prefetched, prefetched);
     store_count_read(worker->store, facts->mount_id, facts->ufs_path, cached && !prefetched);
 }
 
@@ -217,7 +217,7 @@ struct cache_handle *cache_handle_take_complete(struct cache_handle_connection *
         };
         count_open(worker, facts, file, true);
     } else if (file != NULL) {
-        store_unlease(file);
+        store_close_handle(file);
         store_put(file);
     }
     return handle;
@@ -232,7 +232,7 @@ static bool open_fast(struct cache_handle_connection *connection)
     struct cache_handle *handle = cache_handle_take_complete(connection, &facts, &reply, &fd);
 
     if (handle != NULL) {
-        cache_handle_answer(connection, &reply, NULL, &fd);
+        cache_handle_send_reply(connection, &reply, NULL, &fd);
         store_put(handle->file);
     }
     return handle != NULL;
@@ -287,7 +287,7 @@ static void grant_handle(struct cache_handle_connection *connection)
     reply.cache_handle_id = cache_handle_id_of(connection, handle);
     reply.flags = (handle->complete ? CACHE_HANDLE_COMPLETE : 0) |
                   (cache_file_facts(file).transient ? CACHE_HANDLE_TRANSIENT : 0);
-    cache_handle_answer(connection, &reply, NULL, fds);
+    cache_handle_send_reply(connection, &reply, NULL, fds);
     if (fds[2] >= 0) {
         (void)close(fds[2]); /* whether or not it was sent */
     }
@@ -470,10 +470,10 @@ static void open_incomplete(struct cache_handle_connection *connection)
     }
     handle = cache_handle_take(connection, &err);
     if (handle == NULL) {
-        cache_handle_answer_error(connection, &err);
+        cache_handle_reply_error(connection, &err);
     } else {
         reply.cache_handle_id = cache_handle_id_of(connection, handle);
-        cache_handle_answer(connection, &reply, NULL, &fd);
+        cache_handle_send_reply(connection, &reply, NULL, &fd);
     }
     (void)close(fd); /* whether or not it was sent */
 }
@@ -484,7 +484,7 @@ static void handle_open(struct cache_handle_connection *connection)
     struct worker *worker = connection->server->worker;
 
     if (!cache_handle_good_open(request)) {
-        cache_handle_answer_fail(connection, ALX_INVALID_ARGUMENT,
+        cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT,
                                  "OPEN: a number is out of its range");
         return;
     }
@@ -494,7 +494,7 @@ static void handle_open(struct cache_handle_connection *connection)
         return;
     }
     if (request->length_bytes == 0) {
-        cache_handle_answer_fail(connection, ALX_NOT_FOUND, "an empty file has no cache handle");
+        cache_handle_reply_fail(connection, ALX_NOT_FOUND, "an empty file has no cache handle");
         return;
     }
     if (open_fast(connection)) {
@@ -507,7 +507,7 @@ static void handle_open(struct cache_handle_connection *connection)
         connection->source = fetch_source_new(worker->fetcher, request->mount_id, connection->path,
                                               request->content_hash);
         if (connection->source == NULL) {
-            cache_handle_answer_fail(connection, ALX_RESOURCE_EXHAUSTED, "OPEN: out of memory");
+            cache_handle_reply_fail(connection, ALX_RESOURCE_EXHAUSTED, "OPEN: out of memory");
             return;
         }
     }
@@ -529,7 +529,7 @@ static void reply_fetched(struct cache_handle_connection *connection, struct cac
 
     handle->complete = handle->complete || cache_file_facts(handle->file).complete;
     reply.flags = handle->complete ? CACHE_HANDLE_COMPLETE : 0;
-    cache_handle_answer(connection, &reply, NULL, NULL);
+    cache_handle_send_reply(connection, &reply, NULL, NULL);
 }
 
 static void cache_handle_fetched(struct fetch *fetch, const struct alx_error *error)
@@ -559,14 +559,14 @@ static void read_ahead(struct cache_handle_connection *connection, struct cache_
 {
     struct cache_facts cached = cache_file_facts(handle->file);
     uint64_t most =
-        handle->ahead_end > handle->next_offset ? handle->ahead_end : handle->next_offset;
+        handle->readahead_end > handle->next_offset ? handle->readahead_end : handle->next_offset;
     bool in_order = offset + ORDER_SLACK_BYTES >= handle->next_offset && offset <= most;
     uint64_t ahead_bytes, to, from;
 
     handle->next_offset = in_order && handle->next_offset > end ? handle->next_offset : end;
     if (!in_order) {
         handle->order_begin = offset;
-        handle->ahead_end = 0;
+        handle->readahead_end = 0;
         return;
     }
     if (handle->source == NULL || end >= cached.length_bytes) {
@@ -574,16 +574,16 @@ static void read_ahead(struct cache_handle_connection *connection, struct cache_
     }
     ahead_bytes = fetch_readahead_bytes(handle->source, end - handle->order_begin);
     to = end + ahead_bytes < cached.length_bytes ? end + ahead_bytes : cached.length_bytes;
-    from = offset > handle->ahead_end ? offset : handle->ahead_end;
+    from = offset > handle->readahead_end ? offset : handle->readahead_end;
     if (to <= from ||
-        (handle->ahead_end > end && to < cached.length_bytes && to - from < ahead_bytes / 2)) {
+        (handle->readahead_end > end && to < cached.length_bytes && to - from < ahead_bytes / 2)) {
         return; /* batch readahead into large requests */
     }
     fetch_readahead(
         connection->server->worker->fetcher, handle->file, handle->source,
         (uint32_t)(from / cached.page_bytes),
         (uint32_t)((to + cached.page_bytes - 1) / cached.page_bytes - from / cached.page_bytes));
-    handle->ahead_end = to;
+    handle->readahead_end = to;
 }
 
 /* Return how many of the @count requested pages the reply waits for. For a local UFS wait for all,
@@ -597,7 +597,7 @@ static uint32_t pages_awaited(struct cache_handle_connection *connection,
         handle->source != NULL ? fetch_source_mount_if_known(handle->source) : NULL;
     uint64_t needed;
 
-    if (mount == NULL || mount_flight(mount) == NULL || request->needed_bytes == 0 ||
+    if (mount == NULL || mount_inflight_limit(mount) == NULL || request->needed_bytes == 0 ||
         request->needed_bytes >= request->length_bytes ||
         request->length_bytes > ORDER_SLACK_BYTES) {
         return count;
@@ -617,7 +617,7 @@ static void handle_fetch(struct cache_handle_connection *connection, struct cach
     uint32_t first, count;
 
     if (handle->file == NULL) {
-        cache_handle_answer_fail(connection, ALX_INVALID_ARGUMENT,
+        cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT,
                                  "FETCH: the cache handle is for writing");
         return;
     }
@@ -665,7 +665,7 @@ static void handle_read_again(struct cache_handle_connection *connection)
     for (size_t at = 0; at < connection->request.path_bytes; at += CACHE_HANDLE_ID_DIGITS) {
         /* The terminating NUL is not a digit, so parsing stops there. */
         if (!cache_handle_get_id(connection->path + at, &file_id)) {
-            cache_handle_answer_fail(connection, ALX_INVALID_ARGUMENT,
+            cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT,
                                      "READ_AGAIN: malformed id list");
             return;
         }
@@ -673,7 +673,7 @@ static void handle_read_again(struct cache_handle_connection *connection)
             reply.flags = CACHE_HANDLE_BROKEN;
         }
     }
-    cache_handle_answer(connection, &reply, NULL, NULL);
+    cache_handle_send_reply(connection, &reply, NULL, NULL);
 }
 
 static void handle_departures(struct cache_handle_connection *connection)
@@ -681,7 +681,7 @@ static void handle_departures(struct cache_handle_connection *connection)
     const struct cache_handle_reply reply = {.fd_count = 1};
     int fd = store_departures_fd(connection->server->worker->store);
 
-    cache_handle_answer(connection, &reply, NULL, &fd);
+    cache_handle_send_reply(connection, &reply, NULL, &fd);
 }
 
 static void handle_close(struct cache_handle_connection *connection, struct cache_handle *handle)
@@ -697,7 +697,7 @@ static void handle_close(struct cache_handle_connection *connection, struct cach
             cache_handle_release(connection, handle);
         }
     }
-    cache_handle_answer(connection, &reply, NULL, NULL);
+    cache_handle_send_reply(connection, &reply, NULL, NULL);
 }
 
 void cache_handle_dispatch(struct cache_handle_connection *connection)
@@ -731,7 +731,7 @@ void cache_handle_dispatch(struct cache_handle_connection *connection)
     }
     handle = cache_handle_find(connection, request->cache_handle_id);
     if (handle == NULL) {
-        cache_handle_answer_fail(connection, ALX_FAILED_PRECONDITION, "unknown cache handle");
+        cache_handle_reply_fail(connection, ALX_FAILED_PRECONDITION, "unknown cache handle");
         return;
     }
     switch (request->op) {
@@ -751,7 +751,7 @@ void cache_handle_dispatch(struct cache_handle_connection *connection)
         handle_close(connection, handle);
         break;
     default:
-        cache_handle_answer_fail(connection, ALX_UNIMPLEMENTED, "an unknown request");
+        cache_handle_reply_fail(connection, ALX_UNIMPLEMENTED, "an unknown request");
         break;
     }
 }

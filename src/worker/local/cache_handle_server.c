@@ -413,7 +413,7 @@ enum alx_code cache_handle_server_start(struct worker *worker, const char *socke
         free_server(server);
         return code;
     }
-    cache_handle_take_left(server);
+    cache_handle_recover_orphans(server);
     *out_server = server;
     return ALX_OK;
 }

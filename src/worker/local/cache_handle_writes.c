@@ -9,11 +9,11 @@
 #include "worker/local/cache_handle_internal.h"
 
 /* Return NULL if out of memory. */
-static struct cache_handle_left *
+static struct cache_handle_recovery *
 new_recovery_state(const struct cache_handle_connection *connection)
 {
     size_t bytes = connection->request.path_bytes + 1;
-    struct cache_handle_left *left = calloc(1, sizeof(*left) + bytes);
+    struct cache_handle_recovery *left = calloc(1, sizeof(*left) + bytes);
 
     if (left != NULL) {
         left->client_id = connection->request.client_id;
@@ -35,7 +35,7 @@ static void keep_job(struct pool_job *job)
     cache_handle_write_note(handle, note);
     code = staging_keep(handle->staging, note, &err);
     if (code == ALX_OK) {
-        cache_handle_answer(connection, &reply, NULL, NULL);
+        cache_handle_send_reply(connection, &reply, NULL, NULL);
     }
     cache_handle_finish_job(connection, code == ALX_OK ? NULL : &err);
 }
@@ -44,16 +44,16 @@ void cache_handle_serve_keep(struct cache_handle_connection *connection,
                              struct cache_handle *handle)
 {
     const struct cache_handle_request *request = &connection->request;
-    struct cache_handle_left *left =
+    struct cache_handle_recovery *left =
         handle->staging == NULL ? NULL : new_recovery_state(connection);
 
     if (handle->staging == NULL) {
-        cache_handle_answer_fail(connection, ALX_INVALID_ARGUMENT,
+        cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT,
                                  "KEEP: the cache handle is for reading");
         return;
     }
     if (left == NULL) {
-        cache_handle_answer_fail(connection, ALX_RESOURCE_EXHAUSTED, "KEEP: out of memory");
+        cache_handle_reply_fail(connection, ALX_RESOURCE_EXHAUSTED, "KEEP: out of memory");
         return;
     }
     left->kept = (struct cache_handle_kept){
@@ -82,14 +82,14 @@ static enum alx_code make_staging(struct cache_handle_connection *connection,
         struct cache_handle_kept kept = {0};
 
         struct staging_file *staging =
-            cache_handle_take_back(connection->server, request->file_id, &kept);
+            cache_handle_reclaim(connection->server, request->file_id, &kept);
 
         if (staging == NULL) {
             return alx_fail(err, ALX_NOT_FOUND, "file %" PRIu64 " is not being written here",
                             request->file_id);
         }
         if (staging_resume(staging, err) != ALX_OK) {
-            store_put_left(staging);
+            store_put_orphan(staging);
             return err->code;
         }
         handle->staging = staging;
@@ -136,7 +136,7 @@ static enum alx_code create_and_reply(struct cache_handle_connection *connection
     if (handle->left == NULL) {
         code = alx_fail(err, ALX_RESOURCE_EXHAUSTED, "CREATE: out of memory");
     } else {
-        handle->left->outlives = (request->flags & CACHE_HANDLE_RECOVERABLE) != 0;
+        handle->left->recoverable = (request->flags & CACHE_HANDLE_RECOVERABLE) != 0;
         code = make_staging(connection, handle, timeout_ms, err);
     }
     if (code != ALX_OK) {
@@ -146,7 +146,7 @@ static enum alx_code create_and_reply(struct cache_handle_connection *connection
     fd = staging_fd(handle->staging);
     struct cache_handle_reply reply = {.cache_handle_id = cache_handle_id_of(connection, handle),
                                        .fd_count = (request->flags & CACHE_HANDLE_RECLAIM) == 0};
-    cache_handle_answer(connection, &reply, NULL, &fd);
+    cache_handle_send_reply(connection, &reply, NULL, &fd);
     return ALX_OK;
 }
 
@@ -168,7 +168,7 @@ void cache_handle_serve_create(struct cache_handle_connection *connection)
     enum alx_code code;
 
     if (!cache_handle_good_open(request)) {
-        cache_handle_answer_fail(connection, ALX_INVALID_ARGUMENT,
+        cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT,
                                  "CREATE: a number is out of its range");
         return;
     }
@@ -177,7 +177,7 @@ void cache_handle_serve_create(struct cache_handle_connection *connection)
     if (code == ALX_RESOURCE_EXHAUSTED) {
         cache_handle_start_job(connection, connection->server->worker->write_pool, create_job);
     } else if (code != ALX_OK) {
-        cache_handle_answer_error(connection, &err);
+        cache_handle_reply_error(connection, &err);
     }
 }
 
@@ -199,7 +199,7 @@ static void reserve_job(struct pool_job *job)
         int fd = staging_fd(staging);
 
         reply.fd_count = moves;
-        cache_handle_answer(connection, &reply, NULL, &fd);
+        cache_handle_send_reply(connection, &reply, NULL, &fd);
     }
     cache_handle_finish_job(connection, code == ALX_OK ? NULL : &err);
 }
@@ -212,18 +212,18 @@ void cache_handle_serve_reserve(struct cache_handle_connection *connection,
     enum alx_code code;
 
     if (handle->staging == NULL) {
-        cache_handle_answer_fail(connection, ALX_INVALID_ARGUMENT,
+        cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT,
                                  "RESERVE: the cache handle is for reading");
         return;
     }
     code = staging_reserve(handle->staging, connection->request.length_bytes, 0, &err);
     if (code == ALX_OK) {
-        cache_handle_answer(connection, &reply, NULL, NULL);
+        cache_handle_send_reply(connection, &reply, NULL, NULL);
     } else if (code == ALX_RESOURCE_EXHAUSTED) {
         connection->handle = handle;
         cache_handle_start_job(connection, connection->server->worker->write_pool, reserve_job);
     } else {
-        cache_handle_answer_error(connection, &err);
+        cache_handle_reply_error(connection, &err);
     }
 }
 
@@ -268,7 +268,7 @@ static void commit_job(struct pool_job *job)
     const struct tier_dir *dir = cache_file_facts(connection->file).dir;
     (void)snprintf(text, sizeof(text), "%" PRId64 " %s %s", master_client_worker_id(worker->master),
                    dir->alias, dir->medium);
-    cache_handle_answer(connection, &reply, text, NULL);
+    cache_handle_send_reply(connection, &reply, text, NULL);
     cache_handle_finish_job(connection, NULL);
 }
 
@@ -276,12 +276,12 @@ void cache_handle_serve_commit(struct cache_handle_connection *connection,
                                struct cache_handle *handle)
 {
     if (handle->staging == NULL) {
-        cache_handle_answer_fail(connection, ALX_INVALID_ARGUMENT,
+        cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT,
                                  "COMMIT: the cache handle is for reading");
         return;
     }
     if (connection->request.length_bytes > LIMIT_FILE_BYTES) {
-        cache_handle_answer_fail(connection, ALX_INVALID_ARGUMENT,
+        cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT,
                                  "COMMIT: the length is out of its range");
         return;
     }

@@ -361,7 +361,7 @@ static enum alx_code send_heartbeat(struct session *session, struct alx_error *e
     /* before the changes, which then include their blocks */
     uint64_t damaged = store_damaged_pages(session->options.store);
 
-    store_tell_writing(session->options.store);
+    store_report_writing(session->options.store);
     changes = report_take(session->options.report, session->master);
     if (messages != NULL) {
         request = messages_heartbeat(messages, master_client_worker_id(session->options.client),
@@ -452,7 +452,7 @@ static enum alx_code find_persisted(struct session *session, struct arena *arena
                        &alluxd__posix__find_persisted_presponse__descriptor, arena, &message, err);
     if (code == ALX_OK) {
         reply = (const Alluxd__Posix__FindPersistedPResponse *)message;
-        store_set_saved(session->options.store, reply->file_ids, reply->n_file_ids);
+        store_set_persisted(session->options.store, reply->file_ids, reply->n_file_ids);
     }
     return code;
 }

@@ -165,12 +165,12 @@ void master_client_learn(struct master_client *client, unsigned master)
     struct known_masters known;
     struct alx_error err; /* retried soon */
 
-    if (known_masters_ask(master_channel_at(client->link, master), LEARN_MS, &known, &err) !=
+    if (known_masters_fetch(master_channel_at(client->link, master), LEARN_MS, &known, &err) !=
         ALX_OK) {
         return;
     }
     (void)pthread_mutex_lock(&client->lock);
-    memcpy(client->known_as[master], known.told_by, sizeof(known.told_by));
+    memcpy(client->known_as[master], known.reported_by, sizeof(known.reported_by));
     for (size_t i = 0; i < known.count; i++) {
         if (is_new_master(client, &known.all[i]) &&
             master_link_add(client->link, &known.all[i].at)) {
@@ -343,7 +343,7 @@ enum alx_code master_client_file_info(struct master_client *client, uint64_t fil
                : fetch_info_by_id(client, file_id, false, out, err);
 }
 
-enum alx_code master_client_compare_file(struct master_client *client, uint64_t file_id,
+enum alx_code master_client_sync_file(struct master_client *client, uint64_t file_id,
                                          struct file_info *out, struct alx_error *err)
 {
     return fetch_info_by_id(client, file_id, true, out, err);
@@ -729,8 +729,8 @@ enum alx_code master_client_place_file(struct master_client *client,
                              &alluxd__posix__place_file_presponse__descriptor, err);
 }
 
-enum alx_code master_client_complete_left(struct master_client *client,
-                                          const struct left_file *file, struct alx_error *err)
+enum alx_code master_client_complete_orphan(struct master_client *client,
+                                          const struct orphan_file *file, struct alx_error *err)
 {
     Alluxd__Posix__CommitFilePRequest request = ALLUXD__POSIX__COMMIT_FILE_PREQUEST__INIT;
     Alluxio__Grpc__File__FsOpPId operation = ALLUXIO__GRPC__FILE__FS_OP_PID__INIT;

@@ -67,7 +67,7 @@ ALX_MUST_USE enum alx_code master_client_file_info(struct master_client *client,
                                                    bool fresh, struct file_info *out,
                                                    struct alx_error *err);
 /* Likewise, after a metadata sync of the file. NOT_FOUND: the UFS now has another version. */
-ALX_MUST_USE enum alx_code master_client_compare_file(struct master_client *client,
+ALX_MUST_USE enum alx_code master_client_sync_file(struct master_client *client,
                                                       uint64_t file_id, struct file_info *out,
                                                       struct alx_error *err);
 /* Likewise, uncached, for a block write by @user. PERMISSION_DENIED: @user may not write it. */
@@ -135,7 +135,7 @@ struct written_file {
     bool complete;    /* also complete the file; otherwise the client does */
 };
 /* A file orphaned by a dead writer and cached here. */
-struct left_file {
+struct orphan_file {
     uint64_t file_id;
     uint64_t length_bytes;
     int64_t modification_ms;
@@ -146,8 +146,8 @@ struct left_file {
     int64_t operation[2];       /* random id, constant across retries */
 };
 /* Complete an orphaned file. NOT_FOUND, ALREADY_EXISTS: it was replaced or is already complete. */
-ALX_MUST_USE enum alx_code master_client_complete_left(struct master_client *client,
-                                                       const struct left_file *file,
+ALX_MUST_USE enum alx_code master_client_complete_orphan(struct master_client *client,
+                                                       const struct orphan_file *file,
                                                        struct alx_error *err);
 
 /* Ask whether the client is still connected to the master, which takes a second or two to notice

@@ -89,7 +89,7 @@ static enum alx_code write_file(struct persist_call *persist, struct ufs_status 
         .mtime_ns =
             request->has_modification_time_ms
                 ? times_from_ms(request->modification_time_ms, request->modification_time_rest_ns)
-                : UFS_TIME_LEAVE,
+                : UFS_TIME_UNCHANGED,
     };
     const struct ufs_hidden file = {
         .hidden = persist->hidden, .path = persist->path, .ticket = persist->ticket};

@@ -390,7 +390,7 @@ static enum alx_code write_through(struct copy_call *copy,
         .attributes = {.owner = wanted->owner,
                        .group = wanted->group[0] == '\0' ? NULL : wanted->group,
                        .mode = info->mode,
-                       .mtime_ns = UFS_TIME_LEAVE},
+                       .mtime_ns = UFS_TIME_UNCHANGED},
     };
     code = ufs_file_locate(&copy->ufs, info->mountid, text_or_empty(info->ufspath), err);
     code = code == ALX_OK ? ufs_file_create(&copy->ufs, err) : code;
@@ -471,7 +471,7 @@ static enum alx_code try_copy(struct copy_call *copy, struct alx_error *err)
     }
     if (code == ALX_OK) {
         if (file != NULL) {
-            store_tell(file);
+            store_report_file(file);
         }
         code = check_wanted(copy, err);
         code = code == ALX_OK ? name_file(copy, err) : code;

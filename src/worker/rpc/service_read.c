@@ -328,7 +328,7 @@ static void fail_from_ufs(struct read_stream *stream, const struct alx_error *er
     default:
         if (!archived) {
             mapped.code = ALX_UNAVAILABLE;
-            mapped.posix = ALX_ERRNO_STORE_REFUSED;
+            mapped.posix = ALX_ERRNO_UFS_REFUSED;
         }
         break;
     }

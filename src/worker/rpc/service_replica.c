@@ -26,7 +26,7 @@ static void replica_job(struct pool_job *job)
         .source_host = request->source_host,
         .source_port = (uint16_t)request->source_port,
         .wanted = true,
-        .room_wait_ms = worker_space_wait_ms(worker),
+        .space_wait_ms = worker_space_wait_ms(worker),
     };
     struct alx_error err = {0};
     enum alx_code code = cache_task_run(worker, &task, &err);

@@ -154,7 +154,7 @@ static void cache_block(struct worker *worker, struct rpc_call *rpc, const struc
     metric_add(worker->metrics.async_requests, async);
     metric_add(worker->metrics.async_duplicates, async && cached);
     if (async && !cached && wire->block_id >= 0 && wire->length > 0) {
-        const struct store_ask admission = {
+        const struct store_admit_request admission = {
             .block_id = (uint64_t)wire->block_id,
             .bytes = (uint64_t)wire->length,
             .elsewhere = is_elsewhere(worker, wire),
@@ -177,7 +177,7 @@ static void cache_block(struct worker *worker, struct rpc_call *rpc, const struc
     call->task.untrusted = !master_client_knows_superuser(worker->master, rpc_call_user(rpc));
     call->task.wanted = wait;
     call->task.doubled = place == PLACE_DOUBLED;
-    call->task.room_wait_ms = wait ? worker_space_wait_ms(worker) : ASYNC_SPACE_WAIT_MS;
+    call->task.space_wait_ms = wait ? worker_space_wait_ms(worker) : ASYNC_SPACE_WAIT_MS;
     if (pool_submit(worker->cache_pool, &call->job, &err) != ALX_OK) {
         count_cached(worker, &call->task, err.code);
         free(call->texts);
@@ -311,7 +311,7 @@ static enum alx_code load_block(struct worker *worker, const char *user,
         .mount_id = block->mountid,
         .untrusted = !master_client_knows_superuser(worker->master, user),
         .wanted = true,
-        .room_wait_ms = worker_space_wait_ms(worker),
+        .space_wait_ms = worker_space_wait_ms(worker),
     };
     enum alx_code code;
 

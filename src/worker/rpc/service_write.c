@@ -173,7 +173,7 @@ static enum alx_code open_ufs_file(struct write_stream *stream,
     copy_user(stream->group, options->group, &stream->ufs.attributes.group);
     stream->ufs.attributes.mode = options->has_mode ? (options->mode & 07777) : -1;
     stream->ufs.attributes.mtime_ns =
-        options->has_mtime_ms ? times_from_ms(options->mtime_ms, 0) : UFS_TIME_LEAVE;
+        options->has_mtime_ms ? times_from_ms(options->mtime_ms, 0) : UFS_TIME_UNCHANGED;
     stream->target = TARGET_UFS_FILE;
     code = open_ufs_path(stream, options->mount_id, options->ufs_path, err);
     if (command->has_id && command->id > 0) {
@@ -234,7 +234,7 @@ static enum alx_code ensure_ufs_writer(struct write_stream *stream, struct alx_e
 /* Switch to a UFS block file because the cache has no space. Data written so far is copied. */
 static enum alx_code fall_back(struct write_stream *stream, int64_t mount_id, struct alx_error *err)
 {
-    stream->ufs.attributes = (struct ufs_attributes){.mode = -1, .mtime_ns = UFS_TIME_LEAVE};
+    stream->ufs.attributes = (struct ufs_attributes){.mode = -1, .mtime_ns = UFS_TIME_UNCHANGED};
     stream->target = TARGET_UFS_BLOCK;
     return open_ufs_path(stream, mount_id, NULL, err);
 }

@@ -180,7 +180,7 @@ void whole_file_close(struct whole_file *file)
     if (file != NULL) {
         staging_abort(file->staging);
         if (file->file != NULL) {
-            store_tell(file->file);
+            store_report_file(file->file);
             store_put(file->file);
         }
         free(file);

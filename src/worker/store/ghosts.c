@@ -6,7 +6,7 @@
 
 struct ghost {
     uint32_t key; /* 0: free */
-    uint32_t turn;
+    uint32_t sequence;
 };
 
 void ghosts_deinit(struct ghosts *ghosts)
@@ -17,7 +17,7 @@ void ghosts_deinit(struct ghosts *ghosts)
 
 static uint32_t ghost_age(const struct ghosts *ghosts, const struct ghost *ghost)
 {
-    return ghost->key == 0 ? UINT32_MAX : ghosts->turn - ghost->turn;
+    return ghost->key == 0 ? UINT32_MAX : ghosts->sequence - ghost->sequence;
 }
 
 /* Return the slot of @key, or else the oldest slot in its bucket. */
@@ -38,7 +38,7 @@ static struct ghost *find_slot(const struct ghosts *ghosts, uint32_t key)
 static void grow_table(struct ghosts *ghosts)
 {
     struct ghosts larger = {.capacity = ghosts->capacity == 0 ? BUCKET_SLOTS : 2 * ghosts->capacity,
-                            .turn = ghosts->turn};
+                            .sequence = ghosts->sequence};
 
     larger.table = calloc(larger.capacity, sizeof(*larger.table));
     if (larger.table == NULL) {
@@ -61,7 +61,7 @@ void ghosts_add(struct ghosts *ghosts, uint32_t key, uint64_t length)
     if (ghosts->table != NULL) {
         struct ghost *ghost = find_slot(ghosts, key);
 
-        *ghost = (struct ghost){.key = key, .turn = ++ghosts->turn};
+        *ghost = (struct ghost){.key = key, .sequence = ++ghosts->sequence};
     }
 }
 
@@ -73,5 +73,5 @@ bool ghosts_take(struct ghosts *ghosts, uint32_t key, uint64_t length)
         return false;
     }
     ghost->key = 0;
-    return ghosts->turn - ghost->turn < length;
+    return ghosts->sequence - ghost->sequence < length;
 }

@@ -306,7 +306,7 @@ static struct refused *find_refused(struct reuse *reuse, uint64_t key)
 }
 
 /* A key is hot if read three times within a quarter of the cache size. Two epochs take longer. */
-bool reuse_is_favourite(struct reuse *reuse, uint64_t key)
+bool reuse_is_hot(struct reuse *reuse, uint64_t key)
 {
     struct refused *refused = find_refused(reuse, key);
     uint64_t distance = reuse->now - refused->time;

@@ -46,7 +46,7 @@ struct reuse_hits reuse_hits(const struct reuse *reuse);
 
 /* Return true if @key, which would be refused, is read so often that it must be admitted. Never
  * true if everything is read once per epoch. Call once per read. */
-bool reuse_is_favourite(struct reuse *reuse, uint64_t key);
+bool reuse_is_hot(struct reuse *reuse, uint64_t key);
 
 uint64_t reuse_now(const struct reuse *reuse);
 bool reuse_is_keeping(const struct reuse *reuse);

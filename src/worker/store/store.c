@@ -113,7 +113,7 @@ static void free_store(struct store *store)
     size_t cursor = 0;
     struct file_entry *entry;
 
-    left_free(store);
+    orphans_free(store);
     while ((entry = entry_next_locked(store, &cursor)) != NULL) {
         const struct cache_file *file = entry_file(entry);
 
@@ -175,10 +175,10 @@ static void init_store(struct store *store, const struct store_options *options)
     list_init(&store->open_files);
     list_init(&store->unlinks);
     list_init(&store->dead);
-    list_init(&store->drowsy);
+    list_init(&store->compact_queue);
     list_init(&store->late);
     list_init(&store->unpersisted);
-    list_init(&store->climbers);
+    list_init(&store->promote_queue);
     store->open_max = 512;
     if (getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur / 4 > store->open_max) {
         store->open_max = files.rlim_cur / 4 < OPEN_FILES_MAX ? files.rlim_cur / 4 : OPEN_FILES_MAX;
@@ -298,9 +298,9 @@ static void set_quota_locked(struct store *store, struct tier_dir *dir, uint64_t
         dir->limit_bytes = bytes; /* otherwise keep the lower limit of a full disk */
     }
     dir->quota_bytes = bytes;
-    dir->ahead_bytes = dir->retry_ms = 0;
+    dir->headroom_bytes = dir->retry_ms = 0;
     if (dir->used_bytes > dir->limit_bytes) {
-        dir_is_short(dir, 0);
+        dir_note_shortage(dir, 0);
         transient_give_up_locked(store, dir, 0, true);
     }
     (void)pthread_cond_signal(&store->wake);
@@ -338,14 +338,14 @@ static bool set_pinned_locked(struct store *store, struct file_entry *entry, boo
     if (entry_is_pinned(entry) == pinned) {
         return true;
     }
-    file = file_wake_locked(store, entry);
+    file = file_expand_locked(store, entry);
     if (file == NULL) {
         return false;
     }
     file->pinned = pinned;
     file->placed = false;
     if (pinned) {
-        file_stay_locked(file);
+        file_retain_locked(file);
     }
     file_rank_locked(file);
     if (file->unpersisted) { /* it may have been persisted: check it first */
@@ -429,11 +429,11 @@ static void mark_persisted(const char *path)
 
     /* Another link to the inode may still be an only copy (store_append.c). */
     if (stat(path, &status) == 0 && status.st_nlink == 1) {
-        (void)chmod(path, MODE_SAVED); /* matters only if the index is lost */
+        (void)chmod(path, MODE_PERSISTED); /* matters only if the index is lost */
     }
 }
 
-void store_set_saved(struct store *store, const int64_t *file_ids, size_t count)
+void store_set_persisted(struct store *store, const int64_t *file_ids, size_t count)
 {
     char path[PATH_MAX];
 

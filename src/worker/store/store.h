@@ -90,7 +90,7 @@ void store_ref(struct cache_file *file); /* take another use */
 void store_want(struct cache_file *file);
 /* Mark the file as a duplicate of another worker's copy. Duplicates are evicted first. No-op if the
  * file was already admitted. */
-void store_double(struct cache_file *file);
+void store_mark_duplicate(struct cache_file *file);
 void store_put(struct cache_file *file); /* NULL is a no-op */
 
 /* A snapshot of a cache file's state. */
@@ -151,7 +151,7 @@ void store_discard(struct cache_file *file, const char *reason);
  * alive. When the file is about to be evicted, it is listed in store_departures_fd(), and clients
  * that are not reading it release their handles. */
 void store_open_handle(struct cache_file *file);
-void store_unlease(struct cache_file *file); /* the original use may have ended */
+void store_close_handle(struct cache_file *file); /* the original use may have ended */
 /* Get a read-only descriptor of the presence map. The file owns it, and it is valid while a cache
  * handle is held. The length must be known. Blocking. */
 ALX_MUST_USE enum alx_code store_handle_map(struct cache_file *file, int *out_fd,
@@ -163,9 +163,9 @@ struct cache_file *store_open_complete_handle(struct store *store, const struct 
 
 /* Mark the file as being prefetched. The prefetch counts as its read and the first cache handle
  * does not, so that it is not counted twice. No-op if the file is already in use or has data. */
-void store_foresee(struct cache_file *file);
+void store_mark_prefetched(struct cache_file *file);
 /* Clear the prefetch mark after taking a cache handle. Return true if it was set. */
-bool store_take_foreseen(struct cache_file *file);
+bool store_take_prefetched(struct cache_file *file);
 
 /* Record a read through an earlier cache handle. Return false if the file is not cached, possibly
  * because a storage directory failed. */
@@ -213,7 +213,7 @@ ALX_MUST_USE enum alx_code store_reserve(struct cache_file *file, uint64_t bytes
                                          struct alx_error *err);
 void store_unreserve(struct cache_file *file, uint64_t bytes);
 /* A read of a block that is not cached here. */
-struct store_ask {
+struct store_admit_request {
     uint64_t block_id, bytes;
     bool elsewhere;       /* another worker has it */
     const char *ufs_path; /* as in struct file_facts */
@@ -222,10 +222,10 @@ struct store_ask {
 /* Admission decision. Call store_admits() once per read: frequently read blocks are admitted. */
 enum store_place {
     PLACE_NONE,
-    PLACE_DOUBLED, /* until the space is needed for unique data; see store_double() */
+    PLACE_DOUBLED, /* until the space is needed for unique data; see store_mark_duplicate() */
     PLACE_OWN,
 };
-enum store_place store_admits(struct store *store, const struct store_ask *ask);
+enum store_place store_admits(struct store *store, const struct store_admit_request *ask);
 /* Return true if there is enough free space to prefetch a file without evicting anything. */
 bool store_has_spare(struct store *store, uint64_t bytes);
 /* Write a claimed, reserved page and mark it ready. @bytes is its full length. Blocking. */
@@ -282,7 +282,7 @@ bool store_has_block(struct store *store, uint64_t block_id);
 /* Like store_has_block(), but also apply store_want() if the block is present. */
 bool store_want_block(struct store *store, uint64_t block_id);
 /* Notify the observer of a block written here. Call once the master knows the block. */
-void store_tell_block(struct store *store, uint64_t block_id);
+void store_report_block(struct store *store, uint64_t block_id);
 
 /* Wait up to @wait_ms for all uses of the file to end, ignoring cache handles. Most uses are short,
  * and an unused file can be moved or have single blocks removed. Blocking. */
@@ -342,7 +342,7 @@ struct staging_options {
     uint32_t timeout_ms;     /* how long to wait for space */
     const char *medium;      /* NULL or "": any */
     bool shared;             /* the client opens it by path, as its own user */
-    /* If set, the file survives a worker restart and store_take_left() returns this note. Only
+    /* If set, the file survives a worker restart and store_take_orphan() returns this note. Only
      * letters, digits and dots. If NULL, the file is deleted. */
     const char *note;
 };
@@ -356,7 +356,7 @@ int staging_fd(const struct staging_file *staging_file); /* read-write */
 const char *staging_path(const struct staging_file *staging_file);
 /* Report staging files older than a second to the observer, as block ID_SEQUENCE_WRITER. The block
  * is removed when the write ends. */
-void store_tell_writing(struct store *store);
+void store_report_writing(struct store *store);
 /* Open staging file @id for reading. The caller owns the descriptor. NOT_FOUND: there is none. */
 ALX_MUST_USE enum alx_code staging_open_incomplete(struct store *store, uint64_t id, int *out_fd,
                                                    struct alx_error *err);
@@ -378,13 +378,13 @@ ALX_MUST_USE enum alx_code staging_keep(struct staging_file *staging_file, const
                                         struct alx_error *err);
 /* Take an orphaned staging file from the previous worker process, or return NULL if none is left.
  * Its client may still be writing. Files not taken survive the next restart too. */
-struct staging_file *store_take_left(struct store *store, uint64_t *out_id,
+struct staging_file *store_take_orphan(struct store *store, uint64_t *out_id,
                                      char out_note[STAGING_NOTE_BYTES]);
 /* Take the orphan with this id. Return NULL if there is none or it was already taken. */
-struct staging_file *store_take_left_of(struct store *store, uint64_t id,
+struct staging_file *store_take_orphan_by_id(struct store *store, uint64_t id,
                                         char out_note[STAGING_NOTE_BYTES]);
 /* Put an orphan back at the end of the list. A file without a note is deleted. */
-void store_put_left(struct staging_file *staging_file);
+void store_put_orphan(struct staging_file *staging_file);
 /* Turn an orphan back into an active staging file. On error nothing changes. ALREADY_EXISTS: that
  * id is being written. */
 ALX_MUST_USE enum alx_code staging_resume(struct staging_file *staging_file, struct alx_error *err);
@@ -405,8 +405,8 @@ struct staging_commit {
      * inode but is not part of the cached file. */
     struct file_facts facts;
     bool sync;        /* sync to disk before returning */
-    bool unpersisted; /* not in the UFS: never evict before store_set_saved() */
-    /* Do not notify the observer before store_tell(). The master may not know the file yet and
+    bool unpersisted; /* not in the UFS: never evict before store_set_persisted() */
+    /* Do not notify the observer before store_report_file(). The master may not know the file yet and
      * would have its blocks removed. */
     bool withhold;
     uint32_t timeout_ms; /* how long to wait for space beyond the reservation */
@@ -420,7 +420,7 @@ ALX_MUST_USE enum alx_code staging_commit_file(struct staging_file *staging_file
                                                const struct staging_commit *commit,
                                                struct cache_file **out_file, struct alx_error *err);
 /* Notify the observer of the blocks of a file committed with @withhold. No-op for others. */
-void store_tell(struct cache_file *file);
+void store_report_file(struct cache_file *file);
 /* Commit a staging file as one block of a file. The length in @facts is ignored. */
 ALX_MUST_USE enum alx_code staging_commit_block(struct staging_file *staging_file,
                                                 uint64_t block_id,
@@ -440,7 +440,7 @@ struct block_writer_options {
     const char *medium;
     bool sync;    /* sync to disk before the commit returns */
     bool copy;    /* replica of a block known to the master: notify the observer */
-    bool doubled; /* an unrequested copy; see store_double() */
+    bool doubled; /* an unrequested copy; see store_mark_duplicate() */
 };
 /* ALREADY_EXISTS: the block is cached or being written. RESOURCE_EXHAUSTED: no space. Blocking. */
 ALX_MUST_USE enum alx_code block_writer_open(struct store *store,
@@ -472,7 +472,7 @@ size_t store_list_unpersisted(struct store *store, int64_t *out_ids, size_t max)
  * memory. */
 struct buf;
 ALX_MUST_USE bool store_list_unpersisted_in_memory(struct store *store, struct buf *ids);
-void store_set_saved(struct store *store, const int64_t *file_ids, size_t count);
+void store_set_persisted(struct store *store, const int64_t *file_ids, size_t count);
 bool store_is_unpersisted(struct store *store, uint64_t file_id);
 /* Mark a replica as unpersisted, because the other replicas may go away and the UFS does not have
  * it. Blocking. NOT_FOUND: the block is no longer cached. */

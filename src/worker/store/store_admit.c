@@ -32,14 +32,14 @@ static uint64_t max_u64(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
-void dir_is_short(struct tier_dir *dir, uint64_t file_bytes)
+void dir_note_shortage(struct tier_dir *dir, uint64_t file_bytes)
 {
     uint64_t usual = min_u64(max_u64(dir->quota_bytes / HEADROOM_DIVISOR, HEADROOM_BYTES_MIN),
                              HEADROOM_BYTES_MAX);
     uint64_t wanted = max_u64(usual, file_bytes * HEADROOM_FILES);
 
-    dir->ahead_bytes =
-        max_u64(dir->ahead_bytes, min_u64(wanted, dir->quota_bytes / HEADROOM_MAX_DIVISOR));
+    dir->headroom_bytes =
+        max_u64(dir->headroom_bytes, min_u64(wanted, dir->quota_bytes / HEADROOM_MAX_DIVISOR));
 }
 
 /* Return the bytes that remain if nothing is evicted. */
@@ -50,10 +50,10 @@ static uint64_t staying_bytes(const struct tier_dir *dir)
 
 uint64_t dir_lacks_bytes(const struct tier_dir *dir)
 {
-    if (dir->lost || staying_bytes(dir) + dir->ahead_bytes / 2 <= dir->limit_bytes) {
+    if (dir->lost || staying_bytes(dir) + dir->headroom_bytes / 2 <= dir->limit_bytes) {
         return 0;
     }
-    return dir->ahead_bytes > dir->transient_bytes ? dir->ahead_bytes - dir->transient_bytes : 0;
+    return dir->headroom_bytes > dir->transient_bytes ? dir->headroom_bytes - dir->transient_bytes : 0;
 }
 
 /* Return the dataset's part, or 0 if that part has not been created yet. */
@@ -112,7 +112,7 @@ static bool is_admitted(struct store *store, const struct policy_node *added)
 
         if (!dir->lost &&
             (policy_replaces(store->policies[i], added) ||
-             staying_bytes(dir) + dir->ahead_bytes + added->bytes <= dir->limit_bytes)) {
+             staying_bytes(dir) + dir->headroom_bytes + added->bytes <= dir->limit_bytes)) {
             return true;
         }
         can_be_transient = can_be_transient ||
@@ -121,7 +121,7 @@ static bool is_admitted(struct store *store, const struct policy_node *added)
     return !can_be_transient && !added->doubled;
 }
 
-enum store_place store_admits(struct store *store, const struct store_ask *ask)
+enum store_place store_admits(struct store *store, const struct store_admit_request *ask)
 {
     uint64_t file_id = id_file_of_block(ask->block_id);
     enum store_place place = ask->elsewhere ? PLACE_DOUBLED : PLACE_OWN;
@@ -135,7 +135,7 @@ enum store_place store_admits(struct store *store, const struct store_ask *ask)
             part_of_locked(store, datasets_find(store->datasets, ask->mount_id, ask->ufs_path));
     }
     if (id_sequence(ask->block_id) == 0) {
-        hot = reuse_is_favourite(store->parts.at[added.part].reuse, file_id);
+        hot = reuse_is_hot(store->parts.at[added.part].reuse, file_id);
     } else { /* later blocks follow the decision for the first */
         file = file_find_locked(store, file_id);
         hot = file != NULL && file->wanted;
@@ -160,7 +160,7 @@ void file_admit_locked(struct cache_file *file, uint64_t bytes)
         !file->wanted && !file->doubled && !file->pinned && !is_admitted(file->store, &added);
     if (file->transient && !file->judged) { /* count only once across retries */
         file->judged = true;
-        file->wanted = reuse_is_favourite(file_reuse(file), file->file_id);
+        file->wanted = reuse_is_hot(file_reuse(file), file->file_id);
         file->transient = !file->wanted;
     }
 }
@@ -169,10 +169,10 @@ void file_admit_locked(struct cache_file *file, uint64_t bytes)
 #define FREE_PART 4u
 static void keep_some_free_locked(struct store *store, const struct tier_dir *dir)
 {
-    transient_give_up_locked(store, dir, dir->ahead_bytes / FREE_PART, false);
+    transient_give_up_locked(store, dir, dir->headroom_bytes / FREE_PART, false);
 }
 
-void file_rest_locked(struct cache_file *file)
+void file_idle_transient_locked(struct cache_file *file)
 {
     struct store *store = file->store;
     unsigned at = file->dir->position;
@@ -228,7 +228,7 @@ static bool transient_fits(struct cache_file *file, uint64_t bytes)
         if (tier_dir_free_bytes(dir) >= bytes) {
             return true;
         }
-        dir_is_short(dir, file->length_bytes);
+        dir_note_shortage(dir, file->length_bytes);
         transient_give_up_locked(store, dir, bytes, true); /* for the next file */
     }
     (void)pthread_cond_signal(&store->wake);
@@ -270,11 +270,11 @@ static void stop_transient_locked(struct cache_file *file)
         file->dir->transient_bytes -= file->used_bytes;
         mark_dirty_locked(file);
         file_rank_locked(file);
-        file_tell_locked(file);
+        file_report_locked(file);
     }
 }
 
-void file_stay_locked(struct cache_file *file)
+void file_retain_locked(struct cache_file *file)
 {
     file->wanted = true;
     stop_transient_locked(file);
@@ -288,7 +288,7 @@ void file_stay_locked(struct cache_file *file)
     }
 }
 
-void store_double(struct cache_file *file)
+void store_mark_duplicate(struct cache_file *file)
 {
     store_lock(file->store);
     if (!file->wanted && (file->transient || file->used_bytes == 0)) {
@@ -301,6 +301,6 @@ void store_double(struct cache_file *file)
 void store_want(struct cache_file *file)
 {
     store_lock(file->store);
-    file_stay_locked(file);
+    file_retain_locked(file);
     store_unlock(file->store);
 }

@@ -29,7 +29,7 @@ static void fd_path(int fd, char out[32])
 
 /* --- Truncation --- */
 
-void file_cut(struct cache_file *file, int fd)
+void file_truncate_surplus(struct cache_file *file, int fd)
 {
     struct store *store = file->store;
     bool due, alone, stamped, known, done;
@@ -122,7 +122,7 @@ static void cancel_append(struct cache_file *older)
     older->surplus = true;
     store_unlock(older->store);
     if (cache_file_fd(older, &fd, &ignored) == ALX_OK) {
-        file_cut(older, fd);
+        file_truncate_surplus(older, fd);
     }
     store_put(older);
 }
@@ -152,7 +152,7 @@ static struct cache_file *begin_append(struct store *store, const struct file_fa
            file->pages_verified == file->page_count;
     file->continued = file->continued || fits;
     if (fits) {
-        file_stay_locked(file);
+        file_retain_locked(file);
     }
     store_unlock(store);
     if (!fits) {
@@ -172,7 +172,7 @@ static int link_for_append(const struct staging_file *staging_file, struct cache
     int write_fd;
 
     store_lock(older->store);
-    alone = !older->unpunched; /* as in file_cut() */
+    alone = !older->unpunched; /* as in file_truncate_surplus() */
     store_unlock(older->store);
     if (io_can_be_written(fd, true)) {
         errno = EBUSY;
@@ -219,10 +219,10 @@ static enum alx_code move_reservation(struct staging_file *staging_file, struct 
 
     store_lock(store);
     if (dir != staging_file->dir) {
-        code = room_take_locked(store, &dir, bytes, bytes, NULL, err);
+        code = space_reserve_locked(store, &dir, bytes, bytes, NULL, err);
     }
     if (code == ALX_OK && dir != staging_file->dir) {
-        room_give_locked(store, staging_file->dir, bytes);
+        space_release_locked(store, staging_file->dir, bytes);
         staging_file->dir = dir;
     }
     store_unlock(store);

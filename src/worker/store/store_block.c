@@ -76,7 +76,7 @@ enum alx_code block_writer_open(struct store *store, const struct block_writer_o
     code = store_obtain(store, &options->facts, &writer->file, err);
     if (code == ALX_OK) {
         if (options->doubled) {
-            store_double(writer->file);
+            store_mark_duplicate(writer->file);
         } else {
             store_want(writer->file); /* even if the block is already cached */
         }

@@ -15,8 +15,8 @@
 /* The boolean fields of struct cache_file that a compact entry preserves. */
 /* clang-format off */
 #define KEPT_FLAGS(X) \
-    X(length_exact) X(unpunched) X(lent) X(pinned) X(placed) X(wanted) X(foreseen) X(judged) X(doubled) \
-    X(surplus) X(stamped)
+    X(length_exact) X(unpunched) X(writer_open) X(pinned) X(placed) X(wanted) X(prefetched) \
+    X(judged) X(doubled) X(surplus) X(stamped)
 /* clang-format on */
 
 /* A file with a single, present page. Its length is node.bytes. */
@@ -189,7 +189,7 @@ bool entry_is_pinned(struct file_entry *entry)
     return entry->compact ? compact_of(entry)->pinned : entry_file(entry)->pinned;
 }
 
-struct cache_file *file_wake_locked(struct store *store, struct file_entry *entry)
+struct cache_file *file_expand_locked(struct store *store, struct file_entry *entry)
 {
     struct cache_file *file;
 
@@ -201,7 +201,7 @@ struct cache_file *file_wake_locked(struct store *store, struct file_entry *entr
         id_set_replace(&store->files, &file->file_id);
         entry_free(entry);
         file->refs = 1; /* the table's reference */
-        file_doze_locked(file);
+        file_queue_compact_locked(file);
     }
     return file;
 }
@@ -210,43 +210,43 @@ struct cache_file *file_find_locked(struct store *store, uint64_t file_id)
 {
     struct file_entry *entry = (struct file_entry *)id_set_get(&store->files, file_id);
 
-    return entry == NULL ? NULL : file_wake_locked(store, entry);
+    return entry == NULL ? NULL : file_expand_locked(store, entry);
 }
 
-struct extent *extent_wake_locked(struct store *store, struct policy_node *node)
+struct extent *extent_expand_locked(struct store *store, struct policy_node *node)
 {
     struct cache_file *file;
 
     if (node == NULL || !node->compact) {
         return node == NULL ? NULL : container_of(node, struct extent, node);
     }
-    file = file_wake_locked(store, &container_of(node, struct compact_file, node)->entry);
+    file = file_expand_locked(store, &container_of(node, struct compact_file, node)->entry);
     return file == NULL ? NULL : &file->one_extent;
 }
 
 /* --- Compaction --- */
 
-void file_doze_locked(struct cache_file *file)
+void file_queue_compact_locked(struct cache_file *file)
 {
     if (!file->detached && file->refs == 1 && file->uses == 0 && file->page_count == 1 &&
         list_empty(&file->reap_link)) {
-        list_push_back(&file->store->drowsy, &file->reap_link);
+        list_push_back(&file->store->compact_queue, &file->reap_link);
     }
 }
 
-/* Compact the file if possible. Each obstacle other than time calls file_doze_locked() when it
+/* Compact the file if possible. Each obstacle other than time calls file_queue_compact_locked() when it
  * ends. */
 static void try_compact_locked(struct cache_file *file, uint64_t now_ms)
 {
     struct compact_file *compact;
 
     if (file->refs > 1 || !is_compactable(file) || !list_empty(&file->claims) ||
-        !list_empty(&file->dirty_link) || !list_empty(&file->climb_link)) {
+        !list_empty(&file->dirty_link) || !list_empty(&file->promote_link)) {
         return;
     }
     if (file->lower_read_ms != 0 &&
-        clock_elapsed(now_ms, file->lower_read_ms) < STORE_CLIMB_AFTER_MS) {
-        file_doze_locked(file);
+        clock_elapsed(now_ms, file->lower_read_ms) < STORE_PROMOTE_AFTER_MS) {
+        file_queue_compact_locked(file);
         return;
     }
     compact = to_compact(file);
@@ -256,15 +256,15 @@ static void try_compact_locked(struct cache_file *file, uint64_t now_ms)
     }
 }
 
-void store_lull(struct store *store)
+void store_compact_files(struct store *store)
 {
     uint64_t now_ms = clock_mono_ms(store->clock);
-    struct list_node drowsy, *at;
+    struct list_node compact_queue, *at;
 
-    list_init(&drowsy);
+    list_init(&compact_queue);
     store_lock(store);
-    list_splice_back(&drowsy, &store->drowsy);
-    for (unsigned count = 1; (at = list_pop_front(&drowsy)) != NULL; count++) {
+    list_splice_back(&compact_queue, &store->compact_queue);
+    for (unsigned count = 1; (at = list_pop_front(&compact_queue)) != NULL; count++) {
         try_compact_locked(container_of(at, struct cache_file, reap_link), now_ms);
         if (count % COMPACT_PER_LOCK == 0) {
             store_unlock(store);

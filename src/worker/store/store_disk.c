@@ -114,7 +114,7 @@ enum alx_code cache_file_fd(struct cache_file *file, int *out_fd, struct alx_err
         file_notice_change(file); /* it may have changed while closed */
     }
     if (surplus) {
-        file_cut(file, fd);
+        file_truncate_surplus(file, fd);
     }
     *out_fd = fd;
     return ALX_OK;
@@ -127,15 +127,15 @@ bool file_is_still_written(struct cache_file *file)
     int fd;
 
     store_lock(file->store);
-    written = file->lent;
+    written = file->writer_open;
     store_unlock(file->store);
     if (!written || cache_file_fd(file, &fd, &ignored) != ALX_OK) {
         return false;
     }
     store_lock(file->store); /* keeps others from opening it and seeing us as the writer */
     /* If the file system cannot say, assume that a file from before the restart is closed. */
-    written = file->lent && io_can_be_written(fd, !file->unpunched);
-    file->lent = written;
+    written = file->writer_open && io_can_be_written(fd, !file->unpunched);
+    file->writer_open = written;
     store_unlock(file->store);
     return written;
 }
@@ -145,7 +145,7 @@ enum alx_code file_write_fd(struct cache_file *file, int *out_fd, struct alx_err
 {
     char path[PATH_MAX];
     int fd;
-    bool on_disk, exact, detached, lent, unpersisted;
+    bool on_disk, exact, detached, writer_open, unpersisted;
     uint64_t length;
 
     store_lock(file->store);
@@ -155,7 +155,7 @@ enum alx_code file_write_fd(struct cache_file *file, int *out_fd, struct alx_err
     exact = file->length_exact;
     length = file->length_bytes;
     detached = file->detached;
-    lent = file->lent;
+    writer_open = file->writer_open;
     unpersisted = file->unpersisted;
     file_path(file, file->dir, path);
     store_unlock(file->store);
@@ -163,7 +163,7 @@ enum alx_code file_write_fd(struct cache_file *file, int *out_fd, struct alx_err
         *out_fd = fd;
         return ALX_OK;
     }
-    if (!detached && lent && file_is_still_written(file)) {
+    if (!detached && writer_open && file_is_still_written(file)) {
         if (!unpersisted) {
             store_detach(file, "its writer still has it open");
         }
@@ -254,7 +254,7 @@ static enum alx_code fail_no_space(struct store *store, struct tier_dir *dir, ui
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED,
                         "no storage directory of this worker can hold %" PRIu64 " bytes", bytes);
     }
-    dir_is_short(dir, 0);
+    dir_note_shortage(dir, 0);
     /* Do not empty the cache for a request that can never fit. */
     if (dir->wanted_bytes < bytes && bytes <= dir->limit_bytes) {
         dir->wanted_bytes = bytes;
@@ -266,7 +266,7 @@ static enum alx_code fail_no_space(struct store *store, struct tier_dir *dir, ui
                     bytes, dir->root, dir->used_bytes, dir->limit_bytes);
 }
 
-enum alx_code room_take_locked(struct store *store, struct tier_dir **dir_place, uint64_t bytes,
+enum alx_code space_reserve_locked(struct store *store, struct tier_dir **dir_place, uint64_t bytes,
                                uint64_t whole_bytes, const char *medium, struct alx_error *err)
 {
     struct tier_dir *dir = *dir_place;
@@ -301,12 +301,12 @@ enum alx_code room_take_locked(struct store *store, struct tier_dir **dir_place,
     return ALX_OK;
 }
 
-bool room_exists_locked(struct store *store, uint64_t bytes)
+bool space_exists_locked(struct store *store, uint64_t bytes)
 {
     return dir_to_evict_from(store, bytes, NULL) != NULL;
 }
 
-void room_give_locked(struct store *store, struct tier_dir *dir, uint64_t bytes)
+void space_release_locked(struct store *store, struct tier_dir *dir, uint64_t bytes)
 {
     ALX_ASSERT(dir->used_bytes >= bytes);
     dir->used_bytes -= bytes;
@@ -327,7 +327,7 @@ enum alx_code file_reserve_locked(struct cache_file *file, uint64_t bytes, const
     if (file->detached) {
         return fail_dropped(file, err);
     }
-    code = room_take_locked(file->store, &file->dir, bytes, whole_bytes, medium, err);
+    code = space_reserve_locked(file->store, &file->dir, bytes, whole_bytes, medium, err);
     if (code == ALX_OK) {
         file->used_bytes += bytes;
         file->dir->transient_bytes += file->transient ? bytes : 0;
@@ -360,7 +360,7 @@ void file_unreserve_locked(struct cache_file *file, uint64_t bytes)
     }
     ALX_ASSERT(dir != NULL && file->used_bytes >= bytes);
     file->used_bytes -= bytes;
-    room_give_locked(file->store, dir, bytes);
+    space_release_locked(file->store, dir, bytes);
     if (file->detached) {
         ALX_ASSERT(dir->leaving_bytes >= bytes);
         dir->leaving_bytes -= bytes;
@@ -387,7 +387,7 @@ bool store_has_spare(struct store *store, uint64_t bytes)
         uint64_t wanted = bytes * SPARE_TIMES + dir->quota_bytes / SPARE_PART;
 
         if (policy_replaces(store->policies[i], &added)) {
-            wanted += dir->ahead_bytes; /* otherwise it would cause an eviction */
+            wanted += dir->headroom_bytes; /* otherwise it would cause an eviction */
         }
         spare = spare || (!dir->lost && tier_dir_free_bytes(dir) >= wanted);
     }
@@ -395,7 +395,7 @@ bool store_has_spare(struct store *store, uint64_t bytes)
     return spare;
 }
 
-bool room_wait_locked(struct store *store, uint64_t deadline_ns)
+bool space_wait_locked(struct store *store, uint64_t deadline_ns)
 {
     return !store->stopping && cond_wait_until(&store->changed, &store->lock, deadline_ns);
 }
@@ -410,7 +410,7 @@ enum alx_code file_reserve_wait(struct cache_file *file, uint64_t bytes, const c
     store_lock(store);
     do {
         code = file_reserve_locked(file, bytes, medium, err);
-    } while (code == ALX_RESOURCE_EXHAUSTED && room_wait_locked(store, deadline_ns));
+    } while (code == ALX_RESOURCE_EXHAUSTED && space_wait_locked(store, deadline_ns));
     store_unlock(store);
     return code;
 }
@@ -433,7 +433,7 @@ void dir_lost_locked(struct store *store, struct tier_dir *dir, const char *why)
     files = calloc(store->files.count + 1, sizeof(struct cache_file *));
     while (files != NULL && (entry = entry_next_locked(store, &cursor)) != NULL) {
         struct cache_file *file =
-            entry_dir(store, entry) == dir ? file_wake_locked(store, entry) : NULL;
+            entry_dir(store, entry) == dir ? file_expand_locked(store, entry) : NULL;
 
         if (file != NULL && file->unpersisted) {
             kept++; /* most failing disks are still readable */

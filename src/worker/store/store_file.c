@@ -166,7 +166,7 @@ struct cache_file *file_new_as(struct store *store, uint64_t file_id, uint64_t v
     list_init(&file->reap_link);
     list_init(&file->unpersisted_link);
     list_init(&file->transient_link);
-    list_init(&file->climb_link);
+    list_init(&file->promote_link);
     return file;
 }
 
@@ -298,7 +298,7 @@ void file_unref_locked(struct cache_file *file)
         list_push_back(&file->store->dead, &file->reap_link);
         (void)pthread_cond_signal(&file->store->wake);
     }
-    file_doze_locked(file);
+    file_queue_compact_locked(file);
 }
 
 static size_t whole_blocks_locked(const struct cache_file *file)
@@ -341,7 +341,7 @@ void file_set_unpersisted_locked(struct cache_file *file, bool unpersisted)
     bool was = file->unpersisted;
 
     if (unpersisted) {
-        file_stay_locked(file);
+        file_retain_locked(file);
     }
     file->unpersisted = unpersisted;
     list_remove(&file->unpersisted_link);
@@ -352,11 +352,11 @@ void file_set_unpersisted_locked(struct cache_file *file, bool unpersisted)
         file_detach_locked(file, false); /* it was kept only because it was unpersisted */
     } else if (unpersisted != was) {
         file_rank_locked(file);
-        file_doze_locked(file);
+        file_queue_compact_locked(file);
     }
 }
 
-void file_tell_locked(struct cache_file *file)
+void file_report_locked(struct cache_file *file)
 {
     const struct store_observer *observer = &file->store->observer;
 
@@ -368,32 +368,32 @@ void file_tell_locked(struct cache_file *file)
     }
 }
 
-void file_climb_locked(struct cache_file *file)
+void file_queue_promote_locked(struct cache_file *file)
 {
     struct store *store = file->store;
     uint64_t now_ms;
 
     if (file->dir == NULL || file->dir->level == 0 || file->transient || file->unpersisted ||
-        file->placed || file->detached || !list_empty(&file->climb_link) ||
-        store->climber_count == PROMOTE_QUEUE_MAX ||
+        file->placed || file->detached || !list_empty(&file->promote_link) ||
+        store->promote_count == PROMOTE_QUEUE_MAX ||
         !conf_bool(store->conf, CONF_ALLUXIO_WORKER_MANAGEMENT_TIER_PROMOTE_ENABLED)) {
         return;
     }
     now_ms = clock_mono_ms(store->clock);
     if (file->lower_read_ms == 0) {
         file->lower_read_ms = now_ms;
-    } else if (clock_elapsed(now_ms, file->lower_read_ms) >= STORE_CLIMB_AFTER_MS) {
-        list_push_back(&store->climbers, &file->climb_link);
-        store->climber_count++;
+    } else if (clock_elapsed(now_ms, file->lower_read_ms) >= STORE_PROMOTE_AFTER_MS) {
+        list_push_back(&store->promote_queue, &file->promote_link);
+        store->promote_count++;
     }
 }
 
-void file_rest_below_locked(struct cache_file *file)
+void file_cancel_promote_locked(struct cache_file *file)
 {
-    if (!list_empty(&file->climb_link)) {
-        list_remove(&file->climb_link);
-        file->store->climber_count--;
-        file_doze_locked(file);
+    if (!list_empty(&file->promote_link)) {
+        list_remove(&file->promote_link);
+        file->store->promote_count--;
+        file_queue_compact_locked(file);
     }
     file->lower_read_ms = 0;
 }
@@ -425,7 +425,7 @@ void file_detach_locked(struct cache_file *file, bool unlink_name)
     list_remove(&file->dirty_link);
     list_remove(&file->unpersisted_link);
     list_remove(&file->transient_link);
-    file_rest_below_locked(file);
+    file_cancel_promote_locked(file);
     id_set_remove(&store->files, file->file_id);
     departures_note(store->departures, file->file_id);
     if (file->dir != NULL) {
@@ -458,7 +458,7 @@ void file_use_ended_locked(struct cache_file *file)
         return;
     }
     if (file->transient && file->pages_present > 0) {
-        file_rest_locked(file);
+        file_idle_transient_locked(file);
     } else if (file->handles == 0 && file->pages_present == 0) {
         file_detach_locked(file, true); /* it never received data */
     }
@@ -692,7 +692,7 @@ static size_t trim_open_locked(struct store *store, int *out_fds, size_t max)
         }
         file->fd_read = file->fd_write = -1;
         file_touch_open_locked(file);
-        file_doze_locked(file);
+        file_queue_compact_locked(file);
         if (store->open_count <= store->open_max) {
             break;
         }

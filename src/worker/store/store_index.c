@@ -40,7 +40,7 @@ static void add_record_locked(struct records *records, struct cache_file *file)
     ALX_ASSERT(!file->detached); /* the index would list a deleted file */
     buf_clear(&records->encoded);
     list_remove(&file->dirty_link);
-    file_doze_locked(file);
+    file_queue_compact_locked(file);
     (void)map_remove(&file->store->deleted[file->dir->position], file->file_id);
     if (!file_encode_locked(file, &records->encoded)) {
         index_batch_delete(records->batch, file->file_id);
@@ -84,7 +84,7 @@ static bool repair_index(struct store *store, struct tier_dir *dir)
     store_lock(store);
     while ((entry = entry_next_locked(store, &cursor)) != NULL) {
         struct cache_file *file =
-            entry_dir(store, entry) == dir ? file_wake_locked(store, entry) : NULL;
+            entry_dir(store, entry) == dir ? file_expand_locked(store, entry) : NULL;
 
         if (file != NULL) {
             mark_dirty_locked(file);

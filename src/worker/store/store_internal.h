@@ -21,7 +21,7 @@
 /* Maximum concurrent block file copies. Further readers stream through the worker. */
 #define STORE_COPIERS_MAX 4u
 /* Accesses at least this far apart count as separate reads for promotion. */
-#define STORE_CLIMB_AFTER_MS 1000u
+#define STORE_PROMOTE_AFTER_MS 1000u
 
 struct extent {
     struct policy_node node;
@@ -58,7 +58,7 @@ struct cache_file {
     bool length_exact;
     bool detached;  /* removed from the table; unlinked or about to be */
     bool unpunched; /* may have readers without a cache handle, e.g. from before a restart */
-    bool lent;      /* its writer may still have it open; see file_write_fd() */
+    bool writer_open;      /* its writer may still have it open; see file_write_fd() */
     bool on_disk;
     bool dirty;       /* its index record is pending */
     bool pinned;      /* by the master's list */
@@ -68,17 +68,17 @@ struct cache_file {
     bool aside;       /* detached while unpersisted: hide it instead of unlinking */
     /* Being copied to another directory, and no page was added or removed since the copy began. */
     bool moving;
-    bool withheld;  /* until store_tell() */
+    bool withheld;  /* until store_report_file() */
     bool transient; /* store_admit.c */
     bool wanted;    /* by store_want(), or frequently read */
-    bool foreseen;  /* store_foresee() */
-    bool judged;    /* reuse_is_favourite() was consulted */
-    bool doubled;   /* an unrequested duplicate; see store_double() */
+    bool prefetched;  /* store_mark_prefetched() */
+    bool judged;    /* reuse_is_hot() was consulted */
+    bool doubled;   /* an unrequested duplicate; see store_mark_duplicate() */
     /* Evicted only as a whole, because its disk usage differs from the size of its pages: it has
      * holes or shares data with another file. */
     bool undivided;
     bool continued; /* a newer file appends or has appended to it; no other may */
-    bool surplus;   /* the disk file may be too long; see file_cut() */
+    bool surplus;   /* the disk file may be too long; see file_truncate_surplus() */
     bool stamped;   /* @mtime_ns is from when the pages were verified or written */
     /* The append chain (store_append.c). The files share an inode, and the newest is charged for
      * the space. */
@@ -99,7 +99,7 @@ struct cache_file {
     struct list_node reap_link;  /* in the compaction, unlink or dead list */
     struct list_node unpersisted_link;
     struct list_node transient_link; /* transient and unused */
-    struct list_node climb_link;
+    struct list_node promote_link;
     /* Deadline for releasing its recalled handles (store_reaper.c). 0 if not recalled since the
      * last handle was taken. */
     uint64_t recall_until_ms;
@@ -114,10 +114,10 @@ struct staging_file {
     bool read_incomplete;    /* a reader has a descriptor but no cache handle */
     bool shared;             /* world-writable until committed */
     uint64_t since_ms;
-    bool told; /* reported by store_tell_writing() */
+    bool reported; /* reported by store_report_writing() */
     _Atomic int fd;
     char path[PATH_MAX];
-    struct list_node left_link;
+    struct list_node orphan_link;
     struct cache_file *older; /* a use of the file that it appends to, or NULL */
 };
 
@@ -143,7 +143,7 @@ struct store {
     struct cache_parts parts;
     struct datasets *datasets;
     struct id_set files;           /* of struct file_entry */
-    struct list_node drowsy;       /* candidates for compaction */
+    struct list_node compact_queue;       /* candidates for compaction */
     struct departures *departures; /* files that left @files */
     size_t block_count;            /* fully present blocks in @files */
     struct map writing;            /* id -> staging_file */
@@ -156,8 +156,8 @@ struct store {
     struct list_node late; /* old copies of moved files whose new record is pending */
     /* Unused transient files per directory, oldest first. Some may be in use again. */
     struct list_node transient[TIER_DIRS_MAX], transient_leased[TIER_DIRS_MAX];
-    struct list_node climbers; /* promotion candidates: reread in a lower tier */
-    size_t climber_count;
+    struct list_node promote_queue; /* promotion candidates: reread in a lower tier */
+    size_t promote_count;
     struct list_node unpersisted;      /* least recently checked with the master first */
     _Atomic uint64_t damaged_pages;    /* in unpersisted files */
     struct map deleted[TIER_DIRS_MAX]; /* ids whose records the next batch deletes */
@@ -204,15 +204,15 @@ static inline void bit_clear(uint8_t *bits, uint32_t at)
 
 /* --- store_file.c: file table, life cycle, metrics --- */
 
-/* Visit the staging files reported by store_tell_writing(). In store_write.c. */
-void staging_for_each_told_locked(struct store *store, store_block_fn visit, void *context);
+/* Visit the staging files reported by store_report_writing(). In store_write.c. */
+void staging_for_each_reported_locked(struct store *store, store_block_fn visit, void *context);
 /* Load the orphaned staging files of @dir and charge their space. Runs before the store's threads
  * start. In store_left.c. */
-ALX_MUST_USE enum alx_code left_load(struct store *store, struct tier_dir *dir,
+ALX_MUST_USE enum alx_code orphans_load(struct store *store, struct tier_dir *dir,
                                      struct alx_error *err);
 /* Get the file's recovery note. Return false if it has none. */
-bool left_note(const struct staging_file *staging_file, char out_note[STAGING_NOTE_BYTES]);
-void left_free(struct store *store); /* free the orphans that were not taken */
+bool staging_get_note(const struct staging_file *staging_file, char out_note[STAGING_NOTE_BYTES]);
+void orphans_free(struct store *store); /* free the orphans that were not taken */
 
 /* The counters of the store. */
 struct store_metrics {
@@ -272,13 +272,13 @@ void file_use_ended_locked(struct cache_file *file);
 /* Add an extent to the eviction order. */
 void extent_rank_locked(struct cache_file *file, uint32_t extent);
 /* Notify the observer of all present blocks. */
-void file_tell_locked(struct cache_file *file);
+void file_report_locked(struct cache_file *file);
 void file_touch_open_locked(struct cache_file *file);
 /* Record a read, and queue a file for promotion if it is reread in a lower tier. Unpersisted files
  * are not promoted, since the upper tier may be volatile memory. */
-void file_climb_locked(struct cache_file *file);
+void file_queue_promote_locked(struct cache_file *file);
 /* Cancel a pending promotion. */
-void file_rest_below_locked(struct cache_file *file);
+void file_cancel_promote_locked(struct cache_file *file);
 /* Record the mtime of @fd. Call while the pages are known to be valid. */
 void file_stamp(struct cache_file *file, int fd);
 /* Mark all pages unverified if another process truncated or modified the file on disk. The caller
@@ -290,9 +290,9 @@ void file_notice_change(struct cache_file *file);
 /* Look up a file and expand it. It stays expanded while the lock or a reference is held. Return
  * NULL if it is missing or memory runs out. */
 struct cache_file *file_find_locked(struct store *store, uint64_t file_id);
-struct cache_file *file_wake_locked(struct store *store, struct file_entry *entry);
+struct cache_file *file_expand_locked(struct store *store, struct file_entry *entry);
 /* Likewise for a policy member, which may be NULL. The result's node replaces @node. */
-struct extent *extent_wake_locked(struct store *store, struct policy_node *node);
+struct extent *extent_expand_locked(struct store *store, struct policy_node *node);
 /* Iterate over the table from *cursor = 0 until NULL. During iteration files may be expanded, but
  * not added or removed. */
 struct file_entry *entry_next_locked(const struct store *store, size_t *cursor);
@@ -305,9 +305,9 @@ static inline struct cache_file *entry_file(struct file_entry *entry)
 struct tier_dir *entry_dir(const struct store *store, struct file_entry *entry);
 bool entry_is_pinned(struct file_entry *entry);
 /* Queue the file for compaction if it may have become eligible. */
-void file_doze_locked(struct cache_file *file);
+void file_queue_compact_locked(struct cache_file *file);
 /* Compact the eligible queued files. Takes the lock. */
-void store_lull(struct store *store);
+void store_compact_files(struct store *store);
 /* Compact or expand a file that is in no table, policy or list. Packing cannot fail. If out of
  * memory, unpacking returns NULL and leaves @entry unchanged. */
 struct file_entry *file_pack(struct cache_file *file);
@@ -318,8 +318,8 @@ void entry_free(struct file_entry *entry); /* as file_free() */
 
 /* Modes of cache files. The sticky bit marks an only copy in case the index is lost. At startup,
  * marked files without a record are set aside, and others are removed. */
-#define MODE_SAVED 0644
-#define MODE_UNPERSISTED (MODE_SAVED | S_ISVTX)
+#define MODE_PERSISTED 0644
+#define MODE_UNPERSISTED (MODE_PERSISTED | S_ISVTX)
 /* Give cache file @name in @folder_fd a hidden name, outside the quota, for manual recovery. @name
  * may be a path. On failure, log a warning and return false. */
 bool set_aside(int folder_fd, const char *name);
@@ -336,14 +336,14 @@ void file_choose_dir(struct cache_file *file, uint64_t bytes, const char *medium
 void file_unreserve_locked(struct cache_file *file, uint64_t bytes);
 /* Reserve @bytes in *@dir_place. If that is NULL, choose a directory, preferably one that can hold
  * @whole_bytes. */
-ALX_MUST_USE enum alx_code room_take_locked(struct store *store, struct tier_dir **dir_place,
+ALX_MUST_USE enum alx_code space_reserve_locked(struct store *store, struct tier_dir **dir_place,
                                             uint64_t bytes, uint64_t whole_bytes,
                                             const char *medium, struct alx_error *err);
 /* true if any directory is large enough */
-bool room_exists_locked(struct store *store, uint64_t bytes);
-void room_give_locked(struct store *store, struct tier_dir *dir, uint64_t bytes);
+bool space_exists_locked(struct store *store, uint64_t bytes);
+void space_release_locked(struct store *store, struct tier_dir *dir, uint64_t bytes);
 /* Wait until space may have been freed. Return false on timeout or if the store is closing. */
-bool room_wait_locked(struct store *store, uint64_t deadline_ns);
+bool space_wait_locked(struct store *store, uint64_t deadline_ns);
 /* Like file_reserve_locked(), but wait for space. Call without the lock. */
 ALX_MUST_USE enum alx_code file_reserve_wait(struct cache_file *file, uint64_t bytes,
                                              const char *medium, uint32_t timeout_ms,
@@ -358,7 +358,7 @@ bool file_is_still_written(struct cache_file *file);
 /* --- store_admit.c: admission --- */
 
 /* Record a space shortage. From now on keep headroom, also for transient files of @file_bytes. */
-void dir_is_short(struct tier_dir *dir, uint64_t file_bytes);
+void dir_note_shortage(struct tier_dir *dir, uint64_t file_bytes);
 /* Return the bytes that the evictor must free for headroom, or 0. */
 uint64_t dir_lacks_bytes(const struct tier_dir *dir);
 /* Decide whether a new file of @bytes is admitted or transient. No-op once decided. */
@@ -370,13 +370,13 @@ void file_set_part_locked(struct cache_file *file);
 /* Record a read of @page. @cached: no UFS read is needed. */
 void file_note_read_locked(struct cache_file *file, uint32_t page, bool cached);
 /* Make an unused transient file available for dropping. */
-void file_rest_locked(struct cache_file *file);
+void file_idle_transient_locked(struct cache_file *file);
 /* Drop transient files until @bytes are free or about to be. @leased_too includes whole files that
  * have cache handles. */
 void transient_give_up_locked(struct store *store, const struct tier_dir *dir, uint64_t bytes,
                               bool leased_too);
 /* Admit the file, so that it stays cached after its last use. */
-void file_stay_locked(struct cache_file *file);
+void file_retain_locked(struct cache_file *file);
 
 /* --- store_index.c: records --- */
 
@@ -421,7 +421,7 @@ void file_continue_locked(struct cache_file *file, struct staging_file *staging_
 void file_part_locked(struct cache_file *file);
 /* Truncate data past the end of the file, left by a failed commit. @fd is a read descriptor.
  * Blocking. */
-void file_cut(struct cache_file *file, int fd);
+void file_truncate_surplus(struct cache_file *file, int fd);
 /* Close the descriptor and take ownership of @fd, which may be -1. */
 void staging_set_fd(struct staging_file *staging_file, int fd);
 /* Detach an aborted staging file from the file that it appends to. Blocking. */
@@ -441,7 +441,7 @@ ALX_MUST_USE enum alx_code block_publish(struct page_claim *claim, uint64_t leng
 /* --- store_share.c: block files. The files above call it when blocks or space change. --- */
 
 /* Call when a block becomes whole; may start copying it in advance. */
-void block_file_foresee_locked(struct cache_file *file, uint32_t sequence);
+void block_file_precopy_locked(struct cache_file *file, uint32_t sequence);
 /* Invalidate the copy of the block that holds @page, or all copies of the file. Current readers
  * keep theirs. */
 void block_file_drop_locked(const struct cache_file *file, uint32_t page);
@@ -468,7 +468,7 @@ ALX_MUST_USE enum alx_code store_load(struct store *store, struct alx_error *err
 
 void *store_run_mover(void *store);
 /* Ask the mover to free @bytes by moving files. Return false if the caller cannot rely on that. */
-bool mover_ask_locked(struct store *store, struct tier_dir *dir, uint64_t bytes, bool urgent);
+bool mover_request_locked(struct store *store, struct tier_dir *dir, uint64_t bytes, bool urgent);
 
 /* --- store_reaper.c: the store's thread; store.c --- */
 

@@ -134,7 +134,7 @@ static void choose_files(struct leaving *leaving, uint64_t last_version)
     leaving->files = calloc(store->files.count + 1, sizeof(struct cache_file *));
     while (leaving->files != NULL && (entry = entry_next_locked(store, &cursor)) != NULL) {
         struct cache_file *file =
-            entry_dir(store, entry) == leaving->dir ? file_wake_locked(store, entry) : NULL;
+            entry_dir(store, entry) == leaving->dir ? file_expand_locked(store, entry) : NULL;
 
         if (file == NULL && entry_dir(store, entry) == leaving->dir) {
             free(leaving->files); /* treat like a failed allocation of the list */

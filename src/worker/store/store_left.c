@@ -51,7 +51,7 @@ static enum alx_code load_orphan(struct store *store, struct tier_dir *dir, int 
                    PATH_MAX - NAME_MAX - 2, dir->left, name);
     staging_file->reserved_bytes = (uint64_t)status.st_blocks * 512;
     dir->used_bytes += staging_file->reserved_bytes;
-    list_push_back(&store->left, &staging_file->left_link);
+    list_push_back(&store->left, &staging_file->orphan_link);
     return ALX_OK;
 }
 
@@ -68,7 +68,7 @@ static void delete_orphan(struct staging_file *staging_file)
 {
     (void)unlink(staging_file->path); /* on failure the next startup finds it again */
     staging_file->dir->used_bytes -= staging_file->reserved_bytes;
-    list_remove(&staging_file->left_link);
+    list_remove(&staging_file->orphan_link);
     free(staging_file);
 }
 
@@ -80,7 +80,7 @@ static enum alx_code keep_newest(struct store *store, struct alx_error *err)
     enum alx_code code = ALX_OK;
 
     list_for_each_safe (at, &store->left) {
-        struct staging_file *found = container_of(at, struct staging_file, left_link);
+        struct staging_file *found = container_of(at, struct staging_file, orphan_link);
         struct staging_file *other = map_get(&newest, found->id);
 
         if (other != NULL && version_of(other) > version_of(found)) {
@@ -99,7 +99,7 @@ static enum alx_code keep_newest(struct store *store, struct alx_error *err)
     return code;
 }
 
-enum alx_code left_load(struct store *store, struct tier_dir *dir, struct alx_error *err)
+enum alx_code orphans_load(struct store *store, struct tier_dir *dir, struct alx_error *err)
 {
     DIR *folder = opendir(dir->left);
     unsigned count = 0;
@@ -138,7 +138,7 @@ static bool has_note(const struct staging_file *staging_file)
     return left[0] != '\0' && strncmp(staging_file->path, left, strlen(left)) == 0;
 }
 
-bool left_note(const struct staging_file *staging_file, char out_note[STAGING_NOTE_BYTES])
+bool staging_get_note(const struct staging_file *staging_file, char out_note[STAGING_NOTE_BYTES])
 {
     uint64_t id, version;
 
@@ -176,11 +176,11 @@ static struct staging_file *take_orphan(struct store *store, uint64_t id)
 
     store_lock(store);
     list_for_each (at, &store->left) {
-        struct staging_file *staging_file = container_of(at, struct staging_file, left_link);
+        struct staging_file *staging_file = container_of(at, struct staging_file, orphan_link);
 
         if (id == 0 || staging_file->id == id) {
             found = staging_file;
-            list_remove(&found->left_link);
+            list_remove(&found->orphan_link);
             break;
         }
     }
@@ -188,7 +188,7 @@ static struct staging_file *take_orphan(struct store *store, uint64_t id)
     return found;
 }
 
-struct staging_file *store_take_left(struct store *store, uint64_t *out_id,
+struct staging_file *store_take_orphan(struct store *store, uint64_t *out_id,
                                      char out_note[STAGING_NOTE_BYTES])
 {
     struct staging_file *staging_file = take_orphan(store, 0);
@@ -200,7 +200,7 @@ struct staging_file *store_take_left(struct store *store, uint64_t *out_id,
     return staging_file;
 }
 
-struct staging_file *store_take_left_of(struct store *store, uint64_t id,
+struct staging_file *store_take_orphan_by_id(struct store *store, uint64_t id,
                                         char out_note[STAGING_NOTE_BYTES])
 {
     struct staging_file *staging_file = take_orphan(store, id);
@@ -212,7 +212,7 @@ struct staging_file *store_take_left_of(struct store *store, uint64_t id,
     return staging_file;
 }
 
-void store_put_left(struct staging_file *staging_file)
+void store_put_orphan(struct staging_file *staging_file)
 {
     struct store *store = staging_file->store;
 
@@ -225,7 +225,7 @@ void store_put_left(struct staging_file *staging_file)
     if (map_get(&store->writing, staging_file->id) == staging_file) {
         (void)map_remove(&store->writing, staging_file->id);
     }
-    list_push_back(&store->left, &staging_file->left_link);
+    list_push_back(&store->left, &staging_file->orphan_link);
     store_unlock(store);
 }
 
@@ -291,11 +291,11 @@ bool staging_is_held(struct staging_file *staging_file, bool unsure)
     return held;
 }
 
-void left_free(struct store *store)
+void orphans_free(struct store *store)
 {
     struct list_node *node;
 
     while ((node = list_pop_front(&store->left)) != NULL) {
-        free(container_of(node, struct staging_file, left_link));
+        free(container_of(node, struct staging_file, orphan_link));
     }
 }

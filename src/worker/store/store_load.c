@@ -50,7 +50,7 @@ static struct cache_file *file_of_record(struct load *load, uint64_t file_id,
     file->doubled = record->doubled;
     file->identity = record->identity;
     file->unpunched = true;
-    file->lent = record->length_exact; /* otherwise it may be written block by block */
+    file->writer_open = record->length_exact; /* otherwise it may be written block by block */
     file->on_disk = true;
     file->surplus = record->length_exact;
     for (uint32_t page = 0; page < record->page_count; page++) {
@@ -161,7 +161,7 @@ static enum adopt_result adopt_file(struct load *load, struct cache_file *file)
     if (load->damaged) {
         mark_dirty_locked(file);
     }
-    file_doze_locked(file);
+    file_queue_compact_locked(file);
     load->adopted++;
     load->adopted_bytes += file->used_bytes;
     return ADOPTED;
@@ -345,7 +345,7 @@ static void fit_quota(struct load *load)
     uint64_t dropped = 0;
 
     while (dir->used_bytes - dir->leaving_bytes > dir->limit_bytes &&
-           (extent = extent_wake_locked(load->store, policy_coldest(policy))) != NULL) {
+           (extent = extent_expand_locked(load->store, policy_coldest(policy))) != NULL) {
         file_detach_locked(extent->file, true);
         dropped++;
     }
@@ -382,7 +382,7 @@ static enum alx_code load_dir(struct store *store, unsigned dir_index, struct al
     }
     for (unsigned bucket = 0; code == ALX_OK && bucket < TIER_BUCKETS; bucket++) {
         code = walk_bucket(&load, bucket, err);
-        store_lull(store);
+        store_compact_files(store);
     }
     while (map_next(&load.waiting, &cursor, &slot)) {
         (void)!map_put(&store->deleted[dir_index], slot.key, store);
@@ -395,7 +395,7 @@ static enum alx_code load_dir(struct store *store, unsigned dir_index, struct al
     map_deinit(&load.waiting);
     buf_deinit(&load.storage);
     if (code == ALX_OK) {
-        code = left_load(store, load.dir, err);
+        code = orphans_load(store, load.dir, err);
     }
     if (code == ALX_OK) {
         fit_quota(&load);

@@ -143,18 +143,18 @@ static void switch_to_copy_locked(struct cache_file *file, struct tier_dir *targ
         policy_hand_over(file_policy(file), store->policies[target->position],
                          &file->extents[i].node);
     }
-    room_give_locked(store, file->dir, file->used_bytes);
+    space_release_locked(store, file->dir, file->used_bytes);
     list_remove(&file->dirty_link); /* the old directory's list */
     file->dir = target;
     file->version = version;
-    file->unpunched = file->lent = false;
-    file_rest_below_locked(file);
+    file->unpunched = file->writer_open = false;
+    file_cancel_promote_locked(file);
     file->stamped = false;
     file->fd_read = -1;
     file->fd_write = fd;
     file_touch_open_locked(file);
     mark_dirty_locked(file);
-    file_tell_locked(file);
+    file_report_locked(file);
 }
 
 /* Remove the old copy, except in a failed directory: a restart can use it if the new copy is
@@ -195,7 +195,7 @@ static void defer_removal(struct cache_file *file, const struct old_copy *old)
 
 static void free_late_locked(struct late_copy *late)
 {
-    room_give_locked(late->file->store, late->old.dir, late->bytes);
+    space_release_locked(late->file->store, late->old.dir, late->bytes);
     file_unref_locked(late->file);
     free(late);
 }
@@ -353,7 +353,7 @@ enum alx_code file_move(struct cache_file *file, struct tier_dir *target, struct
     code = move_claimed(&claim, target, bytes, err);
     store_lock(store);
     if (code != ALX_OK) {
-        room_give_locked(store, target, bytes);
+        space_release_locked(store, target, bytes);
     }
     file->moving = false;
     file->uses++;
@@ -387,14 +387,14 @@ enum alx_code store_move(struct store *store, uint64_t file_id, const char *medi
         }
     }
     in_place = in_place || (medium[0] == '\0' &&
-                            (file->unpersisted || file->placed)); /* as in file_climb_locked() */
+                            (file->unpersisted || file->placed)); /* as in file_queue_promote_locked() */
     if (medium[0] != '\0' && target != NULL && file->pinned) {
         struct alx_error ignored; /* only triggers eviction for a retry */
 
         file->placed = true;
         if (!in_place &&
-            room_take_locked(store, &target, file->used_bytes, 0, NULL, &ignored) == ALX_OK) {
-            room_give_locked(store, target, file->used_bytes); /* file_move() reserves it again */
+            space_reserve_locked(store, &target, file->used_bytes, 0, NULL, &ignored) == ALX_OK) {
+            space_release_locked(store, target, file->used_bytes); /* file_move() reserves it again */
         }
     }
     store_unlock(store);

@@ -156,10 +156,10 @@ static uint64_t rescue_file(struct store *store, uint64_t file_id)
     bytes = file->used_bytes;
     if (is_stranded_locked(file)) {
         target = choose_rescue_dir_locked(store, bytes);
-        code = room_take_locked(store, &target, bytes, bytes, NULL, &err);
+        code = space_reserve_locked(store, &target, bytes, bytes, NULL, &err);
     }
     if (code == ALX_OK) {
-        room_give_locked(store, target, bytes); /* file_move() reserves it again */
+        space_release_locked(store, target, bytes); /* file_move() reserves it again */
     }
     store_unlock(store);
     if (code == ALX_OK) {
@@ -253,7 +253,7 @@ static struct cache_file *choose_cold_locked(struct store *store, const struct t
 {
     struct policy *policy = store->policies[dir->position];
     struct cache_file *file = NULL;
-    struct extent *extent = extent_wake_locked(store, policy_coldest(policy));
+    struct extent *extent = extent_expand_locked(store, policy_coldest(policy));
 
     for (unsigned i = 0; extent != NULL && i < TRIES_MAX; i++) {
         file = extent->file;
@@ -262,7 +262,7 @@ static struct cache_file *choose_cold_locked(struct store *store, const struct t
         }
         file = NULL;
         policy_set_aside(policy, &extent->node);
-        extent = extent_wake_locked(store, policy_coldest(policy));
+        extent = extent_expand_locked(store, policy_coldest(policy));
     }
     policy_restore_aside(policy);
     *out_target = file != NULL ? dir_below_locked(store, dir, file->used_bytes) : NULL;
@@ -330,18 +330,18 @@ static bool demote_one(struct mover *mover, struct tier_dir *dir, uint64_t bytes
     return code == ALX_OK;
 }
 
-bool mover_ask_locked(struct store *store, struct tier_dir *dir, uint64_t bytes, bool urgent)
+bool mover_request_locked(struct store *store, struct tier_dir *dir, uint64_t bytes, bool urgent)
 {
     const struct extent *coldest =
-        extent_wake_locked(store, policy_coldest(store->policies[dir->position]));
+        extent_expand_locked(store, policy_coldest(store->policies[dir->position]));
     const struct cache_file *file = coldest != NULL ? coldest->file : NULL;
-    bool failed_before = dir->demoted_in_vain;
+    bool failed_before = dir->demote_failed;
 
     if (!lacks_locked(dir, bytes) || store->tiers.dir_count == 1) {
         return false;
     }
     dir->demote_bytes = bytes;
-    dir->demoted_in_vain = false;
+    dir->demote_failed = false;
     (void)pthread_cond_signal(&store->mover_wake);
     return !urgent && !failed_before && file != NULL &&
            dir_below_locked(store, dir, file->used_bytes);
@@ -366,7 +366,7 @@ static bool demote_all(struct mover *mover)
         store_lock(store);
         if (may && dir->demote_bytes == bytes) {
             dir->demote_bytes = 0;
-            dir->demoted_in_vain = lacks_locked(dir, bytes);
+            dir->demote_failed = lacks_locked(dir, bytes);
         }
         store_unlock(store);
         done = done && may;
@@ -432,11 +432,11 @@ static bool promote_all(struct mover *mover)
 
     while ((may = may_move(mover))) {
         store_lock(store);
-        file = list_empty(&store->climbers)
+        file = list_empty(&store->promote_queue)
                    ? NULL
-                   : container_of(store->climbers.next, struct cache_file, climb_link);
+                   : container_of(store->promote_queue.next, struct cache_file, promote_link);
         if (file != NULL) {
-            file_rest_below_locked(file); /* dequeue it even if promotion fails */
+            file_cancel_promote_locked(file); /* dequeue it even if promotion fails */
             file->refs++;
             file->uses++;
         }

@@ -71,13 +71,13 @@ enum page_state store_page_state(struct cache_file *file, uint32_t page)
 static void access_locked(struct cache_file *file, uint32_t page)
 {
     if (file->doubled && page < file->extent_pages &&
-        reuse_is_favourite(file_reuse(file), file->file_id)) {
-        file_stay_locked(file);
+        reuse_is_hot(file_reuse(file), file->file_id)) {
+        file_retain_locked(file);
     }
     file_note_read_locked(file, page, page < file->page_count && bit_get(file->present, page));
     if (file->dir != NULL && !file->detached) {
         policy_access(file_policy(file), &file->extents[page / file->extent_pages].node);
-        file_climb_locked(file);
+        file_queue_promote_locked(file);
     }
 }
 
@@ -161,7 +161,7 @@ void page_commit_locked(struct cache_file *file, uint32_t page, uint32_t crc, bo
         return;
     }
     file->store->block_count++;
-    block_file_foresee_locked(file, sequence);
+    block_file_precopy_locked(file, sequence);
     if (notify && !file->transient && file->store->observer.block_added != NULL) {
         file->store->observer.block_added(file->store->observer.context,
                                           id_block(id_container(file->file_id), sequence),
@@ -426,27 +426,27 @@ static void cache_handle_locked(struct cache_file *file)
     file->refs++;
     file->handles++;
     file->recall_until_ms = 0;
-    if (!file->foreseen) { /* a prefetch already counted this read */
+    if (!file->prefetched) { /* a prefetch already counted this read */
         access_all_locked(file);
     }
 }
 
-void store_foresee(struct cache_file *file)
+void store_mark_prefetched(struct cache_file *file)
 {
     store_lock(file->store);
-    file->foreseen = file->foreseen || (file->used_bytes == 0 && file->uses == 1);
+    file->prefetched = file->prefetched || (file->used_bytes == 0 && file->uses == 1);
     store_unlock(file->store);
 }
 
-bool store_take_foreseen(struct cache_file *file)
+bool store_take_prefetched(struct cache_file *file)
 {
-    bool foreseen;
+    bool prefetched;
 
     store_lock(file->store);
-    foreseen = file->foreseen;
-    file->foreseen = false;
+    prefetched = file->prefetched;
+    file->prefetched = false;
     store_unlock(file->store);
-    return foreseen;
+    return prefetched;
 }
 
 void store_open_handle(struct cache_file *file)
@@ -456,7 +456,7 @@ void store_open_handle(struct cache_file *file)
     store_unlock(file->store);
 }
 
-void store_unlease(struct cache_file *file)
+void store_close_handle(struct cache_file *file)
 {
     struct store *store = file->store;
 
@@ -595,7 +595,7 @@ struct cache_file *store_open_complete_handle(struct store *store, const struct 
     if (file != NULL) {
         file_notice_change(file);
         if (!cache_file_facts(file).complete) {
-            store_unlease(file);
+            store_close_handle(file);
             store_put(file);
             file = NULL;
         }
@@ -614,7 +614,7 @@ static bool has_block(struct store *store, uint64_t block_id, bool wanted)
     file = file_find_locked(store, id_file_of_block(block_id));
     present = file != NULL && block_present_locked(file, id_sequence(block_id));
     if (present && wanted) {
-        file_stay_locked(file);
+        file_retain_locked(file);
     }
     store_unlock(store);
     return present;
@@ -630,7 +630,7 @@ bool store_want_block(struct store *store, uint64_t block_id)
     return has_block(store, block_id, true);
 }
 
-void store_tell_block(struct store *store, uint64_t block_id)
+void store_report_block(struct store *store, uint64_t block_id)
 {
     struct cache_file *file;
 
@@ -652,7 +652,7 @@ void store_wait_unused(struct store *store, uint64_t file_id, uint64_t wait_ms)
     store->unused_waiters++;
     do {
         file = file_find_locked(store, file_id);
-    } while (file != NULL && file->uses > 0 && room_wait_locked(store, deadline_ns));
+    } while (file != NULL && file->uses > 0 && space_wait_locked(store, deadline_ns));
     store->unused_waiters--;
     store_unlock(store);
 }
@@ -744,7 +744,7 @@ size_t store_free_all(struct store *store)
     store_lock(store);
     files = calloc(store->files.count + 1, sizeof(struct cache_file *));
     while (files != NULL && (entry = entry_next_locked(store, &cursor)) != NULL) {
-        struct cache_file *file = file_wake_locked(store, entry);
+        struct cache_file *file = file_expand_locked(store, entry);
 
         if (file != NULL && file->unpersisted) {
             unpersisted++;
@@ -780,16 +780,16 @@ void store_for_each_block(struct store *store, store_block_fn visit, void *conte
         }
     }
     if (more) {
-        staging_for_each_told_locked(store, visit, context);
+        staging_for_each_reported_locked(store, visit, context);
     }
     store_unlock(store);
 }
 
-void store_tell(struct cache_file *file)
+void store_report_file(struct cache_file *file)
 {
     store_lock(file->store);
     if (file->withheld && !file->detached) {
-        file_tell_locked(file);
+        file_report_locked(file);
     }
     file->withheld = false;
     store_unlock(file->store);

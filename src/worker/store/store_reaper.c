@@ -74,7 +74,7 @@ static void free_dead_file(struct store *store, struct cache_file *file)
         store_lock(store);
         ALX_ASSERT(dir->leaving_bytes >= used);
         dir->leaving_bytes -= used;
-        room_give_locked(store, dir, used);
+        space_release_locked(store, dir, used);
         store_unlock(store);
     }
 }
@@ -223,7 +223,7 @@ static enum evicted evict_some(struct store *store, unsigned dir_index, uint64_t
 
         enough = dir->lost || dir->limit_bytes + dir->leaving_bytes + recalled_bytes >=
                                   dir->used_bytes + free_bytes;
-        extent = enough ? NULL : extent_wake_locked(store, policy_coldest(policy));
+        extent = enough ? NULL : extent_expand_locked(store, policy_coldest(policy));
         if (extent == NULL) {
             break;
         }
@@ -270,7 +270,7 @@ static uint64_t wanted_free_locked(struct store *store, struct tier_dir *dir)
         dir->wanted_bytes = 0;
     }
     if (tier_dir_free_bytes(dir) > dir->quota_bytes / 8) {
-        dir->ahead_bytes = 0;
+        dir->headroom_bytes = 0;
     }
     if (store->watermarks[dir->level] && (double)(dir->used_bytes - dir->leaving_bytes) >
                                              tier->high_ratio * (double)dir->quota_bytes) {
@@ -296,7 +296,7 @@ static void free_space(struct store *store, unsigned dir_index)
     if (free_bytes > 0) {
         transient_give_up_locked(store, dir, free_bytes, false);
     }
-    if (free_bytes > 0 && mover_ask_locked(store, dir, free_bytes, urgent)) {
+    if (free_bytes > 0 && mover_request_locked(store, dir, free_bytes, urgent)) {
         dir->retry_ms = clock_mono_ms(store->clock) + RETRY_MS;
         free_bytes = 0;
     }
@@ -393,7 +393,7 @@ static void run_round(struct store *store, bool all)
     }
     if (all || now_ms >= store->write_due_ms) {
         store_write_index(store);
-        store_lull(store);
+        store_compact_files(store);
         store->write_due_ms = now_ms + WRITE_EVERY_MS;
     }
     if (all || now_ms >= store->check_due_ms) {

@@ -272,7 +272,7 @@ static struct cache_file *find_file(struct store *store, struct scrub *scrub, bo
             *out_round = true;
             break;
         }
-        found = file_wake_locked(store, entry);
+        found = file_expand_locked(store, entry);
         if (found == NULL) {
             break; /* retried in the next round */
         }

@@ -162,7 +162,7 @@ static void put_locked(struct block_file *copy)
     if (--copy->users > 0) {
         return;
     }
-    room_give_locked(store, copy->dir, copy->bytes);
+    space_release_locked(store, copy->dir, copy->bytes);
     if (copy->dropped) {
         to_reaper_locked(copy);
         return;
@@ -272,7 +272,7 @@ static enum alx_code write_copy(struct block_file *copy, struct alx_error *err)
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "the disk has less space than the quota says");
     }
     copy_path(copy, path);
-    to = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, MODE_SAVED);
+    to = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, MODE_PERSISTED);
     if (to < 0) {
         return alx_from_errno(err, errno, "making %s", path);
     }
@@ -376,11 +376,11 @@ static struct block_file *obtain_locked(struct cache_file *file, uint32_t sequen
 }
 
 /* Skip blocks cached by a read: their reader is already active and may be a mount. */
-void block_file_foresee_locked(struct cache_file *file, uint32_t sequence)
+void block_file_precopy_locked(struct cache_file *file, uint32_t sequence)
 {
     const struct store *store = file->store;
 
-    if (sequence > 0 && file->wanted && !file->lent && !file->undivided &&
+    if (sequence > 0 && file->wanted && !file->writer_open && !file->undivided &&
         clock_mono_ms(store->clock) < store->shared_until_ms) {
         (void)obtain_locked(file, sequence); /* on failure it is copied on request */
     }
@@ -398,8 +398,8 @@ static enum alx_code link_for_client(int fd, const struct tier_dir *dir, char ou
     tier_dir_shared_path(dir, out_path);
     (void)snprintf(open_path, sizeof(open_path), "/proc/self/fd/%d", fd);
     if (fstat(fd, &status) != 0 ||
-        ((status.st_mode & MODE_SAVED) != MODE_SAVED && /* the umask removed bits */
-         fchmod(fd, (status.st_mode & 07777) | MODE_SAVED) != 0) ||
+        ((status.st_mode & MODE_PERSISTED) != MODE_PERSISTED && /* the umask removed bits */
+         fchmod(fd, (status.st_mode & 07777) | MODE_PERSISTED) != 0) ||
         linkat(AT_FDCWD, open_path, AT_FDCWD, out_path, AT_SYMLINK_FOLLOW) != 0) {
         return alx_from_errno(err, errno, "linking %s", out_path);
     }
@@ -444,7 +444,7 @@ static struct block_file *await_copy(struct cache_file *file, uint32_t sequence,
         if (sequence + 1 < block_count_locked(file)) {
             (void)obtain_locked(file, sequence + 1); /* most readers are sequential */
         }
-        while (!copy->made && !copy->dropped && room_wait_locked(store, deadline_ns)) {
+        while (!copy->made && !copy->dropped && space_wait_locked(store, deadline_ns)) {
         }
         if (!copy->made || copy->dropped) {
             put_locked(copy);
@@ -518,7 +518,7 @@ void block_share_close(struct block_share *share)
         (void)unlink(share->path); /* leftovers are removed at the next startup */
     }
     if (share->leased != NULL) {
-        store_unlease(share->leased);
+        store_close_handle(share->leased);
     }
     if (share->copy != NULL) {
         struct store *store = share->copy->store;

@@ -35,14 +35,14 @@ static void release_staging(struct staging_file *staging_file)
     struct store *store = staging_file->store;
 
     store_lock(store);
-    if (staging_file->told) {
+    if (staging_file->reported) {
         store->observer.block_removed(store->observer.context, writer_block(staging_file));
     }
     if (map_get(&store->writing, staging_file->id) == staging_file) {
         (void)map_remove(&store->writing, staging_file->id);
     }
     if (staging_file->dir != NULL) {
-        room_give_locked(store, staging_file->dir, staging_file->reserved_bytes);
+        space_release_locked(store, staging_file->dir, staging_file->reserved_bytes);
     }
     store_unlock(store);
     free(staging_file);
@@ -100,8 +100,8 @@ static enum alx_code reserve_more(struct staging_file *staging_file, uint64_t mo
     }
     store_lock(store);
     do {
-        code = room_take_locked(store, &staging_file->dir, more_bytes, more_bytes, NULL, err);
-    } while (code == ALX_RESOURCE_EXHAUSTED && room_wait_locked(store, deadline_ns));
+        code = space_reserve_locked(store, &staging_file->dir, more_bytes, more_bytes, NULL, err);
+    } while (code == ALX_RESOURCE_EXHAUSTED && space_wait_locked(store, deadline_ns));
     if (code == ALX_OK) {
         staging_file->reserved_bytes += more_bytes;
     }
@@ -122,7 +122,7 @@ static bool is_disk_full(struct staging_file *staging_file, uint64_t more_bytes)
     store_lock(store);
     ALX_ASSERT(staging_file->reserved_bytes >= more_bytes);
     staging_file->reserved_bytes -= more_bytes;
-    room_give_locked(store, dir, more_bytes);
+    space_release_locked(store, dir, more_bytes);
     store_unlock(store);
     return dir_failed(store, dir, ENOSPC, staging_file->path);
 }
@@ -159,9 +159,9 @@ static enum alx_code reserve_initial(struct staging_file *staging_file,
     beside = file_find_locked(store, id_file_of_block(options->id));
     staging_file->dir = beside != NULL ? beside->dir : NULL;
     do {
-        code = room_take_locked(store, &staging_file->dir, options->reserve_bytes, whole_bytes,
+        code = space_reserve_locked(store, &staging_file->dir, options->reserve_bytes, whole_bytes,
                                 options->medium, err);
-    } while (code == ALX_RESOURCE_EXHAUSTED && room_wait_locked(store, deadline_ns));
+    } while (code == ALX_RESOURCE_EXHAUSTED && space_wait_locked(store, deadline_ns));
     if (code == ALX_OK) {
         staging_file->reserved_bytes = options->reserve_bytes;
     }
@@ -176,7 +176,7 @@ static enum alx_code make_staging(struct staging_file *staging_file,
                                   const struct staging_options *options, struct alx_error *err)
 {
     struct store *store = staging_file->store;
-    mode_t mode = options->shared ? 0666 : MODE_SAVED;
+    mode_t mode = options->shared ? 0666 : MODE_PERSISTED;
     const char *note = options->note;
 
     staging_file->shared = options->shared;
@@ -244,7 +244,7 @@ const char *staging_path(const struct staging_file *staging_file)
     return staging_file->path;
 }
 
-void store_tell_writing(struct store *store)
+void store_report_writing(struct store *store)
 {
     uint64_t now_ms = clock_mono_ms(store->clock);
     size_t cursor = 0;
@@ -254,10 +254,10 @@ void store_tell_writing(struct store *store)
     while (map_next(&store->writing, &cursor, &slot)) {
         struct staging_file *staging_file = slot.value;
 
-        if (!staging_file->told && id_is_file(staging_file->id) && staging_file->fd >= 0 &&
+        if (!staging_file->reported && id_is_file(staging_file->id) && staging_file->fd >= 0 &&
             clock_elapsed(now_ms, staging_file->since_ms) >= REPORT_AFTER_MS &&
             store->observer.block_added != NULL) {
-            staging_file->told = true;
+            staging_file->reported = true;
             store->observer.block_added(store->observer.context, writer_block(staging_file),
                                         staging_file->dir);
         }
@@ -265,7 +265,7 @@ void store_tell_writing(struct store *store)
     store_unlock(store);
 }
 
-void staging_for_each_told_locked(struct store *store, store_block_fn visit, void *context)
+void staging_for_each_reported_locked(struct store *store, store_block_fn visit, void *context)
 {
     size_t cursor = 0;
     struct map_slot slot;
@@ -274,7 +274,7 @@ void staging_for_each_told_locked(struct store *store, store_block_fn visit, voi
     while (more && map_next(&store->writing, &cursor, &slot)) {
         const struct staging_file *staging_file = slot.value;
 
-        more = !staging_file->told || visit(context, writer_block(staging_file), staging_file->dir);
+        more = !staging_file->reported || visit(context, writer_block(staging_file), staging_file->dir);
     }
 }
 
@@ -315,7 +315,7 @@ static enum alx_code copy_staging(const struct staging_file *from, struct stagin
 {
     const struct staging_options options = {0};
     char note[STAGING_NOTE_BYTES];
-    bool noted = left_note(from, note);
+    bool noted = staging_get_note(from, note);
     struct stat status;
     enum alx_code code = make_staging(copy, &options, err);
 
@@ -360,7 +360,7 @@ enum alx_code staging_move(struct staging_file *staging_file, uint64_t more_byte
 
     store_lock(store);
     possible = more_bytes <= LIMIT_FILE_BYTES && staging_file->older == NULL &&
-               room_exists_locked(store, bytes);
+               space_exists_locked(store, bytes);
     store_unlock(store);
     if (!possible) {
         return too_large(staging_file, more_bytes, err);
@@ -470,7 +470,7 @@ static enum alx_code adjust_reservation(struct staging_file *staging_file,
         space -= space < staging_file->older->used_bytes ? space : staging_file->older->used_bytes;
     }
     if (space <= staging_file->reserved_bytes) {
-        room_give_locked(store, staging_file->dir, staging_file->reserved_bytes - space);
+        space_release_locked(store, staging_file->dir, staging_file->reserved_bytes - space);
         staging_file->reserved_bytes = space;
     }
     store_unlock(store);
@@ -577,7 +577,7 @@ static enum alx_code adopt_locked(struct staging_file *staging_file, struct cach
     file->length_exact = commit->facts.length_bytes != STORE_LENGTH_UNKNOWN;
     file->withheld = commit->withhold;
     file->unpunched = staging_file->read_incomplete;
-    file->lent = commit->withhold;
+    file->writer_open = commit->withhold;
     claim_begin_locked(file, 0, file->page_count, claim); /* until it is renamed */
     if (commit->unpersisted) {
         file_set_unpersisted_locked(file, true);
@@ -604,7 +604,7 @@ static enum alx_code rename_and_publish(struct staging_file *staging_file, struc
     }
     staging_file->path[0] = '\0';
     if (staging_file->shared) {
-        (void)chmod(path, MODE_SAVED);
+        (void)chmod(path, MODE_PERSISTED);
     }
     grown = fstat(staging_file->fd, &status) == 0 && (uint64_t)status.st_size > file->length_bytes;
     store_lock(file->store);

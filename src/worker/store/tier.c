@@ -383,7 +383,7 @@ static void revert_if_invalid(struct conf *conf, unsigned level, const char *key
     }
 }
 
-void tiers_take_back_wrong_quotas(struct conf *conf)
+void tiers_revert_invalid_quotas(struct conf *conf)
 {
     char key[KEY_BYTES];
 

@@ -52,11 +52,11 @@ struct tier_dir {
     uint64_t limit_bytes;     /* the quota, or less if the disk filled up earlier */
     uint64_t transient_bytes; /* part of used_bytes: transient files (store_admit.c) */
     uint64_t idle_bytes;      /* not in used_bytes: idle block files (store_share.c) */
-    uint64_t ahead_bytes;     /* headroom for new files; 0 if space was never short */
+    uint64_t headroom_bytes;     /* headroom for new files; 0 if space was never short */
     uint64_t wanted_bytes;    /* a refused reservation, for the evictor to free */
     uint64_t retry_ms;        /* nothing was evictable; do not retry before this time */
     uint64_t demote_bytes;    /* free space that the mover should reach by demoting */
-    bool demoted_in_vain;     /* the mover could not reach it */
+    bool demote_failed;     /* the mover could not reach it */
     bool lost;                /* failed: no longer read or written */
     uint64_t full_until_ms;   /* the disk was full; accept nothing new before this time */
     struct index *index;      /* set by the store */
@@ -99,7 +99,7 @@ ALX_MUST_USE enum alx_code tier_read_quotas(const struct conf *conf, unsigned le
                                             struct alx_error *err);
 /* Drop quotas set by `fsadmin updateConf` that are invalid on this host, with a warning. Call
  * before tiers_open(): a worker that fails to start could not receive corrected ones. */
-void tiers_take_back_wrong_quotas(struct conf *conf);
+void tiers_revert_invalid_quotas(struct conf *conf);
 
 /* Remove everything in the data folders (`alluxio formatWorker`). */
 ALX_MUST_USE enum alx_code tiers_format(const struct conf *conf, struct alx_error *err);

@@ -25,7 +25,7 @@ static enum alx_code cache_from_ufs(struct worker *worker, struct cache_task *ta
         .ufs_path = ufs_path,
         .mount_id = mount_id,
     };
-    uint64_t until_ms = clock_mono_ms(clock_real()) + task->room_wait_ms;
+    uint64_t until_ms = clock_mono_ms(clock_real()) + task->space_wait_ms;
     struct cache_file *file = NULL;
     struct fetch_source *source;
     enum alx_code code;

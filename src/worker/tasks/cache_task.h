@@ -14,8 +14,8 @@ struct cache_task {
     /* The source and UFS path come from a user, so both are verified with the master. */
     bool untrusted;
     bool wanted;           /* explicitly requested, not a side effect of a read */
-    bool doubled;          /* cache it only in spare space; see store_double() */
-    uint32_t room_wait_ms; /* how long to wait for the evictor */
+    bool doubled;          /* cache it only in spare space; see store_mark_duplicate() */
+    uint32_t space_wait_ms; /* how long to wait for the evictor */
     uint64_t cached_bytes; /* out: bytes fetched */
 };
 

@@ -132,7 +132,7 @@ static enum alx_code run_batch(struct worker *worker, int64_t *ids, size_t count
     if (code == ALX_OK) {
         const Alluxd__Posix__FindPersistedPResponse *reply = (const void *)message;
 
-        store_set_saved(worker->store, reply->file_ids, reply->n_file_ids);
+        store_set_persisted(worker->store, reply->file_ids, reply->n_file_ids);
         for (size_t i = 0; i < reply->n_unpersisted; i++) {
             count_file(round, reply->unpersisted[i]);
         }

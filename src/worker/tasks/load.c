@@ -20,7 +20,7 @@ static void release_piece(struct load_piece *piece, const struct alx_error *erro
     struct alx_error ignored; /* a later read reports it */
     int fd;
 
-    if (load->ahead &&
+    if (load->prefetch &&
         error == NULL) { /* open it for the fast path, store_open_complete_handle() */
         (void)!cache_file_fd(piece->file, &fd, &ignored);
     }
@@ -37,8 +37,8 @@ static void end_piece(struct load_piece *piece, const struct alx_error *error)
 
 static bool may_wait(struct load *load)
 {
-    return !load->ahead && !load->is_over(load) &&
-           clock_mono_ms(clock_real()) < load->room_until_ms;
+    return !load->prefetch && !load->is_over(load) &&
+           clock_mono_ms(clock_real()) < load->space_until_ms;
 }
 
 /* Return false if the file alone fills its directory, so that eviction cannot help. */
@@ -187,7 +187,7 @@ static enum alx_code open_piece(struct load_piece *piece, struct alx_error *err)
                         facts->length_bytes);
     }
     /* Pieces in flight have not reserved their space yet, and several prefetches run at once. */
-    if (load->ahead && !store_has_spare(store, piece->length_bytes + load->coming_bytes / 2)) {
+    if (load->prefetch && !store_has_spare(store, piece->length_bytes + load->coming_bytes / 2)) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "no spare space for file %" PRIu64,
                         facts->file_id);
     }
@@ -199,8 +199,8 @@ static enum alx_code open_piece(struct load_piece *piece, struct alx_error *err)
     if (store_obtain(store, facts, &piece->file, err) != ALX_OK) {
         return err->code;
     }
-    if (load->ahead) {
-        store_foresee(piece->file);
+    if (load->prefetch) {
+        store_mark_prefetched(piece->file);
     } else {
         fetch_source_is_for_load(piece->source);
         store_want(piece->file);
@@ -245,7 +245,7 @@ static void begin_pieces(struct pool_job *job)
     struct load *load = container_of(job, struct load, job);
 
     load->began_ms = clock_mono_ms(clock_real());
-    load->room_until_ms = load->began_ms + worker_space_wait_ms(load->worker);
+    load->space_until_ms = load->began_ms + worker_space_wait_ms(load->worker);
     atomic_store(&load->running, load->count + 1);
     for (size_t i = 0; i < load->count; i++) {
         load->pieces[i].load = load;

@@ -35,7 +35,7 @@ struct load {
     uint64_t bandwidth_bytes; /* per second; 0: no limit */
     /* A prefetch: never evict or wait, and fail a piece with RESOURCE_EXHAUSTED if there is no
      * spare space. Otherwise the files bypass admission control. */
-    bool ahead;
+    bool prefetch;
     /* Return true to cancel. Pieces not yet started fail with CANCELLED. */
     bool (*is_over)(struct load *load);
     /* Called once per piece, unless the mount lookup fails. @error is NULL if the piece is
@@ -46,7 +46,7 @@ struct load {
     /* Private. */
     struct pool_job job;
     struct pool *pool;      /* the mount's pool */
-    uint64_t room_until_ms; /* monotonic deadline for waiting on the evictor */
+    uint64_t space_until_ms; /* monotonic deadline for waiting on the evictor */
     uint64_t began_ms;      /* monotonic */
     uint64_t paced_bytes;   /* requested from the UFS since @began_ms */
     uint64_t coming_bytes;  /* of the pieces started asynchronously */

@@ -70,7 +70,7 @@ static enum alx_code refresh_path(struct ufs_file *file, struct ufs **ufs, struc
     struct file_info info;
     enum alx_code code;
 
-    if (!file->completes || ufs_abilities(*ufs)->renames) {
+    if (!file->completes || ufs_capabilities(*ufs)->renames) {
         return ALX_OK;
     }
     code = master_client_file_info(file->worker->master, file->file_id, true, &info, err);

@@ -216,7 +216,7 @@ static bool receive_bytes(struct sink *sink, uint64_t at, const void *data, size
 static void commit_async_read(struct pool_job *job)
 {
     struct run *run = container_of(job, struct run, job);
-    struct inflight_limit *inflight_limit = mount_flight(run->source->mount);
+    struct inflight_limit *inflight_limit = mount_inflight_limit(run->source->mount);
     struct alx_error *err = &run->read.error;
     uint64_t bytes = run->pass.bytes;
     uint32_t done = 0;
@@ -295,7 +295,7 @@ static enum alx_code start_async_read(struct run *run, struct ufs_reader *reader
         .done = on_async_read_done,
     };
     run->pass = (struct inflight_limit_pass){.bytes = bytes, .begin = begin_read};
-    inflight_limit_enter(mount_flight(run->source->mount), &run->pass);
+    inflight_limit_enter(mount_inflight_limit(run->source->mount), &run->pass);
     return ALX_OK;
 }
 
@@ -306,7 +306,7 @@ static void run_fill(struct pool_job *job)
     struct alx_error err = {0};
     enum alx_code code = fetch_source_open(run->source, &reader, &err);
 
-    if (code == ALX_OK && mount_flight(run->source->mount) != NULL) {
+    if (code == ALX_OK && mount_inflight_limit(run->source->mount) != NULL) {
         code = start_async_read(run, reader, &err);
         if (code == ALX_OK) {
             return;
@@ -395,7 +395,7 @@ static struct run *claim_run(struct fetcher *fetcher, struct cache_file *file,
 uint64_t fetch_readahead_bytes(struct fetch_source *source, uint64_t read_bytes)
 {
     struct mount *mount = source != NULL ? fetch_source_mount_if_known(source) : NULL;
-    struct inflight_limit *inflight_limit = mount != NULL ? mount_flight(mount) : NULL;
+    struct inflight_limit *inflight_limit = mount != NULL ? mount_inflight_limit(mount) : NULL;
     uint64_t most = inflight_limit != NULL ? inflight_limit->bytes_max / 2 : 0;
     uint64_t bytes = read_bytes < most ? read_bytes : most;
 
@@ -581,7 +581,7 @@ bool fetch_run_inline(struct fetcher *fetcher, struct cache_file *file, struct f
     struct mount *mount = fetch_source_mount_if_known(source);
     struct ufs_reader *reader;
 
-    if ((mount != NULL && mount_flight(mount) != NULL) ||
+    if ((mount != NULL && mount_inflight_limit(mount) != NULL) ||
         !store_claim(file, PAGE_ABSENT, 0, UINT32_MAX, &run.claim)) {
         return false;
     }

@@ -141,7 +141,7 @@ static enum alx_code confirm_identity(struct fetch_source *source, struct cache_
      * another worker. */
     if (code == ALX_OK && info.completed && info.persisted && info.content_hash != 0 &&
         info.content_hash != identity->content_hash) {
-        code = master_client_compare_file(master, file_id, &info, err);
+        code = master_client_sync_file(master, file_id, &info, err);
     }
     if (code == ALX_OK) {
         same = info.ufs_path[0] != '\0' ? strcmp(info.ufs_path, source->ufs_path) == 0

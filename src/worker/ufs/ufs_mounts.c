@@ -153,7 +153,7 @@ static enum alx_code new_mount(const struct mounts *mounts, int64_t mount_id,
 {
     struct mount *mount = calloc(1, sizeof(*mount));
     struct mount_info taken = *info;
-    const struct ufs_abilities *can = ufs_abilities_of_uri(info->uri);
+    const struct ufs_capabilities *can = ufs_capabilities_of_uri(info->uri);
     char name[24];
     enum alx_code code;
 
@@ -315,7 +315,7 @@ struct pool *mount_pool(const struct mount *mount)
     return mount->pool;
 }
 
-struct inflight_limit *mount_flight(struct mount *mount)
+struct inflight_limit *mount_inflight_limit(struct mount *mount)
 {
     return mount->is_async ? &mount->inflight_limit : NULL;
 }

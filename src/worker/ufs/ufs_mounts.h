@@ -21,7 +21,7 @@ typedef enum alx_code (*mount_lookup_fn)(void *context, int64_t mount_id, struct
                                          struct alx_error *err);
 
 struct mounts_limits {
-    uint64_t flight_bytes_max; /* limit of each mount_flight() */
+    uint64_t flight_bytes_max; /* limit of each mount_inflight_limit() */
     uint32_t trust_ms;         /* TTL of a lookup; extended if the master is unavailable */
 };
 ALX_MUST_USE enum alx_code mounts_new(mount_lookup_fn lookup, void *context,
@@ -51,7 +51,7 @@ ALX_MUST_USE enum alx_code mount_open_ufs(struct mount *mount, struct ufs **out_
                                           struct alx_error *err);
 struct pool *mount_pool(const struct mount *mount);
 /* Return the limiter for ufs_read_start(), or NULL if this UFS is read on pool threads. */
-struct inflight_limit *mount_flight(struct mount *mount);
+struct inflight_limit *mount_inflight_limit(struct mount *mount);
 /* Count bytes in Worker.BytesReadPerUfs and Worker.BytesWrittenPerUfs, with Alluxio's tag. */
 void mount_count_read(const struct mount *mount, uint64_t bytes);
 void mount_count_written(const struct mount *mount, uint64_t bytes);

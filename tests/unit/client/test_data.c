@@ -533,7 +533,7 @@ static void what_a_worker_did_not_hear_is_not_safe(void **state)
     (void)state;
     assert_ok(alx_file_create(fixture.fs, "/new", &options, &file, &err), err);
     assert_ok(alx_file_write(file, "new", 3, &err), err);
-    assert_ok(alx_file_tell(file, &err), err);
+    assert_ok(alx_file_publish(file, &err), err);
     atomic_store(&fixture.trouble->handles_silent, true);
     assert_ok(
         conf_set(conf, "alluxio.user.rpc.retry.max.duration", "100ms", CONF_SOURCE_RUNTIME, &err),
@@ -1030,17 +1030,17 @@ static void check_noticed(const struct fake_options *options)
     fixture = fixture_start(&patient);
     assert_ok(fs_begin(fixture.fs, &deadline, &err), err);
     assert_ok(workers_pick(fixture.fs->workers, &deadline, WORKER_POLICY_LOCAL_FIRST,
-                           &(struct worker_ask){0}, &worker, &err),
+                           &(struct worker_query){0}, &worker, &err),
               err);
     workers_failed(fixture.fs->workers, worker, &refused);
     do {
         err = refused;
-    } while (!workers_are_away(fixture.fs->workers, &err));
+    } while (!workers_are_unavailable(fixture.fs->workers, &err));
     assert_ok(alx_file_create(fixture.fs, "/f", &create, &file, &err), err);
     assert_ok(alx_file_write(file, "abc", 3, &err), err);
     assert_ok(alx_file_close(file, &err), err);
     err = refused;
-    assert_false(workers_are_away(fixture.fs->workers, &err));
+    assert_false(workers_are_unavailable(fixture.fs->workers, &err));
     fixture_stop(&fixture);
 }
 

@@ -1594,7 +1594,7 @@ static void files_are_fetched_ahead_while_there_is_room_to_spare(void **state)
 
     (void)state;
     begin(&fixture, "128MB");
-    foreseen = metric_value(fixture.worker->metrics.handles_foreseen);
+    foreseen = metric_value(fixture.worker->metrics.handles_prefetched);
     socket_fd = cache_handle_connect(&fixture);
     files[0] = add_persisted(&fixture, 4, "gone", 1000);
     files[1] = add_persisted(&fixture, 7, "line\nfeed", 1000);
@@ -1613,7 +1613,7 @@ static void files_are_fetched_ahead_while_there_is_room_to_spare(void **state)
         (void)close(leased.fds[0]);
     }
     assert_int_equal(ask(socket_fd, bad, "no file").reply.code, ALX_INVALID_ARGUMENT);
-    assert_int_equal(metric_value(fixture.worker->metrics.handles_foreseen), foreseen + 1);
+    assert_int_equal(metric_value(fixture.worker->metrics.handles_prefetched), foreseen + 1);
     (void)close(socket_fd);
     end(&fixture);
 }

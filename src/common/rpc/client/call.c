@@ -76,7 +76,7 @@ enum alx_code deadline_sleep(const struct deadline *deadline, uint32_t ms, struc
     return code;
 }
 
-enum alx_code budget_lock(const struct deadline *deadline, pthread_mutex_t *lock,
+enum alx_code deadline_lock(const struct deadline *deadline, pthread_mutex_t *lock,
                           struct alx_error *err)
 {
     for (;;) {
@@ -127,20 +127,20 @@ uint32_t backoff_next_ms(struct backoff *backoff)
     return ms;
 }
 
-bool backoff_store_is_away(struct backoff *backoff, const struct alx_error *err,
+bool backoff_ufs_is_unavailable(struct backoff *backoff, const struct alx_error *err,
                            int64_t patience_ms)
 {
     uint64_t now_ns = clock_mono_ns(clock_real());
 
     if (!alx_error_is_ufs(err)) {
-        backoff->store_ns = 0;
+        backoff->ufs_since_ns = 0;
         return false;
     }
-    if (backoff->store_ns == 0) {
-        backoff->store_ns = backoff->begun_ns;
+    if (backoff->ufs_since_ns == 0) {
+        backoff->ufs_since_ns = backoff->begun_ns;
     }
     return err->posix == ALX_ERRNO_UFS_UNAVAILABLE ||
-           (int64_t)(clock_elapsed(now_ns, backoff->store_ns) / 1000000u) >= patience_ms;
+           (int64_t)(clock_elapsed(now_ns, backoff->ufs_since_ns) / 1000000u) >= patience_ms;
 }
 
 /* Where and how to unpack the reply. */
@@ -317,7 +317,7 @@ out:
 
 static _Atomic uint64_t slow_ns;
 
-void call_log_slower(uint64_t ms)
+void call_set_slow_threshold(uint64_t ms)
 {
     atomic_store(&slow_ns, ms * 1000000u);
 }

@@ -30,7 +30,7 @@ ALX_MUST_USE enum alx_code deadline_sleep(const struct deadline *deadline, uint3
 
 /* Acquire @lock, whose holder may wait for a server beyond our deadline. Fails like
  * deadline_check(), without the lock. */
-ALX_MUST_USE enum alx_code budget_lock(const struct deadline *deadline, pthread_mutex_t *lock,
+ALX_MUST_USE enum alx_code deadline_lock(const struct deadline *deadline, pthread_mutex_t *lock,
                                        struct alx_error *err);
 
 /* Exponential backoff from base to max, with 50% jitter so that clients that lost a server together
@@ -39,13 +39,13 @@ struct backoff {
     uint32_t next_ms, max_ms;
     unsigned attempts; /* begun so far */
     uint64_t begun_ns; /* start of the latest attempt */
-    uint64_t store_ns; /* since when the errors come from the UFS; 0: they do not */
+    uint64_t ufs_since_ns; /* since when the errors come from the UFS; 0: they do not */
 };
 void backoff_init(struct backoff *backoff, int64_t base_ms, int64_t max_ms);
 uint32_t backoff_next_ms(struct backoff *backoff);
 /* After a failed attempt, return true if retrying should stop because the UFS is unavailable. That
  * is so once @patience_ms have passed since the start of the first attempt that reported it. */
-bool backoff_store_is_away(struct backoff *backoff, const struct alx_error *err,
+bool backoff_ufs_is_unavailable(struct backoff *backoff, const struct alx_error *err,
                            int64_t patience_ms);
 
 /* Hooks that check the server while a reply is outstanding. */
@@ -88,12 +88,12 @@ ALX_MUST_USE enum alx_code call_send_message(struct rpc_stream *stream,
                                              struct alx_error *err);
 
 /* Record the wait for a call of @path that began at @began_ns (trace.h), and log it if it exceeds
- * the call_log_slower() threshold. */
+ * the call_set_slow_threshold() threshold. */
 void call_waited(enum trace_wait wait, const char *path, uint64_t began_ns);
 /* Only log, for a call whose waits were recorded separately. */
 void call_log_slow(const char *path, uint64_t began_ns);
 /* Set the process-wide threshold for logging slow calls; 0 disables it. */
-void call_log_slower(uint64_t ms);
+void call_set_slow_threshold(uint64_t ms);
 
 /* Return true if the call ended because its caller was interrupted. It must not be retried. */
 bool error_is_interrupt(const struct alx_error *err);

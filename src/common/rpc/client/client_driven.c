@@ -76,7 +76,7 @@ static struct driven *driven_new(struct rpc_channel *channel, unsigned epoch, co
     wheel_timer_init(&driven->limit, limit_passed);
     driven->pool = &channel->driven;
     driven->epoch = epoch;
-    driven->channel = channel_new_beside(channel, &driven->cl, host);
+    driven->channel = channel_new_sibling(channel, &driven->cl, host);
     if (driven->channel == NULL) {
         client_loop_close(&driven->cl);
         free(driven);

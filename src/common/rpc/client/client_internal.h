@@ -163,7 +163,7 @@ struct rpc_channel {
 
 /* Create a channel to the same server with its own connection on @cl. @host is numeric. Returns
  * NULL if out of memory. */
-struct rpc_channel *channel_new_beside(const struct rpc_channel *channel, struct client_loop *cl,
+struct rpc_channel *channel_new_sibling(const struct rpc_channel *channel, struct client_loop *cl,
                                        const char *host);
 /* Queue a new call: submit it, now or when connected and authenticated. */
 void channel_start(struct rpc_channel *channel, struct call *call);

@@ -27,7 +27,7 @@ static bool parse_members(const Alluxd__Master__GetMasterReply *wire, struct kno
             out->count++;
         }
     }
-    return copy_name(out->told_by, wire->address);
+    return copy_name(out->reported_by, wire->address);
 }
 
 bool known_masters_read(struct rpc_bytes reply, struct known_masters *out)
@@ -42,7 +42,7 @@ bool known_masters_read(struct rpc_bytes reply, struct known_masters *out)
     return good;
 }
 
-enum alx_code known_masters_ask(struct rpc_channel *channel, uint32_t timeout_ms,
+enum alx_code known_masters_fetch(struct rpc_channel *channel, uint32_t timeout_ms,
                                 struct known_masters *out, struct alx_error *err)
 {
     const Alluxd__Master__GetMasterRequest request = ALLUXD__MASTER__GET_MASTER_REQUEST__INIT;

@@ -16,7 +16,7 @@ struct known_master {
     bool leader;
 };
 struct known_masters {
-    char told_by[KNOWN_MASTER_BYTES]; /* name of the master that replied */
+    char reported_by[KNOWN_MASTER_BYTES]; /* name of the master that replied */
     size_t members;                   /* size of its cluster */
     uint64_t last_index;              /* last index of its log */
     size_t count;
@@ -28,7 +28,7 @@ struct known_masters {
 ALX_MUST_USE bool known_masters_read(struct rpc_bytes reply, struct known_masters *out);
 /* Query one master synchronously. Returns the call's error; UNIMPLEMENTED from an Alluxio
  * master. */
-ALX_MUST_USE enum alx_code known_masters_ask(struct rpc_channel *channel, uint32_t timeout_ms,
+ALX_MUST_USE enum alx_code known_masters_fetch(struct rpc_channel *channel, uint32_t timeout_ms,
                                              struct known_masters *out, struct alx_error *err);
 
 #endif

@@ -369,7 +369,7 @@ static int choose_leader(const struct master_link *link, const struct search *se
     }
     for (int i = 0; i < (int)CONF_MASTERS_MAX; i++) {
         if ((search->all >> i & 1) != 0 &&
-            known_masters_ask(link->ends[i].channel, WATCH_MS, &known, &ignored) == ALX_OK &&
+            known_masters_fetch(link->ends[i].channel, WATCH_MS, &known, &ignored) == ALX_OK &&
             (known.members > best.members ||
              (known.members == best.members && known.last_index > best.last_index))) {
             best = known;
@@ -418,7 +418,7 @@ static enum alx_code find_leader(struct master_link *link, const struct deadline
     int leader = atomic_load(&link->leader);
 
     if (leader == NO_LEADER) {
-        enum alx_code code = budget_lock(deadline, &link->find_lock, err);
+        enum alx_code code = deadline_lock(deadline, &link->find_lock, err);
 
         if (code != ALX_OK) {
             return error_is_interrupt(err)
@@ -493,7 +493,7 @@ static bool wait_and_retry(struct master_link *link, const struct deadline *dead
                            struct backoff *backoff, enum alx_code *code, struct alx_error *err)
 {
     if (*code == ALX_OK || !master_should_retry(err) ||
-        backoff_store_is_away(backoff, err,
+        backoff_ufs_is_unavailable(backoff, err,
                               conf_ms(link->conf, CONF_ALLUXD_USER_UFS_RETRY_MAX_DURATION))) {
         return false;
     }

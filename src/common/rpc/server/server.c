@@ -301,7 +301,7 @@ static bool wait_empty(struct rpc_server *server, uint64_t timeout_ms)
     return empty;
 }
 
-void rpc_server_leave(struct rpc_server *server)
+void rpc_server_drain(struct rpc_server *server)
 {
     if (server->leaving) {
         return;
@@ -319,10 +319,10 @@ void rpc_server_stop(struct rpc_server *server, uint32_t grace_ms)
         return;
     }
     server->stopped = true;
-    rpc_server_leave(server);
+    rpc_server_drain(server);
     if (!wait_empty(server, grace_ms)) {
         for (unsigned i = 0; i < server->loops_started; i++) {
-            server_loop_cut(&server->loops[i]);
+            server_loop_force_close(&server->loops[i]);
         }
         (void)wait_empty(server, UINT64_MAX); /* no timeout */
     }

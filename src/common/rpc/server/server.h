@@ -36,7 +36,7 @@ struct rpc_server_check {
 };
 
 #define RPC_METHOD_MANUAL_WINDOW 2u /* the handler credits the window with rpc_call_consume() */
-#define RPC_METHOD_WAITS 4u         /* long poll: never logged as slow */
+#define RPC_METHOD_LONG_POLL 4u         /* long poll: never logged as slow */
 #define RPC_METHOD_LOWER_CASE 8u    /* as in Alluxio's metric "Master.blockHeartbeat" */
 
 /* One method. The table is static; unused callbacks are NULL. A unary method sets on_unary alone;
@@ -102,7 +102,7 @@ void rpc_server_set_unavailable(struct rpc_server *server, const char *reason,
 bool rpc_call_is_exception(const struct rpc_call *call);
 
 /* Stop accepting connections and calls, so that peers go elsewhere. Running calls continue. */
-void rpc_server_leave(struct rpc_server *server);
+void rpc_server_drain(struct rpc_server *server);
 /* Likewise, then wait up to @grace_ms for running calls, cancel the rest, and close. */
 void rpc_server_stop(struct rpc_server *server, uint32_t grace_ms);
 /* After stop. NULL is a no-op. */
@@ -134,7 +134,7 @@ bool rpc_call_abandoned(const struct rpc_call *call);
 
 /* Set the call's subject, such as a path, for the slow call log. Borrowed until the call ends; may
  * be NULL. */
-void rpc_call_set_about(struct rpc_call *call, const char *about);
+void rpc_call_set_subject(struct rpc_call *call, const char *about);
 /* Add this thread's wait times to the call (trace.h) before handing it to another thread. Finishing
  * a call does this implicitly. */
 void rpc_call_keep_waits(struct rpc_call *call);

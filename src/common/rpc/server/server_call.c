@@ -480,7 +480,7 @@ static bool is_slow(const struct rpc_call *call, uint64_t took_ns)
     const struct rpc_method *method = call->method->method;
     uint64_t slow_ns = call->loop->server->options.slow_ms * UINT64_C(1000000);
 
-    if (slow_ns == 0 || took_ns < slow_ns || (method->flags & RPC_METHOD_WAITS) != 0) {
+    if (slow_ns == 0 || took_ns < slow_ns || (method->flags & RPC_METHOD_LONG_POLL) != 0) {
         return false;
     }
     return method->on_unary != NULL || trace_sum_waits(&call->waits) >= slow_ns;

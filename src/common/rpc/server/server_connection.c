@@ -338,7 +338,7 @@ static bool write_wire(struct server_connection *connection, struct server_wire 
             return false;
         }
         break;
-    case SERVER_WIRE_CUT:
+    case SERVER_WIRE_TRUNCATED:
         LOG_ERROR("event=cache_file_truncated peer=%s action=close_connection", connection->peer);
         break;
     case SERVER_WIRE_LOST:

@@ -319,7 +319,7 @@ bool rpc_call_abandoned(const struct rpc_call *call)
     return call->connection->closed || (poll(&peer, 1, 0) == 1 && peer.revents != 0);
 }
 
-void rpc_call_set_about(struct rpc_call *call, const char *about)
+void rpc_call_set_subject(struct rpc_call *call, const char *about)
 {
     call->about = about;
 }

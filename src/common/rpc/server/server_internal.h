@@ -93,7 +93,7 @@ enum alx_code server_loop_start(struct rpc_server *server, struct server_loop *l
                                 struct alx_error *err);
 /* Asynchronous steps of stopping; each loop reports by server_loop_empty(). */
 void server_loop_begin_stop(struct server_loop *loop);
-void server_loop_cut(struct server_loop *loop);
+void server_loop_force_close(struct server_loop *loop);
 void server_loop_close(struct server_loop *loop); /* waits, joins, frees */
 /* Call after freeing a connection or call. Notifies the server if the loop is stopping and
  * empty. */
@@ -241,7 +241,7 @@ struct rpc_call {
     /* Request id and wait times: trace.h. */
     uint64_t trace;
     struct trace_waits waits;
-    const char *about; /* rpc_call_set_about() */
+    const char *about; /* rpc_call_set_subject() */
 
     /* The response. */
     bool response_open; /* HEADERS with a data source were submitted */

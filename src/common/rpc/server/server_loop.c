@@ -259,7 +259,7 @@ void server_loop_begin_stop(struct server_loop *loop)
     loop_post(loop->loop, &loop->stop_task);
 }
 
-void server_loop_cut(struct server_loop *loop)
+void server_loop_force_close(struct server_loop *loop)
 {
     loop_post(loop->loop, &loop->cut_task);
 }

@@ -383,12 +383,12 @@ enum server_wire_result server_wire_write(struct server_wire *wire, int socket)
         if (sent > 0) {
             advance_wire(wire, (size_t)sent);
         } else if (sent == 0) {
-            return SERVER_WIRE_CUT;
+            return SERVER_WIRE_TRUNCATED;
         } else if (errno == EAGAIN) {
             return SERVER_WIRE_BLOCKED;
         } else if (errno != EINTR) {
             /* Treat a disk error in sendfile() like a truncated file. */
-            return file && errno != EPIPE && errno != ECONNRESET ? SERVER_WIRE_CUT
+            return file && errno != EPIPE && errno != ECONNRESET ? SERVER_WIRE_TRUNCATED
                                                                  : SERVER_WIRE_LOST;
         }
     }

@@ -105,7 +105,7 @@ enum server_wire_result {
     SERVER_WIRE_DONE,    /* empty again */
     SERVER_WIRE_BLOCKED, /* the socket is full */
     SERVER_WIRE_LOST,    /* the peer is gone */
-    SERVER_WIRE_CUT,     /* a file was truncated while its frame was being sent */
+    SERVER_WIRE_TRUNCATED,     /* a file was truncated while its frame was being sent */
 };
 /* Write as much as the socket takes. @socket is non-blocking. */
 enum server_wire_result server_wire_write(struct server_wire *wire, int socket);

@@ -89,7 +89,7 @@ enum alx_code cephfs_change(const struct ufs_attributes *attributes, struct ceph
         change.mask |= CEPHFS_SET_MODE;
         change.to.stx_mode = (uint16_t)(attributes->mode & (owned ? 07777 : 01777));
     }
-    if (attributes->mtime_ns != UFS_TIME_LEAVE) {
+    if (attributes->mtime_ns != UFS_TIME_UNCHANGED) {
         change.mask |= CEPHFS_SET_MTIME;
         change.to.stx_mtime = times_to_timespec(attributes->mtime_ns);
     }
@@ -317,7 +317,7 @@ static bool is_hidden(const char *name)
 static int next_entry(struct cephfs_connection *connection, struct ceph_dir_result *directory,
                       struct dirent *entry, struct Inode **out_inode)
 {
-    struct ceph_statx status; /* may be stale; see cephfs_look() */
+    struct ceph_statx status; /* may be stale; see cephfs_getattr() */
     int result = -ENOENT;
 
     for (unsigned i = 0; i < VANISHED_MAX && result == -ENOENT; i++) {
@@ -351,7 +351,7 @@ static int add_entry(struct cephfs_connection *connection, struct batch *batch, 
 {
     struct listed *to = &batch->entries[batch->count];
     char *link = batch->links + batch->links_bytes;
-    int result = cephfs_look(connection, inode, &to->status);
+    int result = cephfs_getattr(connection, inode, &to->status);
 
     to->link = NULL;
     if (result == 0 && S_ISLNK(to->status.stx_mode)) {
@@ -375,7 +375,7 @@ static void sweep_old(const struct cephfs_operation *operation, struct Inode *di
     struct ceph_statx status;
 
     if (operation->leftovers_ns > 0 && cephfs_is_temporary(name) &&
-        cephfs_look(connection, inode, &status) == 0 &&
+        cephfs_getattr(connection, inode, &status) == 0 &&
         times_from_timespec(&status.stx_ctime) < operation->leftovers_ns) {
         (void)connection->ceph->ll_unlink(connection->mount, directory, name, connection->user);
     }
@@ -604,7 +604,7 @@ static int run_remove(struct cephfs_operation *operation)
     } else {
         result = ceph->ll_unlink(mount, parent, name, connection->user);
     }
-    if (result == 0 && operation->lasting) {
+    if (result == 0 && operation->durable) {
         result = cephfs_sync(connection, parent);
     }
     cephfs_put(connection, parent);
@@ -612,12 +612,12 @@ static int run_remove(struct cephfs_operation *operation)
 }
 
 static enum alx_code cephfs_remove(struct ufs *base, const char *path, enum ufs_type type,
-                                   bool lasting, struct alx_error *err)
+                                   bool durable, struct alx_error *err)
 {
     return cephfs_operate(
         cephfs_of(base),
         &(struct cephfs_operation){
-            .run = run_remove, .verb = "deleting", .path = path, .type = type, .lasting = lasting},
+            .run = run_remove, .verb = "deleting", .path = path, .type = type, .durable = durable},
         NULL, err);
 }
 

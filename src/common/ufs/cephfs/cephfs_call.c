@@ -20,17 +20,17 @@ static void make_pool(void)
 static void run_job(struct pool_job *job)
 {
     struct cephfs_call *call = container_of(job, struct cephfs_call, job);
-    bool given_up;
+    bool abandoned;
 
     call->run(call);
     (void)pthread_mutex_lock(&lock);
     call->ended = true;
-    given_up = call->given_up;
-    if (!given_up) {
+    abandoned = call->abandoned;
+    if (!abandoned) {
         (void)pthread_cond_signal(&call->ended_cond);
     }
     (void)pthread_mutex_unlock(&lock);
-    if (given_up) {
+    if (abandoned) {
         (void)pthread_cond_destroy(&call->ended_cond);
         call->free(call);
     }
@@ -45,7 +45,7 @@ bool cephfs_call_run(struct cephfs_call *call, uint64_t timeout_ms)
     (void)pthread_once(&once, make_pool);
     (void)pthread_cond_init(&call->ended_cond, NULL); /* cannot fail with default attributes */
     call->ended = false;
-    call->given_up = timeout_ms == 0;
+    call->abandoned = timeout_ms == 0;
     call->job.run = run_job;
     if (pool == NULL || pool_submit(pool, &call->job, NULL) != ALX_OK) {
         (void)pthread_cond_destroy(&call->ended_cond);
@@ -59,7 +59,7 @@ bool cephfs_call_run(struct cephfs_call *call, uint64_t timeout_ms)
     while (!call->ended && cond_wait_until(&call->ended_cond, &lock, deadline_ns)) {
     }
     ended = call->ended;
-    call->given_up = !ended;
+    call->abandoned = !ended;
     (void)pthread_mutex_unlock(&lock);
     if (ended) {
         (void)pthread_cond_destroy(&call->ended_cond);

@@ -16,7 +16,7 @@ struct cephfs_call {
     /* Private to cephfs_call.c. */
     struct pool_job job;
     pthread_cond_t ended_cond;
-    bool ended, given_up;
+    bool ended, abandoned;
 };
 
 /* Run @call. Returns true if it completed; the caller then frees it. Returns false if it did not

@@ -48,7 +48,7 @@ static enum alx_code read_settings(struct cephfs_connection *connection, uint64_
     int result = -1;
 
     if (fd >= 0 &&
-        dprintf(fd, settings, connection->said_fd, monitors_s, monitors_s, timeout_s) > 0) {
+        dprintf(fd, settings, connection->log_fd, monitors_s, monitors_s, timeout_s) > 0) {
         (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
         result = connection->ceph->conf_read_file(connection->mount, path);
     }
@@ -185,8 +185,8 @@ static void connection_free(struct cephfs_connection *connection)
     if (connection->mount != NULL) {
         (void)connection->ceph->release(connection->mount);
     }
-    if (connection->said_fd >= 0) {
-        (void)close(connection->said_fd);
+    if (connection->log_fd >= 0) {
+        (void)close(connection->log_fd);
     }
     free(connection->below);
     (void)pthread_cond_destroy(&connection->unused);
@@ -252,8 +252,8 @@ static void free_mounting(struct cephfs_call *call)
 static bool log_contains(const struct cephfs_connection *connection, const char *what)
 {
     char tail[LOG_TAIL_BYTES + 1];
-    off_t end = lseek(connection->said_fd, 0, SEEK_END);
-    ssize_t bytes = pread(connection->said_fd, tail, LOG_TAIL_BYTES,
+    off_t end = lseek(connection->log_fd, 0, SEEK_END);
+    ssize_t bytes = pread(connection->log_fd, tail, LOG_TAIL_BYTES,
                           end > LOG_TAIL_BYTES ? end - LOG_TAIL_BYTES : 0);
 
     tail[bytes < 0 ? 0 : bytes] = '\0';
@@ -376,7 +376,7 @@ enum alx_code cephfs_connect(const struct cephfs_target *target,
     connection->end = (struct cephfs_call){.run = run_end, .free = free_end};
     (void)pthread_mutex_init(&connection->lock, NULL); /* cannot fail with default attributes */
     (void)pthread_cond_init(&connection->unused, NULL);
-    connection->said_fd = memfd_create("ceph.log", MFD_CLOEXEC);
+    connection->log_fd = memfd_create("ceph.log", MFD_CLOEXEC);
     connection->below = strdup(strcmp(target->root, "/") == 0 ? "" : target->root);
     if (connection->below == NULL ||
         ceph->create(&connection->mount,
@@ -399,8 +399,8 @@ enum alx_code cephfs_connect(const struct cephfs_target *target,
 
 struct cephfs_connection *cephfs_connection_ref(struct cephfs_connection *connection)
 {
-    if (lseek(connection->said_fd, 0, SEEK_END) > LOG_BYTES_MAX &&
-        ftruncate(connection->said_fd, 0) != 0) {
+    if (lseek(connection->log_fd, 0, SEEK_END) > LOG_BYTES_MAX &&
+        ftruncate(connection->log_fd, 0) != 0) {
         LOG_DEBUG("event=ceph_log_kept reason=%s", strerror(errno));
     }
     (void)pthread_mutex_lock(&connection->lock);
@@ -420,7 +420,7 @@ void cephfs_connection_unref(struct cephfs_connection *connection)
 
 void cephfs_disconnect(struct cephfs_connection *connection)
 {
-    if (cephfs_call_run(&connection->end, atomic_load(&connection->useless) ? 0 : END_MS)) {
+    if (cephfs_call_run(&connection->end, atomic_load(&connection->broken) ? 0 : END_MS)) {
         connection_free(connection);
     }
 }

@@ -148,7 +148,7 @@ static enum alx_code acquire_file(struct cephfs_reader *reader, struct cephfs_fi
     enum alx_code code = ALX_OK;
 
     (void)pthread_mutex_lock(&reader->lock);
-    if (atomic_load(&reader->file->connection->useless)) {
+    if (atomic_load(&reader->file->connection->broken)) {
         code = reopen_file(reader, err);
     }
     if (code == ALX_OK) {
@@ -214,7 +214,7 @@ enum alx_code cephfs_pread(struct ufs_reader *base, void *data, size_t length_by
 
 static int run_getattr(struct cephfs_operation *operation)
 {
-    return cephfs_look(operation->connection, operation->file->inode, &operation->status);
+    return cephfs_getattr(operation->connection, operation->file->inode, &operation->status);
 }
 
 enum alx_code cephfs_reader_stat(struct ufs_reader *base, struct ufs_status *out,

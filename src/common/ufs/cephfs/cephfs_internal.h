@@ -47,7 +47,7 @@ struct cephfs_operation {
     struct cephfs_file *file; /* borrowed; NULL: resolve @path from the root */
     struct cephfs_change change;
     enum ufs_type type;
-    bool lasting; /* must be durable on return */
+    bool durable; /* must be durable on return */
     uint64_t offset_bytes;
     /* For listings: remove hidden files unchanged since this time. 0: remove none. */
     int64_t leftovers_ns;

@@ -39,7 +39,7 @@ enum alx_code cephfs_use(struct cephfs_ufs *ufs, struct cephfs_connection **out_
     enum alx_code code = ALX_OK;
 
     (void)pthread_mutex_lock(&ufs->lock);
-    if (ufs->connection != NULL && atomic_load(&ufs->connection->useless)) {
+    if (ufs->connection != NULL && atomic_load(&ufs->connection->broken)) {
         LOG_WARN("event=cephfs_disconnected ufs=%s action=reconnect", log_text(ufs->root));
         cephfs_disconnect(ufs->connection);
         ufs->connection = NULL;
@@ -141,7 +141,7 @@ static int operate(struct cephfs_connection *connection, const struct cephfs_ope
     struct running *running;
     int result;
 
-    if (atomic_load(&connection->useless)) {
+    if (atomic_load(&connection->broken)) {
         return -ENOTCONN;
     }
     running = prepare_operation(wanted, cephfs_connection_ref(connection));
@@ -149,7 +149,7 @@ static int operate(struct cephfs_connection *connection, const struct cephfs_ope
         return -ENOMEM;
     }
     if (!cephfs_call_run(&running->call, connection->limit_ms)) {
-        atomic_store(&connection->useless, true);
+        atomic_store(&connection->broken, true);
         return -ETIMEDOUT;
     }
     result = running->result;
@@ -159,7 +159,7 @@ static int operate(struct cephfs_connection *connection, const struct cephfs_ope
         free_running(&running->call);
     }
     if (is_disconnected(result)) {
-        atomic_store(&connection->useless, true);
+        atomic_store(&connection->broken, true);
     }
     return result;
 }

@@ -12,7 +12,7 @@ void cephfs_put(struct cephfs_connection *connection, struct Inode *inode)
     }
 }
 
-int cephfs_look(struct cephfs_connection *connection, struct Inode *inode,
+int cephfs_getattr(struct cephfs_connection *connection, struct Inode *inode,
                 struct ceph_statx *out_status)
 {
     return connection->ceph->ll_getattr(connection->mount, inode, out_status, CEPHFS_WANT_STATUS, 0,
@@ -91,7 +91,7 @@ static int resolve_root(struct cephfs_connection *connection, struct Inode **out
         result = descend(connection, below, below + strlen(below), false, out_inode, out_status);
     }
     if (result == 0) {
-        result = cephfs_look(connection, *out_inode, out_status);
+        result = cephfs_getattr(connection, *out_inode, out_status);
         if (result != 0 || out_status->stx_nlink == 0) {
             cephfs_put(connection, *out_inode);
             result = result == 0 ? -ENOENT : result;
@@ -118,7 +118,7 @@ int cephfs_walk(struct cephfs_connection *connection, const char *path, struct I
         walk(connection, path, path[1] == '\0' ? 0 : strlen(path), false, &inode, out_status);
 
     if (result == 0) {
-        result = cephfs_look(connection, inode, out_status);
+        result = cephfs_getattr(connection, inode, out_status);
         if (result != 0) {
             cephfs_put(connection, inode);
         } else {

@@ -12,7 +12,7 @@
 
 #define LIST_KEY "\"FileStatus\""
 
-static enum alx_code fail_malformed(struct hdfs_answer answer, struct alx_error *err)
+static enum alx_code fail_malformed(struct hdfs_reply answer, struct alx_error *err)
 {
     int bytes = answer.bytes < 100 ? (int)answer.bytes : 100;
 
@@ -21,7 +21,7 @@ static enum alx_code fail_malformed(struct hdfs_answer answer, struct alx_error 
 }
 
 /* Parse the reply and return the value of @key, or NULL. The caller releases *out_whole. */
-static json_t *parse(struct hdfs_answer answer, const char *key, json_t **out_whole)
+static json_t *parse(struct hdfs_reply answer, const char *key, json_t **out_whole)
 {
     *out_whole = answer.bytes == 0 ? NULL : json_loadb(answer.text, answer.bytes, 0, NULL);
     return json_object_get(*out_whole, key);
@@ -70,7 +70,7 @@ static bool read_status(const json_t *object, struct ufs_status *out)
     return out->type == UFS_DIRECTORY || strcmp(type, "FILE") == 0;
 }
 
-enum alx_code hdfs_answer_status(struct hdfs_answer answer, struct ufs_status *out,
+enum alx_code hdfs_reply_status(struct hdfs_reply answer, struct ufs_status *out,
                                  struct alx_error *err)
 {
     json_t *whole, *object = parse(answer, "FileStatus", &whole);
@@ -87,7 +87,7 @@ enum alx_code hdfs_answer_status(struct hdfs_answer answer, struct ufs_status *o
     return code;
 }
 
-enum alx_code hdfs_answer_boolean(struct hdfs_answer answer, bool *out, struct alx_error *err)
+enum alx_code hdfs_reply_boolean(struct hdfs_reply answer, bool *out, struct alx_error *err)
 {
     json_t *whole, *value = parse(answer, "boolean", &whole);
     enum alx_code code = json_is_boolean(value) ? ALX_OK : fail_malformed(answer, err);
@@ -99,7 +99,7 @@ enum alx_code hdfs_answer_boolean(struct hdfs_answer answer, bool *out, struct a
     return code;
 }
 
-enum alx_code hdfs_answer_space(struct hdfs_answer answer, int64_t *out_total_bytes,
+enum alx_code hdfs_reply_space(struct hdfs_reply answer, int64_t *out_total_bytes,
                                 int64_t *out_used_bytes, struct alx_error *err)
 {
     json_t *whole, *object = parse(answer, "FsStatus", &whole);
@@ -116,7 +116,7 @@ enum alx_code hdfs_answer_space(struct hdfs_answer answer, int64_t *out_total_by
 /* --- Listings --- */
 
 /* Return the position just inside the array of entries, or NULL if there is no array. */
-static const char *find_entries(struct hdfs_answer answer)
+static const char *find_entries(struct hdfs_reply answer)
 {
     const char *end = answer.text + answer.bytes;
     const char *at = answer.bytes == 0
@@ -136,7 +136,7 @@ static const char *find_entries(struct hdfs_answer answer)
 }
 
 /* Read "remainingEntries" by parsing the reply with its entries removed. */
-static bool read_remaining(struct hdfs_answer answer, const char *entries, const char *rest,
+static bool read_remaining(struct hdfs_reply answer, const char *entries, const char *rest,
                            uint64_t *out_remaining)
 {
     struct buf text = {0};
@@ -145,7 +145,7 @@ static bool read_remaining(struct hdfs_answer answer, const char *entries, const
     if (buf_append(&text, answer.text, (size_t)(entries - answer.text)) &&
         buf_append(&text, rest, (size_t)(answer.text + answer.bytes - rest))) {
         left =
-            json_object_get(parse((struct hdfs_answer){(const char *)text.data, text.length_bytes},
+            json_object_get(parse((struct hdfs_reply){(const char *)text.data, text.length_bytes},
                                   "DirectoryListing", &whole),
                             "remainingEntries");
     }
@@ -185,7 +185,7 @@ static enum alx_code visit_entry(const json_t *object, ufs_visit_fn visit, void 
     return ALX_OK;
 }
 
-enum alx_code hdfs_answer_page(struct hdfs_answer answer, ufs_visit_fn visit, void *context,
+enum alx_code hdfs_reply_page(struct hdfs_reply answer, ufs_visit_fn visit, void *context,
                                struct hdfs_page *out, struct alx_error *err)
 {
     const char *end = answer.text + answer.bytes, *entries = find_entries(answer), *at = entries;
@@ -271,7 +271,7 @@ static bool is_at(const json_t *location, const char *port_key, const char *node
     return strcmp(address, node) == 0;
 }
 
-void hdfs_answer_exclude(struct hdfs_answer answer, const char *node, unsigned failed_count,
+void hdfs_reply_exclude(struct hdfs_reply answer, const char *node, unsigned failed_count,
                          struct buf *out)
 {
     json_t *whole,
@@ -290,7 +290,7 @@ void hdfs_answer_exclude(struct hdfs_answer answer, const char *node, unsigned f
     json_decref(whole);
 }
 
-enum alx_code hdfs_answer_fail(int http_status, struct hdfs_answer answer, struct alx_error *err)
+enum alx_code hdfs_reply_fail(int http_status, struct hdfs_reply answer, struct alx_error *err)
 {
     json_t *whole, *reason = parse(answer, "RemoteException", &whole);
     const char *exception = text_at(reason, "exception"), *message = text_at(reason, "message");
@@ -318,7 +318,7 @@ enum alx_code hdfs_answer_fail(int http_status, struct hdfs_answer answer, struc
     return code;
 }
 
-bool hdfs_answer_is_transient(int http_status, struct hdfs_answer answer)
+bool hdfs_reply_is_transient(int http_status, struct hdfs_reply answer)
 {
     json_t *whole, *reason = parse(answer, "RemoteException", &whole);
     const char *exception = text_at(reason, "exception");

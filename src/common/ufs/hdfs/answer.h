@@ -10,7 +10,7 @@
 #include "common/base/buf.h"
 #include "common/ufs/ufs.h"
 
-struct hdfs_answer {
+struct hdfs_reply {
     const char *text; /* not NUL-terminated */
     size_t bytes;
 };
@@ -18,13 +18,13 @@ struct hdfs_answer {
 /* The functions below return UNAVAILABLE if the reply is truncated or is not from WebHDFS. */
 
 /* Parse a GETFILESTATUS reply. FAILED_PRECONDITION: neither a file nor a directory. */
-ALX_MUST_USE enum alx_code hdfs_answer_status(struct hdfs_answer answer, struct ufs_status *out,
+ALX_MUST_USE enum alx_code hdfs_reply_status(struct hdfs_reply answer, struct ufs_status *out,
                                               struct alx_error *err);
 /* Parse {"boolean": true}, by which some operations report whether they took effect. */
-ALX_MUST_USE enum alx_code hdfs_answer_boolean(struct hdfs_answer answer, bool *out,
+ALX_MUST_USE enum alx_code hdfs_reply_boolean(struct hdfs_reply answer, bool *out,
                                                struct alx_error *err);
 /* Parse a GETSTATUS reply. */
-ALX_MUST_USE enum alx_code hdfs_answer_space(struct hdfs_answer answer, int64_t *out_total_bytes,
+ALX_MUST_USE enum alx_code hdfs_reply_space(struct hdfs_reply answer, int64_t *out_total_bytes,
                                              int64_t *out_used_bytes, struct alx_error *err);
 
 struct hdfs_page {
@@ -35,21 +35,21 @@ struct hdfs_page {
 };
 /* Parse a LISTSTATUS_BATCH reply. @visit sees only files and directories. NOT_FOUND (posix
  * ENOTDIR): the path is a file. */
-ALX_MUST_USE enum alx_code hdfs_answer_page(struct hdfs_answer answer, ufs_visit_fn visit,
+ALX_MUST_USE enum alx_code hdfs_reply_page(struct hdfs_reply answer, ufs_visit_fn visit,
                                             void *context, struct hdfs_page *out,
                                             struct alx_error *err);
 
 /* From a GET_BLOCK_LOCATIONS reply, append "IP:PORT," of the data node with web address @node, for
  * use in excludedatanodes. Appends nothing unless the block has more than @failed_count
  * replicas. */
-void hdfs_answer_exclude(struct hdfs_answer answer, const char *node, unsigned failed_count,
+void hdfs_reply_exclude(struct hdfs_reply answer, const char *node, unsigned failed_count,
                          struct buf *out);
 
 /* Translate an error reply. The exception name takes precedence over the HTTP status. */
-enum alx_code hdfs_answer_fail(int http_status, struct hdfs_answer answer, struct alx_error *err);
+enum alx_code hdfs_reply_fail(int http_status, struct hdfs_reply answer, struct alx_error *err);
 /* Return true if a retry may succeed, perhaps on another name node: this one is a standby or is
  * starting. */
-bool hdfs_answer_is_transient(int http_status, struct hdfs_answer answer);
+bool hdfs_reply_is_transient(int http_status, struct hdfs_reply answer);
 
 /* Update *status after SETTIMES, including its content hash, which consists of file id, length and
  * mtime. */

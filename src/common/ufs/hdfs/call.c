@@ -54,7 +54,7 @@ static enum alx_code prepare_request(struct http_request *request, struct alx_er
 
 static bool is_transient(const struct http_request *request)
 {
-    return hdfs_answer_is_transient(request->status, hdfs_call_answer(call_of(request)));
+    return hdfs_reply_is_transient(request->status, hdfs_call_reply(call_of(request)));
 }
 
 void hdfs_call_init(struct hdfs_call *call, struct hdfs_ufs *ufs, const char *method,
@@ -90,14 +90,14 @@ void hdfs_call_add_destination(struct hdfs_call *call, const char *path)
 static enum alx_code check_reply(const struct hdfs_ufs *ufs, const struct http_request *request,
                                  const char *verb, const char *path, struct alx_error *err)
 {
-    struct hdfs_answer answer = {(const char *)request->answer.data, request->answer.length_bytes};
+    struct hdfs_reply answer = {(const char *)request->answer.data, request->answer.length_bytes};
 
     if (request->error.code != ALX_OK) {
         *err = request->error;
     } else if (request->status / 100 == 2 || request->status == 307) {
         return ALX_OK;
     } else {
-        (void)hdfs_answer_fail(request->status, answer, err);
+        (void)hdfs_reply_fail(request->status, answer, err);
     }
     return alx_wrap(err, "%s %.100s%.200s", verb, ufs->address.root, below_root(ufs, path));
 }
@@ -118,7 +118,7 @@ enum alx_code hdfs_check(const struct hdfs_ufs *ufs, const struct http_request *
  * unchanged. */
 static enum alx_code find_location(struct hdfs_call *call, struct alx_error *err)
 {
-    const char *given = http_headers_get(&call->request.answer_headers, "Location");
+    const char *given = http_headers_get(&call->request.response_headers, "Location");
     const char *path = given == NULL ? NULL : strstr(given, "://");
     const char *query = path == NULL ? NULL : strchr(path, '?');
 
@@ -166,12 +166,12 @@ enum alx_code hdfs_call_run_boolean(struct hdfs_call *call, const char *verb, bo
 {
     enum alx_code code = hdfs_call_run(call, verb, err);
 
-    return code == ALX_OK ? hdfs_answer_boolean(hdfs_call_answer(call), out_done, err) : code;
+    return code == ALX_OK ? hdfs_reply_boolean(hdfs_call_reply(call), out_done, err) : code;
 }
 
-struct hdfs_answer hdfs_call_answer(const struct hdfs_call *call)
+struct hdfs_reply hdfs_call_reply(const struct hdfs_call *call)
 {
-    return (struct hdfs_answer){(const char *)call->request.answer.data,
+    return (struct hdfs_reply){(const char *)call->request.answer.data,
                                 call->request.answer.length_bytes};
 }
 

@@ -80,7 +80,7 @@ enum alx_code hdfs_apply(struct hdfs_ufs *ufs, const char *path,
         code = run_attribute_call(&call, err);
         status->mode = mode;
     }
-    if (code == ALX_OK && attributes->mtime_ns != UFS_TIME_LEAVE &&
+    if (code == ALX_OK && attributes->mtime_ns != UFS_TIME_UNCHANGED &&
         mtime_ms != times_to_ms(status->mtime_ns)) {
         mtime_ms = mtime_ms < 0 ? 0 : mtime_ms; /* HDFS treats a negative time as "unchanged" */
         (void)snprintf(text, sizeof(text), "%" PRId64, mtime_ms);

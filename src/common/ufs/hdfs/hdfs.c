@@ -149,7 +149,7 @@ static enum alx_code check_root(struct hdfs_ufs *ufs, struct alx_error *err)
     call.request.retry = &once;
     code = hdfs_call_run(&call, "opening", err);
     if (code == ALX_OK) {
-        code = hdfs_answer_status(hdfs_call_answer(&call), &status, err);
+        code = hdfs_reply_status(hdfs_call_reply(&call), &status, err);
     }
     if (code == ALX_OK && status.type != UFS_DIRECTORY) {
         code = alx_fail_posix(err, ALX_FAILED_PRECONDITION, ENOTDIR,
@@ -203,7 +203,7 @@ static enum alx_code hdfs_space(struct ufs *base, int64_t *out_total_bytes, int6
     hdfs_call_init(&call, hdfs_of(base), "GET", "op=GETSTATUS", "/");
     code = hdfs_call_run(&call, "getting the free space of", err);
     if (code == ALX_OK) {
-        code = hdfs_answer_space(hdfs_call_answer(&call), out_total_bytes, out_used_bytes, err);
+        code = hdfs_reply_space(hdfs_call_reply(&call), out_total_bytes, out_used_bytes, err);
     } else if (call.request.status == 400 || call.request.status == 500) { /* before Hadoop 3.4 */
         *out_total_bytes = *out_used_bytes = -1;
         code = ALX_OK;

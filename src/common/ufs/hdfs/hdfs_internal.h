@@ -71,7 +71,7 @@ ALX_MUST_USE enum alx_code hdfs_call_end(struct hdfs_call *call, const char *ver
 /* Run an operation that returns a boolean. */
 ALX_MUST_USE enum alx_code hdfs_call_run_boolean(struct hdfs_call *call, const char *verb,
                                                  bool *out_done, struct alx_error *err);
-struct hdfs_answer hdfs_call_answer(const struct hdfs_call *call);
+struct hdfs_reply hdfs_call_reply(const struct hdfs_call *call);
 /* Return true if the request was sent more than once, so an earlier attempt may have taken
  * effect. */
 bool hdfs_call_was_repeated(const struct hdfs_call *call);
@@ -111,7 +111,7 @@ enum alx_code hdfs_mkdir(struct ufs *ufs, const char *path, const struct ufs_att
 /* Delete @path without checking its type. A directory must be empty. */
 ALX_MUST_USE enum alx_code hdfs_delete(struct hdfs_ufs *ufs, const char *path,
                                        struct alx_error *err);
-enum alx_code hdfs_remove(struct ufs *ufs, const char *path, enum ufs_type type, bool lasting,
+enum alx_code hdfs_remove(struct ufs *ufs, const char *path, enum ufs_type type, bool durable,
                           struct alx_error *err);
 enum alx_code hdfs_remove_files(struct ufs *ufs, const char *const *paths, size_t count,
                                 struct alx_error *err);

@@ -19,7 +19,7 @@ enum alx_code hdfs_stat(struct ufs *base, const char *path, struct ufs_status *o
     hdfs_call_init(&call, ufs, "GET", "op=GETFILESTATUS", path);
     code = hdfs_call_run(&call, "looking up", err);
     if (code == ALX_OK) {
-        code = hdfs_answer_status(hdfs_call_answer(&call), out, err);
+        code = hdfs_reply_status(hdfs_call_reply(&call), out, err);
     }
     if (code == ALX_NOT_FOUND && strcmp(path, "/") == 0) {
         code = alx_fail(err, ALX_UNAVAILABLE, "%.300s, which was mounted, is not in HDFS any more",
@@ -65,9 +65,9 @@ static enum alx_code list_page(struct hdfs_ufs *ufs, const char *path, ufs_visit
             "listing %.300s: too large for memory; unlike WebHDFS, HttpFS does not paginate", path);
     }
     if (code == ALX_OK) {
-        struct hdfs_answer answer = {(const char *)listing.page.data, listing.page.length_bytes};
+        struct hdfs_reply answer = {(const char *)listing.page.data, listing.page.length_bytes};
 
-        code = hdfs_answer_page(answer, visit, context, out, err);
+        code = hdfs_reply_page(answer, visit, context, out, err);
         if (code != ALX_OK) {
             code = alx_wrap(err, "listing %.300s", path);
         }

@@ -70,7 +70,7 @@ static void on_stat_done(struct http_request *request)
     enum alx_code code = hdfs_call_end(&fetch->call, "looking up", &err);
 
     if (code == ALX_OK) {
-        code = hdfs_answer_status(hdfs_call_answer(&fetch->call), &now, &err);
+        code = hdfs_reply_status(hdfs_call_reply(&fetch->call), &now, &err);
     }
     if (code == ALX_UNAVAILABLE && ++fetch->tries < TRIES && start_stat(fetch, &err) == ALX_OK) {
         return;
@@ -104,7 +104,7 @@ static void on_locate_done(struct http_request *request)
 
     /* on failure, no node is excluded */
     if (hdfs_call_end(&fetch->call, "finding", &err) == ALX_OK) {
-        hdfs_answer_exclude(hdfs_call_answer(&fetch->call), fetch->node, fetch->tries,
+        hdfs_reply_exclude(hdfs_call_reply(&fetch->call), fetch->node, fetch->tries,
                             &fetch->excluded);
     }
     if (start_open(fetch, &err) != ALX_OK) {

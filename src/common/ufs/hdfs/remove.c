@@ -56,14 +56,14 @@ static enum alx_code remove_leftovers(struct hdfs_ufs *ufs, const char *path, st
     return code;
 }
 
-enum alx_code hdfs_remove(struct ufs *base, const char *path, enum ufs_type type, bool lasting,
+enum alx_code hdfs_remove(struct ufs *base, const char *path, enum ufs_type type, bool durable,
                           struct alx_error *err)
 {
     struct hdfs_ufs *ufs = hdfs_of(base);
     struct ufs_status status;
     enum alx_code code = hdfs_stat(base, path, &status, err);
 
-    (void)lasting; /* the name node journals the change before it replies */
+    (void)durable; /* the name node journals the change before it replies */
     if (code != ALX_OK) {
         return code;
     }

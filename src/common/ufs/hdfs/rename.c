@@ -20,8 +20,8 @@ static enum alx_code rename_once(struct hdfs_ufs *ufs, const char *from, const c
     hdfs_call_add_destination(&call, to);
     code = hdfs_call_run(&call, "renaming", err);
     *out_done = true;
-    if (code == ALX_OK && hdfs_call_answer(&call).bytes > 0) {
-        code = hdfs_answer_boolean(hdfs_call_answer(&call), out_done, err);
+    if (code == ALX_OK && hdfs_call_reply(&call).bytes > 0) {
+        code = hdfs_reply_boolean(hdfs_call_reply(&call), out_done, err);
     }
     if ((code == ALX_NOT_FOUND || (code == ALX_OK && !*out_done)) &&
         hdfs_call_was_repeated(&call) &&

@@ -88,14 +88,14 @@ static bool error_code_of(const struct http_request *request, char *out, size_t 
  * if the request should be retried there. */
 static bool adopt_region(struct s3_call *call)
 {
-    const char *header = http_headers_get(&call->http.answer_headers, "x-amz-bucket-region");
+    const char *header = http_headers_get(&call->http.response_headers, "x-amz-bucket-region");
     char region[S3_REGION_BYTES];
 
     if (header == NULL && s3_xml_text(&call->http.answer, "Region", region, sizeof(region))) {
         header = region;
     }
     return header != NULL && call->moves < MOVES_MAX &&
-           s3_place_correct(&call->s3->place, header) && ++call->moves > 0;
+           s3_place_set_region(&call->s3->place, header) && ++call->moves > 0;
 }
 
 static bool is_one_of(const char *name, const char *const *names)
@@ -244,7 +244,7 @@ static bool is_absent(const struct s3_call *call, const char *name)
     bool from_s3 = strcmp(name, "NoSuchKey") == 0 || strcmp(name, "NoSuchUpload") == 0;
 
     for (size_t i = 0; !from_s3 && i < sizeof(ids) / sizeof(ids[0]); i++) {
-        from_s3 = http_headers_get(&call->http.answer_headers, ids[i]) != NULL;
+        from_s3 = http_headers_get(&call->http.response_headers, ids[i]) != NULL;
     }
     /* 2xx: a key in a bulk delete */
     return from_s3 && (call->key != NULL || call->http.status / 100 == 2);
@@ -331,7 +331,7 @@ enum alx_code s3_call_check(const struct s3_call *call, struct alx_error *err)
 
 void s3_call_status(const struct s3_call *call, struct ufs_status *out)
 {
-    const struct http_headers *headers = &call->http.answer_headers;
+    const struct http_headers *headers = &call->http.response_headers;
     const char *etag = http_headers_get(headers, "ETag");
     const char *modified = http_headers_get(headers, "Last-Modified");
     char plain[UFS_CONTENT_HASH_BYTES + 2];

@@ -134,9 +134,9 @@ static const struct s3_checksum_kind *find_etag(const struct http_headers *heade
 void s3_checksum_begin(struct s3_checksum *checksum, const struct http_headers *headers, bool etag)
 {
     s3_checksum_deinit(checksum);
-    checksum->kind = find_checksum(headers, checksum->said);
+    checksum->kind = find_checksum(headers, checksum->expected);
     if (checksum->kind == NULL && etag) {
-        checksum->kind = find_etag(headers, checksum->said);
+        checksum->kind = find_etag(headers, checksum->expected);
     }
     if (checksum->kind != NULL && checksum->kind->digest != NULL) {
         checksum->digest = EVP_MD_CTX_new();

@@ -14,7 +14,7 @@
 /* Zero-initialised. */
 struct s3_checksum {
     const struct s3_checksum_kind *kind; /* NULL if the reply has no checksum */
-    char said[S3_CHECKSUM_BYTES];
+    char expected[S3_CHECKSUM_BYTES];
     /* Private. */
     uint64_t crc;
     EVP_MD_CTX *digest;

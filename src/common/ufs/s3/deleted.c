@@ -26,7 +26,7 @@ static enum alx_code out_of_memory(struct alx_error *err)
 static enum alx_code keeps_versions(struct s3 *s3, bool *out, struct alx_error *err)
 {
     uint64_t now_ms = clock_mono_ms(clock_real());
-    uint64_t checked_ms = atomic_load(&s3->versions_asked_ms);
+    uint64_t checked_ms = atomic_load(&s3->versions_checked_ms);
     struct alx_error refused = {0};
     struct s3_call call;
     enum alx_code code;
@@ -43,7 +43,7 @@ static enum alx_code keeps_versions(struct s3 *s3, bool *out, struct alx_error *
         /* Enabled or Suspended */
         *out = code != ALX_OK || s3_xml_text(&call.http.answer, "Status", status, sizeof(status));
         atomic_store(&s3->versions, *out);
-        atomic_store(&s3->versions_asked_ms, now_ms);
+        atomic_store(&s3->versions_checked_ms, now_ms);
         code = ALX_OK;
     } else if (err != NULL) {
         *err = refused;
@@ -89,7 +89,7 @@ static enum alx_code request_first_key(struct s3 *s3, struct s3_batch *batch,
     return s3_batch_start(batch, &first->call, err);
 }
 
-enum alx_code s3_leave_out_deleted(struct s3 *s3, struct s3_page *page, struct alx_error *err)
+enum alx_code s3_drop_deleted_directories(struct s3 *s3, struct s3_page *page, struct alx_error *err)
 {
     size_t directories = 0, kept = 0;
     enum alx_code code = ALX_OK, ended;

@@ -97,7 +97,7 @@ static enum alx_code abort_old_uploads(struct s3 *s3, const struct upload_page *
 
     for (const struct upload *upload = page->first; code == ALX_OK && upload != NULL;
          upload = upload->next) {
-        struct s3_upload_facts facts = {0};
+        struct s3_upload_state facts = {0};
         char *key = (char *)(uintptr_t)upload->key; /* our copy in the arena */
 
         if (upload->key == NULL || upload->id == NULL || upload->begun_s == 0 ||
@@ -105,7 +105,7 @@ static enum alx_code abort_old_uploads(struct s3 *s3, const struct upload_page *
             (page->escaped && !s3_unescape_key(key))) {
             continue;
         }
-        code = s3_give_up(s3, key, &facts, err);
+        code = s3_upload_abort(s3, key, &facts, err);
         *count += code == ALX_OK;
     }
     return code;

@@ -38,7 +38,7 @@ enum alx_code s3_key_of(const struct s3 *s3, const char *path, bool directory, s
 
 void s3_directory_status(const struct s3 *s3, struct ufs_status *out)
 {
-    *out = (struct ufs_status){.type = UFS_DIRECTORY, .mode = s3->mode, .mtime_ns = UFS_TIME_LEAVE};
+    *out = (struct ufs_status){.type = UFS_DIRECTORY, .mode = s3->mode, .mtime_ns = UFS_TIME_UNCHANGED};
 }
 
 void s3_entry_status(const struct s3 *s3, const struct s3_entry *entry, struct ufs_status *out)
@@ -380,7 +380,7 @@ static void drop_foreign_keys(const char *prefix, struct s3_page *page)
  * some omit whole trees. */
 static void note_server(struct s3 *s3, const struct s3_call *call)
 {
-    const char *server = http_headers_get(&call->http.answer_headers, "Server");
+    const char *server = http_headers_get(&call->http.response_headers, "Server");
 
     if (server != NULL && strncmp(server, "SeaweedFS", strlen("SeaweedFS")) == 0) {
         atomic_store(&s3->base.no_trees, true);
@@ -455,7 +455,7 @@ static enum alx_code fail_unordered(struct s3 *s3, const struct s3_listing *list
 enum alx_code s3_list_keys(struct s3 *s3, const struct s3_listing *listing, s3_page_fn visit,
                            void *context, struct alx_error *err)
 {
-    struct arena *arena = arena_new(HTTP_ANSWER_BYTES_MAX * 2u);
+    struct arena *arena = arena_new(HTTP_RESPONSE_BYTES_MAX * 2u);
     struct buf from = {0};
     struct s3_page page = {0};
     struct s3_key last = {""};
@@ -475,7 +475,7 @@ enum alx_code s3_list_keys(struct s3 *s3, const struct s3_listing *listing, s3_p
             code = fail_unordered(s3, listing, err);
         }
         if (code == ALX_OK && listing->flat) {
-            code = s3_leave_out_deleted(s3, &page, err);
+            code = s3_drop_deleted_directories(s3, &page, err);
         }
         if (code != ALX_OK || !visit(context, page.entries, page.count) || page.next == NULL) {
             break;

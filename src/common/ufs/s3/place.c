@@ -322,7 +322,7 @@ bool s3_place_locate(struct s3_place *place, const char *key, struct buf *out_ho
            buf_text(out_path) != NULL;
 }
 
-bool s3_place_correct(struct s3_place *place, const char *region)
+bool s3_place_set_region(struct s3_place *place, const char *region)
 {
     bool changed;
 

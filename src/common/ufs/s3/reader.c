@@ -97,7 +97,7 @@ static void begin_checksum(struct object_read *own)
     s3_checksum_deinit(&own->checksum);
     if (s3->verifies && http->offset_bytes == 0 && http->whole_bytes <= http->data_bytes) {
         /* An ETag only detects corruption in transit, which TLS does far more cheaply. */
-        s3_checksum_begin(&own->checksum, &http->answer_headers,
+        s3_checksum_begin(&own->checksum, &http->response_headers,
                           !s3->place.tls && atomic_load(&s3->odd_etags) < ODD_ETAGS_MAX);
     }
 }
@@ -145,7 +145,7 @@ static enum alx_code verify_checksum(struct object_read *own, struct alx_error *
         return ALX_OK;
     }
     s3_checksum_end(checksum, sum);
-    if (strcmp(sum, checksum->said) == 0) {
+    if (strcmp(sum, checksum->expected) == 0) {
         if (s3_checksum_is_etag(checksum)) {
             atomic_store(&own->reader->s3->odd_etags, 0);
         }
@@ -161,7 +161,7 @@ static enum alx_code verify_checksum(struct object_read *own, struct alx_error *
         err, again ? ALX_FAILED_PRECONDITION : ALX_UNAVAILABLE, EIO,
         "%.200s is damaged %s: its %s is %s, but the data has %s (%s=false disables this check)",
         own->reader->key.text, again ? "in the UFS" : "in transit", s3_checksum_name(checksum),
-        log_text(checksum->said), sum, CONF_ALLUXD_UNDERFS_S3_CHECKSUM_ENABLED);
+        log_text(checksum->expected), sum, CONF_ALLUXD_UNDERFS_S3_CHECKSUM_ENABLED);
 }
 
 /* --- Reading --- */

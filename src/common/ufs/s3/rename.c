@@ -203,7 +203,7 @@ static enum alx_code copy_tree(struct s3 *s3, const char *from, const char *to,
     }
     s3_batch_deinit(&copies->batch);
     free(copies);
-    return code == ALX_OK && s3->suffix != NULL ? s3_mark_beside(s3, to, true, err) : code;
+    return code == ALX_OK && s3->suffix != NULL ? s3_set_sibling_marker(s3, to, true, err) : code;
 }
 
 enum alx_code s3_copy_all(struct ufs *ufs, const char *from, const char *to, struct alx_error *err)
@@ -376,7 +376,7 @@ static enum alx_code delete_tree(struct s3 *s3, const char *path, const char *tw
     }
     if (code == ALX_OK && s3->suffix != NULL) { /* the tree's own marker is its sibling */
         code = s3_find_directory(s3, deletion->trees.twin.text, err);
-        code = code == ALX_OK ? s3_mark_beside(s3, path, false, err) : code;
+        code = code == ALX_OK ? s3_set_sibling_marker(s3, path, false, err) : code;
     }
     free(deletion->twins);
     free(deletion);

@@ -52,7 +52,7 @@ void s3_place_deinit(struct s3_place *place);
 ALX_MUST_USE bool s3_place_locate(struct s3_place *place, const char *key, struct buf *out_host,
                                   struct buf *out_path, char out_region[S3_REGION_BYTES]);
 /* Set the region that the server reported. Returns true if it changed. */
-bool s3_place_correct(struct s3_place *place, const char *region);
+bool s3_place_set_region(struct s3_place *place, const char *region);
 
 struct s3 {
     struct ufs base;
@@ -76,7 +76,7 @@ struct s3 {
     atomic_bool seaweedfs;
     atomic_bool minio;
     atomic_bool versions; /* cached: the bucket is versioned; MinIO only */
-    _Atomic uint64_t versions_asked_ms;
+    _Atomic uint64_t versions_checked_ms;
     pthread_mutex_t lock; /* protects the two maps below */
     struct map marked;    /* by key: recently seen directory markers; owned */
     struct map warned;    /* by hash: skipped objects already logged */
@@ -187,7 +187,7 @@ ALX_MUST_USE enum alx_code s3_list_keys(struct s3 *s3, const struct s3_listing *
                                         s3_page_fn visit, void *context, struct alx_error *err);
 
 /* Drop directories whose objects were all deleted from @page (deleted.c). */
-ALX_MUST_USE enum alx_code s3_leave_out_deleted(struct s3 *s3, struct s3_page *page,
+ALX_MUST_USE enum alx_code s3_drop_deleted_directories(struct s3 *s3, struct s3_page *page,
                                                 struct alx_error *err);
 
 /* --- Multipart uploads (upload.c) --- */
@@ -196,7 +196,7 @@ ALX_MUST_USE enum alx_code s3_leave_out_deleted(struct s3 *s3, struct s3_page *p
 #define S3_ETAG_BYTES 80u
 
 /* The state needed to complete or abort an upload, even from another process. */
-struct s3_upload_facts {
+struct s3_upload_state {
     char id[S3_UPLOAD_ID_BYTES]; /* escaped; "" for an empty object, which needs no upload */
     unsigned part_count;
     uint64_t length_bytes;
@@ -208,7 +208,7 @@ struct s3_upload_facts {
 struct s3_upload {
     struct s3 *s3;
     const char *key; /* borrowed */
-    struct s3_upload_facts facts;
+    struct s3_upload_state facts;
     struct s3_batch batch;
     char (*etags)[S3_ETAG_BYTES]; /* one per part, in order; under the batch's lock */
     unsigned etag_capacity;
@@ -226,13 +226,13 @@ ALX_MUST_USE enum alx_code s3_upload_wait(struct s3_upload *upload, struct alx_e
 ALX_MUST_USE enum alx_code s3_upload_end(struct s3_upload *upload, enum alx_code code,
                                          struct alx_error *err);
 /* Free the upload's resources, leaving its parts on the server. */
-void s3_upload_leave(struct s3_upload *upload);
+void s3_upload_detach(struct s3_upload *upload);
 
 /* Complete an upload begun by another process. Idempotent. NOT_FOUND: it was aborted. */
 ALX_MUST_USE enum alx_code s3_complete(struct s3 *s3, const char *key,
-                                       const struct s3_upload_facts *facts, struct alx_error *err);
-ALX_MUST_USE enum alx_code s3_give_up(struct s3 *s3, const char *key,
-                                      const struct s3_upload_facts *facts, struct alx_error *err);
+                                       const struct s3_upload_state *facts, struct alx_error *err);
+ALX_MUST_USE enum alx_code s3_upload_abort(struct s3 *s3, const char *key,
+                                      const struct s3_upload_state *facts, struct alx_error *err);
 
 ALX_MUST_USE bool s3_escape_id(const char *id, char out[S3_UPLOAD_ID_BYTES]);
 
@@ -269,7 +269,7 @@ enum alx_code s3_end_copy(struct ufs *ufs, const char *from, const char *to, boo
 /* Return OK if the directory exists, else NOT_FOUND. @key ends in '/'. */
 ALX_MUST_USE enum alx_code s3_find_directory(struct s3 *s3, const char *key, struct alx_error *err);
 /* Create or delete the sibling marker of the directory @path. Requires s3->suffix. */
-ALX_MUST_USE enum alx_code s3_mark_beside(struct s3 *s3, const char *path, bool there,
+ALX_MUST_USE enum alx_code s3_set_sibling_marker(struct s3 *s3, const char *path, bool there,
                                           struct alx_error *err);
 /* Ensure that the parent of @path has a marker, so that it survives the removal of its last
  * file. */

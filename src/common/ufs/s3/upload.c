@@ -54,7 +54,7 @@ enum alx_code s3_upload_begin(struct s3_upload *upload, struct s3 *s3, const cha
                            !s3_escape_id(id, upload->facts.id))) {
         code = alx_fail(err, ALX_UNAVAILABLE, "%s: the server gave no upload id", key);
     }
-    date = http_headers_get(&call.http.answer_headers, "Date");
+    date = http_headers_get(&call.http.response_headers, "Date");
     if (date != NULL) {
         (void)!http_parse_date(date, &upload->facts.begun_s);
     }
@@ -70,7 +70,7 @@ enum alx_code s3_upload_begin(struct s3_upload *upload, struct s3 *s3, const cha
 static void note_etag(struct s3_batch_call *call)
 {
     struct part *part = container_of(call, struct part, call);
-    const char *etag = http_headers_get(&call->call.http.answer_headers, "ETag");
+    const char *etag = http_headers_get(&call->call.http.response_headers, "ETag");
     char *out = part->upload->etags[part->number - 1];
 
     if (etag != NULL && strlen(etag) < S3_ETAG_BYTES) {
@@ -132,7 +132,7 @@ static bool parse_md5(const char *etag, uint8_t out[S3_MD5_BYTES])
 /* Compute the usual multipart ETag: the MD5 of the parts' MD5s, then "-" and the part count. */
 static void predict_etag(struct s3_upload *upload)
 {
-    struct s3_upload_facts *facts = &upload->facts;
+    struct s3_upload_state *facts = &upload->facts;
     uint8_t *all = malloc((size_t)facts->part_count * S3_MD5_BYTES), one[S3_MD5_BYTES];
     bool ok = all != NULL;
 
@@ -195,7 +195,7 @@ static bool parse_part_element(void *context, const char *parent, const char *na
 }
 
 /* Fetch the list of parts from the server, a thousand per page. */
-static enum alx_code list_parts(struct s3 *s3, const char *key, const struct s3_upload_facts *facts,
+static enum alx_code list_parts(struct s3 *s3, const char *key, const struct s3_upload_state *facts,
                                 struct part_list *out, struct alx_error *err)
 {
     enum alx_code code;
@@ -230,7 +230,7 @@ static enum alx_code list_parts(struct s3 *s3, const char *key, const struct s3_
 
 /* Check whether a nonexistent upload was completed, with the reply lost, rather than aborted. */
 static enum alx_code check_completed(struct s3 *s3, const char *key,
-                                     const struct s3_upload_facts *facts, struct alx_error *err)
+                                     const struct s3_upload_state *facts, struct alx_error *err)
 {
     struct ufs_status status;
     struct alx_error gone = *err;
@@ -269,7 +269,7 @@ static enum alx_code try_to_complete(struct s3 *s3, const char *key, const char 
 }
 
 static enum alx_code complete_upload(struct s3 *s3, const char *key,
-                                     const struct s3_upload_facts *facts, const struct buf *parts,
+                                     const struct s3_upload_state *facts, const struct buf *parts,
                                      struct alx_error *err)
 {
     static const struct http_retry soon = {.tries_max = 2, .first_ms = 100, .most_ms = 100};
@@ -305,7 +305,7 @@ static enum alx_code complete_upload(struct s3 *s3, const char *key,
     return code;
 }
 
-enum alx_code s3_give_up(struct s3 *s3, const char *key, const struct s3_upload_facts *facts,
+enum alx_code s3_upload_abort(struct s3 *s3, const char *key, const struct s3_upload_state *facts,
                          struct alx_error *err)
 {
     char query[S3_UPLOAD_ID_BYTES + 16];
@@ -323,7 +323,7 @@ enum alx_code s3_give_up(struct s3 *s3, const char *key, const struct s3_upload_
     return code == ALX_NOT_FOUND ? ALX_OK : code;
 }
 
-void s3_upload_leave(struct s3_upload *upload)
+void s3_upload_detach(struct s3_upload *upload)
 {
     s3_batch_deinit(&upload->batch);
     free(upload->etags);
@@ -342,16 +342,16 @@ enum alx_code s3_upload_end(struct s3_upload *upload, enum alx_code code, struct
         code = complete_upload(upload->s3, upload->key, &upload->facts, &parts, err);
     }
     if (code != ALX_OK) { /* if the abort fails, periodic cleanup removes it */
-        (void)!s3_give_up(upload->s3, upload->key, &upload->facts, NULL);
+        (void)!s3_upload_abort(upload->s3, upload->key, &upload->facts, NULL);
     }
     buf_deinit(&parts);
-    s3_upload_leave(upload);
+    s3_upload_detach(upload);
     return code;
 }
 
 /* --- Completion by another process --- */
 
-enum alx_code s3_complete(struct s3 *s3, const char *key, const struct s3_upload_facts *facts,
+enum alx_code s3_complete(struct s3 *s3, const char *key, const struct s3_upload_state *facts,
                           struct alx_error *err)
 {
     struct part_list list = {0};

@@ -204,7 +204,7 @@ enum alx_code s3_commit(struct ufs_writer *base, struct ufs_status *out, struct 
 
 /* Format a ticket: "ID PARTS LENGTH BEGUN ETAG WHOLE PATH". The path is last because it may contain
  * spaces. */
-static bool write_ticket(const struct s3_upload_facts *facts, const char *path, char *out)
+static bool write_ticket(const struct s3_upload_state *facts, const char *path, char *out)
 {
 #define OR_DASH(text) ((text)[0] != '\0' ? (text) : "-")
     int bytes = snprintf(out, UFS_TICKET_BYTES, "%s %u %" PRIu64 " %" PRId64 " %s %s %s",
@@ -215,7 +215,7 @@ static bool write_ticket(const struct s3_upload_facts *facts, const char *path, 
     return bytes > 0 && bytes < (int)UFS_TICKET_BYTES;
 }
 
-static bool read_ticket(const char *ticket, struct s3_upload_facts *out, const char **out_path)
+static bool read_ticket(const char *ticket, struct s3_upload_state *out, const char **out_path)
 {
     char *texts[] = {out->id, out->etag, out->whole};
     int used = 0;
@@ -266,7 +266,7 @@ enum alx_code s3_commit_hidden(struct ufs_writer *base, struct ufs_status *out, 
         out->content_hash[0] = '\0';
     }
     if (writer->uploading) {
-        s3_upload_leave(upload);
+        s3_upload_detach(upload);
     }
     writer_free(writer);
     return ALX_OK;
@@ -276,7 +276,7 @@ enum alx_code s3_publish(struct ufs *ufs, const char *ticket, const char *path,
                          struct alx_error *err)
 {
     struct s3 *s3 = container_of(ufs, struct s3, base);
-    struct s3_upload_facts facts = {0};
+    struct s3_upload_state facts = {0};
     const char *written;
     struct s3_key key;
     enum alx_code code;
@@ -294,11 +294,11 @@ enum alx_code s3_publish(struct ufs *ufs, const char *ticket, const char *path,
 void s3_discard(struct ufs *ufs, const char *ticket)
 {
     struct s3 *s3 = container_of(ufs, struct s3, base);
-    struct s3_upload_facts facts = {0};
+    struct s3_upload_state facts = {0};
     const char *path;
     struct s3_key key;
 
     if (read_ticket(ticket, &facts, &path) && s3_key_of(s3, path, false, &key, NULL) == ALX_OK) {
-        (void)!s3_give_up(s3, key.text, &facts, NULL);
+        (void)!s3_upload_abort(s3, key.text, &facts, NULL);
     }
 }

@@ -210,7 +210,7 @@ const masterPages = {
                     card("This master", h("div", {class: data.phase === "failed" ? "figure bad" : "figure"}, data.phase),
                         data.phase === "standby" && data.leaderId && h("div", null, "The leader is ", leaderLink(data.leaderId)),
                         h("div", {class: "faint small"}, `uptime ${lasting(data.uptimeMs)}, version ${data.version}`))),
-                h("div", {class: "cards charts"}, ["Read from the cache", "Read from the stores", "File operations"]
+                h("div", {class: "cards charts"}, ["Read from the cache", "Read from the UFS", "File operations"]
                     .map((name) => byName[name] && chart(byName[name]))),
                 data.storageTierInfos.length > 0 && wide(h("h2", null, "Tiers"), data.storageTierInfos.map(tier)),
                 wide(h("h2", null, "Masters"), masterTable(data.masters)),

@@ -353,7 +353,7 @@ static enum alx_code check_tail(struct reader *reader, const struct checkpoint *
     return code;
 }
 
-enum alx_code checkpoint_look(int fd, struct checkpoint *out, struct alx_error *err)
+enum alx_code checkpoint_peek(int fd, struct checkpoint *out, struct alx_error *err)
 {
     uint8_t head[HEAD_BYTES];
     uint8_t tail[BLOCK_HEAD_BYTES];

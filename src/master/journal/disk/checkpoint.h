@@ -39,7 +39,7 @@ int checkpoint_sync_folder(const char *folder);
 
 /* Read a file's header and trailer without verifying it, for the functions below. DATA_LOSS: it is
  * clearly not a checkpoint. */
-ALX_MUST_USE enum alx_code checkpoint_look(int fd, struct checkpoint *out, struct alx_error *err);
+ALX_MUST_USE enum alx_code checkpoint_peek(int fd, struct checkpoint *out, struct alx_error *err);
 
 /* Write a folder checkpoint of an on-disk namespace, which may keep changing. Any thread. The
  * content may be newer than @applied_index, and records its own position. */
@@ -57,7 +57,7 @@ ALX_MUST_USE enum alx_code checkpoint_read(const char *folder, const struct chec
                                            struct namespace *ns, _Atomic uint64_t *out_loaded_bytes,
                                            const _Atomic bool *give_up, struct alx_error *err);
 
-/* Describe the file or folder checkpoint of @applied_index. Errors as checkpoint_look(). */
+/* Describe the file or folder checkpoint of @applied_index. Errors as checkpoint_peek(). */
 ALX_MUST_USE enum alx_code checkpoint_find(const char *folder, uint64_t applied_index,
                                            struct checkpoint *out, struct alx_error *err);
 /* Return true if the checkpoint is a folder, which only this machine can load. */

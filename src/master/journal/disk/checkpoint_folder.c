@@ -66,7 +66,7 @@ enum alx_code checkpoint_find(const char *folder, uint64_t applied_index, struct
     if (fd < 0) {
         return alx_fail(err, ALX_DATA_LOSS, "%s cannot be opened: %s", path, strerror(errno));
     }
-    code = checkpoint_look(fd, out, err);
+    code = checkpoint_peek(fd, out, err);
     (void)close(fd); /* read-only */
     return code == ALX_OK ? ALX_OK : alx_wrap(err, "%s", path);
 }

@@ -72,7 +72,7 @@ static void scan_closed(struct scanner *scanner, const struct journal_segment_fi
 static bool scan_open(struct scanner *scanner, const char *path, const uint8_t *data, size_t bytes)
 {
     size_t offset = journal_segment_walk(data, bytes, visit_entry, scanner), torn;
-    enum journal_segment_state state = journal_segment_judge(data, bytes, &torn);
+    enum journal_segment_state state = journal_segment_classify(data, bytes, &torn);
 
     if (state == JOURNAL_SEGMENT_TORN && scanner->scan->torn != NULL) {
         scanner->scan->torn(scanner->scan->context, path, offset);

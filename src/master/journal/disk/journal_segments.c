@@ -92,7 +92,7 @@ static size_t batch_bytes(const uint8_t *data, size_t bytes)
     return SUMS_BYTES + header + body;
 }
 
-enum journal_segment_state journal_segment_judge(const uint8_t *data, size_t bytes,
+enum journal_segment_state journal_segment_classify(const uint8_t *data, size_t bytes,
                                                  size_t *out_offset)
 {
     size_t offset = PREAMBLE_BYTES;
@@ -199,7 +199,7 @@ static enum alx_code check_file(int folder, const char *name, struct segment *se
         code = io_read_all(fd, data, (size_t)status.st_size, 0, name, err);
     }
     if (code == ALX_OK) {
-        segment->state = journal_segment_judge(data, (size_t)status.st_size, &segment->offset);
+        segment->state = journal_segment_classify(data, (size_t)status.st_size, &segment->offset);
     }
     free(data);
     (void)close(fd); /* read-only */

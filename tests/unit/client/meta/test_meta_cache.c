@@ -30,10 +30,10 @@ static void put(struct meta_cache *cache, const char *path)
     alx_status_free(status);
 }
 
-static enum meta_answer ask(struct meta_cache *cache, const char *path)
+static enum meta_result ask(struct meta_cache *cache, const char *path)
 {
     struct alx_status *status = NULL;
-    enum meta_answer answer = meta_cache_get(cache, path, &status);
+    enum meta_result answer = meta_cache_get(cache, path, &status);
 
     if (answer == META_PRESENT) {
         assert_string_equal(status->path, path);

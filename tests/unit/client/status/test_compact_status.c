@@ -160,7 +160,7 @@ static void a_compact_status_gives_back_what_it_was_made_of(void **state)
 {
     static struct alx_status *statuses[FILES];
     static struct compact_status *kept[FILES];
-    struct briefs *briefs = briefs_new();
+    struct status_models *status_models = status_models_new();
     struct said said;
     uint64_t seed = 1;
 
@@ -168,17 +168,17 @@ static void a_compact_status_gives_back_what_it_was_made_of(void **state)
     for (unsigned i = 0; i < FILES; i++) {
         say(&said, &seed);
         statuses[i] = status_of(&said);
-        kept[i] = compact_status_new(briefs, statuses[i]);
+        kept[i] = compact_status_new(status_models, statuses[i]);
         assert_non_null(kept[i]);
     }
     for (unsigned i = 0; i < FILES; i++) {
         struct alx_status *status = compact_status_expand(kept[i]);
 
         compact_status_free(kept[i]);
-        kept[i] = compact_status_new(briefs, status);
+        kept[i] = compact_status_new(status_models, status);
         alx_status_free(status);
     }
-    briefs_free(briefs);
+    status_models_free(status_models);
     for (unsigned i = 0; i < FILES; i++) {
         struct alx_status *status = compact_status_expand(kept[i]);
 
@@ -192,7 +192,7 @@ static void a_compact_status_gives_back_what_it_was_made_of(void **state)
 
 static void some_statuses_have_no_compact_status(void **state)
 {
-    struct briefs *briefs = briefs_new();
+    struct status_models *status_models = status_models_new();
     struct alx_status *status;
     struct said said;
 
@@ -211,12 +211,12 @@ static void some_statuses_have_no_compact_status(void **state)
             said.info.name = "long";
         }
         status = status_of(&said);
-        compact_status = compact_status_new(briefs, status);
+        compact_status = compact_status_new(status_models, status);
         assert_int_equal(compact_status != NULL, kind == 0);
         compact_status_free(compact_status);
         alx_status_free(status);
     }
-    briefs_free(briefs);
+    status_models_free(status_models);
 }
 
 int main(void)

@@ -13,21 +13,21 @@
 static void patience_follows_what_answers_usually_need(void **state)
 {
     struct latency latency = {0};
-    uint64_t unknown = latency_patience_ns(&latency, MOST), quick;
+    uint64_t unknown = latency_hedge_delay_ns(&latency, MOST), quick;
 
     (void)state;
     assert_in_range(unknown, 1, MOST);
     for (unsigned i = 0; i < 100; i++) {
         latency_answered(&latency, MS, i * MS);
     }
-    quick = latency_patience_ns(&latency, MOST);
+    quick = latency_hedge_delay_ns(&latency, MOST);
     assert_in_range(quick, 10 * MS, unknown - 1); /* not as short as its answers: see latency.c */
     for (unsigned i = 0; i < 100; i++) {
         latency_answered(&latency, (i % 2 == 0 ? 50 : 150) * MS, (100 + i) * MS);
     }
-    assert_in_range(latency_patience_ns(&latency, MOST), 150 * MS, MOST);
+    assert_in_range(latency_hedge_delay_ns(&latency, MOST), 150 * MS, MOST);
     latency_answered(&latency, UINT64_MAX / 8, 300 * MS);
-    assert_int_equal(latency_patience_ns(&latency, MOST), MOST);
+    assert_int_equal(latency_hedge_delay_ns(&latency, MOST), MOST);
 }
 
 static void who_is_slow_or_busy_costs_more_until_that_is_long_ago(void **state)

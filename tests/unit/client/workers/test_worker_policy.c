@@ -33,7 +33,7 @@ static void names_of_classes_are_understood(void **state)
 static void local_first_takes_the_nearest_that_is_large_enough(void **state)
 {
     struct worker_choice choices[3] = {three[0], three[1], three[2]};
-    struct worker_ask ask = {.need_bytes = GIB};
+    struct worker_query ask = {.need_bytes = GIB};
 
     (void)state;
     assert_int_equal(worker_policy_pick(WORKER_POLICY_LOCAL_FIRST, choices, 3, &ask), 1);
@@ -50,7 +50,7 @@ static void local_first_takes_the_nearest_that_is_large_enough(void **state)
 static void avoiding_eviction_looks_further_before_it_evicts(void **state)
 {
     struct worker_choice choices[3] = {three[0], three[1], three[2]};
-    struct worker_ask ask = {.need_bytes = 2 * GIB};
+    struct worker_query ask = {.need_bytes = 2 * GIB};
 
     (void)state;
     choices[1].used_bytes = 9 * GIB;
@@ -63,7 +63,7 @@ static void avoiding_eviction_looks_further_before_it_evicts(void **state)
 
 static void most_available_has_the_most_free_bytes(void **state)
 {
-    struct worker_ask ask = {.need_bytes = GIB};
+    struct worker_query ask = {.need_bytes = GIB};
 
     (void)state;
     assert_int_equal(worker_policy_pick(WORKER_POLICY_MOST_AVAILABLE, three, 3, &ask), 2);
@@ -72,7 +72,7 @@ static void most_available_has_the_most_free_bytes(void **state)
 static void round_robin_takes_turns_and_skips(void **state)
 {
     struct worker_choice choices[3] = {three[0], three[1], three[2]};
-    struct worker_ask ask = {.turn = 0};
+    struct worker_query ask = {.turn = 0};
 
     (void)state;
     for (unsigned i = 0; i < 6; i++) {
@@ -92,7 +92,7 @@ static void round_robin_takes_turns_and_skips(void **state)
 
 static void specific_host_is_that_host_or_none(void **state)
 {
-    struct worker_ask ask = {.specific_host = "c"};
+    struct worker_query ask = {.specific_host = "c"};
 
     (void)state;
     assert_int_equal(worker_policy_pick(WORKER_POLICY_SPECIFIC_HOST, three, 3, &ask), 2);
@@ -110,7 +110,7 @@ static void hash_agrees_spreads_and_moves_little(void **state)
     (void)state;
     for (uint64_t block = 0; block < 3000; block++) {
         struct worker_choice choices[3] = {three[0], three[1], three[2]};
-        struct worker_ask ask = {.block_id = block << 24, .turn = block};
+        struct worker_query ask = {.block_id = block << 24, .turn = block};
         int first = worker_policy_pick(WORKER_POLICY_DETERMINISTIC_HASH, choices, 3, &ask);
         int without;
 
@@ -136,13 +136,13 @@ static void shards_are_the_candidates_of_a_block(void **state)
 
     (void)state;
     for (uint64_t turn = 0; turn < 100; turn++) {
-        struct worker_ask ask = {.block_id = 5, .shards = 2, .turn = turn};
+        struct worker_query ask = {.block_id = 5, .shards = 2, .turn = turn};
 
         seen |= 1u << worker_policy_pick(WORKER_POLICY_DETERMINISTIC_HASH, three, 3, &ask);
     }
     assert_int_equal(__builtin_popcount(seen), 2);
     for (uint64_t turn = 0; turn < 100; turn++) { /* more shards than workers */
-        struct worker_ask ask = {.block_id = 5, .shards = 9, .turn = turn};
+        struct worker_query ask = {.block_id = 5, .shards = 9, .turn = turn};
 
         assert_in_range(worker_policy_pick(WORKER_POLICY_DETERMINISTIC_HASH, three, 3, &ask), 0, 2);
     }
@@ -158,7 +158,7 @@ static void capacity_weighs(void **state)
         unsigned counts[3] = {0};
 
         for (uint64_t block = 0; block < 4000; block++) {
-            struct worker_ask ask = {.block_id = block << 24, .salt = 99};
+            struct worker_query ask = {.block_id = block << 24, .salt = 99};
 
             counts[worker_policy_pick(policies[i], three, 3, &ask)]++;
         }

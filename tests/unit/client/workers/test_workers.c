@@ -17,7 +17,7 @@ static enum alx_code pick(struct fixture *fixture, const struct deadline *deadli
                           const struct worker *except, struct worker **out_worker,
                           struct alx_error *err)
 {
-    const struct worker_ask ask = {.except = except};
+    const struct worker_query ask = {.except = except};
 
     return workers_pick(fixture->fs->workers, deadline, WORKER_POLICY_LOCAL_FIRST, &ask, out_worker,
                         err);
@@ -46,14 +46,14 @@ static void a_worker_without_another_one_is_not_away(void **state)
     assert_null(none);
     (void)nanosleep(&pause, NULL);
     err = refused;
-    assert_false(workers_are_away(fixture.fs->workers, &err));
+    assert_false(workers_are_unavailable(fixture.fs->workers, &err));
     fixture_stop(&fixture);
 }
 
 static void a_full_worker_is_better_than_one_that_failed(void **state)
 {
     const struct alx_error refused = {.code = ALX_UNAVAILABLE, .posix = ECONNREFUSED};
-    const struct worker_ask ask = {.need_bytes = 1};
+    const struct worker_query ask = {.need_bytes = 1};
     struct fake_options options = {.no_handle = true, .second_worker = true};
     struct fixture fixture = fixture_start(&options);
     struct worker *full, *failed, *worker;
@@ -134,7 +134,7 @@ static void a_silent_worker_is_outrun_when_no_credit_is_left(void **state)
     (void)state;
     fake_cluster_add_file(fixture.cluster, "/f", sizeof(data), 3);
     assert_ok(alx_file_open(fixture.fs, "/f", NULL, ALX_READ_DEFAULT, &file, &err), err);
-    while (workers_may_ask_twice(fixture.fs->workers)) {
+    while (workers_may_hedge(fixture.fs->workers)) {
     }
     atomic_store(&fixture.trouble->reads_silent, 1);
     assert_ok(alx_file_pread(file, data, sizeof(data), 0, &got, &err), err);

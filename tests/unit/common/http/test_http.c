@@ -38,7 +38,7 @@ static void a_request_is_answered(void **state)
     assert_int_equal(http_run(f.http, &request, &f.err), ALX_OK);
     assert_int_equal(request.status, 200);
     assert_string_equal(buf_text(&request.answer), "GET /a/../b%2f?x=%20+ ");
-    assert_string_equal(http_headers_get(&request.answer_headers, "x-is"), "here");
+    assert_string_equal(http_headers_get(&request.response_headers, "x-is"), "here");
     assert_int_equal(request.whole_bytes, request.answer.length_bytes);
     assert_int_equal(http_check(&request, &f.err), ALX_OK);
 
@@ -47,7 +47,7 @@ static void a_request_is_answered(void **state)
     assert_int_equal(http_run(f.http, &request, &f.err), ALX_OK);
     assert_int_equal(request.answer.length_bytes, 0);
     assert_int_equal(request.whole_bytes, strlen("HEAD /a/../b%2f?x=%20+ "));
-    assert_int_equal(request.answer_headers.count, 2);
+    assert_int_equal(request.response_headers.count, 2);
     http_request_deinit(&request);
     close_fixture(&f);
 }
@@ -359,7 +359,7 @@ static void whatever_a_server_does_wrong_is_an_error_that_names_it(void **state)
     request.url = url_of(&f, "/continue");
     assert_int_equal(http_run(f.http, &request, &f.err), ALX_OK);
     assert_string_equal(buf_text(&request.answer), "good");
-    assert_null(http_headers_get(&request.answer_headers, "X-Is"));
+    assert_null(http_headers_get(&request.response_headers, "X-Is"));
     for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++) {
         request.url = url_of(&f, ways[i]);
         assert_int_equal(http_run(f.http, &request, &f.err), ALX_UNAVAILABLE);

@@ -25,7 +25,7 @@
 
 static _Atomic int number_of_calls; /* counted on the web thread */
 
-static int serve_echo(void *context, const struct web_request *request, struct web_answer *answer)
+static int serve_echo(void *context, const struct web_request *request, struct web_response *answer)
 {
     const char *value = web_argument(request, "a");
 
@@ -38,7 +38,7 @@ static int serve_echo(void *context, const struct web_request *request, struct w
 }
 
 static int serve_failure(void *context, const struct web_request *request,
-                         struct web_answer *answer)
+                         struct web_response *answer)
 {
     (void)context;
     (void)request;
@@ -46,7 +46,7 @@ static int serve_failure(void *context, const struct web_request *request,
     return 503;
 }
 
-static int serve_pair(void *context, const struct web_request *request, struct web_answer *answer);
+static int serve_pair(void *context, const struct web_request *request, struct web_response *answer);
 
 static struct web_server *server;
 static sem_t pair;
@@ -281,7 +281,7 @@ static void pages_of_other_sites_change_nothing(void **state)
 }
 
 /* The first handler waits until the second has run. */
-static int serve_pair(void *context, const struct web_request *request, struct web_answer *answer)
+static int serve_pair(void *context, const struct web_request *request, struct web_response *answer)
 {
     sem_t *second = context;
 

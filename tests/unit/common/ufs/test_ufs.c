@@ -108,7 +108,7 @@ static void joins_root_and_path(void **state)
 /* Every call of the interface with a path that no caller may use. */
 static void assert_path_refused(struct fixture *f, const char *path, int posix)
 {
-    const struct ufs_attributes attributes = {NULL, NULL, -1, UFS_TIME_LEAVE};
+    const struct ufs_attributes attributes = {NULL, NULL, -1, UFS_TIME_UNCHANGED};
     struct ufs_status status;
     struct ufs_reader *reader;
     struct ufs_writer *writer;
@@ -187,8 +187,8 @@ static void the_root_is_neither_deleted_nor_renamed_nor_replaced(void **state)
 
 static void refuses_attributes_out_of_range(void **state)
 {
-    static const struct ufs_attributes wrong[] = {{NULL, NULL, 010000, UFS_TIME_LEAVE},
-                                                  {NULL, NULL, -2, UFS_TIME_LEAVE}};
+    static const struct ufs_attributes wrong[] = {{NULL, NULL, 010000, UFS_TIME_UNCHANGED},
+                                                  {NULL, NULL, -2, UFS_TIME_UNCHANGED}};
     struct fixture *f = *state;
     struct ufs_writer *writer;
 
@@ -287,7 +287,7 @@ static void a_store_is_not_asked_for_what_it_cannot_do(void **state)
     assert_null(asked.owner);
     assert_null(asked.group);
     assert_int_equal(asked.mode, -1);
-    assert_int_equal(asked.mtime_ns, UFS_TIME_LEAVE);
+    assert_int_equal(asked.mtime_ns, UFS_TIME_UNCHANGED);
 }
 
 static void a_store_that_is_only_read_refuses_changes(void **state)
@@ -383,9 +383,9 @@ static void types_are_named_as_alluxio_names_them(void **state)
     assert_string_equal(ufs_type_of_uri("/data"), "local");
     assert_string_equal(ufs_type_of_uri("file:///data"), "local");
     assert_string_equal(ufs_type_of_uri("gopher://host/a"), "unknown");
-    assert_false(ufs_abilities_of_uri("https://host/a")->changes);
-    assert_true(ufs_abilities_of_uri("/data")->changes);
-    assert_null(ufs_abilities_of_uri("gopher://host/a"));
+    assert_false(ufs_capabilities_of_uri("https://host/a")->changes);
+    assert_true(ufs_capabilities_of_uri("/data")->changes);
+    assert_null(ufs_capabilities_of_uri("gopher://host/a"));
 }
 
 struct descent {

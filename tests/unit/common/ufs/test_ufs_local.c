@@ -122,7 +122,7 @@ static void the_content_hash_changes_with_a_same_length_overwrite(void **state)
 
 static void what_is_absent_is_not_found(void **state)
 {
-    const struct ufs_attributes attributes = {NULL, NULL, 0600, UFS_TIME_LEAVE};
+    const struct ufs_attributes attributes = {NULL, NULL, 0600, UFS_TIME_UNCHANGED};
     struct fixture *f = *state;
     struct ufs_status status;
     struct ufs_reader *reader;
@@ -533,7 +533,7 @@ static void rename_refuses_what_rename2_refuses(void **state)
 static void sets_mode_and_time(void **state)
 {
     const struct ufs_attributes attributes = {NULL, NULL, 0604, 1500000000123456789};
-    const struct ufs_attributes nothing = {NULL, NULL, -1, UFS_TIME_LEAVE};
+    const struct ufs_attributes nothing = {NULL, NULL, -1, UFS_TIME_UNCHANGED};
     struct fixture *f = *state;
     struct ufs_status status;
 
@@ -552,10 +552,10 @@ static void gives_set_id_bits_only_with_the_owner_they_act_for(void **state)
         struct ufs_attributes attributes;
         uint32_t mode;
     } cases[] = {
-        {{"0", "0", 06755, UFS_TIME_LEAVE}, 06755},
-        {{NULL, "0", 06755, UFS_TIME_LEAVE}, 0755},
-        {{NULL, NULL, 07755, UFS_TIME_LEAVE}, 01755},
-        {{"no-such-user", "0", 06755, UFS_TIME_LEAVE}, 0755},
+        {{"0", "0", 06755, UFS_TIME_UNCHANGED}, 06755},
+        {{NULL, "0", 06755, UFS_TIME_UNCHANGED}, 0755},
+        {{NULL, NULL, 07755, UFS_TIME_UNCHANGED}, 01755},
+        {{"no-such-user", "0", 06755, UFS_TIME_UNCHANGED}, 0755},
     };
     struct fixture *f = *state;
     struct ufs_status status;
@@ -573,8 +573,8 @@ static void gives_set_id_bits_only_with_the_owner_they_act_for(void **state)
 
 static void sets_the_owner_where_privilege_allows_and_goes_on_where_not(void **state)
 {
-    const struct ufs_attributes owner = {"65533", "65532", -1, UFS_TIME_LEAVE};
-    const struct ufs_attributes unknown = {"no-such-user", "no-such-group", 0600, UFS_TIME_LEAVE};
+    const struct ufs_attributes owner = {"65533", "65532", -1, UFS_TIME_UNCHANGED};
+    const struct ufs_attributes unknown = {"no-such-user", "no-such-group", 0600, UFS_TIME_UNCHANGED};
     struct fixture *f = *state;
     struct ufs_status status;
 
@@ -597,7 +597,7 @@ static void sets_the_owner_where_privilege_allows_and_goes_on_where_not(void **s
 
 static void a_mode_that_cannot_be_set_is_an_error(void **state)
 {
-    const struct ufs_attributes mode = {NULL, NULL, 0777, UFS_TIME_LEAVE};
+    const struct ufs_attributes mode = {NULL, NULL, 0777, UFS_TIME_UNCHANGED};
     struct fixture *f = *state;
 
     if (getuid() != 0) {

@@ -165,7 +165,7 @@ static void says_nothing_of_files_that_are_being_written_by_us(void **state)
 {
     struct fixture *f = *state;
     struct ufs_watch *watch = watch_all(f);
-    const struct ufs_attributes attributes = {.mode = -1, .mtime_ns = UFS_TIME_LEAVE};
+    const struct ufs_attributes attributes = {.mode = -1, .mtime_ns = UFS_TIME_UNCHANGED};
     struct ufs_writer *writer;
 
     assert_ok(ufs_create(f->ufs, "/f", &attributes, &writer, &f->err), &f->err);

@@ -34,11 +34,11 @@ static void places_are_told_apart_by_their_servers_not_by_their_spelling(void **
         const struct ufs_option options[] = {
             {"alluxio.underfs.s3.endpoint", cases[i].endpoint},
             {"alluxio.underfs.s3.endpoint", cases[i].other_endpoint}};
-        const struct ufs_place one = {cases[i].uri, &options[0], options[0].value != NULL};
-        const struct ufs_place other = {cases[i].other_uri, &options[1], options[1].value != NULL};
+        const struct ufs_location one = {cases[i].uri, &options[0], options[0].value != NULL};
+        const struct ufs_location other = {cases[i].other_uri, &options[1], options[1].value != NULL};
 
-        assert_int_equal(ufs_places_overlap(&one, &other), cases[i].overlap);
-        assert_int_equal(ufs_places_overlap(&other, &one), cases[i].overlap);
+        assert_int_equal(ufs_locations_overlap(&one, &other), cases[i].overlap);
+        assert_int_equal(ufs_locations_overlap(&other, &one), cases[i].overlap);
     }
 }
 

@@ -6,7 +6,7 @@
  * --few: for a slow store whose pages an option makes shorter, a directory of 120 names instead of 2,500,
  * and fewer reads.
  *
- * What a store cannot do (ufs_abilities()) is left out. One that is only read needs --made-by: another
+ * What a store cannot do (ufs_capabilities()) is left out. One that is only read needs --made-by: another
  * URI of the same directory, by which the files are made. */
 #include "ufs_fixture.h"
 
@@ -32,7 +32,7 @@ static struct suite {
     size_t option_count;
     struct ufs *ufs;
     struct ufs *maker; /* makes the files; mostly the same */
-    const struct ufs_abilities *can;
+    const struct ufs_capabilities *can;
     char base[64];
     unsigned listed;
     struct alx_error err;
@@ -968,7 +968,7 @@ static void a_hidden_file_that_nobody_wants_goes_with_a_later_listing(void **sta
     struct ufs *master;
 
     (void)state;
-    if (!ufs_abilities(suite.ufs)->renames) {
+    if (!ufs_capabilities(suite.ufs)->renames) {
         return; /* there it is an upload */
     }
     put("/d/a", 1, 1);
@@ -1074,7 +1074,7 @@ static void take_arguments(char **arguments)
         (void)fprintf(stderr, "%s\n", suite.err.message);
         exit(1);
     }
-    suite.can = ufs_abilities(suite.ufs);
+    suite.can = ufs_capabilities(suite.ufs);
     if (made_by == NULL && !suite.can->changes) {
         usage();
     }

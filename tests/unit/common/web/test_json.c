@@ -66,7 +66,7 @@ static void percents_stay_in_their_bounds(void **state)
 
 static void an_answer_may_be_a_single_value(void **state)
 {
-    struct web_answer answer = {0};
+    struct web_response answer = {0};
 
     (void)state;
     assert_int_equal(web_reply(&answer, json_integer(7)), 200);

@@ -219,7 +219,7 @@ static void what_a_listing_told_answers_the_look_up(void **state)
     struct node *node;
 
     (void)state;
-    node_foresee(table, root_of(table), "f", status, asked_ns);
+    node_cache_listed(table, root_of(table), "f", status, asked_ns);
     assert_null(
         node_look_up_known(table, root_of(table), "f", asked_ns + TRUST_NS, &found)); /* too old */
     assert_null(node_look_up_known(table, root_of(table), "g", asked_ns, &found));
@@ -230,10 +230,10 @@ static void what_a_listing_told_answers_the_look_up(void **state)
     node_forget(table, node, 1);
     assert_int_equal(node_count(table), 0);
     /* Foreseen and then deleted, replaced, renamed away: nothing is left behind. */
-    node_foresee(table, root_of(table), "f", status, now());
+    node_cache_listed(table, root_of(table), "f", status, now());
     node_unlink(table, root_of(table), "f");
     assert_int_equal(node_count(table), 0);
-    node_foresee(table, root_of(table), "f", status, now());
+    node_cache_listed(table, root_of(table), "f", status, now());
     node_forget(table, look_up(table, root_of(table), "f", 8), 1);
     assert_int_equal(node_count(table), 0);
     alx_status_free(status);
@@ -250,7 +250,7 @@ static void a_bounded_number_is_foreseen(void **state)
         char name[16];
 
         (void)snprintf(name, sizeof(name), "f%u", i);
-        node_foresee(table, root_of(table), name, status, now());
+        node_cache_listed(table, root_of(table), name, status, now());
     }
     assert_int_equal(node_count(table), 50000);
     alx_status_free(status);
@@ -314,11 +314,11 @@ static void what_was_asked_before_a_change_is_out_of_date(void **state)
 
     (void)state;
     assert_true(node_rename(table, root, "old", root, "new", NULL));
-    node_foresee(table, root, "old", one, asked_ns);
+    node_cache_listed(table, root, "old", one, asked_ns);
     assert_null(node_find(table, root, "old"));
     assert_null(node_look_up(table, root, "old", one, asked_ns, &late));
     assert_true(late);
-    node_foresee(table, root, "new", two, asked_ns); /* what was replaced */
+    node_cache_listed(table, root, "new", two, asked_ns); /* what was replaced */
     assert_null(node_look_up(table, root, "new", two, asked_ns, &late));
     assert_true(late);
     check_path(table, node, "/new");
@@ -337,7 +337,7 @@ static void what_was_asked_before_a_change_is_out_of_date(void **state)
 
     asked_ns = now();
     node_unlink(table, root, "new");
-    node_foresee(table, root, "new", two, asked_ns);
+    node_cache_listed(table, root, "new", two, asked_ns);
     assert_null(node_find(table, root, "new"));
     alx_status_free(one);
     alx_status_free(two);
@@ -427,20 +427,20 @@ static void what_others_change_is_trusted_no_more(void **state)
     struct alx_status *status = make(3, false);
     uint64_t asked_ns = now();
     struct forgotten forgotten = {.unknown = 1};
-    const struct node_forgetter forgetter = {forget, &forgotten};
+    const struct node_invalidator invalidator = {forget, &forgotten};
     bool late = false;
 
     (void)state;
     (void)look_up(table, d, "g", 4);
     (void)look_up(table, root, "other", 5);
-    assert_false(node_invalidate(table, "/root/d/f", false, &forgetter)); /* it is on its way */
-    assert_true(node_invalidate(table, "/root/d/f", false, &forgetter));
+    assert_false(node_invalidate(table, "/root/d/f", false, &invalidator)); /* it is on its way */
+    assert_true(node_invalidate(table, "/root/d/f", false, &invalidator));
     assert_int_equal(forgotten.count, 1);
     assert_int_equal(forgotten.inos[0], node_ino(table, f));
     assert_false(is_known(table, d, "f"));
     assert_true(is_known(table, d, "g"));
-    assert_true(node_invalidate(table, "/root/d/new", false, &forgetter)); /* nobody knows it */
-    assert_true(node_invalidate(table, "/other/d/g", false, &forgetter));
+    assert_true(node_invalidate(table, "/root/d/new", false, &invalidator)); /* nobody knows it */
+    assert_true(node_invalidate(table, "/other/d/g", false, &invalidator));
     assert_int_equal(forgotten.count, 1);
     assert_null(node_look_up(table, d, "new", status, asked_ns, &late));
     assert_true(late);
@@ -449,18 +449,18 @@ static void what_others_change_is_trusted_no_more(void **state)
     assert_ptr_equal(node, d);
     node_unhold(table, node);
     forgotten.unknown = 2; /* the directory, and g */
-    assert_false(node_invalidate(table, "/root/d", true, &forgetter));
+    assert_false(node_invalidate(table, "/root/d", true, &invalidator));
     assert_int_equal(forgotten.count, 1);
-    assert_true(node_invalidate(table, "/root/d", true, &forgetter));
+    assert_true(node_invalidate(table, "/root/d", true, &invalidator));
     assert_false(is_known(table, root, "d"));
     assert_false(is_known(table, d, "g"));
     assert_int_equal(forgotten.count, 3);
     assert_true(is_known(table, root, "other"));
-    node_foresee(table, d, "late", status, asked_ns);
+    node_cache_listed(table, d, "late", status, asked_ns);
     assert_false(is_known(table, d, "late"));
     (void)look_up(table, root, "d", 1);
     assert_true(is_known(table, root, "d"));
-    assert_true(node_invalidate(table, "/", true, &forgetter)); /* the table's root among it */
+    assert_true(node_invalidate(table, "/", true, &invalidator)); /* the table's root among it */
     assert_false(is_known(table, root, "d"));
     alx_status_free(status);
     node_table_free(table);
@@ -474,7 +474,7 @@ static void a_name_is_known_to_the_kernel_when_its_file_is_gone(void **state)
     fuse_ino_t directory = 0;
 
     (void)state;
-    node_part(table, f);
+    node_detach(table, f);
     assert_true(node_known_name(table, "/root/d/f", &directory, name));
     assert_int_equal(directory, node_ino(table, d));
     assert_string_equal(name, "f");
@@ -497,7 +497,7 @@ static void an_open_file_that_lost_its_name_is_found_by_it_once(void **state)
     f->name_kept = true;
     set_opens(table, f, 1, 0);
     assert_null(node_lost(table, "/f", &directory, name)); /* it has it still */
-    node_part(table, f);
+    node_detach(table, f);
     (void)look_up(table, root_of(table), "f", 3);
     assert_ptr_equal(node_lost(table, "/f", &directory, name), f);
     assert_int_equal(directory, FUSE_ROOT_ID);
@@ -518,41 +518,41 @@ static void a_name_is_given_back_while_nobody_else_has_it(void **state)
     bool misnamed = false;
 
     (void)state;
-    assert_false(node_rejoin(table, f)); /* it has it */
-    node_part(table, f);
+    assert_false(node_reattach(table, f)); /* it has it */
+    node_detach(table, f);
     assert_false(node_path(table, f, path));
-    assert_true(node_rejoin(table, f));
+    assert_true(node_reattach(table, f));
     assert_true(node_path(table, f, path));
     assert_string_equal(path, "/d/f");
-    node_part(table, f);
+    node_detach(table, f);
     set_opens(table, f, 1, 0);
-    assert_false(node_rejoin(table, f));
+    assert_false(node_reattach(table, f));
     set_opens(table, f, 0, 0);
     other = look_up(table, d, "f", 3);
     assert_ptr_not_equal(other, f);
-    assert_false(node_rejoin(table, f));
+    assert_false(node_reattach(table, f));
     node_unlink(table, d, "f");
-    assert_true(node_rejoin(table, f));
+    assert_true(node_reattach(table, f));
     node_unlink(table, d, "f"); /* by this mount: what comes to that name is another file */
-    assert_false(node_rejoin(table, f));
+    assert_false(node_reattach(table, f));
     assert_true(node_rename(table, d, "f", d, "h", &misnamed)); /* nor has the kernel that name */
     assert_false(misnamed);
 
     f = look_up(table, d, "g", 4);
-    node_part(table, f);
+    node_detach(table, f);
     assert_true(node_rename(table, d, "g", d, "h", &misnamed)); /* to the kernel it is h now */
     assert_true(misnamed);
-    assert_false(node_rejoin(table, f));
+    assert_false(node_reattach(table, f));
 
     f = look_up(table, d, "i", 5);
     assert_true(node_rename(table, d, "i", d, "j", &misnamed));
     assert_false(misnamed);
     node_misname(table, f);
-    node_part(table, f);
-    assert_true(node_rejoin(table, f)); /* it was not gone then */
-    node_part(table, f);
+    node_detach(table, f);
+    assert_true(node_reattach(table, f)); /* it was not gone then */
+    node_detach(table, f);
     node_misname(table, f);
-    assert_false(node_rejoin(table, f));
+    assert_false(node_reattach(table, f));
     node_table_free(table);
 }
 
@@ -590,7 +590,7 @@ static void the_kernel_is_told_what_it_may_keep_no_more(void **state)
     (void)state;
     node_table_keep(table, NODE_KERNEL_TRUSTS);
     node_table_trust(table, now() + TRUST_NS / 2);
-    assert_in_range(node_trust_left_ns(table, f, TRUST_NS), TRUST_NS, NODE_KEPT_NS);
+    assert_in_range(node_trust_left_ns(table, f, TRUST_NS), TRUST_NS, NODE_LONG_TIMEOUT_NS);
     f->name_kept = true;
     assert_true(node_next_kept(table, &at, &directory, name));
     assert_string_equal(name, "f");
@@ -637,7 +637,7 @@ static void an_entrusted_file_lapses_when_it_changes(void **state)
     assert_int_equal(node_cache_long(table, f, of_f), 0);
     node_table_cache_long(table, true);
     assert_int_equal(node_cache_long(table, f, of_g), 0); /* not what is known by now */
-    assert_in_range(node_cache_long(table, f, of_f), 2 * TRUST_NS, NODE_KEPT_NS);
+    assert_in_range(node_cache_long(table, f, of_f), 2 * TRUST_NS, NODE_LONG_TIMEOUT_NS);
     assert_int_equal(count_expired(table, f), 0);
     node_expire_all(table);
     node_expire_all(table);
@@ -675,7 +675,7 @@ static void what_is_trusted_for_long_the_kernel_asks_for_again(void **state)
     assert_ptr_equal(node_look_up_known(table, root_of(table), "f", later, &found), f);
     alx_status_free(found);
     assert_int_equal(node_trust_left_ns(table, f, TRUST_NS), TRUST_NS);
-    node_table_closed(table);
+    node_table_access_revoked(table);
     assert_null(node_look_up_known(table, root_of(table), "f", later, &found));
     assert_true(is_known(table, root_of(table), "f")); /* for a while */
     (void)look_up(table, root_of(table), "f", 1);
@@ -692,18 +692,18 @@ static void a_change_below_a_new_path_is_not_missed(void **state)
     struct node_table *table = new_table("/");
     struct node *d = look_up(table, root_of(table), "d", 1);
     struct forgotten forgotten = {0};
-    const struct node_forgetter forgetter = {.forget = forget, .context = &forgotten};
+    const struct node_invalidator invalidator = {.forget = forget, .context = &forgotten};
     uint64_t begun_ns = now();
 
     (void)state;
     (void)look_up(table, d, "f", 2);
-    assert_true(node_invalidate(table, "/d", false, &forgetter));
+    assert_true(node_invalidate(table, "/d", false, &invalidator));
     assert_false(node_missed_since(table, begun_ns));
-    assert_true(node_invalidate(table, "/e/f", false, &forgetter));
+    assert_true(node_invalidate(table, "/e/f", false, &invalidator));
     assert_true(node_missed_since(table, begun_ns));
     assert_true(node_rename(table, root_of(table), "d", root_of(table), "e", NULL));
     assert_true(is_known(table, d, "f"));
-    assert_true(node_invalidate(table, "/e", true, &forgetter));
+    assert_true(node_invalidate(table, "/e", true, &invalidator));
     assert_false(is_known(table, d, "f"));
     assert_false(node_missed_since(table, now() + 1));
     node_table_free(table);

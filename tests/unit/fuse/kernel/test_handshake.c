@@ -35,7 +35,7 @@ static bool is_answer(struct handshake *handshake, struct answer_head head,
     struct iovec iov[2] = {{&head, sizeof(head)}, {copy, sizeof(copy)}};
 
     memcpy(copy, words, sizeof(copy));
-    return handshake_is_answer(handshake, iov, 2, out);
+    return handshake_is_reply(handshake, iov, 2, out);
 }
 
 static void only_the_answer_to_init_is_one(void **state)

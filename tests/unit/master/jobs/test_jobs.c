@@ -358,11 +358,11 @@ static void jobs_that_cannot_be_are_refused(void **state)
 static void a_worker_has_time_for_any_file(void **state)
 {
     (void)state;
-    assert_int_equal(job_ask_timeout_ms(0, 0), 60000);
-    assert_int_equal(job_ask_timeout_ms(100 * UINT64_C(1000000), 0), 1060000);
-    assert_int_equal(job_ask_timeout_ms(100 * UINT64_C(1000000), 1000000), 1160000);
-    assert_int_equal(job_ask_timeout_ms(UINT64_C(1) << 39, 0), UINT32_MAX - 1);
-    assert_int_equal(job_ask_timeout_ms(UINT64_MAX, 0), UINT32_MAX - 1);
+    assert_int_equal(job_request_timeout_ms(0, 0), 60000);
+    assert_int_equal(job_request_timeout_ms(100 * UINT64_C(1000000), 0), 1060000);
+    assert_int_equal(job_request_timeout_ms(100 * UINT64_C(1000000), 1000000), 1160000);
+    assert_int_equal(job_request_timeout_ms(UINT64_C(1) << 39, 0), UINT32_MAX - 1);
+    assert_int_equal(job_request_timeout_ms(UINT64_MAX, 0), UINT32_MAX - 1);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)

@@ -98,11 +98,11 @@ static void note_cached(struct world *world, int64_t worker_id, const struct loa
 
 /* --- What a load asks for --- */
 
-static enum alx_code list(void *context, const char *path, bool anew, struct alx_error *err)
+static enum alx_code list(void *context, const char *path, bool force_sync, struct alx_error *err)
 {
     struct world *world = context;
 
-    world->changed = anew ? NULL : world->changed;
+    world->changed = force_sync ? NULL : world->changed;
     return world->unlisted != NULL && strcmp(path_name(path), world->unlisted) == 0
                ? alx_fail(err, world->unlisted_code, "%s cannot be listed", path)
                : ALX_OK;
@@ -114,7 +114,7 @@ static void answer(struct world *world, struct load_batch *batch)
 
     if (world->down != NULL && strcmp(batch->host, world->down) == 0) {
         (void)alx_fail(&err, ALX_UNAVAILABLE, "connection refused");
-        load_answered(batch, &err);
+        load_batch_replied(batch, &err);
         return;
     }
     for (size_t i = 0; i < batch->count; i++) {
@@ -134,7 +134,7 @@ static void answer(struct world *world, struct load_batch *batch)
         }
     }
     batch->crowded = world->evicted != NULL;
-    load_answered(batch, NULL);
+    load_batch_replied(batch, NULL);
 }
 
 static void ask(void *context, struct load_batch *batch)
@@ -159,7 +159,7 @@ static void cancel(void *context, struct load_batch *batch)
             world->held[i] = NULL;
             world->cancelled++;
             (void)alx_fail(&err, ALX_CANCELLED, "cancelled");
-            load_answered(batch, &err);
+            load_batch_replied(batch, &err);
         }
     }
 }
@@ -254,7 +254,7 @@ static Alluxd__Jobs__Job *through_the_journal(const Alluxd__Jobs__Job *job)
 
 static void begin_load(struct world *world, Alluxd__Jobs__Job *message)
 {
-    const struct load_means means = {.list = list, .ask = ask, .cancel = cancel, .context = world};
+    const struct load_callbacks means = {.list = list, .ask = ask, .cancel = cancel, .context = world};
 
     world->job = (struct job){
         .master = &world->master, .message = message, .ran_ms = message->progress->run_ms};
@@ -293,13 +293,13 @@ static bool step(struct world *world)
 {
     uint64_t wait_ms = load_step(world->load);
 
-    if (wait_ms != LOAD_ENDED && !world->job.news) {
+    if (wait_ms != LOAD_ENDED && !world->job.has_work) {
         sim_clock_advance_ms(&world->clock, wait_ms);
     }
     if (world->beating_id != 0) {
         beat(world);
     }
-    world->job.news = false;
+    world->job.has_work = false;
     return wait_ms != LOAD_ENDED;
 }
 
@@ -1016,7 +1016,7 @@ static size_t fail_once(const struct metastore *store, uint64_t parent_id, const
                         struct inode_view *out, size_t max)
 {
     if (reads_until_error > 0 && --reads_until_error == 0) {
-        metastore_lend_unread();
+        metastore_flag_read_error();
         return 0;
     }
     return sound->children(store, parent_id, start_after, out, max);

@@ -216,7 +216,7 @@ static enum alx_code propose_first_piece(struct fixture *f, int fd, struct alx_e
     struct checkpoint checkpoint;
     uint8_t data[1000];
 
-    must(checkpoint_look(fd, &checkpoint, err), err);
+    must(checkpoint_peek(fd, &checkpoint, err), err);
     assert_int_equal(pread(fd, data, sizeof(data), 0), sizeof(data));
     whole.has_applied_index = whole.has_bytes = whole.has_crc32c = 1;
     whole.applied_index = checkpoint.applied_index;
@@ -268,7 +268,7 @@ static void a_damaged_state_is_found_out(void **state)
     (void)state;
     fixture_init(&f);
     fd = state_of(&f, 1000, &next);
-    must(checkpoint_look(fd, &checkpoint, &err), &err);
+    must(checkpoint_peek(fd, &checkpoint, &err), &err);
     assert_int_equal(pread(fd, &byte, 1, 5000), 1);
     byte ^= 1;
     assert_int_equal(pwrite(fd, &byte, 1, 5000), 1);
@@ -279,7 +279,7 @@ static void a_damaged_state_is_found_out(void **state)
     for (off_t less = 1; less < (off_t)checkpoint.bytes; less = 2 * less + 1) {
         assert_int_equal(ftruncate(fd, (off_t)checkpoint.bytes - less), 0);
         /* Its last bytes may look like an end. */
-        assert_true(checkpoint_look(fd, &cut, &err) == ALX_DATA_LOSS ||
+        assert_true(checkpoint_peek(fd, &cut, &err) == ALX_DATA_LOSS ||
                     checkpoint_verify(f.state, &cut, NULL, &err) == ALX_DATA_LOSS);
     }
     (void)close(fd);

@@ -261,7 +261,7 @@ static void a_group_that_met_an_unreadable_inode_is_rolled_back(void **state)
         command.set_keys = &keys;
         assert_int_equal(namespace_apply(ns, &command, &result, NULL), ALX_OK);
         assert_string_equal(namespace_key(ns, "x", "x"), "x");
-        metastore_lend_unread(); /* as the store does */
+        metastore_flag_read_error(); /* as the store does */
     }
     position.index++;
     assert_int_equal(namespace_commit(ns, position, &error), ALX_UNAVAILABLE);
@@ -392,7 +392,7 @@ static uint64_t count_hot(struct hot *hot, uint64_t end)
 
     for (uint64_t i = 0; i < end; i++) {
         count += hot_get(hot, &i, sizeof(i), &bytes) != NULL;
-        metastore_lend_release();
+        metastore_arena_release();
     }
     return count;
 }
@@ -416,7 +416,7 @@ static void hot_records_stay_below_their_number_and_the_used_ones_stay(void **st
             assert_memory_equal(got, &favourite, sizeof(favourite));
         }
         hot_put(hot, &i, sizeof(i), &i, sizeof(i));
-        metastore_lend_release();
+        metastore_arena_release();
     }
     assert_in_range(count_hot(hot, 200000), few.records_max / 2, few.records_max);
     hot_clear(hot);

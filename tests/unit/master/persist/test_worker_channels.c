@@ -66,9 +66,9 @@ static void who_asks_the_same_worker_shares_a_channel(void **state)
     assert_string_equal(one->address, "one:29999");
     assert_string_equal(two->address, "two:29999");
     assert_ptr_equal(take(world, "one"), one);
-    worker_channels_give_back(world->channels, one);
-    worker_channels_give_back(world->channels, one);
-    worker_channels_give_back(world->channels, two);
+    worker_channels_release(world->channels, one);
+    worker_channels_release(world->channels, one);
+    worker_channels_release(world->channels, two);
 }
 
 static void a_channel_is_closed_when_nobody_has_used_it_for_long(void **state)
@@ -76,16 +76,16 @@ static void a_channel_is_closed_when_nobody_has_used_it_for_long(void **state)
     struct world *world = *state;
     struct worker_channel *one = take(world, "one"), *two = take(world, "two");
 
-    worker_channels_give_back(world->channels, two);
+    worker_channels_release(world->channels, two);
     sim_clock_advance_ms(&world->clock, WORKER_CHANNEL_IDLE_MS);
     assert_int_equal(worker_channels_reap(world->channels), 2);
     sim_clock_advance_ms(&world->clock, 1);
     assert_int_equal(worker_channels_reap(world->channels), 1); /* one is still in use */
-    worker_channels_give_back(world->channels, one);
+    worker_channels_release(world->channels, one);
     assert_int_equal(worker_channels_reap(world->channels), 1);
     sim_clock_advance_ms(&world->clock, WORKER_CHANNEL_IDLE_MS + 1);
     assert_int_equal(worker_channels_reap(world->channels), 0);
-    worker_channels_give_back(world->channels, take(world, "one")); /* a new one */
+    worker_channels_release(world->channels, take(world, "one")); /* a new one */
 }
 
 static void an_address_that_is_none_is_refused(void **state)

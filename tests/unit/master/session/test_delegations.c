@@ -42,7 +42,7 @@ static uint32_t add_name(struct fixture *fixture, uint64_t client)
     return ms;
 }
 
-static enum delegation_answer lend(struct fixture *fixture, uint64_t client, bool knows_names)
+static enum delegation_result lend(struct fixture *fixture, uint64_t client, bool knows_names)
 {
     const struct delegation_names names = {.known = knows_names, .complete = true};
 
@@ -111,7 +111,7 @@ static void nothing_is_lent_while_a_name_is_being_added(void **state)
     assert_int_equal(lend(&fixture, ANN, false), DELEGATION_REFUSED);
     delegations_end_change(fixture.delegations, DIRECTORY);
     assert_int_equal(lend(&fixture, ANN, false), DELEGATION_GRANTED);
-    delegations_take_back(fixture.delegations, DIRECTORY);
+    delegations_revoke(fixture.delegations, DIRECTORY);
     assert_int_equal(add_name(&fixture, BOB), 0);
     delegations_free(fixture.delegations);
 }

@@ -8,7 +8,7 @@
 #define EVE 3u
 
 struct asked {
-    struct watch_question question;
+    struct watch_poll question;
     unsigned answers;
     size_t news;
     struct watch_event last;
@@ -37,10 +37,10 @@ static void see(void *context, const struct namespace_notice *notice)
     struct namespace_notice by_maker = *notice;
 
     by_maker.client = fixture->maker;
-    watchers_see(fixture->watchers, fixture->ns, &by_maker);
+    watchers_on_change(fixture->watchers, fixture->ns, &by_maker);
 }
 
-static void take_answer(struct watch_question *question, const struct list_node *news)
+static void take_answer(struct watch_poll *question, const struct list_node *news)
 {
     struct asked *asked = container_of(question, struct asked, question);
 
@@ -56,11 +56,11 @@ static void take_answer(struct watch_question *question, const struct list_node 
 /* It has dealt with the last answer. */
 static void ask(struct fixture *fixture, struct asked *asked, uint64_t client)
 {
-    asked->question = (struct watch_question){.client = client,
+    asked->question = (struct watch_poll){.client = client,
                                               .known = asked->question.number,
                                               .keeps = asked->keeps,
                                               .answer = take_answer};
-    if (!watchers_ask(fixture->watchers, &asked->question)) {
+    if (!watchers_poll(fixture->watchers, &asked->question)) {
         watchers_add(fixture->watchers, &asked->question);
     }
 }
@@ -136,7 +136,7 @@ static void know(struct fixture *fixture, uint64_t client, uint64_t id)
 
     namespace_rdlock(fixture->ns);
     assert_true(namespace_get(fixture->ns, id, &inode));
-    watchers_know(fixture->watchers, client, &inode);
+    watchers_track_reader(fixture->watchers, client, &inode);
     namespace_rdunlock(fixture->ns);
 }
 

@@ -183,7 +183,7 @@ static void a_cache_without_room_remembers_nothing(void **state)
 static bool still(struct ufs_guard *guard, uint64_t moment, const char *path)
 {
     ufs_guard_lock(guard);
-    bool quiet = ufs_guard_still(guard, moment, path);
+    bool quiet = ufs_guard_unchanged(guard, moment, path);
     ufs_guard_unlock(guard);
     return quiet;
 }
@@ -231,7 +231,7 @@ static void a_directory_stays_in_place_while_things_change_below_it(void **state
     ufs_guard_lock(guard);
     assert_true(ufs_guard_in_place(guard, moment, "/a/d"));
     assert_false(ufs_guard_in_place(guard, moment, "/x/d"));
-    assert_false(ufs_guard_still(guard, moment, "/a/d"));
+    assert_false(ufs_guard_unchanged(guard, moment, "/a/d"));
     ufs_guard_unlock(guard);
     ufs_guard_copies(guard, &above, false);
     for (int ended = 0; ended < 2; ended++) {
@@ -260,10 +260,10 @@ static void so_much_change_that_nothing_is_known_counts_as_changed(void **state)
         ufs_guard_end(guard, &change);
     }
     ufs_guard_lock(guard);
-    assert_true(ufs_guard_lost(guard, moment));
-    assert_false(ufs_guard_still(guard, moment, "/a"));
-    assert_false(ufs_guard_all_still(guard, moment));
-    assert_true(ufs_guard_all_still(guard, moment + 70000));
+    assert_true(ufs_guard_overflowed(guard, moment));
+    assert_false(ufs_guard_unchanged(guard, moment, "/a"));
+    assert_false(ufs_guard_all_unchanged(guard, moment));
+    assert_true(ufs_guard_all_unchanged(guard, moment + 70000));
     ufs_guard_unlock(guard);
     ufs_guard_free(guard);
 }
@@ -326,7 +326,7 @@ static struct waiter waiter_of(const char *path, const char *other, enum ufs_cha
     return (struct waiter){.change = {.path = path,
                                       .other = other,
                                       .kind = kind,
-                                      .turn = note_turn,
+                                      .granted = note_turn,
                                       .given_up = was_given_up}};
 }
 
@@ -369,10 +369,10 @@ static void who_is_given_up_is_in_nobodys_way(void **state)
     assert_true(ufs_guard_enter(guard, &dead.change));
     assert_false(ufs_guard_enter(guard, &move.change));
     assert_false(ufs_guard_enter(guard, &removal.change));
-    ufs_guard_heed_given_up(guard);
+    ufs_guard_wake_abandoned(guard);
     assert_false(move.runs || removal.runs);
     move.given_up = true;
-    ufs_guard_heed_given_up(guard);
+    ufs_guard_wake_abandoned(guard);
     assert_true(move.runs && !removal.runs);
     ufs_guard_end(guard, &move.change);
     assert_true(removal.runs);

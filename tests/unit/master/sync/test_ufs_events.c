@@ -26,7 +26,7 @@ static int free_news(void **state)
 static void changes_of_a_moment_come_together(void **state)
 {
     struct ufs_events *news = *state;
-    struct store_change *change;
+    struct ufs_event_batch *change;
 
     assert_true(ufs_events_add(news, "/d", "a", false, 0));
     assert_true(ufs_events_add(news, "/d", "b", false, 100));
@@ -39,14 +39,14 @@ static void changes_of_a_moment_come_together(void **state)
     assert_string_equal(change->names[0], "a");
     assert_string_equal(change->names[1], "b");
     assert_false(change->whole || change->tree);
-    store_change_free(change);
+    ufs_event_batch_free(change);
     assert_null(ufs_events_take(news, 100000, BUSY_MAX_MS));
 }
 
 static void a_file_that_never_rests_is_looked_at_nevertheless(void **state)
 {
     struct ufs_events *news = *state;
-    struct store_change *change = NULL;
+    struct ufs_event_batch *change = NULL;
     uint64_t now_ms = 0;
 
     for (; change == NULL; now_ms += 50) {
@@ -55,13 +55,13 @@ static void a_file_that_never_rests_is_looked_at_nevertheless(void **state)
         change = ufs_events_take(news, now_ms, BUSY_MAX_MS);
     }
     assert_int_equal(change->name_count, 1);
-    store_change_free(change);
+    ufs_event_batch_free(change);
 }
 
 static void a_busy_directory_waits_for_quiet_but_not_for_ever(void **state)
 {
     struct ufs_events *news = *state;
-    struct store_change *change = NULL;
+    struct ufs_event_batch *change = NULL;
     char name[16];
     uint64_t now_ms = 0;
 
@@ -74,7 +74,7 @@ static void a_busy_directory_waits_for_quiet_but_not_for_ever(void **state)
     }
     assert_int_equal(now_ms - 100, BUSY_MAX_MS);
     assert_true(change->whole);
-    store_change_free(change);
+    ufs_event_batch_free(change);
     for (unsigned i = 0; i <= NAMES_MAX; i++) {
         (void)snprintf(name, sizeof(name), "%u", i);
         assert_true(ufs_events_add(news, "/busy", name, false, now_ms));
@@ -82,13 +82,13 @@ static void a_busy_directory_waits_for_quiet_but_not_for_ever(void **state)
     assert_null(ufs_events_take(news, now_ms + UFS_EVENTS_QUIET_MS - 1, BUSY_MAX_MS));
     change = ufs_events_take(news, now_ms + UFS_EVENTS_QUIET_MS, BUSY_MAX_MS);
     assert_non_null(change);
-    store_change_free(change);
+    ufs_event_batch_free(change);
 }
 
 static void what_could_not_be_looked_at_comes_again_with_what_is_new(void **state)
 {
     struct ufs_events *news = *state;
-    struct store_change *change;
+    struct ufs_event_batch *change;
 
     assert_true(ufs_events_add(news, "/d", "a", false, 0));
     assert_true(ufs_events_add(news, "/", "tree", true, 0));
@@ -102,10 +102,10 @@ static void what_could_not_be_looked_at_comes_again_with_what_is_new(void **stat
     assert_null(ufs_events_take(news, 1000, BUSY_MAX_MS)); /* who took it knows an older time */
     change = ufs_events_take(news, 2001, BUSY_MAX_MS);
     assert_int_equal(change->name_count, 2);
-    store_change_free(change);
+    ufs_event_batch_free(change);
     change = ufs_events_take(news, 2001, BUSY_MAX_MS);
     assert_true(change->tree);
-    store_change_free(change);
+    ufs_event_batch_free(change);
 }
 
 static void too_much_is_refused_and_not_kept(void **state)

@@ -120,8 +120,8 @@ static void masters_are_not_asked_for_what_is_the_workers(void **state)
 {
     const struct said of_master = {"node", NULL, NULL, "SITE_PROPERTY"};
     Alluxio__Grpc__ConfigProperty properties[3], *list[3];
-    struct conf_said *said =
-        conf_said_new(list, fill(&of_master, properties, list), CONF_SCOPE_MASTER);
+    struct conf_reported *said =
+        conf_reported_new(list, fill(&of_master, properties, list), CONF_SCOPE_MASTER);
     const struct conf_server servers[] = {workers[0], {.name = "m:1", .said = said}};
     const Alluxio__Grpc__Meta__ConfigCheckReport *report;
 
@@ -132,7 +132,7 @@ static void masters_are_not_asked_for_what_is_the_workers(void **state)
     worker_says(1, (struct said){"rack", "x", NULL, "SITE_PROPERTY"});
     report = conf_check_compare(check, servers, 2, arena);
     assert_int_equal(report->status, ALLUXIO__GRPC__META__CONFIG_STATUS__FAILED);
-    conf_said_free(said);
+    conf_reported_free(said);
 }
 
 int main(void)

@@ -61,7 +61,7 @@ static bool read_file(struct cache *cache, uint32_t file)
         return true;
     }
     if (policy_count(cache->policy) == cache->capacity) {
-        if (!policy_replaces(cache->policy, node) && !reuse_is_favourite(reuse, file)) {
+        if (!policy_replaces(cache->policy, node) && !reuse_is_hot(reuse, file)) {
             return false;
         }
         policy_evict(cache->policy, policy_coldest(cache->policy));
@@ -272,7 +272,7 @@ static struct cache *holder(const struct cluster *cluster, uint32_t file)
 /* The reader's worker has read what another one has. As store_admits() and its callers do it. */
 static void take_copy(struct cache *cache, uint32_t file)
 {
-    bool often = reuse_is_favourite(cache->reuse, file);
+    bool often = reuse_is_hot(cache->reuse, file);
 
     if (policy_count(cache->policy) == cache->capacity) {
         cache->nodes[file].doubled = !often;

@@ -81,7 +81,7 @@ static void check_block_count(struct store *store)
 
     store_lock(store);
     while ((entry = entry_next_locked(store, &cursor)) != NULL) {
-        const struct cache_file *file = file_wake_locked(store, entry);
+        const struct cache_file *file = file_expand_locked(store, entry);
 
         for (uint32_t i = 0; i < block_count_locked(file); i++) {
             count += block_present_locked(file, i);
@@ -295,7 +295,7 @@ static void a_file_that_was_written_by_blocks_goes_compact_once_it_is_saved(void
     assert_int_equal(truncate(staging_path(written), 1000), 0);
     assert_ok(staging_commit_block(written, options.id, &commit, &length, TEST_ERR));
     assert_int_equal(compact_count(fixture.store), 0);
-    store_set_saved(fixture.store, &id, 1);
+    store_set_persisted(fixture.store, &id, 1);
     assert_int_equal(compact_count(fixture.store), 1);
     copy_of(fixture.store, 1, &after);
     assert_false(after.length_exact);
@@ -621,7 +621,7 @@ static void what_is_opened_and_not_there_is_no_hit(void **state)
     assert_true(fill(file, 0, 3));
     assert_int_equal(metric_value(hits), hits_before);
     assert_int_equal(metric_value(misses), misses_before + 1);
-    store_unlease(file);
+    store_close_handle(file);
     store_put(file);
     end(&fixture);
 }
@@ -720,7 +720,7 @@ static void what_passes_stays_while_its_room_is_not_needed(struct fixture *fixtu
     store_run_once(store);
     assert_int_equal(fstat(fd, &status), 0);
     assert_int_equal(status.st_nlink, 0); /* so it sees that it should close it */
-    store_unlease(leased);
+    store_close_handle(leased);
     while (count > 0) {
         store_put(used[--count]);
     }
@@ -770,7 +770,7 @@ static void a_copy_makes_room_for_what_only_this_worker_reads(struct store *stor
 
 static enum store_place admits_copy(struct store *store, uint64_t block_id)
 {
-    const struct store_ask ask = {.block_id = block_id, .bytes = SMALL_BYTES, .elsewhere = true};
+    const struct store_admit_request ask = {.block_id = block_id, .bytes = SMALL_BYTES, .elsewhere = true};
 
     return store_admits(store, &ask);
 }
@@ -828,8 +828,8 @@ static void little_of_a_small_cache_is_kept_free(void **state)
     struct tier_dir dir = {.quota_bytes = 20 * MIB};
 
     (void)state;
-    dir_is_short(&dir, 12288);
-    assert_in_range(dir.ahead_bytes, 16 * 12288, MIB / 2);
+    dir_note_shortage(&dir, 12288);
+    assert_in_range(dir.headroom_bytes, 16 * 12288, MIB / 2);
 }
 
 /* Though what is cached is read again and again. */
@@ -889,7 +889,7 @@ static void handles_that_are_given_back_do_not_change_the_order(void **state)
     assert_int_equal(used(fixture.store), 8 * MIB); /* nothing warmer goes */
     assert_true(departures_count(fixture.store->departures, id_file(1)) > 0);
     assert_true(departures_count(fixture.store->departures, id_file(2)) > 0);
-    store_unlease(leased[0]);
+    store_close_handle(leased[0]);
     store_run_once(fixture.store);
     assert_false(store_has_block(fixture.store, id_block(1, 0)));
     /* The other one is being read. */
@@ -897,7 +897,7 @@ static void handles_that_are_given_back_do_not_change_the_order(void **state)
     wait_until(cache_whole(fixture.store, 5, 3 * MIB));
     assert_true(store_has_block(fixture.store, id_block(2, 0)));
     assert_false(store_has_block(fixture.store, id_block(3, 0)));
-    store_unlease(leased[1]);
+    store_close_handle(leased[1]);
     end(&fixture);
 }
 
@@ -956,7 +956,7 @@ static void a_leased_file_is_unlinked_but_its_bytes_stay_and_count(void **state)
     fill_pattern(want, MIB, id_file(1) + 2);
     assert_int_equal(pread(fd, got, MIB, 2 * MIB), MIB);
     assert_memory_equal(want, got, MIB);
-    store_unlease(leased);
+    store_close_handle(leased);
     wait_until(used(fixture.store) == 0);
     assert_true(cache_whole(fixture.store, 2, 2 * MIB));
     (void)close(fd);
@@ -995,7 +995,7 @@ static void a_leased_file_goes_when_all_its_blocks_shall(void **state)
         assert_false(store_has_block(fixture.store, id_block(1, i)));
     }
     assert_int_equal(used(fixture.store), 9 * MIB); /* the disk has not got it back */
-    store_unlease(leased);
+    store_close_handle(leased);
     wait_until(used(fixture.store) == 0);
     map_deinit(&all);
     end(&fixture);
@@ -1199,7 +1199,7 @@ static void a_lower_quota_drops_only_what_the_ufs_has(void **state)
     assert_false(cache_whole(fixture.store, 7, MIB)); /* there is no room */
     /* They are saved now. */
     assert_ok(store_set_pinned(fixture.store, NULL, 0, TEST_ERR));
-    store_set_saved(fixture.store, unpersisted, 3);
+    store_set_persisted(fixture.store, unpersisted, 3);
     wait_until(cache_whole(fixture.store, 8, MIB));
     assert_true(used(fixture.store) <= 4 * MIB);
     end(&fixture);
@@ -1237,7 +1237,7 @@ static void what_is_only_here_is_never_evicted(void **state)
     store_run_once(fixture.store);
     assert_true(store_has_block(fixture.store, id_block(1, 0)));
     id = (int64_t)id_file(1);
-    store_set_saved(fixture.store, &id, 1);
+    store_set_persisted(fixture.store, &id, 1);
     wait_until(cache_whole(fixture.store, 10, 4 * MIB));
     assert_false(store_has_block(fixture.store, id_block(1, 0)));
     end(&fixture);
@@ -1827,7 +1827,7 @@ static void what_a_store_has_is_no_only_copy_any_more(void **state)
     }
     (void)snprintf(other, sizeof(other), "%s.newer", paths[1]);
     assert_int_equal(link(paths[1], other), 0); /* as of one that was appended to */
-    store_set_saved(fixture.store, ids, 2);
+    store_set_persisted(fixture.store, ids, 2);
     assert_false(says_only_copy(paths[0]));
     assert_true(says_only_copy(other));
     end(&fixture);
@@ -1936,7 +1936,7 @@ static void a_staging_file_becomes_the_cache_file(void **state)
     assert_true(store_has_block(fixture.store, id_block(5, 0)));
     assert_int_equal(store_list_unpersisted(fixture.store, ids, 2), 1);
     assert_int_equal(ids[0], id_file(5));
-    store_set_saved(fixture.store, ids, 1);
+    store_set_persisted(fixture.store, ids, 1);
     assert_int_equal(store_list_unpersisted(fixture.store, ids, 2), 0);
     assert_false(cache_whole(fixture.store, 6, 2 * MIB));
     wait_until(cache_whole(fixture.store, 6, 2 * MIB));
@@ -2097,7 +2097,7 @@ static void holes_take_no_room(void **state)
     assert_true(cache_file_facts(file).complete);
     check_page(file, 700);
     store_put(file);
-    store_set_saved(fixture.store, &id, 1);
+    store_set_persisted(fixture.store, &id, 1);
     assert_false(cache_whole(fixture.store, 6, 4 * MIB));
     wait_until(cache_whole(fixture.store, 6, 4 * MIB));
     assert_int_equal(used(fixture.store), 4 * MIB);
@@ -2365,11 +2365,11 @@ static void what_was_being_written_is_there_for_the_next_worker(void **state)
         open_store(&fixture);
         assert_in_range(used(fixture.store), 1, MIB); /* whole blocks of the disk */
     }
-    staging = store_take_left(fixture.store, &id, note);
+    staging = store_take_orphan(fixture.store, &id, note);
     assert_non_null(staging);
     assert_int_equal(id, id_file(5));
     assert_string_equal(note, "8.fedcba9876543210");
-    assert_null(store_take_left(fixture.store, &id, note));
+    assert_null(store_take_orphan(fixture.store, &id, note));
     assert_ok(staging_open(staging, TEST_ERR));
     program = dup(staging_fd(staging)); /* as it was sent to it */
     assert_true(staging_is_held(staging, false));
@@ -2379,7 +2379,7 @@ static void what_was_being_written_is_there_for_the_next_worker(void **state)
     assert_int_equal(used(fixture.store), 3);
     store_close(fixture.store);
     open_store(&fixture);
-    assert_null(store_take_left(fixture.store, &id, note));
+    assert_null(store_take_orphan(fixture.store, &id, note));
     assert_true(store_has_block(fixture.store, id_block(5, 0)));
     end(&fixture);
 }
@@ -2403,12 +2403,12 @@ static void only_the_newest_that_was_left_of_a_file_counts(void **state)
     store_close(fixture.store);
     open_store(&fixture);
     for (unsigned i = 0; i < 2; i++) {
-        staging = store_take_left(fixture.store, &id, note);
+        staging = store_take_orphan(fixture.store, &id, note);
         assert_non_null(staging);
         assert_string_equal(note, id == id_file(5) ? "8.5" : "8.6");
         staging_abort(staging);
     }
-    assert_null(store_take_left(fixture.store, &id, note));
+    assert_null(store_take_orphan(fixture.store, &id, note));
     assert_int_equal(used(fixture.store), 0);
     end(&fixture);
 }
@@ -2431,7 +2431,7 @@ static void more_can_be_left_than_there_are_descriptors(void **state)
     few = (struct rlimit){.rlim_cur = 250, .rlim_max = files.rlim_max};
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &few), 0);
     open_store(&fixture);
-    while ((staging = store_take_left(fixture.store, &id, note)) != NULL) {
+    while ((staging = store_take_orphan(fixture.store, &id, note)) != NULL) {
         assert_ok(staging_open(staging, TEST_ERR));
         staging_abort(staging);
         count++;
@@ -2475,8 +2475,8 @@ static void withheld_blocks_are_nobodys_affair_until_they_are_told(void **state)
     assert_true(cache_file_facts(file).complete);
     assert_int_equal(fixture.notes.added, 0);
     assert_int_equal(listed_blocks(fixture.store), 0);
-    store_tell(file);
-    store_tell(file);
+    store_report_file(file);
+    store_report_file(file);
     assert_int_equal(fixture.notes.added, 1);
     assert_int_equal(listed_blocks(fixture.store), 1);
     store_put(file);
@@ -2598,7 +2598,7 @@ static void the_presence_map_shows_pages_as_they_come(void **state)
     assert_true(cache_handle_map_has_range(map, MIB, 0, 20 * MIB));
     assert_int_equal(pwrite(fd, "x", 1, 0), -1); /* read-only */
     store_put(file);
-    store_unlease(file);
+    store_close_handle(file);
     end(&fixture);
 }
 
@@ -2778,7 +2778,7 @@ static void a_staging_file_that_outgrows_its_tier_moves_down(void **state)
     staging_leave(staging);
     store_close(fixture.store);
     open_store(&fixture);
-    staging = store_take_left_of(fixture.store, id_file(2), note);
+    staging = store_take_orphan_by_id(fixture.store, id_file(2), note);
     assert_string_equal(note, "a.1");
     assert_ok(staging_open(staging, TEST_ERR));
     assert_int_equal(pread(staging_fd(staging), &byte, 1, 7), 1);
@@ -3164,7 +3164,7 @@ static void what_is_only_here_leaves_a_disk_that_turned_read_only(void **state)
     assert_true(store_has_block(fixture.store, id_block(3, 0)));
     check_page(file, 0);
     wait_until(dir_of(fixture.store, 2) == 1);
-    store_set_saved(fixture.store, &saved, 1); /* the under file system has it now */
+    store_set_persisted(fixture.store, &saved, 1); /* the under file system has it now */
     assert_false(store_has_block(fixture.store, id_block(3, 0)));
     store_put(file);
 

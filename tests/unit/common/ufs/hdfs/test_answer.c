@@ -14,9 +14,9 @@
     "{\"DirectoryListing\":{\"partialListing\":{\"FileStatuses\":{\"FileStatus\":[" entries        \
     "]}},\"remainingEntries\":" left "}}"
 
-static struct hdfs_answer answer(const char *text)
+static struct hdfs_reply answer(const char *text)
 {
-    return (struct hdfs_answer){text, strlen(text)};
+    return (struct hdfs_reply){text, strlen(text)};
 }
 
 static void reads_a_status(void **state)
@@ -25,7 +25,7 @@ static void reads_a_status(void **state)
     struct alx_error err;
 
     (void)state;
-    assert_ok(hdfs_answer_status(answer("{\"FileStatus\":" FILE_A "}"), &status, &err), &err);
+    assert_ok(hdfs_reply_status(answer("{\"FileStatus\":" FILE_A "}"), &status, &err), &err);
     assert_int_equal(status.type, UFS_FILE);
     assert_int_equal(status.length_bytes, 5);
     assert_int_equal(status.mode, 01755);
@@ -36,10 +36,10 @@ static void reads_a_status(void **state)
     hdfs_status_set_time(&status, 255);
     assert_int_equal(status.mtime_ns, 255000000);
     assert_string_equal(status.content_hash, "11-5-ff");
-    assert_int_equal(hdfs_answer_status(answer("{\"FileStatus\":" LINK_C "}"), &status, &err),
+    assert_int_equal(hdfs_reply_status(answer("{\"FileStatus\":" LINK_C "}"), &status, &err),
                      ALX_FAILED_PRECONDITION);
-    assert_int_equal(hdfs_answer_status(answer("<html>"), &status, &err), ALX_UNAVAILABLE);
-    assert_int_equal(hdfs_answer_status(answer(""), &status, &err), ALX_UNAVAILABLE);
+    assert_int_equal(hdfs_reply_status(answer("<html>"), &status, &err), ALX_UNAVAILABLE);
+    assert_int_equal(hdfs_reply_status(answer(""), &status, &err), ALX_UNAVAILABLE);
 }
 
 struct seen {
@@ -56,12 +56,12 @@ static bool see(void *context, const char *name, const struct ufs_status *status
     return --seen->stop_after > 0;
 }
 
-static enum alx_code page_of(struct hdfs_answer text, struct seen *seen, struct hdfs_page *page)
+static enum alx_code page_of(struct hdfs_reply text, struct seen *seen, struct hdfs_page *page)
 {
     struct alx_error err;
 
     *seen = (struct seen){.stop_after = 10};
-    return hdfs_answer_page(text, see, seen, page, &err);
+    return hdfs_reply_page(text, see, seen, page, &err);
 }
 
 static void reads_a_page(void **state)
@@ -93,7 +93,7 @@ static void a_page_that_is_cut_is_none(void **state)
 
         assert_non_null(cut);
         memcpy(cut, whole, bytes);
-        assert_int_equal(page_of((struct hdfs_answer){cut, bytes}, &seen, &page), ALX_UNAVAILABLE);
+        assert_int_equal(page_of((struct hdfs_reply){cut, bytes}, &seen, &page), ALX_UNAVAILABLE);
         free(cut);
     }
 }
@@ -125,7 +125,7 @@ static void a_visitor_may_stop(void **state)
     struct alx_error err;
 
     (void)state;
-    assert_ok(hdfs_answer_page(answer(PAGE(FILE_A "," DIRECTORY_B, "7")), see, &seen, &page, &err),
+    assert_ok(hdfs_reply_page(answer(PAGE(FILE_A "," DIRECTORY_B, "7")), see, &seen, &page, &err),
               &err);
     assert_true(page.stopped);
     assert_string_equal(seen.names, "a ");
@@ -158,17 +158,17 @@ static void errors_are_what_the_server_calls_them(void **state)
         (void)snprintf(text, sizeof(text),
                        "{\"RemoteException\":{\"exception\":\"%s\",\"message\":\"%s\"}}",
                        cases[i].exception, cases[i].message);
-        assert_int_equal(hdfs_answer_fail(cases[i].status, answer(text), &err), cases[i].code);
+        assert_int_equal(hdfs_reply_fail(cases[i].status, answer(text), &err), cases[i].code);
         assert_int_equal(err.posix, cases[i].posix);
         assert_non_null(strstr(err.message, cases[i].message));
-        assert_int_equal(hdfs_answer_is_transient(cases[i].status, answer(text)),
+        assert_int_equal(hdfs_reply_is_transient(cases[i].status, answer(text)),
                          strcmp(cases[i].exception, "StandbyException") == 0);
     }
-    assert_int_equal(hdfs_answer_fail(401, answer("<html>"), &err), ALX_PERMISSION_DENIED);
+    assert_int_equal(hdfs_reply_fail(401, answer("<html>"), &err), ALX_PERMISSION_DENIED);
     assert_non_null(strstr(err.message, "alluxd.underfs.hdfs.token"));
-    assert_int_equal(hdfs_answer_fail(503, answer("<html>"), &err), ALX_UNAVAILABLE);
-    assert_true(hdfs_answer_is_transient(503, answer("<html>")));
-    assert_false(hdfs_answer_is_transient(404, answer("<html>")));
+    assert_int_equal(hdfs_reply_fail(503, answer("<html>"), &err), ALX_UNAVAILABLE);
+    assert_true(hdfs_reply_is_transient(503, answer("<html>")));
+    assert_false(hdfs_reply_is_transient(404, answer("<html>")));
 }
 
 static void an_error_has_no_stack_of_java(void **state)
@@ -178,7 +178,7 @@ static void an_error_has_no_stack_of_java(void **state)
     struct alx_error err;
 
     (void)state;
-    assert_int_equal(hdfs_answer_fail(403, answer(text), &err), ALX_PERMISSION_DENIED);
+    assert_int_equal(hdfs_reply_fail(403, answer(text), &err), ALX_PERMISSION_DENIED);
     assert_string_equal(err.message, "Permission denied: user=a (AccessControlException)");
 }
 
