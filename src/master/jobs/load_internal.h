@@ -1,5 +1,5 @@
 /* Internals of load.h. load.c has the phases and the window, load_batch.c builds batches and
- * processes their replies, load_workers.c chooses workers, and load_room.c checks that the data
+ * processes their replies, load_workers.c chooses workers, and load_space.c checks that the data
  * fits. */
 #ifndef ALX_MASTER_LOAD_INTERNAL_H
 #define ALX_MASTER_LOAD_INTERNAL_H
@@ -114,7 +114,7 @@ struct load_worker *load_workers_find(struct load *load, int64_t id);
 /* Return true if the worker has stopped reporting. */
 bool load_workers_is_silent(const struct load_workers *workers, int64_t id);
 
-/* --- load_room.c --- */
+/* --- load_space.c --- */
 
 /* Set load->too_large if a partly or wholly uncached file that needs @all_bytes (see struct
  * load_need) cannot fit. */

@@ -9,7 +9,7 @@
 
 #include "common/base/assert.h"
 #include "common/base/map.h"
-#include "master/metastore/metastore_lend.h"
+#include "master/metastore/metastore_arena.h"
 
 #define SHARDS 64u
 #define CHAINS_MIN 64u

@@ -18,7 +18,7 @@ struct hot_options {
 struct hot *hot_new(const struct hot_options *options); /* NULL: out of memory */
 void hot_free(struct hot *hot);                         /* NULL is a no-op */
 
-/* Return a copy in the thread's arena (metastore_lend.h): value, key, NUL. Returns NULL on a miss
+/* Return a copy in the thread's arena (metastore_arena.h): value, key, NUL. Returns NULL on a miss
  * or if out of memory. */
 const char *hot_get(struct hot *hot, const void *key, size_t key_bytes, size_t *out_value_bytes);
 /* Insert or replace a record. If out of memory, the old record is still dropped. */

@@ -18,7 +18,7 @@
 #include "common/base/log.h"
 #include "common/base/rocksdb_error.h"
 #include "common/base/times.h"
-#include "master/metastore/metastore_lend.h"
+#include "master/metastore/metastore_arena.h"
 #include "master/metastore/metastore_rocks_internal.h"
 
 #define LOAD_INODES 5000u /* per write batch */

@@ -1,6 +1,6 @@
 #include "master/namespace/memory_read.h"
 
-#include "master/metastore/metastore_lend.h"
+#include "master/metastore/metastore_arena.h"
 
 #define FETCHES_MAX 64u /* beyond this, the cache is too small for the read */
 

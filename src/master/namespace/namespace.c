@@ -13,7 +13,7 @@
 #include "common/base/times.h"
 #include "common/base/trace.h"
 #include "common/metrics/metrics.h"
-#include "master/metastore/metastore_lend.h"
+#include "master/metastore/metastore_arena.h"
 #include "master/metastore/metastore_rocks.h"
 #include "master/namespace/memory_read.h"
 #include "master/namespace/namespace_internal.h"

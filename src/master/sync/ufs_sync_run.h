@@ -1,6 +1,6 @@
 /* Shared by the files that implement a sync run:
  * ufs_sync_run.c         the path itself
- * ufs_sync_look.c        namespace lookup and checks
+ * ufs_sync_lookup.c        namespace lookup and checks
  * ufs_sync_difference.c  the change that makes an inode match the UFS
  * ufs_sync_list.c        UFS listings
  * ufs_sync_prefetch.c    prefetch of listings
@@ -127,7 +127,7 @@ static inline enum ufs_type sync_type_of(bool directory, bool link)
 
 enum alx_code sync_no_memory(struct sync_run *run);
 
-/* --- ufs_sync_look.c --- */
+/* --- ufs_sync_lookup.c --- */
 
 enum alx_code sync_lookup(struct sync_run *run, const char *path, struct sync_place *out);
 /* Set run->mount and run->ufs. On an error both are NULL. */

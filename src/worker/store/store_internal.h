@@ -207,7 +207,7 @@ static inline void bit_clear(uint8_t *bits, uint32_t at)
 /* Visit the staging files reported by store_report_writing(). In store_write.c. */
 void staging_for_each_reported_locked(struct store *store, store_block_fn visit, void *context);
 /* Load the orphaned staging files of @dir and charge their space. Runs before the store's threads
- * start. In store_left.c. */
+ * start. In store_orphans.c. */
 ALX_MUST_USE enum alx_code orphans_load(struct store *store, struct tier_dir *dir,
                                      struct alx_error *err);
 /* Get the file's recovery note. Return false if it has none. */

@@ -18,7 +18,7 @@
 
 #include "common/base/log.h"
 #include "master/master.h"
-#include "master/metastore/metastore_lend.h"
+#include "master/metastore/metastore_arena.h"
 #include "master/metastore/metastore_rocks_internal.h"
 #include "master/namespace/namespace_internal.h"
 #include "master/sync/ufs_sync.h"

@@ -5,7 +5,7 @@
 #include "common/base/log.h"
 #include "common/base/map.h"
 #include "master/jobs/load.h"
-#include "master/metastore/metastore_lend.h"
+#include "master/metastore/metastore_arena.h"
 #include "master/namespace/namespace_internal.h"
 #include "master/parts.h"
 

@@ -5,7 +5,7 @@
 #include <sys/mount.h>
 
 #include "master/metastore/metastore_hot.h"
-#include "master/metastore/metastore_lend.h"
+#include "master/metastore/metastore_arena.h"
 #include "namespace_fixture.h"
 
 static char folder[80];

@@ -1,4 +1,4 @@
-#include "master/metastore/metastore_lend.h"
+#include "master/metastore/metastore_arena.h"
 
 #include <pthread.h>
 
