@@ -55,7 +55,7 @@ void alx_fs_set_interrupt(struct alx_fs *fs, alx_interrupted_fn interrupted);
  * recursive operations never follow links. */
 enum alx_links {
     ALX_LINKS_SHOWN,    /* followed; listings show them as links */
-    ALX_LINKS_NOFOLLOW,    /* the same, but a final link is not followed, as in lstat(2) */
+    ALX_LINKS_NOFOLLOW, /* the same, but a final link is not followed, as in lstat(2) */
     ALX_LINKS_FOLLOWED, /* never followed: the caller has resolved them, like the kernel */
 };
 /* Set how @fs resolves symbolic links. The default is ALX_LINKS_SHOWN. */
@@ -352,11 +352,11 @@ ALX_MUST_USE enum alx_code alx_fs_set_acl(struct alx_fs *fs, const char *path,
 /* Evict the cached data of @path from all workers. @forced also evicts pinned files. Each worker
  * evicts at its next heartbeat, including data that was cached again until then. */
 ALX_MUST_USE enum alx_code alx_fs_evict(struct alx_fs *fs, const char *path, bool recursive,
-                                       bool forced, struct alx_error *err);
+                                        bool forced, struct alx_error *err);
 /* Check that the eviction of @path has finished. FAILED_PRECONDITION: the message names a file that
  * is still partly or fully cached. */
 ALX_MUST_USE enum alx_code alx_fs_check_evicted(struct alx_fs *fs, const char *path,
-                                             struct alx_error *err);
+                                                struct alx_error *err);
 /* Schedule the file @path to be persisted to the UFS after @wait_ms. Returns at once; the status of
  * the file shows when it is persisted. */
 ALX_MUST_USE enum alx_code alx_fs_persist(struct alx_fs *fs, const char *path, int64_t wait_ms,
@@ -655,7 +655,7 @@ ALX_MUST_USE enum alx_code alx_file_complete_for(struct alx_file *file, const ch
  * with ESTALE because of other clients. The lock lasts for @ms, or until
  * alx_file_put_in_place(). */
 ALX_MUST_USE enum alx_code alx_fs_lock_replace(struct alx_fs *fs, const char *path, uint32_t ms,
-                                            struct alx_error *err);
+                                               struct alx_error *err);
 /* Close and free @file. A file that is open for writing is completed first; if that fails, it is
  * cancelled and still freed. */
 ALX_MUST_USE enum alx_code alx_file_close(struct alx_file *file, struct alx_error *err);

@@ -106,7 +106,8 @@ static int run_quorum_remove(struct cli *cli, int argc, char **argv)
     if (!parse_arguments(cli, argc, argv, "da", &arguments)) {
         return CLI_FAILED;
     }
-    if (alx_admin_member_remove(cli->fs, arguments.address, ALX_REMOVE_IF_UNREACHABLE, &err) != ALX_OK) {
+    if (alx_admin_member_remove(cli->fs, arguments.address, ALX_REMOVE_IF_UNREACHABLE, &err) !=
+        ALX_OK) {
         return cli_fail(&err);
     }
     printf("Removed server at: %s from quorum: %s\n", arguments.address, arguments.domain);

@@ -108,7 +108,7 @@ void file_start_reading(const struct alx_file *file, struct deadline *deadline)
     fs_start_deadline(file->fs, deadline,
                       conf_ms(file->fs->conf, CONF_ALLUXIO_USER_BLOCK_READ_RETRY_MAX_DURATION));
     deadline->elsewhere = first != NULL && workers_any_remote(file->fs->workers, first->locations,
-                                                           first->location_count);
+                                                              first->location_count);
 }
 
 /* Get a cache handle from the local worker. ALX_OK with file->local NULL means: read by gRPC. */

@@ -29,7 +29,7 @@ struct alx_file {
     /* Reading: the file that supplies the data; see the diagram in file.c. */
     _Atomic(struct alx_file *) settled;
     _Atomic int copy_fd; /* reading: a full copy on the local disk, or -1 */
-    bool replaces_other;      /* writing: the master was asked to replace another file with it */
+    bool replaces_other; /* writing: the master was asked to replace another file with it */
     struct delegated_create *made; /* not NULL: the master may not know the file yet */
     struct writer_times times;     /* writing: set on completion */
     bool rewrites;                 /* the previous file must survive a failed write */

@@ -527,7 +527,7 @@ enum alx_code alx_file_copy_base(struct alx_file *file, struct alx_error *err)
     }
     old_bytes = writer_continued_bytes(file->writer);
     return writer_copy_base(file->writer, err) == ALX_OK ? ALX_OK
-                                                   : copy_old_from_ufs(file, old_bytes, err);
+                                                         : copy_old_from_ufs(file, old_bytes, err);
 }
 
 enum alx_code alx_file_account(struct alx_file *file, struct alx_error *err)

@@ -241,7 +241,8 @@ static json_t *value_of(const struct worker_web *web, const char *name)
                                                 : json_string(ALLUXD_VERSION);
 }
 
-static int serve_value(void *context, const struct web_request *request, struct web_response *answer)
+static int serve_value(void *context, const struct web_request *request,
+                       struct web_response *answer)
 {
     return web_reply(answer, value_of(context, strrchr(web_path(request), '/') + 1));
 }

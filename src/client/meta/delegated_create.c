@@ -91,7 +91,7 @@ static struct delegated_create *find_unpublished(struct delegations *delegations
 }
 
 enum delegation_lookup delegations_lookup(struct delegations *delegations, const char *path,
-                                       struct alx_status **out_status)
+                                          struct alx_status **out_status)
 {
     enum delegation_lookup knows = DELEGATION_ASK;
     const struct delegated *directory;
@@ -219,9 +219,9 @@ static struct delegated_create *create_locally(struct delegations *delegations,
 }
 
 struct delegated_create *delegations_create_file(struct delegations *delegations, const char *path,
-                                          const struct alx_create_options *options,
-                                          Alluxio__Grpc__File__WritePType type,
-                                          struct alx_status **out_status)
+                                                 const struct alx_create_options *options,
+                                                 Alluxio__Grpc__File__WritePType type,
+                                                 struct alx_status **out_status)
 {
     struct delegated_create *file = NULL;
     struct delegated *directory;
@@ -304,7 +304,7 @@ static enum alx_code send_make_file(struct delegated_create *file, const struct 
         (const Alluxd__Posix__MakeFilePResponse *)message;
 
     delegations_apply_reply(delegations, &wish, code == ALX_OK ? reply->delegation : NULL,
-                     code == ALX_OK ? reply->containers : NULL, NULL);
+                            code == ALX_OK ? reply->containers : NULL, NULL);
     arena_free(arena);
     return code;
 }
@@ -352,8 +352,8 @@ static enum alx_code publish_file(struct delegated_create *file,
 }
 
 enum alx_code delegated_create_publish(struct delegated_create *file,
-                                    const Alluxd__Posix__CommitFilePRequest *commit,
-                                    bool *out_before, struct alx_error *err)
+                                       const Alluxd__Posix__CommitFilePRequest *commit,
+                                       bool *out_before, struct alx_error *err)
 {
     enum alx_code code = ALX_OK;
 
@@ -447,7 +447,7 @@ static struct delegated_create *next_for(struct delegations *delegations, const 
 }
 
 enum alx_code delegations_publish(struct delegations *delegations, const char *path, bool below,
-                                 struct alx_error *err)
+                                  struct alx_error *err)
 {
     struct delegated_create *file;
     enum alx_code code = ALX_OK;

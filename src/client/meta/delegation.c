@@ -132,7 +132,8 @@ struct delegated *delegated_of(struct delegations *delegations, const char *path
     struct delegated *directory = map_get_text(&delegations->by_path, path, bytes);
 
     *out_name = path_name(path);
-    return directory == NULL || directory->id == 0 || fs_matches_expected(path, bytes, directory->id)
+    return directory == NULL || directory->id == 0 ||
+                   fs_matches_expected(path, bytes, directory->id)
                ? directory
                : NULL;
 }
@@ -305,8 +306,8 @@ void delegations_invalidate(struct delegations *delegations, const char *path, b
 /* --- Requesting delegations --- */
 
 Alluxd__Posix__DelegationRequest *delegations_request(struct delegations *delegations,
-                                                   const char *directory_path, bool made_by_this,
-                                                   struct delegation_request *out)
+                                                      const char *directory_path, bool made_by_this,
+                                                      struct delegation_request *out)
 {
     struct delegated *directory;
 
@@ -390,9 +391,9 @@ static void apply_delegation(struct delegated *directory, const struct delegatio
 }
 
 void delegations_apply_reply(struct delegations *delegations, struct delegation_request *wish,
-                      const Alluxd__Posix__Delegation *delegation,
-                      const Alluxd__Posix__Containers *containers,
-                      const struct alx_status *relative)
+                             const Alluxd__Posix__Delegation *delegation,
+                             const Alluxd__Posix__Containers *containers,
+                             const struct alx_status *relative)
 {
     struct delegated *directory = wish->directory;
 

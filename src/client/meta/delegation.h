@@ -29,7 +29,7 @@ enum delegation_lookup {
 };
 /* Look up @path in the delegations. @out_status may be NULL. */
 enum delegation_lookup delegations_lookup(struct delegations *delegations, const char *path,
-                                       struct alx_status **out_status);
+                                          struct alx_status **out_status);
 
 /* Call before a request to the master that adds the name @path. NULL: out of memory. */
 struct delegated *delegations_begin_add(struct delegations *delegations, const char *path);
@@ -63,28 +63,28 @@ struct delegation_request {
 /* Prepare a delegation request and return its wire message, or NULL if a delegation is not
  * worthwhile. */
 Alluxd__Posix__DelegationRequest *delegations_request(struct delegations *delegations,
-                                                   const char *directory_path, bool made_by_this,
-                                                   struct delegation_request *out);
+                                                      const char *directory_path, bool made_by_this,
+                                                      struct delegation_request *out);
 /* Apply the reply. Call it once after each delegations_request(), with both messages NULL if the call
  * failed. @relative is the status of the directory or of a file in it. */
 void delegations_apply_reply(struct delegations *delegations, struct delegation_request *wish,
-                      const Alluxd__Posix__Delegation *delegation,
-                      const Alluxd__Posix__Containers *containers,
-                      const struct alx_status *relative);
+                             const Alluxd__Posix__Delegation *delegation,
+                             const Alluxd__Posix__Containers *containers,
+                             const struct alx_status *relative);
 
 /* --- Locally created files --- */
 
 /* Create a file locally. NULL: not possible, create it on the master. The caller frees
  * *out_status. */
 struct delegated_create *delegations_create_file(struct delegations *delegations, const char *path,
-                                          const struct alx_create_options *options,
-                                          Alluxio__Grpc__File__WritePType type,
-                                          struct alx_status **out_status);
+                                                 const struct alx_create_options *options,
+                                                 Alluxio__Grpc__File__WritePType type,
+                                                 struct alx_status **out_status);
 /* Publish the file to the master, and complete it if @commit is not NULL. *out_before is true if it
  * was already published; @commit is not sent then. */
 ALX_MUST_USE enum alx_code delegated_create_publish(struct delegated_create *file,
-                                                 const Alluxd__Posix__CommitFilePRequest *commit,
-                                                 bool *out_before, struct alx_error *err);
+                                                    const Alluxd__Posix__CommitFilePRequest *commit,
+                                                    bool *out_before, struct alx_error *err);
 /* Discard the file. Returns true if the master never learned of it, so no cleanup is needed. */
 bool delegated_create_drop(struct delegated_create *file);
 /* Drop the creator's reference, after the file was published or dropped. NULL is a no-op. */
@@ -97,6 +97,6 @@ bool delegations_set_attributes(struct delegations *delegations, const char *pat
 /* Publish the file at @path, and with @below all files under it. Call it before any request to the
  * master about them. */
 ALX_MUST_USE enum alx_code delegations_publish(struct delegations *delegations, const char *path,
-                                              bool below, struct alx_error *err);
+                                               bool below, struct alx_error *err);
 
 #endif

@@ -353,8 +353,8 @@ void fs_mark_request(const struct alx_fs *fs, ProtobufCMessage *message)
     {                                                                                              \
         REQUEST_LINKS_FIELD, PROTOBUF_C_WIRE_TYPE_VARINT, 1, &values[links]                        \
     }
-    static ProtobufCMessageUnknownField fields[] = {FIELD(ALX_LINKS_SHOWN), FIELD(ALX_LINKS_NOFOLLOW),
-                                                    FIELD(ALX_LINKS_FOLLOWED)};
+    static ProtobufCMessageUnknownField fields[] = {
+        FIELD(ALX_LINKS_SHOWN), FIELD(ALX_LINKS_NOFOLLOW), FIELD(ALX_LINKS_FOLLOWED)};
 #undef FIELD
 
     message->n_unknown_fields = 1;

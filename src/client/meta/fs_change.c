@@ -138,7 +138,7 @@ enum alx_code alx_fs_make_directory(struct alx_fs *fs, const char *path,
         code = parse_created(normal, reply->file_info, &status, err);
     }
     delegations_apply_reply(fs->delegations, &wish, code == ALX_OK ? reply->delegation : NULL,
-                     code == ALX_OK ? reply->containers : NULL, status);
+                            code == ALX_OK ? reply->containers : NULL, status);
     arena_free(arena);
     if (code == ALX_OK) {
         *out_status = status;
@@ -366,7 +366,7 @@ static enum alx_code request_replace_lock(struct alx_fs *fs, char *path, uint32_
 }
 
 enum alx_code alx_fs_lock_replace(struct alx_fs *fs, const char *path, uint32_t ms,
-                               struct alx_error *err)
+                                  struct alx_error *err)
 {
     char normal[PATH_BUFFER_BYTES];
     uint32_t wait_ms = 0;
@@ -624,7 +624,7 @@ static enum alx_code call_free(struct alx_fs *fs, const char *path,
 }
 
 enum alx_code alx_fs_evict(struct alx_fs *fs, const char *path, bool recursive, bool forced,
-                          struct alx_error *err)
+                           struct alx_error *err)
 {
     Alluxio__Grpc__File__FreePOptions options = ALLUXIO__GRPC__FILE__FREE_POPTIONS__INIT;
 

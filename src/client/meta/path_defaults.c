@@ -156,8 +156,8 @@ static bool add_path(struct entries *entries, struct conf *parser, const char *p
 }
 
 enum alx_code path_defaults_apply(struct path_defaults *defaults,
-                                 const Alluxio__Grpc__Meta__GetConfigurationPResponse *reply,
-                                 struct alx_error *err)
+                                  const Alluxio__Grpc__Meta__GetConfigurationPResponse *reply,
+                                  struct alx_error *err)
 {
     struct entries entries = {0};
     struct conf *parser = NULL;

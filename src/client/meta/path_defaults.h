@@ -17,8 +17,8 @@ void path_defaults_free(struct path_defaults *defaults);
  * warning. RESOURCE_EXHAUSTED: nothing has changed. */
 ALX_MUST_USE enum alx_code
 path_defaults_apply(struct path_defaults *defaults,
-                   const Alluxio__Grpc__Meta__GetConfigurationPResponse *reply,
-                   struct alx_error *err);
+                    const Alluxio__Grpc__Meta__GetConfigurationPResponse *reply,
+                    struct alx_error *err);
 /* Return true if @hash is the pathConfigHash of the last reply applied. */
 bool path_defaults_match(struct path_defaults *defaults, const char *hash);
 

@@ -139,7 +139,7 @@ struct worker *remote_choose_other(struct remote_reader *reader, uint64_t block_
     struct alx_fs *fs = reader->fs;
     const struct alx_block *block = block_ref_find(reader->status, block_index);
     struct worker_query ask = {.block_id = block_ref_id(reader->status, block_index),
-                             .except = asked};
+                               .except = asked};
     struct worker *worker = NULL;
     struct deadline deadline;
     struct alx_error ignored; /* no other worker then */

@@ -257,7 +257,7 @@ static enum alx_code read_piece(struct remote_reader *reader, const struct deadl
         }
         if (is_final(err, from_ufs, backoff.attempts) ||
             backoff_ufs_is_unavailable(&backoff, err,
-                                  conf_ms(conf, CONF_ALLUXD_USER_UFS_RETRY_MAX_DURATION)) ||
+                                       conf_ms(conf, CONF_ALLUXD_USER_UFS_RETRY_MAX_DURATION)) ||
             (persisted && workers_are_unavailable(reader->fs->workers, err))) {
             return code;
         }

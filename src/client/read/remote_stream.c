@@ -184,7 +184,8 @@ static void race_streams(struct remote_reader *reader, struct block_stream *stre
         }
         if (!other->from_ufs &&
             clock_elapsed(now_ns, other->asked_ns) > hedge_delay_ns(reader, other)) {
-            workers_lost_hedge(reader->fs->workers, other->worker); /* there may be a third worker */
+            workers_lost_hedge(reader->fs->workers,
+                               other->worker); /* there may be a third worker */
             break;
         }
     }

@@ -77,8 +77,8 @@ void block_ref_ufs_options(const struct conf *conf, const struct alx_status *sta
     out->no_cache = no_cache;
 }
 
-enum alx_code block_ref_blame_ufs(const struct alx_status *status,
-                                    const struct deadline *deadline, struct alx_error *err)
+enum alx_code block_ref_blame_ufs(const struct alx_status *status, const struct deadline *deadline,
+                                  struct alx_error *err)
 {
     if (clock_mono_ns(clock_real()) < deadline->deadline_ns) {
         return err->code; /* the worker's own timeout, which is more specific */

@@ -26,7 +26,7 @@ void block_ref_ufs_options(const struct conf *conf, const struct alx_status *sta
 /* block_ref_blame_ufs() handles DEADLINE_EXCEEDED in @err from a worker that was reading the UFS.
  * If @deadline has expired, it rewrites the message to name the UFS. Returns the code. */
 struct deadline;
-enum alx_code block_ref_blame_ufs(const struct alx_status *status,
-                                    const struct deadline *deadline, struct alx_error *err);
+enum alx_code block_ref_blame_ufs(const struct alx_status *status, const struct deadline *deadline,
+                                  struct alx_error *err);
 
 #endif

@@ -37,7 +37,8 @@ struct status_models *status_models_new(void)
     struct status_models *status_models = calloc(1, sizeof(*status_models));
 
     if (status_models != NULL) {
-        (void)pthread_mutex_init(&status_models->lock, NULL); /* cannot fail with default attributes */
+        (void)pthread_mutex_init(&status_models->lock,
+                                 NULL); /* cannot fail with default attributes */
     }
     return status_models;
 }
@@ -146,13 +147,15 @@ static uint64_t kind_of(const struct alx_status *status)
 }
 
 /* Return a reference to the model for @status. If there is none, @status becomes the model. */
-static struct alx_status *ref_model(struct status_models *status_models, const struct alx_status *status)
+static struct alx_status *ref_model(struct status_models *status_models,
+                                    const struct alx_status *status)
 {
     size_t kind = kind_of(status) % MODELS;
     struct alx_status **place = &status_models->models[kind], *model, *old = NULL;
 
     (void)pthread_mutex_lock(&status_models->lock);
-    if (*place == NULL || ++status_models->uses[kind] % MODEL_USES == 0 || !is_like(*place, status)) {
+    if (*place == NULL || ++status_models->uses[kind] % MODEL_USES == 0 ||
+        !is_like(*place, status)) {
         old = *place;
         /* Prefer the base, or chains of models would grow without bound. */
         *place = alx_status_ref(status_base(status) != NULL && is_like(status_base(status), status)
@@ -272,9 +275,11 @@ static void put_status(struct encoder *out, const struct alx_status *s,
              (struct affixes){model->ufs_fingerprint, model->ufs_fingerprint});
 }
 
-struct compact_status *compact_status_new(struct status_models *status_models, const struct alx_status *status)
+struct compact_status *compact_status_new(struct status_models *status_models,
+                                          const struct alx_status *status)
 {
-    struct alx_status *model = can_be_compact_status(status) ? ref_model(status_models, status) : NULL;
+    struct alx_status *model =
+        can_be_compact_status(status) ? ref_model(status_models, status) : NULL;
     struct encoder out;
     struct compact_status *compact_status;
 

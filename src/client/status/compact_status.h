@@ -16,7 +16,8 @@ void status_models_free(struct status_models *status_models);
 
 /* Compact @status. Returns NULL unless it is a complete file of at most one block, or if out of
  * memory. Keep @status itself then. */
-struct compact_status *compact_status_new(struct status_models *status_models, const struct alx_status *status);
+struct compact_status *compact_status_new(struct status_models *status_models,
+                                          const struct alx_status *status);
 /* Return a status equal to the original. Release it with alx_status_free(). NULL: out of memory. */
 struct alx_status *compact_status_expand(const struct compact_status *compact_status);
 /* NULL is a no-op. */

@@ -335,8 +335,8 @@ enum alx_code file_info_to_status(const Alluxio__Grpc__File__FileInfo *info,
     return ALX_OK;
 }
 
-enum alx_code file_info_of_local_file(const struct local_file_attrs *facts, struct alx_status **out_status,
-                                struct alx_error *err)
+enum alx_code file_info_of_local_file(const struct local_file_attrs *facts,
+                                      struct alx_status **out_status, struct alx_error *err)
 {
     Alluxio__Grpc__File__FileInfo info = ALLUXIO__GRPC__FILE__FILE_INFO__INIT;
 

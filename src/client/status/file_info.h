@@ -22,7 +22,8 @@ struct local_file_attrs {
     enum alx_ttl_action ttl_action;
 };
 ALX_MUST_USE enum alx_code file_info_of_local_file(const struct local_file_attrs *facts,
-                                             struct alx_status **out_status, struct alx_error *err);
+                                                   struct alx_status **out_status,
+                                                   struct alx_error *err);
 
 /* Return a copy of @base that the caller may modify before sharing it, with @own_bytes of extra
  * space at *out_own. It references @base and shares its strings and arrays. NULL: out of memory. */

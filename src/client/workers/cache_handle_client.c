@@ -578,7 +578,9 @@ uint64_t cache_handle_client_unavailable_ms(struct cache_handle_client *client)
 {
     uint64_t unavailable_ns = atomic_load(&client->unavailable_ns);
 
-    return unavailable_ns == 0 ? 0 : clock_elapsed(clock_mono_ns(clock_real()), unavailable_ns) / 1000000u;
+    return unavailable_ns == 0
+               ? 0
+               : clock_elapsed(clock_mono_ns(clock_real()), unavailable_ns) / 1000000u;
 }
 
 /* --- Requests --- */

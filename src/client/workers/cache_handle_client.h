@@ -30,9 +30,9 @@ struct cache_handle {
     uint32_t page_bytes;
     const uint8_t *map; /* presence map; NULL when complete at open or created */
     size_t map_bytes;
-    bool lazy_close;      /* closed in a batch, at most two seconds later */
-    _Atomic bool complete; /* all data is cached */
-    _Atomic bool transient;  /* see CACHE_HANDLE_TRANSIENT */
+    bool lazy_close;        /* closed in a batch, at most two seconds later */
+    _Atomic bool complete;  /* all data is cached */
+    _Atomic bool transient; /* see CACHE_HANDLE_TRANSIENT */
 };
 
 struct cache_handle_file {

@@ -28,7 +28,7 @@ struct cache_handle_client {
     struct list_node conns;
     unsigned count;
     uint64_t failed_ns;               /* time of the last dial if it failed, else 0 */
-    _Atomic uint64_t unavailable_ns;         /* time of the first of these consecutive failures */
+    _Atomic uint64_t unavailable_ns;  /* time of the first of these consecutive failures */
     bool refused;                     /* this user may not connect; already logged */
     _Atomic bool is_old;              /* the worker does not know CACHE_HANDLE_READ_AGAIN */
     _Atomic uint64_t silent_until_ns; /* avoid the hung worker until then; 0: it responds */

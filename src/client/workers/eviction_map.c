@@ -59,7 +59,7 @@ static bool claim_attach(struct eviction_map *map)
 }
 
 void eviction_map_attach(struct eviction_map *map, struct cache_handle_client *client,
-                        const struct deadline *deadline)
+                         const struct deadline *deadline)
 {
     struct cache_handle handle = {.fd = -1}, old;
     struct departures *departures = NULL, *old_departures;

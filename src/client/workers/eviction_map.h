@@ -12,7 +12,7 @@ struct eviction_map *eviction_map_new(void);
 void eviction_map_free(struct eviction_map *map); /* NULL is a no-op */
 /* Map the worker's counters unless they are mapped. Call it after the worker has responded. */
 void eviction_map_attach(struct eviction_map *map, struct cache_handle_client *client,
-                        const struct deadline *deadline);
+                         const struct deadline *deadline);
 /* Return a stamp that changes when the file is evicted or the worker restarts. 0: unknown. */
 uint64_t eviction_map_stamp(struct eviction_map *map, uint64_t file_id);
 

@@ -398,7 +398,8 @@ static bool any_may_answer(struct workers *workers)
 
 bool workers_are_unavailable(struct workers *workers, struct alx_error *err)
 {
-    uint64_t unavailable_ns = atomic_load(&workers->unavailable_ns), now_ns = clock_mono_ns(clock_real());
+    uint64_t unavailable_ns = atomic_load(&workers->unavailable_ns),
+             now_ns = clock_mono_ns(clock_real());
     unsigned long long away_s = clock_elapsed(now_ns, unavailable_ns) / 1000000000u;
 
     if (unavailable_ns == 0 || clock_elapsed(now_ns, unavailable_ns) < retry_limit_ns(workers) ||
@@ -608,7 +609,7 @@ struct worker *workers_nearest(struct workers *workers, const struct alx_locatio
 }
 
 bool workers_any_remote(const struct workers *workers, const struct alx_location *locations,
-                     size_t count)
+                        size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         if (locations[i].host[0] != '\0' &&
@@ -746,7 +747,7 @@ void workers_lost_hedge(struct workers *workers, struct worker *worker)
 }
 
 void workers_local_failed(struct workers *workers, const struct deadline *deadline,
-                             const struct alx_error *err)
+                          const struct alx_error *err)
 {
     struct worker *local = err->posix == ETIMEDOUT ? workers_local(workers, deadline) : NULL;
 

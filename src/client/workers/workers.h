@@ -52,7 +52,7 @@ struct worker *workers_nearest(struct workers *workers, const struct alx_locatio
                                size_t count, bool failed_too, const struct worker *except);
 /* Return true if one of the locations is on another host. */
 bool workers_any_remote(const struct workers *workers, const struct alx_location *locations,
-                     size_t count);
+                        size_t count);
 /* Count the live workers. */
 size_t workers_count(struct workers *workers, const struct deadline *deadline);
 /* Return the worker on this host, or NULL. Among several, prefer the one on the configured port. */
@@ -68,7 +68,7 @@ bool workers_full(struct workers *workers, struct worker *worker, uint64_t need_
 /* Record a failure on the local worker's Unix socket. If it hangs (ETIMEDOUT), gRPC need not time
  * out on it too. */
 void workers_local_failed(struct workers *workers, const struct deadline *deadline,
-                             const struct alx_error *err);
+                          const struct alx_error *err);
 /* Return how long to wait for an unavailable worker. */
 uint64_t workers_retry_limit_ms(const struct workers *workers);
 /* Probe the workers that @policy picks, and return true if one responds. */
@@ -111,6 +111,7 @@ struct worker_cache_request {
     bool async;                  /* reply at once */
 };
 ALX_MUST_USE enum alx_code workers_cache(struct workers *workers, const struct deadline *deadline,
-                                         const struct worker_cache_request *ask, struct alx_error *err);
+                                         const struct worker_cache_request *ask,
+                                         struct alx_error *err);
 
 #endif

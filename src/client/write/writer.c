@@ -209,7 +209,8 @@ static enum alx_code reserve(struct writer *writer, uint64_t bytes, bool may_mov
     }
     if (writer->create_request.length_bytes > writer->reserved_bytes &&
         step_bytes > writer->create_request.length_bytes - writer->reserved_bytes) {
-        step_bytes = writer->create_request.length_bytes - writer->reserved_bytes + DISK_BLOCK_BYTES;
+        step_bytes =
+            writer->create_request.length_bytes - writer->reserved_bytes + DISK_BLOCK_BYTES;
     }
     if (more_bytes < step_bytes) {
         more_bytes = step_bytes;
@@ -523,8 +524,8 @@ static enum alx_code switch_to_streams(const struct writer *old, const struct wr
 }
 
 enum alx_code writer_switch_to_ufs(const struct writer *old, const struct alx_status *status,
-                                uint64_t keep_bytes, struct writer **out_writer,
-                                struct alx_error *err)
+                                   uint64_t keep_bytes, struct writer **out_writer,
+                                   struct alx_error *err)
 {
     const struct writer as = {.status = status,
                               .type = ALLUXIO__GRPC__FILE__WRITE_PTYPE__THROUGH,
@@ -534,7 +535,7 @@ enum alx_code writer_switch_to_ufs(const struct writer *old, const struct alx_st
 }
 
 enum alx_code writer_switch_to_remote(struct writer *old, uint64_t keep_bytes,
-                                  struct writer **out_writer, struct alx_error *err)
+                                      struct writer **out_writer, struct alx_error *err)
 {
     uint64_t old_bytes = writer_length(old);
     enum alx_code code = old->error.code;

@@ -65,7 +65,8 @@ bool writer_is_on_disk(const struct writer *writer);
  * with the first @keep_bytes of @old, padded with zeros. NOT_FOUND: the file was deleted. After
  * other errors @old stops caching, or stays failed. */
 ALX_MUST_USE enum alx_code writer_switch_to_remote(struct writer *old, uint64_t keep_bytes,
-                                               struct writer **out_writer, struct alx_error *err);
+                                                   struct writer **out_writer,
+                                                   struct alx_error *err);
 /* When the file reaches the UFS. */
 enum writer_ufs { WRITER_NEVER, WRITER_LATER, WRITER_THROUGH };
 enum writer_ufs writer_ufs(const struct writer *writer);
@@ -73,8 +74,9 @@ enum writer_ufs writer_ufs(const struct writer *writer);
  * @keep_bytes of @old, padded with zeros; @keep_bytes is 0 if @old has no staging file. @status is
  * a write-through file, as for writer_open(). */
 ALX_MUST_USE enum alx_code writer_switch_to_ufs(const struct writer *old,
-                                             const struct alx_status *status, uint64_t keep_bytes,
-                                             struct writer **out_writer, struct alx_error *err);
+                                                const struct alx_status *status,
+                                                uint64_t keep_bytes, struct writer **out_writer,
+                                                struct alx_error *err);
 /* Account for bytes that were written through the descriptor, which the worker does not see. */
 ALX_MUST_USE enum alx_code writer_account(struct writer *writer, struct alx_error *err);
 

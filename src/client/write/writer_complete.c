@@ -237,8 +237,8 @@ static enum alx_code send_once(struct writer *writer, uint64_t length_bytes, boo
         ALLUXIO__GRPC__BLOCK__WRITE_REQUEST_COMMAND__INIT;
     Alluxd__Write__WholeFile file = ALLUXD__WRITE__WHOLE_FILE__INIT;
     struct worker_query ask = {.block_id = (uint64_t)writer->status->file_id,
-                             .need_bytes = writer_measure_taken(writer),
-                             .wanted = anywhere ? NULL : worker_of_base(writer)};
+                               .need_bytes = writer_measure_taken(writer),
+                               .wanted = anywhere ? NULL : worker_of_base(writer)};
     enum alx_code code;
 
     command.has_id = true;

@@ -18,11 +18,11 @@ struct writer {
     struct alx_error error;        /* sticky: code not ALX_OK once something failed */
     /* The staging file. If .conn is NULL, it is on the local disk; if .fd is -1, there is none. */
     struct cache_handle handle;
-    struct cache_handle_file create_request;  /* the request that created it */
-    bool forgotten;                 /* the worker restarted and lost the staging file */
-    bool may_move;                  /* until writer_share_fd() */
-    bool syncs;                     /* writer_sync_at_end() */
-    struct writer_placing *placing; /* writer_place_at_end() */
+    struct cache_handle_file create_request; /* the request that created it */
+    bool forgotten;                          /* the worker restarted and lost the staging file */
+    bool may_move;                           /* until writer_share_fd() */
+    bool syncs;                              /* writer_sync_at_end() */
+    struct writer_placing *placing;          /* writer_place_at_end() */
     /* Space reserved on the worker, and an upper bound of the space used. On the local disk: the
      * maximum length, and the bytes written since the last free space check. */
     uint64_t reserved_bytes, taken_bytes;
@@ -30,7 +30,7 @@ struct writer {
     struct cache_handle_file old;
     int old_fd;                      /* -1: not fully cached on this host */
     struct version_reader *old_file; /* borrowed */
-    bool old_in_ufs;               /* the UFS has it, and may be able to append */
+    bool old_in_ufs;                 /* the UFS has it, and may be able to append */
     /* Local disk only, instead of @old_fd: the reader of the old version (borrowed, or NULL), its
      * length, and the pages of it that are in the staging file. */
     struct version_reader *base;

@@ -26,7 +26,8 @@ static enum alx_code try_reclaim(struct writer *writer, const struct deadline *d
     struct cache_handle_client *handles = writer->fs->handles;
 
     if (writer->create_request.client_id != 0 && !writer->forgotten) {
-        return cache_handle_reclaim(handles, deadline, &writer->create_request, &writer->handle, err);
+        return cache_handle_reclaim(handles, deadline, &writer->create_request, &writer->handle,
+                                    err);
     }
     return cache_handle_client_available(handles)
                ? alx_fail(err, ALX_NOT_FOUND, "the local worker was restarted")

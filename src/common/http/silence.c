@@ -15,7 +15,8 @@ static struct http_host *find_host(struct http_silence *silence, const char *hos
 
 static bool is_less_needed(const struct http_host *host, const struct http_host *other)
 {
-    return host->unavailable != other->unavailable ? other->unavailable : host->heard_ms < other->heard_ms;
+    return host->unavailable != other->unavailable ? other->unavailable
+                                                   : host->heard_ms < other->heard_ms;
 }
 
 /* Find or add @host, replacing the least recently seen one. Unavailable hosts are kept in
@@ -67,11 +68,13 @@ bool http_silence_failed(struct http_silence *silence, const char *host, uint64_
         found->failing_ms = now_ms; /* until now it may have been working on this request */
     }
     found->why = *why;
-    found->unavailable = found->unavailable || silent || now_ms - found->failing_ms >= HTTP_UNAVAILABLE_MS;
+    found->unavailable =
+        found->unavailable || silent || now_ms - found->failing_ms >= HTTP_UNAVAILABLE_MS;
     return found->unavailable;
 }
 
-bool http_silence_allows_request(struct http_silence *silence, const char *host, struct alx_error *err)
+bool http_silence_allows_request(struct http_silence *silence, const char *host,
+                                 struct alx_error *err)
 {
     const struct http_host *found = find_host(silence, host);
 

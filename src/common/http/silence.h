@@ -9,8 +9,8 @@
 
 #include "common/base/status.h"
 
-#define HTTP_UNAVAILABLE_MS 5000u  /* stop retrying after connections fail for this long */
-#define HTTP_HOSTS_MAX 256u /* unavailable and most recently seen hosts */
+#define HTTP_UNAVAILABLE_MS 5000u /* stop retrying after connections fail for this long */
+#define HTTP_HOSTS_MAX 256u       /* unavailable and most recently seen hosts */
 
 struct http_host {
     char name[256]; /* with its port */
@@ -33,6 +33,7 @@ bool http_silence_failed(struct http_silence *silence, const char *host, uint64_
                          uint64_t now_ms, bool silent, const struct alx_error *why);
 /* Check @host before a new request. If it is unavailable, return false and set @err
  * (ALX_ERRNO_UFS_UNAVAILABLE). */
-bool http_silence_allows_request(struct http_silence *silence, const char *host, struct alx_error *err);
+bool http_silence_allows_request(struct http_silence *silence, const char *host,
+                                 struct alx_error *err);
 
 #endif

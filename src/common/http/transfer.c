@@ -602,10 +602,11 @@ enum alx_code http_check(const struct http_request *request, struct alx_error *e
 {
     enum alx_code code = code_of_status(request->status);
 
-    return code == ALX_OK
-               ? ALX_OK
-               : alx_fail_posix(
-                     err, code,
-                     request->retries_exhausted && code == ALX_UNAVAILABLE ? ALX_ERRNO_UFS_UNAVAILABLE : 0,
-                     "the server answered %s with status %d", request->method, request->status);
+    return code == ALX_OK ? ALX_OK
+                          : alx_fail_posix(err, code,
+                                           request->retries_exhausted && code == ALX_UNAVAILABLE
+                                               ? ALX_ERRNO_UFS_UNAVAILABLE
+                                               : 0,
+                                           "the server answered %s with status %d", request->method,
+                                           request->status);
 }

@@ -150,7 +150,8 @@ static int serve_json(void *context, const struct web_request *request, struct w
     return status_of_write(metrics_render_json(&answer->body));
 }
 
-static int serve_health(void *context, const struct web_request *request, struct web_response *answer)
+static int serve_health(void *context, const struct web_request *request,
+                        struct web_response *answer)
 {
     (void)context;
     (void)request;

@@ -22,7 +22,7 @@
 
 struct ufs_driver {
     struct ufs_capabilities can; /* unsupported operations may be NULL and are never called */
-    bool may_hang;            /* calls have no timeout; see ufs_silent_ms() */
+    bool may_hang;               /* calls have no timeout; see ufs_silent_ms() */
 
     /* @scheme is the URI's scheme, such as "s3a"; a driver may serve several. @root is what follows
      * "scheme://" (or "scheme:"), such as "/data" or "bucket/prefix". On success ufs.c sets

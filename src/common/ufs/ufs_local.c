@@ -414,7 +414,8 @@ static bool is_unmounted(const struct listing *listing, const char *name)
 
 static void list_unmounted(struct listing *listing, bool keep_going)
 {
-    for (struct local_unmounted *unmounted; (unmounted = listing->unmounted) != NULL; free(unmounted)) {
+    for (struct local_unmounted *unmounted; (unmounted = listing->unmounted) != NULL;
+         free(unmounted)) {
         listing->unmounted = unmounted->next;
         keep_going =
             keep_going && listing->visit(listing->context, unmounted->name, &unmounted->status);

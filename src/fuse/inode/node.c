@@ -438,7 +438,7 @@ struct node *node_look_up(struct node_table *table, struct node *parent, const c
 }
 
 void node_cache_listed(struct node_table *table, struct node *parent, const char *name,
-                  const struct alx_status *status, uint64_t asked_ns)
+                       const struct alx_status *status, uint64_t asked_ns)
 {
     struct node *node, *dead = NULL;
 

@@ -19,7 +19,7 @@
 #include "common/base/list.h"
 #include "common/base/path.h"
 
-#define NODE_LISTED_MAX 50000u      /* about 15 MB */
+#define NODE_LISTED_MAX 50000u                /* about 15 MB */
 #define NODE_LONG_TIMEOUT_NS 3600000000000ull /* the long cache timeout */
 /* Largest file for which the node tracks which pages the kernel has cached. */
 #define NODE_PAGED_BYTES_MAX (32u * NODE_PAGE_BYTES)
@@ -63,8 +63,8 @@ struct node {
     char *name;
     uint32_t lookups; /* saturates at UINT32_MAX */
     unsigned holds;
-    bool listed : 1; /* held by node_cache_listed() */
-    bool retry_invalidation : 1;   /* retry the invalidation: the kernel did not know the inode yet */
+    bool listed : 1;             /* held by node_cache_listed() */
+    bool retry_invalidation : 1; /* retry the invalidation: the kernel did not know the inode yet */
     bool : 0;
     /* The node is detached, but the kernel still has a name for it, which this mount renamed.
      * Locked like @gone. */
@@ -78,7 +78,7 @@ struct node {
     _Atomic bool displaced;
     /* The kernel's length is too large, or is a smaller one from another version. */
     _Atomic bool resized;
-    _Atomic bool name_kept;      /* the kernel may have cached the dentry */
+    _Atomic bool name_kept;          /* the kernel may have cached the dentry */
     _Atomic uint64_t reported_bytes; /* the length last reported to the kernel */
     _Atomic uint32_t reported_time;  /* the mtime last reported, as node_time_mark() */
 
@@ -208,7 +208,7 @@ struct node *node_look_up(struct node_table *table, struct node *parent, const c
                           const struct alx_status *status, uint64_t asked_ns, bool *out_late);
 /* Cache a listing entry for the lookup that may follow. The last NODE_LISTED_MAX are kept. */
 void node_cache_listed(struct node_table *table, struct node *parent, const char *name,
-                  const struct alx_status *status, uint64_t asked_ns);
+                       const struct alx_status *status, uint64_t asked_ns);
 /* Return the node if its status is cached and valid at @now_ns, else NULL. Add a lookup reference
  * and a status reference. */
 struct node *node_look_up_known(struct node_table *table, struct node *parent, const char *name,

@@ -41,8 +41,9 @@ static bool is_unknown_to_kernel(struct node_table *nodes, struct node *node, ui
     bool unknown;
 
     node_lock(nodes, node);
-    unknown = node->use->truncations > 0 ||
-              (node->use->truncated_ns != 0 && now_ns < node->use->truncated_ns + TRUNCATE_WAIT_TAKEN_NS);
+    unknown =
+        node->use->truncations > 0 ||
+        (node->use->truncated_ns != 0 && now_ns < node->use->truncated_ns + TRUNCATE_WAIT_TAKEN_NS);
     node_unlock(nodes, node);
     return unknown;
 }

@@ -57,7 +57,7 @@ void handshake_see_request(struct handshake *handshake, const void *request, siz
 }
 
 bool handshake_is_reply(struct handshake *handshake, const struct iovec *iov, int count,
-                         struct handshake_terms *out)
+                        struct handshake_terms *out)
 {
     struct reply_head head;
     struct init_out body;

@@ -30,7 +30,7 @@ struct handshake_terms {
     size_t payload_bytes; /* maximum for a request or a reply */
 };
 bool handshake_is_reply(struct handshake *handshake, const struct iovec *iov, int count,
-                         struct handshake_terms *out);
+                        struct handshake_terms *out);
 /* Patch the reply before it is written: copy its body to @out_body and point @iov[1] at that. */
 #define HANDSHAKE_BODY_BYTES 64u
 void handshake_accept(struct iovec *iov, uint32_t accepted, uint8_t out_body[HANDSHAKE_BODY_BYTES]);

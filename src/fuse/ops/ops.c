@@ -311,8 +311,8 @@ struct alx_status *op_last_known(struct mount *mount, struct node *node)
 }
 
 enum alx_code op_apply_status(struct mount *mount, struct node *node,
-                             const struct alx_status *status, uint64_t asked_ns,
-                             struct alx_error *err)
+                              const struct alx_status *status, uint64_t asked_ns,
+                              struct alx_error *err)
 {
     bool another, parted, own, unseen, grows;
 
@@ -348,7 +348,8 @@ enum alx_code op_apply_status(struct mount *mount, struct node *node,
     return ALX_OK;
 }
 
-void op_invalidate_old_pages(struct mount *mount, struct node *node, const struct alx_status *status)
+void op_invalidate_old_pages(struct mount *mount, struct node *node,
+                             const struct alx_status *status)
 {
     bool old;
 

@@ -112,12 +112,13 @@ struct alx_status *op_last_known(struct mount *mount, struct node *node);
  * to another file, and the old one is open here or was just invalidated. The next lookup gets a new
  * node. */
 ALX_MUST_USE enum alx_code op_apply_status(struct mount *mount, struct node *node,
-                                          const struct alx_status *status, uint64_t asked_ns,
-                                          struct alx_error *err);
+                                           const struct alx_status *status, uint64_t asked_ns,
+                                           struct alx_error *err);
 /* On GETATTR, invalidate pages of an older version. The kernel does that itself if the length or
  * mtime changes. Notify it only otherwise, since a notification makes it discard the pending
  * reply. */
-void op_invalidate_old_pages(struct mount *mount, struct node *node, const struct alx_status *status);
+void op_invalidate_old_pages(struct mount *mount, struct node *node,
+                             const struct alx_status *status);
 /* Get the path of @node, or of @name in it. NOT_FOUND (ESTALE): the node is detached. This thread's
  * next RPCs on @name also verify the directory's identity: see op_follow(). */
 ALX_MUST_USE enum alx_code op_path(struct mount *mount, struct node *node, const char *name,

@@ -701,9 +701,9 @@ void op_create(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t m
         reply_create(
             request, file.node, file.status,
             &(struct open_reply){.handle = handle_of(file.handle, file.mode, HANDLE_WRITER),
-                                  .mode = file.mode,
-                                  .backing_id = writer_backing_id(file.handle),
-                                  .keep_pages = true}); /* a new file has no pages */
+                                 .mode = file.mode,
+                                 .backing_id = writer_backing_id(file.handle),
+                                 .keep_pages = true}); /* a new file has no pages */
         alx_status_free(file.status);
     } else if (code == ALX_ALREADY_EXISTS && (info->flags & O_EXCL) == 0 &&
                !session_has_replied()) {

@@ -500,7 +500,8 @@ void op_claim_pages(fuse_req_t request, struct node *node)
     session_invalidate_pages(mount->session, node_ino(mount->nodes, node));
     /* Pages read meanwhile are also from @file_id, unless a write has started. */
     node_lock(mount->nodes, node);
-    if (node->use->pages_generation == generation && node->writer == NULL && node->file_id == file_id) {
+    if (node->use->pages_generation == generation && node->writer == NULL &&
+        node->file_id == file_id) {
         node->owns_pages = true;
     }
     node_unlock(mount->nodes, node);
@@ -537,7 +538,8 @@ void op_notify_length(fuse_req_t request, struct node *node)
     file_id = open_file_id(file);
     op_may_wait(request); /* other threads must serve pending reads */
     if (read_last_byte(content, file_id, &last)) {
-        session_invalidate_pages(mount->session, ino); /* the last page has zeros after the old end */
+        session_invalidate_pages(mount->session,
+                                 ino); /* the last page has zeros after the old end */
         if (node->writer == NULL) {
             session_extend_file(mount->session, ino, alx_file_length(content), last);
         }

@@ -107,7 +107,8 @@ static void fill_stat(struct mount *mount, struct node *node, const struct alx_s
     last_bytes = node->use->last_bytes;
     node_unlock(mount->nodes, node);
     bytes = status->folder ? 0 : last_bytes >= 0 ? (uint64_t)last_bytes : status->length_bytes;
-    if (!status->folder && node->writer != NULL && writers_get_written(mount->writers, node, &written)) {
+    if (!status->folder && node->writer != NULL &&
+        writers_get_written(mount->writers, node, &written)) {
         bytes = written.length_bytes;
         if (written.modified_ns != ALX_TIME_LEAVE) {
             modified_ns = written.modified_ns;

@@ -301,9 +301,9 @@ void writer_take_turn(const struct writer_handle *handle, unsigned tries)
     struct alx_error ignored; /* then it is tried without one, as before */
 
     if (tries >= TRIES_WITHOUT_TURN) {
-        (void)!alx_fs_lock_replace(handle->writers->fs, handle->path,
-                                TURN_MS << (longer < TURN_DOUBLED_MAX ? longer : TURN_DOUBLED_MAX),
-                                &ignored);
+        (void)!alx_fs_lock_replace(
+            handle->writers->fs, handle->path,
+            TURN_MS << (longer < TURN_DOUBLED_MAX ? longer : TURN_DOUBLED_MAX), &ignored);
     }
 }
 

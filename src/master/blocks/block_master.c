@@ -137,7 +137,8 @@ static void worker_apply_heartbeat(struct block_master *blocks, struct worker *w
             if (worker_add_lost(worker, text_or_empty(request->loststorage[i]->key),
                                 list->storage[j])) {
                 blocks->losses++;
-                worker->unreported_beats = REPORT_BEATS; /* until its blocks are reported as removed */
+                worker->unreported_beats =
+                    REPORT_BEATS; /* until its blocks are reported as removed */
             }
         }
     }

@@ -52,13 +52,13 @@ struct worker {
     uint64_t lost_ms;
     uint64_t lease_until_ms; /* monotonic; 0: none */
     bool leaving;
-    uint64_t directory_bytes; /* size of its largest directory; 0: not reported */
-    uint64_t damaged_pages;   /* as reported by heartbeats */
-    unsigned idle_beats;      /* while leaving: heartbeats since its last write ended */
-    unsigned unreported_beats;          /* heartbeats until the changes during registration are known */
-    struct map to_remove;     /* block ids to remove, until it confirms */
-    size_t removal_turn;      /* selects the next part of them */
-    size_t removal_cursor;    /* for very many: where the last part ended */
+    uint64_t directory_bytes;  /* size of its largest directory; 0: not reported */
+    uint64_t damaged_pages;    /* as reported by heartbeats */
+    unsigned idle_beats;       /* while leaving: heartbeats since its last write ended */
+    unsigned unreported_beats; /* heartbeats until the changes during registration are known */
+    struct map to_remove;      /* block ids to remove, until it confirms */
+    size_t removal_turn;       /* selects the next part of them */
+    size_t removal_cursor;     /* for very many: where the last part ended */
     struct packed locations[BLOCK_KIND_MAX + 1]; /* BlockLocation for each kind */
     /* Block id -> kind + 1, for blocks committed since its last heartbeat or id request. It may
      * register with a list that it built before these commits. */

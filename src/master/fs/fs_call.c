@@ -778,7 +778,8 @@ enum alx_code fs_lookup(struct fs_call *call, const char *path, struct namespace
     return look_up(call, path, FS_FOLLOW, out);
 }
 
-enum alx_code fs_lookup_nofollow(struct fs_call *call, const char *path, struct namespace_lookup *out)
+enum alx_code fs_lookup_nofollow(struct fs_call *call, const char *path,
+                                 struct namespace_lookup *out)
 {
     return look_up(call, path, FS_NOFOLLOW, out);
 }

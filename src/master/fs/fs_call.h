@@ -57,7 +57,7 @@ struct fs_call {
     const char *for_user;                  /* RequestExtension.user; NULL: no impersonation */
     struct fs_route routes[FS_ROUTES_MAX]; /* fs_links.c */
     unsigned route_count, links_followed;
-    bool link_followed;             /* a link was followed: restart the handler */
+    bool link_followed;      /* a link was followed: restart the handler */
     void *state;             /* private to the handler */
     struct ufs_mount *mount; /* referenced while a job runs on it */
     struct ufs *ufs;         /* opened by fs_run_on_mount() */
@@ -66,11 +66,11 @@ struct fs_call {
     bool waits;
     struct ufs_change change; /* fs_change_begin() */
     bool changing;
-    fs_step_fn after_lock;             /* next step of fs_lock_paths() */
+    fs_step_fn after_lock;          /* next step of fs_lock_paths() */
     bool settled;                   /* the journal has decided, so leadership no longer matters */
     struct namespace_result result; /* in the step after fs_propose() */
     void *locating;                 /* private to fs_locate_blocks() */
-    struct watch_wait ack_wait;         /* private to fs_when_acked() */
+    struct watch_wait ack_wait;     /* private to fs_when_acked() */
     /* fs_delegate.h */
     uint64_t changed_directories[2];       /* fs_begin_change(); 0: none */
     Alluxd__Posix__Delegation *delegation; /* fs_delegate(): for the reply; NULL: none */
@@ -90,7 +90,7 @@ struct fs_call {
     unsigned fetches;
     bool unread; /* a metastore read failed: all lookups are invalid */
     /* The fields below are large and rarely used, so they are not zeroed. */
-    struct alx_error err;        /* set by the handler on failure */
+    struct alx_error err;           /* set by the handler on failure */
     struct metastore_misses misses; /* what to fetch before restarting the handler */
     struct sync_request sync;
     struct proposal proposal;
@@ -225,7 +225,7 @@ ALX_MUST_USE enum alx_code fs_lookup(struct fs_call *call, const char *path,
                                      struct namespace_lookup *out);
 /* As fs_lookup(), without following a final link. */
 ALX_MUST_USE enum alx_code fs_lookup_nofollow(struct fs_call *call, const char *path,
-                                           struct namespace_lookup *out);
+                                              struct namespace_lookup *out);
 /* As fs_lookup(), and require the permission @bits on the inode. */
 ALX_MUST_USE enum alx_code fs_lookup_for(struct fs_call *call, const char *path, unsigned bits,
                                          struct namespace_lookup *out);

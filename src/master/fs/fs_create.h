@@ -23,7 +23,7 @@ struct create {
     const Alluxd__Posix__MakeFilePRequest *made;
     bool persist; /* that file is complete, and to be persisted */
     const Alluxd__Posix__DelegationRequest *delegation; /* requested delegation; may be NULL */
-    bool reply_with_info;                                     /* reply with a directory's FileInfo */
+    bool reply_with_info;                               /* reply with a directory's FileInfo */
     /* Set by check_path(). */
     uint64_t parent_id;  /* of the first new inode */
     const char *missing; /* suffix of @path: the components to create */

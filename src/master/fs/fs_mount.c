@@ -224,9 +224,10 @@ static bool overlaps(const Alluxd__Journal__MountInfo *one, const Alluxd__Journa
 {
     struct ufs_option *ones = plain_options(one->options, one->n_options);
     struct ufs_option *others = plain_options(other->options, other->n_options);
-    bool result = ones == NULL || others == NULL ||
-                  ufs_locations_overlap(&(struct ufs_location){one->ufs_uri, ones, one->n_options},
-                                     &(struct ufs_location){other->ufs_uri, others, other->n_options});
+    bool result =
+        ones == NULL || others == NULL ||
+        ufs_locations_overlap(&(struct ufs_location){one->ufs_uri, ones, one->n_options},
+                              &(struct ufs_location){other->ufs_uri, others, other->n_options});
 
     free(ones);
     free(others);

@@ -526,7 +526,7 @@ static enum alx_code finish_in_ufs(struct master *master, struct unfinished *mov
     }
     if (code == ALX_OK) {
         code = ufs_capabilities(ufs)->renames ? finish_rename(master, move->mount, ufs, move, err)
-                                           : finish_copy(ufs, move, err);
+                                              : finish_copy(ufs, move, err);
     }
     if (code == ALX_OK && move->directory && !move->moved) { /* it was removed for the rename */
         code = ufs_mkdir(ufs, move->ufs_to, NULL, err);

@@ -196,9 +196,9 @@ void fs_watch_changes(struct fs_call *call)
     } else {
         poll_state->call = call;
         poll_state->long_poll = (struct watch_poll){.client = client,
-                                                       .known = request->known,
-                                                       .keeps = request->keeps,
-                                                       .answer = reply_to_poll};
+                                                    .known = request->known,
+                                                    .keeps = request->keeps,
+                                                    .answer = reply_to_poll};
         call->state = poll_state;
         if (!conf_updates_since(call->master->ns, request->configuration, call->arena,
                                 &poll_state->conf)) {

@@ -46,8 +46,8 @@ struct copying {
     size_t looked;                     /* second walk: copies checked */
     char waits_for[PATH_BUFFER_BYTES]; /* the copy awaiting persistence; "": none */
     struct alx_error delayed;          /* its last persist error, or OK */
-    uint64_t suspend_at_ms;         /* monotonic; a job still waiting then is suspended */
-    bool wait_expired;                         /* the wait timed out; cleared by copy_note_progress() */
+    uint64_t suspend_at_ms;            /* monotonic; a job still waiting then is suspended */
+    bool wait_expired;                 /* the wait timed out; cleared by copy_note_progress() */
     uint64_t next_worker;
     bool give_up; /* out of memory or metastore unreadable: restart the job */
     size_t asked; /* requests in flight; under the job's lock */

@@ -148,7 +148,8 @@ static bool send_pending(struct copying *copying, unsigned attempt)
 bool copy_wave(struct copying *copying)
 {
     for (unsigned attempt = 0;
-         send_pending(copying, attempt) && attempt + 1 < COPY_TRIES && !copying->wait_expired; attempt++) {
+         send_pending(copying, attempt) && attempt + 1 < COPY_TRIES && !copying->wait_expired;
+         attempt++) {
         if (!copy_pause_before(copying, attempt)) {
             return false;
         }

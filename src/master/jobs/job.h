@@ -11,7 +11,7 @@
 
 struct master;
 
-#define JOB_FAILURES_MAX 100u /* failures listed with their causes; all are counted */
+#define JOB_FAILURES_MAX 100u    /* failures listed with their causes; all are counted */
 #define JOB_SUSPEND_MAX_MS 30000 /* longest suspension; see rests_until_ms in the progress */
 
 struct job {
@@ -23,7 +23,7 @@ struct job {
     Alluxd__Jobs__Job *message;
     bool milestone;   /* set by the job's thread: the next keep() saves at once */
     bool stopping;    /* cancelled, or leadership lost: end soon */
-    bool has_work;        /* set when @changed is signalled: there is work to do */
+    bool has_work;    /* set when @changed is signalled: there is work to do */
     unsigned running; /* running jobs including this one; they share the workers */
     uint64_t ran_ms;  /* run time under earlier leaders; constant */
     /* Private to jobs.c. */

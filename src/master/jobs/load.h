@@ -53,7 +53,7 @@ struct load_batch {
     struct load_holders {
         int64_t ids[16];
         unsigned count;
-    } holders;                     /* workers that already have the data */
+    } holders;                         /* workers that already have the data */
     struct load_piece_error *verdicts; /* per-piece errors of this attempt */
     struct load_done {
         uint64_t files, bytes, blocks, files_failed, bytes_failed;

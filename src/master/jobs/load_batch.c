@@ -445,8 +445,8 @@ static enum load_walk_end walk_on(struct filling *filling, struct alx_error *err
     do {
         roll_back(batch, &before, &place);
         memory_read_begin(&read, ns);
-        end = load_walk_continue(&load->walk, ns,
-                           load->phase == LOAD_COUNTS ? visit_to_count : visit_to_load, filling);
+        end = load_walk_continue(
+            &load->walk, ns, load->phase == LOAD_COUNTS ? visit_to_count : visit_to_load, filling);
     } while (memory_read_retry(&read));
     if (read.unread) { /* what seemed absent may exist */
         roll_back(batch, &before, &place);
@@ -574,7 +574,8 @@ static size_t sort_pieces(struct load_batch *batch, struct load_piece **again)
 
     for (size_t i = 0; i < count; i++) {
         struct load_piece *piece = batch->pieces[i];
-        const struct load_piece_error *verdict = batch->verdicts == NULL ? NULL : &batch->verdicts[i];
+        const struct load_piece_error *verdict =
+            batch->verdicts == NULL ? NULL : &batch->verdicts[i];
 
         if (verdict != NULL && verdict->code != ALX_OK) {
             if (is_retryable(verdict->code) && batch->attempts < ATTEMPTS_MAX) {
@@ -640,7 +641,8 @@ static bool may_retry(struct load_batch *batch, enum alx_code code, uint64_t now
     if (code != ALX_UNAVAILABLE) {
         return is_retryable(code) && batch->attempts < ATTEMPTS_MAX;
     }
-    batch->unavailable_since_ms = batch->unavailable_since_ms == 0 ? now_ms : batch->unavailable_since_ms;
+    batch->unavailable_since_ms =
+        batch->unavailable_since_ms == 0 ? now_ms : batch->unavailable_since_ms;
     return now_ms < batch->unavailable_since_ms + LOAD_UNAVAILABLE_MS;
 }
 

@@ -11,7 +11,7 @@
 
 #define LOAD_REQUESTS_MAX 4u      /* requests in flight per worker */
 #define LOAD_REQUESTS_ALL_MAX 16u /* the same over all jobs: half of a worker's threads per mount */
-#define LOAD_UNAVAILABLE_MS 120000u  /* how long to wait for unavailable workers */
+#define LOAD_UNAVAILABLE_MS 120000u /* how long to wait for unavailable workers */
 
 struct load_failure {
     struct load_failure *next;
@@ -72,7 +72,7 @@ struct load {
     uint64_t bandwidth; /* mutable, like @verify */
     bool verify;        /* end with a verify pass, unless one has run */
     unsigned pass;      /* pass number; passes after the first verify */
-    bool force_sync;          /* this pass forces a metadata sync */
+    bool force_sync;    /* this pass forces a metadata sync */
     bool outdated;      /* the UFS has a different version of some file */
     bool waits;         /* the job's reason holds a wait message */
     bool doubtful;      /* a worker may have lost data during this pass */
@@ -83,14 +83,14 @@ struct load {
     struct load_workers workers;
     struct list_node window; /* of struct load_batch */
     size_t window_count, in_flight_count;
-    unsigned requests_max;    /* requests per worker; lower while other jobs run */
-    uint64_t send_ms;     /* earliest next request under --bandwidth */
-    uint64_t phase_ms;    /* when the phase began */
-    bool resumed;         /* started by another leader */
-    uint64_t walk_ms;     /* earliest retry of a listing */
-    unsigned ufs_tries; /* consecutive failed listings */
-    uint64_t last_reply_ms;    /* time of the last reply from a worker */
-    uint64_t failed_file; /* the split file with a failed piece */
+    unsigned requests_max;  /* requests per worker; lower while other jobs run */
+    uint64_t send_ms;       /* earliest next request under --bandwidth */
+    uint64_t phase_ms;      /* when the phase began */
+    bool resumed;           /* started by another leader */
+    uint64_t walk_ms;       /* earliest retry of a listing */
+    unsigned ufs_tries;     /* consecutive failed listings */
+    uint64_t last_reply_ms; /* time of the last reply from a worker */
+    uint64_t failed_file;   /* the split file with a failed piece */
     enum load_phase phase;
     /* Used while counting. */
     struct load_need need;
@@ -119,7 +119,7 @@ bool load_workers_is_silent(const struct load_workers *workers, int64_t id);
 /* Set load->too_large if a partly or wholly uncached file that needs @all_bytes (see struct
  * load_need) cannot fit. */
 void load_space_note_file(struct load *load, const struct inode_view *file, const char *path,
-                         uint64_t all_bytes);
+                          uint64_t all_bytes);
 
 struct load_shortage {
     char text[LOAD_REASON_BYTES]; /* the reason, with sizes */

@@ -87,7 +87,8 @@ static void on_reply(struct rpc_request *request)
         (void)alx_wrap(&err, "worker %s", asking->channel->address);
     }
     worker_channels_release(asking->channels, asking->channel);
-    load_batch_replied(batch, err.code == ALX_OK ? NULL : &err); /* @asking may be freed after this */
+    load_batch_replied(batch,
+                       err.code == ALX_OK ? NULL : &err); /* @asking may be freed after this */
 }
 
 static struct asking *pack_request(const struct load_batch *batch)

@@ -49,7 +49,7 @@ static uint64_t space_for_file(const struct load *load, const struct inode_view 
 }
 
 void load_space_note_file(struct load *load, const struct inode_view *file, const char *path,
-                         uint64_t all_bytes)
+                          uint64_t all_bytes)
 {
     uint64_t space_bytes;
 

@@ -120,7 +120,7 @@ static enum load_walk_end visit_root(struct load_walk *walk, const struct view *
 }
 
 enum load_walk_end load_walk_continue(struct load_walk *walk, const struct namespace *ns,
-                                load_walk_fn visit, void *context)
+                                      load_walk_fn visit, void *context)
 {
     struct view view = {.ns = ns, .visit = visit, .context = context};
     enum load_walk_end end = LOAD_WALK_ENDED;

@@ -38,6 +38,6 @@ enum load_walk_end {
 };
 /* Continue the walk. The caller holds the namespace lock. */
 enum load_walk_end load_walk_continue(struct load_walk *walk, const struct namespace *ns,
-                                load_walk_fn visit, void *context);
+                                      load_walk_fn visit, void *context);
 
 #endif

@@ -136,10 +136,11 @@ static int64_t interval_of(const struct tree_names *names, const char *path, enu
 {
     const struct master *master = names->job->master;
     int64_t interval_ms =
-        names->force_sync ? 0
-                    : ufs_sync_path_interval(
-                          master->sync, path,
-                          conf_ms(master->conf, CONF_ALLUXIO_USER_FILE_METADATA_SYNC_INTERVAL));
+        names->force_sync
+            ? 0
+            : ufs_sync_path_interval(
+                  master->sync, path,
+                  conf_ms(master->conf, CONF_ALLUXIO_USER_FILE_METADATA_SYNC_INTERVAL));
 
     return ufs_sync_interval(master->sync, path, depth, interval_ms);
 }

@@ -147,9 +147,9 @@ struct journal {
     struct journal_member members[JOURNAL_MEMBERS_MAX]; /* likewise */
     size_t member_count;
     struct commit_marks marks;
-    struct member_request *member_request;        /* pending request: see journal_members.c */
-    _Atomic int phase;        /* enum journal_phase */
-    _Atomic uint64_t waiting; /* proposals accepted and not completed */
+    struct member_request *member_request; /* pending request: see journal_members.c */
+    _Atomic int phase;                     /* enum journal_phase */
+    _Atomic uint64_t waiting;              /* proposals accepted and not completed */
     _Atomic bool disk_full;
     _Atomic bool must_stay; /* the disk is full, and no other master has taken over */
     _Atomic bool give_up;   /* closing: loading need not finish */
@@ -177,7 +177,7 @@ struct journal {
     uint64_t leading_ms;   /* when it became leader; 0: it is not */
     uint64_t gained_term;  /* last term in which it accepted changes */
     bool was_led;          /* it has had a leader, possibly itself, since it started */
-    uint64_t discovery_ms;   /* when a single master began waiting for hello replies */
+    uint64_t discovery_ms; /* when a single master began waiting for hello replies */
     bool discovery_done;
     char leader_client_address[JOURNAL_ADDRESS_BYTES];
     uint64_t logged_leader_id; /* last leader logged; 0: this master led since */

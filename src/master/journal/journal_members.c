@@ -169,7 +169,8 @@ void journal_leave_full_disk(struct journal *journal)
 }
 
 /* Advance a transfer. Returns true when it has succeeded or failed. */
-static bool step_transfer(struct journal *journal, struct member_request *request, struct alx_error *err)
+static bool step_transfer(struct journal *journal, struct member_request *request,
+                          struct alx_error *err)
 {
     const struct quorum *quorum = &journal->quorum;
     const struct quorum_peer *to;
@@ -247,7 +248,8 @@ static bool leaves_majority(const struct quorum *quorum, const struct member_req
 
 /* Return true if the new master is running, has that name and is not in another cluster. False
  * without @err: not known yet. */
-static bool may_join(struct journal *journal, const struct member_request *request, struct alx_error *err)
+static bool may_join(struct journal *journal, const struct member_request *request,
+                     struct alx_error *err)
 {
     struct quorum_members members = journal->quorum.members;
     uint64_t id = quorum_id_of(request->address);
@@ -303,7 +305,8 @@ static bool has_old_name(const struct journal *journal)
            strcmp(members->all[0].address, journal->self.address) != 0;
 }
 
-static bool step_member_change(struct journal *journal, struct member_request *request, struct alx_error *err)
+static bool step_member_change(struct journal *journal, struct member_request *request,
+                               struct alx_error *err)
 {
     const struct quorum *quorum = &journal->quorum;
 

@@ -226,8 +226,7 @@ bool journal_on_early_hello(struct journal *journal, struct peer_message *hello)
     struct peer_identity self = {0};
     bool joined;
 
-    if (hello->kind != PEER_HELLO || hello->is_reply ||
-        journal_phase(journal) != JOURNAL_LOADING) {
+    if (hello->kind != PEER_HELLO || hello->is_reply || journal_phase(journal) != JOURNAL_LOADING) {
         return false;
     }
     pthread_mutex_lock(&journal->mutex);

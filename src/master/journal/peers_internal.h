@@ -20,6 +20,6 @@ void peers_fill_claim(const struct cluster_claim *from, Alluxd__Quorum__Claim *o
 ALX_MUST_USE bool peers_parse_sender(const Alluxd__Quorum__Sender *wire, struct peer_identity *out);
 /* Parse a claim. Its strings point into @from. */
 struct cluster_claim peers_parse_claim(const Alluxd__Quorum__Claim *wire,
-                                      const struct peer_identity *from);
+                                       const struct peer_identity *from);
 
 #endif

@@ -69,7 +69,7 @@ void peers_fill_claim(const struct cluster_claim *from, Alluxd__Quorum__Claim *o
 }
 
 struct cluster_claim peers_parse_claim(const Alluxd__Quorum__Claim *wire,
-                                      const struct peer_identity *from)
+                                       const struct peer_identity *from)
 {
     struct cluster_claim claim = {
         .id = from->cluster_id, .replaces = from->replaces, .served = from->served};

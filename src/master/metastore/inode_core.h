@@ -25,7 +25,7 @@ enum {
     CORE_REPLICATION = 1 << 11,
     CORE_BLOCK_ODD = 1 << 12, /* the block size is not a power of two and is stored in the record */
     CORE_LINK = 1 << 13,
-    CORE_SUB_MS = 1 << 14,  /* the record has SUB_MS_BYTES of sub-millisecond times */
+    CORE_SUB_MS = 1 << 14, /* the record has SUB_MS_BYTES of sub-millisecond times */
     CORE_CHANGE = 1 << 15, /* ctime differs from mtime: the record has CHANGE_BYTES */
     /* The "written" flag reuses a bit that the inode type does not otherwise need. */
     CORE_DIRECTORY_WRITTEN = CORE_LINK,
@@ -47,7 +47,7 @@ struct inode_core {
 static_assert(sizeof(struct inode_core) == 28, "record sizes depend on this");
 
 /* Optional time fields. Most records omit them, and every 8 bytes count. */
-#define SUB_MS_BYTES 5u  /* sub-millisecond ns: 20 bits each for mtime and atime */
+#define SUB_MS_BYTES 5u /* sub-millisecond ns: 20 bits each for mtime and atime */
 #define CHANGE_BYTES 5u /* ms since creation, up to 34 years */
 #define TIMES_BYTES_MAX (SUB_MS_BYTES + CHANGE_BYTES)
 

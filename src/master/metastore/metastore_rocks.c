@@ -119,7 +119,8 @@ static bool value_get(const struct rocks *rocks, unsigned table, const char *key
         out->data = out->copy;
     } else {
         out->pinned = rocksdb_get_pinned_cf(
-            rocks->db.db, metastore_thread_misses() == NULL ? rocks->db.get : rocks->db.get_memory_only,
+            rocks->db.db,
+            metastore_thread_misses() == NULL ? rocks->db.get : rocks->db.get_memory_only,
             rocks->db.tables[table], key, key_bytes, &text);
         out->data =
             out->pinned == NULL ? NULL : rocksdb_pinnableslice_value(out->pinned, &out->bytes);

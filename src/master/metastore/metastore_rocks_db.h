@@ -20,8 +20,8 @@ struct rocks_db {
     rocksdb_column_family_handle_t *tables[TABLES];
     rocksdb_options_t *options[TABLES]; /* the first also holds the database-wide options */
     rocksdb_readoptions_t *get;
-    rocksdb_readoptions_t *list;                 /* for iterators over one parent's children */
-    rocksdb_readoptions_t *scan;                 /* for full scans */
+    rocksdb_readoptions_t *list; /* for iterators over one parent's children */
+    rocksdb_readoptions_t *scan; /* for full scans */
     rocksdb_readoptions_t *get_memory_only, *list_memory_only; /* memory-only variants */
     rocksdb_writeoptions_t *write;
 };

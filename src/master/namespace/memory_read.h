@@ -25,7 +25,7 @@ struct memory_read {
     struct namespace *ns;
     bool *watcher;
     struct metastore_misses misses, *before; /* our miss; that of an enclosing memory-only read */
-    unsigned fetches;                     /* consecutive */
+    unsigned fetches;                        /* consecutive */
 };
 
 void memory_read_begin(struct memory_read *read, struct namespace *ns);

@@ -279,7 +279,8 @@ static enum alx_code check_rename(struct change *change, const Alluxd__Journal__
     }
     if (inode->directory && namespace_is_below(ns, to_parent.id, inode->id)) {
         return alx_fail(change->err, ALX_INVALID_ARGUMENT,
-                        "Cannot rename %s to below itself: %s/%s", namespace_path_for_message(ns, inode->id),
+                        "Cannot rename %s to below itself: %s/%s",
+                        namespace_path_for_message(ns, inode->id),
                         namespace_path_for_message(ns, to_parent.id), rename->to_name);
     }
     if (rename->has_persistence && (unsigned)rename->persistence > INODE_LOST) {

@@ -76,7 +76,8 @@ static enum alx_code commit_first(struct change *change, const struct inode_view
         if (opt_attrs.has_partial_index) {
             return alx_fail(change->err, ALX_INVALID_ARGUMENT,
                             "Blocks %u and %u of %s are both smaller than the file's block size",
-                            opt_attrs.partial_index, index, namespace_path_for_message(change->ns, before->id));
+                            opt_attrs.partial_index, index,
+                            namespace_path_for_message(change->ns, before->id));
         }
         opt_attrs.has_partial_index = opt_attrs.has_partial_bytes = 1;
         opt_attrs.partial_index = index;
@@ -138,7 +139,8 @@ static enum alx_code committed_length(struct change *change, const struct inode_
         if (!is_committed(opt_attrs, i)) {
             return alx_fail(change->err, ALX_INVALID_ARGUMENT,
                             "Cannot complete %s: block %u of %u is not committed",
-                            namespace_path_for_message(change->ns, inode->id), i, inode->block_count);
+                            namespace_path_for_message(change->ns, inode->id), i,
+                            inode->block_count);
         }
         if (opt_attrs->has_partial_index && opt_attrs->partial_index == i) {
             if (i + 1 < inode->block_count) {
@@ -200,7 +202,8 @@ enum alx_code namespace_complete(struct change *change,
         (complete->has_persistence && (unsigned)complete->persistence > INODE_LOST)) {
         return alx_fail(change->err, ALX_INVALID_ARGUMENT,
                         "File %s cannot have a length of %" PRIu64 " bytes in blocks of %" PRIu64,
-                        namespace_path_for_message(change->ns, before.id), length, before.block_bytes);
+                        namespace_path_for_message(change->ns, before.id), length,
+                        before.block_bytes);
     }
     after.completed = true;
     after.length_bytes = length;

@@ -170,7 +170,8 @@ static enum alx_code write_notes(struct namespace *ns, struct namespace_position
         write_leaves(ns);
         write_operations(ns, dirty_notes->operations);
     }
-    if ((dirty_notes->everything || dirty_notes->keys_version != ns->keys_version) && !write_tables(ns)) {
+    if ((dirty_notes->everything || dirty_notes->keys_version != ns->keys_version) &&
+        !write_tables(ns)) {
         return alx_fail(err, ALX_RESOURCE_EXHAUSTED, "no memory for a change of the metastore");
     }
     write_state(ns, position);

@@ -42,8 +42,8 @@ struct persist_attempt;
 
 enum persist_outcome {
     PERSIST_DONE,
-    PERSIST_FAILED, /* see attempt->error; retry later */
-    PERSIST_OBSOLETE,   /* the file is gone or no longer needs persisting */
+    PERSIST_FAILED,   /* see attempt->error; retry later */
+    PERSIST_OBSOLETE, /* the file is gone or no longer needs persisting */
 };
 
 /* Exactly once per started attempt, on a thread of the mount's pool or of the RPC client; never

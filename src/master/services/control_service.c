@@ -266,9 +266,9 @@ static void run_check_superuser(struct call_job *job)
 
     if (call_job_check_user(job, text_or_empty(wire->user), &err) != ALX_OK) {
         call_job_log(job, &(struct call_action){.command = text_or_empty(wire->command),
-                                               .subject = rpc_call_peer(job->call),
-                                               .user = text_or_empty(wire->user),
-                                               .code = err.code});
+                                                .subject = rpc_call_peer(job->call),
+                                                .user = text_or_empty(wire->user),
+                                                .code = err.code});
         rpc_call_fail(job->call, &err);
     } else {
         rpc_call_reply(job->call, &reply.base);

@@ -240,10 +240,10 @@ static void run_backup(struct call_job *job)
     if (options == NULL || !options->runasync) {
         backups_status(job->master->backups, status.id, true, &status);
     }
-    call_job_log(job, &(struct call_action){.command = job->command,
-                                           .subject = request.directory,
-                                           .code = status.state == BACKUP_FAILED ? status.error.code
-                                                                                 : ALX_OK});
+    call_job_log(job, &(struct call_action){
+                          .command = job->command,
+                          .subject = request.directory,
+                          .code = status.state == BACKUP_FAILED ? status.error.code : ALX_OK});
     reply_backup_status(job->call, &status);
 }
 

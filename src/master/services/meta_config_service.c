@@ -287,10 +287,10 @@ static void log_key(const struct key_change *change, const char *key, const char
     (void)snprintf(text, sizeof(text), "%s%s%s", text_or_empty(key), value != NULL ? "=" : "",
                    text_or_empty(value)); /* truncation is intended */
     call_job_log(change->job,
-                  &(struct call_action){.command = change->command,
-                                      .subject = change->path != NULL ? change->path : text,
-                                      .detail = change->path != NULL && key != NULL ? text : NULL,
-                                      .code = code});
+                 &(struct call_action){.command = change->command,
+                                       .subject = change->path != NULL ? change->path : text,
+                                       .detail = change->path != NULL && key != NULL ? text : NULL,
+                                       .code = code});
 }
 
 /* Apply the change unless @code, the result of earlier checks, is an error. Log it in either

@@ -500,7 +500,8 @@ static void set_reader(struct reader_table *reader_table, size_t slot, uint64_t 
     }
 }
 
-void watchers_track_reader(struct watchers *watchers, uint64_t client, const struct inode_view *inode)
+void watchers_track_reader(struct watchers *watchers, uint64_t client,
+                           const struct inode_view *inode)
 {
     size_t slot;
     uint64_t bit;
@@ -614,7 +615,7 @@ static void notify_clients(struct watchers *watchers, const struct namespace *ns
 }
 
 void watchers_on_change(struct watchers *watchers, const struct namespace *ns,
-                  const struct namespace_notice *notice)
+                        const struct namespace_notice *notice)
 {
     const struct inode_view *before = notice->before;
     struct watch_event event = {0};

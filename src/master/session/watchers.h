@@ -40,10 +40,11 @@ void watchers_stop(struct watchers *watchers);
 
 /* Record that @client (0: none) may cache @inode. Call it within the namespace lock hold in which
  * the inode was read. */
-void watchers_track_reader(struct watchers *watchers, uint64_t client, const struct inode_view *inode);
+void watchers_track_reader(struct watchers *watchers, uint64_t client,
+                           const struct inode_view *inode);
 /* The namespace_options.changed callback. */
 void watchers_on_change(struct watchers *watchers, const struct namespace *ns,
-                  const struct namespace_notice *notice);
+                        const struct namespace_notice *notice);
 
 /* --- Long polls --- */
 

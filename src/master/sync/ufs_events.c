@@ -48,7 +48,8 @@ void ufs_events_free(struct ufs_events *events)
 }
 
 /* Find or create the directory's entry. Returns NULL at the limit or when memory runs out. */
-static struct ufs_event_batch *change_of(struct ufs_events *events, const char *path, uint64_t now_ms)
+static struct ufs_event_batch *change_of(struct ufs_events *events, const char *path,
+                                         uint64_t now_ms)
 {
     size_t bytes = strlen(path);
     struct ufs_event_batch *change = map_get_text(&events->by_path, path, bytes);
@@ -119,7 +120,7 @@ static bool is_due(const struct ufs_event_batch *change, uint64_t now_ms, uint64
 }
 
 struct ufs_event_batch *ufs_events_take(struct ufs_events *events, uint64_t now_ms,
-                                     uint64_t busy_max_ms)
+                                        uint64_t busy_max_ms)
 {
     list_for_each (node, &events->changes) {
         struct ufs_event_batch *change = container_of(node, struct ufs_event_batch, link);

@@ -39,9 +39,10 @@ bool ufs_events_add(struct ufs_events *events, const char *directory, const char
 /* Take the next change that is due, or NULL. A busy directory is delayed by at most
  * @busy_max_ms. */
 struct ufs_event_batch *ufs_events_take(struct ufs_events *events, uint64_t now_ms,
-                                     uint64_t busy_max_ms);
+                                        uint64_t busy_max_ms);
 /* Requeue a change whose sync failed, taking ownership. Returns false on overflow. */
-bool ufs_events_put_back(struct ufs_events *events, struct ufs_event_batch *change, uint64_t now_ms);
+bool ufs_events_put_back(struct ufs_events *events, struct ufs_event_batch *change,
+                         uint64_t now_ms);
 void ufs_event_batch_free(struct ufs_event_batch *change);
 
 #endif

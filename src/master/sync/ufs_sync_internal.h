@@ -14,15 +14,15 @@
 
 struct ufs_sync {
     struct master *master;
-    struct path_cache *absent;     /* namespace paths that are not in their UFS */
-    struct path_cache *times;      /* when a path was last synced */
-    struct path_cache *marks;      /* when a path, a child or a descendant was last marked stale */
-    _Atomic bool marked;           /* a path has been marked */
-    _Atomic bool path_intervals;   /* some path has an interval of its own */
-    _Atomic int64_t marked_ms;     /* time of the last mark or invalidation; 0: never */
+    struct path_cache *absent;      /* namespace paths that are not in their UFS */
+    struct path_cache *times;       /* when a path was last synced */
+    struct path_cache *marks;       /* when a path, a child or a descendant was last marked stale */
+    _Atomic bool marked;            /* a path has been marked */
+    _Atomic bool path_intervals;    /* some path has an interval of its own */
+    _Atomic int64_t marked_ms;      /* time of the last mark or invalidation; 0: never */
     _Atomic int64_t invalidated_ms; /* syncs before this time do not count; 0: never */
-    _Atomic int64_t settled_ms;    /* end of the grace period of ufs_sync_lead() */
-    _Atomic bool loads_at_once;    /* unlisted directories are exempt from it */
+    _Atomic int64_t settled_ms;     /* end of the grace period of ufs_sync_lead() */
+    _Atomic bool loads_at_once;     /* unlisted directories are exempt from it */
     pthread_mutex_t lock;
     struct map flights;   /* runs under way, by key */
     unsigned covers_jobs; /* of ufs_sync_covers(), under the lock */

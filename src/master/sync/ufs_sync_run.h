@@ -59,8 +59,8 @@ struct sync_run {
     struct arena *arena;   /* of the whole run */
     struct arena *scratch; /* of one batch */
     struct ufs_mount *mount;
-    struct ufs *ufs;             /* of the mount */
-    struct sync_link *links;     /* links in the last listing */
+    struct ufs *ufs;                /* of the mount */
+    struct sync_link *links;        /* links in the last listing */
     struct sync_prefetch *prefetch; /* prefetched listings */
     /* Directories deleted in the UFS that could not be dropped at once, because they hold
      * unpersisted inodes or are too large. See clear_gone(). */

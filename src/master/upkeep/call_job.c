@@ -53,7 +53,7 @@ void call_job_finish(const struct call_job *job, const char *subject, enum alx_c
                      const ProtobufCMessage *reply, const struct alx_error *err)
 {
     call_job_log(job,
-                  &(struct call_action){.command = job->command, .subject = subject, .code = code});
+                 &(struct call_action){.command = job->command, .subject = subject, .code = code});
     if (code == ALX_OK) {
         rpc_call_reply(job->call, reply);
     } else {

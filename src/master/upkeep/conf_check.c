@@ -78,8 +78,8 @@ static bool add_item(struct conf_reported *reported, const Alluxio__Grpc__Config
     return true;
 }
 
-struct conf_reported *conf_reported_new(Alluxio__Grpc__ConfigProperty *const *properties, size_t count,
-                                unsigned scope)
+struct conf_reported *conf_reported_new(Alluxio__Grpc__ConfigProperty *const *properties,
+                                        size_t count, unsigned scope)
 {
     struct arena *arena = arena_new(REPORTED_BYTES_MAX);
     struct conf_reported *reported = arena == NULL ? NULL : arena_zalloc(arena, sizeof(*reported));
@@ -144,7 +144,8 @@ void conf_check_free(struct conf_check *check)
 }
 
 /* Return an identical configuration of another worker, or NULL. The caller holds the lock. */
-static struct conf_reported *find_same(const struct conf_check *check, const struct conf_reported *reported)
+static struct conf_reported *find_same(const struct conf_check *check,
+                                       const struct conf_reported *reported)
 {
     struct map_slot slot;
     size_t cursor = 0;
@@ -204,8 +205,8 @@ struct comparison {
     bool failed; /* out of memory */
 };
 
-static void add_server(struct comparison *all, const struct conf_reported *reported, const char *name,
-                       size_t servers)
+static void add_server(struct comparison *all, const struct conf_reported *reported,
+                       const char *name, size_t servers)
 {
     struct side *side = all->sides;
 

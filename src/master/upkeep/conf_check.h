@@ -13,8 +13,8 @@
 /* The relevant properties that one server reported. Workers with identical values share one. */
 struct conf_reported;
 /* Keep those of @properties that apply to @scope (CONF_SCOPE_*). Return NULL if out of memory. */
-struct conf_reported *conf_reported_new(Alluxio__Grpc__ConfigProperty *const *properties, size_t count,
-                                unsigned scope);
+struct conf_reported *conf_reported_new(Alluxio__Grpc__ConfigProperty *const *properties,
+                                        size_t count, unsigned scope);
 void conf_reported_free(struct conf_reported *said); /* NULL is a no-op */
 
 /* The configurations that workers reported at registration. */
@@ -27,8 +27,8 @@ void conf_check_note(struct conf_check *check, int64_t worker_id,
                      Alluxio__Grpc__ConfigProperty *const *properties, size_t count);
 
 struct conf_server {
-    const char *name;             /* "host:port" */
-    int64_t worker_id;            /* used if @said is NULL */
+    const char *name;                 /* "host:port" */
+    int64_t worker_id;                /* used if @said is NULL */
     const struct conf_reported *said; /* for a master */
 };
 /* Compare @servers, skipping workers that have not reported. Return a report allocated in @arena,

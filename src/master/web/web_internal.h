@@ -39,7 +39,8 @@ int web_overview(void *context, const struct web_request *request, struct web_re
 int web_masters(void *context, const struct web_request *request, struct web_response *answer);
 int web_workers(void *context, const struct web_request *request, struct web_response *answer);
 int web_mount_table(void *context, const struct web_request *request, struct web_response *answer);
-int web_shown_metrics(void *context, const struct web_request *request, struct web_response *answer);
+int web_shown_metrics(void *context, const struct web_request *request,
+                      struct web_response *answer);
 int web_value(void *context, const struct web_request *request, struct web_response *answer);
 /* List the workers as messages in @arena. */
 #define WEB_ARENA_BYTES (64u << 20) /* a few thousand workers */

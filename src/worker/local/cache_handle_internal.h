@@ -16,7 +16,7 @@
 
 /* State for recovering a file whose writer dies or reconnects. */
 struct cache_handle_recovery {
-    bool recoverable;     /* CACHE_HANDLE_RECOVERABLE */
+    bool recoverable;  /* CACHE_HANDLE_RECOVERABLE */
     int64_t client_id; /* the writer's id at the master */
     /* Set by CACHE_HANDLE_KEEP. */
     struct cache_handle_kept {
@@ -35,10 +35,10 @@ struct cache_handle {
     uint64_t order_begin, next_offset, readahead_end;
     uint32_t generation; /* part of the id, so that a stale id matches no new handle */
     bool used, unpersisted, complete;
-    bool writes;                    /* from CREATE: counted in worker->writes until released */
-    bool cached_only;               /* from CREATE */
+    bool writes;                        /* from CREATE: counted in worker->writes until released */
+    bool cached_only;                   /* from CREATE */
     struct cache_handle_recovery *left; /* NULL: not recoverable */
-    bool withheld;                  /* committed here; @file is reported to the master on release */
+    bool withheld; /* committed here; @file is reported to the master on release */
 };
 
 /* Owned by the server's thread, or by the connection's one running job. */
@@ -90,11 +90,12 @@ void cache_handle_dispatch(struct cache_handle_connection *connection);
 void cache_handle_release(struct cache_handle_connection *connection, struct cache_handle *handle);
 /* Send a reply. @text and @fds may be NULL. */
 void cache_handle_send_reply(struct cache_handle_connection *connection,
-                         const struct cache_handle_reply *reply, const char *text, const int *fds);
+                             const struct cache_handle_reply *reply, const char *text,
+                             const int *fds);
 void cache_handle_reply_fail(struct cache_handle_connection *connection, enum alx_code code,
-                              const char *text);
+                             const char *text);
 void cache_handle_reply_error(struct cache_handle_connection *connection,
-                               const struct alx_error *error);
+                              const struct alx_error *error);
 /* Allocate a handle and count it in the metrics. */
 struct cache_handle *cache_handle_take(struct cache_handle_connection *connection,
                                        struct alx_error *err);
@@ -134,7 +135,7 @@ void cache_handle_recover_orphans(struct cache_handle_server *server);
 /* Return a staging file to its reconnected writer, which still has the descriptor. *out_kept
  * receives its CACHE_HANDLE_KEEP state. Return NULL if the file is gone or being completed. */
 struct staging_file *cache_handle_reclaim(struct cache_handle_server *server, uint64_t file_id,
-                                            struct cache_handle_kept *out_kept);
+                                          struct cache_handle_kept *out_kept);
 
 /* cache_handle_server.c */
 /* Stop polling the connection until cache_handle_job_end(). */

@@ -815,7 +815,7 @@ static unsigned read_note(const char *note, uint64_t *out_client_id,
 }
 
 struct staging_file *cache_handle_reclaim(struct cache_handle_server *server, uint64_t file_id,
-                                            struct cache_handle_kept *out_kept)
+                                          struct cache_handle_kept *out_kept)
 {
     struct staging_file *staging = NULL;
     char note[STAGING_NOTE_BYTES];

@@ -95,12 +95,12 @@ void cache_handle_serve_prefetch(struct cache_handle_connection *connection)
     }
     prefetch->connection = connection;
     prefetch->load = (struct load){.worker = connection->server->worker,
-                                .mount_id = connection->request.mount_id,
-                                .pieces = prefetch->pieces,
-                                .prefetch = true,
-                                .is_over = is_over,
-                                .ended = note_piece,
-                                .done = reply_prefetch};
+                                   .mount_id = connection->request.mount_id,
+                                   .pieces = prefetch->pieces,
+                                   .prefetch = true,
+                                   .is_over = is_over,
+                                   .ended = note_piece,
+                                   .done = reply_prefetch};
     if (!parse_files(prefetch)) {
         free(prefetch);
         cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT, "PREFETCH: malformed file list");

@@ -55,7 +55,8 @@ static void count(const struct cache_handle_connection *connection, enum alx_cod
 }
 
 void cache_handle_send_reply(struct cache_handle_connection *connection,
-                         const struct cache_handle_reply *reply, const char *text, const int *fds)
+                             const struct cache_handle_reply *reply, const char *text,
+                             const int *fds)
 {
     uint8_t packet[sizeof(*reply) + CACHE_HANDLE_TEXT_MAX_BYTES];
     struct cache_handle_reply head = *reply;
@@ -79,7 +80,7 @@ void cache_handle_send_reply(struct cache_handle_connection *connection,
 }
 
 void cache_handle_reply_error(struct cache_handle_connection *connection,
-                               const struct alx_error *error)
+                              const struct alx_error *error)
 {
     struct cache_handle_reply reply = {.code = (uint32_t)error->code};
 
@@ -87,7 +88,7 @@ void cache_handle_reply_error(struct cache_handle_connection *connection,
 }
 
 void cache_handle_reply_fail(struct cache_handle_connection *connection, enum alx_code code,
-                              const char *text)
+                             const char *text)
 {
     struct alx_error err = {0};
 
@@ -485,7 +486,7 @@ static void handle_open(struct cache_handle_connection *connection)
 
     if (!cache_handle_good_open(request)) {
         cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT,
-                                 "OPEN: a number is out of its range");
+                                "OPEN: a number is out of its range");
         return;
     }
     if ((request->flags & CACHE_HANDLE_INCOMPLETE) != 0) {
@@ -618,7 +619,7 @@ static void handle_fetch(struct cache_handle_connection *connection, struct cach
 
     if (handle->file == NULL) {
         cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT,
-                                 "FETCH: the cache handle is for writing");
+                                "FETCH: the cache handle is for writing");
         return;
     }
     cached = cache_file_facts(handle->file);
@@ -666,7 +667,7 @@ static void handle_read_again(struct cache_handle_connection *connection)
         /* The terminating NUL is not a digit, so parsing stops there. */
         if (!cache_handle_get_id(connection->path + at, &file_id)) {
             cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT,
-                                     "READ_AGAIN: malformed id list");
+                                    "READ_AGAIN: malformed id list");
             return;
         }
         if (!store_note_read(connection->server->worker->store, file_id)) {

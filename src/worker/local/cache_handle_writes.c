@@ -49,7 +49,7 @@ void cache_handle_serve_keep(struct cache_handle_connection *connection,
 
     if (handle->staging == NULL) {
         cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT,
-                                 "KEEP: the cache handle is for reading");
+                                "KEEP: the cache handle is for reading");
         return;
     }
     if (left == NULL) {
@@ -169,7 +169,7 @@ void cache_handle_serve_create(struct cache_handle_connection *connection)
 
     if (!cache_handle_good_open(request)) {
         cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT,
-                                 "CREATE: a number is out of its range");
+                                "CREATE: a number is out of its range");
         return;
     }
     /* Creating an empty file takes microseconds. Use a job only to wait for space. */
@@ -213,7 +213,7 @@ void cache_handle_serve_reserve(struct cache_handle_connection *connection,
 
     if (handle->staging == NULL) {
         cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT,
-                                 "RESERVE: the cache handle is for reading");
+                                "RESERVE: the cache handle is for reading");
         return;
     }
     code = staging_reserve(handle->staging, connection->request.length_bytes, 0, &err);
@@ -277,12 +277,12 @@ void cache_handle_serve_commit(struct cache_handle_connection *connection,
 {
     if (handle->staging == NULL) {
         cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT,
-                                 "COMMIT: the cache handle is for reading");
+                                "COMMIT: the cache handle is for reading");
         return;
     }
     if (connection->request.length_bytes > LIMIT_FILE_BYTES) {
         cache_handle_reply_fail(connection, ALX_INVALID_ARGUMENT,
-                                 "COMMIT: the length is out of its range");
+                                "COMMIT: the length is out of its range");
         return;
     }
     connection->handle = handle;

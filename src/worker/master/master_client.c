@@ -344,7 +344,7 @@ enum alx_code master_client_file_info(struct master_client *client, uint64_t fil
 }
 
 enum alx_code master_client_sync_file(struct master_client *client, uint64_t file_id,
-                                         struct file_info *out, struct alx_error *err)
+                                      struct file_info *out, struct alx_error *err)
 {
     return fetch_info_by_id(client, file_id, true, out, err);
 }
@@ -730,7 +730,7 @@ enum alx_code master_client_place_file(struct master_client *client,
 }
 
 enum alx_code master_client_complete_orphan(struct master_client *client,
-                                          const struct orphan_file *file, struct alx_error *err)
+                                            const struct orphan_file *file, struct alx_error *err)
 {
     Alluxd__Posix__CommitFilePRequest request = ALLUXD__POSIX__COMMIT_FILE_PREQUEST__INIT;
     Alluxio__Grpc__File__FsOpPId operation = ALLUXIO__GRPC__FILE__FS_OP_PID__INIT;

@@ -67,9 +67,8 @@ ALX_MUST_USE enum alx_code master_client_file_info(struct master_client *client,
                                                    bool fresh, struct file_info *out,
                                                    struct alx_error *err);
 /* Likewise, after a metadata sync of the file. NOT_FOUND: the UFS now has another version. */
-ALX_MUST_USE enum alx_code master_client_sync_file(struct master_client *client,
-                                                      uint64_t file_id, struct file_info *out,
-                                                      struct alx_error *err);
+ALX_MUST_USE enum alx_code master_client_sync_file(struct master_client *client, uint64_t file_id,
+                                                   struct file_info *out, struct alx_error *err);
 /* Likewise, uncached, for a block write by @user. PERMISSION_DENIED: @user may not write it. */
 ALX_MUST_USE enum alx_code master_client_file_to_write(struct master_client *client,
                                                        uint64_t file_id, const char *user,
@@ -147,8 +146,8 @@ struct orphan_file {
 };
 /* Complete an orphaned file. NOT_FOUND, ALREADY_EXISTS: it was replaced or is already complete. */
 ALX_MUST_USE enum alx_code master_client_complete_orphan(struct master_client *client,
-                                                       const struct orphan_file *file,
-                                                       struct alx_error *err);
+                                                         const struct orphan_file *file,
+                                                         struct alx_error *err);
 
 /* Ask whether the client is still connected to the master, which takes a second or two to notice
  * its death. */

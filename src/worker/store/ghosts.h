@@ -15,7 +15,7 @@
 struct ghosts {
     struct ghost *table;
     uint32_t capacity; /* a power of two, or 0 */
-    uint32_t sequence;     /* sequence number of the newest entry */
+    uint32_t sequence; /* sequence number of the newest entry */
 };
 
 void ghosts_deinit(struct ghosts *ghosts); /* leaves it empty */

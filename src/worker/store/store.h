@@ -379,10 +379,10 @@ ALX_MUST_USE enum alx_code staging_keep(struct staging_file *staging_file, const
 /* Take an orphaned staging file from the previous worker process, or return NULL if none is left.
  * Its client may still be writing. Files not taken survive the next restart too. */
 struct staging_file *store_take_orphan(struct store *store, uint64_t *out_id,
-                                     char out_note[STAGING_NOTE_BYTES]);
+                                       char out_note[STAGING_NOTE_BYTES]);
 /* Take the orphan with this id. Return NULL if there is none or it was already taken. */
 struct staging_file *store_take_orphan_by_id(struct store *store, uint64_t id,
-                                        char out_note[STAGING_NOTE_BYTES]);
+                                             char out_note[STAGING_NOTE_BYTES]);
 /* Put an orphan back at the end of the list. A file without a note is deleted. */
 void store_put_orphan(struct staging_file *staging_file);
 /* Turn an orphan back into an active staging file. On error nothing changes. ALREADY_EXISTS: that

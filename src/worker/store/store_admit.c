@@ -53,7 +53,8 @@ uint64_t dir_lacks_bytes(const struct tier_dir *dir)
     if (dir->lost || staying_bytes(dir) + dir->headroom_bytes / 2 <= dir->limit_bytes) {
         return 0;
     }
-    return dir->headroom_bytes > dir->transient_bytes ? dir->headroom_bytes - dir->transient_bytes : 0;
+    return dir->headroom_bytes > dir->transient_bytes ? dir->headroom_bytes - dir->transient_bytes
+                                                      : 0;
 }
 
 /* Return the dataset's part, or 0 if that part has not been created yet. */

@@ -267,7 +267,7 @@ static enum alx_code fail_no_space(struct store *store, struct tier_dir *dir, ui
 }
 
 enum alx_code space_reserve_locked(struct store *store, struct tier_dir **dir_place, uint64_t bytes,
-                               uint64_t whole_bytes, const char *medium, struct alx_error *err)
+                                   uint64_t whole_bytes, const char *medium, struct alx_error *err)
 {
     struct tier_dir *dir = *dir_place;
 

@@ -56,9 +56,9 @@ struct cache_file {
     uint16_t dataset;    /* as datasets_find() */
     uint8_t part;        /* its cache part */
     bool length_exact;
-    bool detached;  /* removed from the table; unlinked or about to be */
-    bool unpunched; /* may have readers without a cache handle, e.g. from before a restart */
-    bool writer_open;      /* its writer may still have it open; see file_write_fd() */
+    bool detached;    /* removed from the table; unlinked or about to be */
+    bool unpunched;   /* may have readers without a cache handle, e.g. from before a restart */
+    bool writer_open; /* its writer may still have it open; see file_write_fd() */
     bool on_disk;
     bool dirty;       /* its index record is pending */
     bool pinned;      /* by the master's list */
@@ -68,12 +68,12 @@ struct cache_file {
     bool aside;       /* detached while unpersisted: hide it instead of unlinking */
     /* Being copied to another directory, and no page was added or removed since the copy began. */
     bool moving;
-    bool withheld;  /* until store_report_file() */
-    bool transient; /* store_admit.c */
-    bool wanted;    /* by store_want(), or frequently read */
-    bool prefetched;  /* store_mark_prefetched() */
-    bool judged;    /* reuse_is_hot() was consulted */
-    bool doubled;   /* an unrequested duplicate; see store_mark_duplicate() */
+    bool withheld;   /* until store_report_file() */
+    bool transient;  /* store_admit.c */
+    bool wanted;     /* by store_want(), or frequently read */
+    bool prefetched; /* store_mark_prefetched() */
+    bool judged;     /* reuse_is_hot() was consulted */
+    bool doubled;    /* an unrequested duplicate; see store_mark_duplicate() */
     /* Evicted only as a whole, because its disk usage differs from the size of its pages: it has
      * holes or shares data with another file. */
     bool undivided;
@@ -142,13 +142,13 @@ struct store {
     struct policy *policies[TIER_DIRS_MAX]; /* per directory */
     struct cache_parts parts;
     struct datasets *datasets;
-    struct id_set files;           /* of struct file_entry */
-    struct list_node compact_queue;       /* candidates for compaction */
-    struct departures *departures; /* files that left @files */
-    size_t block_count;            /* fully present blocks in @files */
-    struct map writing;            /* id -> staging_file */
-    struct list_node left;         /* orphaned staging files */
-    struct map pinned;             /* ids of the master's list */
+    struct id_set files;            /* of struct file_entry */
+    struct list_node compact_queue; /* candidates for compaction */
+    struct departures *departures;  /* files that left @files */
+    size_t block_count;             /* fully present blocks in @files */
+    struct map writing;             /* id -> staging_file */
+    struct list_node left;          /* orphaned staging files */
+    struct map pinned;              /* ids of the master's list */
     uint64_t pinned_hash;
     bool pins_known;
     struct list_node dirty[TIER_DIRS_MAX]; /* files with pending index records */
@@ -209,7 +209,7 @@ void staging_for_each_reported_locked(struct store *store, store_block_fn visit,
 /* Load the orphaned staging files of @dir and charge their space. Runs before the store's threads
  * start. In store_orphans.c. */
 ALX_MUST_USE enum alx_code orphans_load(struct store *store, struct tier_dir *dir,
-                                     struct alx_error *err);
+                                        struct alx_error *err);
 /* Get the file's recovery note. Return false if it has none. */
 bool staging_get_note(const struct staging_file *staging_file, char out_note[STAGING_NOTE_BYTES]);
 void orphans_free(struct store *store); /* free the orphans that were not taken */
@@ -337,8 +337,8 @@ void file_unreserve_locked(struct cache_file *file, uint64_t bytes);
 /* Reserve @bytes in *@dir_place. If that is NULL, choose a directory, preferably one that can hold
  * @whole_bytes. */
 ALX_MUST_USE enum alx_code space_reserve_locked(struct store *store, struct tier_dir **dir_place,
-                                            uint64_t bytes, uint64_t whole_bytes,
-                                            const char *medium, struct alx_error *err);
+                                                uint64_t bytes, uint64_t whole_bytes,
+                                                const char *medium, struct alx_error *err);
 /* true if any directory is large enough */
 bool space_exists_locked(struct store *store, uint64_t bytes);
 void space_release_locked(struct store *store, struct tier_dir *dir, uint64_t bytes);

@@ -386,15 +386,17 @@ enum alx_code store_move(struct store *store, uint64_t file_id, const char *medi
             target = dir;
         }
     }
-    in_place = in_place || (medium[0] == '\0' &&
-                            (file->unpersisted || file->placed)); /* as in file_queue_promote_locked() */
+    in_place =
+        in_place || (medium[0] == '\0' &&
+                     (file->unpersisted || file->placed)); /* as in file_queue_promote_locked() */
     if (medium[0] != '\0' && target != NULL && file->pinned) {
         struct alx_error ignored; /* only triggers eviction for a retry */
 
         file->placed = true;
         if (!in_place &&
             space_reserve_locked(store, &target, file->used_bytes, 0, NULL, &ignored) == ALX_OK) {
-            space_release_locked(store, target, file->used_bytes); /* file_move() reserves it again */
+            space_release_locked(store, target,
+                                 file->used_bytes); /* file_move() reserves it again */
         }
     }
     store_unlock(store);

@@ -189,7 +189,7 @@ static struct staging_file *take_orphan(struct store *store, uint64_t id)
 }
 
 struct staging_file *store_take_orphan(struct store *store, uint64_t *out_id,
-                                     char out_note[STAGING_NOTE_BYTES])
+                                       char out_note[STAGING_NOTE_BYTES])
 {
     struct staging_file *staging_file = take_orphan(store, 0);
     uint64_t version;
@@ -201,7 +201,7 @@ struct staging_file *store_take_orphan(struct store *store, uint64_t *out_id,
 }
 
 struct staging_file *store_take_orphan_by_id(struct store *store, uint64_t id,
-                                        char out_note[STAGING_NOTE_BYTES])
+                                             char out_note[STAGING_NOTE_BYTES])
 {
     struct staging_file *staging_file = take_orphan(store, id);
     uint64_t version;

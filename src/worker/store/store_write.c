@@ -160,7 +160,7 @@ static enum alx_code reserve_initial(struct staging_file *staging_file,
     staging_file->dir = beside != NULL ? beside->dir : NULL;
     do {
         code = space_reserve_locked(store, &staging_file->dir, options->reserve_bytes, whole_bytes,
-                                options->medium, err);
+                                    options->medium, err);
     } while (code == ALX_RESOURCE_EXHAUSTED && space_wait_locked(store, deadline_ns));
     if (code == ALX_OK) {
         staging_file->reserved_bytes = options->reserve_bytes;
@@ -274,7 +274,8 @@ void staging_for_each_reported_locked(struct store *store, store_block_fn visit,
     while (more && map_next(&store->writing, &cursor, &slot)) {
         const struct staging_file *staging_file = slot.value;
 
-        more = !staging_file->reported || visit(context, writer_block(staging_file), staging_file->dir);
+        more = !staging_file->reported ||
+               visit(context, writer_block(staging_file), staging_file->dir);
     }
 }
 

@@ -52,11 +52,11 @@ struct tier_dir {
     uint64_t limit_bytes;     /* the quota, or less if the disk filled up earlier */
     uint64_t transient_bytes; /* part of used_bytes: transient files (store_admit.c) */
     uint64_t idle_bytes;      /* not in used_bytes: idle block files (store_share.c) */
-    uint64_t headroom_bytes;     /* headroom for new files; 0 if space was never short */
+    uint64_t headroom_bytes;  /* headroom for new files; 0 if space was never short */
     uint64_t wanted_bytes;    /* a refused reservation, for the evictor to free */
     uint64_t retry_ms;        /* nothing was evictable; do not retry before this time */
     uint64_t demote_bytes;    /* free space that the mover should reach by demoting */
-    bool demote_failed;     /* the mover could not reach it */
+    bool demote_failed;       /* the mover could not reach it */
     bool lost;                /* failed: no longer read or written */
     uint64_t full_until_ms;   /* the disk was full; accept nothing new before this time */
     struct index *index;      /* set by the store */

@@ -13,10 +13,10 @@ struct cache_task {
     int64_t mount_id;
     /* The source and UFS path come from a user, so both are verified with the master. */
     bool untrusted;
-    bool wanted;           /* explicitly requested, not a side effect of a read */
-    bool doubled;          /* cache it only in spare space; see store_mark_duplicate() */
+    bool wanted;            /* explicitly requested, not a side effect of a read */
+    bool doubled;           /* cache it only in spare space; see store_mark_duplicate() */
     uint32_t space_wait_ms; /* how long to wait for the evictor */
-    uint64_t cached_bytes; /* out: bytes fetched */
+    uint64_t cached_bytes;  /* out: bytes fetched */
 };
 
 /* OK: the block is cached, possibly from before. NOT_FOUND: there is no source. RESOURCE_EXHAUSTED:

@@ -45,12 +45,12 @@ struct load {
     void (*done)(struct load *load, const struct alx_error *error);
     /* Private. */
     struct pool_job job;
-    struct pool *pool;      /* the mount's pool */
+    struct pool *pool;       /* the mount's pool */
     uint64_t space_until_ms; /* monotonic deadline for waiting on the evictor */
-    uint64_t began_ms;      /* monotonic */
-    uint64_t paced_bytes;   /* requested from the UFS since @began_ms */
-    uint64_t coming_bytes;  /* of the pieces started asynchronously */
-    _Atomic size_t running; /* running pieces, plus one for the starting thread */
+    uint64_t began_ms;       /* monotonic */
+    uint64_t paced_bytes;    /* requested from the UFS since @began_ms */
+    uint64_t coming_bytes;   /* of the pieces started asynchronously */
+    _Atomic size_t running;  /* running pieces, plus one for the starting thread */
 };
 
 void load_start(struct load *load);

@@ -43,7 +43,7 @@ static _Atomic uint64_t fetched, read_locked; /* without the namespace's lock, a
     do {                                                                                           \
         struct metastore_misses far = {0};                                                         \
                                                                                                    \
-        if (metastore_thread_misses() == NULL) {                                                        \
+        if (metastore_thread_misses() == NULL) {                                                   \
             bool unread = false, *watcher = metastore_watch(&unread);                              \
                                                                                                    \
             metastore_use_memory_only(&far);                                                       \

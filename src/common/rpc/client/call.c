@@ -77,7 +77,7 @@ enum alx_code deadline_sleep(const struct deadline *deadline, uint32_t ms, struc
 }
 
 enum alx_code deadline_lock(const struct deadline *deadline, pthread_mutex_t *lock,
-                          struct alx_error *err)
+                            struct alx_error *err)
 {
     for (;;) {
         uint32_t ms = deadline_remaining_ms(deadline);
@@ -128,7 +128,7 @@ uint32_t backoff_next_ms(struct backoff *backoff)
 }
 
 bool backoff_ufs_is_unavailable(struct backoff *backoff, const struct alx_error *err,
-                           int64_t patience_ms)
+                                int64_t patience_ms)
 {
     uint64_t now_ns = clock_mono_ns(clock_real());
 

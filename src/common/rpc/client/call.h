@@ -31,14 +31,14 @@ ALX_MUST_USE enum alx_code deadline_sleep(const struct deadline *deadline, uint3
 /* Acquire @lock, whose holder may wait for a server beyond our deadline. Fails like
  * deadline_check(), without the lock. */
 ALX_MUST_USE enum alx_code deadline_lock(const struct deadline *deadline, pthread_mutex_t *lock,
-                                       struct alx_error *err);
+                                         struct alx_error *err);
 
 /* Exponential backoff from base to max, with 50% jitter so that clients that lost a server together
  * do not return together. */
 struct backoff {
     uint32_t next_ms, max_ms;
-    unsigned attempts; /* begun so far */
-    uint64_t begun_ns; /* start of the latest attempt */
+    unsigned attempts;     /* begun so far */
+    uint64_t begun_ns;     /* start of the latest attempt */
     uint64_t ufs_since_ns; /* since when the errors come from the UFS; 0: they do not */
 };
 void backoff_init(struct backoff *backoff, int64_t base_ms, int64_t max_ms);
@@ -46,7 +46,7 @@ uint32_t backoff_next_ms(struct backoff *backoff);
 /* After a failed attempt, return true if retrying should stop because the UFS is unavailable. That
  * is so once @patience_ms have passed since the start of the first attempt that reported it. */
 bool backoff_ufs_is_unavailable(struct backoff *backoff, const struct alx_error *err,
-                           int64_t patience_ms);
+                                int64_t patience_ms);
 
 /* Hooks that check the server while a reply is outstanding. */
 struct call_peer {

@@ -636,7 +636,7 @@ enum alx_code rpc_channel_new(struct rpc_client *client, const struct rpc_channe
 }
 
 struct rpc_channel *channel_new_sibling(const struct rpc_channel *channel, struct client_loop *cl,
-                                       const char *host)
+                                        const char *host)
 {
     const struct endpoint *original = channel->endpoint;
     const struct rpc_channel_options options = {

@@ -164,7 +164,7 @@ struct rpc_channel {
 /* Create a channel to the same server with its own connection on @cl. @host is numeric. Returns
  * NULL if out of memory. */
 struct rpc_channel *channel_new_sibling(const struct rpc_channel *channel, struct client_loop *cl,
-                                       const char *host);
+                                        const char *host);
 /* Queue a new call: submit it, now or when connected and authenticated. */
 void channel_start(struct rpc_channel *channel, struct call *call);
 /* Submit the waiting calls, or start the connection or authentication that they need. */

@@ -43,7 +43,7 @@ bool known_masters_read(struct rpc_bytes reply, struct known_masters *out)
 }
 
 enum alx_code known_masters_fetch(struct rpc_channel *channel, uint32_t timeout_ms,
-                                struct known_masters *out, struct alx_error *err)
+                                  struct known_masters *out, struct alx_error *err)
 {
     const Alluxd__Master__GetMasterRequest request = ALLUXD__MASTER__GET_MASTER_REQUEST__INIT;
     struct arena *arena = arena_new(ARENA_BYTES);

@@ -17,8 +17,8 @@ struct known_master {
 };
 struct known_masters {
     char reported_by[KNOWN_MASTER_BYTES]; /* name of the master that replied */
-    size_t members;                   /* size of its cluster */
-    uint64_t last_index;              /* last index of its log */
+    size_t members;                       /* size of its cluster */
+    uint64_t last_index;                  /* last index of its log */
     size_t count;
     struct known_master all[KNOWN_MASTERS_MAX];
 };
@@ -29,6 +29,6 @@ ALX_MUST_USE bool known_masters_read(struct rpc_bytes reply, struct known_master
 /* Query one master synchronously. Returns the call's error; UNIMPLEMENTED from an Alluxio
  * master. */
 ALX_MUST_USE enum alx_code known_masters_fetch(struct rpc_channel *channel, uint32_t timeout_ms,
-                                             struct known_masters *out, struct alx_error *err);
+                                               struct known_masters *out, struct alx_error *err);
 
 #endif

@@ -494,7 +494,7 @@ static bool wait_and_retry(struct master_link *link, const struct deadline *dead
 {
     if (*code == ALX_OK || !master_should_retry(err) ||
         backoff_ufs_is_unavailable(backoff, err,
-                              conf_ms(link->conf, CONF_ALLUXD_USER_UFS_RETRY_MAX_DURATION))) {
+                                   conf_ms(link->conf, CONF_ALLUXD_USER_UFS_RETRY_MAX_DURATION))) {
         return false;
     }
     *code = wait_retry(link, deadline, backoff, err);

@@ -36,7 +36,7 @@ struct rpc_server_check {
 };
 
 #define RPC_METHOD_MANUAL_WINDOW 2u /* the handler credits the window with rpc_call_consume() */
-#define RPC_METHOD_LONG_POLL 4u         /* long poll: never logged as slow */
+#define RPC_METHOD_LONG_POLL 4u     /* long poll: never logged as slow */
 #define RPC_METHOD_LOWER_CASE 8u    /* as in Alluxio's metric "Master.blockHeartbeat" */
 
 /* One method. The table is static; unused callbacks are NULL. A unary method sets on_unary alone;

@@ -102,10 +102,10 @@ ALX_MUST_USE bool server_queue_plan(const struct server_queue *queue,
 size_t server_queue_send(struct server_queue *queue, struct server_wire *wire, size_t bytes);
 
 enum server_wire_result {
-    SERVER_WIRE_DONE,    /* empty again */
-    SERVER_WIRE_BLOCKED, /* the socket is full */
-    SERVER_WIRE_LOST,    /* the peer is gone */
-    SERVER_WIRE_TRUNCATED,     /* a file was truncated while its frame was being sent */
+    SERVER_WIRE_DONE,      /* empty again */
+    SERVER_WIRE_BLOCKED,   /* the socket is full */
+    SERVER_WIRE_LOST,      /* the peer is gone */
+    SERVER_WIRE_TRUNCATED, /* a file was truncated while its frame was being sent */
 };
 /* Write as much as the socket takes. @socket is non-blocking. */
 enum server_wire_result server_wire_write(struct server_wire *wire, int socket);

@@ -23,7 +23,7 @@ struct cephfs_connection {
     char *below;           /* the UFS root relative to @root: "" or "/a/b" */
     struct UserPerm *user; /* credentials for all operations */
     uint64_t limit_ms;     /* call timeout */
-    atomic_bool broken;   /* set by any thread that finds the connection broken */
+    atomic_bool broken;    /* set by any thread that finds the connection broken */
     /* Private to cephfs_connection.c. */
     struct cephfs_call end;
     pthread_mutex_t lock;

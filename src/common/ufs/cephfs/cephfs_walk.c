@@ -13,7 +13,7 @@ void cephfs_put(struct cephfs_connection *connection, struct Inode *inode)
 }
 
 int cephfs_getattr(struct cephfs_connection *connection, struct Inode *inode,
-                struct ceph_statx *out_status)
+                   struct ceph_statx *out_status)
 {
     return connection->ceph->ll_getattr(connection->mount, inode, out_status, CEPHFS_WANT_STATUS, 0,
                                         connection->user);

@@ -20,7 +20,7 @@ void cephfs_put(struct cephfs_connection *connection, struct Inode *inode); /* N
 /* Get an inode's current status. The status from a lookup or listing may predate another client's
  * write. */
 int cephfs_getattr(struct cephfs_connection *connection, struct Inode *inode,
-                struct ceph_statx *out_status);
+                   struct ceph_statx *out_status);
 /* Wait until all changes to @directory are durable. */
 int cephfs_sync(struct cephfs_connection *connection, struct Inode *directory);
 

@@ -71,7 +71,7 @@ static bool read_status(const json_t *object, struct ufs_status *out)
 }
 
 enum alx_code hdfs_reply_status(struct hdfs_reply answer, struct ufs_status *out,
-                                 struct alx_error *err)
+                                struct alx_error *err)
 {
     json_t *whole, *object = parse(answer, "FileStatus", &whole);
     enum alx_code code = ALX_OK;
@@ -100,7 +100,7 @@ enum alx_code hdfs_reply_boolean(struct hdfs_reply answer, bool *out, struct alx
 }
 
 enum alx_code hdfs_reply_space(struct hdfs_reply answer, int64_t *out_total_bytes,
-                                int64_t *out_used_bytes, struct alx_error *err)
+                               int64_t *out_used_bytes, struct alx_error *err)
 {
     json_t *whole, *object = parse(answer, "FsStatus", &whole);
     enum alx_code code = json_is_object(object) ? ALX_OK : fail_malformed(answer, err);
@@ -186,7 +186,7 @@ static enum alx_code visit_entry(const json_t *object, ufs_visit_fn visit, void 
 }
 
 enum alx_code hdfs_reply_page(struct hdfs_reply answer, ufs_visit_fn visit, void *context,
-                               struct hdfs_page *out, struct alx_error *err)
+                              struct hdfs_page *out, struct alx_error *err)
 {
     const char *end = answer.text + answer.bytes, *entries = find_entries(answer), *at = entries;
     enum alx_code code = ALX_OK;
@@ -272,7 +272,7 @@ static bool is_at(const json_t *location, const char *port_key, const char *node
 }
 
 void hdfs_reply_exclude(struct hdfs_reply answer, const char *node, unsigned failed_count,
-                         struct buf *out)
+                        struct buf *out)
 {
     json_t *whole,
         *blocks = json_object_get(parse(answer, "LocatedBlocks", &whole), "locatedBlocks");

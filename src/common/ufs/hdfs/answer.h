@@ -19,13 +19,13 @@ struct hdfs_reply {
 
 /* Parse a GETFILESTATUS reply. FAILED_PRECONDITION: neither a file nor a directory. */
 ALX_MUST_USE enum alx_code hdfs_reply_status(struct hdfs_reply answer, struct ufs_status *out,
-                                              struct alx_error *err);
+                                             struct alx_error *err);
 /* Parse {"boolean": true}, by which some operations report whether they took effect. */
 ALX_MUST_USE enum alx_code hdfs_reply_boolean(struct hdfs_reply answer, bool *out,
-                                               struct alx_error *err);
+                                              struct alx_error *err);
 /* Parse a GETSTATUS reply. */
 ALX_MUST_USE enum alx_code hdfs_reply_space(struct hdfs_reply answer, int64_t *out_total_bytes,
-                                             int64_t *out_used_bytes, struct alx_error *err);
+                                            int64_t *out_used_bytes, struct alx_error *err);
 
 struct hdfs_page {
     size_t count;                    /* entries of all kinds */
@@ -36,14 +36,14 @@ struct hdfs_page {
 /* Parse a LISTSTATUS_BATCH reply. @visit sees only files and directories. NOT_FOUND (posix
  * ENOTDIR): the path is a file. */
 ALX_MUST_USE enum alx_code hdfs_reply_page(struct hdfs_reply answer, ufs_visit_fn visit,
-                                            void *context, struct hdfs_page *out,
-                                            struct alx_error *err);
+                                           void *context, struct hdfs_page *out,
+                                           struct alx_error *err);
 
 /* From a GET_BLOCK_LOCATIONS reply, append "IP:PORT," of the data node with web address @node, for
  * use in excludedatanodes. Appends nothing unless the block has more than @failed_count
  * replicas. */
 void hdfs_reply_exclude(struct hdfs_reply answer, const char *node, unsigned failed_count,
-                         struct buf *out);
+                        struct buf *out);
 
 /* Translate an error reply. The exception name takes precedence over the HTTP status. */
 enum alx_code hdfs_reply_fail(int http_status, struct hdfs_reply answer, struct alx_error *err);

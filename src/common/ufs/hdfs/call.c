@@ -172,7 +172,7 @@ enum alx_code hdfs_call_run_boolean(struct hdfs_call *call, const char *verb, bo
 struct hdfs_reply hdfs_call_reply(const struct hdfs_call *call)
 {
     return (struct hdfs_reply){(const char *)call->request.answer.data,
-                                call->request.answer.length_bytes};
+                               call->request.answer.length_bytes};
 }
 
 bool hdfs_call_was_repeated(const struct hdfs_call *call)

@@ -105,7 +105,7 @@ static void on_locate_done(struct http_request *request)
     /* on failure, no node is excluded */
     if (hdfs_call_end(&fetch->call, "finding", &err) == ALX_OK) {
         hdfs_reply_exclude(hdfs_call_reply(&fetch->call), fetch->node, fetch->tries,
-                            &fetch->excluded);
+                           &fetch->excluded);
     }
     if (start_open(fetch, &err) != ALX_OK) {
         finish_fetch(fetch, &err);

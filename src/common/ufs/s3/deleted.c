@@ -89,7 +89,8 @@ static enum alx_code request_first_key(struct s3 *s3, struct s3_batch *batch,
     return s3_batch_start(batch, &first->call, err);
 }
 
-enum alx_code s3_drop_deleted_directories(struct s3 *s3, struct s3_page *page, struct alx_error *err)
+enum alx_code s3_drop_deleted_directories(struct s3 *s3, struct s3_page *page,
+                                          struct alx_error *err)
 {
     size_t directories = 0, kept = 0;
     enum alx_code code = ALX_OK, ended;

@@ -38,7 +38,8 @@ enum alx_code s3_key_of(const struct s3 *s3, const char *path, bool directory, s
 
 void s3_directory_status(const struct s3 *s3, struct ufs_status *out)
 {
-    *out = (struct ufs_status){.type = UFS_DIRECTORY, .mode = s3->mode, .mtime_ns = UFS_TIME_UNCHANGED};
+    *out = (struct ufs_status){
+        .type = UFS_DIRECTORY, .mode = s3->mode, .mtime_ns = UFS_TIME_UNCHANGED};
 }
 
 void s3_entry_status(const struct s3 *s3, const struct s3_entry *entry, struct ufs_status *out)

@@ -408,7 +408,8 @@ enum alx_code s3_keep_parent(struct s3 *s3, const char *path, struct alx_error *
                : code;
 }
 
-enum alx_code s3_set_sibling_marker(struct s3 *s3, const char *path, bool there, struct alx_error *err)
+enum alx_code s3_set_sibling_marker(struct s3 *s3, const char *path, bool there,
+                                    struct alx_error *err)
 {
     struct s3_key key;
     enum alx_code code = s3_key_of(s3, path, true, &key, err);
@@ -526,7 +527,8 @@ static enum alx_code remove_directory(struct s3 *s3, const char *path, struct al
             code = ALX_OK;
         }
     }
-    return code == ALX_OK && s3->suffix != NULL ? s3_set_sibling_marker(s3, path, false, err) : code;
+    return code == ALX_OK && s3->suffix != NULL ? s3_set_sibling_marker(s3, path, false, err)
+                                                : code;
 }
 
 static enum alx_code s3_remove(struct ufs *ufs, const char *path, enum ufs_type type, bool durable,

@@ -188,7 +188,7 @@ ALX_MUST_USE enum alx_code s3_list_keys(struct s3 *s3, const struct s3_listing *
 
 /* Drop directories whose objects were all deleted from @page (deleted.c). */
 ALX_MUST_USE enum alx_code s3_drop_deleted_directories(struct s3 *s3, struct s3_page *page,
-                                                struct alx_error *err);
+                                                       struct alx_error *err);
 
 /* --- Multipart uploads (upload.c) --- */
 
@@ -232,7 +232,8 @@ void s3_upload_detach(struct s3_upload *upload);
 ALX_MUST_USE enum alx_code s3_complete(struct s3 *s3, const char *key,
                                        const struct s3_upload_state *facts, struct alx_error *err);
 ALX_MUST_USE enum alx_code s3_upload_abort(struct s3 *s3, const char *key,
-                                      const struct s3_upload_state *facts, struct alx_error *err);
+                                           const struct s3_upload_state *facts,
+                                           struct alx_error *err);
 
 ALX_MUST_USE bool s3_escape_id(const char *id, char out[S3_UPLOAD_ID_BYTES]);
 
@@ -270,7 +271,7 @@ enum alx_code s3_end_copy(struct ufs *ufs, const char *from, const char *to, boo
 ALX_MUST_USE enum alx_code s3_find_directory(struct s3 *s3, const char *key, struct alx_error *err);
 /* Create or delete the sibling marker of the directory @path. Requires s3->suffix. */
 ALX_MUST_USE enum alx_code s3_set_sibling_marker(struct s3 *s3, const char *path, bool there,
-                                          struct alx_error *err);
+                                                 struct alx_error *err);
 /* Ensure that the parent of @path has a marker, so that it survives the removal of its last
  * file. */
 ALX_MUST_USE enum alx_code s3_keep_parent(struct s3 *s3, const char *path, struct alx_error *err);

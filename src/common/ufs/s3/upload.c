@@ -306,7 +306,7 @@ static enum alx_code complete_upload(struct s3 *s3, const char *key,
 }
 
 enum alx_code s3_upload_abort(struct s3 *s3, const char *key, const struct s3_upload_state *facts,
-                         struct alx_error *err)
+                              struct alx_error *err)
 {
     char query[S3_UPLOAD_ID_BYTES + 16];
     struct s3_call call;

@@ -93,7 +93,7 @@ static size_t batch_bytes(const uint8_t *data, size_t bytes)
 }
 
 enum journal_segment_state journal_segment_classify(const uint8_t *data, size_t bytes,
-                                                 size_t *out_offset)
+                                                    size_t *out_offset)
 {
     size_t offset = PREAMBLE_BYTES;
 

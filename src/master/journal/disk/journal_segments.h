@@ -25,7 +25,7 @@ enum journal_segment_state {
     JOURNAL_SEGMENT_DAMAGED /* a valid batch follows *out_offset */
 };
 enum journal_segment_state journal_segment_classify(const uint8_t *data, size_t bytes,
-                                                 size_t *out_offset);
+                                                    size_t *out_offset);
 
 /* One entry in libraft's format; @type is libraft's. */
 struct journal_segment_entry {

@@ -41,8 +41,8 @@ static void a_host_that_refuses_is_tried_again_for_a_while(void **state)
         assert_false(http_silence_failed(&silence, "h", now, now, false, &why));
         assert_true(http_silence_allows_request(&silence, "h", &err));
     }
-    assert_true(
-        http_silence_failed(&silence, "h", 1000 + HTTP_UNAVAILABLE_MS, 1000 + HTTP_UNAVAILABLE_MS, false, &why));
+    assert_true(http_silence_failed(&silence, "h", 1000 + HTTP_UNAVAILABLE_MS,
+                                    1000 + HTTP_UNAVAILABLE_MS, false, &why));
     assert_false(http_silence_allows_request(&silence, "h", &err));
     /* Its next time begins anew. */
     http_silence_answered(&silence, "h", 10000);
@@ -68,7 +68,8 @@ static void a_long_request_that_breaks_is_tried_again(void **state)
     struct http_silence silence = {0};
 
     (void)state;
-    assert_false(http_silence_failed(&silence, "h", 1000, 1000 + 2 * HTTP_UNAVAILABLE_MS, false, &why));
+    assert_false(
+        http_silence_failed(&silence, "h", 1000, 1000 + 2 * HTTP_UNAVAILABLE_MS, false, &why));
 }
 
 static void hosts_of_long_ago_are_forgotten_unless_they_are_away(void **state)

@@ -46,7 +46,8 @@ static int serve_failure(void *context, const struct web_request *request,
     return 503;
 }
 
-static int serve_pair(void *context, const struct web_request *request, struct web_response *answer);
+static int serve_pair(void *context, const struct web_request *request,
+                      struct web_response *answer);
 
 static struct web_server *server;
 static sem_t pair;

@@ -574,7 +574,8 @@ static void gives_set_id_bits_only_with_the_owner_they_act_for(void **state)
 static void sets_the_owner_where_privilege_allows_and_goes_on_where_not(void **state)
 {
     const struct ufs_attributes owner = {"65533", "65532", -1, UFS_TIME_UNCHANGED};
-    const struct ufs_attributes unknown = {"no-such-user", "no-such-group", 0600, UFS_TIME_UNCHANGED};
+    const struct ufs_attributes unknown = {"no-such-user", "no-such-group", 0600,
+                                           UFS_TIME_UNCHANGED};
     struct fixture *f = *state;
     struct ufs_status status;
 

@@ -178,7 +178,8 @@ static void what_does_not_fit_leaves_the_file_as_it_was(void **state)
     assert_int_equal(sigaction(SIGXFSZ, &ignore, &before), 0);
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &some), 0);
     assert_int_not_equal(
-        ufs_append(f->ufs, "/a", &known, data, 100000, UFS_TIME_UNCHANGED, &status, &f->err), ALX_OK);
+        ufs_append(f->ufs, "/a", &known, data, 100000, UFS_TIME_UNCHANGED, &status, &f->err),
+        ALX_OK);
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &all), 0);
     assert_int_equal(sigaction(SIGXFSZ, &before, NULL), 0);
     assert_ok(ufs_stat(f->ufs, "/a", &status, &f->err), &f->err);
@@ -186,7 +187,8 @@ static void what_does_not_fit_leaves_the_file_as_it_was(void **state)
     /* The time is another one: to put more there, look at the file again. */
     assert_int_equal(ufs_append(f->ufs, "/a", &known, data, 1, UFS_TIME_UNCHANGED, &known, &f->err),
                      ALX_FAILED_PRECONDITION);
-    assert_ok(ufs_append(f->ufs, "/a", &status, data, 1, UFS_TIME_UNCHANGED, &known, &f->err), &f->err);
+    assert_ok(ufs_append(f->ufs, "/a", &status, data, 1, UFS_TIME_UNCHANGED, &known, &f->err),
+              &f->err);
     assert_int_equal(known.length_bytes, 100001);
     free(data);
 }

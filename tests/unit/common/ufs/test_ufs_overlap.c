@@ -35,7 +35,8 @@ static void places_are_told_apart_by_their_servers_not_by_their_spelling(void **
             {"alluxio.underfs.s3.endpoint", cases[i].endpoint},
             {"alluxio.underfs.s3.endpoint", cases[i].other_endpoint}};
         const struct ufs_location one = {cases[i].uri, &options[0], options[0].value != NULL};
-        const struct ufs_location other = {cases[i].other_uri, &options[1], options[1].value != NULL};
+        const struct ufs_location other = {cases[i].other_uri, &options[1],
+                                           options[1].value != NULL};
 
         assert_int_equal(ufs_locations_overlap(&one, &other), cases[i].overlap);
         assert_int_equal(ufs_locations_overlap(&other, &one), cases[i].overlap);

@@ -254,7 +254,8 @@ static Alluxd__Jobs__Job *through_the_journal(const Alluxd__Jobs__Job *job)
 
 static void begin_load(struct world *world, Alluxd__Jobs__Job *message)
 {
-    const struct load_callbacks means = {.list = list, .ask = ask, .cancel = cancel, .context = world};
+    const struct load_callbacks means = {
+        .list = list, .ask = ask, .cancel = cancel, .context = world};
 
     world->job = (struct job){
         .master = &world->master, .message = message, .ran_ms = message->progress->run_ms};

@@ -57,9 +57,9 @@ static void take_answer(struct watch_poll *question, const struct list_node *new
 static void ask(struct fixture *fixture, struct asked *asked, uint64_t client)
 {
     asked->question = (struct watch_poll){.client = client,
-                                              .known = asked->question.number,
-                                              .keeps = asked->keeps,
-                                              .answer = take_answer};
+                                          .known = asked->question.number,
+                                          .keeps = asked->keeps,
+                                          .answer = take_answer};
     if (!watchers_poll(fixture->watchers, &asked->question)) {
         watchers_add(fixture->watchers, &asked->question);
     }

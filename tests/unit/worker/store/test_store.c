@@ -770,7 +770,8 @@ static void a_copy_makes_room_for_what_only_this_worker_reads(struct store *stor
 
 static enum store_place admits_copy(struct store *store, uint64_t block_id)
 {
-    const struct store_admit_request ask = {.block_id = block_id, .bytes = SMALL_BYTES, .elsewhere = true};
+    const struct store_admit_request ask = {
+        .block_id = block_id, .bytes = SMALL_BYTES, .elsewhere = true};
 
     return store_admits(store, &ask);
 }
